@@ -4,18 +4,20 @@
 //! N transactions (200,000 by default, of 5,000 bytes each) that no replica receives, and kills it. Once
 //! its log goes through `mysqlbinlog | mysql`, as a person would do it; once our managers fail over.
 //! Both on the same machine, one after the other, with settings that do not wait for disks.
+//!
+//! What is ours is told by the new primary, not by the managers: it executes from the first commit of each part
+//! to the last one, by the times in its binary log. All other time between the kill and the last commit is ours.
 
 #![allow(clippy::disallowed_methods)]
 
 use std::{
-    cell::RefCell,
-    collections::BTreeMap,
     fs,
     path::PathBuf,
     time::{Duration, Instant},
 };
 
 use anyhow::Context;
+use chrono::{DateTime, Utc};
 use clap::Parser;
 use conclave_lab::{Group, GroupSpec, Host, Install, Lab, LabSpec};
 use serde_json::{Value, json};
@@ -67,6 +69,7 @@ fn lab(managers: usize) -> anyhow::Result<Lab> {
         "sync_binlog=0",
         "innodb_flush_log_at_trx_commit=0",
         "sync_relay_log=0",
+        "log_error_verbosity=3",
         "innodb_buffer_pool_size=256M",
         "innodb_redo_log_capacity=1G",
     ];
@@ -93,6 +96,8 @@ fn fill(lab: &Lab, args: &Args) -> anyhow::Result<Host> {
         let all: Vec<_> = (0..4).map(|_| scope.spawn(fill)).collect();
         all.into_iter().try_for_each(|one| one.join().expect("no panic").map(drop))
     })?;
+    // All hosts share one disk here: what this one has yet to write would hold up the next.
+    db1.run_within(SOON, "sync", &[""; 0], &[])?;
     Ok(db1)
 }
 
@@ -133,21 +138,13 @@ fn ours(args: &Args) -> anyhow::Result<Value> {
     let leader = group.leader()?.context("a leader")?;
     let pid = group.manager(&leader)?.pid();
     let before = largest_resident(pid)?;
-    let began = Instant::now();
+    let killed_us = Utc::now().timestamp_micros();
     db1.kill_mysqld()?;
-    // When each part was seen to begin, in seconds.
-    let parts: RefCell<BTreeMap<String, f64>> = RefCell::default();
     let cluster = group.wait_cluster("the failover", SOON, |cluster| {
-        let steps = cluster["attempt"]["steps"].as_array().into_iter().flatten();
-        for unit in steps.filter_map(|step| step["progress"]["unit"].as_str()) {
-            parts
-                .borrow_mut()
-                .entry(unit.to_owned())
-                .or_insert_with(|| began.elapsed().as_secs_f64());
-        }
+        // Asking takes processor time from the server.
+        std::thread::sleep(Duration::from_secs(2));
         cluster["attempt"].is_null() && cluster["primary"] != "db1"
     })?;
-    let total = began.elapsed().as_secs_f64();
     let new = lab.host(cluster["primary"].as_str().context("a primary")?)?;
     is_whole(&new, args)?;
     let report: Value =
@@ -159,13 +156,43 @@ fn ours(args: &Args) -> anyhow::Result<Value> {
         });
         runs.next()
     };
+    let parts = parts(&new)?;
+    let seconds = |us: i64| us as f64 / 1e6;
+    let executing = seconds(parts.iter().map(|(first, last)| last - first).sum());
+    let total = seconds(parts.last().context("a part")?.1 - killed_us);
+    let ends = [killed_us].into_iter().chain(parts.iter().map(|(_, last)| *last));
+    let waits: Vec<f64> = ends.zip(&parts).map(|(end, (first, _))| seconds(first - end)).collect();
     Ok(json!({
         "total_s": total,
+        "executing_s": executing,
+        "ours_s": total - executing,
+        "ours_percent_of_executing": (total - executing) / executing * 100.0,
         "read_log_s": took("read_log"),
         "rescue_s": took("rescue"),
-        "parts_begin_at_s": parts.into_inner(),
+        "wait_before_each_part_s": waits,
         "leader_largest_resident_mb": [before, largest_resident(pid)?],
     }))
+}
+
+/// When a server committed the first and the last transaction of each part, in microseconds of the wall clock.
+fn parts(host: &Host) -> anyhow::Result<Vec<(i64, i64)>> {
+    let log = fs::read_to_string(host.srv().join("error.log"))?;
+    let starts = log.lines().filter(|it| it.contains("channel 'conclave_rescue' initialized"));
+    let time =
+        |line: &str| DateTime::parse_from_rfc3339(line.split(' ').next().unwrap_or_default());
+    let starts = starts.map(|line| Ok(time(line)?.timestamp_micros()));
+    let starts: Vec<i64> = starts.collect::<anyhow::Result<_>>()?;
+    anyhow::ensure!(!starts.is_empty(), "its error log tells of no rescue");
+    let script = format!(
+        "{} --base64-output=decode-rows /srv/data/binlog.[0-9]* | \
+         sed -n 's/^# immediate_commit_timestamp=\\([0-9]*\\).*/\\1/p'",
+        Install::ensure()?.program("mysqlbinlog").display()
+    );
+    let commits = String::from_utf8(host.run_within(SOON, "sh", &["-c", &script], &[])?.stdout)?;
+    let commits: Vec<i64> = commits.lines().map(str::parse).collect::<Result<_, _>>()?;
+    let part = |commit: &i64| starts.partition_point(|start| start <= commit);
+    let parts = commits.chunk_by(|one, next| part(one) == part(next)).filter(|it| part(&it[0]) > 0);
+    Ok(parts.map(|commits| (commits[0], commits[commits.len() - 1])).collect())
 }
 
 fn largest_resident(pid: u32) -> anyhow::Result<f64> {

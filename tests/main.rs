@@ -12,6 +12,7 @@ mod cases {
     mod clusters;
     mod crowd;
     mod damage;
+    mod data;
     mod disk;
     mod exits;
     mod failover;
@@ -28,7 +29,6 @@ mod cases {
     mod modes;
     mod mysql5;
     mod names;
-    mod node;
     mod operator;
     mod places;
     mod quorum;
@@ -40,7 +40,7 @@ mod cases {
     mod stopped;
     mod storm;
     mod switchover;
-    mod tails;
+    mod table;
     mod turnstile;
     mod upgrade;
 }

@@ -468,7 +468,7 @@ pub struct StepDocument {
 /// How far a step is.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ProgressDocument {
-    /// `bytes_read`, `bytes_brought` or `transactions`.
+    /// `bytes_read`, `bytes_brought`, `transactions` or, without GTIDs, `bytes_executed`.
     pub unit: String,
     /// So many are through.
     pub done: u64,

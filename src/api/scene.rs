@@ -341,7 +341,7 @@ impl Story {
         let first = self.last_step() - 2;
         self.step(first, done(4990, 5000), 8_300, Some(9_100));
         let why = "connect to db3: no answer within 1000 ms".to_owned();
-        self.step(first + 1, StepOutcome::Failed { why }, 1_000_000, Some(1_001_000));
+        self.step(first + 1, StepOutcome::failed(why), 1_000_000, Some(1_001_000));
         let step = StepId { epoch, seq: first + 2 };
         self.tell(Command::BeginStep { cluster: app1(), step });
         self.term = 5;
@@ -545,6 +545,7 @@ pub fn primary(uuid: &str, executed: GtidSet) -> ServerFacts {
         replica: None,
         rescue: None,
         rescued_to: None,
+        settings: Default::default(),
         log_end: None,
         relay_log: "/var/lib/mysql/relay".into(),
         semi_sync: Some(SemiSync {

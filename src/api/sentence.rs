@@ -6,8 +6,8 @@ use conclave_core::{
     decide::ClusterView,
     model::{
         Actor, Amount, Answer, Attempt, Cause, DiskLog, Doubt, Evidence, Findings, GtidSet,
-        Hearing, LogPiece, Micros, Mono, Outcome, Refusal, Regime, ServerName, Stage, StepEvidence,
-        StepKind, StepOutcome, StepRecord, Tally, Unit, Vip,
+        Hearing, LogPiece, Mono, Outcome, Progress, Refusal, Regime, ServerName, Stage,
+        StepEvidence, StepKind, StepOutcome, StepRecord, Tally, Unit, Vip,
     },
     state::Planned,
 };
@@ -288,25 +288,23 @@ pub fn step(record: &StepRecord) -> StepDocument {
 
 /// A step that may be under way, with how far it is.
 pub fn live_step(record: &StepRecord, seen: &ClusterView, now: Mono) -> StepDocument {
-    let amount = seen.amounts.get(&record.id);
-    let progress = amount.map(|(since, amount)| progress(*amount, now.since(*since)));
+    let progress = seen.amounts.get(&record.id).map(|it| progress(it, now));
     StepDocument { progress, ..step(record) }
 }
 
-fn progress(amount: Amount, took: Micros) -> ProgressDocument {
-    let Amount { unit, done, of } = amount;
-    let rest = of.filter(|_| done > 0 && took.0 > 0).map(|of| of.saturating_sub(done));
-    let left_us = rest.map(|rest| u128::from(rest) * u128::from(took.0) / u128::from(done));
+fn progress(progress: &Progress, now: Mono) -> ProgressDocument {
+    let Amount { unit, done, of } = progress.amount;
     ProgressDocument {
         unit: match unit {
             Unit::BytesRead => "bytes_read",
             Unit::BytesBrought => "bytes_brought",
             Unit::Transactions => "transactions",
+            Unit::BytesExecuted => "bytes_executed",
         }
         .into(),
         done,
         of,
-        left_s: left_us.and_then(|left| u64::try_from(left.div_ceil(1_000_000)).ok()),
+        left_s: progress.left(now).map(|left| left.0.div_ceil(1_000_000)),
     }
 }
 
@@ -327,7 +325,7 @@ pub fn outcome_text(outcome: &StepOutcome) -> String {
         StepOutcome::FoundDone { evidence } => {
             format!("nothing to do: {}", step_evidence(evidence))
         }
-        StepOutcome::Failed { why } => format!("failed: {why}"),
+        StepOutcome::Failed { why, .. } => format!("failed: {why}"),
         StepOutcome::Unknown { why } => format!("not known whether it worked: {why}"),
     }
 }

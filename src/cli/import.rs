@@ -183,6 +183,8 @@ fn place(application: &Application, server: &Server) -> Place {
             service: None,
             script_host: None,
             pid_file: None,
+            may_lag: false,
+            may_be_left_behind: false,
             admin_account: None,
         },
     }

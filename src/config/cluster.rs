@@ -121,6 +121,8 @@ struct Defaults {
     rack: Option<String>,
     promotion: Option<PromotionRule>,
     acker: Option<bool>,
+    may_lag: Option<bool>,
+    may_be_left_behind: Option<bool>,
     replication_account: Option<String>,
     data_dir: Option<String>,
     log_bin: Option<String>,
@@ -193,6 +195,8 @@ fn common(section: &Section<'_, '_>) -> Defaults {
         rack: section.text("rack"),
         promotion: section.choice("promotion", &PROMOTION_WORDS),
         acker: section.flag("acker"),
+        may_lag: section.flag("may_lag"),
+        may_be_left_behind: section.flag("may_be_left_behind"),
         replication_account: section.text("replication_account"),
         data_dir: section.text("data_dir"),
         log_bin: section.text_or_empty("log_bin"),
@@ -236,6 +240,8 @@ fn server(section: &Section<'_, '_>, defaults: &Defaults) -> ServerDefinition {
         port: u16::try_from(port).unwrap_or(3306),
         rack,
         promotion: own.promotion.or(defaults.promotion).unwrap_or_default(),
+        may_lag: own.may_lag.or(defaults.may_lag).unwrap_or(false),
+        may_be_left_behind: own.may_be_left_behind.or(defaults.may_be_left_behind).unwrap_or(false),
         acker: own.acker.or(defaults.acker).unwrap_or(true),
         replication_account: account.unwrap_or_else(|| lacks("replication_account")),
         ssh,
@@ -424,6 +430,9 @@ fn policy(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Policy 
             .choice("primary_restarted", &restarts)
             .unwrap_or(usual.primary_restarted),
         promoted: section.choice("promoted", &promoted).unwrap_or(usual.promoted),
+        candidates_in_order: section
+            .flag("candidates_in_order")
+            .unwrap_or(usual.candidates_in_order),
         rejoin: section.flag("rejoin").unwrap_or(usual.rejoin),
         dead_acker: section.choice("dead_acker", &dead).unwrap_or(usual.dead_acker),
         dead_acker_ms: millis("dead_acker_ms", usual.dead_acker_ms),
@@ -461,6 +470,12 @@ pub fn to_toml(definition: &ClusterDefinition) -> String {
             server.acker,
             quoted(&server.replication_account)
         );
+        if server.may_lag {
+            out += "may_lag = true\n";
+        }
+        if server.may_be_left_behind {
+            out += "may_be_left_behind = true\n";
+        }
         if !server.data_dir.is_empty() {
             out += &format!("data_dir = {}\n", quoted(&server.data_dir));
         }

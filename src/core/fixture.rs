@@ -12,7 +12,7 @@ use crate::{
         Actor, Answer, Applier, Attempt, Backing, Ballot, BinlogServer, Boot, Cause,
         ClusterDefinition, CountedBallot, Election, Epoch, Evidence, GtidSet, Guard, Hearing,
         Inbound, Lease, LinkOptions, LogPoint, ManagerId, Micros, Millis, Mode, Mono, Nonce,
-        Observation, Opening, Policy, PromotionRule, Receiver, ReplicaFacts, SemiSync,
+        Observation, Obstacle, Opening, Policy, PromotionRule, Receiver, ReplicaFacts, SemiSync,
         ServerDefinition, ServerFacts, ServerName, SshTarget, StepEvidence, StepId, StepOutcome,
         Tally, Term, Vip,
     },
@@ -66,6 +66,8 @@ fn server(number: u64) -> ServerDefinition {
         service: None,
         script_host: None,
         pid_file: None,
+        may_lag: false,
+        may_be_left_behind: false,
         admin_account: None,
     }
 }
@@ -284,7 +286,12 @@ pub fn met(executed: &GtidSet) -> StepOutcome {
 }
 
 pub fn failed() -> StepOutcome {
-    StepOutcome::Failed { why: "a test".into() }
+    StepOutcome::failed("a test".into())
+}
+
+/// A run that failed at that.
+pub fn failed_at(obstacle: Obstacle) -> StepOutcome {
+    StepOutcome::Failed { why: "a test".into(), obstacle: Some(obstacle) }
 }
 
 /// db2 elected, db3 acknowledges, nothing to catch up.
@@ -375,6 +382,7 @@ pub fn primary_facts(server: u64, executed: GtidSet) -> ServerFacts {
         replica: None,
         rescue: None,
         rescued_to: None,
+        settings: Default::default(),
         log_end: None,
         relay_log: "/data/relay".into(),
         semi_sync: Some(SemiSync {

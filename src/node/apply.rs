@@ -4,11 +4,13 @@
 //!   files -> one file, verified -> mysqlbinlog | mysql -> server
 //! ```
 //! Both programs' ends are seen, and what they complain of: mysqlbinlog ends with success behind a
-//! torn end. With GTIDs, applying again what is there already changes nothing.
+//! torn end. With GTIDs, applying again what is there already changes nothing. Servers without them, and
+//! MariaDB, would execute it again: for these a note in the working directory refuses the same events.
 
 use std::{
+    collections::BTreeMap,
     fs,
-    io::Read,
+    io::{self, Read},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
@@ -26,8 +28,10 @@ use crate::binlog::{Chain, Family, FileFault, LogFile, Selection, Sink, Span, he
 
 /// The most of what a program complained of that is shown.
 const COMPLAINT: usize = 4096;
-/// The server has no such variable.
-const UNKNOWN_VARIABLE: u16 = 1193;
+/// What a server's settings have to be meanwhile, if it has them: privileged sessions write, and the events of one
+/// statement come as one packet.
+const MEANWHILE: [(&str, &str); 2] =
+    [("super_read_only", "OFF"), ("max_allowed_packet", "1073741824")];
 
 /// What is to be done.
 #[derive(Clone, Debug)]
@@ -73,9 +77,20 @@ pub enum ApplyError {
         /// The events.
         file: PathBuf,
     },
-    /// It was applied, and the server was left open.
-    #[error("super_read_only is OFF and should be ON: {cause}")]
+    /// The server would execute them again. Nothing was applied.
+    #[error(
+        "these events were given to this server before, and it would execute them again; if it has none \
+         of them, remove {} and repeat this", note.display()
+    )]
+    Twice {
+        /// What tells so.
+        note: PathBuf,
+    },
+    /// It was applied, and the server's settings are not as they were.
+    #[error("its settings were not put back ({cause}): say {sql}")]
     LeftOpen {
+        /// What puts them back.
+        sql: String,
         /// Why.
         cause: mysql_async::Error,
     },
@@ -94,11 +109,29 @@ impl Apply {
             tool::binlog_tool(self.bindir.as_deref(), family)?,
             tool::client(self.bindir.as_deref(), family)?,
         );
-        let was_closed = self.open_server().await?;
-        let applied = self.pipe(&programs.0, &programs.1, &to).await;
-        if was_closed {
-            self.close_server().await?;
+        let settings = self.settings().await?;
+        let note = self.note(&settings, &to)?;
+        if let Some(note) = note.clone().filter(|note| note.exists()) {
+            // It is made of files that are still there.
+            drop(fs::remove_file(&to));
+            return Err(ApplyError::Twice { note });
         }
+        let changed = MEANWHILE.into_iter().filter_map(|(name, wanted)| {
+            let found = settings.get(name).filter(|found| *found != wanted)?;
+            Some((format!("GLOBAL {name} = {wanted}"), format!("GLOBAL {name} = {found}")))
+        });
+        let (there, back): (Vec<_>, Vec<_>) = changed.unzip();
+        let what = "make the server ready";
+        self.set(&there).await.map_err(|cause| ApplyError::Sql { what, cause })?;
+        let applied = async {
+            if let Some(note) = &note {
+                NewFile::begin(note)?.finish()?;
+            }
+            self.pipe(&programs.0, &programs.1, &to).await
+        };
+        let applied = applied.await;
+        let sql = format!("SET {}", back.join(", "));
+        self.set(&back).await.map_err(|cause| ApplyError::LeftOpen { sql, cause })?;
         applied?;
         fs::remove_file(&to)
             .map_err(|cause| io_error(format!("remove {}", to.display()), cause))?;
@@ -140,32 +173,43 @@ impl Apply {
         Ok(Some((family, bytes)))
     }
 
-    async fn connect(&self) -> Result<Conn, ApplyError> {
-        let opened = Conn::new(self.login.options()).await;
-        opened.map_err(|cause| ApplyError::Sql { what: "connect", cause })
-    }
-
-    /// Lets privileged sessions write, and tells whether they could not before.
-    async fn open_server(&self) -> Result<bool, ApplyError> {
-        let mut conn = self.connect().await?;
+    /// Those of the server's settings that matter here, and that it has.
+    async fn settings(&self) -> Result<BTreeMap<String, String>, ApplyError> {
         let sql = |what| move |cause| ApplyError::Sql { what, cause };
-        let is_closed = match conn.query_first("SELECT @@GLOBAL.super_read_only").await {
-            Ok(value) => value.unwrap_or(false),
-            Err(mysql_async::Error::Server(error)) if error.code == UNKNOWN_VARIABLE => false,
-            Err(cause) => return Err(sql("read super_read_only")(cause)),
-        };
-        if is_closed {
-            let set = conn.query_drop("SET GLOBAL super_read_only = OFF").await;
-            set.map_err(sql("switch super_read_only off"))?;
-        }
+        let mut conn = Conn::new(self.login.options()).await.map_err(sql("connect"))?;
+        let ask = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
+                   ('super_read_only', 'max_allowed_packet', 'gtid_mode', 'server_id')";
+        let rows: Vec<(String, String)> =
+            conn.query(ask).await.map_err(sql("read its settings"))?;
         conn.disconnect().await.map_err(sql("log out"))?;
-        Ok(is_closed)
+        Ok(rows.into_iter().collect())
     }
 
-    async fn close_server(&self) -> Result<(), ApplyError> {
-        let mut conn = self.connect().await?;
-        let set = conn.query_drop("SET GLOBAL super_read_only = ON").await;
-        set.map_err(|cause| ApplyError::LeftOpen { cause })
+    async fn set(&self, assignments: &[String]) -> Result<(), mysql_async::Error> {
+        if assignments.is_empty() {
+            return Ok(());
+        }
+        let mut conn = Conn::new(self.login.options()).await?;
+        conn.query_drop(format!("SET {}", assignments.join(", "))).await?;
+        conn.disconnect().await
+    }
+
+    /// The file that is there once this server was given these events; `None`: it passes over what it has.
+    fn note(
+        &self,
+        settings: &BTreeMap<String, String>,
+        events: &Path,
+    ) -> Result<Option<PathBuf>, DiskError> {
+        let setting = |name: &str| settings.get(name).map_or("", String::as_str);
+        if setting("gtid_mode") == "ON" {
+            return Ok(None);
+        }
+        let mut sum = crc32c::Crc32cWriter::new(io::sink());
+        let read = fs::File::open(events).and_then(|mut file| io::copy(&mut file, &mut sum));
+        let bytes = read.map_err(|cause| io_error(format!("read {}", events.display()), cause))?;
+        let name =
+            format!("conclave-applied.{}.{bytes}-{:08x}", setting("server_id"), sum.crc32c());
+        Ok(Some(self.workdir.join(name)))
     }
 
     async fn pipe(&self, reader: &Path, client: &Path, events: &Path) -> Result<(), ApplyError> {
@@ -198,8 +242,8 @@ impl Apply {
         };
         // Each complains into its own pipe; whoever is not heard stands still.
         let ended = std::thread::scope(|scope| {
-            let other = scope.spawn(|| hear(client, applying));
-            let one = hear(reader, reading);
+            let other = scope.spawn(|| hear(client, applying, &["ERROR"]));
+            let one = hear(reader, reading, &["ERROR", "WARNING"]);
             [Ok(one), other.join()]
         });
         let mut complaints = Vec::new();
@@ -217,16 +261,16 @@ impl Apply {
     }
 }
 
-/// Waits for a program's end, and takes what it complains of for a failure.
-fn hear(program: &Path, mut child: Child) -> Result<(), String> {
+/// Waits for a program's end, and takes a line that begins with one of those words for a failure. A client warns
+/// of how it has logged in, a reader of what it has left out.
+fn hear(program: &Path, mut child: Child, words: &[&str]) -> Result<(), String> {
     let mut said = Vec::new();
     if let Some(mut stderr) = child.stderr.take() {
         let _ = stderr.read_to_end(&mut said);
     }
     let said = String::from_utf8_lossy(&said);
     let ended = child.wait().map_err(|error| format!("wait for {}: {error}", program.display()))?;
-    let is_odd =
-        |line: &str| line.starts_with("ERROR") || line.to_uppercase().starts_with("WARNING");
+    let is_odd = |line: &str| words.iter().any(|word| line.to_uppercase().starts_with(word));
     // One that was told to stop by the other's end has nothing of its own to say.
     if ended.success() && !said.lines().any(is_odd) {
         return Ok(());
@@ -290,7 +334,7 @@ mod tests {
         let run = |script: &str| {
             let mut command = Command::new("sh");
             command.args(["-c", script]).stderr(Stdio::piped());
-            hear(Path::new("sh"), command.spawn().unwrap())
+            hear(Path::new("sh"), command.spawn().unwrap(), &["WARNING"])
         };
         assert_eq!(run("true"), Ok(()));
         assert_eq!(run("echo a note >&2"), Ok(()));

@@ -406,7 +406,7 @@ fn log_end(end: &step::End, what: &str) {
         step::End::Recorded(StepOutcome::FoundDone { .. }) => {
             tracing::info!("{what}: found done");
         }
-        step::End::Recorded(StepOutcome::Failed { why }) => tracing::warn!("{what}: {why}"),
+        step::End::Recorded(StepOutcome::Failed { why, .. }) => tracing::warn!("{what}: {why}"),
         step::End::Recorded(StepOutcome::Unknown { why }) => {
             tracing::warn!("{what}: outcome unknown: {why}");
         }

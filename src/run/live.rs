@@ -18,7 +18,8 @@ use conclave_core::{
     model::{
         Amount, Answer, Attempt, Ballot, Boot, ClusterDefinition, ClusterName, CountedBallot,
         Evidence, GtidSet, Hearing, ManagerId, MhaScript, Micros, Millis, Mono, Nonce, Observation,
-        Outcome, Policy, Route, ServerName, StepId, StepOutcome, Survey, Tally, Term, Vip,
+        Outcome, Policy, Progress, Route, ServerName, StepId, StepOutcome, Survey, Tally, Term,
+        Vip,
     },
     ports::Place,
     state::{ClusterState, GroupState},
@@ -612,9 +613,8 @@ impl Live {
     pub fn moved(&self, cluster: &ClusterName, step: StepId, amount: Amount, now: Mono) {
         self.with(cluster, |seen| {
             seen.view.progress_at = now;
-            let before = seen.view.amounts.get(&step).filter(|(_, it)| it.unit == amount.unit);
-            let since = before.map_or(now, |(since, _)| *since);
-            seen.view.amounts.insert(step, (since, amount));
+            let progress = Progress::after(seen.view.amounts.get(&step), amount, now);
+            seen.view.amounts.insert(step, progress);
         });
     }
 

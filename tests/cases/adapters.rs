@@ -240,6 +240,8 @@ fn place(server: &str) -> Place {
             service: None,
             script_host: None,
             pid_file: None,
+            may_lag: false,
+            may_be_left_behind: false,
             admin_account: None,
         },
     }

@@ -7,7 +7,8 @@ use conclave_lab::{Group, Host};
 use serde_json::Value;
 
 use super::{
-    rescue::{self, asynchronous},
+    data,
+    rescue::asynchronous,
     stand::{self, SOON},
 };
 
@@ -48,8 +49,8 @@ fn newest_two(host: &Host) -> [String; 2] {
 fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once_it_can() {
     let lab = stand::lab();
     let group = asynchronous(&lab, "fenced", &POLICY);
-    let db1 = rescue::tail(&lab);
-    let before = rescue::state(&db1);
+    let db1 = data::tail(&lab);
+    let before = data::state(&db1);
     paused(&group, || db1.kill_mysqld().unwrap());
     let [older, newest] = newest_two(&db1);
     let first_byte =
@@ -91,5 +92,5 @@ fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once
     wait_said(&group, "found no index file in");
     paused(&group, || apply(&text));
     let primary = stand::new_primary(&group, "db1");
-    assert_eq!(rescue::state(&lab.host(&primary).unwrap()), before);
+    assert_eq!(data::state(&lab.host(&primary).unwrap()), before);
 }

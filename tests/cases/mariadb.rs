@@ -7,7 +7,7 @@ use std::time::Duration;
 use conclave_lab::{Group, GroupSpec, Host, Lab, LabSpec, Writer, WriterSpec, lost_acked, mariadb};
 
 use super::{
-    modes, rescue,
+    modes,
     stand::{self, SOON},
     switchover::{candidate_hangs, equal, leaders_are_killed, signal, struck, switched},
 };
@@ -117,31 +117,6 @@ fn mariadb_that_comes_back_open_is_made_read_only_and_its_clients_are_cut() {
     stand::wait("its client to be cut", || client.sql(SOON, "SELECT 1").is_err());
 }
 
-#[test]
-#[ignore = "needs MariaDB: run it by hand"]
-fn rows_that_only_a_dead_mariadb_had_are_on_all_servers_after_the_failover() {
-    let lab = lab();
-    let group = stand::group_in(&lab, "fenced", &["last_failover_minutes = 0"]);
-    rescue::tail_of_the_dead_primary_is_on_all_servers(&lab, &group);
-}
-
-/// What is executed is not brought again: MariaDB would not pass over it.
-#[test]
-#[ignore = "needs MariaDB: run it by hand"]
-fn rescue_of_a_mariadb_that_runs_into_a_conflicting_row_goes_on_where_it_ended_each_time() {
-    let lab = lab();
-    let group = stand::group_in(&lab, "fenced", &[]);
-    let none = "DO 0";
-    rescue::rescue_ends_at_a_conflicting_row(&lab, &group, (none, none), "mariadb-binlog");
-}
-
-#[test]
-#[ignore = "needs MariaDB: run it by hand"]
-fn torn_end_of_a_mariadbs_log_is_left_out_and_told() {
-    let lab = lab();
-    rescue::torn_end_is_left_out(&lab, &stand::group_in(&lab, "fenced", &[]));
-}
-
 /// Nobody tells what a replica has received that follows by file and position. The one that has it all is
 /// late with it, the other has less, and the primary is out of reach with its disk.
 #[test]
@@ -156,8 +131,7 @@ fn mariadb_by_position_that_received_the_most_applies_it_before_anybody_is_chose
     let (db1, db3) = (lab.host("db1").unwrap(), lab.host("db3").unwrap());
     // db2 would be chosen of two equal ones.
     lab.split("db1", "db2").unwrap();
-    let mut lock = db3.session().unwrap();
-    lock.sql(SOON, "LOCK TABLES app.w READ").unwrap();
+    let lock = stand::hold(&db3, "app.w");
     let rows = |n: u32| format!("INSERT INTO app.w (id, v) VALUES ({n}, 'late'); ");
     db1.sql(&(1..=50).map(rows).collect::<String>()).unwrap();
     let position =

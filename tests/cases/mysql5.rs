@@ -5,21 +5,11 @@ use conclave_lab::{Host, Lab, LabSpec, mysql5};
 
 use super::{
     mariadb::{handed_over_and_back, link},
-    modes, places, rescue, stand,
+    modes, stand,
 };
-
-/// 5.6 refuses large values otherwise.
-const LOG_SIZE: &str = "innodb_log_file_size=16M";
 
 fn six() -> Lab {
     mysql5::up_replicated(mysql5::Five::Six, LabSpec::default()).expect("bring the lab up")
-}
-
-/// Without GTIDs.
-fn by_place(five: mysql5::Five) -> Lab {
-    let my_cnf = ["gtid_mode=OFF", "enforce_gtid_consistency=OFF", LOG_SIZE];
-    let my_cnf = my_cnf.map(str::to_owned).to_vec();
-    mysql5::up_replicated(five, LabSpec { my_cnf, ..LabSpec::default() }).expect("bring the lab up")
 }
 
 fn seven() -> Lab {
@@ -81,38 +71,6 @@ fn fenced_server_of_five_seven_killed_under_writes_is_judged_when_it_is_back() {
 fn server_of_five_seven_is_handed_over_and_back_under_writes_of_a_privileged_account() {
     // Its only applier cannot follow a client that never pauses if it syncs each transaction by itself.
     handed_over_and_back(&seven_with(&["sync_binlog=0", "sync_relay_log=0"]));
-}
-
-#[test]
-#[ignore = "needs MySQL 5.7: run it by hand"]
-fn rows_that_only_a_dead_server_of_five_seven_had_are_on_all_servers_after_the_failover() {
-    // As it is by default: only tables hold the state of more than one channel.
-    let files = ["master_info_repository=FILE", "relay_log_info_repository=FILE"];
-    let lab = seven_with(&files);
-    let group = stand::group_in(&lab, "fenced", &["last_failover_minutes = 0"]);
-    rescue::tail_of_the_dead_primary_is_on_all_servers(&lab, &group);
-}
-
-/// It has no channel for that beside its own.
-#[test]
-#[ignore = "needs MySQL 5.6: run it by hand"]
-fn rows_that_only_a_dead_server_of_five_six_had_are_on_all_servers_after_the_failover() {
-    let spec = LabSpec { my_cnf: vec![LOG_SIZE.into()], ..LabSpec::default() };
-    let lab = mysql5::up_replicated(mysql5::Five::Six, spec).expect("bring the lab up");
-    let group = stand::group_in(&lab, "fenced", &["last_failover_minutes = 0"]);
-    rescue::tail_of_the_dead_primary_is_on_all_servers(&lab, &group);
-}
-
-#[test]
-#[ignore = "needs MySQL 5.6: run it by hand"]
-fn servers_of_five_six_without_gtids_that_are_behind_get_it_all() {
-    places::replicas_that_are_behind_get_it_all(&by_place(mysql5::Five::Six));
-}
-
-#[test]
-#[ignore = "needs MySQL 5.7: run it by hand"]
-fn servers_of_five_seven_without_gtids_that_are_behind_get_it_all() {
-    places::replicas_that_are_behind_get_it_all(&by_place(mysql5::Five::Seven));
 }
 
 /// Semi-synchronous replication by the plugins' old names.

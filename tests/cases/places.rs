@@ -3,18 +3,18 @@
 
 use std::time::Duration;
 
-use conclave_lab::{Group, Host, Lab, LabSpec, WRITER_VIP, Writer, WriterSpec, change_source};
+use conclave_lab::{Host, Lab, LabSpec, WRITER_VIP, Writer, WriterSpec, change_source};
 use serde_json::{Value, json};
 
 use super::{
+    data::{insert, state},
     names,
-    rescue::{state, tail},
     stand::{self, SOON},
     switchover::{struck_with, switched, text},
 };
 
 /// db1 takes writes, the others follow it from the place where they all began.
-pub fn lab() -> Lab {
+fn lab() -> Lab {
     lab_with(LabSpec::default())
 }
 
@@ -40,17 +40,8 @@ fn follow(replica: &Host, source: &Host) {
     replica.sql(&format!("STOP REPLICA; {change}; START REPLICA")).unwrap();
 }
 
-pub fn insert(host: &Host, ids: std::ops::Range<u32>) {
-    let row = |id: u32| format!("INSERT INTO app.t (id, v) VALUES ({id}, 'x'); ");
-    host.sql_within(SOON, &ids.map(row).collect::<String>()).unwrap();
-}
-
 fn count(host: &Host) -> String {
     host.sql_value("SELECT COUNT(*) FROM app.t").unwrap_or_default()
-}
-
-fn report(group: &Group<'_>) -> String {
-    group.expect("m1", &["report", "app1"]).expect("the report")
 }
 
 /// Twice in a row, so that the last one follows a log that it has never seen before; then a former primary
@@ -123,70 +114,17 @@ fn master_without_gtids_that_was_dead_before_the_command_is_replaced_and_its_las
     assert_eq!([count(&db2), count(&db3)], ["100", "100"], "{said}");
 }
 
-#[test]
-fn replicas_without_gtids_that_are_behind_get_it_all_from_the_dead_primarys_disk() {
-    replicas_that_are_behind_get_it_all(&lab());
-}
-
-/// db3 lacks more than db2, and both lack the tail; the log was rotated behind each of them. On servers of any
-/// release.
-pub fn replicas_that_are_behind_get_it_all(lab: &Lab) {
-    let group = stand::group_in(lab, "fenced", &[]);
-    let [db1, db2, db3] = ["db1", "db2", "db3"].map(|name| lab.host(name).unwrap());
-    insert(&db1, 0..100);
-    stand::wait("db3 to have some", || count(&db3) == "100");
-    lab.split("db1", "db3").unwrap();
-    insert(&db1, 100..200);
-    db1.sql("FLUSH BINARY LOGS").unwrap();
-    insert(&db1, 200..300);
-    stand::wait("db2 to have more", || count(&db2) == "300");
-    tail(lab);
-    let before = state(&db1);
-    assert!(before.starts_with("601 rows"), "{before}");
-    db1.kill_mysqld().unwrap();
-    let primary = stand::new_primary(&group, "db1");
-    assert_eq!(state(&lab.host(&primary).unwrap()), before);
-    for replica in [&db2, &db3] {
-        stand::wait("the tail on the replicas", || state(replica) == before);
-    }
-    let said = report(&group);
-    assert!(said.contains("from the disk of db1"), "{said}");
-    let new = lab.host(&primary).unwrap();
-    insert(&new, 300..400);
-    for replica in [&db2, &db3] {
-        stand::wait("the replicas to follow", || count(replica) == "400");
-    }
-}
-
-#[test]
-fn without_the_disk_the_replica_that_has_most_is_promoted_and_brings_the_other_level() {
-    let lab = lab();
-    let group = stand::group_in(&lab, "best_effort", &[]);
-    let [db1, db2, db3] = ["db1", "db2", "db3"].map(|name| lab.host(name).unwrap());
-    insert(&db1, 0..50);
-    stand::wait("db2 to have some", || count(&db2) == "50");
-    // As MHA wants it: there are several that hold what db2 lacks.
-    db3.sql("SET GLOBAL relay_log_purge = OFF").unwrap();
-    lab.split("db1", "db2").unwrap();
-    insert(&db1, 50..75);
-    db1.sql("FLUSH BINARY LOGS").unwrap();
-    insert(&db1, 75..100);
-    stand::wait("db3 to have it all", || count(&db3) == "100");
-    lab.isolate("db1").unwrap();
-    assert_eq!(stand::new_primary(&group, "db1"), "db3");
-    let said = report(&group);
-    assert_eq!(state(&db2), state(&db3), "from the relay logs of db3: {said}");
-    assert!(said.contains("db2 receives what it lacks from db3"), "{said}");
-    insert(&db3, 100..200);
-    stand::wait("db2 to follow", || count(&db2) == "200");
-}
-
 /// The one that has more has purged its own, as servers do with what they have applied.
 #[test]
-fn without_the_disk_and_relay_logs_the_replica_that_has_less_is_left_behind() {
+fn without_the_disk_and_relay_logs_the_replica_that_has_less_is_left_behind_if_it_may_be() {
     let lab = lab();
     let group = stand::group_in(&lab, "best_effort", &[]);
     let [db1, db3] = ["db1", "db3"].map(|name| lab.host(name).unwrap());
+    let file = group.write_cluster("", &[]).unwrap();
+    let text = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(&file, text.replace("[defaults]", "[defaults]\nmay_be_left_behind = true"))
+        .unwrap();
+    group.expect("m1", &["cluster", "apply", &file.display().to_string()]).unwrap();
     // db2 would be chosen of two equal ones.
     lab.split("db1", "db2").unwrap();
     insert(&db1, 0..100);

@@ -6,7 +6,7 @@ use std::{
 };
 
 use conclave_lab::{
-    Group, GroupSpec, History, Host, Lab, LabSpec, Writer, WriterSpec, lost_acked, now_us,
+    Group, GroupSpec, History, Host, Lab, LabSpec, Session, Writer, WriterSpec, lost_acked, now_us,
 };
 use serde_json::Value;
 
@@ -196,4 +196,18 @@ pub fn wait_quickly(what: &str, is_so: impl FnMut() -> bool) {
 /// The machine's monotonic clock.
 pub fn now() -> u64 {
     now_us()
+}
+
+/// Nobody writes to that table there until this is dropped.
+pub fn hold(host: &Host, table: &str) -> Session {
+    let mut session = host.session().expect("log in");
+    session.sql(SOON, &format!("LOCK TABLES {table} READ")).expect("lock it");
+    session
+}
+
+/// Waits until an applier has come to the table that is held.
+pub fn wait_held(host: &Host) {
+    let sql = "SELECT COUNT(*) > 0 FROM information_schema.processlist \
+               WHERE STATE LIKE 'Waiting for table%lock'";
+    wait("an applier to come to the table", || host.sql_value(sql).is_ok_and(|it| it == "1"));
 }

@@ -294,7 +294,7 @@ impl Shared {
         let wanted = || format!("look at {}", target.label);
         let mut eye = Eye::default();
         if let Some(mut idle) = self.take_idle(place) {
-            let seen = idle.eye.see(&mut idle.wire, sight, standing_deadline(deadline)).await;
+            let seen = idle.eye.watch(&mut idle.wire, sight, standing_deadline(deadline)).await;
             if seen.is_ok() || !idle.wire.is_broken() {
                 self.put_idle(place, idle.wire, idle.eye);
                 return seen.map_err(|fault| fault.not_done(&wanted()));
@@ -304,7 +304,7 @@ impl Shared {
         let opened = Wire::open(&target, deadline).await;
         let mut wire = opened
             .map_err(|fault: Fault| fault.not_done(&format!("connect to {}", target.label)))?;
-        let seen = eye.see(&mut wire, sight, deadline).await;
+        let seen = eye.watch(&mut wire, sight, deadline).await;
         let facts = seen.map_err(|fault| fault.not_done(&wanted()))?;
         self.put_idle(place, wire, eye);
         Ok(facts)

@@ -102,6 +102,10 @@ pub(super) struct Eye {
     is_narrow: bool,
     seldom: Option<(Mono, Seldom)>,
     settled: Option<Settled>,
+    /// The reply about a replica's settings, and when it was asked.
+    settings: Option<(Mono, Vec<Vec<Row>>)>,
+    /// What its binary log leaves out, and over which connection it said so: only a restart changes it.
+    binlog_filters: Option<(u32, String)>,
 }
 
 /// What a reply lacks or holds against the rules.
@@ -118,8 +122,47 @@ impl Eye {
         self.see(wire, Sight::Whole, deadline).await
     }
 
+    /// Looks as one does who watches it. Steps do not ask their own server for the status of its binary log, which
+    /// waits for commits under way.
+    pub(super) async fn watch(
+        &mut self,
+        wire: &mut Wire,
+        sight: Sight,
+        deadline: Mono,
+    ) -> Result<ServerFacts, Fault> {
+        let mut facts = self.see(wire, sight, deadline).await?;
+        if sight == Sight::Whole && facts.replica.is_some() {
+            let filters = match self.binlog_filters.take() {
+                Some((connection, filters)) if connection == wire.id() => filters,
+                Some(_) | None => {
+                    let dialect = Dialect::of(wire.version()).map_err(Fault::Local)?;
+                    let sets = wire.run(dialect.ask_log_status(), deadline).await?;
+                    dialect.binlog_filters(&sets).map_err(odd)?
+                }
+            };
+            self.binlog_filters = Some((wire.id(), filters.clone()));
+            facts.settings.binlog_filters = filters;
+        }
+        Ok(facts)
+    }
+
+    /// The reply about a replica's settings, of some seconds ago at most.
+    async fn settings(
+        &mut self,
+        wire: &mut Wire,
+        dialect: Dialect,
+        deadline: Mono,
+    ) -> Result<&[Vec<Row>], Fault> {
+        let now = SystemClock.now();
+        let known = match self.settings.take().filter(|(at, _)| now.since(*at) < SELDOM_AGE) {
+            Some(known) => known,
+            None => (now, wire.run(&dialect.ask_settings(), deadline).await?),
+        };
+        Ok(&self.settings.insert(known).1)
+    }
+
     /// Looks. The first look at a server takes another round trip if it lacks a plugin.
-    pub(super) async fn see(
+    async fn see(
         &mut self,
         wire: &mut Wire,
         sight: Sight,
@@ -176,6 +219,10 @@ impl Eye {
                 self.seldom = seldom.map(|seldom| (now, seldom)).or(known);
                 let known = self.seldom.as_ref().map(|(_, seldom)| seldom.clone());
                 let mut facts = dialect.facts(&sets, plugins, known).map_err(odd)?;
+                if sight == Sight::Whole && facts.replica.is_some() {
+                    let settings = self.settings(wire, dialect, deadline).await?;
+                    dialect.tell_settings(&mut facts, &sets, settings).map_err(odd)?;
+                }
                 if let Some(ask) = dialect.ask_places(&facts) {
                     let sets = wire.run(&ask, deadline).await?;
                     dialect.tell_places(&mut facts, &sets).map_err(odd)?;

@@ -18,8 +18,8 @@ use std::{
 };
 
 use conclave_core::{
-    model::{Family, GtidSet, LogPiece, LogPoint, Micros, Rescue, SshTarget},
-    ports::{PortError, RescueOrder, Trouble},
+    model::{Family, LogPiece, LogPoint, Micros, Obstacle, Rescue, SshTarget},
+    ports::{NotBrought, PortError, RescueOrder},
 };
 use tokio::{runtime::Handle, task::JoinHandle, time::timeout};
 
@@ -31,7 +31,7 @@ use super::{
     upload::{self, MAGIC, Upload},
 };
 use crate::binlog::{
-    Chain, FileFault, LogFile, Selection, SourcePoint, Span, Wanted, head, index,
+    Chain, Fault, FileFault, LogFile, Selection, SourcePoint, Span, Wanted, head, index,
     relay::{self, Found},
     relay_shares, select, select_from,
 };
@@ -78,7 +78,7 @@ pub(super) struct Arrived {
 pub struct Bringing {
     pub(super) pieces: Vec<LogPiece>,
     done: Arc<AtomicU64>,
-    task: JoinHandle<Result<Option<Arrived>, PortError>>,
+    task: JoinHandle<Result<Option<Arrived>, NotBrought>>,
 }
 
 impl Drop for Bringing {
@@ -92,9 +92,10 @@ impl Bringing {
         shared: &Arc<Shared>,
         order: RescueOrder,
         patience: Micros,
-    ) -> Result<Self, PortError> {
-        let names = Names::of(&order)?;
-        let (shared, on) = (Arc::clone(shared), target(&order.to)?.clone());
+    ) -> Result<Self, NotBrought> {
+        let names = Names::of(&order).map_err(NotBrought::at_host)?;
+        let (shared, on) =
+            (Arc::clone(shared), target(&order.to).map_err(NotBrought::at_host)?.clone());
         let done = Arc::new(AtomicU64::new(0));
         let (pieces, told) = (order.rescue.pieces.clone(), Arc::clone(&done));
         let task = tokio::spawn(async move {
@@ -112,7 +113,7 @@ impl Bringing {
     pub(super) async fn arrive(
         mut self,
         told: &(dyn Fn(u64) + Send + Sync),
-    ) -> Result<Option<Arrived>, PortError> {
+    ) -> Result<Option<Arrived>, NotBrought> {
         let mut before = 0;
         loop {
             let ended = timeout(REPORT, &mut self.task).await;
@@ -124,7 +125,7 @@ impl Bringing {
             if let Ok(ended) = ended {
                 return ended.unwrap_or_else(|error| {
                     let why = format!("bring a binary log: the task ended: {error}");
-                    Err(PortError::not_done(Trouble::Local, why))
+                    Err(NotBrought { obstacle: Obstacle::Origin, why })
                 });
             }
         }
@@ -135,7 +136,7 @@ impl Bringing {
 pub(super) fn next(order: &RescueOrder) -> RescueOrder {
     let pieces = order.next.clone();
     let bytes: u64 = pieces.iter().map(LogPiece::bytes).sum();
-    let gtids = pieces.iter().fold(GtidSet::empty(), |sum, piece| sum.union(&piece.gtids));
+    let gtids = LogPiece::gtids_of(&pieces);
     RescueOrder {
         to_come: order.to_come.saturating_sub(bytes),
         executed: order.executed.union(&order.rescue.gtids),
@@ -173,13 +174,14 @@ impl Names {
     }
 }
 
-/// MariaDB executes what it is given, or ends with an error at what it has: that is left out. In one
-/// domain the parts hold nothing of that kind, unless a run before this one came half-way.
+/// MariaDB executes what it is given, or ends with an error at what it has: that is left out. In one domain, pieces
+/// whose transactions were counted tell whether they hold anything of that kind.
 fn must_choose(order: &RescueOrder) -> bool {
-    let gtids = &order.rescue.gtids;
+    let Rescue { gtids, pieces, .. } = &order.rescue;
     let domains: BTreeSet<u32> = gtids.newest().map(|(domain, _, _)| domain).collect();
-    order.family == Family::MariaDb
-        && (domains.len() > 1 || !gtids.common(&order.executed).is_empty())
+    let is_new =
+        |it: &LogPiece| !it.gtids.is_empty() && it.gtids.common(&order.executed).is_empty();
+    order.family == Family::MariaDb && (domains.len() > 1 || !pieces.iter().all(is_new))
 }
 
 /// What is taken from a host.
@@ -217,28 +219,37 @@ impl Shared {
         names: &Names,
         patience: Micros,
         told: &(dyn Fn(u64) + Send + Sync),
-    ) -> Result<Option<(u64, String)>, PortError> {
-        let (from, to) = (target(&order.from)?, target(&order.to)?);
+    ) -> Result<Option<(u64, String)>, NotBrought> {
+        let from = target(&order.from).map_err(NotBrought::at_origin)?;
+        let to = target(&order.to).map_err(NotBrought::at_host)?;
         // What counts is what has come to the other side.
         let silent = |_: u64| {};
         let taking = match &order.received_in {
-            Some(base) => self.received(order, base, patience, &silent).await?,
-            None => self.recorded(order, patience, &silent).await?,
+            Some(base) => self.received(order, base, patience, &silent).await,
+            None => self.recorded(order, patience, &silent).await.map(Some),
         };
+        let taking = taking.map_err(NotBrought::at_origin)?.ok_or_else(|| {
+            let (from, wanted) = (session::label(from), &order.rescue.gtids);
+            let why =
+                format!("read the relay logs on {from}: not all of {wanted} is in them any more");
+            NotBrought { obstacle: Obstacle::Purged, why }
+        })?;
         if taking.is_of_places && taking.selection.spans.is_empty() {
             return Ok(None);
         }
         let bytes = taking.selection.bytes() + order.to_come;
         let script = upload::script(names, &order.to.server.data_dir, bytes);
-        let channel = self.start(to, &script, patience).await?;
+        let channel = self.start(to, &script, patience).await.map_err(NotBrought::at_host)?;
         let mut upload = Upload::new(channel, seconds(patience), told);
-        taking.copy(&mut upload).await.map_err(|fault| {
-            let (from, to) = (session::label(from), session::label(to));
-            answered(format!("bring a binary log from {from} to {to}: {fault}"))
-        })?;
-        upload.finish().await.map(Some).map_err(|why| {
-            answered(format!("write {} on {}: {why}", names.upload, session::label(to)))
-        })
+        let refused = |why| {
+            let why = format!("bring a log to {}: {why}", session::label(to));
+            NotBrought { obstacle: Obstacle::Host, why }
+        };
+        match taking.copy(&mut upload).await {
+            Ok(()) => upload.finish().await.map(Some).map_err(refused),
+            Err(FileFault { fault: Fault::Write { why }, .. }) => Err(refused(why)),
+            Err(fault) => Err(NotBrought::at_origin(unreadable(&session::label(from), &fault))),
+        }
     }
 
     /// The pieces of a dead server's binary log.
@@ -258,38 +269,38 @@ impl Shared {
         Ok(Taking { reader, chain, selection, is_of_places: false })
     }
 
-    /// Transactions in the relay logs of a living replica, whose receiver is stopped.
+    /// Transactions in the relay logs of a living replica, whose receiver is stopped; `None`: some are purged.
     async fn received<'a>(
         &self,
         order: &RescueOrder,
         base: &str,
         patience: Micros,
         told: &'a (dyn Fn(u64) + Send + Sync),
-    ) -> Result<Taking<'a>, PortError> {
+    ) -> Result<Option<Taking<'a>>, PortError> {
         let mut place = order.from.clone();
         place.server.log_bin = Some(base.to_owned());
         let label = session::label(target(&place)?);
         let refused = |why: String| answered(format!("read the relay logs on {label}: {why}"));
         let logs = self.list(&place, Mysqld::Any, patience).await?;
-        let log = logs.first().ok_or_else(|| refused(format!("there is no {base}.index")))?;
+        let log = logs.first().ok_or_else(|| refused(format!("there are no files {base}.*")))?;
         let (chain, _) = index::reconcile(&log.lines, &log.files);
         let reader = self.reader(&place, (&log.dir, &[]), patience, told).await?;
         let wanted = &order.rescue.gtids;
         if let Some(ends) = wanted.ends() {
             let found = between(&reader, &chain, ends).await;
             let found = found.map_err(|fault| refused(fault.to_string()))?;
-            let why = || refused(format!("{wanted} is not in them any more"));
-            let selection = found.ok_or_else(why)?;
-            return Ok(Taking { reader, chain, selection, is_of_places: true });
+            return Ok(found.map(|selection| Taking {
+                reader,
+                chain,
+                selection,
+                is_of_places: true,
+            }));
         }
         let selection = select(&reader, &chain, Wanted::Only(wanted)).await;
         let selection = selection.map_err(|fault| refused(fault.to_string()))?;
         // It applies them all the time, and throws away what it has applied.
-        let lacking = wanted.minus(&selection.gtids);
-        match lacking.is_empty() {
-            true => Ok(Taking { reader, chain, selection, is_of_places: false }),
-            false => Err(refused(format!("{lacking} is not in them any more"))),
-        }
+        let is_whole = wanted.is_subset(&selection.gtids);
+        Ok(is_whole.then_some(Taking { reader, chain, selection, is_of_places: false }))
     }
 }
 

@@ -201,9 +201,15 @@ pub(crate) fn script(command: &RemoteCommand) -> String {
         RemoteCommand::Save { data_dir, name, files, extra } => {
             save::script(data_dir, name, files, extra)
         }
-        RemoteCommand::PutRescued { upload, bytes, relay_log, kept, family, has_one_channel } => {
-            rescue::put(upload, *bytes, relay_log, kept, (*family, *has_one_channel))
-        }
+        RemoteCommand::PutRescued {
+            upload,
+            bytes,
+            relay_log,
+            index,
+            kept,
+            family,
+            has_one_channel,
+        } => rescue::put(upload, *bytes, (relay_log, index), kept, (*family, *has_one_channel)),
         RemoteCommand::DropKept { prefix } => rescue::drop_kept(prefix),
     }
 }

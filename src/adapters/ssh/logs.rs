@@ -14,7 +14,9 @@ use std::time::Duration;
 
 use conclave_core::{
     model::{DiskLog, GtidSet, Known, LogPiece, LogPoint, Micros, Mono, SshTarget},
-    ports::{Brought, Logs, Place, PortError, Remote, RemoteCommand, RescueOrder, Trouble},
+    ports::{
+        Brought, Logs, NotBrought, Place, PortError, Remote, RemoteCommand, RescueOrder, Trouble,
+    },
 };
 use tokio::time::timeout;
 
@@ -85,7 +87,18 @@ case $log_bin in
     set -f; IFS=,; set -- $log_bin; unset IFS; set +f
     for dir do set -- "$@" "$dir"*.index; shift; done
     set -- "$@" "$data_dir"/*.index ;;
-  *) set -- "$log_bin.index" ;;
+  *)
+    dir=${log_bin%/*}
+    [ -d "$dir/" ] || { echo "E there is no directory $dir, which log_bin names"; exit 0; }
+    # Its index may have any name (log_bin_index), and be anywhere: then the files tell by their numbers.
+    set -- "$log_bin".[0-9]*
+    if [ -e "$1" ] && [ ! -e "$log_bin.index" ]; then
+      echo "I $log_bin.*"
+      printf 'L %s\n' "$@"
+      echo "D $dir"
+      stat -c 'F %s %n' -- "$@"
+    fi
+    set -- "$log_bin.index" ;;
 esac
 for index in "$@"; do
   [ -e "$index" ] || continue
@@ -272,7 +285,7 @@ async fn find(
     Err(answered(format!(
         "read the binary log on {label}: found {seen} in {}; if it is elsewhere, log_bin in the \
          server's definition says where",
-        place.server.data_dir
+        place.server.log_bin.as_ref().unwrap_or(&place.server.data_dir)
     )))
 }
 
@@ -538,6 +551,7 @@ impl SshPort {
             pieces: pieces(dir, &chain, &found, None),
             purged: GtidSet::empty(),
             read_from: None,
+            transactions: None,
             torn: torn(&chain, &found),
             only_here: found.gtids,
         })
@@ -577,6 +591,7 @@ impl Logs for SshPort {
                 purged: GtidSet::empty(),
                 pieces: pieces(&dir, &chain, &found, Some(uuid)),
                 read_from: Some(from.clone()),
+                transactions: Some(found.transactions),
                 torn: torn(&chain, &found),
             });
         }
@@ -603,6 +618,7 @@ impl Logs for SshPort {
             purged,
             pieces: pieces(&dir, &chain, &found, None),
             read_from: None,
+            transactions: None,
             torn: torn(&chain, &found),
             only_here: found.gtids,
         })
@@ -614,7 +630,7 @@ impl Logs for SshPort {
         ahead: Option<Bringing>,
         patience: Micros,
         told: &(dyn Fn(u64) + Send + Sync),
-    ) -> Result<Option<Brought<Bringing>>, PortError> {
+    ) -> Result<Option<Brought<Bringing>>, NotBrought> {
         let is_asked_for = |it: &Bringing| it.pieces == order.rescue.pieces;
         let bringing = match ahead.filter(is_asked_for) {
             Some(bringing) => bringing,
@@ -626,11 +642,14 @@ impl Logs for SshPort {
             upload: arrived.upload.path.clone(),
             bytes: arrived.bytes,
             relay_log: order.relay_log.clone(),
+            index: order.relay_index.clone(),
             kept: kept.clone(),
             family: order.family,
             has_one_channel: order.has_one_channel,
         };
-        self.run(&order.to, order.token, &command, SystemClock.after(PUT)).await?;
+        self.run(&order.to, order.token, &command, SystemClock.after(PUT))
+            .await
+            .map_err(NotBrought::at_host)?;
         arrived.upload.is_used = true;
         let next = (!order.next.is_empty()).then(|| carry::next(order));
         let ahead = next.map(|next| Bringing::begin(&self.shared, next, patience)).transpose()?;
@@ -654,8 +673,64 @@ pub(super) fn by_path(there: &[Listed]) -> Vec<LogFile> {
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        fs,
+        os::unix::{fs::PermissionsExt, process::CommandExt},
+        process::Command,
+    };
+
     use super::*;
     use crate::binlog::Span;
+
+    /// What a script prints for a login without privileges, where `data` has no log and `logs` has one.
+    fn printed(change: &str, script: &str) -> String {
+        let dir = tempfile::tempdir().unwrap();
+        fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o777)).unwrap();
+        let made = "mkdir data logs; echo x >logs/b.000007; echo $PWD/logs/b.000007 >logs/b.index";
+        let script = format!("{made}; data_dir=$PWD/data; {change}\n{script}");
+        let mut shell = Command::new("/bin/sh");
+        if nix::unistd::geteuid().is_root() {
+            shell.uid(65_534);
+        }
+        let output = shell.args(["-c", &script]).current_dir(&dir).output().unwrap();
+        String::from_utf8(output.stdout).unwrap().replace(dir.path().to_str().unwrap(), "")
+    }
+
+    fn found(change: &str) -> Result<Vec<LogFile>, String> {
+        let logs = listed("list", &printed(change, LIST)).map_err(|error| error.why)?;
+        Ok(logs.iter().flat_map(|log| index::reconcile(&log.lines, &log.files).0.files).collect())
+    }
+
+    #[test]
+    fn log_is_found_in_any_of_several_directories_and_whatever_its_index_is_called() {
+        let file = Ok(vec![LogFile { name: "b.000007".into(), len: 2 }]);
+        assert_eq!(found("log_bin=$PWD/none/,$PWD/logs/"), file);
+        assert_eq!(found("log_bin=$PWD/logs/b"), file);
+        assert_eq!(found("log_bin=$PWD/logs/b; mv logs/b.index other"), file);
+        assert_eq!(found("log_bin=$PWD/logs/wrong"), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn directory_that_is_not_there_and_index_that_may_not_be_read_are_named() {
+        for (change, why) in [
+            ("rmdir data", "there is no directory /data"),
+            ("log_bin=$PWD/none/b", "there is no directory /none, which log_bin names"),
+            (
+                "log_bin=$PWD/logs/b; chmod 0 logs/b.index",
+                "/logs/b.index may not be read by this login",
+            ),
+        ] {
+            assert_eq!(found(change), Err(format!("list: {why}")));
+        }
+    }
+
+    #[test]
+    fn host_without_the_tools_of_a_rescue_says_so_beforehand() {
+        assert!(printed("true", ROOM).trim().parse::<u64>().is_ok());
+        let lacking =
+            "there is no chmod chown cksum cp dd ln mv sha256sum stat sync on it (coreutils)\n";
+        assert_eq!(printed("PATH=$PWD", ROOM), lacking);
+    }
 
     #[test]
     fn spans_are_cut_at_marks_and_each_piece_says_what_is_brought_with_it() {

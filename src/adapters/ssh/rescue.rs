@@ -30,7 +30,7 @@ is_whole "$kept"
 for other in "${kept%.*}".*; do
   case $other in "$kept"|*.upload) ;; *) rm -f -- "$other" ;; esac
 done
-rm -f -- "$channel".[0-9]* "$channel.index"
+rm -f -- "$channel".[0-9]* "$own_index"
 ln -- "$kept" "$channel.000001" || cp -p -- "$kept" "$channel.000001" || fail "is the disk full?"
 line=$channel.000001
 if read -r other <"$index"; then line=${other%/*}/${channel##*/}.000001
@@ -47,8 +47,8 @@ $line
   echo "rescue: put as $channel.000001"
   exit 0
 fi
-printf '%s\n' "$line" >"$channel.index" || fail "is the disk full?"
-chown --reference="$dir" -- "$channel.index" && chmod 640 -- "$channel.index" ||
+printf '%s\n' "$line" >"$own_index" || fail "is the disk full?"
+chown --reference="$dir" -- "$own_index" && chmod 640 -- "$own_index" ||
   fail "no owner could be set"
 echo "rescue: put as $channel.000001"
 "#;
@@ -66,7 +66,7 @@ echo "rescue: $prefix is removed"
 pub(super) fn put(
     upload: &str,
     bytes: u64,
-    relay_log: &str,
+    (relay_log, index): (&str, &str),
     kept: &str,
     (family, has_one_channel): (Family, bool),
 ) -> String {
@@ -74,9 +74,10 @@ pub(super) fn put(
     let is_needed = if family == Family::MariaDb || has_one_channel { "yes" } else { "" };
     let dir = relay_log.rsplit_once('/').map_or(".", |(dir, _)| dir);
     format!(
-        "upload={}\nbytes={bytes}\nis_needed={is_needed}\nis_one={is_one}\nindex={}\nkept={}\ndir={}\nchannel={}\n{PUT}",
+        "upload={}\nbytes={bytes}\nis_needed={is_needed}\nis_one={is_one}\nindex={}\nown_index={}\nkept={}\ndir={}\nchannel={}\n{PUT}",
         quote(upload),
-        quote(&format!("{relay_log}.index")),
+        quote(index),
+        quote(&format!("{}-{RESCUE_CHANNEL}.index", index.trim_end_matches(".index"))),
         quote(kept),
         quote(dir),
         quote(&format!("{relay_log}-{RESCUE_CHANNEL}")),
@@ -102,7 +103,7 @@ mod tests {
     fn put_in(dir: &Path, bytes: u64, family: Family) -> (Option<i32>, String) {
         let of = |name: &str| dir.join(name).display().to_string();
         let (upload, kept) = (of("up load"), of("kept.e1-4.abc"));
-        run(&put(&upload, bytes, &of("relay"), &kept, (family, false)))
+        run(&put(&upload, bytes, (&of("relay"), &of("relay.index")), &kept, (family, false)))
     }
 
     #[test]
@@ -160,7 +161,13 @@ mod tests {
         fs::write(dir.path().join("up load"), "x").unwrap();
         for _ in 0..2 {
             let kept = of("kept.e1-4.abc");
-            let script = put(&of("up load"), 1, &of("relay"), &kept, (Family::Mysql, true));
+            let script = put(
+                &of("up load"),
+                1,
+                (&of("relay"), &of("relay.index")),
+                &kept,
+                (Family::Mysql, true),
+            );
             let (status, said) = run(&script);
             assert_eq!(status, Some(0), "{said}");
             let expected = "./relay.000001\n./relay.000002\n./relay-conclave_rescue.000001\n";

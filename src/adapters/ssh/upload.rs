@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use russh::ChannelMsg;
 use sha2::{Digest, Sha256};
-use tokio::time::timeout;
+use tokio::{io::AsyncWriteExt, time::timeout};
 
 use super::{
     carry::Names,
@@ -150,12 +150,20 @@ impl Sink for Upload<'_> {
         let skip = std::mem::take(&mut self.skip).min(bytes.len());
         let bytes = &bytes[skip..];
         self.sent.add(bytes);
-        let sent = timeout(self.patience, self.channel.data_bytes(bytes.to_vec())).await;
-        let sent = sent.map_err(|_| format!("the host took nothing for {:?}", self.patience))?;
-        // What is not read would hold up the whole session in the end.
-        match sent.is_ok() && self.hear(Duration::ZERO).await {
-            true => Ok(()),
-            false => Err(self.fate().await),
+        let (mut writer, patience) = (Box::pin(self.channel.make_writer()), self.patience);
+        // A host that has ended takes no more, and nothing but its last words tells so. What is not read of them would
+        // hold up the whole session in the end.
+        let sending = async {
+            tokio::select! {
+                biased;
+                () = async { while self.hear().await {} } => false,
+                sent = writer.write_all(bytes) => sent.is_ok(),
+            }
+        };
+        match timeout(patience, sending).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(self.fate().await),
+            Err(_) => Err(format!("the host took nothing for {patience:?}")),
         }
     }
 }
@@ -178,38 +186,33 @@ impl<'a> Upload<'a> {
         }
     }
 
-    /// Takes what the host has said, and waits for the next of it as long as that. `false`: it says
-    /// nothing more.
-    async fn hear(&mut self, patience: Duration) -> bool {
-        while !(self.is_over && self.status.is_some()) {
-            let Ok(message) = timeout(patience, self.channel.wait()).await else { return true };
-            match message {
-                Some(ChannelMsg::Data { data } | ChannelMsg::ExtendedData { data, .. }) => {
-                    self.said.push_str(&String::from_utf8_lossy(&data));
-                    let pieces = self.said.lines().count() as u64;
-                    (self.told)(self.sent.bytes.min(pieces * PIECE));
-                    if patience > Duration::ZERO {
-                        return true;
-                    }
-                }
-                Some(ChannelMsg::ExitStatus { exit_status }) => self.status = Some(exit_status),
-                Some(ChannelMsg::Eof) => self.is_over = true,
-                Some(ChannelMsg::ExitSignal { .. } | ChannelMsg::Close) | None => return false,
-                Some(_) => {}
+    /// Takes the next thing that the host says. `false`: it says nothing more.
+    async fn hear(&mut self) -> bool {
+        if self.is_over && self.status.is_some() {
+            return false;
+        }
+        match self.channel.wait().await {
+            Some(ChannelMsg::Data { data } | ChannelMsg::ExtendedData { data, .. }) => {
+                self.said.push_str(&String::from_utf8_lossy(&data));
+                let pieces = self.said.lines().filter(|line| is_sum(line)).count() as u64;
+                (self.told)(self.sent.bytes.min(pieces * PIECE));
+            }
+            Some(ChannelMsg::ExitStatus { exit_status }) => self.status = Some(exit_status),
+            Some(ChannelMsg::Eof) => self.is_over = true,
+            Some(ChannelMsg::ExitSignal { .. } | ChannelMsg::Close) | None => return false,
+            Some(_) => {}
+        }
+        true
+    }
+
+    /// Hears it out; `false`: it says nothing for so long, and does not end.
+    async fn hear_out(&mut self, patience: Duration) -> bool {
+        while let Ok(has_more) = timeout(patience, self.hear()).await {
+            if !has_more {
+                return true;
             }
         }
         false
-    }
-
-    /// Hears it out; `false`: it says nothing, and does not end.
-    async fn hear_out(&mut self, patience: Duration) -> bool {
-        let mut before = None;
-        while self.hear(patience).await {
-            if before.replace(self.said.len()) == Some(self.said.len()) {
-                return false;
-            }
-        }
-        true
     }
 
     /// Why the host takes no more.
@@ -260,8 +263,6 @@ mod tests {
         process::{Command, Stdio},
     };
 
-    use conclave_core::model::Rescue;
-
     use super::*;
 
     /// Runs the script of term 7 in that directory, with these bytes: how it ended, and what it printed.
@@ -306,9 +307,7 @@ mod tests {
     fn what_does_not_fit_on_the_disk_is_not_begun() {
         let dir = tempfile::tempdir().unwrap();
         let (is_whole, said) = run(dir.path(), 1 << 55, b"x");
-        // Decisions know the refusal by its first words.
-        let expected = format!("{} 34359738369 MB in ", Rescue::NO_ROOM);
-        assert!(!is_whole && said.starts_with(&expected), "{said}");
+        assert!(!is_whole && said.starts_with("wanted room for 34359738369 MB in "), "{said}");
         assert!(names(dir.path()).is_empty());
     }
 

@@ -384,10 +384,8 @@ fn progress(progress: &ProgressDocument) -> String {
             format!("{}{} transactions are executed", progress.done, of(|count| count.to_string()))
         }
         "bytes_read" => format!("{} were read", megabytes(progress.done)),
-        _ => {
-            let of = of(|bytes| format!("{} MB", bytes.div_ceil(1 << 20)));
-            format!("{}{of} are on its disk", megabytes(progress.done))
-        }
+        "bytes_executed" => format!("{}{} are executed", megabytes(progress.done), of(megabytes)),
+        _ => format!("{}{} are on its disk", megabytes(progress.done), of(megabytes)),
     };
     let left = progress.left_s.filter(|_| progress.of != Some(progress.done));
     let left = left.map_or_else(String::new, |left_s| {

@@ -406,17 +406,20 @@ fn host_is_what_the_replicas_call_it() {
 fn replica_of_a_replica_is_left_out_where_mha_would_leave_it_alone() {
     let servers =
         "[server1]\nhostname=host1\n[server2]\nhostname=host2\n[server3]\nhostname=host3\n";
-    let made = |defaults: &str| {
+    let made = |defaults: &str, dead: &str| {
         let found = found(|block, facts| {
             if let Some(link) = facts.replica.as_mut().filter(|_| block == "server3") {
                 link.source_host = "host2".into();
             }
         });
         let application = read(&(defaults.to_owned() + servers), "").unwrap();
-        translate(&application, &found.into_iter().collect(), PLAIN)
+        let alive = found.into_iter().filter(|(block, _)| block != dead);
+        translate(&application, &alive.collect(), PLAIN)
     };
-    assert_eq!(made("").definition.servers.len(), 3);
-    let made = made("[server default]\nmulti_tier_slave=1\n");
+    assert_eq!(made("", "").definition.servers.len(), 3);
+    let tiers = "[server default]\nmulti_tier_slave=1\n";
+    assert_eq!(made(tiers, "server1").definition.servers.len(), 2);
+    let made = made(tiers, "");
     let names: Vec<&str> = made.definition.servers.iter().map(|it| it.name.as_str()).collect();
     assert_eq!(names, ["host1", "host2"]);
     let told = "host3: it follows host2:3306 and not the primary: it is no member, and left alone";
@@ -552,4 +555,14 @@ fn what_each_mode_would_mean_is_told_for_these_very_servers() {
     ];
     let all: Vec<String> = all.iter().map(|(what, text)| format!("== {what}\n{text}")).collect();
     golden::check("mha/outlooks.txt", &all.join("\n"));
+}
+
+#[test]
+fn rules_for_candidates_stay_with_their_servers() {
+    let text = "[server default]\nlatest_priority=0\n[server1]\nhostname=host1\n[server2]\nhostname=host2\n\
+                check_repl_delay=0\n[server3]\nhostname=host3\nignore_fail=1\n";
+    let made = translate(&read(text, "").unwrap(), &BTreeMap::new(), PLAIN).definition;
+    let rules: Vec<_> = made.servers.iter().map(|it| (it.may_lag, it.may_be_left_behind)).collect();
+    assert_eq!(rules, [(false, false), (true, false), (false, true)]);
+    assert!(made.policy.candidates_in_order);
 }

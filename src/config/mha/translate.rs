@@ -173,20 +173,26 @@ fn managed(
     found: &BTreeMap<String, Found>,
 ) -> (Application, Vec<String>) {
     let facts = |server: &Server| found.get(&server.block)?.facts.as_ref();
-    let mut primaries =
-        application.servers.iter().filter(|it| facts(it).is_some_and(ServerFacts::is_writable));
-    let (mut managed, mut warnings) = (application.clone(), Vec::new());
-    let (Some(primary), None) = (primaries.next(), primaries.next()) else {
-        return (managed, warnings);
+    let link = |server: &Server| facts(server)?.replica.as_ref();
+    let leads_to = |link: &ReplicaFacts, source: &Server| {
+        [&source.hostname, &source.ip].contains(&&link.source_host)
+            && link.source_port == source.port
     };
+    let servers = || application.servers.iter();
+    let mut primaries: Vec<_> =
+        servers().filter(|it| facts(it).is_some_and(ServerFacts::is_writable)).collect();
+    if primaries.is_empty() {
+        // It is dead already.
+        let is_followed = |it: &&Server| servers().filter_map(link).any(|link| leads_to(link, it));
+        primaries.extend(servers().filter(|it| facts(it).is_none()).filter(is_followed));
+    }
+    let (mut managed, mut warnings) = (application.clone(), Vec::new());
+    let [primary] = primaries[..] else { return (managed, warnings) };
     managed.servers.retain(|server| {
-        let link = facts(server).and_then(|facts| facts.replica.as_ref());
-        let follows = |link: &&ReplicaFacts| {
-            let hosts = [&primary.hostname, &primary.ip];
-            hosts.contains(&&link.source_host) && link.source_port == primary.port
-        };
         let is_left = server.multi_tier_slave && server.block != primary.block;
-        let Some(link) = link.filter(|link| is_left && !follows(link)) else { return true };
+        let Some(link) = link(server).filter(|link| is_left && !leads_to(link, primary)) else {
+            return true;
+        };
         warnings.push(format!(
             "{}: it follows {}:{} and not the primary: it is no member, and left alone",
             server.hostname, link.source_host, link.source_port
@@ -273,7 +279,9 @@ impl<'a> Maker<'a> {
         });
         let dirs = || server.master_binlog_dir.iter().map(|dir| format!("{dir}/"));
         let log_bin = server.log_bin.clone().or(found.log_bin).or_else(|| {
-            let is_silent = found.facts.is_none() && !is_lost;
+            // MySQL 5.5 does not tell.
+            let is_silent =
+                found.facts.as_ref().is_none_or(|it| it.release() == (5, 5)) && !is_lost;
             is_silent.then(|| dirs().collect::<Vec<_>>().join(","))
         });
         let is_inside =
@@ -291,6 +299,8 @@ impl<'a> Maker<'a> {
                 (false, true) => PromotionRule::Prefer,
                 (false, false) => PromotionRule::Allow,
             },
+            may_lag: !server.check_repl_delay,
+            may_be_left_behind: server.ignore_fail,
             acker: server.acker,
             replication_account: self.replication_account(server),
             admin_account: Some(&server.user)
@@ -479,8 +489,7 @@ fn policy(application: &Application) -> Policy {
         ..=3 => usual.silence_ms,
         seconds => Millis(u64::from(seconds) * 3000),
     };
-    let is_lag_counted = application.servers.iter().any(|server| server.check_repl_delay);
-    let candidate_lag_seconds = if is_lag_counted { usual.candidate_lag_seconds } else { 0 };
+    let candidates_in_order = !wide.latest_priority;
     let waits = application.servers.iter().any(|server| {
         let scripts = &server.scripts;
         scripts.master_ip_failover.is_some()
@@ -491,7 +500,7 @@ fn policy(application: &Application) -> Policy {
         true => Millis(patience(application).0 + REST.0),
         false => usual.progress_budget_ms,
     };
-    Policy { ping: wide.ping_type, silence_ms, candidate_lag_seconds, progress_budget_ms, ..usual }
+    Policy { ping: wide.ping_type, silence_ms, candidates_in_order, progress_budget_ms, ..usual }
 }
 
 /// How long a script may take.

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     model::{
-        Applier, Family, GtidSet, Mode, Mono, PromotionRule, Ranked, ServerDefinition, ServerFacts,
-        ServerName,
+        Applier, Attempt, Family, GtidSet, Mode, Mono, PromotionRule, Ranked, ServerDefinition,
+        ServerFacts, ServerName,
     },
     state::{ClusterState, Member, Standing},
 };
@@ -25,7 +25,7 @@ pub struct Field {
     pub target: GtidSet,
     /// Transactions that only one server has and no primary of this cluster numbered.
     pub errant: BTreeMap<ServerName, GtidSet>,
-    /// Servers that leave out what others may have.
+    /// Servers whose binary logs do not hold all that they have received.
     pub partial: BTreeSet<ServerName>,
 }
 
@@ -43,7 +43,17 @@ pub fn rank(
     let received = &sets;
     let errant = errants(cluster, view, received);
     let none = GtidSet::empty();
-    let clean = |name: &ServerName, set: &GtidSet| set.minus(errant.get(name).unwrap_or(&none));
+    let logs = cluster.attempt.as_ref().map(Attempt::logs).unwrap_or_default();
+    let on_disks = rescue::held(&none, &logs);
+    let clean = |name: &ServerName, set: &GtidSet| {
+        let elsewhere = match yields_to_the_disk(cluster, view, name) {
+            // An operator's way on, if neither that nor its relay logs can be read.
+            true if cluster.members.get(name).is_some_and(|it| it.left_out.is_some()) => set,
+            true => &on_disks,
+            false => &none,
+        };
+        set.minus(errant.get(name).unwrap_or(&none)).minus(elsewhere)
+    };
     let target =
         received.iter().fold(GtidSet::empty(), |sum, (name, set)| sum.union(&clean(name, set)));
     let primaries: BTreeSet<_> = cluster.regimes.iter().map(|regime| &regime.primary).collect();
@@ -67,8 +77,9 @@ pub fn rank(
             refuses: facts
                 .is_some_and(|facts| requirement::of_managers(cluster, server, facts).is_some()),
             failures: rescue::failures_on(cluster, &server.name),
-            is_late: lag.is_some_and(|lag| lag.is_over(longest)),
+            is_late: !server.may_lag && lag.is_some_and(|lag| lag.is_over(longest)),
             rule: server.promotion,
+            turn: cluster.definition.policy.candidates_in_order.then_some(order),
             missing,
             is_far,
             version: facts.map(ServerFacts::release).unwrap_or_default(),
@@ -78,8 +89,11 @@ pub fn rank(
         against.extend(places::is_short(cluster, &server.name, &target));
         if let Some(filters) = omitted(cluster, view, &server.name) {
             against.push(format!("it leaves out what others may have ({filters})"));
-            partial.insert(server.name.clone());
         }
+        if let Some(filters) = unlogged(cluster, view, &server.name) {
+            against.push(format!("it keeps out of its binary log what others log ({filters})"));
+        }
+        partial.extend(is_partial(cluster, view, &server.name).then(|| server.name.clone()));
         against.extend(readers(cluster, &server.name, received));
         let others = received.keys().filter(|other| **other != server.name);
         let others = others.filter_map(|other| Some((other, view.facts(other, now, FRESH)?)));
@@ -107,6 +121,8 @@ struct Keys {
     /// It would take long to apply what it has received.
     is_late: bool,
     rule: PromotionRule,
+    /// Its place in the definition, if policy puts that before what follows.
+    turn: Option<usize>,
     missing: u64,
     is_far: bool,
     version: (u32, u32),
@@ -136,6 +152,7 @@ impl Keys {
             PromotionRule::Avoid => "rule avoid".into(),
             PromotionRule::Never => "rule never".into(),
         });
+        out.extend(self.turn.map(|turn| format!("number {} in the definition", turn + 1)));
         out.push(match lacks {
             None => "received set unknown".into(),
             Some(lacks) if lacks.is_empty() => "lacks no transaction".into(),
@@ -190,15 +207,12 @@ impl Lag {
 /// primary it would miss it for good, and so would everybody that got it from there, as the GTIDs are the
 /// same. Where all that are seen leave out the same it is meant so.
 /// **Source:** MHA compares filters, too (`check_repl_filter`).
-fn omitted<'a>(
+pub(super) fn omitted<'a>(
     cluster: &ClusterState,
     view: &'a ClusterView,
     name: &ServerName,
 ) -> Option<&'a str> {
-    let filters = |name: &ServerName| {
-        let facts = view.observations.get(name)?.seen.as_ref().ok()?;
-        facts.replica.as_ref().map(|replica| replica.filters.as_str())
-    };
+    let filters = |name| Some(last_seen(view, name)?.replica.as_ref()?.filters.as_str());
     let own = filters(name).filter(|own| !own.is_empty())?;
     let is_replica = |(other, member): &(&ServerName, &Member)| {
         *other != name && !cluster.is_primary(other) && member.standing == Standing::Member
@@ -207,6 +221,49 @@ fn omitted<'a>(
     let mut known = others.iter().filter_map(|(other, _)| filters(other)).peekable();
     let is_alone = known.peek().is_none() && !others.is_empty();
     (is_alone || known.any(|theirs| theirs != own)).then_some(own)
+}
+
+fn last_seen<'a>(view: &'a ClusterView, name: &ServerName) -> Option<&'a ServerFacts> {
+    view.observations.get(name)?.seen.as_ref().ok()
+}
+
+/// What a replica keeps out of its binary log (`binlog_ignore_db` and the like), if another member that could be
+/// promoted keeps nothing out. Otherwise it is meant so.
+pub(super) fn unlogged<'a>(
+    cluster: &ClusterState,
+    view: &'a ClusterView,
+    name: &ServerName,
+) -> Option<&'a str> {
+    let own = &last_seen(view, name)?.settings.binlog_filters;
+    let logs_all = |other: &ServerDefinition| {
+        other.promotion != PromotionRule::Never
+            && places::is_member(cluster, &other.name)
+            && last_seen(view, &other.name).is_some_and(|it| {
+                it.replica.is_some()
+                    && it.can_be_followed()
+                    && it.settings.binlog_filters.is_empty()
+            })
+    };
+    (!own.is_empty() && cluster.definition.servers.iter().any(logs_all)).then_some(own)
+}
+
+/// Whoever replicates from it does not get all that it has received.
+fn is_partial(cluster: &ClusterState, view: &ClusterView, name: &ServerName) -> bool {
+    omitted(cluster, view, name).is_some()
+        || unlogged(cluster, view, name).is_some()
+        || last_seen(view, name).is_some_and(|facts| facts.not_logging().is_some())
+}
+
+/// What it alone has received is better taken from the dead primary's disk: it could hand it on only out of relay logs,
+/// which may be purged. Not in mode `quorum`, whose promise rests on what was received.
+pub(super) fn yields_to_the_disk(
+    cluster: &ClusterState,
+    view: &ClusterView,
+    name: &ServerName,
+) -> bool {
+    cluster.attempt.as_ref().is_some_and(|attempt| attempt.mode != Mode::Quorum)
+        && last_seen(view, name).is_some_and(|facts| !facts.has_no_gtids())
+        && is_partial(cluster, view, name)
 }
 
 fn reasons_against(
@@ -240,7 +297,7 @@ fn reasons_against(
         out.push(format!("errant transactions {errant}"));
     }
     if let Some(facts) = facts {
-        if !facts.log_bin || !facts.log_replica_updates {
+        if !facts.can_be_followed() {
             out.push("log_bin or log_replica_updates is off: nobody could follow it".into());
         }
         let has_source = facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.has_source);

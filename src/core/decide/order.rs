@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    stage,
+    candidate, stage,
     view::{ClusterView, LastWrites, Move, StepOrder, View, place},
 };
 use crate::{
@@ -92,6 +92,12 @@ pub(super) fn step_order(
             None => cluster.definition.policy.step_deadline_ms.into(),
         },
         opened_at: seen.opened_at,
+        donor_filters: match &step.goal {
+            StepKind::CatchUp { donor, .. } => {
+                candidate::unlogged(cluster, seen, donor).map(str::to_owned)
+            }
+            _ => None,
+        },
         is_chore,
         is_handover: !is_chore && cluster.attempt.as_ref().is_some_and(|it| it.closed().is_some()),
         is_scripted: cluster.attempt.as_ref().is_some_and(|it| is_scripted(it, &step.target)),
@@ -140,12 +146,15 @@ fn last_writes(cluster: &ClusterState, step: &StepRecord) -> Option<LastWrites> 
 /// rests on that log all of it is looked at that may hold something new.
 fn known(cluster: &ClusterState, seen: &ClusterView, read: &StepRecord) -> Known {
     let Some(attempt) = &cluster.attempt else { return Known::default() };
-    let received = stage::received(attempt);
+    let counts = |name: &ServerName| !candidate::yields_to_the_disk(cluster, seen, name);
+    let mut received = stage::received(attempt);
+    received.retain(|name, _| counts(name));
     let gtids = received.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
     let is_copy = cluster.definition.binlog_server(&read.target).is_some();
     let server = if is_copy { &attempt.old_primary } else { &read.target };
     let identity = cluster.members.get(server).and_then(|member| member.uuid.as_ref());
-    let frozen = attempt.frozen();
+    let mut frozen = attempt.frozen();
+    frozen.retain(|name, _| counts(name));
     let places = frozen.values().filter_map(|evidence| match evidence {
         StepEvidence::Server { applied: Some(applied), .. } => {
             (Some(&applied.source) == identity).then_some(&applied.to)

@@ -1,13 +1,17 @@
 //! Servers that give their transactions no GTIDs: who may be compared with whom, and what is brought to
 //! those that lack something of the dead primary's log?
 //!
-//! All that one lacks comes from the dead primary's disk. If that cannot be read, whoever has most is
-//! promoted, and the others get what they lack from its relay logs. These go once it forgets its source, so
-//! that comes first; who has not got it by then is left behind.
+//! All that one lacks comes from the dead primary's disk. If that cannot be read, it comes from the relay logs
+//! of a replica that has most, to the candidate and to the others side by side. These go once that one changes its
+//! source, so that comes first.
 
 use std::collections::BTreeSet;
 
-use super::view::{ClusterView, FRESH, View};
+use super::{
+    rescue::recent,
+    stage,
+    view::{ClusterView, FRESH, View},
+};
 use crate::{
     model::{
         Attempt, DiskLog, Election, GtidSet, Mode, Policy, Rescue, ServerFacts, ServerName, Stage,
@@ -119,18 +123,18 @@ pub fn rescue(
     candidate: &ServerName,
     target: &GtidSet,
 ) -> Option<Rescue> {
-    let only_here = source(attempt).map(|(_, log)| &log.only_here);
-    let all = only_here.map_or_else(|| target.clone(), |only_here| target.union(only_here));
+    let (_, log) = source(attempt)?;
+    let all = target.union(&log.only_here);
     let mut rescue = lacking(cluster, attempt, candidate, &all)?;
-    rescue.is_needed =
-        lacks(attempt, candidate, target).is_some() || exceeds(&cluster.definition.policy, &rescue);
+    rescue.is_needed = lacks(attempt, candidate, target).is_some()
+        || exceeds(&cluster.definition.policy, log, &rescue);
     Some(rescue)
 }
 
-/// Lost, it would be more than the policy allows. Transactions are not counted where they have no
-/// numbers: with a limit to them none may be lost.
-fn exceeds(policy: &Policy, rescue: &Rescue) -> bool {
-    policy.max_loss_transactions.is_some() && rescue.bytes() > 0
+/// Lost, it may be more than the policy allows. Transactions were counted from where the replica stands that has least.
+fn exceeds(policy: &Policy, log: &DiskLog, rescue: &Rescue) -> bool {
+    let are_more = |most| log.transactions.is_none_or(|counted| counted > most);
+    policy.max_loss_transactions.is_some_and(are_more) && rescue.bytes() > 0
         || policy.max_loss_bytes.is_some_and(|most| rescue.bytes() > most)
 }
 
@@ -146,11 +150,54 @@ fn lacks(attempt: &Attempt, server: &ServerName, target: &GtidSet) -> Option<Gti
 pub fn is_short(cluster: &ClusterState, server: &ServerName, target: &GtidSet) -> Option<String> {
     let attempt = cluster.attempt.as_ref().filter(|attempt| attempt.stage == Stage::Freeze)?;
     let lacks = lacks(attempt, server, target).filter(GtidSet::is_of_places)?;
-    let why = "which others have, and the dead primary's log was not read";
-    piece(cluster, attempt, target).is_none().then(|| format!("it lacks {lacks}, {why}"))
+    let why = "which others have; the dead primary's log was not read, and no relay logs can be";
+    let has_way = piece(cluster, attempt, target).is_some()
+        || donor(cluster, attempt, server, target).is_some();
+    (!has_way).then(|| format!("it lacks {lacks}, {why}"))
 }
 
-fn is_member(cluster: &ClusterState, server: &ServerName) -> bool {
+/// Whose relay logs are to give a server what it lacks of `target`: one that followed the same log and has all of it.
+/// `None`: it lacks nothing, the old primary has it, or nobody can.
+pub fn donor(
+    cluster: &ClusterState,
+    attempt: &Attempt,
+    server: &ServerName,
+    target: &GtidSet,
+) -> Option<ServerName> {
+    let has_ssh =
+        |name: &ServerName| cluster.definition.server(name).is_some_and(|it| it.ssh.is_some());
+    // In a switchover the old primary lives.
+    let is_due = attempt.opening.cause.switchover().is_none()
+        && piece(cluster, attempt, target).is_none()
+        && lacks(attempt, server, target).is_some_and(|it| it.is_of_places())
+        && has_ssh(server);
+    let log = source_of(attempt, server).filter(|_| is_due)?;
+    let has_it = |name: &ServerName| {
+        has_ssh(name)
+            && is_member(cluster, name)
+            && source_of(attempt, name) == Some(log)
+            && lacks(attempt, name, target).is_none()
+    };
+    stage::received(attempt).into_keys().filter(has_it).min_by_key(|name| doubts(cluster, name))
+}
+
+/// How often a replica's relay logs were of no use lately, or were begun anew as it was brought level itself.
+pub fn doubts(cluster: &ClusterState, replica: &ServerName) -> usize {
+    let is_against = |step: &&StepRecord| {
+        let StepKind::CatchUp { donor, .. } = &step.goal else { return false };
+        step.target == *replica || donor == replica && step.has_failed()
+    };
+    recent(cluster).flat_map(|it| &it.steps).filter(is_against).count()
+}
+
+/// Nobody has said that a failover may go on without this replica.
+pub fn must_come_along(cluster: &ClusterState, server: &ServerName) -> bool {
+    is_member(cluster, server)
+        && cluster.definition.server(server).is_some_and(|it| !it.may_be_left_behind)
+}
+
+/// It is neither kept out nor drained.
+pub fn is_member(cluster: &ClusterState, server: &ServerName) -> bool {
     let member = cluster.members.get(server);
     member.is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none())
 }
@@ -166,24 +213,15 @@ fn source_of<'a>(attempt: &'a Attempt, server: &ServerName) -> Option<&'a str> {
     }
 }
 
-/// Replicas that are to be brought level from the candidate's relay logs: those that followed the same log.
+/// Replicas beside the candidate that are to be brought level from relay logs, each with its donor.
 pub fn behind<'a>(
     cluster: &'a ClusterState,
     attempt: &'a Attempt,
     election: &'a Election,
-) -> impl Iterator<Item = &'a ServerName> {
-    let target = &election.target;
-    // In a switchover the old primary has it, and lives.
-    let is_due = target.is_of_places()
-        && attempt.opening.cause.switchover().is_none()
-        && piece(cluster, attempt, target).is_none();
-    election.recruits.iter().filter(move |name| {
-        is_due
-            && **name != election.candidate
-            && is_member(cluster, name)
-            && source_of(attempt, name) == source_of(attempt, &election.candidate)
-            && lacks(attempt, name, target).is_some()
-    })
+) -> impl Iterator<Item = (&'a ServerName, ServerName)> {
+    let is_other = |name: &&ServerName| **name != election.candidate && is_member(cluster, name);
+    let others = election.recruits.iter().filter(is_other);
+    others.filter_map(|name| Some((name, donor(cluster, attempt, name, &election.target)?)))
 }
 
 /// What a replica is to be given before it can follow the new primary, which stands at the last joint.

@@ -1,7 +1,10 @@
 //! What would keep a failover from working, beside what [`super::problem`] lists: settings that matter
 //! only once a server is promoted or has to follow another one. Looked at before the fact.
 
-use super::view::{FRESH, View};
+use super::{
+    candidate,
+    view::{FRESH, View},
+};
 use crate::model::{ClusterName, Family, PromotionRule, ServerDefinition, ServerFacts, ServerName};
 
 /// One such thing.
@@ -27,7 +30,9 @@ pub fn list(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
         let Some(facts) = facts(server) else { continue };
         out.extend(of_server(server, facts));
         if cluster.primary() != Some(&server.name) {
-            out.extend(of_replica(server, facts, lag_s));
+            let omitted = candidate::omitted(cluster, seen, &server.name);
+            let omitted = omitted.or_else(|| candidate::unlogged(cluster, seen, &server.name));
+            out.extend(of_replica(server, facts, omitted, lag_s));
         }
         if let Some((id, other)) = ids.iter().find(|(id, _)| *id == facts.server_id) {
             out.push(Finding {
@@ -57,7 +62,7 @@ fn of_server(server: &ServerDefinition, facts: &ServerFacts) -> Vec<Finding> {
         "log_bin in its configuration file, and a restart; or no promotion",
     );
     find(
-        facts.log_bin && !facts.log_replica_updates && may_be_promoted,
+        facts.log_bin && !facts.can_be_followed() && may_be_promoted,
         false,
         "does not log what it replicates: nobody could follow it",
         "log_replica_updates = ON in its configuration file, and a restart",
@@ -71,7 +76,13 @@ fn of_server(server: &ServerDefinition, facts: &ServerFacts) -> Vec<Finding> {
     out
 }
 
-fn of_replica(server: &ServerDefinition, facts: &ServerFacts, lag_s: u64) -> Vec<Finding> {
+/// `omitted`: its filters, if they differ from those of others.
+fn of_replica(
+    server: &ServerDefinition,
+    facts: &ServerFacts,
+    omitted: Option<&str>,
+    lag_s: u64,
+) -> Vec<Finding> {
     let Some(replica) = &facts.replica else { return Vec::new() };
     let mut out = Vec::new();
     let mut find = |is_so: bool, is_serious: bool, what: String, remedy: &'static str| {
@@ -85,11 +96,30 @@ fn of_replica(server: &ServerDefinition, facts: &ServerFacts, lag_s: u64) -> Vec
         "CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1 (MariaDB: MASTER_USE_GTID = \
          slave_pos); the first failover does it otherwise",
     );
+    if let Some(filters) = omitted {
+        find(
+            true,
+            server.promotion != PromotionRule::Never,
+            format!(
+                "leaves something out ({filters}) that others do not: it is not promoted, and what it \
+                 alone has received takes SSH to get"
+            ),
+            "take the filters out; or never promote it, and let it keep its relay logs",
+        );
+    }
     find(
-        !replica.filters.is_empty(),
-        true,
-        format!("leaves something out ({}): it would miss it as the primary", replica.filters),
-        "take the filters out, or never promote it",
+        facts.goes_by_place() && facts.settings.purges_relay_logs,
+        false,
+        "purges its relay logs: if the primary's host is lost, it may not have what another replica \
+         lacks, and the failover is refused".into(),
+        "relay_log_purge = OFF, and conclave node purge-relay-logs from cron",
+    );
+    find(
+        facts.goes_by_place() && facts.settings.commits_out_of_order,
+        false,
+        "commits in another order than its source: after an error or a kill it may have executed more \
+         than it says".into(),
+        "replica_preserve_commit_order = ON, or one worker",
     );
     if let Some(lag) = replica.lag_seconds.filter(|lag| *lag > lag_s) {
         let what = format!("lags {lag} s behind, more than {lag_s} s");

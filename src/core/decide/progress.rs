@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+mod recover;
 mod switch;
 
 use super::{
@@ -14,17 +15,17 @@ use super::{
     fence::{self, Fence},
     lease,
     order::{self, failures, step_order},
-    places, rescue, stage, verdict,
+    rescue, stage, verdict,
     view::{ClusterView, FRESH, Move, View},
     vouch,
 };
 use crate::{
     model::{
         Attempt, Cause, DiskLog, Election, Family, GtidSet, Hearing, HookCall, HookEvent,
-        MhaScript, Micros, Mode, Mono, Ranked, Receiver, Rescue, ServerFacts, ServerName, Stage,
-        StepEvidence, StepKind, StepRecord, StepRun, Term,
+        MhaScript, Micros, Mode, Mono, Receiver, ServerFacts, ServerName, Stage, StepEvidence,
+        StepKind, StepRecord, StepRun, Term,
     },
-    state::{ClusterState, Command, GroupState, Planned},
+    state::{ClusterState, Command, GroupState},
 };
 
 /// How long clients take to come back to a new primary.
@@ -33,18 +34,16 @@ const RUSH: Micros = Micros(100_000);
 /// How long the new primary stays closed for a script that is not required and does not end.
 const HUSH: Micros = Micros(3_000_000);
 
-/// How long the promotion waits for replicas that would be left behind.
-const LEFT_BEHIND: Micros = Micros(10_000_000);
-
 /// Pause before a failed step is tried again.
 const RETRY: Micros = Micros(200_000);
 
 /// How long a stop of a receiver is waited for once nothing depends on it.
 const STRAGGLER: Micros = Micros(1_000_000);
 
-/// The same for one without GTIDs that answers: what it lacks may be in relay logs that are gone once their server
-/// is primary.
-const PLACELESS: Micros = Micros(5_000_000);
+/// The same for one that answers, where something may be lost without it: outside mode `quorum` it may alone have the
+/// last writes, and without GTIDs what it lacks may be in relay logs that are gone once their server is primary. A
+/// receiver whose source is silent takes two seconds to stop [ran].
+const ANSWERING: Micros = Micros(5_000_000);
 
 /// How long a copy of the binary log is waited for that gives nothing: its host may be lost with the primary's.
 const COPY: Micros = Micros(5_000_000);
@@ -133,7 +132,7 @@ impl Case<'_> {
             if let Some(why) = rescue::refused(self.cluster, self.attempt) {
                 return vec![self.give_up(why)];
             }
-            if let Some(election) = self.elected(true) {
+            if let Some(election) = self.elected(!stops().any(|it| self.is_about_to_be_seen(it))) {
                 return vec![self.propose(self.elect(election))];
             }
         }
@@ -191,16 +190,6 @@ impl Case<'_> {
             Some(pass) => Move::ProposeInTurn { commands: vec![elect, pass] },
             None => self.propose(elect),
         }
-    }
-
-    /// Brings replicas level from the candidate's relay logs, where nothing else can.
-    fn levels<'s>(&'s self, election: &'s Election) -> impl Iterator<Item = Planned> + 's {
-        let is_known = self.view.group.format >= GroupState::MAKES_READY;
-        let behind = places::behind(self.cluster, self.attempt, election);
-        behind.filter(move |_| is_known).map(|name| {
-            let (donor, target) = (election.candidate.clone(), election.target.clone());
-            Planned { target: name.clone(), goal: StepKind::CatchUp { donor, target } }
-        })
     }
 
     /// Orders to call the scripts of that moment that have not ended for good.
@@ -459,103 +448,6 @@ impl Case<'_> {
         is_heard && !self.attempt.steps.iter().any(|step| self.strikes(step) || stops(step))
     }
 
-    fn recover(&self, election: &Election) -> Vec<Move> {
-        let plan = self.attempt.opening.cause.switchover();
-        if let Some(why) = plan.and_then(|plan| self.overdue(plan)) {
-            return vec![self.give_up(why)];
-        }
-        let is_open_rescue = |step: &StepRecord| {
-            let StepKind::Rescue { rescue } = &step.goal else { return false };
-            !self.is_given_up(step, rescue)
-        };
-        let is_of_others = |step: &StepRecord| {
-            matches!(step.goal, StepKind::CatchUp { .. }) && step.target != election.candidate
-        };
-        let is_mine = |step: &&StepRecord| {
-            matches!(step.goal, StepKind::CatchUp { .. } | StepKind::Apply { .. })
-                && !is_of_others(step)
-                || is_open_rescue(step)
-        };
-        // Clients wait, too: what does not come soon does not come.
-        let is_awaited = |step: &&StepRecord| {
-            let began = self.seen.running.get(&step.id);
-            let is_slow = began.is_some_and(|began| self.view.now.since(*began) >= LEFT_BEHIND);
-            is_of_others(step) && step.met().is_none() && !step.has_failed() && !is_slow
-        };
-        if self.may_do_better(election) {
-            return vec![self.give_up(format!("{}: {}", election.candidate, rescue::ELSEWHERE))];
-        }
-        let others: Vec<_> = self.attempt.steps.iter().filter(is_awaited).collect();
-        let mut steps = self.attempt.steps.iter().filter(is_mine);
-        let Some(step) = steps.find(|step| step.met().is_none()) else {
-            return match others.is_empty() || self.is_stuck() {
-                true => vec![self.propose(self.pass(election))],
-                false => others.into_iter().filter_map(|step| self.run(step)).collect(),
-            };
-        };
-        if self.is_stuck() || failures(step) >= TRIES {
-            let is_away = matches!(step.goal, StepKind::Rescue { .. }) && rescue::is_away(step);
-            return vec![self.give_up(match is_away {
-                true => format!("{}: {}", election.candidate, rescue::WENT_DOWN),
-                false => format!("{} could not be brought level", election.candidate),
-            })];
-        }
-        let fences = self.steps(|goal| matches!(goal, StepKind::Fence { .. }));
-        fences.chain([step]).chain(others).filter_map(|step| self.run(step)).collect()
-    }
-
-    /// A rescue that failed as often as it is tried, or for as long, and that the promise does not
-    /// rest on: what it should have brought is lost, and told.
-    fn is_given_up(&self, step: &StepRecord, rescue: &Rescue) -> bool {
-        let is_over = failures(step) >= TRIES || self.is_stuck() && step.has_failed();
-        !rescue.is_needed && step.has_failed() && is_over && !self.may_come_back(step, rescue)
-    }
-
-    /// Its server is down, and perhaps being started: opened when it is back, it would lack all of that. A new
-    /// attempt takes another one, or waits for it; unless it went down with each of the last ones.
-    fn may_come_back(&self, step: &StepRecord, rescue: &Rescue) -> bool {
-        rescue::is_away(step)
-            && self.is_followed()
-            && self.may_be_read_again(rescue)
-            && rescue::failures_on(self.cluster, &step.target) < TRIES
-    }
-
-    /// Undone, it is followed by another attempt.
-    fn is_followed(&self) -> bool {
-        matches!(self.attempt.opening.cause, Cause::PrimaryDown | Cause::AckersLost)
-            && self.cluster.definition.policy.automatic
-            && self.cluster.pause.is_none()
-    }
-
-    /// The next attempt needs the old primary's host again, to fence it and to read its log: where a copy of that
-    /// had to do, it might end with nobody promoted.
-    fn may_be_read_again(&self, rescue: &Rescue) -> bool {
-        rescue.from == self.attempt.old_primary
-            && !matches!(self.seen.logins.get(&rescue.from), Some(Err(_)))
-    }
-
-    /// What was rescued could not be executed by the candidate for a reason of its own, for the first time, and
-    /// somebody else is eligible. (Without GTIDs only if it has executed nothing of it: nobody could go on from
-    /// where it has come to.)
-    fn may_do_better(&self, election: &Election) -> bool {
-        let is_as_it_was =
-            |step: &StepRecord| !election.target.is_of_places() || rescue::has_no_room(step);
-        let is_given_up = |step: &StepRecord| {
-            let StepKind::Rescue { rescue } = &step.goal else { return false };
-            self.is_given_up(step, rescue)
-                && rescue::has_own_fault(step)
-                && is_as_it_was(step)
-                && self.may_be_read_again(rescue)
-        };
-        let is_other = |it: &Ranked| it.server != election.candidate && it.against.is_empty();
-        let failures = |ranked: &Ranked| rescue::failures_on(self.cluster, &ranked.server);
-        let failures: usize = election.ranking.iter().map(failures).sum();
-        self.is_followed()
-            && failures == 1
-            && self.attempt.steps.iter().any(is_given_up)
-            && election.ranking.iter().any(is_other)
-    }
-
     /// What a server is known to have applied: after its last step of the recovery, or when it was
     /// frozen.
     fn applied_by(&self, server: &ServerName) -> GtidSet {
@@ -720,7 +612,7 @@ impl Case<'_> {
         let rescues = || {
             let of_replicas = self.steps(|goal| matches!(goal, StepKind::Rescue { .. }));
             of_replicas.filter(move |step| {
-                step.target != *candidate && step.met().is_none() && failures(step) < TRIES
+                step.target != *candidate && step.met().is_none() && !recover::is_tried_out(step)
             })
         };
         let is_settled = followers().all(|step| step.met().is_some() || step.has_failed())
@@ -805,9 +697,25 @@ impl Case<'_> {
         let began = self.seen.running.get(&step.id).map(|began| from.unwrap_or(*began).max(*began));
         let waited = began.map(|began| self.view.now.since(began));
         let facts = self.seen.facts(&step.target, self.view.now, FRESH);
-        let is_lost_without = facts.is_some_and(ServerFacts::goes_by_place);
-        let longest = if is_lost_without { PLACELESS } else { STRAGGLER };
+        let is_lost_without =
+            facts.is_some_and(ServerFacts::goes_by_place) || self.answers_uncounted(&step.target);
+        let longest = if is_lost_without { ANSWERING } else { STRAGGLER };
         step.met().is_some() || step.has_failed() || waited.is_some_and(|w| w >= longest)
+    }
+
+    /// It answered the last look, in a failover that does not rest on counting ackers.
+    fn answers_uncounted(&self, server: &ServerName) -> bool {
+        self.attempt.mode != Mode::Quorum
+            && self.attempt.opening.cause.switchover().is_none()
+            && self.seen.observations.get(server).is_some_and(|look| look.seen.is_ok())
+    }
+
+    /// Its stop has held up the look at it, without which it is not eligible.
+    fn is_about_to_be_seen(&self, stop: &StepRecord) -> bool {
+        let ended = self.seen.ended.get(&stop.id);
+        self.answers_uncounted(&stop.target)
+            && self.seen.facts(&stop.target, self.view.now, FRESH).is_none()
+            && ended.is_some_and(|ended| self.view.now.since(*ended) < ANSWERING)
     }
 
     /// It follows by file and position, and read more of the old primary's log than anybody else whose

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use super::stage;
 use crate::{
     model::{
-        Applier, Attempt, DiskLog, GtidSet, Mode, Outcome, Policy, Regime, Rescue, ServerName,
-        StepKind, StepOutcome, StepRecord,
+        Attempt, DiskLog, GtidSet, Mode, Obstacle, Outcome, Policy, Regime, Rescue, ServerName,
+        StepKind, StepRecord,
     },
     state::{ClusterState, Planned},
 };
@@ -16,6 +16,8 @@ use crate::{
 pub const ELSEWHERE: &str = "another replica may execute what this one could not";
 /// The same.
 pub const WENT_DOWN: &str = "it went down in the rescue, and is not promoted without that";
+/// The same.
+pub const OTHER_DONOR: &str = "another replica may have the relay logs that this one has purged";
 
 /// What became of an earlier attempt counts for so long, in replicated milliseconds.
 const RECENT_MS: u64 = 600_000;
@@ -76,6 +78,7 @@ pub fn plan(
     is_needed: bool,
 ) -> Vec<Rescue> {
     let logs = attempt.logs();
+    let received = stage::received(attempt);
     let mut known = target.clone();
     let mut out = Vec::new();
     let primaries = attempt.revokes.iter().rev().map(|regime| &regime.primary);
@@ -89,6 +92,8 @@ pub fn plan(
         known = known.union(&gtids);
         let from = from.clone();
         let pieces = log.pieces.clone();
+        // What a living replica has is never given up.
+        let is_needed = is_needed || received.values().any(|has| !has.common(&gtids).is_empty());
         out.push(Rescue { from, gtids, pieces, is_needed });
     }
     let policy = &cluster.definition.policy;
@@ -108,45 +113,34 @@ fn exceeds(policy: &Policy, rescues: &[Rescue]) -> bool {
 
 /// An attempt was undone in order to rescue the same once more, whoever is promoted then.
 pub fn is_repeated(why: &str) -> bool {
-    [ELSEWHERE, WENT_DOWN].iter().any(|it| why.contains(it))
+    [ELSEWHERE, WENT_DOWN, OTHER_DONOR].iter().any(|it| why.contains(it))
 }
 
-/// In how many attempts of the last minutes a server could not execute what was rescued, for a reason of its
-/// own: its applier stopped, or its disk is too small.
+/// The open attempt, and those that were undone in the last minutes before it.
+pub fn recent(cluster: &ClusterState) -> impl Iterator<Item = &Attempt> {
+    cluster.attempt.iter().flat_map(|open| {
+        let mut next_ms = open.opening.at_ms;
+        let is_of_this = move |it: &&Attempt| {
+            let age_ms = next_ms.saturating_sub(it.opening.at_ms);
+            next_ms = it.opening.at_ms;
+            matches!(it.outcome, Some(Outcome::Aborted { .. })) && age_ms <= RECENT_MS
+        };
+        cluster.closed().rev().take_while(is_of_this).chain([open])
+    })
+}
+
+/// In how many of these a server could not get what it lacked, where another one might: it could not execute what was
+/// rescued, or, without GTIDs, got nothing from a replica that has more.
 pub fn failures_on(cluster: &ClusterState, server: &ServerName) -> usize {
-    let Some(open) = &cluster.attempt else { return 0 };
-    let mut next_ms = open.opening.at_ms;
-    let is_of_this = |it: &&Attempt| {
-        let age_ms = next_ms.saturating_sub(it.opening.at_ms);
-        next_ms = it.opening.at_ms;
-        matches!(it.outcome, Some(Outcome::Aborted { .. })) && age_ms <= RECENT_MS
-    };
-    let attempts = cluster.closed().rev().take_while(is_of_this).chain([open]);
     let has_failed = |step: &StepRecord| {
-        let is_rescue = step.target == *server && matches!(step.goal, StepKind::Rescue { .. });
-        is_rescue && step.has_failed() && has_own_fault(step)
+        let is_rescue = matches!(step.goal, StepKind::Rescue { .. });
+        let is_by_place =
+            matches!(&step.goal, StepKind::CatchUp { target, .. } if target.is_of_places());
+        step.target == *server
+            && (is_rescue && step.obstacle().is_some_and(Obstacle::is_its_own)
+                || is_by_place && step.has_failed())
     };
-    attempts.filter(|attempt| attempt.steps.iter().any(has_failed)).count()
-}
-
-/// The last run failed for a reason that another server need not have. Whoever says so uses these words.
-pub fn has_own_fault(step: &StepRecord) -> bool {
-    let is_of_server = says(step, Applier::STOPPED) || says(step, Rescue::RESTARTED);
-    is_of_server || has_no_room(step) || is_away(step)
-}
-
-/// Its disk is too small, so that nothing was brought.
-pub fn has_no_room(step: &StepRecord) -> bool {
-    says(step, Rescue::NO_ROOM)
-}
-
-/// Its server did not answer.
-pub fn is_away(step: &StepRecord) -> bool {
-    says(step, Rescue::AWAY)
-}
-
-fn says(step: &StepRecord, words: &str) -> bool {
-    step.outcome().and_then(StepOutcome::why).is_some_and(|why| why.contains(words))
+    recent(cluster).filter(|attempt| attempt.steps.iter().any(has_failed)).count()
 }
 
 /// The primaries whose logs could not be read to the end, each with the reason: nobody knows what is

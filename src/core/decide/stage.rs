@@ -196,8 +196,9 @@ pub fn elect(
     let recruits: BTreeSet<ServerName> = received.keys().cloned().collect();
     let mine = received.get(&candidate)?;
     let by_place = field.target.is_of_places();
-    let donor = match by_place || field.target.is_subset(mine) {
+    let donor = match field.target.is_subset(mine) {
         true => None,
+        false if by_place => places::donor(cluster, attempt, &candidate, &field.target),
         false => Some(donor(&candidate, &received, field)?),
     };
     let acks = gate::wanted_acks(cluster);
@@ -288,7 +289,7 @@ pub fn recover(election: &Election, executed: &GtidSet) -> Vec<Planned> {
         |rescue: &Rescue| planned(&election.candidate, StepKind::Rescue { rescue: rescue.clone() });
     let rescues = election.rescues.iter().map(rescue);
     let target = election.target.clone();
-    if target.is_subset(executed) || target.is_of_places() {
+    if target.is_subset(executed) || target.is_of_places() && election.donor.is_none() {
         return rescues.collect();
     }
     let catch_up = election.donor.as_ref().map(|donor| {

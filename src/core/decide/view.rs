@@ -8,9 +8,9 @@ use std::{
 
 use crate::{
     model::{
-        Actor, Amount, BinlogServer, ClusterName, Hearing, Known, Logs, ManagerId, Micros, Mono,
-        Observation, Route, ServerFacts, ServerName, StepId, StepRecord, Survey, Switchover, Tally,
-        Term, Token,
+        Actor, BinlogServer, ClusterName, Hearing, Known, Logs, ManagerId, Micros, Mono,
+        Observation, Progress, Route, ServerFacts, ServerName, StepId, StepRecord, Survey,
+        Switchover, Tally, Term, Token,
     },
     ports::Place,
     state::{ClusterState, Command, GroupState},
@@ -61,7 +61,7 @@ pub struct ClusterView {
     /// Steps that this leader runs right now, and since when.
     pub running: BTreeMap<StepId, Mono>,
     /// How far those have come that take their time, and since when that is counted.
-    pub amounts: BTreeMap<StepId, (Mono, Amount)>,
+    pub amounts: BTreeMap<StepId, Progress>,
     /// When this manager saw the last run of a step end.
     pub ended: BTreeMap<StepId, Mono>,
     /// When this manager saw the open attempt's record change last, or a step report progress, or when
@@ -178,6 +178,8 @@ pub struct StepOrder {
     pub is_handover: bool,
     /// A script was told that the server becomes primary, and may have opened it or more.
     pub is_scripted: bool,
+    /// What the donor keeps out of its binary log, unlike other replicas; `None`: nothing, or there is no donor.
+    pub donor_filters: Option<String>,
 }
 
 /// What is to be done; performed by `run`, in one `match`.

@@ -142,6 +142,12 @@ pub struct ServerDefinition {
     pub rack: String,
     /// Whether it may become primary.
     pub promotion: PromotionRule,
+    /// [`Policy::candidate_lag_seconds`] does not count against it (MHA: `check_repl_delay=0`).
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub may_lag: bool,
+    /// Without GTIDs: a failover goes on although nobody has what this replica lacks (MHA: `ignore_fail`).
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub may_be_left_behind: bool,
     /// Whether it is to acknowledge semi-synchronous commits.
     pub acker: bool,
     /// Account that this server uses to replicate from any other.
@@ -199,6 +205,8 @@ impl BinlogServer {
             service: None,
             script_host: None,
             pid_file: None,
+            may_lag: false,
+            may_be_left_behind: false,
         }
     }
 }
@@ -254,6 +262,10 @@ pub struct Policy {
     /// Replicas that apply what is older than this are promoted only if no other one can be, whatever
     /// their rule is; zero: it does not count (MHA: `check_repl_delay`). 0 to 86,400 s.
     pub candidate_lag_seconds: u64,
+    /// Of servers with the same rule the first in the definition is promoted, not the one that lacks least (MHA:
+    /// `latest_priority=0`).
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub candidates_in_order: bool,
     /// Longest time for one step's act and read-back.
     pub step_deadline_ms: Millis,
     /// In `quorum` mode: how long promotion waits for the fence, which is not needed for safety.
@@ -302,6 +314,7 @@ impl Default for Policy {
             heartbeat_ms: Millis(500),
             last_failover_minutes: 480,
             candidate_lag_seconds: 30,
+            candidates_in_order: false,
             step_deadline_ms: Millis(10_000),
             fence_patience_ms: Millis(300),
             progress_budget_ms: Millis(30_000),
@@ -360,6 +373,12 @@ impl ClusterDefinition {
         self.policy.promoted == PromotedPolicy::Open
             && !self.servers.iter().any(is_told_more)
             && !self.hooks.iter().any(is_long)
+    }
+
+    /// Whether it has rules that came with [`crate::state::GroupState::LEAVES_NOBODY_BEHIND`].
+    pub fn has_finer_rules(&self) -> bool {
+        self.policy.candidates_in_order
+            || self.servers.iter().any(|server| server.may_lag || server.may_be_left_behind)
     }
 
     /// Whether the managers use other accounts on some servers.

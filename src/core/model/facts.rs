@@ -295,6 +295,20 @@ pub struct Inbound {
     pub lacking: BTreeSet<String>,
 }
 
+/// Settings that matter when replicas are brought level, as of some seconds ago.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaSettings {
+    /// The file that lists its relay logs, by its full path.
+    pub relay_index: String,
+    /// `@@relay_log_purge`: relay logs go once they are applied.
+    pub purges_relay_logs: bool,
+    /// It has several workers, which may commit in another order than the source did.
+    pub commits_out_of_order: bool,
+    /// What it keeps out of its binary log, as `binlog_ignore_db = app`; empty: nothing, or it is a step's look at
+    /// its own server, which does not ask.
+    pub binlog_filters: String,
+}
+
 /// Everything looked at on one server, at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerFacts {
@@ -352,6 +366,9 @@ pub struct ServerFacts {
     pub log_end: Option<LogPoint>,
     /// `@@relay_log_basename`: where its relay logs are, and how their names begin.
     pub relay_log: String,
+    /// Asked only of a server that has a source.
+    #[serde(default)]
+    pub settings: ReplicaSettings,
     /// Semi-synchronous replication; `None`: the plugins are not there.
     pub semi_sync: Option<SemiSync>,
 }
@@ -396,6 +413,21 @@ impl ServerFacts {
         self.family() == Family::Mysql && self.release() < (5, 7)
     }
 
+    /// Why what it replicates is not in a binary log of its own; `None`: it is.
+    pub fn not_logging(&self) -> Option<&'static str> {
+        match (self.log_bin, self.log_replica_updates) {
+            (false, _) => Some("log_bin is off"),
+            (true, false) => Some("log_replica_updates is off"),
+            (true, true) => None,
+        }
+    }
+
+    /// Whether replicas could go on behind it if it were promoted. Without GTIDs they are brought level before, and
+    /// need only what it writes from then on.
+    pub fn can_be_followed(&self) -> bool {
+        self.log_bin && (self.log_replica_updates || self.goes_by_place())
+    }
+
     /// It gives its transactions no numbers at all; MariaDB always does.
     pub fn has_no_gtids(&self) -> bool {
         self.family() == Family::Mysql && !self.gtid_mode
@@ -424,11 +456,15 @@ impl ServerFacts {
         if logs.joints.is_empty() || !self.goes_by_place() {
             return;
         }
-        if let Some(replica) = self.replica.as_mut().filter(|it| it.source_uuid.is_empty())
+        // 5.5 names its former source until it has connected to the new one.
+        let may_err = self.release() < (5, 6);
+        if let Some(replica) =
+            self.replica.as_mut().filter(|it| may_err || it.source_uuid.is_empty())
             && let Some(owner) =
                 logs.owners.get(&(replica.source_host.clone(), replica.source_port))
         {
             replica.source_uuid.clone_from(owner);
+            self.executed = GtidSet::empty();
             for place in [&replica.applied_to].into_iter().chain(&self.rescued_to) {
                 let before = GtidSet::before(owner, place).unwrap_or_default();
                 self.executed = self.executed.union(&before);

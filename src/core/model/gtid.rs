@@ -442,6 +442,38 @@ mod tests {
         text.parse().unwrap()
     }
 
+    /// Lines of `golden/gtids_*.tsv`, which `tests/golden/binlog/make.sh` records.
+    fn recorded<const N: usize>(text: &str) -> Vec<[&str; N]> {
+        let cases =
+            text.lines().map(|line| line.split('\t').collect::<Vec<_>>().try_into().unwrap());
+        let cases: Vec<_> = cases.collect();
+        assert!(cases.len() >= 49, "each set with each");
+        cases
+    }
+
+    #[test]
+    fn union_difference_and_inclusion_are_what_mysql_says() {
+        for [one, other, union, minus, is_in] in
+            recorded(include_str!("../golden/gtids_mysql97.tsv"))
+        {
+            let (one, other) = (set(one), set(other));
+            let found = (
+                one.union(&other).to_string(),
+                one.minus(&other).to_string(),
+                one.is_subset(&other),
+            );
+            assert_eq!(found, (union.into(), minus.into(), is_in == "1"), "{one} and {other}");
+        }
+    }
+
+    /// It has no function for sets; it tells whether a replica has come to a position.
+    #[test]
+    fn position_is_included_in_a_state_where_mariadb_does_not_wait_for_it() {
+        for [position, state, is_in] in recorded(include_str!("../golden/gtids_mariadb.tsv")) {
+            assert_eq!(set(position).is_subset(&set(state)), is_in == "1", "{position} in {state}");
+        }
+    }
+
     #[test]
     fn tagged_and_plain_intervals_print_as_the_server_prints_them() {
         let text = format!("{A}:1-3:11:47-49:tag_a:1-2,{B}:7");

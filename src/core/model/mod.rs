@@ -28,7 +28,7 @@ pub use extra::{
 };
 pub use facts::{
     Applier, Boot, Family, Inbound, LinkOptions, LogPoint, Observation, Observed, Receiver,
-    ReplicaFacts, SemiSync, ServerFacts,
+    ReplicaFacts, ReplicaSettings, SemiSync, ServerFacts,
 };
 pub use gtid::{GtidSet, Interval, Joint, Logs, Origin};
 pub use hook::{HookCall, HookDefinition, HookEvent, MhaHook, MhaScript};
@@ -40,7 +40,7 @@ pub use record::{
     Actor, Attempt, Cause, Election, EntryNine, Mark, Opening, Outcome, Ranked, Regime, Stage,
     StepEvidence, StepKind, StepOutcome, StepRecord, StepRun,
 };
-pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Rescue, Unit};
+pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Obstacle, Progress, Rescue, Unit};
 pub use setting::Setting;
 pub use switchover::{Busy, Closing, Survey, Switchover, Work};
 pub use time::{Micros, Millis, Mono};

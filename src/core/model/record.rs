@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Applied, Closing, ClusterName, DiskLog, Epoch, FailoverId, Findings, GtidSet, HookCall,
-    HookEvent, LinkOptions, Micros, Millis, Mode, Rescue, ServerName, Setting, StepId, Suspicion,
-    Switchover, Tally, Term, Vip,
+    HookEvent, LinkOptions, Micros, Millis, Mode, Obstacle, Rescue, ServerName, Setting, StepId,
+    Suspicion, Switchover, Tally, Term, Vip,
 };
 
 /// A server that may acknowledge writes as primary, and what it takes to revoke that.
@@ -482,6 +482,10 @@ pub enum StepOutcome {
     Failed {
         /// One sentence.
         why: String,
+        /// What kept a server from getting transactions; `None`: nothing that a decision depends on. Applying a
+        /// command never looks at it, so that managers which do not know it get on with those that do.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        obstacle: Option<Obstacle>,
     },
     /// An act was sent and its effect could not be read back.
     Unknown {
@@ -491,6 +495,11 @@ pub enum StepOutcome {
 }
 
 impl StepOutcome {
+    /// A failure that is a sentence and no more.
+    pub fn failed(why: String) -> Self {
+        Self::Failed { why, obstacle: None }
+    }
+
     /// The evidence that the goal is met, if it is.
     pub fn evidence(&self) -> Option<&StepEvidence> {
         match self {
@@ -502,7 +511,7 @@ impl StepOutcome {
     /// Why the goal is not met, or not known to be.
     pub fn why(&self) -> Option<&str> {
         match self {
-            StepOutcome::Failed { why } | StepOutcome::Unknown { why } => Some(why),
+            StepOutcome::Failed { why, .. } | StepOutcome::Unknown { why } => Some(why),
             StepOutcome::Done { .. } | StepOutcome::FoundDone { .. } => None,
         }
     }
@@ -540,6 +549,12 @@ pub struct StepRecord {
 impl StepRecord {
     /// How many runs are kept per step.
     pub const RUNS: usize = 8;
+
+    /// What its last run failed at.
+    pub fn obstacle(&self) -> Option<Obstacle> {
+        let StepOutcome::Failed { obstacle, .. } = self.outcome()? else { return None };
+        *obstacle
+    }
 
     /// The outcome of the last run, if it ended.
     pub fn outcome(&self) -> Option<&StepOutcome> {

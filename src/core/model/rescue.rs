@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{GtidSet, LogPoint, ServerName};
+use super::{GtidSet, LogPoint, Micros, Mono, ServerName};
 
 /// How far a replica has executed its source's binary log: all that is before that place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +29,32 @@ pub struct Known {
     pub copy_of: Option<String>,
 }
 
+/// What kept a server from getting transactions out of another one's files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Obstacle {
+    /// The files could not be read.
+    Origin,
+    /// They are relay logs, and do not reach back so far any more.
+    Purged,
+    /// Its own host did not take them: no login, no room, no permission.
+    Host,
+    /// It did not answer.
+    Down,
+    /// It cannot execute them: a row is in the way, or it does not stand where they begin.
+    Applier,
+}
+
+impl Obstacle {
+    /// Another server need not meet it.
+    pub fn is_its_own(self) -> bool {
+        match self {
+            Self::Purged | Self::Host | Self::Down | Self::Applier => true,
+            Self::Origin => false,
+        }
+    }
+}
+
 /// What an amount is counted in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
@@ -38,6 +64,8 @@ pub enum Unit {
     BytesBrought,
     /// Transactions that it has executed.
     Transactions,
+    /// Bytes that it has executed, where transactions have no numbers.
+    BytesExecuted,
 }
 
 /// How far a step has come that takes its time.
@@ -49,6 +77,31 @@ pub struct Amount {
     pub done: u64,
     /// Of so many; `None`: nobody knows yet.
     pub of: Option<u64>,
+}
+
+/// The newest amount of a step, and the first one in its unit: what was through by then tells nothing of the pace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// How far it is.
+    pub amount: Amount,
+    first: (Mono, u64),
+}
+
+impl Progress {
+    /// What is known once that amount is told.
+    pub fn after(before: Option<&Self>, amount: Amount, now: Mono) -> Self {
+        let before = before.filter(|it| it.amount.unit == amount.unit);
+        Self { amount, first: before.map_or((now, amount.done), |it| it.first) }
+    }
+
+    /// How long the rest takes at that pace; `None`: nobody can tell yet.
+    pub fn left(&self, now: Mono) -> Option<Micros> {
+        let (since, before) = self.first;
+        let rest = u128::from(self.amount.of?.saturating_sub(self.amount.done));
+        let made = u128::from(self.amount.done.saturating_sub(before));
+        let left = (rest * u128::from(now.since(since).0)).checked_div(made)?;
+        u64::try_from(left).ok().map(Micros)
+    }
 }
 
 /// A part of a binary log file that begins and ends between two transactions.
@@ -80,6 +133,9 @@ pub struct DiskLog {
     /// What counts are places, and all that it holds behind this one is in `pieces`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_from: Option<LogPoint>,
+    /// How many transactions that is, as places do not tell; `None`: nobody has counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<u64>,
     /// Bytes of half a transaction at the end, which were left out: it was never committed.
     pub torn: u64,
 }
@@ -94,7 +150,7 @@ pub struct Rescue {
     /// Where they are in its binary log.
     pub pieces: Vec<LogPiece>,
     /// Nobody may be promoted without them: in `quorum` mode they may have been acknowledged, in
-    /// the others they are more than may be lost by policy.
+    /// the others a replica has some of them, or they are more than may be lost by policy.
     pub is_needed: bool,
 }
 
@@ -103,18 +159,14 @@ impl LogPiece {
     pub fn bytes(&self) -> u64 {
         self.to.saturating_sub(self.from)
     }
+
+    /// The transactions of them all.
+    pub fn gtids_of(pieces: &[Self]) -> GtidSet {
+        pieces.iter().fold(GtidSet::empty(), |sum, piece| sum.union(&piece.gtids))
+    }
 }
 
 impl Rescue {
-    /// How the refusal begins of a host whose disk is too small for what is to be brought there.
-    pub const NO_ROOM: &str = "wanted room for";
-
-    /// How the refusal begins to go on on a server that may have executed something twice.
-    pub const RESTARTED: &str = "its server was restarted while it executed what was rescued";
-
-    /// How a failure begins of a run that did not get to the server that is to execute it.
-    pub const AWAY: &str = "its server does not answer";
-
     /// Bytes of a log that are brought before the first of them are executed. The next part is as long as all
     /// before it, so that it is there in time and there are few.
     pub const PART: u64 = 32 << 20;
@@ -135,8 +187,7 @@ impl Rescue {
         }
         let rest = self.pieces.split_off(Self::next_of(&self.pieces, executed));
         if !rest.is_empty() && !self.gtids.is_of_places() {
-            let all = |sum: GtidSet, piece: &LogPiece| sum.union(&piece.gtids);
-            self.gtids = self.pieces.iter().fold(GtidSet::empty(), all);
+            self.gtids = LogPiece::gtids_of(&self.pieces);
         }
         (self, rest)
     }
@@ -158,6 +209,19 @@ impl Rescue {
     /// Bytes that travel.
     pub fn bytes(&self) -> u64 {
         self.pieces.iter().map(LogPiece::bytes).sum()
+    }
+
+    /// How much of it a server is through with that has executed this.
+    pub fn done(&self, executed: &GtidSet) -> Amount {
+        let lacks = self.gtids.minus(executed);
+        let (unit, all, left) = match self.gtids.is_of_places() {
+            true => {
+                let left = lacks.ends().map(|(from, to)| self.clone().between(&from, &to).bytes());
+                (Unit::BytesExecuted, self.bytes(), left.unwrap_or(0))
+            }
+            false => (Unit::Transactions, self.gtids.count(), lacks.count()),
+        };
+        Amount { unit, done: all - left, of: Some(all) }
     }
 
     /// "3 transaction(s), 1200 bytes".
@@ -203,6 +267,25 @@ mod tests {
         let pieces: Vec<LogPiece> = (0..).zip(parts).map(piece).collect();
         let gtids = GtidSet::run(A, 1, parts.len() as u64 * 10);
         Rescue { from: "db1".into(), gtids, pieces, is_needed: false }
+    }
+
+    #[test]
+    fn time_left_of_a_resumed_rescue_goes_by_what_was_executed_since() {
+        let amount = |done| Amount { unit: Unit::Transactions, done, of: Some(1000) };
+        let first = Progress::after(None, amount(500), Mono(100));
+        assert_eq!(first.left(Mono(110)), None);
+        let next = Progress::after(Some(&first), amount(600), Mono(110));
+        assert_eq!(next.left(Mono(110)), Some(Micros(40)));
+    }
+
+    #[test]
+    fn without_gtids_what_is_executed_is_counted_in_bytes() {
+        let before = |position| {
+            GtidSet::before(A, &LogPoint { file: "binlog.000003".into(), position }).unwrap()
+        };
+        let gtids = before(4 + Rescue::PART).minus(&before(4));
+        let done = Rescue { gtids, ..rescue(&[1]) }.done(&before(504));
+        assert_eq!(done, Amount { unit: Unit::BytesExecuted, done: 500, of: Some(Rescue::PART) });
     }
 
     #[test]

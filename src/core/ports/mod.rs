@@ -18,8 +18,8 @@ use thiserror::Error;
 use crate::{
     model::{
         Amount, ClusterName, DiskLog, Family, GtidSet, HookCall, Known, LinkOptions, LogPiece,
-        LogPoint, Micros, Mono, Rejection, Rescue, ServerDefinition, ServerFacts, Setting, StepId,
-        Survey, Token, Trail, Vip,
+        LogPoint, Micros, Mono, Obstacle, Rejection, Rescue, ServerDefinition, ServerFacts,
+        Setting, StepId, Survey, Token, Trail, Vip,
     },
     state::{Command, Reply},
 };
@@ -303,6 +303,8 @@ pub enum RemoteCommand {
         bytes: u64,
         /// `relay_log_basename` of the server that is to execute it.
         relay_log: String,
+        /// Its `relay_log_index`.
+        index: String,
         /// Where the copy is kept.
         kept: String,
         /// What kind of server that is: some look for it only as their own index would name it.
@@ -337,6 +339,8 @@ pub struct RescueOrder {
     pub received_in: Option<String>,
     /// That server's `relay_log_basename`.
     pub relay_log: String,
+    /// Its `relay_log_index`.
+    pub relay_index: String,
     /// What it has executed: where it is of MariaDB, it does not pass over that by itself.
     pub executed: GtidSet,
     /// What kind of server it is.
@@ -352,6 +356,27 @@ pub struct Brought<A> {
     pub kept: String,
     /// [`RescueOrder::next`], on its way.
     pub ahead: Option<A>,
+}
+
+/// Why nothing was brought.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NotBrought {
+    /// At which end.
+    pub obstacle: Obstacle,
+    /// One sentence.
+    pub why: String,
+}
+
+impl NotBrought {
+    /// That went wrong where the files are.
+    pub fn at_origin(error: PortError) -> Self {
+        Self { obstacle: Obstacle::Origin, why: error.why }
+    }
+
+    /// That went wrong where they were to go.
+    pub fn at_host(error: PortError) -> Self {
+        Self { obstacle: Obstacle::Host, why: error.why }
+    }
 }
 
 /// Binary log files on hosts over SSH.
@@ -387,7 +412,7 @@ pub trait Logs: Send + Sync {
         ahead: Option<Self::Ahead>,
         patience: Micros,
         told: &(dyn Fn(u64) + Send + Sync),
-    ) -> impl Future<Output = Result<Option<Brought<Self::Ahead>>, PortError>> + Send;
+    ) -> impl Future<Output = Result<Option<Brought<Self::Ahead>>, NotBrought>> + Send;
 
     /// Removes that copy.
     ///

@@ -78,7 +78,8 @@ impl GroupState {
                 self.cluster_mut(&cluster)?.rejoin(epoch, &server, rejoin)
             }
             Command::LeaveOut { cluster, server, by } => {
-                self.cluster_mut(&cluster)?.leave_out(&server, by)
+                let format = self.format;
+                self.cluster_mut(&cluster)?.leave_out(&server, by, format)
             }
             Command::Upgrade { format } if format <= self.format => {
                 let why = format!("the group uses format {} already", self.format);
@@ -308,6 +309,10 @@ impl ClusterState {
         at_us: Option<Micros>,
         term: Term,
     ) -> Applied {
+        if self.members.get(&election.candidate).is_some_and(|it| it.left_out.is_some()) {
+            let why = format!("{} was left out meanwhile", election.candidate);
+            return Err(Rejection::NotNow { why });
+        }
         let attempt = self.open_attempt(epoch)?;
         if attempt.stage != Stage::Freeze {
             return Err(wrong_stage(attempt, "an election follows the freeze"));
@@ -586,8 +591,24 @@ impl ClusterState {
         Ok(Reply::Ok)
     }
 
-    fn leave_out(&mut self, server: &ServerName, by: Option<Actor>) -> Applied {
-        self.no_attempt("leaving a server out, or having it back,")?;
+    /// A failover that is refused for a replica's sake is tried again and again: no operator would find a moment in
+    /// between. Where nobody acknowledges, nothing rests on a replica that was not elected.
+    fn fails_over_without(&self, server: &ServerName) -> bool {
+        self.attempt.as_ref().is_some_and(|attempt| {
+            let is_aside = match &attempt.stage {
+                Stage::Freeze | Stage::Undo { .. } => true,
+                Stage::Recover { election } => election.candidate != *server,
+                Stage::Promote { .. } | Stage::Repoint { .. } => false,
+            };
+            is_aside && attempt.mode != Mode::Quorum && attempt.opening.cause.switchover().is_none()
+        })
+    }
+
+    fn leave_out(&mut self, server: &ServerName, by: Option<Actor>, format: u32) -> Applied {
+        let is_known = format >= GroupState::LEAVES_NOBODY_BEHIND;
+        if !(is_known && by.is_some() && self.fails_over_without(server)) {
+            self.no_attempt("leaving a server out, or having it back,")?;
+        }
         let refused = |why: String| Err(Rejection::NotNow { why });
         if by.is_some() && self.primary() == Some(server) {
             return refused(format!(

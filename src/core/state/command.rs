@@ -289,6 +289,9 @@ impl Command {
     pub fn since(&self) -> u32 {
         match self {
             Command::DropChore { .. } => 2,
+            Command::ApplyDefinition { definition, .. } if definition.has_finer_rules() => {
+                GroupState::LEAVES_NOBODY_BEHIND
+            }
             Command::ApplyDefinition { definition, .. }
                 if !definition.binlog_servers.is_empty() =>
             {

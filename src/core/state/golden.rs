@@ -115,6 +115,9 @@ fn commands_of_later_formats_are_written_as_they_were_and_read_back() {
     told_apart.servers[1].admin_account = Some("ann".into());
     let mut copied = definition(3);
     copied.binlog_servers = vec![binlog_server()];
+    let mut finer = definition(3);
+    (finer.servers[1].may_lag, finer.servers[2].may_be_left_behind) = (true, true);
+    finer.policy.candidates_in_order = true;
     let (acks, ackers, recruits) = (1, names(&[3]), names(&[2, 3]));
     let ready = Planned { target: name(2), goal: StepKind::MakeReady { acks, ackers, recruits } };
     let commands = vec![
@@ -130,9 +133,10 @@ fn commands_of_later_formats_are_written_as_they_were_and_read_back() {
         },
         Command::ApplyDefinition { definition: Box::new(told_apart), actor: ann(), replaces: None },
         Command::ApplyDefinition { definition: Box::new(copied), actor: ann(), replaces: None },
+        Command::ApplyDefinition { definition: Box::new(finer), actor: ann(), replaces: None },
     ];
     let since: Vec<u32> = commands.iter().map(Command::since).collect();
-    assert_eq!(since, [2, 3, 3, 4, 5, 6]);
+    assert_eq!(since, [2, 3, 3, 4, 5, 6, 7]);
     let read: Vec<Command> = compared(&path, &commands);
     assert_eq!(read, commands);
 }

@@ -20,12 +20,12 @@ pub(super) async fn run<P: Ports, S: Session>(
         Err(error) => return broken(0, &error),
     };
     if let Some(why) = wrong_identity(order, &facts) {
-        return StepOutcome::Failed { why };
+        return StepOutcome::failed(why);
     }
     let unapplied = extra.minus(&facts.executed);
     if !unapplied.is_empty() {
         let why = format!("{unapplied} is not in its binary logs: received and not applied");
-        return StepOutcome::Failed { why };
+        return StepOutcome::failed(why);
     }
     match session.trail(extra, deadline).await {
         Ok(trail) => {

@@ -135,10 +135,13 @@ pub fn next(
     match &order.record.goal {
         StepKind::StopReceiver if by_place => place::stop_receiver(order, facts, run),
         StepKind::Rescue { rescue } if by_place => place::rescue(facts, rescue, run),
-        StepKind::CatchUp { donor, target } if by_place => match seen.contains_key(donor) {
-            true => place::catch_up(facts, donor, target, run),
-            false => Next::Wait,
-        },
+        StepKind::CatchUp { donor, target } if by_place => {
+            match place::catch_up(facts, donor, target, run) {
+                // Only the donor tells where its relay logs are.
+                Next::Carry(_) if !seen.contains_key(donor) => Next::Wait,
+                next => next,
+            }
+        }
         StepKind::Level { source } => level(facts, seen.get(source)),
         StepKind::CloseForWrites { candidate, ackers, acks } => {
             close_for_writes(order, facts, seen, (candidate, ackers, *acks), run)
@@ -362,9 +365,13 @@ fn catch_up(
     let filters = |facts: &ServerFacts| facts.replica.as_ref().map(|it| it.filters.clone());
     let omitted = theirs.and_then(filters).filter(|its| !its.is_empty());
     let omitted = omitted.filter(|its| filters(facts).as_ref() != Some(its));
-    let is_kept = omitted.is_some() || theirs.is_some_and(|theirs| holds_back(theirs, &lacks));
-    let may_be_read = has_ssh && has_channels(facts) && !has_failed;
-    let is_carried = facts.rescue.is_some() || is_kept && may_be_read;
+    let unlogged = || theirs.and_then(ServerFacts::not_logging).map(str::to_owned);
+    let omitted = omitted.or_else(unlogged).or_else(|| order.donor_filters.clone());
+    let is_sooner =
+        has_channels(facts) && !has_failed && theirs.is_some_and(|it| holds_back(it, &lacks));
+    let is_only_way =
+        theirs.is_some() && omitted.is_some() && !facts.has_one_channel() && !has_failed;
+    let is_carried = facts.rescue.is_some() || has_ssh && (is_only_way || is_sooner);
     if !facts.is_receiver_off() && (lacks.is_empty() || is_carried) {
         return Next::Act(SqlAction::StopReceiver);
     }
@@ -586,10 +593,8 @@ fn rescue(facts: &ServerFacts, wanted: &Rescue, run: &Run) -> Next {
         return next;
     }
     if may_have_doubled(facts) {
-        return Next::Impossible(format!(
-            "{}, and gtid_strict_mode is off: the last transaction before that may have been executed twice",
-            Rescue::RESTARTED
-        ));
+        return Next::Impossible("its server was restarted while it executed what was rescued, and gtid_strict_mode is off: \
+             the last transaction before that may have been executed twice".into());
     }
     // A restart has started it again, and nobody could tell whether the applier is through.
     if !is_there && !facts.is_receiver_off() {

@@ -23,8 +23,8 @@ use goal::Next;
 use crate::{
     decide::StepOrder,
     model::{
-        Amount, Applied, Closing, HookCall, HookEvent, Micros, Mono, ReplicaFacts, Rescue,
-        ServerFacts, ServerName, StepEvidence, StepKind, StepOutcome, Unit,
+        Applied, Closing, HookCall, HookEvent, Micros, Mono, Obstacle, ReplicaFacts, ServerFacts,
+        ServerName, StepEvidence, StepKind, StepOutcome,
     },
     ports::{
         Certainty, Clock, Consensus, HookOrder, Hooks, Mysql, Place, PortError, Ports,
@@ -109,18 +109,23 @@ pub async fn run<P: Ports>(ports: &P, order: &StepOrder) -> End {
                 pursue(ports, order, session, (began, first)).await
             }
         }
-        Err(error) => StepOutcome::Failed { why: not_there(order, &error) },
+        Err(error) => not_there(order, &error),
     };
     end(ports, order, began, outcome).await
 }
 
-/// Why there is no session.
-fn not_there(order: &StepOrder, error: &PortError) -> String {
-    let is_away = matches!(error.trouble, Trouble::Refused | Trouble::Silent);
-    match order.record.goal {
-        StepKind::Rescue { .. } if is_away => format!("{}: {error}", Rescue::AWAY),
-        _ => error.to_string(),
+/// There is no session.
+fn not_there(order: &StepOrder, error: &PortError) -> StepOutcome {
+    match matches!(error.trouble, Trouble::Refused | Trouble::Silent) {
+        true => failed_at(order, Obstacle::Down, error.to_string()),
+        false => StepOutcome::failed(error.to_string()),
     }
+}
+
+/// Obstacles are on record for steps that get transactions.
+fn failed_at(order: &StepOrder, obstacle: Obstacle, why: String) -> StepOutcome {
+    let gets = matches!(order.record.goal, StepKind::Rescue { .. } | StepKind::CatchUp { .. });
+    StepOutcome::Failed { why, obstacle: gets.then_some(obstacle) }
 }
 
 /// What the first steps of a failover rest on is what managers saw a moment ago, and a stall voids
@@ -133,7 +138,7 @@ fn is_void<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> bool {
 
 fn stalled() -> StepOutcome {
     let why = "this manager stalled before it could act: what it saw is void".into();
-    StepOutcome::Failed { why }
+    StepOutcome::failed(why)
 }
 
 async fn begin<P: Ports>(ports: &P, order: &StepOrder) -> Result<(), ProposeError> {
@@ -202,6 +207,7 @@ async fn pursue<P: Ports>(
     let mut carried: Option<rescue::Carried<P>> = None;
     let mut waits_since = ports.clock().now();
     let mut progress = None;
+    let mut moved_at = began;
     // What an act has told of the server, and when: good for a while in place of a look.
     let mut told: Option<(Mono, ServerFacts)> = None;
     let mut deadline = ports.clock().now().plus(order.deadline);
@@ -223,22 +229,18 @@ async fn pursue<P: Ports>(
             Err(error) => return broken(acts, &error),
         };
         if let Some(why) = wrong_identity(order, &facts) {
-            return StepOutcome::Failed { why };
+            return StepOutcome::failed(why);
         }
         if progress.is_none() {
             waited_for = acks_waited_for(&facts);
         }
         let amount = facts.executed.count() + facts.received().count();
         if progress.is_some_and(|before| amount > before) {
-            deadline = ports.clock().now().plus(order.deadline);
+            moved_at = ports.clock().now();
+            deadline = moved_at.plus(order.deadline);
             ports.progressed(&order.place.cluster);
-            if let StepKind::Rescue { rescue } = &order.record.goal
-                && !rescue.gtids.is_of_places()
-            {
-                let done = rescue.gtids.common(&facts.executed).count();
-                let of = Some(rescue.gtids.count());
-                let amount = Amount { unit: Unit::Transactions, done, of };
-                ports.moved(&order.place.cluster, order.record.id, amount);
+            if let StepKind::Rescue { rescue } = &order.record.goal {
+                ports.moved(&order.place.cluster, order.record.id, rescue.done(&facts.executed));
             }
         }
         progress = Some(amount);
@@ -271,7 +273,7 @@ async fn pursue<P: Ports>(
             }
             Next::Impossible(why) => {
                 let hint = carried.as_ref().map_or_else(String::new, rescue::Carried::hint);
-                return StepOutcome::Failed { why: why + &hint };
+                return failed_at(order, Obstacle::Applier, why + &hint);
             }
             Next::Act(_) if is_void(ports, order, began) => return stalled(),
             // What it would rest on may be of long ago.
@@ -312,7 +314,7 @@ async fn pursue<P: Ports>(
                 let missing = (*missing, giver);
                 match rescue::carry(ports, order, &mut session, &facts, missing, carried).await {
                     Ok(done) => carried = done,
-                    Err(error) => return broken(acts, &error),
+                    Err(outcome) => return outcome,
                 }
                 acts += 1;
                 latest = Some(SqlAction::ApplyRescued { relay_log: facts.relay_log.clone() });
@@ -321,20 +323,24 @@ async fn pursue<P: Ports>(
             }
             Next::Carry(_) => {
                 let why = format!("the goal is not met after {most} acts");
-                return StepOutcome::Failed { why };
+                return StepOutcome::failed(why);
             }
             Next::Act(action) => {
                 let why =
                     format!("the goal is not met after {most} acts; next would be {action:?}");
-                return StepOutcome::Failed { why };
+                return StepOutcome::failed(why);
             }
             wait @ (Next::Wait | Next::Settle) => {
+                if rescue::is_busy(order, &facts, &so_far, now.since(moved_at.max(waits_since))) {
+                    deadline = now.plus(order.deadline);
+                    ports.progressed(cluster);
+                }
                 let settled = waits_since.plus(order.deadline);
                 let limit = if wait == Next::Settle { deadline.min(settled) } else { deadline };
                 if ports.clock().now() >= limit {
                     let hint = carried.as_ref().map_or_else(String::new, rescue::Carried::hint);
                     let why = format!("not met {} after the last movement{hint}", order.deadline);
-                    return StepOutcome::Failed { why };
+                    return StepOutcome::failed(why);
                 }
                 if let Some(last) = waits_for {
                     let idle = ports.clock().sleep(IDLE);
@@ -509,7 +515,7 @@ fn applied(replica: ReplicaFacts) -> Option<Applied> {
 /// The look failed: what was acted before may or may not have had its effect.
 fn broken(acts: usize, error: &PortError) -> StepOutcome {
     match acts {
-        0 => StepOutcome::Failed { why: error.to_string() },
+        0 => StepOutcome::failed(error.to_string()),
         1.. => StepOutcome::Unknown { why: format!("acted, then could not read back: {error}") },
     }
 }
@@ -517,7 +523,7 @@ fn broken(acts: usize, error: &PortError) -> StepOutcome {
 fn broken_act(action: &SqlAction, error: &PortError) -> StepOutcome {
     let why = format!("{action:?}: {error}");
     match error.certainty {
-        Certainty::NotDone | Certainty::Done => StepOutcome::Failed { why },
+        Certainty::NotDone | Certainty::Done => StepOutcome::failed(why),
         Certainty::Unknown => StepOutcome::Unknown { why },
     }
 }
@@ -540,7 +546,7 @@ async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> End 
     let took = ports.clock().now().since(began);
     if took > COMMIT {
         let why = format!("agreeing on it took {took}: its time was over");
-        outcome = Some(StepOutcome::Failed { why });
+        outcome = Some(StepOutcome::failed(why));
     }
     let commands = remote_commands(order).into_iter().take_while(|_| took <= COMMIT);
     for command in commands {
@@ -548,9 +554,7 @@ async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> End 
             Ok(printed) => text.push_str(&printed),
             Err(error) => {
                 outcome = Some(match error.certainty {
-                    Certainty::NotDone | Certainty::Done => {
-                        StepOutcome::Failed { why: error.to_string() }
-                    }
+                    Certainty::NotDone | Certainty::Done => StepOutcome::failed(error.to_string()),
                     Certainty::Unknown => StepOutcome::Unknown { why: error.to_string() },
                 });
                 break;
@@ -595,7 +599,7 @@ async fn run_hook<P: Ports>(ports: &P, order: &StepOrder, call: &HookCall, began
             StepOutcome::Done { evidence }
         }
         Err(error) => match error.certainty {
-            Certainty::NotDone | Certainty::Done => StepOutcome::Failed { why: error.to_string() },
+            Certainty::NotDone | Certainty::Done => StepOutcome::failed(error.to_string()),
             Certainty::Unknown => StepOutcome::Unknown { why: error.to_string() },
         },
     };

@@ -492,6 +492,7 @@ mod tests {
             is_chore: false,
             is_handover: false,
             is_scripted: false,
+            donor_filters: None,
             readable: BTreeSet::new(),
             is_new: false,
         }

@@ -7,16 +7,16 @@
 //! The server's own applier executes it: every kind of event, in parallel, under `super_read_only`,
 //! and what it has executed already is passed over. Of a long log the next part travels meanwhile.
 
-use super::begin;
+use super::{begin, broken_act, failed_at, goal::Run};
 use crate::{
     decide::StepOrder,
     model::{
-        Amount, Family, GtidSet, LogPiece, Micros, Rescue, ServerFacts, StepEvidence, StepKind,
-        StepOutcome, Unit,
+        Amount, Applier, Family, GtidSet, LogPiece, Micros, Rescue, ServerFacts, StepEvidence,
+        StepKind, StepOutcome, Unit,
     },
     ports::{
-        Brought, Clock, Logs, Mysql, PortError, Ports, ProposeError, RescueOrder, Session,
-        SqlAction, Trouble,
+        Brought, Clock, Logs, Mysql, NotBrought, Ports, ProposeError, RescueOrder, Session,
+        SqlAction,
     },
 };
 
@@ -26,6 +26,23 @@ const TIDY: Micros = Micros(2_000_000);
 /// Acts that a part may take: it is brought and executed, its channel stopped, the other one sent on behind it,
 /// and the first removed.
 const ACTS: usize = 5;
+
+/// So many of a step's deadlines may one transaction take: five minutes by default.
+const LONGEST: u64 = 30;
+
+/// The server is at one transaction of what was brought, for `still` now, and is waited for: nothing is seen to move
+/// while it changes millions of rows. After a run that failed, less patience is left for one that it finds there.
+pub(super) fn is_busy(order: &StepOrder, facts: &ServerFacts, run: &Run, still: Micros) -> bool {
+    let is_brought = matches!(run.last, Some(SqlAction::ApplyRescued { .. }));
+    let applier = match facts.has_one_channel() {
+        true => facts.replica.as_ref().filter(|_| is_brought).map(|link| &link.applier),
+        false => facts.rescue.as_ref(),
+    };
+    matches!(order.record.goal, StepKind::Rescue { .. } | StepKind::CatchUp { .. })
+        && applier == Some(&Applier::On)
+        && (is_brought || !order.record.has_failed())
+        && still.0 < order.deadline.0 * LONGEST
+}
 
 /// One run of reading a log: changes nothing, so that it can be repeated by whoever leads.
 pub(super) async fn read<P: Ports>(
@@ -38,7 +55,7 @@ pub(super) async fn read<P: Ports>(
     let read = ports.logs().read(&order.place, &order.known, order.deadline, &told).await;
     Ok(match read {
         Ok(log) => StepOutcome::Done { evidence: StepEvidence::Log { log } },
-        Err(error) => StepOutcome::Failed { why: error.to_string() },
+        Err(error) => StepOutcome::failed(error.to_string()),
     })
 }
 
@@ -88,11 +105,6 @@ impl<P: Ports> Carried<P> {
     }
 }
 
-/// Who says [`Rescue::NO_ROOM`] says that nothing was executed.
-fn halfway(error: PortError) -> PortError {
-    PortError { why: error.why.replace(Rescue::NO_ROOM, "needed room for"), ..error }
-}
-
 /// Brings the next part of what is missing, and has it applied over the session that holds the lock. `giver`: whom
 /// it is taken from, if that is a living replica. `before`: what this run has carried so far, which stays if there
 /// was no transaction, and its place is only moved on.
@@ -103,10 +115,10 @@ pub(super) async fn carry<P: Ports>(
     facts: &ServerFacts,
     (missing, giver): (Rescue, Option<&ServerFacts>),
     mut before: Option<Carried<P>>,
-) -> Result<Option<Carried<P>>, PortError> {
+) -> Result<Option<Carried<P>>, StepOutcome> {
     let Some(from) = order.others.get(&missing.from).cloned() else {
         let why = format!("server {} is not defined", missing.from);
-        return Err(PortError::not_done(Trouble::Local, why));
+        return Err(StepOutcome::failed(why));
     };
     let lacks = missing.bytes();
     let all = match &order.record.goal {
@@ -122,11 +134,14 @@ pub(super) async fn carry<P: Ports>(
     let next = Rescue::next_of(&rest, executed + rescue.bytes());
     let (cluster, step) = (&order.place.cluster, order.record.id);
     let of = giver.is_none().then_some(all);
+    // Once it executes, that tells how long the rest takes.
+    let is_first = before.is_none();
     let told = |bytes| {
         let amount = Amount { unit: Unit::BytesBrought, done: executed + bytes, of };
-        ports.moved(cluster, step, amount);
+        if is_first { ports.moved(cluster, step, amount) } else { ports.progressed(cluster) }
     };
     let patience = order.deadline;
+    let failed = |NotBrought { obstacle, why }| failed_at(order, obstacle, why);
     let order = RescueOrder {
         from,
         to: order.place.clone(),
@@ -136,20 +151,20 @@ pub(super) async fn carry<P: Ports>(
         rescue,
         received_in: giver.map(|giver| giver.relay_log.clone()),
         relay_log: facts.relay_log.clone(),
+        relay_index: facts.settings.relay_index.clone(),
         executed: facts.executed.clone(),
         family: facts.family(),
         has_one_channel: facts.has_one_channel(),
     };
     let ahead = before.as_mut().and_then(|before| before.brought.ahead.take());
-    let brought = ports.logs().carry(&order, ahead, patience, &told).await;
-    let brought = brought.map_err(|error| if executed > 0 { halfway(error) } else { error })?;
+    let brought = ports.logs().carry(&order, ahead, patience, &told).await.map_err(failed)?;
     let deadline = ports.clock().now().plus(patience);
     let end = order.rescue.gtids.ends().map(|(_, end)| end);
     let action = match (&brought, end) {
         (None, Some(to)) => SqlAction::SkipTo { to },
         (_, _) => SqlAction::ApplyRescued { relay_log: order.relay_log.clone() },
     };
-    session.act(&action, deadline).await?;
+    session.act(&action, deadline).await.map_err(|error| broken_act(&action, &error))?;
     let Some(brought) = brought else { return Ok(before) };
     let parts = before.map_or(0, |it| it.parts + usize::from(lacks < it.missing));
     Ok(Some(Carried { order, brought, rest, missing: lacks, parts }))

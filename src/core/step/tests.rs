@@ -37,6 +37,7 @@ fn order(target: u64, goal: StepKind) -> StepOrder {
         is_chore: false,
         is_handover: false,
         is_scripted: false,
+        donor_filters: None,
     }
 }
 
@@ -350,7 +351,7 @@ fn what_a_donor_would_execute_only_later_is_taken_from_its_relay_logs() {
     link(filtered.get_mut(&name(3)).expect("db3 is seen")).filters = "Replicate_Do_DB: a".into();
     assert_eq!(ask(&order, &idle, &filtered), carry);
     // It could not be read: so it is waited for.
-    let outcome = Some(StepOutcome::Failed { why: "no login".into() });
+    let outcome = Some(StepOutcome::failed("no login".into()));
     let (term, took_us) = (Term(TERM), Micros(1));
     order.record.runs.push(StepRun { term, begun: 1, outcome, took_us, ended_at_us: None });
     assert_eq!(ask(&order, &idle, &donor(2, 10)), change_to_db3(None));

@@ -30,6 +30,8 @@ pub fn put(key: &str, value: &str) -> Command {
         service: None,
         script_host: None,
         pid_file: None,
+        may_lag: false,
+        may_be_left_behind: false,
         admin_account: None,
     };
     let definition = ClusterDefinition {

@@ -378,6 +378,12 @@ impl Cluster {
             rows(&["Grants"], vec![vec![Some(grant.into())]])
         } else if starts("SELECT SUBSTRING(TABLE_NAME") {
             rows(&["generation", "holder"], Vec::new())
+        } else if starts("SHOW BINARY LOG STATUS") {
+            rows(&["Binlog_Do_DB", "Binlog_Ignore_DB"], vec![vec![None, None]])
+        } else if starts("SELECT @@datadir") {
+            let columns = ["datadir", "relay_log", "relay_index", "purges", "workers", "in_order"];
+            let values = ["/data/", "relay", "/data/relay.index", "1", "4", "1"];
+            rows(&columns, vec![values.map(|it| Some(it.into())).into()])
         } else if starts("SELECT @@") {
             self.variables(at, sql)
         } else if starts("SELECT 1") {

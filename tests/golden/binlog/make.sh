@@ -2,7 +2,8 @@
 # Makes the golden binary and relay logs anew, with real servers on 127.0.0.1 of a network namespace
 # of their own. Each log comes with what its server says is in it (SHOW BINLOG or RELAYLOG EVENTS).
 # Usage, as root, after `conclave-lab install` (and a run that fetched MariaDB):
-#     tests/golden/binlog/make.sh mysql97|mariadb PREFIX DIR
+#     tests/golden/binlog/make.sh mysql97|mariadb PREFIX DIR [gtids]
+# With gtids it records what the server makes of GTID sets instead, for src/core/golden.
 # PREFIX is the server's folder below the lab's cache; files go to DIR. GTIDs, positions and times
 # differ from run to run: the tests name those of the files that are checked in.
 set -euo pipefail
@@ -209,5 +210,39 @@ mariadb() {
     slay 1
     slay 2
 }
-$kind
+
+# Each set with each: the two, their union, their difference, and whether the first is within the second.
+mysql97_gtids() {
+    settings 1 gtid_mode=ON enforce_gtid_consistency=ON
+    prepare 1; start 1
+    local a=3e11fa47-71ca-11e1-9e33-c80aa9429562 b=0E11FA47-71CA-11E1-9E33-C80AA9429562
+    local sets=("" "$a:1-10" "$a:11:5-7:1-5" "$a:3-4:20-30, $b:1" "$a:Tag_b:1-3:_a:7,$a:2"
+        "$a:1-30:tag_b:2-9,$b:1-2:x:1" "$b:2-9223372036854775806")
+    for one in "${sets[@]}"; do for other in "${sets[@]}"; do
+        sql 1 "SELECT '$one', '$other', REPLACE(GTID_SUBTRACT('$one,$other', ''), '\n', ''),
+            REPLACE(GTID_SUBTRACT('$one', '$other'), '\n', ''), GTID_SUBSET('$one', '$other')"
+    done; done >"$out/gtids_mysql97.tsv"
+    slay 1
+}
+
+# A history of two domains whose primaries change. Each of its positions, each of its states, and whether a replica
+# in that state has come to that position.
+mariadb_gtids() {
+    settings 1
+    prepare 1; start 1
+    local positions=() states=()
+    for by in 0-1 0-1 7-1 0-2 7-3 0-1 7-3 0-2; do
+        sql 1 "SET gtid_domain_id = ${by%-*}, server_id = ${by#*-}; CREATE DATABASE d${#states[@]}"
+        positions+=("$(sql 1 'SELECT @@gtid_binlog_pos')") states+=("$(sql 1 'SELECT @@gtid_binlog_state')")
+    done
+    sql 1 'RESET MASTER'
+    for at in "${!states[@]}"; do
+        sql 1 "SET GLOBAL gtid_slave_pos = '${positions[at]}'"
+        for position in "${positions[@]}"; do
+            sql 1 "SELECT '$position', '${states[at]}', MASTER_GTID_WAIT('$position', 0.01) = 0"
+        done
+    done >"$out/gtids_mariadb.tsv"
+    slay 1
+}
+"$kind${4:+_$4}"
 ls -l "$out"

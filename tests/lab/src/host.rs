@@ -78,9 +78,26 @@ impl Host {
 
     /// A fresh data directory below the host's `/srv`, where there must be none.
     pub(crate) fn copy_template(&self) -> Result<()> {
+        self.copy_data(&template::dir(&self.shared.install).join("data"))
+    }
+
+    /// Gives a server of another kind its data and settings.
+    pub(crate) fn furnish_with(&self, data: &Path, my_cnf: &str) -> Result<()> {
+        self.copy_data(data)?;
+        self.write_my_cnf(my_cnf)
+    }
+
+    fn write_my_cnf(&self, text: &str) -> Result<()> {
+        let file = self.srv().join("my.cnf");
+        let written =
+            self.shared.keeper.within(|| fs::write(&file, text)).and_then(|written| written);
+        written.context(|| format!("write {}", file.display()))
+    }
+
+    fn copy_data(&self, data: &Path) -> Result<()> {
         let mut copy = Command::new("cp");
         copy.args(["-r", "--reflink=auto", "--sparse=always"]);
-        copy.arg(template::dir(&self.shared.install).join("data")).arg(self.srv());
+        copy.arg(data).arg(self.srv().join("data"));
         let copied = self.shared.keeper.run(&mut copy, b"", POWER_LIMIT)?;
         if copied.status.success() {
             return Ok(());
@@ -110,9 +127,7 @@ impl Host {
             return Ok(());
         }
         self.copy_template()?;
-        let (cnf, srv) = (mysql::my_cnf(&self.shared, self.place), self.srv().join("my.cnf"));
-        let written = keeper.within(|| fs::write(&srv, cnf)).and_then(|written| written);
-        written.context(|| format!("write {}", srv.display()))
+        self.write_my_cnf(&mysql::my_cnf(&self.shared, self.place))
     }
 
     /// The namespaces of the host, by the process that listens on its init's socket.

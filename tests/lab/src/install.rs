@@ -8,7 +8,7 @@
 //! ```text
 //! CACHE/lock            one installer at a time
 //! CACHE/mysql97/bin/    mysqld, mysql, mysqlbinlog ...   (.done when complete)
-//! CACHE/mariadb/        the same of MariaDB, on demand only (see [`crate::mariadb`])
+//! CACHE/mariadb118/ ... the same of MariaDB, on demand only (see [`crate::mariadb`])
 //! CACHE/mysql84/ ...    older releases of MySQL, on demand only (see [`crate::release`])
 //! CACHE/template-N/     a pre-initialised data directory (see [`crate::template`])
 //! CACHE/apt/            the private apt directories
@@ -34,8 +34,10 @@ pub(crate) struct Product {
     /// Its folder below the cache.
     pub folder: &'static str,
     pub title: &'static str,
-    /// Debian packages of server and client.
-    pub packages: [&'static str; 2],
+    /// The release of Debian that has it.
+    pub suite: &'static str,
+    /// Debian packages of server and clients.
+    pub packages: &'static [&'static str],
     /// How the names of its programs begin; no other is kept.
     pub programs: &'static [&'static str],
 }
@@ -43,7 +45,8 @@ pub(crate) struct Product {
 pub(crate) const MYSQL: Product = Product {
     folder: "mysql97",
     title: "MySQL 9.7",
-    packages: ["mysql-server-core", "mysql-client-core"],
+    suite: "sid",
+    packages: &["mysql-server-core", "mysql-client-core"],
     programs: &["my", "ibd2sdi", "innochecksum"],
 };
 
@@ -140,7 +143,7 @@ impl Install {
         let part = self.cache.join(format!("{}.part", product.folder));
         let _ = fs::remove_dir_all(&part);
         let _ = fs::remove_dir_all(&prefix);
-        let apt = self.private_apt()?;
+        let apt = self.private_apt(product.suite)?;
         let debs = self.download(&apt, product)?;
         unpack(&debs, &part)?;
         prune(&part, product)?;
@@ -151,7 +154,7 @@ impl Install {
     }
 
     /// Writes an apt configuration that shares nothing with the machine's, and fetches the lists.
-    fn private_apt(&self) -> Result<PathBuf> {
+    fn private_apt(&self, suite: &str) -> Result<PathBuf> {
         let dir = self.cache.join("apt");
         for sub in ["lists/partial", "cache/archives/partial", "state", "etc"] {
             let path = dir.join(sub);
@@ -168,7 +171,7 @@ impl Install {
              APT::Install-Recommends \"false\";\nAPT::Sandbox::User \"root\";\n"
         );
         let source = format!(
-            "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {} sid main\n",
+            "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {} {suite} main\n",
             mirror()?
         );
         let conf_path = dir.join("apt.conf");

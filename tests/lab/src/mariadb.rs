@@ -1,13 +1,13 @@
 //! A lab whose servers are MariaDB, for facts about it: fetched on demand, and by nobody else.
 //!
 //! The hosts, their power, cables and sessions are the lab's own. Only what is in `/srv` and the
-//! program differ; the program is called `mysqld` here, too.
+//! program differ; the program is called `mysqld` here, too. `CONCLAVE_LAB_MARIADB=10.11` chooses that release.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::error::{Context, Result};
+use crate::error::{Context, Error, Result};
 use crate::host::Host;
 use crate::install::{Install, Product, run};
 use crate::lab::{Lab, in_parallel};
@@ -15,13 +15,43 @@ use crate::mysql::SOCKET;
 use crate::spec::{LabSpec, MYSQL_PORT, WRITER_VIP};
 use crate::template::{REPL_PASSWORD, accounts, repl_user};
 
+/// Names the release; unset or empty: the newest.
+const VARIABLE: &str = "CONCLAVE_LAB_MARIADB";
+
 /// What Debian unstable has; the server tells its version (`@@version`).
-const MARIADB: Product = Product {
-    folder: "mariadb",
+const NEWEST: Product = Product {
+    folder: "mariadb118",
     title: "MariaDB",
-    packages: ["mariadb-server-core", "mariadb-client-core"],
+    suite: "sid",
+    packages: &["mariadb-server-core", "mariadb-client-core", "mariadb-client"],
     programs: &["maria", "my_print_defaults", "resolveip"],
 };
+
+/// What Debian 12 has.
+const TEN_ELEVEN: Product =
+    Product { folder: "mariadb1011", title: "MariaDB 10.11", suite: "bookworm", ..NEWEST };
+
+/// What [`VARIABLE`] says.
+fn product() -> Result<Product> {
+    let found = std::env::var(VARIABLE).unwrap_or_default();
+    match found.as_str() {
+        "" => Ok(NEWEST),
+        "10.11" => Ok(TEN_ELEVEN),
+        _ => Err(Error::Malformed {
+            what: format!("read {VARIABLE}"),
+            wanted: "10.11, or nothing for the newest".into(),
+            found,
+        }),
+    }
+}
+
+/// The folder of its programs.
+///
+/// # Errors
+/// It cannot be fetched.
+pub fn bin() -> Result<PathBuf> {
+    Ok(ensure(&Install::ensure()?)?.join("bin"))
+}
 
 /// A lab of MariaDB servers with accounts and tables of the lab, which replicate nothing.
 /// `db1` takes writes, all others are read-only.
@@ -34,7 +64,7 @@ pub fn up(spec: LabSpec) -> Result<Lab> {
     let mysqld = Some(prefix.join("usr/sbin/mysqld"));
     let lab = Lab::up(LabSpec { mysqld, start_mysqld: false, ..spec })?;
     in_parallel(&lab.servers(), |server| {
-        furnish(server, &prefix.join("template"), &my_cnf(server, &prefix))?;
+        server.furnish_with(&prefix.join("template"), &my_cnf(server, &prefix))?;
         begin(server)
     })?;
     lab.host("db1")?.sql("SET GLOBAL read_only = OFF")?;
@@ -54,7 +84,7 @@ pub fn up_idle() -> Result<(Lab, [PathBuf; 2])> {
     let spec = LabSpec { mysqld: Some(programs[0].clone()), ..spec };
     let lab = Lab::up(spec)?;
     let server = lab.host("db1")?;
-    furnish(&server, &prefix.join("template"), &my_cnf(&server, &prefix))?;
+    server.furnish_with(&prefix.join("template"), &my_cnf(&server, &prefix))?;
     Ok((lab, programs))
 }
 
@@ -101,8 +131,9 @@ pub fn change_source(replica: &str, source: &Host) -> String {
 /// Fetches the server and initialises a data directory, unless both are there.
 fn ensure(install: &Install) -> Result<PathBuf> {
     let _lock = install.lock()?;
-    install.fetch(&MARIADB)?;
-    let prefix = install.cache().join(MARIADB.folder);
+    let product = product()?;
+    install.fetch(&product)?;
+    let prefix = install.cache().join(product.folder);
     let (template, usr) = (prefix.join("template"), prefix.join("usr"));
     if !template.exists() {
         let part = prefix.join("template.part");
@@ -119,15 +150,6 @@ fn ensure(install: &Install) -> Result<PathBuf> {
     Ok(prefix)
 }
 
-/// Gives a server its data and settings.
-pub(crate) fn furnish(server: &Host, template: &Path, my_cnf: &str) -> Result<()> {
-    let mut copy = Command::new("cp");
-    copy.args(["-r", "--reflink=auto", "--sparse=always"]).arg(template);
-    run("copy a data directory", copy.arg(server.srv().join("data")))?;
-    let cnf = server.srv().join("my.cnf");
-    fs::write(&cnf, my_cnf).context(|| format!("write {}", cnf.display()))
-}
-
 /// Starts a server for the first time, and gives it the lab's accounts and tables.
 pub(crate) fn begin(server: &Host) -> Result<()> {
     server.start_mysqld()?;
@@ -139,7 +161,7 @@ pub(crate) fn begin(server: &Host) -> Result<()> {
 fn my_cnf(server: &Host, prefix: &Path) -> String {
     let (place, spec) = (server.place(), &server.shared().spec);
     let on = |flag: bool| if flag { "ON" } else { "OFF" };
-    let mut text = format!(
+    let usual = format!(
         "[mysqld]\nuser=root\nbasedir={usr}\nplugin_dir={usr}/lib/mysql/plugin\n\
          datadir=/srv/data\nsocket={SOCKET}\npid_file=/run/mysqld/mysqld.pid\n\
          log_error=/srv/error.log\ntmpdir=/srv\nbind_address=0.0.0.0\nport={MYSQL_PORT}\n\
@@ -157,9 +179,5 @@ fn my_cnf(server: &Host, prefix: &Path) -> String {
         recovery = on(spec.relay_log_recovery),
         schema = on(spec.performance_schema),
     );
-    for line in &spec.my_cnf {
-        text += line;
-        text.push('\n');
-    }
-    text
+    spec.settings(&usual)
 }

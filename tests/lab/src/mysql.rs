@@ -31,7 +31,7 @@ const CLONE_LIMIT: Duration = Duration::from_secs(30);
 pub(crate) fn my_cnf(shared: &Shared, place: Place) -> String {
     let spec = &shared.spec;
     let on = |flag: bool| if flag { "ON" } else { "OFF" };
-    let mut text = format!(
+    let usual = format!(
         "[mysqld]\n{base}datadir=/srv/data\nsocket={SOCKET}\npid_file=/run/mysqld/mysqld.pid\n\
          log_error=/srv/error.log\ntmpdir=/srv\nbind_address=0.0.0.0\nport={MYSQL_PORT}\n\
          server_id={id}\nreport_host={ip}\nskip_name_resolve=ON\nmax_connections=500\n\
@@ -55,11 +55,7 @@ pub(crate) fn my_cnf(shared: &Shared, place: Place) -> String {
         relay_log_recovery = on(spec.relay_log_recovery),
         performance_schema = on(spec.performance_schema),
     );
-    for line in &spec.my_cnf {
-        text += line;
-        text.push('\n');
-    }
-    text
+    spec.settings(&usual)
 }
 
 /// Rows of a statement, as text; NULL reads `NULL`.

@@ -10,7 +10,7 @@ use crate::error::{Context, Result};
 use crate::host::Host;
 use crate::install::{Install, run};
 use crate::lab::{Lab, in_parallel};
-use crate::mariadb::{self, begin, furnish, replicate};
+use crate::mariadb::{self, begin, replicate};
 use crate::mysql::SOCKET;
 use crate::release::conda;
 use crate::spec::{LabSpec, MYSQL_PORT};
@@ -42,7 +42,7 @@ pub fn up_replicated(five: Five, spec: LabSpec) -> Result<Lab> {
     let mysqld = Some(home.join(program));
     let lab = Lab::up(LabSpec { mysqld, start_mysqld: false, ..spec })?;
     in_parallel(&lab.servers(), |server| {
-        furnish(server, &home.join("template"), &my_cnf(five, server, &home))?;
+        server.furnish_with(&home.join("template"), &my_cnf(five, server, &home))?;
         begin(server)
     })?;
     lab.host("db1")?.sql("SET GLOBAL read_only = OFF")?;
@@ -63,8 +63,16 @@ pub fn up_idle() -> Result<(Lab, [PathBuf; 2])> {
     let spec = LabSpec { servers: 1, managers: 1, start_mysqld: false, ..LabSpec::default() };
     let lab = Lab::up(LabSpec { mysqld: Some(mysqld.clone()), ..spec })?;
     let server = lab.host("db1")?;
-    furnish(&server, &home.join("template"), &my_cnf(Five::Six, &server, &home))?;
+    server.furnish_with(&home.join("template"), &my_cnf(Five::Six, &server, &home))?;
     Ok((lab, [mysqld, client]))
+}
+
+/// The folder of the programs of 5.7.
+///
+/// # Errors
+/// It cannot be fetched.
+pub fn bin() -> Result<PathBuf> {
+    Ok(ensure_seven(&Install::ensure()?)?.join("bin"))
 }
 
 fn change_source(replica: &str, source: &Host) -> String {
@@ -147,7 +155,7 @@ fn my_cnf(five: Five, server: &Host, home: &Path) -> String {
             ),
         ),
     };
-    let mut text = format!(
+    let usual = format!(
         "[mysqld]\nuser=root\nbasedir={home}\nlc_messages_dir={home}/{share}\n\
          character_sets_dir={home}/{share}/charsets\n{more}\
          datadir=/srv/data\nsocket={SOCKET}\npid_file=/run/mysqld/mysqld.pid\n\
@@ -163,9 +171,5 @@ fn my_cnf(five: Five, server: &Host, home: &Path) -> String {
         id = place.server_id(),
         ip = place.ip(),
     );
-    for line in &spec.my_cnf {
-        text += line;
-        text.push('\n');
-    }
-    text
+    spec.settings(&usual)
 }

@@ -52,6 +52,21 @@ pub struct LabSpec {
     pub mysqld: Option<PathBuf>,
     /// Further lines for every server's `my.cnf`; a later line wins over an earlier one.
     pub my_cnf: Vec<String>,
+    /// Names of the lab's own settings that are left to the server's defaults.
+    #[serde(default)]
+    pub unset: Vec<String>,
+}
+
+impl LabSpec {
+    /// A whole `my.cnf`, from the lab's own settings.
+    pub(crate) fn settings(&self, usual: &str) -> String {
+        let is_set = |line: &&str| {
+            let name = line.split('=').next().unwrap_or_default();
+            self.unset.iter().all(|unset| unset != name)
+        };
+        let lines = usual.lines().filter(is_set).chain(self.my_cnf.iter().map(String::as_str));
+        lines.flat_map(|line| [line, "\n"]).collect()
+    }
 }
 
 impl Default for LabSpec {
@@ -67,6 +82,7 @@ impl Default for LabSpec {
             srv_mb: None,
             mysqld: None,
             my_cnf: Vec::new(),
+            unset: Vec::new(),
         }
     }
 }

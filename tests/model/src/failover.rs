@@ -234,6 +234,8 @@ fn definition() -> ClusterDefinition {
         service: None,
         script_host: None,
         pid_file: None,
+        may_lag: false,
+        may_be_left_behind: false,
         admin_account: None,
     };
     ClusterDefinition {
@@ -532,6 +534,7 @@ impl State {
             replica,
             rescue: None,
             rescued_to: None,
+            settings: Default::default(),
             log_end: None,
             relay_log: String::new(),
             skips_replica_start: true,

@@ -4,8 +4,8 @@
 use std::collections::VecDeque;
 
 use conclave_core::{
-    model::{Applier, DiskLog, GtidSet, Known, LogPiece, LogPoint, Rescue},
-    ports::{Brought, PortError, RemoteCommand, RescueOrder, Trouble},
+    model::{Applier, DiskLog, GtidSet, Known, LogPiece, LogPoint, Obstacle, Rescue},
+    ports::{Brought, NotBrought, PortError, RemoteCommand, RescueOrder, Trouble},
 };
 
 use crate::{
@@ -119,14 +119,21 @@ impl World {
     }
 
     /// Transactions in a living replica's relay log. [What is applied is gone from there.]
-    fn received(&self, from: Ix, wanted: &GtidSet) -> Result<Vec<LogEvent>, PortError> {
+    fn received(&self, from: Ix, wanted: &GtidSet) -> Result<Vec<LogEvent>, NotBrought> {
+        let purged = || NotBrought {
+            obstacle: Obstacle::Purged,
+            why: "its relay logs do not hold all of it".into(),
+        };
         if !self.hosts[from].is_up || !self.hosts[from].has_ssh {
-            return Err(PortError::not_done(Trouble::Silent, "no login over SSH in time"));
+            return Err(NotBrought {
+                obstacle: Obstacle::Origin,
+                why: "no login over SSH in time".into(),
+            });
         }
         let track = self.servers[from].link.as_ref().and_then(|link| link.track.as_ref());
         if let Some((from, to)) = wanted.ends() {
             let found = track.and_then(|track| track.between(&from, &to));
-            return found.ok_or_else(|| refused("its relay logs do not hold all of it"));
+            return found.ok_or_else(purged);
         }
         let uuids: Vec<String> = self.servers.iter().map(|it| it.uuid.clone()).collect();
         let queue = self.servers[from].link.iter().flat_map(|link| &link.queue).copied();
@@ -138,7 +145,7 @@ impl World {
         let found: Vec<Trx> = queue.filter(is_wanted).collect();
         match found.len() as u64 == wanted.count() {
             true => Ok(found.into_iter().map(LogEvent::from).collect()),
-            false => Err(refused("its relay logs do not hold all of it")),
+            false => Err(purged()),
         }
     }
 
@@ -229,13 +236,15 @@ impl Ctx {
         (from, to): (Ix, Ix),
         order: &RescueOrder,
         until: Micros,
-    ) -> Result<Option<Brought<()>>, PortError> {
-        self.reach(manager, from, until).await?;
+    ) -> Result<Option<Brought<()>>, NotBrought> {
+        self.reach(manager, from, until).await.map_err(NotBrought::at_origin)?;
         let events: Vec<LogEvent> = {
             let world = self.world();
             match order.received_in {
                 Some(_) => world.received(from, &order.rescue.gtids)?,
-                None => world.recorded(from, &order.rescue.pieces)?,
+                None => {
+                    world.recorded(from, &order.rescue.pieces).map_err(NotBrought::at_origin)?
+                }
             }
         };
         if events.is_empty() && order.rescue.gtids.is_of_places() {
@@ -249,12 +258,15 @@ impl Ctx {
             upload,
             bytes: 0,
             relay_log: order.relay_log.clone(),
+            index: order.relay_index.clone(),
             kept: kept.clone(),
             family: order.family,
             has_one_channel: order.has_one_channel,
         };
         let start_by = until.min(self.sim.now() + crate::ports::START);
-        self.remote(manager, to, order.token, command, (start_by, until)).await?;
+        self.remote(manager, to, order.token, command, (start_by, until))
+            .await
+            .map_err(NotBrought::at_host)?;
         Ok(Some(Brought { kept, ahead: None }))
     }
 

@@ -6,8 +6,8 @@ use conclave_core::{
         Survey, Token, Trail,
     },
     ports::{
-        Brought, Clock, Consensus, Done, Logs, Mysql, Place, PortError, Ports, ProposeError,
-        Remote, RemoteCommand, RescueOrder, Session, SqlAction, Trouble,
+        Brought, Clock, Consensus, Done, Logs, Mysql, NotBrought, Place, PortError, Ports,
+        ProposeError, Remote, RemoteCommand, RescueOrder, Session, SqlAction, Trouble,
     },
     state::{Command, Reply},
 };
@@ -282,9 +282,10 @@ impl Logs for SimPorts {
         _ahead: Option<()>,
         patience: Span,
         told: &(dyn Fn(u64) + Send + Sync),
-    ) -> Result<Option<Brought<()>>, PortError> {
-        self.moment(Moment::BeforeAct).await?;
-        let ends = (self.ix(&order.from)?, self.ix(&order.to)?);
+    ) -> Result<Option<Brought<()>>, NotBrought> {
+        self.moment(Moment::BeforeAct).await.map_err(NotBrought::at_host)?;
+        let from = self.ix(&order.from).map_err(NotBrought::at_origin)?;
+        let ends = (from, self.ix(&order.to).map_err(NotBrought::at_host)?);
         let until = self.ctx.sim.now() + patience.0;
         let brought = self.ctx.carry(self.manager, ends, order, until).await?;
         told(order.rescue.bytes());

@@ -588,6 +588,7 @@ impl Server {
             replica: self.link.as_ref().map(|link| link.facts(&self.uuids, self.apply_us)),
             rescue: self.rescue.as_ref().map(Channel::told),
             rescued_to: None,
+            settings: Default::default(),
             log_end: None,
             relay_log: "/data/relay".into(),
             semi_sync: Some(SemiSync {

@@ -153,6 +153,8 @@ fn server(number: usize) -> ServerDefinition {
         service: Some("mysqld".into()),
         script_host: None,
         pid_file: None,
+        may_lag: false,
+        may_be_left_behind: true,
         admin_account: None,
     }
 }

@@ -79,6 +79,7 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
         replica: replica(replicas, row.flag("workers_idle")?)?,
         rescue: rescue(replicas, row.flag("strict")? && row.flag("workers_idle")?)?,
         rescued_to: None,
+        settings: Default::default(),
         log_end: None,
         relay_log: row.text("relay_log")?,
         semi_sync: Some(SemiSync {

@@ -7,6 +7,7 @@ mod mysql8;
 mod older;
 mod places;
 mod sessions8;
+mod settings;
 
 use std::collections::BTreeSet;
 
@@ -70,12 +71,14 @@ impl Dialect {
         match version {
             (8, 2.., _) | (9, _, _) => Ok(Dialect::Mysql8 { has_log_status: true }),
             (8, 0, 26..) | (8, 1, _) => Ok(Dialect::Mysql8 { has_log_status: false }),
+            // `RESET SLAVE ALL` came with 5.5.16.
+            (5, 5, 16..) => Ok(Dialect::Older(Age::Five5)),
             (5, 6, _) => Ok(Dialect::Older(Age::Five6)),
             (5, 7, _) => Ok(Dialect::Older(Age::Five7)),
             (8, 0, _) => Ok(Dialect::Older(Age::Eight0)),
             (10, 6.., _) | (11.., _, _) => Ok(Dialect::MariaDb),
             (major, minor, patch) => Err(format!(
-                "wanted MySQL 5.6 to 9, or MariaDB 10.6 or newer, found a server of version \
+                "wanted MySQL 5.5.16 to 9, or MariaDB 10.6 or newer, found a server of version \
                  {major}.{minor}.{patch}"
             )),
         }
@@ -142,7 +145,7 @@ impl Dialect {
     pub(super) fn ask_places(self, facts: &ServerFacts) -> Option<String> {
         let has_channels = match self {
             Dialect::Mysql8 { .. } | Dialect::Older(Age::Five7 | Age::Eight0) => true,
-            Dialect::Older(Age::Five6) => false,
+            Dialect::Older(Age::Five5 | Age::Five6) => false,
             Dialect::MariaDb => return None,
         };
         facts.has_no_gtids().then(|| places::ask(self.ask_log_status(), has_channels))
@@ -151,6 +154,26 @@ impl Dialect {
     /// Puts the replies to that into what a look said.
     pub(super) fn tell_places(self, facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result<(), Odd> {
         places::tell(facts, sets)
+    }
+
+    /// Asks a replica for [`ServerFacts::settings`].
+    pub(super) fn ask_settings(self) -> String {
+        settings::ask(self)
+    }
+
+    /// Puts the reply to that into what a look said, whose replies were `look`.
+    pub(super) fn tell_settings(
+        self,
+        facts: &mut ServerFacts,
+        look: &[Vec<Row>],
+        sets: &[Vec<Row>],
+    ) -> Result<(), Odd> {
+        settings::tell(facts, look.first().map_or(&[], Vec::as_slice), sets)
+    }
+
+    /// What its binary log leaves out, by the reply to [`Dialect::ask_log_status`].
+    pub(super) fn binlog_filters(self, sets: &[Vec<Row>]) -> Result<String, Odd> {
+        settings::binlog_filters(sets.first())
     }
 
     /// Asks whether a server with GTIDs is through with what was rescued; `None`: it executes nothing of that.
@@ -174,7 +197,7 @@ impl Dialect {
             Dialect::Mysql8 { .. } | Dialect::Older(Age::Five7 | Age::Eight0) => {
                 mysql8::ask_cause(facts)
             }
-            Dialect::Older(Age::Five6) | Dialect::MariaDb => None,
+            Dialect::Older(Age::Five5 | Age::Five6) | Dialect::MariaDb => None,
         }
     }
 
@@ -190,7 +213,7 @@ impl Dialect {
             Dialect::Mysql8 { .. }
             | Dialect::Older(Age::Five7 | Age::Eight0)
             | Dialect::MariaDb => true,
-            Dialect::Older(Age::Five6) => false,
+            Dialect::Older(Age::Five5 | Age::Five6) => false,
         }
     }
 
@@ -198,7 +221,7 @@ impl Dialect {
     pub(super) fn cuts_one_by_one(self) -> bool {
         match self {
             Dialect::Mysql8 { .. } | Dialect::Older(Age::Five7 | Age::Eight0) => false,
-            Dialect::Older(Age::Five6) | Dialect::MariaDb => true,
+            Dialect::Older(Age::Five5 | Age::Five6) | Dialect::MariaDb => true,
         }
     }
 
@@ -229,6 +252,7 @@ impl Dialect {
     pub(super) fn close(self) -> &'static str {
         match self {
             Dialect::Mysql8 { .. } | Dialect::Older(Age::Five7 | Age::Eight0) => sessions8::CLOSE,
+            Dialect::Older(Age::Five5) => older::OLDEST_CLOSE,
             Dialect::Older(Age::Five6) => older::CLOSE,
             Dialect::MariaDb => mariadb::CLOSE,
         }
@@ -238,7 +262,7 @@ impl Dialect {
     pub(super) fn closes_by_lock(self) -> bool {
         match self {
             Dialect::Mysql8 { .. } | Dialect::Older(Age::Five7 | Age::Eight0) => false,
-            Dialect::Older(Age::Five6) | Dialect::MariaDb => true,
+            Dialect::Older(Age::Five5 | Age::Five6) | Dialect::MariaDb => true,
         }
     }
 
@@ -261,7 +285,9 @@ impl Dialect {
             Dialect::Mysql8 { .. } | Dialect::Older(Age::Five7 | Age::Eight0) => {
                 sessions8::list(admin)
             }
-            Dialect::Older(Age::Five6) | Dialect::MariaDb => mariadb::list_clients(admin),
+            Dialect::Older(Age::Five5 | Age::Five6) | Dialect::MariaDb => {
+                mariadb::list_clients(admin)
+            }
         }
     }
 
@@ -273,7 +299,7 @@ impl Dialect {
     /// Asks who writes or may: who keeps [`Dialect::close`] waiting.
     pub(super) fn ask_writers(self) -> &'static str {
         match self {
-            Dialect::Older(Age::Five6) => older::ASK_NO_WRITERS,
+            Dialect::Older(Age::Five5 | Age::Five6) => older::ASK_NO_WRITERS,
             Dialect::Mysql8 { .. }
             | Dialect::Older(Age::Five7 | Age::Eight0)
             | Dialect::MariaDb => sessions8::ASK_WRITERS,
@@ -297,13 +323,13 @@ impl Dialect {
                 sessions8::ASK_LOCKING
             }
             // Nothing there tells who holds tables locked.
-            Dialect::Older(Age::Five6) | Dialect::MariaDb => "DO 0",
+            Dialect::Older(Age::Five5 | Age::Five6) | Dialect::MariaDb => "DO 0",
         };
         format!("{}; {}; {more}", self.list_clients(admin), self.ask_log_status())
     }
 
     /// Asks for the place in its own binary log.
-    fn ask_log_status(self) -> &'static str {
+    pub(super) fn ask_log_status(self) -> &'static str {
         match self {
             Dialect::Mysql8 { has_log_status: true } => "SHOW BINARY LOG STATUS",
             Dialect::Mysql8 { has_log_status: false } | Dialect::Older(_) | Dialect::MariaDb => {
@@ -324,7 +350,8 @@ impl Dialect {
             Dialect::Older(_) => "SHOW SLAVE STATUS",
             Dialect::MariaDb => "SHOW ALL SLAVES STATUS",
         };
-        format!("SELECT @@datadir AS datadir, @@log_bin_basename AS base; {replication}")
+        let base = if self == Dialect::Older(Age::Five5) { "NULL" } else { "@@log_bin_basename" };
+        format!("SELECT @@datadir AS datadir, {base} AS base; {replication}")
     }
 
     /// Asks for the present link.
@@ -374,6 +401,7 @@ impl Dialect {
     pub(super) fn list_logs(self) -> &'static str {
         match self {
             Dialect::Mysql8 { .. } => logs8::LIST,
+            Dialect::Older(Age::Five5) => older::OLDEST_LIST_LOGS,
             Dialect::Older(_) | Dialect::MariaDb => mariadb::LIST_LOGS,
         }
     }

@@ -207,6 +207,7 @@ pub(super) fn facts(
         replica: replica(&replies)?,
         rescue: rescue(&replies)?,
         rescued_to: None,
+        settings: Default::default(),
         log_end: None,
         relay_log: row.text("relay_log")?,
         semi_sync: semi_sync(&replies, asked)?,

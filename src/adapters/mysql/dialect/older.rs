@@ -1,5 +1,5 @@
 //! MySQL before 8.0.26, in the words that all of these understand. 5.6 and 5.7 were asked; what is said to
-//! the first ones of 8.0 alone is from the manual.
+//! 5.5 and to the first ones of 8.0 alone is from the manual.
 
 use conclave_core::{
     model::{Boot, GtidSet, Inbound, LogPoint, Receiver, ReplicaFacts, SemiSync, ServerFacts},
@@ -17,6 +17,8 @@ use crate::adapters::mysql::{
 /// How old.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::adapters::mysql) enum Age {
+    /// 5.5: as 5.6 without GTIDs, and without a uuid.
+    Five5,
     /// 5.6: no `super_read_only`, no `offline_mode`, one lock for a session, no channels.
     Five6,
     /// 5.7: channels, and replication tables of the performance schema.
@@ -28,12 +30,17 @@ pub(in crate::adapters::mysql) enum Age {
 /// Files of a binary log that are begun by one statement.
 const FLUSHES: u32 = 200;
 
-const VARIABLES: &str = "@@server_uuid AS server_uuid, @@version AS version, \
-    @@server_id AS server_id, @@global.read_only AS read_only, @@gtid_mode AS gtid_mode, \
-    @@log_bin AS log_bin, @@log_slave_updates AS log_replica_updates, \
+const VARIABLES: &str = "@@version AS version, @@server_id AS server_id, \
+    @@global.read_only AS read_only, @@log_bin AS log_bin, @@log_slave_updates AS log_replica_updates, \
     @@sync_binlog AS sync_binlog, @@innodb_flush_log_at_trx_commit AS flush_log, \
-    @@sync_relay_log AS sync_relay_log, @@relay_log_basename AS relay_log, \
-    @@global.gtid_executed AS executed, @@global.gtid_purged AS purged";
+    @@sync_relay_log AS sync_relay_log";
+
+/// What came with 5.6.
+const GTID_VARIABLES: &str = "@@server_uuid AS server_uuid, @@gtid_mode AS gtid_mode, \
+    @@relay_log_basename AS relay_log, @@global.gtid_executed AS executed, @@global.gtid_purged AS purged";
+
+/// In their place, for 5.5.
+const OLDEST_VARIABLES: &str = "'OFF' AS gtid_mode, '' AS relay_log, '' AS executed, '' AS purged";
 
 const FIRST_VARIABLES: &str = "@@slave_parallel_workers AS workers";
 
@@ -65,6 +72,14 @@ pub(super) const CLOSE: &str = "SET SESSION lock_wait_timeout = 1; FLUSH TABLES 
     SET GLOBAL read_only = ON; \
     SELECT @@GLOBAL.read_only AS closed, @@GLOBAL.gtid_executed AS executed";
 
+/// The same for 5.5.
+pub(super) const OLDEST_CLOSE: &str = "SET SESSION lock_wait_timeout = 1; FLUSH TABLES WITH READ LOCK; \
+    SET GLOBAL read_only = ON; SELECT @@GLOBAL.read_only AS closed, '' AS executed";
+
+/// 5.5 does not tell where its binary log is: by default it is beside its data.
+pub(super) const OLDEST_LIST_LOGS: &str =
+    "SHOW BINARY LOGS; SELECT @@datadir AS base, 0 AS readable";
+
 /// 5.6 cannot tell who writes.
 pub(super) const ASK_NO_WRITERS: &str = "SELECT 0 AS id FROM DUAL WHERE 1 = 0";
 
@@ -74,7 +89,9 @@ impl Age {
         let is_later = self >= Age::Five7;
         let parts = [
             (true, VARIABLES),
-            (!is_later, FIRST_VARIABLES),
+            (self == Age::Five5, OLDEST_VARIABLES),
+            (self > Age::Five5, GTID_VARIABLES),
+            (self == Age::Five6, FIRST_VARIABLES),
             (is_later, LATER_VARIABLES),
             (plugins.source.is_some(), SOURCE_VARIABLES),
             (plugins.source.is_some() && is_later, LATER_SOURCE_VARIABLES),
@@ -95,17 +112,25 @@ impl Age {
         let replies = Replies::of(sets)?;
         let row = &replies.variables;
         let is_later = self >= Age::Five7;
+        let version = row.text("version")?;
+        // There was a MariaDB 5.5, too.
+        if version.contains("MariaDB") {
+            return Err(Odd(format!("wanted MariaDB 10.6 or newer, found {version}")));
+        }
         let read_only = row.flag("read_only")?;
         let executed: GtidSet = row.value("executed")?;
         let mut replica = self.replica(&replies)?;
-        if !is_later && is_through(&replies)? {
+        if self == Age::Five6 && is_through(&replies)? {
             // The rest is half a transaction: 5.6 seems to count one as received from its beginning on.
             let link = replica.iter_mut().filter(|link| link.receiver == Receiver::Off);
             link.for_each(|link| link.retrieved = link.retrieved.common(&executed));
         }
         Ok(ServerFacts {
-            uuid: row.text("server_uuid")?,
-            version: row.text("version")?,
+            uuid: match self {
+                Age::Five5 => uuid_of(row.value("server_id")?),
+                Age::Five6 | Age::Five7 | Age::Eight0 => row.text("server_uuid")?,
+            },
+            version,
             server_id: row.value("server_id")?,
             uptime_seconds: parse("Uptime", &replies.status("Uptime")?.unwrap_or_default())?,
             read_only,
@@ -125,6 +150,7 @@ impl Age {
             purged: row.value("purged")?,
             replica,
             rescued_to: None,
+            settings: Default::default(),
             log_end: None,
             rescue: if is_later {
                 classic::rescue(replies.replicas, "Channel_Name")?
@@ -166,7 +192,7 @@ impl Age {
     fn replica(self, replies: &Replies<'_>) -> Result<Option<ReplicaFacts>, Odd> {
         let Some(row) = classic::first(replies.replicas, "Channel_Name")? else { return Ok(None) };
         let (heartbeat_ms, heartbeats) = match self {
-            Age::Five6 => {
+            Age::Five5 | Age::Five6 => {
                 let period = replies.status("Slave_heartbeat_period")?.unwrap_or_default();
                 let heard = replies.status("Slave_received_heartbeats")?.unwrap_or_default();
                 (classic::millis(&period)?, parse("Slave_received_heartbeats", &heard)?)
@@ -188,20 +214,25 @@ impl Age {
                 (classic::millis(&link.text("heartbeat")?)?, link.value("heartbeats")?)
             }
         };
+        let is_oldest = self == Age::Five5;
         let told = classic::Told {
-            source: row.text("Master_UUID")?,
-            retrieved: row.value("Retrieved_Gtid_Set")?,
+            source: if is_oldest {
+                uuid_of(row.value("Master_Server_Id")?)
+            } else {
+                row.text("Master_UUID")?
+            },
+            retrieved: if is_oldest { GtidSet::empty() } else { row.value("Retrieved_Gtid_Set")? },
             is_untold: false,
-            by_gtid: row.flag("Auto_Position")?,
+            by_gtid: !is_oldest && row.flag("Auto_Position")?,
             heartbeats,
             heartbeat_ms,
-            retry_count: row.value("Master_Retry_Count")?,
+            retry_count: if is_oldest { 0 } else { row.value("Master_Retry_Count")? },
             get_public_key: match self {
-                Age::Five6 | Age::Five7 => false,
+                Age::Five5 | Age::Five6 | Age::Five7 => false,
                 Age::Eight0 => row.flag("Get_master_public_key")?,
             },
             channel: match self {
-                Age::Five6 => String::new(),
+                Age::Five5 | Age::Five6 => String::new(),
                 Age::Five7 | Age::Eight0 => row.text("Channel_Name")?,
             },
         };
@@ -210,7 +241,9 @@ impl Age {
 
     pub(super) fn ask_link(self) -> &'static str {
         match self {
-            Age::Five6 => "SHOW GLOBAL STATUS WHERE Variable_name = 'Slave_heartbeat_period'",
+            Age::Five5 | Age::Five6 => {
+                "SHOW GLOBAL STATUS WHERE Variable_name = 'Slave_heartbeat_period'"
+            }
             Age::Five7 | Age::Eight0 => HEARTBEATS,
         }
     }
@@ -220,7 +253,9 @@ impl Age {
             return Ok(Link::default());
         };
         Ok(match self {
-            Age::Five6 => Link { channel: String::new(), heartbeat: row.maybe("Value")? },
+            Age::Five5 | Age::Five6 => {
+                Link { channel: String::new(), heartbeat: row.maybe("Value")? }
+            }
             Age::Five7 | Age::Eight0 => {
                 Link { channel: row.text("channel")?, heartbeat: row.maybe("heartbeat")? }
             }
@@ -235,13 +270,13 @@ impl Age {
         match self {
             // There are no channels: it goes before a relay log that is begun now, and its events say where the
             // source is then [ran]. The source stays the same one, as it is not named.
-            Age::Five6 => {
+            Age::Five5 | Age::Five6 => {
                 let heartbeat = link.heartbeat.iter();
                 let heartbeat = heartbeat.map(|it| format!(", MASTER_HEARTBEAT_PERIOD = {it}"));
                 let heartbeat: String = heartbeat.collect();
                 format!(
-                    "FLUSH RELAY LOGS; CHANGE MASTER TO MASTER_AUTO_POSITION = 0, {place}{heartbeat}; \
-                     START SLAVE SQL_THREAD"
+                    "FLUSH RELAY LOGS; CHANGE MASTER TO {}{place}{heartbeat}; START SLAVE SQL_THREAD",
+                    self.without_gtids()
                 )
             }
             // By default 5.7 keeps the state of replication in files, and has one channel then. Both threads of
@@ -276,9 +311,11 @@ impl Age {
         match action {
             SqlAction::ChangeSource { host, port, account, options, at } => {
                 let options = options.as_ref();
-                let begin = at.as_ref().map_or_else(|| "MASTER_AUTO_POSITION = 1".into(), by_place);
+                let begin = at
+                    .as_ref()
+                    .map_or_else(|| "MASTER_AUTO_POSITION = 1".into(), |at| self.by_place(at));
                 let mut clauses = classic::change((host, *port, account), &begin, options, terms);
-                if let Some(options) = options {
+                if let Some(options) = options.filter(|_| self > Age::Five5) {
                     clauses.push(format!("MASTER_RETRY_COUNT = {}", options.retry_count));
                     let key = u8::from(options.get_public_key);
                     let has_keys = self == Age::Eight0;
@@ -317,13 +354,13 @@ impl Age {
             // 5.7 can only begin one file after the other. Some at a time: it is looked at again.
             SqlAction::Renumber { from, to } => Some(match self {
                 Age::Eight0 => format!("RESET MASTER TO {to}"),
-                Age::Five6 | Age::Five7 => {
+                Age::Five5 | Age::Five6 | Age::Five7 => {
                     let files = to.saturating_sub(*from).min(FLUSHES) as usize;
                     vec!["FLUSH NO_WRITE_TO_BINLOG BINARY LOGS"; files].join("; ")
                 }
             }),
             SqlAction::SkipTo { to } => {
-                let mut clauses = vec![by_place(to)];
+                let mut clauses = vec![self.by_place(to)];
                 let heartbeat = terms.link.heartbeat.iter();
                 clauses.extend(heartbeat.map(|it| format!("MASTER_HEARTBEAT_PERIOD = {it}")));
                 let (clauses, channel) = (clauses.join(", "), quote(&terms.link.channel));
@@ -371,9 +408,20 @@ impl Age {
         }
     }
 
+    /// What comes before the clauses that name a place.
+    fn without_gtids(self) -> &'static str {
+        if self == Age::Five5 { "" } else { "MASTER_AUTO_POSITION = 0, " }
+    }
+
+    /// The clauses for a link without GTIDs.
+    fn by_place(self, LogPoint { file, position }: &LogPoint) -> String {
+        let (first, file) = (self.without_gtids(), quote(file));
+        format!("{first}MASTER_LOG_FILE = {file}, MASTER_LOG_POS = {position}")
+    }
+
     fn read_only(self) -> &'static str {
         match self {
-            Age::Five6 => "SET GLOBAL read_only = ON",
+            Age::Five5 | Age::Five6 => "SET GLOBAL read_only = ON",
             Age::Five7 | Age::Eight0 => "SET GLOBAL super_read_only = ON",
         }
     }
@@ -424,12 +472,13 @@ fn is_through(replies: &Replies<'_>) -> Result<bool, Odd> {
     Ok(waits && replies.variables.text("workers")? == "0")
 }
 
-/// The clauses for a link without GTIDs.
-fn by_place(LogPoint { file, position }: &LogPoint) -> String {
-    format!(
-        "MASTER_AUTO_POSITION = 0, MASTER_LOG_FILE = {}, MASTER_LOG_POS = {position}",
-        quote(file)
-    )
+/// The identity of a 5.5, which has a number only, in the form that places in logs want. Empty for 0, which a replica
+/// shows before it has connected.
+fn uuid_of(server_id: u32) -> String {
+    match server_id {
+        0 => String::new(),
+        id => format!("{id:08x}-0000-0000-0000-000000000055"),
+    }
 }
 
 pub(super) fn plugins(sets: &[Vec<Row>]) -> Result<Plugins, Odd> {

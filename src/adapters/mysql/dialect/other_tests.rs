@@ -99,6 +99,7 @@ fn replica_of_mariadb_is_read() {
         purged: GtidSet::empty(),
         rescue: None,
         rescued_to: None,
+        settings: Default::default(),
         log_end: None,
         relay_log: "/data/relay".into(),
         replica: Some(ReplicaFacts {
@@ -396,4 +397,57 @@ fn binary_log_goes_on_in_a_file_of_a_higher_number() {
     let wanted =
         [format!("{flush}; {flush}"), format!("{flush}; {flush}"), "RESET MASTER TO 4".into()];
     assert_eq!(OLDER.map(say), wanted);
+}
+
+/// No 5.5 was asked: these are the replies of 5.6 without what its manual calls new.
+#[test]
+fn mysql_5_5_is_neither_asked_nor_told_anything_that_came_with_5_6() {
+    let (dialect, none) = (Dialect::Older(Age::Five5), Plugins::default());
+    let new = [
+        "UUID",
+        "server_uuid",
+        "Gtid_Set",
+        "Auto_Position",
+        "Retry_Count",
+        "SQL_Delay",
+        "Running_State",
+        "workers",
+    ];
+    let old = MYSQL56.lines().filter(|line| new.iter().all(|it| !line.contains(it)));
+    let text: String = old.flat_map(|line| [line, "\n"]).collect();
+    let facts =
+        ServerFacts { gtid_mode: false, ..dialect.facts(&replies(&text), none, None).unwrap() };
+    let replica = facts.replica.as_ref().unwrap();
+    let stands = GtidSet::before(&replica.source_uuid, &replica.applied_to).unwrap();
+    assert_eq!(set(&stands.to_string()), stands, "its source has an identity that can be recorded");
+    assert_ne!(replica.source_uuid, facts.uuid);
+
+    let to = replica.applied_to.clone();
+    let (host, account, options) = ("h".into(), "repl".into(), Some(LinkOptions::default()));
+    let actions = [
+        SqlAction::ChangeSource { host, port: 3306, account, options, at: Some(to.clone()) },
+        SqlAction::SkipTo { to },
+        SqlAction::ApplyRescued { relay_log: "/data/relay".into() },
+    ];
+    let asked = [
+        dialect.look(BOTH, Wide::InboundAndSeldom),
+        dialect.ask_places(&facts).unwrap(),
+        dialect.ask_settings(),
+        dialect.ask_home(),
+        dialect.close().into(),
+        dialect.list_logs().into(),
+    ];
+    for sql in actions.iter().map(|it| of(dialect, it, &link()).unwrap()).chain(asked) {
+        let new = [
+            "@@gtid",
+            ".gtid",
+            "uuid",
+            "basename",
+            "AUTO_POSITION",
+            "RETRY_COUNT",
+            "parallel",
+            "mysql.slave",
+        ];
+        assert!(new.iter().all(|it| !sql.contains(it)), "{sql}");
+    }
 }

@@ -12,23 +12,25 @@ use crate::adapters::mysql::{
 
 /// An applier with nothing left to do: all of its relay logs are read, and no worker is busy. Threads
 /// without a word about their state are busy.
-pub(super) const IS_THROUGH: &str = "SELECT @@gtid_mode AS gtid_mode, \
+pub(super) const IS_THROUGH: &str = "SELECT \
     COALESCE(SUM(COALESCE(STATE, '') LIKE '%has read all relay log%'), 0) > 0 \
     AND SUM(COALESCE(STATE, '') NOT LIKE '%has read all relay log%' \
     AND COALESCE(STATE, '') NOT LIKE 'Waiting for an event from Coordinator%') = 0 AS is_through \
     FROM information_schema.processlist WHERE USER = 'system user'";
 
-/// Its own place; that of the rescue channel, which is committed with each transaction; and whether there
-/// is anything left to execute.
+/// Its own place; that of the rescue channel, which is committed with each transaction; whether there
+/// is anything left to execute; and whether it is on its way to GTIDs, which came with channels.
 pub(super) fn ask(status: &str, has_channels: bool) -> String {
-    let channel = match has_channels {
-        true => format!("Channel_name = '{RESCUE_CHANNEL}'"),
-        false => "1 = 0".into(),
-    };
-    format!(
-        "{status}; SELECT Master_log_name AS file, Master_log_pos AS position \
-         FROM mysql.slave_relay_log_info WHERE {channel}; {IS_THROUGH}"
-    )
+    match has_channels {
+        true => format!(
+            "{status}; SELECT Master_log_name AS file, Master_log_pos AS position \
+             FROM mysql.slave_relay_log_info WHERE Channel_name = '{RESCUE_CHANNEL}'; {IS_THROUGH}; \
+             SELECT @@gtid_mode AS gtid_mode"
+        ),
+        false => format!(
+            "{status}; SELECT 0 FROM DUAL WHERE 1 = 0; {IS_THROUGH}; SELECT 'OFF' AS gtid_mode"
+        ),
+    }
 }
 
 /// Whether what was rescued is executed, as the reply to [`IS_THROUGH`] says.
@@ -43,13 +45,13 @@ pub(super) fn tell_through(facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result
 
 /// Puts places where others have GTIDs.
 pub(super) fn tell(facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result<(), Odd> {
-    let [own, rescue, through] = sets else {
-        return Err(Odd(format!("wanted 3 replies about its places, found {}", sets.len())));
+    let [own, rescue, through, mode] = sets else {
+        return Err(Odd(format!("wanted 4 replies about its places, found {}", sets.len())));
     };
-    let through = through.first().map(Named);
-    let through = through.ok_or_else(|| Odd("no reply about its appliers".into()))?;
+    let through = through.first().map(Named).zip(mode.first().map(Named));
+    let (through, mode) = through.ok_or_else(|| Odd("no reply about its appliers".into()))?;
     // On its way to GTIDs or from them, it has some that matter.
-    if !through.text("gtid_mode")?.starts_with("OFF") {
+    if !mode.text("gtid_mode")?.starts_with("OFF") {
         return Ok(());
     }
     let is_through = through.flag("is_through")?;

@@ -138,17 +138,9 @@ pub(super) fn ids(rows: Option<&Vec<Row>>) -> Result<BTreeSet<u64>, Odd> {
 /// The replies to [`list`], to the question for what the binary log leaves out, and to [`ASK_LOCKING`].
 pub(super) fn surveyed(sets: &[Vec<Row>]) -> Result<Survey, Odd> {
     let busy = clients(sets)?.into_iter().filter_map(|client| client.busy).collect();
-    let mut filters = Vec::new();
-    for row in sets.get(3).into_iter().flatten().map(Named) {
-        for (column, name) in
-            [("Binlog_Do_DB", "binlog_do_db"), ("Binlog_Ignore_DB", "binlog_ignore_db")]
-        {
-            let set = row.maybe(column)?.filter(|text| !text.is_empty());
-            filters.extend(set.map(|text| format!("{name} = {text}")));
-        }
-    }
+    let binlog_filters = super::settings::binlog_filters(sets.get(3))?;
     let hidden = hidden(sets.get(4..).unwrap_or_default())?;
-    Ok(Survey { busy, binlog_filters: filters.join("; "), hidden })
+    Ok(Survey { busy, binlog_filters, hidden })
 }
 
 /// Writes end. Whoever waits behind this waits for as long, so it gives up soon; a second is the

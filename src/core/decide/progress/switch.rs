@@ -64,7 +64,9 @@ impl Case<'_> {
         });
         if let Some(step) = failed {
             let why = match step.outcome() {
-                Some(StepOutcome::Failed { why } | StepOutcome::Unknown { why }) => why.as_str(),
+                Some(StepOutcome::Failed { why, .. } | StepOutcome::Unknown { why }) => {
+                    why.as_str()
+                }
                 Some(StepOutcome::Done { .. } | StepOutcome::FoundDone { .. }) | None => "",
             };
             return Some(format!("{} on {} failed: {why}", step.goal.code(), step.target));

@@ -141,6 +141,9 @@ fn replica_that_applies_what_is_old_is_promoted_last_whatever_its_rule_is() {
     assert_eq!(first(&group, Some(2), late), Some(name(2)), "the operator's word counts more");
     let keys = &field_with(&group, None, lags(Some(7200), 9)).1.ranking[1].keys;
     assert!(keys.contains(&"applies what is 7200 s old".to_owned()), "{keys:?}");
+    group.cluster_mut().definition.servers[1].may_lag = true;
+    assert_eq!(first(&group, None, late), Some(name(2)), "it does not count for this one");
+    group.cluster_mut().definition.servers[1].may_lag = false;
     group.cluster_mut().definition.policy.candidate_lag_seconds = 0;
     assert_eq!(first(&group, None, late), Some(name(2)), "it does not count");
 }
@@ -328,4 +331,27 @@ fn former_primary_is_no_candidate_while_somebody_may_still_read_from_it() {
     assert_eq!(against(apart(2, former()), &[2, 3]), [""; 0], "its receiver was stopped");
     assert_eq!(against(apart(1, former()), &[2]), [""; 0], "nobody ever read from it");
     assert_eq!(against(apart(2, Standing::Member), &[2]), [""; 0], "it reads from db1");
+}
+
+#[test]
+fn order_of_the_definition_beats_having_most_if_policy_says_so() {
+    let (mut group, behind) = (Group::adopted(), received(&[(2, run(1, 5))]));
+    assert_eq!(ranked(&group, &behind, None).best, Some(name(3)));
+    group.cluster_mut().definition.policy.candidates_in_order = true;
+    assert_eq!(ranked(&group, &behind, None).best, Some(name(2)));
+}
+
+#[test]
+fn replica_that_keeps_out_of_its_log_what_another_logs_is_not_promoted() {
+    let field = |those: &'static [u64]| {
+        let filter = |server: u64, facts: &mut ServerFacts| {
+            if those.contains(&server) {
+                facts.settings.binlog_filters = "binlog_ignore_db = app".into();
+            }
+        };
+        let (_, field) = field_with(&Group::adopted(), None, filter);
+        (field.best, field.partial)
+    };
+    assert_eq!(field(&[2]), (Some(name(3)), [name(2)].into()));
+    assert_eq!(field(&[2, 3]), (Some(name(2)), BTreeSet::new()), "meant so");
 }

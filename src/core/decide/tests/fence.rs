@@ -103,7 +103,7 @@ fn refusal_names_each_rung_with_its_reason_and_what_is_left_to_do() {
     let fence = group.steps("fence")[0];
     for _ in 0..3 {
         group.begin(fence);
-        group.end(fence, StepOutcome::Failed { why: "no answer from 10.0.0.1".into() });
+        group.end(fence, StepOutcome::failed("no answer from 10.0.0.1".into()));
     }
     let moves = next(&bereft_view(&group));
     let [crate::decide::Move::Propose { command }] = &moves[..] else { panic!("{moves:?}") };

@@ -6,8 +6,8 @@ use crate::{
     fixture::*,
     model::{
         Applied, Applier, ClusterDefinition, DiskLog, Election, GtidSet, Joint, LogPiece, LogPoint,
-        Micros, Mode, Observation, PromotionRule, Receiver, Refusal, Rescue, ServerFacts,
-        StepEvidence, StepId, StepKind, StepOutcome, Switchover, Term,
+        Micros, Millis, Mode, Observation, Obstacle, PromotionRule, Receiver, Refusal, Rescue,
+        ServerFacts, StepEvidence, StepId, StepKind, StepOutcome, Switchover, Term,
     },
     state::{Command, GroupState, Planned, Reply, Standing},
 };
@@ -103,6 +103,7 @@ fn read(group: &mut Group) {
         only_here: log(1, 900).minus(&log(1, 500)),
         pieces: piece(300, 900),
         read_from: Some(point(300)),
+        transactions: Some(6),
         ..DiskLog::default()
     };
     end(group, step, StepOutcome::Done { evidence: StepEvidence::Log { log } });
@@ -226,22 +227,101 @@ fn log_is_read_from_where_a_replica_stands_that_is_late_to_stop() {
     assert_eq!(order.known.up_to, Some(point(300)));
 }
 
-#[test]
-fn without_the_dead_primarys_log_whoever_has_most_is_promoted() {
+/// As [`frozen`], and the log of db1 could not be read.
+fn unread(change: impl FnOnce(&mut ClusterDefinition)) -> Group {
     let mut group = frozen();
-    let servers = &mut group.cluster_mut().definition.servers;
-    servers[2].promotion = PromotionRule::Prefer;
+    group.state.format = GroupState::FORMAT;
+    change(&mut group.cluster_mut().definition);
     let step = group.steps("read_log")[0];
     (0..3).for_each(|_| end(&mut group, step, failed()));
+    group
+}
+
+#[test]
+fn without_the_dead_primarys_log_the_candidate_gets_the_relay_logs_of_who_has_most() {
+    let mut group = unread(|it| it.servers[1].promotion = PromotionRule::Never);
     let chosen = election(&group);
-    assert_eq!((&chosen.candidate, &chosen.rescues), (&name(2), &Vec::new()));
-    let db3 = chosen.ranking.iter().find(|ranked| ranked.server == name(3));
-    let why = format!(
-        "it lacks {}@binlog.000003:300..binlog.000003:500, which others have, and the dead primary's log \
-         was not read",
-        uuid(1)
-    );
-    assert_eq!(db3.map(|ranked| &ranked.against), Some(&vec![why]));
+    assert_eq!((chosen.candidate, chosen.donor), (name(3), Some(name(2))));
+    group.apply(proposed(&next(&group)));
+    for goal in ["catch_up", "apply"] {
+        assert_eq!(short(&next(&group)), [format!("run {goal} db3")]);
+        group.meet(goal, &log(1, 500));
+    }
+    assert_eq!(short(&next(&group)), ["propose pass_point_of_no_return"]);
+    assert!(matches!(group.apply(proposed(&next(&group))), Reply::Opened { .. }));
+}
+
+#[test]
+fn preferred_replica_gives_way_if_it_cannot_get_those_relay_logs() {
+    let mut group = unread(|it| it.servers[2].promotion = PromotionRule::Prefer);
+    let ssh = group.cluster_mut().definition.servers[1].ssh.take();
+    assert_eq!(election(&group).candidate, name(2));
+    group.cluster_mut().definition.servers[1].ssh = ssh;
+    group.apply(proposed(&next(&group)));
+    let step = group.steps("catch_up")[0];
+    (0..3).for_each(|_| end(&mut group, step, failed_at(Obstacle::Host)));
+    let Command::Undo { why, .. } = proposed(&next(&group)) else { panic!("it goes on") };
+    assert!(crate::decide::rescue::is_repeated(&why), "{why}");
+    assert_eq!(crate::decide::rescue::failures_on(group.cluster(), &name(3)), 1);
+}
+
+#[test]
+fn purged_relay_logs_undo_the_failover_unless_the_replica_may_stay_behind_or_is_drained() {
+    let purged = |may_stay: bool| {
+        let mut group = unread(|it| it.servers[2].may_be_left_behind = may_stay);
+        group.apply(proposed(&next(&group)));
+        let step = group.steps("catch_up")[0];
+        end(&mut group, step, failed_at(Obstacle::Purged));
+        group
+    };
+    assert_eq!(short(&next(&purged(true))), ["propose pass_point_of_no_return"]);
+    let mut group = purged(false);
+    assert_eq!(short(&next(&group)), ["propose undo"]);
+    let drain = |server| Command::LeaveOut { cluster: "app1".into(), server, by: Some(ann()) };
+    assert!(matches!(group.apply(drain(name(2))), Reply::Rejected { .. }), "it is elected");
+    assert_eq!(group.apply(drain(name(3))), Reply::Ok);
+    assert_eq!(short(&next(&group)), ["propose pass_point_of_no_return"]);
+}
+
+#[test]
+fn replica_that_is_drained_while_its_election_is_on_the_way_is_not_elected() {
+    let mut group = unread(|_| {});
+    let elect = proposed(&next(&group));
+    let drain = Command::LeaveOut { cluster: "app1".into(), server: name(2), by: Some(ann()) };
+    assert_eq!(group.apply(drain), Reply::Ok);
+    assert!(matches!(group.apply(elect), Reply::Rejected { .. }));
+}
+
+#[test]
+fn replica_that_gets_on_with_relay_logs_is_waited_for_unless_it_may_stay_behind() {
+    for (may_stay, expected) in [(false, &[][..]), (true, &["propose pass_point_of_no_return"])] {
+        let mut group = unread(|it| it.servers[2].may_be_left_behind = may_stay);
+        group.apply(proposed(&next(&group)));
+        let step = group.steps("catch_up")[0];
+        group.begin(step);
+        let mut view = bereft_view(&group);
+        seen(&mut view).running.insert(step, NOW.minus(Millis(20_000)));
+        let (cluster, seen) = super::parts(&view);
+        let moves = progress::next(&view, cluster, seen, group.attempt(), Term(TERM));
+        assert_eq!(short(&moves), expected);
+    }
+}
+
+#[test]
+fn limits_of_the_loss_count_transactions_and_bytes_without_gtids_too() {
+    let limits = [
+        (Some(6), None, false),
+        (Some(5), None, true),
+        (None, Some(400), false),
+        (None, Some(399), true),
+    ];
+    for (transactions, bytes, is_needed) in limits {
+        let mut group = frozen();
+        let policy = &mut group.cluster_mut().definition.policy;
+        (policy.max_loss_transactions, policy.max_loss_bytes) = (transactions, bytes);
+        read(&mut group);
+        assert_eq!(election(&group).rescues, [Rescue { is_needed, ..rescue(500, 900) }]);
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::seen;
 use crate::{
     decide::preflight,
     fixture::*,
-    model::{Observation, ServerFacts},
+    model::{GtidSet, Observation, ServerFacts},
 };
 
 /// What is found once a server is changed: its name, whether it is serious, and the first words.
@@ -60,4 +60,25 @@ fn replication_is_looked_at_on_replicas_only() {
     let wanted =
         ["follows its source by file and position", "leaves something out", "lags 31 s behind"];
     assert_eq!(whats, wanted);
+}
+
+#[test]
+fn filters_that_all_replicas_have_are_meant_so() {
+    let mut view = view(&Group::adopted(), healthy());
+    let looks = seen(&mut view).observations.values_mut();
+    for link in looks.filter_map(|look| look.seen.as_mut().ok()?.replica.as_mut()) {
+        link.filters = "Replicate_Ignore_DB: audit".into();
+    }
+    assert_eq!(preflight::list(&view, &"app1".into(), 30), []);
+}
+
+#[test]
+fn without_gtids_relay_logs_and_the_order_of_commits_matter_and_logging_updates_does_not() {
+    let found = found(2, |facts| {
+        (facts.gtid_mode, facts.executed) = (false, GtidSet::empty());
+        facts.log_replica_updates = false;
+        (facts.settings.purges_relay_logs, facts.settings.commits_out_of_order) = (true, true);
+    });
+    let wanted = ["purges its relay logs", "commits in another order than its source"];
+    assert_eq!(found, wanted.map(|what| one("db2", false, what)).concat());
 }

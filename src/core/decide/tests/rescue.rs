@@ -7,8 +7,8 @@ use crate::{
     fixture::*,
     model::{
         Applied, ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, LogPoint, Millis, Mode,
-        Outcome, Policy, PromotionRule, Rescue, ServerFacts, StepEvidence, StepKind, StepOutcome,
-        Term,
+        Obstacle, Outcome, Policy, PromotionRule, Rescue, ServerFacts, StepEvidence, StepKind,
+        StepOutcome, Term,
     },
     state::{Command, Reply},
 };
@@ -271,8 +271,7 @@ fn candidate_that_goes_down_in_a_rescue_is_not_promoted_without_it_unless_it_alw
         let step = group.steps("rescue")[0];
         for _ in 0..3 {
             group.begin(step);
-            let why = format!("{}: connection refused", Rescue::AWAY);
-            group.end(step, StepOutcome::Failed { why });
+            group.end(step, failed_at(Obstacle::Down));
         }
         assert_eq!(moves(&group), [expected]);
         // Nobody would begin anew.
@@ -313,13 +312,16 @@ fn rescue_that_fails_on_one_replica_is_tried_on_another_one_and_given_up_after_t
         read(&mut group, found(log(10, 12)));
         assert_eq!(elect(&mut group).candidate, name(candidate));
         let step = group.steps("rescue")[0];
-        let fail = |group: &mut Group, why: &str| {
+        let fail = |group: &mut Group, obstacle| {
             group.begin(step);
-            group.end(step, StepOutcome::Failed { why: why.into() });
+            group.end(step, failed_at(obstacle));
         };
-        (0..3).for_each(|_| fail(&mut group, "the session broke"));
+        (0..5).for_each(|_| fail(&mut group, Obstacle::Origin));
+        let again = format!("run rescue db{candidate}");
+        assert_eq!(moves(&group, Ok(())), [again], "an sshd that is restarted is back in a moment");
+        fail(&mut group, Obstacle::Origin);
         assert_eq!(moves(&group, Ok(())), [goes_on], "another one would have no other way there");
-        fail(&mut group, "its applier stopped with error 1062: Duplicate entry");
+        fail(&mut group, Obstacle::Applier);
         assert_eq!(
             moves(&group, Err("no route".into())),
             [goes_on],
@@ -362,8 +364,7 @@ fn copy_of_the_log_is_read_where_the_log_itself_is_not() {
     let executes = group.steps("rescue")[0];
     for _ in 0..3 {
         group.begin(executes);
-        let why = "its applier stopped with error 1062: Duplicate entry".into();
-        group.end(executes, StepOutcome::Failed { why });
+        group.end(executes, failed_at(Obstacle::Applier));
     }
     let goes_on = ["propose pass_point_of_no_return"];
     assert_eq!(moves(&group), goes_on, "nobody knows whether db1 could be fenced again");
@@ -487,4 +488,63 @@ fn operators_word_gives_the_fence_a_moment_since_what_is_not_seen_dead_is_not_re
     group.begin(fence);
     group.end(fence, failed());
     assert_eq!(after(&group, 500), ["propose elect"]);
+}
+
+/// Its host has gone silent: another attempt could not fence it.
+#[test]
+fn rescue_that_stands_still_is_heard_out_and_the_attempt_goes_on_without_it() {
+    let mut group = frozen(defined(Mode::Fenced, 3, Policy::default()));
+    read(&mut group, found(log(10, 12)));
+    elect(&mut group);
+    let step = group.steps("rescue")[0];
+    let stuck = |group: &Group, is_running: bool| {
+        let (mut view, long_ago) = (bereft_view(group), NOW.minus(Millis(31_000)));
+        seen(&mut view).progress_at = long_ago;
+        seen(&mut view).running.extend(is_running.then_some((step, long_ago)));
+        short(&next(&view))
+    };
+    group.begin(step);
+    assert_eq!(stuck(&group, true), [""; 0]);
+    group.end(step, failed_at(Obstacle::Origin));
+    assert_eq!(stuck(&group, false), ["propose pass_point_of_no_return"]);
+}
+
+#[test]
+fn what_only_a_replica_without_a_log_has_comes_from_the_disk_and_is_not_given_up() {
+    let mut group = Group::with(defined(Mode::Fenced, 3, Policy::default()));
+    group.open();
+    group.meet("fence", &GtidSet::empty());
+    for (stop, last) in group.steps("stop_receiver").into_iter().zip([9, 11]) {
+        group.begin(stop);
+        group.end(stop, met(&run(1, last)));
+    }
+    let next = |group: &Group| next(&seeing(group, |server, facts| facts.log_bin = server != 3));
+    let [Move::Run { order }] = &next(&group)[..] else { panic!("wanted the log to be read") };
+    assert_eq!(order.known.gtids, run(1, 9));
+    read(&mut group, found(log(10, 12)));
+    let [Move::Propose { command }] = &next(&group)[..] else { panic!("wanted a proposal") };
+    let Command::Elect { election, .. } = &**command else { panic!("no election: {command}") };
+    assert_eq!((&election.donor, &election.rescues), (&None, &vec![rescue(true)]));
+}
+
+#[test]
+fn without_semi_sync_a_replica_that_is_slow_to_stop_and_to_be_seen_is_waited_for() {
+    let mut group = Group::with(defined(Mode::Fenced, 3, Policy::default()));
+    group.open();
+    group.meet("fence", &GtidSet::empty());
+    let [first, slow] = group.steps("stop_receiver")[..] else { panic!("two replicas") };
+    group.begin(first);
+    group.end(first, met(&run(1, 9)));
+    group.begin(slow);
+    let mut view = bereft_view(&group);
+    seen(&mut view).running.insert(slow, NOW.minus(Millis(2100)));
+    assert_eq!(short(&next(&view)), [""; 0]);
+    group.end(slow, met(&run(1, 9)));
+    read(&mut group, found(DiskLog::default()));
+    for (ended_ms, expected) in [(100, &[][..]), (5000, &["propose elect"])] {
+        let mut view = bereft_view(&group);
+        seen(&mut view).ended.insert(slow, NOW.minus(Millis(ended_ms)));
+        seen(&mut view).observations.get_mut(&name(3)).unwrap().at = NOW.minus(Millis(8000));
+        assert_eq!(short(&next(&view)), expected);
+    }
 }

@@ -2,21 +2,13 @@
 
 use std::{fs, path::Path};
 
-use conclave_lab::{Host, Install, Lab, LabSpec};
+use conclave_lab::{Host, Lab, LabSpec, mariadb, mysql5};
 
-use super::stand;
+use super::kind::{Kind, Product, level, with};
+use crate::cases::data::state;
 
 const CONCLAVE: &str = env!("CARGO_BIN_EXE_conclave");
 const SOCKET: &str = "/run/mysqld/mysqld.sock";
-
-/// Three servers that acknowledge nothing, so that replicas may lack what the primary committed.
-fn lab() -> Lab {
-    let settings = ["relay_log_purge=OFF", "max_relay_log_size=8192", "max_binlog_size=16384"];
-    let my_cnf = settings.map(str::to_owned).to_vec();
-    let lab = Lab::up_replicated(LabSpec { managers: 1, my_cnf, ..LabSpec::default() }).unwrap();
-    lab.host("db1").unwrap().sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF").unwrap();
-    lab
-}
 
 /// Runs a tool on a host; its exit status and what it printed.
 fn node(host: &Host, args: &[&str]) -> (Option<i32>, String) {
@@ -36,64 +28,58 @@ fn must(host: &Host, args: &[&str]) -> String {
 fn insert(host: &Host, from: u64, to: u64) {
     for id in from..to {
         let value = if id % 2 == 0 { "'\\nROLLBACK/*!*/;\\n'" } else { "x'00ff27'" };
-        let insert = format!("INSERT INTO d.b VALUES ({id}, CONCAT({value}, REPEAT('x', 400)))");
+        let insert =
+            format!("INSERT INTO app.b VALUES ({id}, CONCAT({value}, '{}'))", "x".repeat(400));
         host.sql(&insert).unwrap();
     }
 }
 
-fn status(host: &Host, column: &str) -> String {
-    let query = format!("SELECT {column} FROM performance_schema.replication_connection_status");
-    host.sql_value(&query).unwrap()
+/// The source's file and position up to which a replica has applied, and its own relay log.
+fn applied(kind: Kind, host: &Host) -> [String; 3] {
+    let status = kind.say(host, "SHOW REPLICA STATUS").remove(0);
+    [9, 21, 7].map(|column| status[column].clone())
 }
 
-fn executed(host: &Host) -> String {
-    host.sql_value("SELECT @@GLOBAL.gtid_executed").unwrap().replace('\n', "")
+/// As its family writes it.
+fn executed(kind: Kind, host: &Host) -> String {
+    let name = if kind.0 == Product::MariaDb { "gtid_current_pos" } else { "gtid_executed" };
+    host.sql_value(&format!("SELECT @@GLOBAL.{name}")).unwrap().replace('\n', "")
 }
 
-fn checksum(host: &Host) -> String {
-    host.sql("CHECKSUM TABLE d.b").unwrap()[0][1].clone()
-}
-
-/// The source's file and position up to which a replica has applied.
-fn applied(host: &Host) -> [String; 2] {
-    let row = host.run(
-        &Install::ensure().unwrap().program("mysql").display().to_string(),
-        &["--no-defaults", "-uroot", "-S", SOCKET, "-E", "-e", "SHOW REPLICA STATUS"],
-        b"",
-    );
-    let text = String::from_utf8_lossy(&row.unwrap().stdout).into_owned();
-    let value = |name: &str| {
-        let mut lines = text.lines().map(str::trim);
-        lines.find_map(|line| line.strip_prefix(name)).unwrap().trim().to_owned()
+/// Where the programs are that apply a log. The lab's 5.6 has none: those of 5.7 do.
+fn bindir(kind: Kind, lab: &Lab) -> String {
+    let dir = match kind.0 {
+        Product::Mysql => lab.install().prefix().join("bin"),
+        Product::Older(_) => mysql5::bin().unwrap(),
+        Product::MariaDb => mariadb::bin().unwrap(),
     };
-    [value("Relay_Source_Log_File:"), value("Exec_Source_Log_Pos:")]
+    dir.display().to_string()
 }
 
-#[test]
-fn replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary() {
-    let lab = lab();
+pub fn replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary(kind: Kind) {
+    let lab = kind.lab(LabSpec { managers: 1, ..with(super::TINY_FILES) });
     let [db1, db2, db3] = ["db1", "db2", "db3"].map(|name| lab.host(name).unwrap());
-    let bindir = Install::ensure().unwrap().prefix().join("bin").display().to_string();
-    db1.sql("CREATE DATABASE d; CREATE TABLE d.b (id INT PRIMARY KEY, v BLOB)").unwrap();
+    let bindir = bindir(kind, &lab);
+    db1.sql("CREATE TABLE app.b (id INT PRIMARY KEY, v BLOB)").unwrap();
     insert(&db1, 0, 20);
-    let level = |host: &Host| executed(host) == executed(&db1);
-    stand::wait("both replicas", || level(&db2) && level(&db3));
+    level(&db2, &db1);
+    level(&db3, &db1);
     // db3 falls behind, then db2, across rotations of all logs; then the primary dies.
-    db3.sql("STOP REPLICA IO_THREAD").unwrap();
+    kind.say(&db3, "STOP REPLICA IO_THREAD");
     insert(&db1, 20, 70);
-    stand::wait("db2", || level(&db2));
-    db2.sql("STOP REPLICA IO_THREAD").unwrap();
+    level(&db2, &db1);
+    kind.say(&db2, "STOP REPLICA IO_THREAD");
     insert(&db1, 70, 120);
-    let (wanted_set, wanted_sum) = (executed(&db1), checksum(&db1));
-    let uuid = db1.sql_value("SELECT @@server_uuid").unwrap();
+    let (wanted_set, wanted) = (executed(kind, &db1), state(&db1));
     db1.kill_mysqld().unwrap();
-    db3.sql("STOP REPLICA").unwrap();
-    db2.sql("STOP REPLICA").unwrap();
+    kind.say(&db3, "STOP REPLICA");
+    kind.say(&db2, "STOP REPLICA");
 
     // What db2 has and db3 lacks, out of db2's relay logs.
-    let [file, position] = applied(&db3);
+    let [file, position, _] = applied(kind, &db3);
+    let [latest_file, latest_position, relay_log] = applied(kind, &db2);
     let behind = ["--target_mlf", &file, "--target_rmlp", &position];
-    let relay = ["--relay-dir", "/srv/data", "--current-relay-log", "relay.000001"];
+    let relay = ["--relay-dir", "/srv/data", "--current-relay-log", &relay_log];
     let find = [&["apply-diff-relay-logs", "--command", "find"][..], &relay, &behind].concat();
     assert!(must(&db2, &find).starts_with("the difference begins in relay."), "it is there");
     let diff = db2.srv().join("diff");
@@ -104,21 +90,22 @@ fn replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary() {
     fs::copy(&diff, db3.srv().join("diff")).unwrap();
 
     // What nobody has, out of the dead primary's binary logs; by GTIDs and by position the same.
-    let have = executed(&db2);
-    let save = ["save-binary-logs", "--command", "save", "--binlog-dir", "/srv/data"];
-    let by_gtid = ["--binlog-prefix", "binlog", "--exclude-gtids", &have];
-    let tail = [&save[..], &by_gtid, &["--output-file", "/srv/tail"]].concat();
-    let said = must(&db1, &tail);
+    let save = |from: &[&str], to: &str| {
+        let save = ["save-binary-logs", "--command", "save", "--binlog-dir", "/srv/data"];
+        node(&db1, &[&save[..], from, &["--output-file", to]].concat())
+    };
+    let (_, said) =
+        save(&["--start_file", &latest_file, "--start_pos", &latest_position], "/srv/tail");
     assert!(said.starts_with("saved 50 transactions"), "{said}");
-    let [file, position] = applied(&db2);
-    let by_position = ["--start_file", &file, "--start_pos", &position];
-    must(&db1, &[&save[..], &by_position, &["--output-file", "/srv/tail.pos"]].concat());
-    let tails = ["tail", "tail.pos"].map(|name| fs::read(db1.srv().join(name)).unwrap());
-    assert!(tails[0] == tails[1], "{} and {} bytes", tails[0].len(), tails[1].len());
-    let nothing = ["--binlog-prefix", "binlog", "--exclude-gtids", &wanted_set];
-    let nothing = [&save[..], &nothing, &["--output-file", "/srv/none"]].concat();
-    assert_eq!(node(&db1, &nothing).0, Some(10));
-    assert!(!db1.srv().join("none").exists());
+    let tail = fs::read(db1.srv().join("tail")).unwrap();
+    if kind.has_gtids() {
+        let beyond =
+            |set: &str, to| save(&["--binlog-prefix", "binlog", "--exclude-gtids", set], to);
+        let (_, said) = beyond(&executed(kind, &db2), "/srv/same");
+        assert!(fs::read(db1.srv().join("same")).is_ok_and(|same| same == tail), "{said}");
+        assert_eq!(beyond(&wanted_set, "/srv/none").0, Some(10));
+        assert!(!db1.srv().join("none").exists());
+    }
     for host in [&db2, &db3] {
         fs::copy(db1.srv().join("tail"), host.srv().join("tail")).unwrap();
     }
@@ -129,28 +116,35 @@ fn replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary() {
         node(host, &[&args[..], &login].concat())
     };
     for (host, files) in [(&db2, "/srv/tail"), (&db3, "/srv/diff,/srv/tail")] {
-        // The second time changes nothing.
-        for _ in 0..2 {
+        let settings = || {
+            ["super_read_only", "max_allowed_packet"]
+                .map(|name| host.sql_value(&format!("SELECT @@GLOBAL.{name}")).ok())
+        };
+        let before = settings();
+        // The second time changes nothing: the server passes over it, or it is refused.
+        let passes_over = kind.has_gtids() && kind.0 != Product::MariaDb;
+        for expected in [0, i32::from(!passes_over)] {
             let (code, said) = apply(host, files);
-            assert_eq!(code, Some(0), "{said}");
-            assert_eq!(executed(host), wanted_set, "{uuid}");
-            assert_eq!(checksum(host), wanted_sum);
+            assert_eq!(code, Some(expected), "{said}");
+            assert_eq!(state(host), wanted);
         }
-        assert_eq!(host.sql_value("SELECT @@GLOBAL.super_read_only").unwrap(), "1");
+        if kind.0 != Product::MariaDb {
+            assert_eq!(executed(kind, host), wanted_set);
+        }
+        assert_eq!(settings(), before);
     }
     // A file cut short is refused before anything of it is applied.
-    fs::write(db2.srv().join("cut"), &tails[0][..tails[0].len() - 9]).unwrap();
+    fs::write(db2.srv().join("cut"), &tail[..tail.len() - 9]).unwrap();
     let (code, said) = apply(&db2, "/srv/cut");
     assert_eq!((code, said.contains("its end is missing")), (Some(1), true), "{said}");
 }
 
-#[test]
-fn relay_logs_that_are_applied_are_purged_and_replication_goes_on() {
-    let lab = lab();
+pub fn relay_logs_that_are_applied_are_purged_and_replication_goes_on(kind: Kind) {
+    let lab = kind.lab(LabSpec { managers: 1, ..with(super::TINY_FILES) });
     let [db1, db2] = ["db1", "db2"].map(|name| lab.host(name).unwrap());
-    db1.sql("CREATE DATABASE d; CREATE TABLE d.b (id INT PRIMARY KEY, v BLOB)").unwrap();
+    db1.sql("CREATE TABLE app.b (id INT PRIMARY KEY, v BLOB)").unwrap();
     insert(&db1, 0, 60);
-    stand::wait("db2", || executed(&db2) == executed(&db1));
+    level(&db2, &db1);
     let relay_logs = || {
         let names = fs::read_dir(db2.srv().join("data")).unwrap();
         let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -165,15 +159,15 @@ fn relay_logs_that_are_applied_are_purged_and_replication_goes_on() {
     assert!(!Path::new(&db2.srv()).join("conclave-relay-links").exists());
     assert_eq!(db2.sql_value("SELECT @@GLOBAL.relay_log_purge").unwrap(), "0");
     insert(&db1, 60, 65);
-    stand::wait("db2 goes on", || executed(&db2) == executed(&db1));
+    level(&db2, &db1);
     // One that purges them itself is left alone, unless it is to stop that.
     db2.sql("SET GLOBAL relay_log_purge = ON").unwrap();
     assert!(must(&db2, &purge).starts_with("relay_log_purge is ON"), "it is said");
     must(&db2, &[&purge[..], &["--disable_relay_log_purge"]].concat());
     assert_eq!(db2.sql_value("SELECT @@GLOBAL.relay_log_purge").unwrap(), "0");
     // Without an applier nothing would be purged.
-    db2.sql("STOP REPLICA SQL_THREAD").unwrap();
+    kind.say(&db2, "STOP REPLICA SQL_THREAD");
     let (code, said) = node(&db2, &purge);
     assert_eq!((code, said.contains("the applier does not run")), (Some(1), true), "{said}");
-    assert_eq!(status(&db2, "service_state"), "ON");
+    assert_eq!(kind.say(&db2, "SHOW REPLICA STATUS")[0][10], "Yes");
 }
