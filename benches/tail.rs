@@ -1,6 +1,6 @@
 //! How long does a rescue of a dead primary's log take, and which part of that is ours?
 //!
-//! `cargo bench --bench tail -- [--transactions N] [--bytes N] [--ours] [--json FILE]` has a primary write
+//! `cargo bench --bench tail -- [--transactions N] [--bytes N] [--ours] [--bare] [--json FILE]` has a primary write
 //! N transactions (200,000 by default, of 5,000 bytes each) that no replica receives, and kills it. Once
 //! its log goes through `mysqlbinlog | mysql`, as a person would do it; once our managers fail over.
 //! Both on the same machine, one after the other, with settings that do not wait for disks.
@@ -36,6 +36,9 @@ struct Args {
     /// Leave out `mysqlbinlog | mysql`
     #[arg(long)]
     ours: bool,
+    /// Nothing is installed on the database hosts
+    #[arg(long)]
+    bare: bool,
     /// Write the figures here, too
     #[arg(long)]
     json: Option<PathBuf>,
@@ -52,6 +55,7 @@ fn main() -> anyhow::Result<()> {
         "benchmark": "rescue of a tail that only a dead primary has",
         "transactions": args.transactions,
         "bytes_of_each": args.bytes,
+    "installed_on_hosts": !args.bare,
         "mysqlbinlog_to_mysql_s": by_hand,
         "conclave": ours,
     });
@@ -131,6 +135,9 @@ fn is_whole(host: &Host, args: &Args) -> anyhow::Result<()> {
 
 fn ours(args: &Args) -> anyhow::Result<Value> {
     let lab = lab(3)?;
+    for host in lab.servers().iter().filter(|_| !args.bare) {
+        host.install_conclave(env!("CARGO_BIN_EXE_conclave"))?;
+    }
     let spec =
         GroupSpec { mode: "fenced".into(), ..GroupSpec::new(env!("CARGO_BIN_EXE_conclave")) };
     let mut group = Group::start_all(&lab, spec)?;

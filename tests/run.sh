@@ -67,39 +67,32 @@ if [ $# = 0 ] && command -v cargo-nextest >/dev/null && command -v chrt >/dev/nu
 fi
 # The releases before the newest, and MariaDB: what is said to each, and what it makes of rescued transactions.
 # One of them each time; RELEASE=8.0 tests/run.sh chooses.
+releases=(5.7 8.0 8.4 mariadb mariadb-10.11)
 run_on_older_release() {
-    local rescue="test(rows_that_only_the_dead_primary_had) & binary(main)"
-    local without_gtids="test(killed_primary_without_gtids)" accounts="test(plugins_heartbeats_and_accounts)"
-    local lab="${CARGO_TARGET_DIR:-target}/debug/conclave-lab"
+    local kind=mysql more
     case $1 in
-    8.0)
-        export CONCLAVE_LAB_MYSQL=8.0
-        "$lab" install && cargo nextest run --workspace --no-fail-fast --run-ignored all \
-            -E "($rescue) + $without_gtids + test(semi_sync_plugins_under_their_old_names)"
-        ;;
-    8.4)
-        export CONCLAVE_LAB_MYSQL=8.4
-        "$lab" install && cargo nextest run --workspace --no-fail-fast -E "($rescue) + $accounts"
-        ;;
-    5.7)
-        cargo nextest run --workspace --no-fail-fast --run-ignored only \
-            -E "test(rows_that_only_a_dead_server_of_five_seven) + test(killed_server_of_five_seven)"
-        ;;
-    mariadb)
-        cargo nextest run --workspace --no-fail-fast --run-ignored only \
-            -E "test(rows_that_only_a_dead_mariadb_had) + test(fenced_mariadb_that_was_killed)"
-        ;;
+    8.0) more="test(killed_primary_without_gtids) + test(semi_sync_plugins_under_their_old_names)" ;;
+    8.4) more="test(plugins_heartbeats_and_accounts)" ;;
+    5.7) kind=five_seven more="test(killed_server_of_five_seven)" ;;
+    mariadb | mariadb-10.11) kind=mariadb more="test(fenced_mariadb_that_was_killed)" ;;
     *)
-        echo "wanted RELEASE=5.7, 8.0, 8.4 or mariadb, found $1"
+        echo "wanted RELEASE to be one of ${releases[*]}, found $1"
         return 1
         ;;
     esac
+    case $1 in
+    8.*) export CONCLAVE_LAB_MYSQL=$1 ;;
+    mariadb-*) export CONCLAVE_LAB_MARIADB=${1#*-} ;;
+    esac
+    "${CARGO_TARGET_DIR:-target}/debug/conclave-lab" install \
+        && cargo nextest run --workspace --no-fail-fast --run-ignored all \
+            -E "test(/table::${kind}_by_.*default_settings/) + $more"
 }
 # The main job, on real servers: these cases are played each time.
-main_job="failover|quorum|fence|modes|rescue|switchover|application"
+main_job="(failover|quorum|fence|modes|rescue|switchover|application)::|table::.*::rows_that_only"
 has_failed=no
 if [ $# = 0 ] && command -v cargo-nextest >/dev/null && [ "${HALF:=$((RANDOM % 2 + 1))}" != both ]; then
-    beside_it="(binary(main) - test(/^cases::($main_job)::/))"
+    beside_it="(binary(main) - test(/^cases::($main_job)/))"
     all=$tests
     tests="($all) - $beside_it"
     run_tests 2>&1 | tee "$output" || has_failed=yes
@@ -111,7 +104,7 @@ else
 fi
 if [ $# = 0 ]; then
     if command -v micromamba >/dev/null && command -v cargo-nextest >/dev/null; then
-        release=${RELEASE:-$(shuf -n 1 -e 5.7 8.0 8.4 mariadb)}
+        release=${RELEASE:-$(shuf -n 1 -e "${releases[@]}")}
         say "release $release"
         run_on_older_release "$release" 2>&1 | tee -a "$output" || has_failed=yes
     else

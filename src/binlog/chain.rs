@@ -3,6 +3,7 @@
 use std::future::Future;
 
 use conclave_core::model::GtidSet;
+use serde::{Deserialize, Serialize};
 
 use super::{
     event::{Event, Kind},
@@ -25,7 +26,7 @@ pub trait Files: Sync {
 }
 
 /// A file of a server's.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogFile {
     /// What [`Files`] knows it by.
     pub name: String,
@@ -34,7 +35,7 @@ pub struct LogFile {
 }
 
 /// A server's binary logs, or a replica's relay logs, the oldest first.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chain {
     /// The files.
     pub files: Vec<LogFile>,

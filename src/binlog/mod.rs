@@ -8,6 +8,7 @@
 //!    `- Tracker   where transactions begin and end
 //!        `- Scan  the files of a server in their order, behind the port [`Files`]
 //!            |- select   the transactions of a set, beyond a set, from a position on
+//!            |- tail     what a dead server's log alone holds, as the record keeps it
 //!            |- relay    where a position of the source's is in a replica's relay logs
 //!            `- Share    a file to hand to a server: one head, then the wanted ranges, verified
 //!   index         the list of files that a server keeps, held against what is there
@@ -30,6 +31,7 @@ mod mariadb;
 pub mod relay;
 mod select;
 mod share;
+pub mod tail;
 mod transaction;
 mod verify;
 mod walk;

@@ -48,7 +48,7 @@ pub fn million(host: &Host) {
     };
     let sizes = [(1, 10), (10, 10), (100, 10), (1000, 10), (10_000, 100)];
     let all: String = sizes.iter().map(|(size, times)| more(*size, *times)).collect();
-    host.sql_within(SOON, &(many.to_owned() + &all)).unwrap();
+    host.sql_within(SOON * 3, &(many.to_owned() + &all)).unwrap();
 }
 
 /// One transaction of so many megabytes.

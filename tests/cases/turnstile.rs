@@ -19,15 +19,7 @@ pub(super) fn stale(epoch: u64) -> String {
 fn failover_goes_through_the_turnstile_that_is_installed_on_the_hosts() {
     let lab = stand::lab();
     for host in lab.servers() {
-        // In the host's own mount namespace. Notes that it was called.
-        let install = format!(
-            "mount -t tmpfs tmpfs /usr/local/sbin && cd /usr/local/sbin && \
-             printf '#!/bin/sh\\necho \"$*\" >>/srv/calls\\nexec {} \"$@\"\\n' >conclave && \
-             chmod 755 conclave",
-            env!("CARGO_BIN_EXE_conclave")
-        );
-        let output = host.run("sh", &["-c", &install], b"").unwrap();
-        assert!(output.status.success(), "{output:?}");
+        host.install_conclave(env!("CARGO_BIN_EXE_conclave")).unwrap();
     }
     let group = stand::group(&lab, &[]);
     let mut writer = stand::writer(&lab);

@@ -11,6 +11,7 @@ mod carry;
 pub(crate) mod command;
 mod known_hosts;
 mod logs;
+mod node;
 mod reader;
 mod rescue;
 mod save;

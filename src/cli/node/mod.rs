@@ -5,6 +5,7 @@ mod filter;
 mod login;
 mod purge;
 mod save;
+mod tail;
 
 use clap::Subcommand;
 
@@ -20,6 +21,8 @@ pub(super) enum Command {
     PurgeRelayLogs(purge::Args),
     #[command(alias = "filter_mysqlbinlog")]
     FilterMysqlbinlog(filter::Args),
+    #[command(hide = true)]
+    ReadTail(tail::Args),
 }
 
 pub(super) async fn run(command: Command) -> Done {
@@ -28,5 +31,6 @@ pub(super) async fn run(command: Command) -> Done {
         Command::ApplyDiffRelayLogs(args) => apply::run(*args).await,
         Command::PurgeRelayLogs(args) => purge::run(args).await,
         Command::FilterMysqlbinlog(args) => filter::run(&args),
+        Command::ReadTail(args) => tail::run(args).await,
     }
 }

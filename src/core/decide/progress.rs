@@ -40,10 +40,12 @@ const RETRY: Micros = Micros(200_000);
 /// How long a stop of a receiver is waited for once nothing depends on it.
 const STRAGGLER: Micros = Micros(1_000_000);
 
-/// The same for one that answers, where something may be lost without it: outside mode `quorum` it may alone have the
-/// last writes, and without GTIDs what it lacks may be in relay logs that are gone once their server is primary. A
-/// receiver whose source is silent takes two seconds to stop [ran].
-const ANSWERING: Micros = Micros(5_000_000);
+/// The same for one without GTIDs that answers: what it lacks may be in relay logs that are gone once their server
+/// is primary.
+const PLACELESS: Micros = Micros(5_000_000);
+
+/// How long a look is waited for that a stop has held up.
+const UNSEEN: Micros = Micros(3_000_000);
 
 /// How long a copy of the binary log is waited for that gives nothing: its host may be lost with the primary's.
 const COPY: Micros = Micros(5_000_000);
@@ -697,25 +699,31 @@ impl Case<'_> {
         let began = self.seen.running.get(&step.id).map(|began| from.unwrap_or(*began).max(*began));
         let waited = began.map(|began| self.view.now.since(began));
         let facts = self.seen.facts(&step.target, self.view.now, FRESH);
-        let is_lost_without =
-            facts.is_some_and(ServerFacts::goes_by_place) || self.answers_uncounted(&step.target);
-        let longest = if is_lost_without { ANSWERING } else { STRAGGLER };
+        // A run begins under the server's lock. A receiver whose source is silent takes seconds to stop, and no look
+        // gets through meanwhile [ran].
+        let answers = facts.is_some() || !step.runs.is_empty();
+        let longest = if answers && self.is_uncounted() {
+            self.cluster.definition.policy.step_deadline_ms.into()
+        } else if facts.is_some_and(ServerFacts::goes_by_place) {
+            PLACELESS
+        } else {
+            STRAGGLER
+        };
         step.met().is_some() || step.has_failed() || waited.is_some_and(|w| w >= longest)
     }
 
-    /// It answered the last look, in a failover that does not rest on counting ackers.
-    fn answers_uncounted(&self, server: &ServerName) -> bool {
-        self.attempt.mode != Mode::Quorum
-            && self.attempt.opening.cause.switchover().is_none()
-            && self.seen.observations.get(server).is_some_and(|look| look.seen.is_ok())
+    /// A failover that does not rest on counting ackers: any one replica may alone have the last writes.
+    fn is_uncounted(&self) -> bool {
+        self.attempt.mode != Mode::Quorum && self.attempt.opening.cause.switchover().is_none()
     }
 
     /// Its stop has held up the look at it, without which it is not eligible.
     fn is_about_to_be_seen(&self, stop: &StepRecord) -> bool {
         let ended = self.seen.ended.get(&stop.id);
-        self.answers_uncounted(&stop.target)
+        self.is_uncounted()
+            && stop.met().is_some()
             && self.seen.facts(&stop.target, self.view.now, FRESH).is_none()
-            && ended.is_some_and(|ended| self.view.now.since(*ended) < ANSWERING)
+            && ended.is_some_and(|ended| self.view.now.since(*ended) < UNSEEN)
     }
 
     /// It follows by file and position, and read more of the old primary's log than anybody else whose

@@ -15,7 +15,7 @@ pub struct Applied {
 }
 
 /// What others have of a dead server's log.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Known {
     /// Transactions.
     pub gtids: GtidSet,

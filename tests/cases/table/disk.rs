@@ -183,10 +183,11 @@ chmod +x /srv/slow
 mount --bind /srv/slow /usr/bin/stat
 "#;
 
-/// It would have been opened with a full disk.
+/// It would have been opened with a full disk. The dead primary's host has this program, unlike in other cases.
 pub fn candidate_without_room_for_the_tail_is_passed_over_and_left_as_it_was(kind: Kind) {
     let lab = kind.lab(LabSpec { srv_mb: Some(1000), ..LabSpec::default() });
     let (group, [db1, db2, db3]) = (group(&lab, "fenced", &[]), hosts(&lab));
+    db1.install_conclave(env!("CARGO_BIN_EXE_conclave")).unwrap();
     data::large(&tail(&lab), 60);
     let before = state(&db1);
     let filled = db2.run("sh", &["-ec", FILL], &[]).unwrap();
@@ -195,6 +196,9 @@ pub fn candidate_without_room_for_the_tail_is_passed_over_and_left_as_it_was(kin
     ends_with(&group, &before, &[&db3]);
     says(&group, "app1-1", "wanted room for");
     assert!(!report(&group, "app1-1").contains("took nothing"), "each refusal was heard");
+    let logs: String =
+        group.names().iter().map(|it| std::fs::read_to_string(group.log(it)).unwrap()).collect();
+    assert!(logs.contains("the log of db1 was gone through on its host"));
     assert_eq!(leftovers(&db2), [""; 0]);
 }
 
@@ -250,10 +254,10 @@ pub fn large_tail_whose_rescue_loses_its_leader_and_then_ssh_is_on_all_servers(k
     assert_eq!(rows(&db3, "many"), 1_000_000);
 }
 
-/// It takes longer on db2 than all tries of a step, and than an attempt may stand still.
+/// It takes longer on db2 than a step or an attempt may stand still.
 pub fn transaction_that_takes_long_is_waited_for(kind: Kind) {
     let lab = kind.lab(LabSpec::default());
-    let short = ("policy", "step_deadline_ms = 4000\nprogress_budget_ms = 8000");
+    let short = ("policy", "step_deadline_ms = 6000\nprogress_budget_ms = 12000");
     let (group, [db1, db2, db3]) = (group(&lab, "fenced", &[short]), hosts(&lab));
     let id = db2.sql_value("SELECT @@server_id").unwrap();
     let slow = format!(
@@ -266,4 +270,5 @@ pub fn transaction_that_takes_long_is_waited_for(kind: Kind) {
     db1.kill_mysqld().unwrap();
     ends_with(&group, &before, &[&db2, &db3]);
     says(&group, "app1-1", "promoted: db2");
+    assert!(!report(&group, "app1-1").contains("after the last movement"), "no run has given up");
 }

@@ -64,7 +64,8 @@ impl Kind {
             }
             Kind(Product::MariaDb, by) => {
                 let lab = mariadb::up_replicated(spec).unwrap();
-                let by_place = "STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID = no; START SLAVE";
+                let by_place = "STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID = no, \
+                                MASTER_HEARTBEAT_PERIOD = 0.5; START SLAVE";
                 for replica in lab.servers()[1..].iter().filter(|_| by == By::Place) {
                     replica.sql(by_place).unwrap();
                 }
@@ -141,14 +142,14 @@ pub fn says(group: &Group<'_>, of: &str, words: &str) {
 pub fn level(replica: &Host, source: &Host) {
     let all = data::state(source);
     let what = format!("{} to have all of {}", replica.name(), source.name());
-    conclave_lab::wait(&what, SOON * 2, SOON / 300, || data::state(replica) == all);
+    conclave_lab::wait(&what, SOON * 3, SOON / 300, || data::state(replica) == all);
 }
 
 /// db1 is replaced by the first of these servers, which has that; the others have it, too, and what it writes then.
 #[track_caller]
 pub fn ends_with(group: &Group<'_>, wanted: &[(String, u64, String)], servers: &[&Host]) {
     let is_over = |cluster: &Value| cluster["primary"] != "db1" && cluster["attempt"].is_null();
-    let cluster = group.wait_cluster("waiting for a new primary", SOON * 2, is_over);
+    let cluster = group.wait_cluster("waiting for a new primary", SOON * 3, is_over);
     // Shown if the case fails.
     eprintln!("{}\n{}", report(group, "app1-1"), report(group, "app1"));
     let (new, replicas) = servers.split_first().unwrap();

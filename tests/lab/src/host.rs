@@ -338,6 +338,28 @@ impl Host {
         Ok(!listed.context(|| format!("enter {}", self.place))??.trim().is_empty())
     }
 
+    /// Puts that program on the host's path as `conclave`, until its power goes. `/srv/calls` notes each call.
+    ///
+    /// # Errors
+    /// The host is off.
+    pub fn install_conclave(&self, program: &str) -> Result<()> {
+        // In the host's own mount namespace.
+        let install = format!(
+            "mount -t tmpfs tmpfs /usr/local/sbin && cd /usr/local/sbin && \
+             printf '#!/bin/sh\\necho \"$*\" >>/srv/calls\\nexec {program} \"$@\"\\n' >conclave && \
+             chmod 755 conclave"
+        );
+        let output = self.run("sh", &["-c", &install], b"")?;
+        match output.status.success() {
+            true => Ok(()),
+            false => Err(malformed(
+                "install conclave",
+                "success",
+                &String::from_utf8_lossy(&output.stderr),
+            )),
+        }
+    }
+
     /// Fills the host's `/srv` to the last byte.
     ///
     /// # Errors

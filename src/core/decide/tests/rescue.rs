@@ -210,7 +210,7 @@ fn replica_by_position_that_read_more_than_the_others_is_waited_for_until_it_has
                 link(facts).read_to.position = position;
             }
         });
-        seen(&mut view).running.insert(second, NOW.minus(Millis(5_000)));
+        seen(&mut view).running.insert(second, NOW.minus(Millis(10_000)));
         short(&next(&view))
     };
     assert_eq!(with(&group, 158, false), [""; 0], "also when it has applied it a moment ago");
@@ -537,7 +537,8 @@ fn without_semi_sync_a_replica_that_is_slow_to_stop_and_to_be_seen_is_waited_for
     group.end(first, met(&run(1, 9)));
     group.begin(slow);
     let mut view = bereft_view(&group);
-    seen(&mut view).running.insert(slow, NOW.minus(Millis(2100)));
+    seen(&mut view).running.insert(slow, NOW.minus(Millis(3500)));
+    seen(&mut view).observations.insert(name(3), no_look(3));
     assert_eq!(short(&next(&view)), [""; 0]);
     group.end(slow, met(&run(1, 9)));
     read(&mut group, found(DiskLog::default()));
