@@ -133,17 +133,26 @@ impl Format {
     /// The event by which a receiver says in which file of its source's the next ones are.
     pub(super) fn rotate_to(&self, file: &str, position: u64) -> Vec<u8> {
         const ROTATE: u8 = 4;
-        let len = HEADER as usize + 8 + file.len() + self.trailer() as usize;
+        self.made_up(ROTATE, &[&position.to_le_bytes(), file.as_bytes()].concat())
+    }
+
+    /// The event by which a file of MySQL's says that no transaction is in files before it.
+    pub(super) fn no_previous_gtids(&self) -> Vec<u8> {
+        const PREVIOUS_GTIDS: u8 = 35;
+        self.made_up(PREVIOUS_GTIDS, &0_u64.to_le_bytes())
+    }
+
+    fn made_up(&self, code: u8, body: &[u8]) -> Vec<u8> {
+        let len = HEADER as usize + body.len() + self.trailer() as usize;
         let mut event = Vec::with_capacity(len);
         event.extend([0; 4]);
-        event.push(ROTATE);
+        event.push(code);
         event.extend(self.header().server_id.to_le_bytes());
         event.extend((len as u32).to_le_bytes());
         // Made up, it ends nowhere.
         event.extend([0; 4]);
         event.extend(ARTIFICIAL.to_le_bytes());
-        event.extend(position.to_le_bytes());
-        event.extend(file.as_bytes());
+        event.extend(body);
         if self.checksum == Checksum::Crc32 {
             let sum = crc32fast::hash(&event);
             event.extend(sum.to_le_bytes());

@@ -94,7 +94,7 @@ impl Selection {
             return;
         }
         let before: u64 = self.marks.iter().map(|mark| mark.bytes).sum();
-        if self.behind >= before.max(Rescue::PART)
+        if self.behind >= Rescue::part_after(before)
             && let Some(Span { file, end, .. }) = self.spans.last().copied()
         {
             let (gtids, bytes) = (self.unmarked(), std::mem::take(&mut self.behind));

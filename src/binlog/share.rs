@@ -95,6 +95,14 @@ impl Share {
         self
     }
 
+    /// The beginning of a channel's first relay log on MySQL with GTIDs. Unless `relay_log_recovery` is on, the server
+    /// reads it for what was received, and refuses one that does not say what came before (error 1866 [ran]).
+    #[must_use]
+    pub fn first_of_channel(mut self) -> Self {
+        self.head.extend(self.format.no_previous_gtids());
+        self
+    }
+
     /// The same as a part of a file behind another share: its head is the description alone.
     #[must_use]
     pub fn without_magic(mut self) -> Self {

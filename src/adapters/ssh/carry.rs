@@ -196,13 +196,19 @@ struct Taking<'a> {
 impl Taking<'_> {
     /// The parts of the log as one file. Each stands behind the description of its format, as a relay log
     /// may change that in the middle [ran].
-    async fn copy(&self, upload: &mut Upload<'_>) -> Result<(), FileFault> {
+    async fn copy(&self, order: &RescueOrder, upload: &mut Upload<'_>) -> Result<(), FileFault> {
+        let is_read_for_gtids = order.family == Family::Mysql
+            && !order.has_one_channel
+            && !order.rescue.gtids.is_of_places();
         let shares = relay_shares(&self.selection, &self.chain);
         for (number, mut share) in shares.into_iter().enumerate() {
             if let Some(first) = share.spans.first().filter(|_| self.is_of_places)
                 && let Some(at) = relay::begin(&self.reader, &self.chain, first).await?
             {
                 share = share.of_place(&at.file, at.position);
+            }
+            if number == 0 && is_read_for_gtids {
+                share = share.first_of_channel();
             }
             upload.skip = if number == 0 { 0 } else { MAGIC };
             share.copy(&self.reader, &self.chain, upload).await?;
@@ -245,7 +251,7 @@ impl Shared {
             let why = format!("bring a log to {}: {why}", session::label(to));
             NotBrought { obstacle: Obstacle::Host, why }
         };
-        match taking.copy(&mut upload).await {
+        match taking.copy(order, &mut upload).await {
             Ok(()) => upload.finish().await.map(Some).map_err(refused),
             Err(FileFault { fault: Fault::Write { why }, .. }) => Err(refused(why)),
             Err(fault) => Err(NotBrought::at_origin(unreadable(&session::label(from), &fault))),

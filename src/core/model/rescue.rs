@@ -171,6 +171,12 @@ impl Rescue {
     /// before it, so that it is there in time and there are few.
     pub const PART: u64 = 32 << 20;
 
+    /// Bytes of the part that follows so many. A server may read all of a part before it begins, and has a step's
+    /// deadline for that: so they stop growing.
+    pub fn part_after(before: u64) -> u64 {
+        before.clamp(Self::PART, 16 * Self::PART)
+    }
+
     /// The same without the pieces that are executed.
     #[must_use]
     pub fn beyond(mut self, executed: &GtidSet) -> Self {
@@ -197,7 +203,7 @@ impl Rescue {
         let mut bytes = 0;
         let fits = |piece: &&LogPiece| {
             bytes += piece.bytes();
-            bytes <= executed.max(Self::PART)
+            bytes <= Self::part_after(executed)
         };
         let fit = pieces.iter().take_while(fits).count().max(1).min(pieces.len());
         // Those that were counted together come together.

@@ -240,7 +240,7 @@ fn bringing(group: &Group<'_>, after: Option<&str>) -> String {
 /// The leader is killed while it brings the tail, and all sessions to the dead primary's host end while the next
 /// one does.
 pub fn large_tail_whose_rescue_loses_its_leader_and_then_ssh_is_on_all_servers(kind: Kind) {
-    let lab = kind.lab(LabSpec::default());
+    let lab = kind.lab(LabSpec { relay_log_recovery: false, ..LabSpec::default() });
     let (mut group, [db1, db2, db3]) = (group(&lab, "fenced", &[]), hosts(&lab));
     let before = state(&data::heavy(&lab));
     db1.kill_mysqld().unwrap();
