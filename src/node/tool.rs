@@ -58,9 +58,13 @@ fn find(
     };
     let mut found = Vec::new();
     for tool in dirs.iter().flat_map(|dir| names.iter().map(|name| dir.join(name))) {
-        let Ok(output) = Command::new(&tool).arg("--version").output() else { continue };
-        let version = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-        let of = match version.contains("MariaDB") {
+        // That of MariaDB 10.11 names its makers in its help, and not in its version [ran].
+        let Ok(output) = Command::new(&tool).args(["--no-defaults", "--help"]).output() else {
+            continue;
+        };
+        let help = String::from_utf8_lossy(&output.stdout);
+        let version = help.lines().next().unwrap_or_default();
+        let of = match help.contains("MariaDB") {
             true => Family::MariaDb,
             false => Family::MySql,
         };

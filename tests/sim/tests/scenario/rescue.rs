@@ -143,19 +143,19 @@ fn limit_of_the_loss_refuses_when_what_was_read_cannot_be_brought_to_the_candida
     closed(&mut run, 60_000, 1);
     assert!(matches!(&outcomes(&run)[..], [Some(Outcome::Aborted { .. })]), "{:?}", outcomes(&run));
     run.world(|world| (1..3).for_each(|ix| world.hosts[ix].has_ssh = true));
-    run.until(60_000, "another attempt", |world| world.primary() == 1);
-    assert_eq!(lacks(&run, 1, &tail), GtidSet::empty());
+    run.until(60_000, "another attempt, on the other replica", |world| world.primary() == 2);
+    assert_eq!(lacks(&run, 2, &tail), GtidSet::empty());
 }
 
 #[test]
-fn without_a_way_to_the_candidates_host_the_attempt_goes_on_and_names_what_is_lost() {
+fn without_a_way_to_any_candidates_host_the_second_attempt_goes_on_and_names_what_is_lost() {
     let mut run = without_semi_sync(Mode::Fenced);
     run.world(|world| (1..3).for_each(|ix| world.hosts[ix].has_ssh = false));
     let tail = tail(&mut run);
-    closed(&mut run, 60_000, 1);
-    assert_eq!(run.primary(), "db2");
+    closed(&mut run, 120_000, 2);
+    assert_eq!(run.primary(), "db3");
     let state = run.state();
-    let attempt = &state.history[0];
+    let attempt = &state.history[1];
     let step = attempt.steps.iter().find(|step| matches!(step.goal, StepKind::Rescue { .. }));
     let step = step.expect("it was planned");
     assert!(step.has_failed());
