@@ -3,7 +3,8 @@
 # Needs a Debian 12 machine with Rust; installs what else is missing. Run as root: the lab makes
 # network namespaces. Usage: tests/run.sh [filter for the tests]
 # What takes longest is played in part, another part each time: sweeps over all steps play some of their
-# rounds, and cases beside the main job one half. ROUNDS=8 HALF=both tests/run.sh plays all of it.
+# rounds, cases beside the main job one half, the table of rescues a quarter.
+# ROUNDS=8 HALF=both tests/run.sh plays all of it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -97,8 +98,11 @@ if [ $# = 0 ] && command -v cargo-nextest >/dev/null && [ "${HALF:=$((RANDOM % 2
     tests="($all) - $beside_it"
     run_tests 2>&1 | tee "$output" || has_failed=yes
     say "half $HALF of the other cases on real servers; HALF=$((3 - HALF)) plays those left out"
-    tests="($all) & $beside_it"
+    tests="(($all) & $beside_it) - test(cases::table::)"
     run_tests --partition "hash:$HALF/2" 2>&1 | tee -a "$output" || has_failed=yes
+    say "quarter ${QUARTER:=$((RANDOM % 4 + 1))} of the table of rescues; QUARTER=1 to 4 chooses"
+    tests="$beside_it & test(cases::table::)"
+    run_tests --partition "count:$QUARTER/4" 2>&1 | tee -a "$output" || has_failed=yes
 else
     run_tests "$@" 2>&1 | tee "$output" || has_failed=yes
 fi

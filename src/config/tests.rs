@@ -169,7 +169,7 @@ fn mistakes_in_a_hook_are_told_with_their_lines() {
     let said = complaint(cluster::parse("app1.toml", &text));
     assert!(said.starts_with("app1.toml has 2 mistakes:\n"), "{said}");
     for part in
-        ["  line 43: hook \"../notify\": wanted a file name", "  line 45: on: wanted some of"]
+        ["  line 45: hook \"../notify\": wanted a file name", "  line 47: on: wanted some of"]
     {
         assert!(said.contains(part), "{said}");
     }
