@@ -62,7 +62,9 @@ if [ $# = 0 ] && command -v cargo-nextest >/dev/null && command -v chrt >/dev/nu
     # The simulator wants nothing but processor time. It gets what the cases on real servers leave, which
     # wait most of the time, and its findings are told last.
     simulator="package(conclave-sim) + package(conclave-model)"
-    chrt --idle 0 cargo nextest run --workspace --no-fail-fast -E "$simulator" >"$simulated" 2>&1 &
+    # Where the kernel shares time by sessions (sched(7), "autogroup"), being idle counts only within one.
+    setsid sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' sh \
+        chrt --idle 0 cargo nextest run --workspace --no-fail-fast -E "$simulator" >"$simulated" 2>&1 &
     beside=$!
     tests="($tests) - ($simulator)"
 fi

@@ -38,8 +38,8 @@ fn checks_name_server_reason_and_remedy_and_end_as_monitoring_reads_it() {
         says("login", "root@10.77.") && says("host_key", "SHA256:") && says("key_file", "/")
     };
     assert!(logins.iter().all(is_told), "{hosts:#}");
-    let (code, servers) = check(&group, "replication");
-    assert_eq!(code, Some(0), "{servers:#}");
+    // The readers' address may still be on its way to a replica.
+    stand::wait("replication to be found in order", || check(&group, "replication").0 == Some(0));
 
     // One host that lets nobody in, one server that would lose what it commits.
     redefine(&group, |text| {

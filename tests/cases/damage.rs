@@ -51,7 +51,9 @@ fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once
     let group = asynchronous(&lab, "fenced", &POLICY);
     let db1 = data::tail(&lab);
     let before = data::state(&db1);
-    paused(&group, || db1.kill_mysqld().unwrap());
+    // No attempt begins before the first damage is done.
+    group.expect("m1", &["pause", "app1"]).unwrap();
+    db1.kill_mysqld().unwrap();
     let [older, newest] = newest_two(&db1);
     let first_byte =
         |octal: &str| format!("printf '\\{octal}' | dd of={newest} bs=1 conv=notrunc status=none");

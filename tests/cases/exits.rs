@@ -265,6 +265,7 @@ fn switch_whose_process_was_killed_is_finished_by_the_next_one() {
     stand::wait("the new master to be watched", || {
         desk.run("masterha_check_status CONF", &[]).0 == Some(0)
     });
+    desk.expect("masterha_check_status CONF --workdir=/run", &[], 2, &["NOT_RUNNING"]);
     desk.expect("masterha_stop CONF", &[], 0, &["Stopped app1 successfully."]);
     assert_eq!(next.wait(SOON).unwrap().code(), Some(1));
 }

@@ -37,7 +37,7 @@ fn switchover_is_refused_during_a_failover_and_recorded_within_its_interval() {
     refused(&group, &[], "gate.attempt_open");
     fs::write(&go_on, "").unwrap();
     stand::new_primary(&group, "db1");
-    let mut writer = stand::writer(&lab);
+    let mut writer = stand::slow_writer(&lab);
     lab.host("db1").unwrap().start_mysqld().unwrap();
     group.wait_healthy(SOON).unwrap();
     stand::wait_fit(&group, "db1");

@@ -1,9 +1,7 @@
 //! Servers without GTIDs, which follow by file and position: failed over as MHA did, with what only the dead
 //! primary's disk holds, and with replicas that are behind by different amounts.
 
-use std::time::Duration;
-
-use conclave_lab::{Host, Lab, LabSpec, WRITER_VIP, Writer, WriterSpec, change_source};
+use conclave_lab::{Host, Lab, LabSpec, WRITER_VIP, change_source};
 use serde_json::{Value, json};
 
 use super::{
@@ -146,20 +144,12 @@ fn without_the_disk_and_relay_logs_the_replica_that_has_less_is_left_behind_if_i
     stand::wait("db2 to have it all", || count(&db2) == "200");
 }
 
-/// A client that writes, and leaves replicas time to follow: nobody waits for them here.
-fn writer(lab: &Lab) -> Writer {
-    let interval = Duration::from_millis(10);
-    let mut writer = lab.write(&WriterSpec { interval, ..WriterSpec::default() }).unwrap();
-    writer.wait_ok_after(0, SOON).unwrap();
-    writer
-}
-
 /// db3 hears nothing of db1 any more when writes end there, and takes itself for connected.
 #[test]
 fn replica_that_lacks_the_last_writes_of_a_handover_without_gtids_gets_them_from_the_old_primary() {
     let lab = lab();
     let mut group = stand::group_in(&lab, "fenced", &[]);
-    let mut writer = writer(&lab);
+    let mut writer = stand::slow_writer(&lab);
     let told =
         struck_with(&mut group, &["--to", "db2"], "level", |_, _| lab.split("db1", "db3").unwrap());
     assert!(told.status.success(), "{}", text(&told));
@@ -185,7 +175,7 @@ fn replica_that_lacks_the_last_writes_of_a_handover_without_gtids_gets_them_from
 fn servers_without_gtids_are_handed_over_and_back_and_lose_nothing() {
     let lab = lab();
     let group = stand::group_in(&lab, "fenced", &[]);
-    let mut writer = writer(&lab);
+    let mut writer = stand::slow_writer(&lab);
     for primary in ["db2", "db3", "db1"] {
         group.wait_healthy(SOON).unwrap();
         let at = stand::now();

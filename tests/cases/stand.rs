@@ -56,6 +56,14 @@ pub fn writer(lab: &Lab) -> Writer {
     writer
 }
 
+/// A client that writes, and leaves replicas time to follow and to catch up, also on a slow machine.
+pub fn slow_writer(lab: &Lab) -> Writer {
+    let interval = Duration::from_millis(20);
+    let mut writer = lab.write(&WriterSpec { interval, ..WriterSpec::default() }).unwrap();
+    writer.wait_ok_after(0, SOON).unwrap();
+    writer
+}
+
 /// Waits until the client's writes are acknowledged again.
 pub fn writes_again(writer: &mut Writer, since: u64) {
     writer.wait_ok_after(since, SOON).expect("the client writes again");

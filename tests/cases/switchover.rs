@@ -187,7 +187,7 @@ fn switchover_that_is_asked_for_wrongly_is_refused_and_changes_nothing() {
 fn candidate_that_lags_is_refused_until_it_has_caught_up() {
     let lab = stand::lab();
     let group = stand::group(&lab, &[]);
-    let mut writer = stand::writer(&lab);
+    let mut writer = stand::slow_writer(&lab);
     let mut held = lab.host("db2").unwrap().session().unwrap();
     held.sql(SOON, "LOCK TABLES app.t READ").unwrap();
     let ask = ["switchover", "app1", "--to", "db2", "--dry-run"];
@@ -460,10 +460,9 @@ fn candidate_that_dies_or_is_cut_off_before_the_decision_leaves_the_old_primary_
     let lab = stand::lab();
     let mut group = stand::group(&lab, &[]);
     for (round, is_dead) in [true, false].into_iter().enumerate() {
+        let mut writer = stand::slow_writer(&lab);
         group.wait_healthy(SOON).unwrap();
-        // On a slow machine it would never catch up while the client writes.
         stand::wait_fit(&group, "db2");
-        let mut writer = stand::writer(&lab);
         // Cut off right at the beginning, it is never level: its receiver takes itself for connected for seconds.
         let step = if is_dead { "follow" } else { "level" };
         let told = struck_with(&mut group, &["--to", "db2"], step, |_, _| match is_dead {
