@@ -111,10 +111,10 @@ impl Case<'_> {
         let StepKind::CatchUp { donor, target } = &step.goal else { return None };
         let (cluster, replica) = (self.attempt.cluster(), &step.target);
         (step.obstacle() == Some(Obstacle::Purged) && self.must_come_along(step)).then(|| {
-let next = places::donor(self.cluster, self.attempt, replica, target);
-if next.is_some_and(|next| places::doubts(self.cluster, &next) == 0) {
-return format!("{donor}: {}", rescue::OTHER_DONOR);
-}
+            let next = places::donor(self.cluster, self.attempt, replica, target);
+            if next.is_some_and(|next| places::doubts(self.cluster, &next) == 0) {
+                return format!("{donor}: {}", rescue::OTHER_DONOR);
+            }
             format!(
                 "{replica} would be left behind: what it lacks is purged from the relay logs of {donor}, \
                  and the log of {} was not read; to go on without it: conclave drain {cluster} {replica} \
