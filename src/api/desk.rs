@@ -120,7 +120,7 @@ pub trait Desk: Send + Sync + 'static {
     fn change_group(
         &self,
         change: raft::Change,
-    ) -> impl Future<Output = Result<BTreeMap<u64, raft::MemberNode>, String>> + Send;
+    ) -> impl Future<Output = Result<BTreeMap<u64, raft::MemberNode>, raft::FormError>> + Send;
 }
 
 /// What came of taking a cluster over.

@@ -6,7 +6,7 @@ use clap::Subcommand;
 
 use super::{
     Done,
-    reach::{Reach, caller, tell},
+    reach::{Reach, caller, see_through, tell},
     rebuild,
 };
 use crate::api::pb::{
@@ -165,8 +165,8 @@ pub(super) async fn run(reach: &Reach, command: Command) -> Done {
         Command::Move { members } => GroupChangeRequest { moved: all(members), ..nothing },
     };
     let removed = ask.removed.clone();
-    let there = reach.managers()?.any().await?;
-    let reply = tell(there, ask, AdminClient::group_change).await?;
+    let resume = |ask: &mut GroupChangeRequest| ask.resumed = true;
+    let reply = see_through(&reach.managers()?, ask, resume, AdminClient::group_change).await?;
     for warning in reply.warnings {
         println!("note: {warning}");
     }

@@ -252,6 +252,16 @@ pub(super) async fn ensure<Q: Clone, T>(
     ask: Q,
     how: impl AsyncFn(&mut AdminClient<Channel>, Q) -> Result<Response<T>, Status>,
 ) -> Result<T, Failure> {
+    see_through(managers, ask, |_| {}, how).await
+}
+
+/// As [`ensure`], for what has to be put in other words, by `resume`, once some of it may have been done.
+pub(super) async fn see_through<Q: Clone, T>(
+    managers: &Managers,
+    mut ask: Q,
+    resume: impl Fn(&mut Q),
+    how: impl AsyncFn(&mut AdminClient<Channel>, Q) -> Result<Response<T>, Status>,
+) -> Result<T, Failure> {
     let until = Instant::now() + ANSWER;
     // Once nobody knows whether it was done, no later failure says that it was not.
     let mut doubt = None;
@@ -264,7 +274,10 @@ pub(super) async fn ensure<Q: Clone, T>(
         match told {
             Ok(answer) => return Ok(answer),
             Err(Untold::Undone(_)) if !is_over => {}
-            Err(Untold::Unknown(why)) if !is_over => doubt = Some(Untold::Unknown(why)),
+            Err(Untold::Unknown(why)) if !is_over => {
+                resume(&mut ask);
+                doubt = Some(Untold::Unknown(why));
+            }
             Err(untold) => return Err(doubt.unwrap_or(untold).failure()),
         }
         sleep(PAUSE).await;

@@ -17,9 +17,21 @@ pub struct Change {
     pub removed: BTreeSet<u64>,
     /// Managers that keep id and data and are reached elsewhere, or stand in another rack.
     pub moved: BTreeMap<u64, MemberNode>,
+    /// It was begun before, and some or all of it may be so already.
+    pub is_resumed: bool,
 }
 
 impl Change {
+    /// What is left to do of a change that is resumed; any other one as it is.
+    #[must_use]
+    pub fn rest(mut self, voters: &BTreeMap<u64, MemberNode>) -> Self {
+        if self.is_resumed {
+            self.added.retain(|id, node| voters.get(id) != Some(node));
+            self.removed.retain(|id| voters.contains_key(id));
+        }
+        self
+    }
+
     /// The voters afterwards.
     ///
     /// `answering`: who has answered the leader lately, itself included. Those who are added or moved
@@ -37,7 +49,7 @@ impl Change {
         after.retain(|id, _| !self.removed.contains(id));
         after.extend(self.moved.clone());
         after.extend(self.added.clone());
-        if after == *voters {
+        if after == *voters && !self.is_resumed {
             wrong.push("nothing would change".to_owned());
         }
         if !(1..=MOST).contains(&after.len()) {
@@ -112,8 +124,7 @@ mod tests {
         assert_eq!(after(&two_more, &[1, 2, 3], &[1, 2, 3]), Ok(vec![1, 2, 3, 4, 5]));
         let two_less = Change { removed: [4, 5].into(), ..Change::default() };
         assert_eq!(after(&two_less, &[1, 2, 3, 4, 5], &[1, 2, 3]), Ok(vec![1, 2, 3]));
-        let replaced =
-            Change { added: group(&[4]), removed: [3].into(), moved: BTreeMap::default() };
+        let replaced = Change { added: group(&[4]), removed: [3].into(), ..Change::default() };
         assert_eq!(after(&replaced, &[1, 2, 3], &[1, 2]), Ok(vec![1, 2, 4]));
     }
 
@@ -135,11 +146,21 @@ mod tests {
     }
 
     #[test]
+    fn change_that_is_resumed_comes_to_the_same_end_from_wherever_it_stopped() {
+        let (added, removed) = (group(&[4]), [3].into());
+        let replace = Change { added, removed, is_resumed: true, ..Change::default() };
+        for voters in [&[1, 2, 3][..], &[1, 2, 3, 4], &[1, 2, 4]] {
+            let rest = replace.clone().rest(&group(voters));
+            assert_eq!(after(&rest, voters, voters), Ok(vec![1, 2, 4]), "from {voters:?}");
+        }
+    }
+
+    #[test]
     fn every_mistake_is_named_at_once() {
         let wrong = Change {
             added: [(2, node(7)), (4, node(1))].into(),
             removed: [9].into(),
-            moved: BTreeMap::default(),
+            ..Change::default()
         };
         assert_eq!(
             after(&wrong, &[1, 2, 3], &[1, 2, 3]).unwrap_err(),

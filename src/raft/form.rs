@@ -64,6 +64,10 @@ pub enum FormError {
     /// A change was begun; saying it again goes on with it.
     #[error("the change of the group was begun and is not finished: {0}; say it again")]
     Unfinished(String),
+    /// Nothing was done: this manager is to be removed, and one of these, who stay and answer, is to do that. Nobody
+    /// talks to a manager that was removed: it might never learn whether its last entry was agreed on.
+    #[error("the leader is to be removed, and leaves that to the next one; say it again")]
+    LeaderLeaves { heirs: Vec<u64> },
     /// This manager cannot write.
     #[error("no group was formed: {0}")]
     Storage(String),
@@ -230,7 +234,7 @@ impl Forming {
         &self,
         raft: &Raft,
         peers: &Peers,
-        change: Change,
+        mut change: Change,
     ) -> Result<BTreeMap<u64, MemberNode>, FormError> {
         let _turn = self.turn.lock().await;
         let me = self.me;
@@ -238,7 +242,10 @@ impl Forming {
             .log
             .group()
             .ok_or_else(|| FormError::Members(format!("manager {me} is not part of a group")))?;
-        let status = Status::new(&metrics(raft), Some(group));
+        let seen = metrics(raft);
+        let status = Status::new(&seen, Some(group));
+        change.is_resumed |= seen.membership_config.membership().get_joint_config().len() > 1;
+        let change = change.rest(&status.voters);
         let others = status.followers.iter();
         let answers = |age: Option<Duration>| age.is_some_and(|age| age < PATIENCE);
         let mut answering: BTreeSet<u64> =
@@ -247,6 +254,10 @@ impl Forming {
         let after = change.outcome(&status.voters, &answering).map_err(FormError::Peers)?;
         self.give(peers, &change.moved, group, Call::Recognise).await?;
         self.give(peers, &change.added, group, Call::Ask).await?;
+        let heirs: Vec<u64> = answering.into_iter().filter(|id| after.contains_key(id)).collect();
+        if change.removed.contains(&me) && !heirs.is_empty() {
+            return Err(FormError::LeaderLeaves { heirs });
+        }
         self.give(peers, &change.added, group, Call::Give).await?;
         let voters = after.keys().copied().collect();
         let steps = async {

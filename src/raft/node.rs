@@ -462,7 +462,7 @@ impl Node {
     }
 
     /// Adds, removes, replaces or moves managers, and returns the voters afterwards. To be said on the
-    /// leader; one that removes itself leads no more.
+    /// leader; one that is to be removed hands leadership over, and it is to be said to the next one.
     ///
     /// # Errors
     /// See [`FormError`]. After an error it can be said again.
@@ -471,12 +471,14 @@ impl Node {
         change: Change,
     ) -> Result<BTreeMap<u64, MemberNode>, FormError> {
         let inner = &*self.inner;
-        let is_removed = change.removed.contains(&inner.id);
-        let after = inner.forming.change(&inner.raft, &inner.peers, change).await?;
-        if is_removed {
-            self.leave_to(after.keys()).await;
+        let outcome = inner.forming.change(&inner.raft, &inner.peers, change).await;
+        match &outcome {
+            Err(FormError::LeaderLeaves { heirs }) => self.leave_to(heirs.iter()).await,
+            // All who stay are new.
+            Ok(after) if !after.contains_key(&inner.id) => self.leave_to(after.keys()).await,
+            Ok(_) | Err(_) => {}
         }
-        Ok(after)
+        outcome
     }
 
     /// Hands leadership to another voter and waits until it has it.
@@ -503,13 +505,13 @@ impl Node {
         if is_taken { Ok(()) } else { Err(TransferError::NotTaken { to, within, leader }) }
     }
 
-    /// A leader that was removed would lead until somebody stops it. It is not told who leads after it.
+    /// Hands leadership to the first of these that has answered.
     async fn leave_to(&self, others: impl Iterator<Item = &u64>) {
         let followers = self.status().followers;
         let heard = |id: &&u64| followers.get(id).is_some_and(|seen| seen.last_ack.is_some());
         if let Some(to) = { others }.find(heard) {
             let left = self.transfer_leadership(*to).await;
-            tracing::info!(to, ?left, "this manager was removed, and leadership handed over");
+            tracing::info!(to, ?left, "this manager leaves the group, and hands leadership over");
         }
     }
 

@@ -22,7 +22,7 @@ use crate::{
         admission::{self, Entries},
         desk::{Desk, Snapshot, Told, Tried},
     },
-    raft::{Change, Leader, MemberNode, Node},
+    raft::{Change, FormError, Leader, MemberNode, Node},
 };
 
 /// How long a primary's answer about its sessions is waited for.
@@ -222,8 +222,8 @@ impl Desk for Office {
         formed.map(|id| id.to_string()).map_err(|error| error.to_string())
     }
 
-    async fn change_group(&self, change: Change) -> Result<BTreeMap<u64, MemberNode>, String> {
-        self.node.change_group(change).await.map_err(|error| error.to_string())
+    async fn change_group(&self, change: Change) -> Result<BTreeMap<u64, MemberNode>, FormError> {
+        self.node.change_group(change).await
     }
 }
 

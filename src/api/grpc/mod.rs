@@ -45,7 +45,7 @@ use super::{
     },
     report,
 };
-use crate::raft::{Change, MemberNode};
+use crate::raft::{Change, FormError, MemberNode};
 
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -688,11 +688,23 @@ impl<D: Desk> admin_server::Admin for Admin<D> {
             added: members(ask.added)?,
             removed: ask.removed.into_iter().collect(),
             moved: members(ask.moved)?,
+            is_resumed: ask.resumed,
         };
         let who = &asker.name;
         tracing::info!(who, ?change, "the managers of the group are to be changed");
         let after = self.desk.change_group(change).await;
-        let after = after.map_err(|why| Status::new(Code::FailedPrecondition, why))?;
+        let after = after.map_err(|error| {
+            let code = match error {
+                FormError::LeaderLeaves { .. } => Code::Aborted,
+                FormError::Unfinished(_) => Code::Unknown,
+                FormError::Members(_)
+                | FormError::AlreadyFormed { .. }
+                | FormError::BegunElsewhere { .. }
+                | FormError::Peers(_)
+                | FormError::Storage(_) => Code::FailedPrecondition,
+            };
+            Status::new(code, error.to_string())
+        })?;
         let warnings = advice::on_managers(&after);
         let member = |(id, node): (u64, MemberNode)| {
             let MemberNode { addr: address, rack } = node;

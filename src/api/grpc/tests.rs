@@ -36,7 +36,7 @@ use crate::{
         scene::{Story, app1, looks},
     },
     cli,
-    raft::{Change, Leader, MemberNode},
+    raft::{Change, FormError, Leader, MemberNode},
     tls::{self, Tls, TlsFiles},
 };
 
@@ -139,10 +139,10 @@ impl Desk for Fake {
         Err("manager 1 is already part of a group".into())
     }
 
-    async fn change_group(&self, change: Change) -> Result<BTreeMap<u64, MemberNode>, String> {
+    async fn change_group(&self, change: Change) -> Result<BTreeMap<u64, MemberNode>, FormError> {
         let voters = self.snapshot().raft.voters;
         let answering = voters.keys().copied().collect();
-        change.outcome(&voters, &answering).map_err(|reasons| reasons.join("; "))
+        change.outcome(&voters, &answering).map_err(FormError::Peers)
     }
 }
 

@@ -416,8 +416,7 @@ async fn a_lost_manager_is_replaced_under_a_new_id() {
     hosts.kill(lost);
     let addr = free_address();
     let node = MemberNode { addr: addr.to_string(), rack: "r".into() };
-    let change =
-        Change { added: [(4, node)].into(), removed: [lost].into(), moved: BTreeMap::default() };
+    let change = Change { added: [(4, node)].into(), removed: [lost].into(), ..Change::default() };
     let refused = leader.change_group(change.clone()).await;
     assert!(matches!(refused, Err(FormError::Peers(_))), "{refused:?}");
     assert_eq!(leader.status().voters.len(), 3, "nothing was done");
@@ -465,18 +464,24 @@ async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_removed_leaves_the_group_to_the_others() {
+async fn a_leader_that_is_to_be_removed_leaves_that_to_one_who_stays() {
     let hosts = Hosts::formed().await;
     hosts.put("first").await;
-    let leader = hosts.leader().await;
-    let removed = leader.id();
-    let change = Change { removed: [removed].into(), ..Change::default() };
-    let after = leader.change_group(change).await.expect("removed");
-    assert_eq!(after.len(), 2);
+    let stays = hosts.leader().await.id() % 3 + 1;
+    let mut change =
+        Change { removed: (1..=3).filter(|id| *id != stays).collect(), ..Change::default() };
+    let deadline = Instant::now() + PATIENCE;
+    let (by, after) = loop {
+        let leader = hosts.leader().await;
+        match leader.change_group(change.clone()).await {
+            Ok(after) => break (leader.id(), after),
+            Err(e) => assert!(Instant::now() < deadline, "{e}"),
+        }
+        change.is_resumed = true;
+    };
+    assert_eq!((by, after.into_keys().collect()), (stays, vec![stays]));
     hosts.put("second").await;
-    let next = hosts.leader().await;
-    assert_ne!(next.id(), removed);
-    assert!(get(&next.state().borrow(), "second").is_some());
+    sees(&hosts.node(stays), "second").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
