@@ -70,6 +70,7 @@ pub fn refusal_remedy(refusal: &Refusal) -> &'static str {
             | Refusal::NoFence { .. }
             | Refusal::NoCandidate { .. }
             | Refusal::TooFewAckers { .. }
+            | Refusal::ReplicaNeeded { .. }
             | Refusal::CandidateRefused { .. }
             | Refusal::LeaderStalled { .. }
             | Refusal::NoPrimary { .. }
@@ -136,6 +137,10 @@ fn refusal_cause(refusal: &Refusal) -> &'static str {
         Refusal::TooFewAckers { .. } => {
             "in mode quorum each commit waits for acknowledgements; with too few servers left \
              that acknowledge, the new primary would hang at its first write"
+        }
+        Refusal::ReplicaNeeded { .. } => {
+            "as with MHA, a replica that is down or whose applier is broken stops a failover; one with \
+             may_be_left_behind = true does not, and none does with needs_all_replicas = false"
         }
         Refusal::CandidateRefused { .. } => "the server named with --to has a reason against it",
         Refusal::LeaderStalled { .. } => {
@@ -389,6 +394,7 @@ fn refusals() -> Vec<Refusal> {
         Refusal::NoFence { server: "db1".into(), why: "over ssh: no answer in time".into() },
         Refusal::NoCandidate { against: vec!["db2: promotion = never".into()] },
         Refusal::TooFewAckers { candidate: "db2".into(), left: 0, acks: 1 },
+        Refusal::ReplicaNeeded { server: "db3".into(), why: "connection refused".into() },
         Refusal::CandidateRefused { server: "db3".into(), why: "promotion = never".into() },
         Refusal::LeaderStalled { span: Micros(900_000) },
         Refusal::NoPrimary { why: "none was adopted yet".into() },

@@ -150,6 +150,7 @@ impl Story {
             ],
             loss: String::new(),
             rescues: Vec::new(),
+            levels_all: false,
         };
         let steps = vec![
             plan("db2", StepKind::CatchUp { donor: "db3".into(), target: target.clone() }),
@@ -289,6 +290,7 @@ impl Story {
             ranking: Vec::new(),
             loss: String::new(),
             rescues: Vec::new(),
+            levels_all: false,
         };
         let epoch = self.epoch();
         self.tell(Command::Elect {

@@ -433,6 +433,8 @@ fn policy(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Policy 
         candidates_in_order: section
             .flag("candidates_in_order")
             .unwrap_or(usual.candidates_in_order),
+        filters_may_differ: section.flag("filters_may_differ").unwrap_or(usual.filters_may_differ),
+        needs_all_replicas: section.flag("needs_all_replicas").unwrap_or(usual.needs_all_replicas),
         rejoin: section.flag("rejoin").unwrap_or(usual.rejoin),
         dead_acker: section.choice("dead_acker", &dead).unwrap_or(usual.dead_acker),
         dead_acker_ms: millis("dead_acker_ms", usual.dead_acker_ms),

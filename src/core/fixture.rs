@@ -306,6 +306,7 @@ pub fn election() -> Election {
         ranking: Vec::new(),
         loss: String::new(),
         rescues: Vec::new(),
+        levels_all: false,
     }
 }
 

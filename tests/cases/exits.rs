@@ -105,7 +105,7 @@ fn operator_is_asked_before_each_switch_and_told_why_there_is_none() {
     let file = desk.dir.join("app1.cnf");
     let conf = fs::read_to_string(&file).unwrap();
     fs::write(&file, conf.replacen("[server1]", "check_repl_filter=0\n[server1]", 1)).unwrap();
-    desk.expect(start, &[], 0, &["leaves something out"]);
+    desk.expect(start, &[], 0, &[]);
     fs::write(&file, conf).unwrap();
     filter("");
 

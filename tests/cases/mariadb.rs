@@ -172,6 +172,13 @@ fn mariadb_is_handed_over_and_back_under_writes_of_a_privileged_account_and_lose
     handed_over_and_back(&lab());
 }
 
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn mariadb_that_does_not_log_what_it_replicates_is_handed_over_and_back_and_loses_nothing() {
+    let spec = LabSpec { my_cnf: vec!["log_slave_updates=OFF".into()], ..LabSpec::default() };
+    handed_over_and_back(&mariadb::up_replicated(spec).unwrap());
+}
+
 pub fn handed_over_and_back(lab: &Lab) {
     let group = stand::group_in(lab, "fenced", &[]);
     for server in lab.servers() {

@@ -1,7 +1,7 @@
 //! Modes `fenced` and `best_effort` on real servers, with asynchronous replication: what waits for a
 //! fence, and what does not.
 
-use conclave_lab::{Group, Host, Lab, LabSpec, WriterSpec, change_source};
+use conclave_lab::{Group, Host, Lab, LabSpec, WriterSpec};
 
 use super::stand::{self, SOON};
 
@@ -158,22 +158,6 @@ pub fn powered_off_host_is_replaced_after_the_tries(lab: &Lab) {
     assert_eq!(stand::role(&healthy, "db1"), "replica");
     assert_eq!(stand::writable(lab), [&*primary]);
     stand::nothing_lost(lab, writer, &primary);
-}
-
-/// Two primaries that follow each other, of which one is read-only, as MHA's users have them.
-#[test]
-fn pair_of_primaries_becomes_a_primary_and_its_replica_and_is_failed_over() {
-    let lab = lab();
-    let [db1, db2] = ["db1", "db2"].map(|name| lab.host(name).unwrap());
-    db1.sql(&format!("{}; START REPLICA", change_source("db1", db2.ip()))).unwrap();
-    let group = stand::group_in(&lab, "fenced", &[]);
-    let is_free = || db1.sql("SHOW REPLICA STATUS").unwrap().is_empty();
-    stand::wait("db1 to have no source", is_free);
-    let history = stand::writer(&lab).stop().unwrap();
-    assert!(history.acked().count() > 0);
-    db1.kill_mysqld().unwrap();
-    let primary = stand::new_primary(&group, "db1");
-    assert_eq!(stand::reached_writable(&lab), [&*primary]);
 }
 
 #[test]

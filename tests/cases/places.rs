@@ -90,7 +90,16 @@ fn killed_primary_without_gtids_is_replaced_and_kept_out_until_it_is_made_anew()
     assert!(next > last, "its log goes on behind the old one: {next}, {last}");
 }
 
-/// As MHA's users do it by hand: one process, begun when all is over.
+/// As MHA's users do it by hand: one process, begun when all is over. What it says.
+fn replace_dead(lab: &Lab, conf: &std::path::Path, master: &Host) -> String {
+    let conf = format!("--conf={}", conf.display());
+    let dead = format!("--dead_master_host={}", master.ip());
+    let switch = [&*conf, "--master_state=dead", "--interactive=0", &dead];
+    let (code, said) = names::run(&lab.host("m1").unwrap(), "masterha_master_switch", &switch);
+    assert_eq!(code, Some(0), "{said}");
+    said
+}
+
 #[test]
 fn master_without_gtids_that_was_dead_before_the_command_is_replaced_and_its_last_rows_are_saved() {
     let lab = lab();
@@ -103,13 +112,34 @@ fn master_without_gtids_that_was_dead_before_the_command_is_replaced_and_its_las
     lab.split("db1", "db3").unwrap();
     insert(&db1, 50..100);
     db1.kill_mysqld().unwrap();
-    let conf = format!("--conf={}", names::conf(&lab, "").display());
-    let dead = format!("--dead_master_host={}", db1.ip());
-    let switch = [&*conf, "--master_state=dead", "--interactive=0", &dead];
-    let (code, said) = names::run(&lab.host("m1").unwrap(), "masterha_master_switch", &switch);
-    assert_eq!(code, Some(0), "{said}");
+    let said = replace_dead(&lab, &names::conf(&lab, ""), &db1);
     assert_eq!(stand::reached_writable(&lab).len(), 1, "{said}");
     assert_eq!([count(&db2), count(&db3)], ["100", "100"], "{said}");
+}
+
+/// db2 is a `candidate_master` without a binary log, and db4 follows db3.
+#[test]
+fn slave_without_a_log_is_passed_over_and_a_slave_of_a_slave_is_left_where_it_is() {
+    let lab = lab_with(LabSpec { servers: 4, ..LabSpec::default() });
+    let [db1, db2, db3, db4] = ["db1", "db2", "db3", "db4"].map(|name| lab.host(name).unwrap());
+    follow(&db4, &db3);
+    stand::restart_with(&db2, "skip_log_bin\nlog_replica_updates=OFF");
+    follow(&db2, &db1);
+    let file = names::conf(&lab, "multi_tier_slave=1\n");
+    let text = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(&file, text.replace("[server2]", "[server2]\ncandidate_master=1")).unwrap();
+    insert(&db1, 0..50);
+    stand::wait("the replicas to be level", || [&db2, &db4].map(count) == ["50"; 2]);
+    ["db2", "db3"].iter().for_each(|replica| lab.split("db1", replica).unwrap());
+    insert(&db1, 50..100);
+    db1.kill_mysqld().unwrap();
+    replace_dead(&lab, &file, &db1);
+    assert_eq!(stand::reached_writable(&lab), ["db3"]);
+    insert(&db3, 100..150);
+    assert_eq!(count(&db3), "150");
+    stand::wait("the servers to be equal", || {
+        [&db2, &db4].iter().all(|it| state(it) == state(&db3))
+    });
 }
 
 /// The one that has more has purged its own, as servers do with what they have applied.

@@ -219,3 +219,12 @@ pub fn wait_held(host: &Host) {
                WHERE STATE LIKE 'Waiting for table%lock'";
     wait("an applier to come to the table", || host.sql_value(sql).is_ok_and(|it| it == "1"));
 }
+
+/// Kills a server, and starts it with more settings.
+pub fn restart_with(server: &Host, lines: &str) {
+    server.kill_mysqld().unwrap();
+    let file = server.srv().join("my.cnf");
+    let before = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(&file, format!("{before}{lines}\n")).unwrap();
+    server.start_mysqld().unwrap();
+}

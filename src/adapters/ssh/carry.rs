@@ -359,7 +359,8 @@ async fn located(
         selection.spans.push(Span { file: number, format: number, begin, end });
     }
     if let Some(first) = order.rescue.pieces.first().filter(|_| must_choose(order)) {
-        let wanted = Wanted::Beyond(&order.executed);
+        let lacks = order.rescue.gtids.minus(&order.executed);
+        let wanted = Wanted::Only(&lacks);
         selection = select_from(reader, &chain, &first.path, first.from, wanted).await?;
     }
     Ok((chain, selection))

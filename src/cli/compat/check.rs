@@ -195,12 +195,7 @@ fn is_tolerated(site: &Site, look: &Look, need: Need, finding: &FindingDocument)
         }
         // It is replaced as soon as a manager runs.
         Some(_) | None if is_primary && facts.is_none() => need.lag_s.is_none(),
-        None => {
-            let filters = [link.map(|it| &it.filters), facts.map(|it| &it.settings.binlog_filters)];
-            let is_about = |it: &String| !it.is_empty() && finding.what.contains(it);
-            !block.check_repl_filter && filters.into_iter().flatten().any(is_about)
-        }
-        Some(_) => false,
+        Some(_) | None => false,
     }
 }
 

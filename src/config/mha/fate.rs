@@ -38,8 +38,8 @@ fn sentence(written: &Written) -> &'static str {
         "candidate_master" => "promotion = \"prefer\" if it is 1",
         "no_master" => "promotion = \"never\" if it is 1",
         "ignore_fail" => {
-            "may_be_left_behind = true if it is 1; a replica that is down stops no failover in any case, \
-             unless it alone may hold what was acknowledged (mode quorum)"
+            "may_be_left_behind = true if it is 1; any other replica that is down or broken stops a failover \
+             (policy needs_all_replicas), in mode quorum only if it is needed"
         }
         "skip_init_ssh_check" => "no effect: servers do not log in to each other",
         "skip_reset_slave" => "no effect: a new primary forgets its source, always",
@@ -57,9 +57,7 @@ fn sentence(written: &Written) -> &'static str {
         "log_level" => "no effect: [log] level in manager.toml",
         "client_bindir" | "client_libdir" => "no effect: no client program is needed",
         "check_repl_delay" => "may_lag = true if it is 0; otherwise who lags goes last",
-        "check_repl_filter" => {
-            "no effect: who leaves out what others may have is not promoted, and no switchover begins"
-        }
+        "check_repl_filter" => "policy filters_may_differ = true if it is 0",
         "latest_priority" => "policy candidates_in_order = true if it is 0",
         "multi_tier_slave" => "if it is 1, a replica of a replica is no member and left alone",
         "use_gtid_auto_pos" => "no effect: GTIDs are used wherever the servers have them",

@@ -108,7 +108,7 @@ fn basics(
     let by_place = !needs_gtids && facts.values().all(|facts| facts.goes_by_place());
     let gtid = on(facts, |it| it.has_no_gtids() && !by_place);
     out.extend(gtid.map(|on| format!("gtid_mode = ON {on}")));
-    let logs = on(facts, |it| !it.log_bin || !it.log_replica_updates);
+    let logs = on(facts, |it| !it.can_be_followed() || needs_gtids && !it.log_replica_updates);
     out.extend(logs.map(|on| format!("log_bin and log_replica_updates {on}")));
     let auto = on(facts, |it| {
         !by_place && it.replica.as_ref().is_some_and(|replica| !replica.auto_position)

@@ -559,10 +559,11 @@ fn what_each_mode_would_mean_is_told_for_these_very_servers() {
 
 #[test]
 fn rules_for_candidates_stay_with_their_servers() {
-    let text = "[server default]\nlatest_priority=0\n[server1]\nhostname=host1\n[server2]\nhostname=host2\n\
+    let text = "[server default]\nlatest_priority=0\ncheck_repl_filter=0\n[server1]\nhostname=host1\n[server2]\nhostname=host2\n\
                 check_repl_delay=0\n[server3]\nhostname=host3\nignore_fail=1\n";
     let made = translate(&read(text, "").unwrap(), &BTreeMap::new(), PLAIN).definition;
     let rules: Vec<_> = made.servers.iter().map(|it| (it.may_lag, it.may_be_left_behind)).collect();
     assert_eq!(rules, [(false, false), (true, false), (false, true)]);
-    assert!(made.policy.candidates_in_order);
+    let policy = made.policy;
+    assert!(policy.candidates_in_order && policy.filters_may_differ && policy.needs_all_replicas);
 }

@@ -151,7 +151,7 @@ pub fn translate(
         writer: None,
         readers: Vec::new(),
         mail: application.mail.as_ref().map(|mail| mail.definition.clone()),
-        policy: policy(application),
+        policy: policy(application, choice.mode),
     };
     maker.doubt(&definition);
     let (secrets, missing_passwords) = secrets(application, &definition);
@@ -482,14 +482,13 @@ impl<'a> Maker<'a> {
 }
 
 /// More patient than usual only if somebody was more patient than usual with MHA.
-fn policy(application: &Application) -> Policy {
+fn policy(application: &Application, mode: Mode) -> Policy {
     let wide = application.wide();
     let usual = Policy::default();
     let silence_ms = match wide.ping_interval {
         ..=3 => usual.silence_ms,
         seconds => Millis(u64::from(seconds) * 3000),
     };
-    let candidates_in_order = !wide.latest_priority;
     let waits = application.servers.iter().any(|server| {
         let scripts = &server.scripts;
         scripts.master_ip_failover.is_some()
@@ -500,7 +499,16 @@ fn policy(application: &Application) -> Policy {
         true => Millis(patience(application).0 + REST.0),
         false => usual.progress_budget_ms,
     };
-    Policy { ping: wide.ping_type, silence_ms, candidates_in_order, progress_budget_ms, ..usual }
+    Policy {
+        ping: wide.ping_type,
+        silence_ms,
+        progress_budget_ms,
+        candidates_in_order: !wide.latest_priority,
+        filters_may_differ: !wide.check_repl_filter,
+        // There it is known whether a missing replica matters.
+        needs_all_replicas: mode != Mode::Quorum,
+        ..usual
+    }
 }
 
 /// How long a script may take.

@@ -27,6 +27,8 @@ pub struct Field {
     pub errant: BTreeMap<ServerName, GtidSet>,
     /// Servers whose binary logs do not hold all that they have received.
     pub partial: BTreeSet<ServerName>,
+    /// The best one [`ServerFacts::is_forgetful`].
+    pub levels_all: bool,
 }
 
 /// Ranks the servers that `received` names; the others are listed with the reason that they were
@@ -42,20 +44,12 @@ pub fn rank(
         places::comparable(cluster, received.iter()).collect();
     let received = &sets;
     let errant = errants(cluster, view, received);
-    let none = GtidSet::empty();
-    let logs = cluster.attempt.as_ref().map(Attempt::logs).unwrap_or_default();
-    let on_disks = rescue::held(&none, &logs);
-    let clean = |name: &ServerName, set: &GtidSet| {
-        let elsewhere = match yields_to_the_disk(cluster, view, name) {
-            // An operator's way on, if neither that nor its relay logs can be read.
-            true if cluster.members.get(name).is_some_and(|it| it.left_out.is_some()) => set,
-            true => &on_disks,
-            false => &none,
-        };
-        set.minus(errant.get(name).unwrap_or(&none)).minus(elsewhere)
+    let clean = |(name, set): (&ServerName, &GtidSet)| {
+        (name.clone(), errant.get(name).map_or_else(|| set.clone(), |own| set.minus(own)))
     };
-    let target =
-        received.iter().fold(GtidSet::empty(), |sum, (name, set)| sum.union(&clean(name, set)));
+    let clean: BTreeMap<ServerName, GtidSet> = received.iter().map(clean).collect();
+    let all = clean.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
+    let target = target(cluster, view, &clean);
     let primaries: BTreeSet<_> = cluster.regimes.iter().map(|regime| &regime.primary).collect();
     let primary_rack = cluster.primary().and_then(|name| cluster.definition.server(name));
     let mut rows: Vec<(Keys, Ranked)> = Vec::new();
@@ -66,11 +60,12 @@ pub fn rank(
         }
         let facts = view.facts(&server.name, now, FRESH);
         let got = received.get(&server.name);
-        let lacks = got.map(|got| target.minus(got));
+        let lacks = got.map(|got| all.minus(got));
         let missing = lacks.as_ref().map_or(u64::MAX, GtidSet::count);
         let is_far = primary_rack.is_some_and(|primary| primary.rack != server.rack);
         let lag = facts.and_then(Lag::of);
         let longest = cluster.definition.policy.candidate_lag_seconds;
+        let filtered = filtered(cluster, view, &server.name);
         let keys = Keys {
             is_eligible: std::cmp::Reverse(true),
             is_wanted: std::cmp::Reverse(wanted == Some(&server.name)),
@@ -79,6 +74,8 @@ pub fn rank(
             failures: rescue::failures_on(cluster, &server.name),
             is_late: !server.may_lag && lag.is_some_and(|lag| lag.is_over(longest)),
             rule: server.promotion,
+            is_filtered: !filtered.is_empty(),
+            is_forgetful: facts.is_some_and(ServerFacts::is_forgetful),
             turn: cluster.definition.policy.candidates_in_order.then_some(order),
             missing,
             is_far,
@@ -87,11 +84,8 @@ pub fn rank(
         };
         let mut against = reasons_against(cluster, server, facts, got, errant.get(&server.name));
         against.extend(places::is_short(cluster, &server.name, &target));
-        if let Some(filters) = omitted(cluster, view, &server.name) {
-            against.push(format!("it leaves out what others may have ({filters})"));
-        }
-        if let Some(filters) = unlogged(cluster, view, &server.name) {
-            against.push(format!("it keeps out of its binary log what others log ({filters})"));
+        if !cluster.definition.policy.filters_may_differ {
+            against.extend(filtered);
         }
         partial.extend(is_partial(cluster, view, &server.name).then(|| server.name.clone()));
         against.extend(readers(cluster, &server.name, received));
@@ -104,9 +98,41 @@ pub fn rank(
         rows.push((keys, Ranked { server: server.name.clone(), against, keys: named }));
     }
     rows.sort_by(|a, b| a.0.cmp(&b.0));
-    let ranking: Vec<Ranked> = rows.into_iter().map(|(_, ranked)| ranked).collect();
-    let best = ranking.iter().find(|ranked| ranked.against.is_empty());
-    Field { best: best.map(|ranked| ranked.server.clone()), ranking, target, errant, partial }
+    let best = rows.iter().find(|(_, ranked)| ranked.against.is_empty());
+    let levels_all = best.is_some_and(|(keys, _)| keys.is_forgetful);
+    let best = best.map(|(_, ranked)| ranked.server.clone());
+    let ranking = rows.into_iter().map(|(_, ranked)| ranked).collect();
+    Field { best, ranking, target, errant, partial, levels_all }
+}
+
+/// What the candidate is to have of what was `received`, before it is given what is on disks.
+fn target(
+    cluster: &ClusterState,
+    view: &ClusterView,
+    received: &BTreeMap<ServerName, GtidSet>,
+) -> GtidSet {
+    let logs = cluster.attempt.as_ref().map(Attempt::logs).unwrap_or_default();
+    let on_disks = rescue::held(&GtidSet::empty(), &logs);
+    let common = received.values().cloned().reduce(|all, set| all.common(&set)).unwrap_or_default();
+    let share = |(name, set): (&ServerName, &GtidSet)| match yields_to_the_disk(cluster, view, name)
+    {
+        // An operator's way on, if neither that nor its relay logs can be read.
+        true if cluster.members.get(name).is_some_and(|it| it.left_out.is_some()) => {
+            GtidSet::empty()
+        }
+        true => common.union(&set.beyond(&common)).minus(&on_disks),
+        false => set.clone(),
+    };
+    received.iter().map(share).fold(GtidSet::empty(), |sum, set| sum.union(&set))
+}
+
+/// How its filters differ from those of others.
+fn filtered(cluster: &ClusterState, view: &ClusterView, name: &ServerName) -> Vec<String> {
+    let omitted =
+        omitted(cluster, view, name).map(|it| format!("it leaves out what others may have ({it})"));
+    let unlogged = unlogged(cluster, view, name)
+        .map(|it| format!("it keeps out of its binary log what others log ({it})"));
+    omitted.into_iter().chain(unlogged).collect()
 }
 
 /// Compared in this order; smaller is better.
@@ -121,6 +147,10 @@ struct Keys {
     /// It would take long to apply what it has received.
     is_late: bool,
     rule: PromotionRule,
+    /// It leaves out what others have.
+    is_filtered: bool,
+    /// Whoever is not reached now could not come level behind it.
+    is_forgetful: bool,
     /// Its place in the definition, if policy puts that before what follows.
     turn: Option<usize>,
     missing: u64,
@@ -152,6 +182,8 @@ impl Keys {
             PromotionRule::Avoid => "rule avoid".into(),
             PromotionRule::Never => "rule never".into(),
         });
+        out.extend(self.is_filtered.then(|| "its filters differ".into()));
+        out.extend(self.is_forgetful.then(|| "does not log what it replicates".into()));
         out.extend(self.turn.map(|turn| format!("number {} in the definition", turn + 1)));
         out.push(match lacks {
             None => "received set unknown".into(),
@@ -212,7 +244,7 @@ pub(super) fn omitted<'a>(
     view: &'a ClusterView,
     name: &ServerName,
 ) -> Option<&'a str> {
-    let filters = |name| Some(last_seen(view, name)?.replica.as_ref()?.filters.as_str());
+    let filters = |name| Some(view.last_facts(name)?.replica.as_ref()?.filters.as_str());
     let own = filters(name).filter(|own| !own.is_empty())?;
     let is_replica = |(other, member): &(&ServerName, &Member)| {
         *other != name && !cluster.is_primary(other) && member.standing == Standing::Member
@@ -223,10 +255,6 @@ pub(super) fn omitted<'a>(
     (is_alone || known.any(|theirs| theirs != own)).then_some(own)
 }
 
-fn last_seen<'a>(view: &'a ClusterView, name: &ServerName) -> Option<&'a ServerFacts> {
-    view.observations.get(name)?.seen.as_ref().ok()
-}
-
 /// What a replica keeps out of its binary log (`binlog_ignore_db` and the like), if another member that could be
 /// promoted keeps nothing out. Otherwise it is meant so.
 pub(super) fn unlogged<'a>(
@@ -234,11 +262,11 @@ pub(super) fn unlogged<'a>(
     view: &'a ClusterView,
     name: &ServerName,
 ) -> Option<&'a str> {
-    let own = &last_seen(view, name)?.settings.binlog_filters;
+    let own = &view.last_facts(name)?.settings.binlog_filters;
     let logs_all = |other: &ServerDefinition| {
         other.promotion != PromotionRule::Never
             && places::is_member(cluster, &other.name)
-            && last_seen(view, &other.name).is_some_and(|it| {
+            && view.last_facts(&other.name).is_some_and(|it| {
                 it.replica.is_some()
                     && it.can_be_followed()
                     && it.settings.binlog_filters.is_empty()
@@ -251,7 +279,7 @@ pub(super) fn unlogged<'a>(
 fn is_partial(cluster: &ClusterState, view: &ClusterView, name: &ServerName) -> bool {
     omitted(cluster, view, name).is_some()
         || unlogged(cluster, view, name).is_some()
-        || last_seen(view, name).is_some_and(|facts| facts.not_logging().is_some())
+        || view.last_facts(name).is_some_and(|facts| facts.not_logging().is_some())
 }
 
 /// What it alone has received is better taken from the dead primary's disk: it could hand it on only out of relay logs,
@@ -262,7 +290,7 @@ pub(super) fn yields_to_the_disk(
     name: &ServerName,
 ) -> bool {
     cluster.attempt.as_ref().is_some_and(|attempt| attempt.mode != Mode::Quorum)
-        && last_seen(view, name).is_some_and(|facts| !facts.has_no_gtids())
+        && view.last_facts(name).is_some_and(|facts| !facts.has_no_gtids())
         && is_partial(cluster, view, name)
 }
 

@@ -115,6 +115,7 @@ pub fn dry_run(view: &View, name: &ClusterName, wish: &Wish) -> DryRun {
             ranking: ranking.clone(),
             loss: String::new(),
             rescues: Vec::new(),
+            levels_all: false,
             recruits,
         };
         // Nothing is left to recover once the candidate has executed the last write.

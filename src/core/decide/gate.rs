@@ -9,7 +9,7 @@ use super::{
     vouch,
 };
 use crate::{
-    model::{ClusterName, Family, GtidSet, Micros, Mode, Refusal, ServerName, Tally},
+    model::{Applier, ClusterName, Family, GtidSet, Micros, Mode, Refusal, ServerName, Tally},
     state::ClusterState,
 };
 
@@ -234,7 +234,31 @@ pub fn feasible(
     let wanted = wish.and_then(|wish| wish.wanted.as_ref());
     let field = candidate::rank(cluster, seen, view.now, &received, wanted);
     out.extend(choice(cluster, &reached, &field, wanted, |left| left));
+    out.extend(missing_replicas(cluster, seen));
     out
+}
+
+/// Replicas that policy wants to come along, and that cannot. What was begun is finished without them.
+/// **Source:** MHA, parameter `ignore_fail`.
+fn missing_replicas(cluster: &ClusterState, seen: &ClusterView) -> Vec<Refusal> {
+    if !cluster.definition.policy.needs_all_replicas || cluster.attempt.is_some() {
+        return Vec::new();
+    }
+    let is_needed = |name| !cluster.is_set_apart(name) && places::must_come_along(cluster, name);
+    let looks = seen.observations.values().filter(|look| is_needed(&look.server));
+    let missing = looks.filter_map(|look| {
+        let why = match &look.seen {
+            Err(why) => why.clone(),
+            Ok(facts) => match &facts.replica.as_ref()?.applier {
+                applier @ Applier::Broken { code, text } if applier.has_failed() => {
+                    format!("{} {code}: {text}", Applier::STOPPED)
+                }
+                Applier::On | Applier::Off | Applier::Broken { .. } => return None,
+            },
+        };
+        Some(Refusal::ReplicaNeeded { server: look.server.clone(), why })
+    });
+    missing.collect()
 }
 
 /// What stands against promoting anybody, or the server asked for. `left` are the ackers it would

@@ -158,6 +158,7 @@ fn cure(cluster: &ClusterState, refusal: &Refusal) -> Option<Vec<Route>> {
         Refusal::NoCoverage { .. }
         | Refusal::NoCandidate { .. }
         | Refusal::TooFewAckers { .. }
+        | Refusal::ReplicaNeeded { .. }
         | Refusal::CandidateRefused { .. } => {
             Some(servers(cluster).filter(|route| !is_dead(route)).collect())
         }

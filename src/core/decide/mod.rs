@@ -9,6 +9,7 @@ pub mod classify;
 pub mod coverage;
 pub mod fence;
 pub mod forecast;
+pub mod forgetful;
 pub mod gate;
 pub mod handover;
 pub mod harden;

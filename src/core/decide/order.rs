@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    candidate, stage,
+    candidate, forgetful, stage,
     view::{ClusterView, LastWrites, Move, StepOrder, View, place},
 };
 use crate::{
@@ -153,6 +153,13 @@ fn known(cluster: &ClusterState, seen: &ClusterView, read: &StepRecord) -> Known
     let is_copy = cluster.definition.binlog_server(&read.target).is_some();
     let server = if is_copy { &attempt.old_primary } else { &read.target };
     let identity = cluster.members.get(server).and_then(|member| member.uuid.as_ref());
+    let copy_of = identity.filter(|_| is_copy).cloned();
+    let do_all_yield = received.is_empty() && !attempt.frozen().is_empty();
+    if (do_all_yield || forgetful::may_be_promoted(cluster, seen))
+        && let Some((gtids, up_to)) = forgetful::least(cluster, seen, identity)
+    {
+        return Known { gtids, up_to, by_place: None, copy_of };
+    }
     let mut frozen = attempt.frozen();
     frozen.retain(|name, _| counts(name));
     let places = frozen.values().filter_map(|evidence| match evidence {
@@ -188,6 +195,5 @@ fn known(cluster: &ClusterState, seen: &ClusterView, read: &StepRecord) -> Known
         Mode::Quorum if !is_copy => None,
         Mode::Quorum | Mode::Fenced | Mode::BestEffort => newest.cloned(),
     };
-    let copy_of = identity.filter(|_| is_copy).cloned();
     Known { gtids, up_to, by_place, copy_of }
 }

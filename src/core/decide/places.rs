@@ -5,9 +5,8 @@
 //! of a replica that has most, to the candidate and to the others side by side. These go once that one changes its
 //! source, so that comes first.
 
-use std::collections::BTreeSet;
-
 use super::{
+    forgetful,
     rescue::recent,
     stage,
     view::{ClusterView, FRESH, View},
@@ -140,10 +139,10 @@ fn exceeds(policy: &Policy, log: &DiskLog, rescue: &Rescue) -> bool {
 
 /// What a stopped server lacks of `target`.
 fn lacks(attempt: &Attempt, server: &ServerName, target: &GtidSet) -> Option<GtidSet> {
-    let Some(StepEvidence::Server { executed, .. }) = attempt.frozen().remove(server) else {
+    let Some(StepEvidence::Server { received, .. }) = attempt.frozen().remove(server) else {
         return None;
     };
-    Some(target.minus(executed)).filter(|lacks| !lacks.is_empty())
+    Some(target.beyond(received)).filter(|lacks| !lacks.is_empty())
 }
 
 /// Why a server that was stopped cannot be promoted: it lacks what others have, and nobody can bring it.
@@ -166,16 +165,21 @@ pub fn donor(
 ) -> Option<ServerName> {
     let has_ssh =
         |name: &ServerName| cluster.definition.server(name).is_some_and(|it| it.ssh.is_some());
+    let missing = lacks(attempt, server, target)?;
+    // GTIDs mean the same in every log.
+    let (on_disk, log) = match missing.is_of_places() {
+        true => (piece(cluster, attempt, target), Some(source_of(attempt, server)?)),
+        false if forgetful::has_own(cluster, attempt, server, target) => return None,
+        false => (forgetful::on_a_disk(attempt, missing), None),
+    };
     // In a switchover the old primary lives.
-    let is_due = attempt.opening.cause.switchover().is_none()
-        && piece(cluster, attempt, target).is_none()
-        && lacks(attempt, server, target).is_some_and(|it| it.is_of_places())
-        && has_ssh(server);
-    let log = source_of(attempt, server).filter(|_| is_due)?;
+    if attempt.opening.cause.switchover().is_some() || on_disk.is_some() || !has_ssh(server) {
+        return None;
+    }
     let has_it = |name: &ServerName| {
         has_ssh(name)
             && is_member(cluster, name)
-            && source_of(attempt, name) == Some(log)
+            && (log.is_none() || source_of(attempt, name) == log)
             && lacks(attempt, name, target).is_none()
     };
     stage::received(attempt).into_keys().filter(has_it).min_by_key(|name| doubts(cluster, name))
@@ -220,7 +224,8 @@ pub fn behind<'a>(
     election: &'a Election,
 ) -> impl Iterator<Item = (&'a ServerName, ServerName)> {
     let is_other = |name: &&ServerName| **name != election.candidate && is_member(cluster, name);
-    let others = election.recruits.iter().filter(is_other);
+    let is_due = election.levels_all || election.target.is_of_places();
+    let others = election.recruits.iter().filter(move |_| is_due).filter(is_other);
     others.filter_map(|name| Some((name, donor(cluster, attempt, name, &election.target)?)))
 }
 
@@ -232,8 +237,9 @@ pub fn rescue_of_replica(cluster: &ClusterState, replica: &ServerName) -> Option
 
 /// Replicas that were still busy with what they had received when the new primary was chosen: they
 /// come along all the same, as nobody can bring them back later.
-pub fn late(cluster: &ClusterState, recruits: &BTreeSet<ServerName>) -> Vec<ServerName> {
-    let Some(attempt) = cluster.attempt.as_ref().filter(|_| !cluster.joints.is_empty()) else {
+pub fn late(cluster: &ClusterState, election: &Election) -> Vec<ServerName> {
+    let is_due = election.levels_all || !cluster.joints.is_empty();
+    let Some(attempt) = cluster.attempt.as_ref().filter(|_| is_due) else {
         return Vec::new();
     };
     let is_late = |step: &&StepRecord| {
@@ -241,7 +247,7 @@ pub fn late(cluster: &ClusterState, recruits: &BTreeSet<ServerName>) -> Vec<Serv
             && !step.runs.is_empty()
             && !step.has_failed()
             && is_member(cluster, &step.target)
-            && !recruits.contains(&step.target)
+            && !election.recruits.contains(&step.target)
     };
     attempt.steps.iter().filter(is_late).map(|step| step.target.clone()).collect()
 }

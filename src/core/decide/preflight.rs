@@ -32,6 +32,7 @@ pub fn list(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
         if cluster.primary() != Some(&server.name) {
             let omitted = candidate::omitted(cluster, seen, &server.name);
             let omitted = omitted.or_else(|| candidate::unlogged(cluster, seen, &server.name));
+            let omitted = omitted.filter(|_| !cluster.definition.policy.filters_may_differ);
             out.extend(of_replica(server, facts, omitted, lag_s));
         }
         if let Some((id, other)) = ids.iter().find(|(id, _)| *id == facts.server_id) {
@@ -108,7 +109,7 @@ fn of_replica(
         );
     }
     find(
-        facts.goes_by_place() && facts.settings.purges_relay_logs,
+        (facts.goes_by_place() || facts.is_forgetful()) && facts.settings.purges_relay_logs,
         false,
         "purges its relay logs: if the primary's host is lost, it may not have what another replica \
          lacks, and the failover is refused".into(),

@@ -130,7 +130,7 @@ pub fn recent(cluster: &ClusterState) -> impl Iterator<Item = &Attempt> {
 }
 
 /// In how many of these a server could not get what it lacked, where another one might: it could not execute what was
-/// rescued, or, without GTIDs, got nothing from a replica that has more.
+/// rescued, or got nothing from the relay logs of a replica that has more.
 pub fn failures_on(cluster: &ClusterState, server: &ServerName) -> usize {
     let has_failed = |step: &StepRecord| {
         let is_rescue = matches!(step.goal, StepKind::Rescue { .. });
@@ -138,7 +138,8 @@ pub fn failures_on(cluster: &ClusterState, server: &ServerName) -> usize {
             matches!(&step.goal, StepKind::CatchUp { target, .. } if target.is_of_places());
         step.target == *server
             && (is_rescue && step.obstacle().is_some_and(Obstacle::is_its_own)
-                || is_by_place && step.has_failed())
+                || is_by_place && step.has_failed()
+                || step.obstacle() == Some(Obstacle::Purged))
     };
     recent(cluster).filter(|attempt| attempt.steps.iter().any(has_failed)).count()
 }

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     candidate::Field,
-    coverage, gate, mail, places, rescue,
+    coverage, forgetful, gate, mail, places, rescue,
     view::{ClusterView, Wish},
 };
 use crate::{
     model::{
         Actor, Attempt, Election, GtidSet, HookCall, HookDefinition, HookEvent, LinkOptions, Mode,
-        Outcome, PromotedPolicy, Regime, Rescue, ServerFacts, ServerName, Setting, Stage,
-        StepEvidence, StepKind, StepOutcome, StepRun, Switchover,
+        Outcome, PromotedPolicy, Regime, Rescue, ServerName, Setting, Stage, StepEvidence,
+        StepKind, StepOutcome, StepRun, Switchover,
     },
     state::{ClusterState, Planned, Standing},
 };
@@ -63,8 +63,9 @@ pub fn switch(
     let look = |name: &ServerName| view.observations.get(name)?.seen.as_ref().ok();
     let answers = |name: &&ServerName| look(name).is_some();
     let replicas: Vec<&ServerName> = replicas(cluster).filter(answers).collect();
-    // Without GTIDs there is no way back from a server that may not be promoted after all.
-    let ahead = match look(candidate).is_some_and(ServerFacts::goes_by_place) {
+    // Without GTIDs there is no way back from a server that may not be promoted after all; and behind a
+    // forgetful one nothing comes of what the primary writes meanwhile.
+    let ahead = match look(candidate).is_some_and(|it| it.goes_by_place() || it.is_forgetful()) {
         true => Vec::new(),
         false => spare(cluster, &replicas, candidate),
     };
@@ -210,9 +211,11 @@ pub fn elect(
     if acks > 0 {
         ackers.extend(ahead(cluster, attempt, &candidate).difference(&recruits).cloned());
     }
+    // Where it yields to the disk, what it has itself need not come from there.
+    let target = field.target.union(mine);
     Some(Election {
         donor,
-        target: field.target.clone(),
+        levels_all: field.levels_all,
         ackers,
         acks,
         ranking: field.ranking.clone(),
@@ -221,8 +224,9 @@ pub fn elect(
             true => {
                 places::rescue(cluster, attempt, &candidate, &field.target).into_iter().collect()
             }
-            false => rescue::plan(cluster, attempt, &field.target, needs_logs),
+            false => rescue::plan(cluster, attempt, &target, needs_logs),
         },
+        target,
         recruits,
         candidate,
     })
@@ -388,7 +392,7 @@ pub fn repoint(cluster: &ClusterState, view: &ClusterView, election: &Election) 
         let member = cluster.members.get(name);
         member.is_some_and(|member| member.standing == Standing::Member)
     };
-    let busy = places::late(cluster, &election.recruits);
+    let busy = places::late(cluster, election);
     let rest = election.recruits.iter().filter(|name| is_member(name)).chain(&busy);
     let attempt = cluster.attempt.as_ref();
     let plan = attempt.and_then(|attempt| attempt.opening.cause.switchover());
@@ -397,7 +401,10 @@ pub fn repoint(cluster: &ClusterState, view: &ClusterView, election: &Election) 
         !is_placed && !is_ahead(attempt, name) && !is_at_rest(cluster, name)
     });
     let follows = rest.flat_map(|name| {
-        let rescue = places::rescue_of_replica(cluster, name);
+        let rescue = match election.levels_all {
+            true => forgetful::rescue_of_replica(cluster, view, name),
+            false => places::rescue_of_replica(cluster, name),
+        };
         let rescue = rescue.map(|rescue| planned(name, StepKind::Rescue { rescue }));
         let follow = follow(cluster, view, (name, &election.candidate), false);
         rescue.into_iter().chain([planned(name, follow)])

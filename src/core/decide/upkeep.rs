@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ackers, classify, gate, harden, lease, order, places, rejoin, requirement, stage,
+    ackers, classify, forgetful, gate, harden, lease, order, places, rejoin, requirement, stage,
     view::{ClusterView, FRESH, Move, View},
 };
 use crate::{
@@ -158,8 +158,7 @@ fn is_head(
         let link = theirs.replica.as_ref();
         link.is_some_and(|it| (&*it.source_host, it.source_port) == (&*server.host, server.port))
     };
-    // Without GTIDs its own place would be one in the other's log.
-    !facts.has_no_gtids() && theirs.is_some_and(|it| !it.is_writable() && follows(it))
+    theirs.is_some_and(|it| !it.is_writable() && follows(it))
 }
 
 /// No server takes writes, or has no source: which one is followed by the others?
@@ -234,7 +233,12 @@ pub fn adoption(
         .iter()
         .filter_map(|(name, look)| Some((name.clone(), look.seen.as_ref().ok()?.uuid.clone())));
     // What a dead one had nobody knows; it is read from its disk, if that can be.
-    let executed = seen.facts(&primary, view.now, FRESH).map(|facts| facts.executed.clone());
+    let executed = seen.facts(&primary, view.now, FRESH).map(|facts| {
+        // Without GTIDs one of a pair tells its place in the other's log, which it is about to forget.
+        let own = facts.log_end.as_ref().filter(|_| facts.replica.is_some());
+        own.and_then(|end| GtidSet::before(&facts.uuid, end))
+            .unwrap_or_else(|| facts.executed.clone())
+    });
     let mut uuids: BTreeMap<_, _> = uuids.collect();
     if let Some(source) = source_of_all(view, seen).filter(|_| executed.is_none()) {
         uuids.insert(primary.clone(), source);
@@ -676,16 +680,18 @@ fn is_chained(
     })
 }
 
-/// Why a server without GTIDs that is not behind the primary cannot be put there: it lacks something of a
-/// former primary's log, or nobody knows how that goes on in the primary's. `None`: it can, or has GTIDs.
+/// Why a server that is not behind the primary cannot be put there: it lacks something of a
+/// former primary's log, or nobody knows how that goes on in the primary's. `None`: it can.
 pub fn has_no_place(
     view: &View,
     cluster: &ClusterState,
     seen: &ClusterView,
     facts: &ServerFacts,
 ) -> Option<String> {
-    let primary =
-        cluster.primary().filter(|_| facts.goes_by_place() && cluster.attempt.is_none())?;
+    if !facts.goes_by_place() {
+        return forgetful::is_stranded(view, cluster, seen, facts);
+    }
+    let primary = cluster.primary().filter(|_| cluster.attempt.is_none())?;
     let theirs = seen.facts(primary, view.now, FRESH).filter(|theirs| theirs.goes_by_place())?;
     if is_chained(view, cluster, seen, facts, theirs) {
         return Some(format!(
@@ -778,7 +784,7 @@ fn is_of_pair(cluster: &ClusterState, facts: &ServerFacts) -> bool {
     let is_member = facts.replica.as_ref().is_some_and(|link| {
         cluster.definition.server_at(&link.source_host, link.source_port).is_some()
     });
-    is_member && facts.is_writable() && !facts.has_no_gtids() && cluster.pause.is_none()
+    is_member && facts.is_writable() && cluster.pause.is_none()
 }
 
 /// Its lease had run out, as no majority of the managers was to be reached from its host; now it has one

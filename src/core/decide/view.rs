@@ -242,8 +242,13 @@ impl ClusterView {
 
     /// What is seen, told by the logs of all who were primary.
     pub fn join(&mut self, logs: &Logs) {
-        let looks = self.observations.values_mut().filter(|_| !logs.joints.is_empty());
+        let looks = self.observations.values_mut();
         looks.filter_map(|look| look.seen.as_mut().ok()).for_each(|facts| facts.join(logs));
+    }
+
+    /// What the newest look at a server found, however old it is.
+    pub fn last_facts(&self, server: &ServerName) -> Option<&ServerFacts> {
+        self.observations.get(server)?.seen.as_ref().ok()
     }
 
     /// The servers that answered a look that began at most `age` ago.

@@ -145,7 +145,8 @@ pub struct ServerDefinition {
     /// [`Policy::candidate_lag_seconds`] does not count against it (MHA: `check_repl_delay=0`).
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub may_lag: bool,
-    /// Without GTIDs: a failover goes on although nobody has what this replica lacks (MHA: `ignore_fail`).
+    /// A failover goes on although nobody has what this replica lacks, and whatever [`Policy::needs_all_replicas`]
+    /// says (MHA: `ignore_fail`).
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub may_be_left_behind: bool,
     /// Whether it is to acknowledge semi-synchronous commits.
@@ -266,6 +267,14 @@ pub struct Policy {
     /// `latest_priority=0`).
     #[serde(skip_serializing_if = "super::is_no")]
     pub candidates_in_order: bool,
+    /// A replica that leaves out what others have may be promoted, after those of its rule that do not, and filters
+    /// stop no switchover (MHA: `check_repl_filter=0`). What it has left out is lost then.
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub filters_may_differ: bool,
+    /// No failover begins while a replica is down or its applier broken, unless it is drained or
+    /// [`ServerDefinition::may_be_left_behind`] (MHA: `ignore_fail=0`).
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub needs_all_replicas: bool,
     /// Longest time for one step's act and read-back.
     pub step_deadline_ms: Millis,
     /// In `quorum` mode: how long promotion waits for the fence, which is not needed for safety.
@@ -315,6 +324,8 @@ impl Default for Policy {
             last_failover_minutes: 480,
             candidate_lag_seconds: 30,
             candidates_in_order: false,
+            filters_may_differ: false,
+            needs_all_replicas: false,
             step_deadline_ms: Millis(10_000),
             fence_patience_ms: Millis(300),
             progress_budget_ms: Millis(30_000),
@@ -378,6 +389,8 @@ impl ClusterDefinition {
     /// Whether it has rules that came with [`crate::state::GroupState::LEAVES_NOBODY_BEHIND`].
     pub fn has_finer_rules(&self) -> bool {
         self.policy.candidates_in_order
+            || self.policy.filters_may_differ
+            || self.policy.needs_all_replicas
             || self.servers.iter().any(|server| server.may_lag || server.may_be_left_behind)
     }
 

@@ -65,6 +65,11 @@ impl Applier {
     pub fn is_cut_short(&self) -> bool {
         matches!(self, Applier::Broken { code: 13121 | 1594, .. })
     }
+
+    /// It has stopped at something that it cannot execute.
+    pub fn has_failed(&self) -> bool {
+        matches!(self, Applier::Broken { .. }) && !self.is_cut_short()
+    }
 }
 
 /// A kind of server, where decisions depend on it: the two replicate from each other in no way that
@@ -422,10 +427,25 @@ impl ServerFacts {
         }
     }
 
-    /// Whether replicas could go on behind it if it were promoted. Without GTIDs they are brought level before, and
-    /// need only what it writes from then on.
+    /// Whether replicas could go on behind it if it were promoted. Without GTIDs, and on MariaDB, they can be brought
+    /// level before, and need only what it writes from then on.
     pub fn can_be_followed(&self) -> bool {
-        self.log_bin && (self.log_replica_updates || self.goes_by_place())
+        self.log_bin && (self.log_replica_updates || self.goes_by_place() || self.is_forgetful())
+    }
+
+    /// A MariaDB that does not log what it replicates, as by default: of each domain it keeps the last GTID alone.
+    /// A replica may begin behind it right there, and nowhere before [ran].
+    pub fn is_forgetful(&self) -> bool {
+        self.family() == Family::MariaDb && self.not_logging().is_some()
+    }
+
+    /// What it has, `replica` lacks, and would never get by following it.
+    pub fn withheld_from(&self, replica: &Self) -> GtidSet {
+        if !self.is_forgetful() {
+            return GtidSet::empty();
+        }
+        let own = self.executed.of_origins(&[&self.uuid]);
+        self.executed.minus(&own).beyond(&replica.received())
     }
 
     /// It gives its transactions no numbers at all; MariaDB always does.
@@ -453,6 +473,9 @@ impl ServerFacts {
 
     /// Tells what it has by the logs of all who were primary, too.
     pub fn join(&mut self, logs: &Logs) {
+        if self.is_forgetful() {
+            self.executed = self.executed.with_past(&logs.history);
+        }
         if logs.joints.is_empty() || !self.goes_by_place() {
             return;
         }

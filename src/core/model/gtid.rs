@@ -237,6 +237,35 @@ impl GtidSet {
         })
     }
 
+    /// What is still to come for a server that has `other`: as [`GtidSet::minus`], and of MariaDB's only numbers
+    /// above its highest in their domain. Lower ones are behind it, or stand for no transaction.
+    #[must_use]
+    pub fn beyond(&self, other: &Self) -> Self {
+        let mut behind = other.clone();
+        for (domain, server, _) in self.newest() {
+            if let Some(last) = other.highest(domain) {
+                behind.insert(Origin::Domain { domain, server }, Interval { first: 1, last });
+            }
+        }
+        self.minus(&behind)
+    }
+
+    /// The same with all that those servers of MariaDB's in `history` have numbered whose last number it is past.
+    #[must_use]
+    pub fn with_past(&self, history: &Self) -> Self {
+        let mut all = self.clone();
+        for (domain, server, last) in history.newest() {
+            if self.highest(domain) > Some(last) {
+                all.insert(Origin::Domain { domain, server }, Interval { first: 1, last });
+            }
+        }
+        all
+    }
+
+    fn highest(&self, domain: u32) -> Option<u64> {
+        self.newest().filter(|(of, _, _)| *of == domain).map(|(_, _, number)| number).max()
+    }
+
     /// Only the transactions numbered by one of these servers, by their identities, whatever tag or
     /// domain.
     #[must_use]

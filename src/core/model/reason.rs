@@ -42,6 +42,8 @@ pub enum Refusal {
     NoCandidate { against: Vec<String> },
     /// The new primary would have too few servers to acknowledge its writes.
     TooFewAckers { candidate: ServerName, left: usize, acks: u32 },
+    /// A replica could not come along, and policy wants all of them to.
+    ReplicaNeeded { server: ServerName, why: String },
     /// The server asked for may not be promoted.
     CandidateRefused { server: ServerName, why: String },
     /// The leader's own loop stalled.
@@ -87,6 +89,7 @@ impl Refusal {
             Refusal::NoFence { .. } => "gate.no_fence",
             Refusal::NoCandidate { .. } => "gate.no_candidate",
             Refusal::TooFewAckers { .. } => "gate.too_few_ackers",
+            Refusal::ReplicaNeeded { .. } => "gate.replica_needed",
             Refusal::CandidateRefused { .. } => "gate.candidate_refused",
             Refusal::LeaderStalled { .. } => "gate.leader_stalled",
             Refusal::NoPrimary { .. } => "gate.no_primary",
@@ -160,6 +163,11 @@ impl Refusal {
             Refusal::TooFewAckers { candidate, left, acks } => format!(
                 "{candidate} would have {left} acker(s) and needs {acks}: its writes would hang"
             ),
+            Refusal::ReplicaNeeded { server, why } => {
+                format!(
+                    "{server} would be left behind, and policy needs_all_replicas is set: {why}"
+                )
+            }
             Refusal::CandidateRefused { server, why } => {
                 format!("{server} cannot be promoted: {why}")
             }
@@ -220,6 +228,7 @@ impl Refusal {
             | Refusal::NoFence { .. }
             | Refusal::NoCandidate { .. }
             | Refusal::TooFewAckers { .. }
+            | Refusal::ReplicaNeeded { .. }
             | Refusal::CandidateRefused { .. }
             | Refusal::NoPrimary { .. }
             | Refusal::PrimaryAlive { .. }
@@ -264,6 +273,9 @@ impl Refusal {
                 "conclave explain CLUSTER shows every server with its reasons"
             }
             Refusal::TooFewAckers { .. } => "bring another replica back",
+            Refusal::ReplicaNeeded { .. } => {
+                "repair it, or go on without it: conclave drain CLUSTER SERVER (in MHA's file: ignore_fail=1)"
+            }
             Refusal::NoPrimary { .. } => "conclave status shows what was found on each server",
             Refusal::PrimaryAlive { .. } => "conclave switchover CLUSTER, if it is to be replaced",
             Refusal::Requirement { .. } => "set it on the server and in its configuration file",

@@ -611,6 +611,9 @@ pub struct Election {
     /// What dead servers' disks alone hold, to be executed beside the target.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rescues: Vec<Rescue>,
+    /// The candidate [`super::ServerFacts::is_forgetful`]: the others are brought level before they follow it.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub levels_all: bool,
 }
 
 /// Entry 9, the point of no return: committed before the candidate can acknowledge.

@@ -27,6 +27,7 @@ fn refusals() -> Vec<Refusal> {
         Refusal::NoFence { server: server.clone(), why: why.clone() },
         Refusal::NoCandidate { against: vec![why.clone()] },
         Refusal::TooFewAckers { candidate: server.clone(), left: 0, acks: 1 },
+        Refusal::ReplicaNeeded { server: server.clone(), why: why.clone() },
         Refusal::CandidateRefused { server: server.clone(), why: why.clone() },
         Refusal::LeaderStalled { span: Micros(300_000) },
         Refusal::NoPrimary { why: why.clone() },

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{ClusterState, Standing};
-use crate::model::{GtidSet, Joint, Logs, ServerName, StepEvidence, StepRecord};
+use crate::model::{Attempt, GtidSet, Joint, Logs, ServerName, StepEvidence, StepKind, StepRecord};
 
 impl ClusterState {
     /// How many joints are kept: a server that was away for longer is to be rebuilt.
@@ -38,7 +38,7 @@ impl ClusterState {
     /// What is known of them; nothing, as long as there was one primary only.
     pub fn logs(&self) -> Logs {
         if self.joints.is_empty() {
-            return Logs::default();
+            return Logs { history: self.history_of_mariadb(), ..Logs::default() };
         }
         let servers = self.definition.servers.iter();
         let owners = servers.filter_map(|server| {
@@ -57,7 +57,27 @@ impl ClusterState {
             let furthest = places.reduce(|one, it| if it.is_beyond(&one) { it } else { one });
             ends.extend(furthest.map(|place| (uuid.clone(), place)));
         }
-        Logs { joints: self.joints.clone(), owners: owners.collect(), ends }
+        Logs { joints: self.joints.clone(), owners: owners.collect(), ends, ..Logs::default() }
+    }
+
+    fn history_of_mariadb(&self) -> GtidSet {
+        let Some(regime) = self.regimes.last().filter(|it| !it.base.is_exact()) else {
+            return GtidSet::empty();
+        };
+        let taken_over = self.attempt_of(regime.epoch).and_then(Attempt::taken_over);
+        regime.base.union(&taken_over.unwrap_or_default())
+    }
+}
+
+impl Attempt {
+    /// What its candidate had executed when it took over: more than entry 9 says, if a rescue failed half-way.
+    pub fn taken_over(&self) -> Option<GtidSet> {
+        let entry = self.stage.entry_nine()?;
+        let detach = self.steps.iter().find(|step| step.goal == StepKind::Detach);
+        Some(match detach.and_then(StepRecord::met) {
+            Some(StepEvidence::Server { executed, .. }) => entry.executed.union(executed),
+            Some(_) | None => entry.executed.clone(),
+        })
     }
 }
 

@@ -348,7 +348,7 @@ fn told(facts: &ServerFacts) -> Next {
 }
 
 /// A donor that replicates hands on what it has executed. What it will have executed only later, or leaves
-/// out, is taken from its relay logs, as MHA does; if that failed once, it is waited for.
+/// out, is taken from its relay logs, as MHA does; if that failed once, a late one is waited for.
 /// **Source:** MHA `apply_diff_relay_logs`.
 fn catch_up(
     order: &StepOrder,
@@ -357,7 +357,7 @@ fn catch_up(
     target: &GtidSet,
     run: &Run,
 ) -> Next {
-    let lacks = target.minus(&facts.received());
+    let lacks = target.beyond(&facts.received());
     let has_failed = order.record.runs.iter().any(|run| {
         matches!(run.outcome, Some(StepOutcome::Failed { .. } | StepOutcome::Unknown { .. }))
     });
@@ -369,8 +369,7 @@ fn catch_up(
     let omitted = omitted.or_else(unlogged).or_else(|| order.donor_filters.clone());
     let is_sooner =
         has_channels(facts) && !has_failed && theirs.is_some_and(|it| holds_back(it, &lacks));
-    let is_only_way =
-        theirs.is_some() && omitted.is_some() && !facts.has_one_channel() && !has_failed;
+    let is_only_way = theirs.is_some() && omitted.is_some() && !facts.has_one_channel();
     let is_carried = facts.rescue.is_some() || has_ssh && (is_only_way || is_sooner);
     if !facts.is_receiver_off() && (lacks.is_empty() || is_carried) {
         return Next::Act(SqlAction::StopReceiver);
@@ -658,9 +657,13 @@ fn unrescue(facts: &ServerFacts, run: &Run) -> Option<Next> {
 }
 
 /// Every whole transaction in its relay log is executed. MySQL 5.6 counts half a one, too, and tells only
-/// while its applier runs that nothing is left for that: it is stopped when it is through.
+/// while its applier runs that nothing is left for that, as MariaDB does by file and position: it is stopped when
+/// it is through.
 fn is_level(replica: &ReplicaFacts, facts: &ServerFacts, run: &Run) -> bool {
-    let is_vague = facts.family() == Family::Mysql && facts.release() < (5, 7);
+    let is_vague = match facts.family() {
+        Family::Mysql => facts.release() < (5, 7),
+        Family::MariaDb => !replica.auto_position,
+    };
     replica.is_applied(&facts.executed) || is_vague && run.last == Some(SqlAction::StopApplier)
 }
 
@@ -727,6 +730,12 @@ fn follow(
     if !errant.is_empty() {
         return Next::Impossible(format!("it has transactions that {source} lacks: {errant}"));
     }
+    let withheld = theirs.withheld_from(facts);
+    if !withheld.is_empty() {
+        let refusal =
+            || Next::Impossible(format!("it lacks {withheld}, which {source} has not logged"));
+        return read_on(order, facts, run).unwrap_or_else(refusal);
+    }
     let is_flagged = |facts: &ServerFacts| {
         facts.semi_sync.as_ref().is_none_or(|semi_sync| semi_sync.replica_enabled == acker)
     };
@@ -774,6 +783,18 @@ fn follow(
                 (true, false, _) => Next::Settle,
             }
         }
+    }
+}
+
+/// Towards having more of its present source's log; `None`: no more will come. Only upkeep knows that this source is
+/// fit to be read from.
+fn read_on(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Option<Next> {
+    let replica = facts.replica.as_ref()?;
+    let may_start = order.is_chore && run.last != Some(SqlAction::StartReplica);
+    match (&replica.receiver, &replica.applier) {
+        (_, Applier::On) if replica.is_untold => Some(Next::Wait),
+        (Receiver::On | Receiver::Connecting, Applier::On) => order.is_chore.then_some(Next::Wait),
+        (_, _) => may_start.then_some(Next::Act(SqlAction::StartReplica)),
     }
 }
 

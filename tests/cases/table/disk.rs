@@ -73,7 +73,8 @@ pub fn candidate_that_is_behind_gets_it_all_with_the_servers_default_settings(ki
     let unset =
         ["relay_log", "relay_log_recovery", "master_info_repository", "relay_log_info_repository"];
     let mut spec = LabSpec { unset: unset.map(Into::into).into(), ..LabSpec::default() };
-    spec.my_cnf.extend((!kind.has_gtids()).then(|| "log_slave_updates=OFF".into()));
+    let needs_to_log = kind.hands_on() && kind.0 != Product::MariaDb;
+    spec.my_cnf.extend((!needs_to_log).then(|| "log_slave_updates=OFF".into()));
     candidate_is_behind(kind, spec, None);
 }
 

@@ -59,7 +59,7 @@ pub fn purged_relay_logs_leave_nobody_behind_unless_an_operator_says_so(kind: Ki
     }
     let before = state(&db1);
     db1.power_off().unwrap();
-    if kind.has_gtids() {
+    if kind.hands_on() {
         return ends_with(&group, &before, &[&db3, &db2]);
     }
     stand::wait("the refusal", || report(&group, "app1-1").contains("db2 would be left behind"));

@@ -46,6 +46,11 @@ impl Kind {
         self.1 == By::Gtid || self.0 == Product::MariaDb
     }
 
+    /// Replicas get from a new primary what it had replicated. MariaDB by place is as it comes, and logs none of that.
+    pub fn hands_on(self) -> bool {
+        self.1 == By::Gtid
+    }
+
     /// db1 takes writes, and waits for nobody.
     pub fn lab(self, mut spec: LabSpec) -> Lab {
         match self {
@@ -63,6 +68,7 @@ impl Kind {
                 mysql5::up_replicated(five, spec).unwrap()
             }
             Kind(Product::MariaDb, by) => {
+                spec.my_cnf.extend((!self.hands_on()).then(|| "log_slave_updates=OFF".into()));
                 let lab = mariadb::up_replicated(spec).unwrap();
                 let by_place = "STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID = no, \
                                 MASTER_HEARTBEAT_PERIOD = 0.5; START SLAVE";
@@ -98,10 +104,7 @@ impl Kind {
     /// Starts a replica anew with one more setting.
     pub fn restart_with(self, replica: &Host, line: &str) {
         self.say(replica, "STOP REPLICA");
-        replica.kill_mysqld().unwrap();
-        let file = replica.srv().join("my.cnf");
-        fs::write(&file, format!("{}{line}\n", fs::read_to_string(&file).unwrap())).unwrap();
-        replica.start_mysqld().unwrap();
+        stand::restart_with(replica, line);
         self.say(replica, "START REPLICA");
     }
 }

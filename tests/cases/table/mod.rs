@@ -7,6 +7,7 @@ mod disk;
 mod host;
 mod kind;
 mod node;
+mod rules;
 
 use conclave_lab::mysql5::Five;
 use kind::{By, Kind, Product};
@@ -35,6 +36,9 @@ macro_rules! column {
             host::without_the_disk_the_candidate_gets_what_it_lacks_from_relay_logs,
             host::without_the_disk_a_replica_that_lacks_a_million_rows_comes_along,
             host::purged_relay_logs_leave_nobody_behind_unless_an_operator_says_so,
+            rules::pair_of_primaries_is_failed_over_with_its_tail,
+            rules::replica_that_is_down_stops_the_failover_if_policy_says_so_until_it_is_drained,
+            rules::primary_that_dies_right_after_two_switchovers_leaves_nothing_behind,
             node::replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary,
             node::relay_logs_that_are_applied_are_purged_and_replication_goes_on,
         ]);

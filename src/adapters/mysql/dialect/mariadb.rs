@@ -163,6 +163,12 @@ pub(super) fn link(sets: &[Vec<Row>]) -> Result<Link, Odd> {
     Ok(Link { channel: row.text("Connection_name")?, heartbeat })
 }
 
+/// A former primary's own transactions are in its binary log only: it goes on from where it is, and not
+/// from where it once was as a replica.
+const FROM_HERE: &str = "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos";
+
+const BY_GTID: &str = "MASTER_USE_GTID = slave_pos";
+
 pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String> {
     let on = |on: &bool| if *on { "ON" } else { "OFF" };
     let named = |verb: &str, rest: &str| format!("{verb}{}{rest}", connection(&terms.link.channel));
@@ -170,17 +176,11 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         return Some(verb);
     }
     match action {
-        // A former primary's own transactions are in its binary log only: from where it is, and not
-        // from where it once was as a replica.
         SqlAction::ChangeSource { host, port, account, options, at: _ } => {
             let options = options.as_ref();
-            let by_gtid = "MASTER_USE_GTID = slave_pos";
-            let clauses = classic::change((host, *port, account), by_gtid, options, terms);
+            let clauses = classic::change((host, *port, account), BY_GTID, options, terms);
             let channel = connection(channel_of(options, terms.link));
-            Some(format!(
-                "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos; CHANGE MASTER{channel} TO {}",
-                clauses.join(", ")
-            ))
+            Some(format!("{FROM_HERE}; CHANGE MASTER{channel} TO {}", clauses.join(", ")))
         }
         SqlAction::SetSemiSyncReplica { on: wanted } => {
             Some(format!("SET GLOBAL rpl_semi_sync_slave_enabled = {}", on(wanted)))
@@ -188,7 +188,9 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         SqlAction::SetSemiSyncSource { on: false, acks: _ } => {
             Some("SET GLOBAL rpl_semi_sync_master_enabled = OFF".into())
         }
-        SqlAction::ApplyRescued { relay_log } => Some(apply_rescued(relay_log)),
+        SqlAction::ApplyRescued { relay_log } => {
+            Some(by_gtid(terms.link) + &apply_rescued(relay_log))
+        }
         SqlAction::DropRescued => {
             let named = connection(RESCUE_CHANNEL);
             Some(format!("STOP SLAVE{named}; RESET SLAVE{named} ALL"))
@@ -236,6 +238,18 @@ fn apply_rescued(relay_log: &str) -> String {
          RELAY_LOG_FILE = {}, RELAY_LOG_POS = 4; START SLAVE{named} SQL_THREAD",
         quote(&format!("{base}-{RESCUE_CHANNEL}.000001"))
     )
+}
+
+/// A link by file and position knows nothing of what is executed beside it, and would bring that again if the
+/// attempt were undone. Both its threads stand still; empty if there is none.
+fn by_gtid(link: &Link) -> String {
+    let change = |heartbeat| {
+        format!(
+            "{FROM_HERE}; CHANGE MASTER{} TO {BY_GTID}, MASTER_HEARTBEAT_PERIOD = {heartbeat}; ",
+            connection(&link.channel)
+        )
+    };
+    link.heartbeat.as_ref().map(change).unwrap_or_default()
 }
 
 /// Connections are named where MySQL has channels, in front of what is said of them.

@@ -169,7 +169,9 @@ impl Case<'_> {
                 && step.obstacle().is_some_and(Obstacle::is_its_own)
                 && self.may_be_read_again(rescue)
         } else {
-            election.target.is_of_places() && is_tried_out(step) && failures(&step.target) == 1
+            (election.target.is_of_places() || election.levels_all)
+                && is_tried_out(step)
+                && failures(&step.target) == 1
         };
         let is_other = |it: &Ranked| it.server != election.candidate && it.against.is_empty();
         is_worth_it && self.is_followed() && election.ranking.iter().any(is_other)

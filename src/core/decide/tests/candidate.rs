@@ -58,6 +58,7 @@ fn whole_field_of_two_equal_servers_is_ranked_in_the_operators_order() {
         target: run(1, 9),
         errant: BTreeMap::new(),
         partial: BTreeSet::new(),
+        levels_all: false,
     };
     assert_eq!(field, expected);
 }
@@ -354,4 +355,18 @@ fn replica_that_keeps_out_of_its_log_what_another_logs_is_not_promoted() {
     };
     assert_eq!(field(&[2]), (Some(name(3)), [name(2)].into()));
     assert_eq!(field(&[2, 3]), (Some(name(2)), BTreeSet::new()), "meant so");
+}
+
+#[test]
+fn replica_whose_filters_may_differ_is_promoted_after_the_others_of_its_rule() {
+    let mut group = Group::adopted();
+    group.cluster_mut().definition.policy.filters_may_differ = true;
+    let filter = |server: u64, facts: &mut ServerFacts| {
+        if server == 2 {
+            link(facts).filters = "Replicate_Ignore_DB: toys".into();
+        }
+    };
+    assert_eq!(field_with(&group, None, filter).0, clean(&["db3", "db2"]));
+    group.cluster_mut().definition.servers[1].promotion = PromotionRule::Prefer;
+    assert_eq!(field_with(&group, None, filter).0, clean(&["db2", "db3"]));
 }

@@ -8,8 +8,8 @@ use crate::{
     },
     fixture::*,
     model::{
-        Answer, ClusterDefinition, Epoch, Hearing, ManagerId, Micros, Millis, Mode, PromotionRule,
-        Refusal,
+        Answer, Applier, ClusterDefinition, Epoch, Hearing, ManagerId, Micros, Millis, Mode,
+        PromotionRule, Refusal,
     },
     state::{Command, Standing},
 };
@@ -489,4 +489,23 @@ fn candidate_that_nobody_began_to_open_is_superseded_without_anybody_vouching_fo
     let open = group.steps("open_for_writes")[0];
     group.begin(open);
     assert_eq!(refusals(&group), ["gate.no_coverage", "gate.too_few_ackers"]);
+}
+
+#[test]
+fn replica_that_is_down_or_broken_is_in_the_way_only_if_all_are_needed_and_it_is_not_excused() {
+    let mut facts = replica_facts(3, 1, run(1, 9));
+    link(&mut facts).applier = Applier::Broken { code: 1062, text: "duplicate".into() };
+    for state in [Ok(facts), Err("connection refused".to_owned())] {
+        let codes = |needs_all: bool, may_be_left: bool| {
+            let mut group = group_in(Mode::BestEffort);
+            let definition = &mut group.cluster_mut().definition;
+            definition.policy.needs_all_replicas = needs_all;
+            definition.servers[2].may_be_left_behind = may_be_left;
+            let mut view = bereft_view(&group);
+            seen(&mut view).observations.get_mut(&name(3)).expect("a look").seen = state.clone();
+            all(&view).iter().map(Refusal::code).collect::<Vec<_>>()
+        };
+        assert_eq!(codes(true, false), ["gate.replica_needed"]);
+        assert_eq!([codes(false, false), codes(true, true)], [[""; 0]; 2]);
+    }
 }

@@ -4,6 +4,7 @@ mod ackers;
 mod candidate;
 mod classify;
 mod fence;
+mod forgetful;
 mod gate;
 mod handover;
 mod harden;

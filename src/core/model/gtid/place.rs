@@ -34,7 +34,7 @@ pub struct Joint {
     pub is_exact: bool,
 }
 
-/// What is agreed about the binary logs of a cluster's servers, for those without GTIDs.
+/// What is agreed about the binary logs of a cluster's servers, for those that do not tell all they have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Logs {
     /// Where the logs of its primaries meet.
@@ -44,6 +44,8 @@ pub struct Logs {
     /// How far each server's own log went, by identity: one that was made anew numbers its files anew, and the
     /// same places would mean something else.
     pub ends: BTreeMap<String, LogPoint>,
+    /// Of MariaDB: what the primary had when it took over.
+    pub history: GtidSet,
 }
 
 impl GtidSet {

@@ -1,0 +1,143 @@
+//! Servers of MariaDB that do not log what they replicate. db3 was the primary up to number 10, and db1 is since.
+
+use super::{bereft_view, parts, seen};
+use crate::{
+    decide::{Move, View, forgetful, progress},
+    fixture::*,
+    model::{
+        ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, Mode, PromotionRule, ServerFacts,
+        StepEvidence, StepOutcome, Term, gtid::server_identity,
+    },
+    state::{Command, GroupState, Reply},
+};
+
+fn gtids(text: &str) -> GtidSet {
+    text.parse().expect("a set")
+}
+
+fn server(number: u32, has: &str) -> ServerFacts {
+    let facts = of_mariadb(replica_facts(number.into(), 1, gtids(has)));
+    ServerFacts { uuid: server_identity(number), log_replica_updates: false, ..facts }
+}
+
+fn sight(group: &Group, have: [&str; 2]) -> View {
+    let mut view = bereft_view(group);
+    for (number, has) in [2, 3].into_iter().zip(have) {
+        seen(&mut view)
+            .observations
+            .insert(name(number.into()), look(number.into(), server(number, has)));
+    }
+    view
+}
+
+fn next(group: &Group, have: [&str; 2]) -> Move {
+    let view = sight(group, have);
+    let (cluster, seen) = parts(&view);
+    progress::next(&view, cluster, seen, group.attempt(), Term(TERM)).remove(0)
+}
+
+/// db1 is fenced, and db2 and db3 are stopped with that.
+fn frozen(have: [&str; 2]) -> Group {
+    let mut group = Group::with(ClusterDefinition { mode: Mode::Fenced, ..definition(3) });
+    group.state.format = GroupState::FORMAT;
+    let cluster = group.cluster_mut();
+    cluster.regimes[0].base = gtids("0-3-10");
+    for (member, number) in cluster.members.values_mut().zip(1..) {
+        member.uuid = Some(server_identity(number));
+    }
+    group.open();
+    group.meet("fence", &GtidSet::empty());
+    for (step, has) in group.steps("stop_receiver").into_iter().zip(have) {
+        assert_eq!([group.begin(step), group.end(step, met(&gtids(has)))], [Reply::Ok, Reply::Ok]);
+    }
+    group
+}
+
+/// The log of db1 holds that; `None`: it cannot be read.
+fn read(group: &mut Group, holds: Option<&str>) {
+    let found = |holds| {
+        let piece = LogPiece {
+            path: "/data/binlog.000003".into(),
+            from: 400,
+            to: 900,
+            gtids: gtids(holds),
+        };
+        let log = DiskLog { only_here: gtids(holds), pieces: vec![piece], ..DiskLog::default() };
+        vec![StepOutcome::Done { evidence: StepEvidence::Log { log } }]
+    };
+    let step = group.steps("read_log")[0];
+    for outcome in holds.map_or_else(|| vec![StepOutcome::failed("no answer".to_owned()); 3], found)
+    {
+        assert_eq!([group.begin(step), group.end(step, outcome)], [Reply::Ok, Reply::Ok]);
+    }
+}
+
+/// The election, and what is done before the promotion.
+fn elected(group: &Group, have: [&str; 2]) -> (Election, Vec<String>) {
+    let command = match next(group, have) {
+        Move::Propose { command } => *command,
+        Move::ProposeInTurn { mut commands } => commands.remove(0),
+        other => panic!("wanted a proposal, found {other:?}"),
+    };
+    let Command::Elect { election, steps, .. } = command else { panic!("found {command:?}") };
+    (*election, steps.iter().map(|it| format!("{} {}", it.goal.code(), it.target)).collect())
+}
+
+/// db2 has nothing of db1's.
+const UNEVEN: [&str; 2] = ["0-3-10", "0-1-20,0-3-10"];
+
+#[test]
+fn disk_is_read_for_the_replica_that_has_least_and_gives_the_candidate_what_that_lacks() {
+    let mut group = frozen(UNEVEN);
+    let Move::Run { order } = next(&group, UNEVEN) else { panic!("wanted the log to be read") };
+    assert_eq!(order.known.gtids, gtids("0-3-10"));
+    read(&mut group, Some("0-1:11-30"));
+    let plan = |group: &Group| {
+        let (election, steps) = elected(group, UNEVEN);
+        let rescue = &election.rescues[0];
+        (steps.join(", "), rescue.gtids.to_string(), rescue.is_needed, election.levels_all)
+    };
+    assert_eq!(plan(&group), ("rescue db3".into(), "0-1:21-30".into(), false, true));
+    group.cluster_mut().definition.servers[1].promotion = PromotionRule::Prefer;
+    assert_eq!(plan(&group), ("rescue db2".into(), "0-1:11-30".into(), true, true));
+}
+
+#[test]
+fn replica_gets_from_a_disk_neither_a_gap_nor_more_than_the_new_primary_has() {
+    let mut group = frozen(UNEVEN);
+    read(&mut group, Some("0-1:15-30"));
+    let counted =
+        |lacks| Some(forgetful::on_a_disk(group.attempt(), gtids(lacks))?.pieces.remove(0).gtids);
+    assert_eq!(counted("0-1:11-30"), None);
+    assert_eq!(counted("0-1:15-30"), Some(gtids("0-1:15-30")));
+    assert_eq!(counted("0-1:15-25"), Some(GtidSet::empty()), "to be gone through");
+}
+
+#[test]
+fn without_the_disk_a_replica_is_brought_level_before_the_promotion_unless_somebody_wrote_to_it() {
+    let steps = |have| {
+        let mut group = frozen(have);
+        read(&mut group, None);
+        elected(&group, have).1
+    };
+    assert_eq!(steps(UNEVEN), ["catch_up db2"]);
+    assert_eq!(steps(["0-2-11,0-3-10", UNEVEN[1]]), [""; 0]);
+}
+
+#[test]
+fn what_it_has_forgotten_is_known_from_the_record_and_nothing_that_it_lacks() {
+    let logs = frozen(UNEVEN).cluster().logs();
+    let joined = |has| {
+        let mut facts = server(2, has);
+        facts.join(&logs);
+        facts.executed.to_string()
+    };
+    assert_eq!(["0-1-20", "0-3-7", "1-1-20"].map(joined), ["0-1-20,0-3-10", "0-3-7", "1-1-20"]);
+}
+
+#[test]
+fn it_is_followed_from_where_it_took_over_and_from_nowhere_before() {
+    let primary = server(1, "0-1-20,0-3-10");
+    let withheld = |has| primary.withheld_from(&server(2, has)).to_string();
+    assert_eq!(["0-3-7", "0-3-10", "0-1-12"].map(withheld), ["0-3:8-10", "", ""]);
+}
