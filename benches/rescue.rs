@@ -1,6 +1,6 @@
 //! How much has to be read to find a position or a transaction in a large set of logs?
 //!
-//! `cargo bench --bench rescue -- [--mb N] [--dir DIR] [--json FILE]` makes N MB (2048 by default) of
+//! `cargo bench --bench rescue -- [--mb N] [--dir DIR] [--json FILE]` makes N MB (10240 by default) of
 //! relay logs and of binary logs out of a template, one transaction of a real MySQL 9.7 over and
 //! over with the positions, GTIDs and checksums that a server would give it. Then it looks for a
 //! position and for the last transactions as a rescue does, and prints time, bytes read, their share
@@ -37,7 +37,7 @@ const UUID: &str = "191d36cf-ec89-11f1-9dc8-9b7576f157df";
 #[derive(Debug, Parser)]
 struct Args {
     /// Megabytes of each of both sets
-    #[arg(long, default_value_t = 2048)]
+    #[arg(long, default_value_t = 10240)]
     mb: u64,
     /// Where the files are made
     #[arg(long, default_value = "/var/tmp")]

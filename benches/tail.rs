@@ -55,7 +55,7 @@ fn main() -> anyhow::Result<()> {
         "benchmark": "rescue of a tail that only a dead primary has",
         "transactions": args.transactions,
         "bytes_of_each": args.bytes,
-    "installed_on_hosts": !args.bare,
+        "installed_on_hosts": !args.bare,
         "mysqlbinlog_to_mysql_s": by_hand,
         "conclave": ours,
     });
@@ -78,7 +78,9 @@ fn lab(managers: usize) -> anyhow::Result<Lab> {
         "innodb_redo_log_capacity=1G",
     ];
     let my_cnf = my_cnf.map(str::to_owned).to_vec();
-    Ok(Lab::up_replicated(LabSpec { managers, my_cnf, ..LabSpec::default() })?)
+    // As servers come: each part is read once before it is executed.
+    let relay_log_recovery = false;
+    Ok(Lab::up_replicated(LabSpec { managers, my_cnf, relay_log_recovery, ..LabSpec::default() })?)
 }
 
 /// Makes the tail, in four sessions, and kills its server.

@@ -261,11 +261,15 @@ fn missed(attempt: &Attempt) -> Vec<String> {
     let failed = rescues.filter_map(|rescue| {
         let step = attempt.rescue_of(rescue).filter(|step| step.has_failed())?;
         let why = step.outcome().and_then(StepOutcome::why).unwrap_or_default();
+        let executed = attempt.taken_over().unwrap_or_default();
+        let left = Some(rescue.gtids.minus(&executed)).filter(|left| !left.is_empty())?;
+        let amount = match left.ends() {
+            Some((from, to)) => rescue.clone().between(&from, &to).amount(),
+            None => format!("{} transaction(s)", left.count()),
+        };
         Some(format!(
-            "{} of {} are still on its disk and not on the new primary: {}; {why}",
-            rescue.amount(),
-            rescue.from,
-            rescue.gtids
+            "{amount} of {} are still on its disk and not on the new primary: {left}; {why}",
+            rescue.from
         ))
     });
     failed.collect()

@@ -73,11 +73,19 @@ fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once
             "wanted a binary log, which begins with fe 62 69 6e",
         ),
     ];
+    let replicas = || {
+        let of = |host: &Host| {
+            (data::state(host), host.sql("SHOW REPLICA STATUS").unwrap()[0][1].clone())
+        };
+        lab.servers()[1..].iter().map(of).collect::<Vec<_>>()
+    };
+    let untouched = replicas();
     let mut undo = "true".to_owned();
     for (damage, mend, said) in damages {
         paused(&group, || shell(&db1, &format!("{undo}; {damage}")));
         wait_said(&group, said);
         assert_eq!(stand::reached_writable(&lab), [""; 0]);
+        assert_eq!(replicas(), untouched);
         undo = mend;
     }
     let file = group.write_cluster("", &[]).unwrap();

@@ -10,20 +10,26 @@ pub fn insert(host: &Host, ids: std::ops::Range<u32>) {
     host.sql_within(SOON, &ids.map(row).collect::<String>()).unwrap();
 }
 
-/// Rows that only db1 has, across a rotation of its log: many small transactions, one with a megabyte
-/// of bytes that are no text, a change of the schema, and a word that tools stumble over.
+/// [`varied`] rows that only db1 has.
 pub fn tail(lab: &Lab) -> Host {
     for replica in ["db2", "db3"] {
         lab.split("db1", replica).unwrap();
     }
     let db1 = lab.host("db1").unwrap();
+    varied(&db1);
+    db1
+}
+
+/// Rows across a rotation of the log: many small transactions, compressed and not, with and without checksums, one with
+/// a megabyte of bytes that are no text, a change of the schema, and a word that tools stumble over.
+pub fn varied(db1: &Host) {
     let rows = |from: u32, many: u32| {
         let row = |n: u32| format!("INSERT INTO app.w (id, v) VALUES ({n}, 'tail'); ");
         (from..from + many).map(row).collect::<String>()
     };
-    // Servers that do not know it refuse it, and have these rows all the same.
-    let compressed = "SET SESSION binlog_transaction_compression = ON; ".to_owned() + &rows(1, 100);
-    db1.sql_within(SOON, &compressed).or_else(|_| db1.sql_within(SOON, &rows(1, 100))).unwrap();
+    let compressed = "SET SESSION binlog_transaction_compression = ON; ";
+    let can = !db1.sql("SHOW VARIABLES LIKE 'binlog_transaction_compression'").unwrap().is_empty();
+    db1.sql_within(SOON, &(if can { compressed } else { "" }.to_owned() + &rows(1, 100))).unwrap();
     db1.sql_within(SOON, &rows(101, 200)).unwrap();
     let odd = "INSERT INTO app.w (id, v) VALUES (9001, 'ROLLBACK'); FLUSH BINARY LOGS; \
                CREATE TABLE app.late (id INT PRIMARY KEY, b LONGBLOB); \
@@ -31,7 +37,6 @@ pub fn tail(lab: &Lab) -> Host {
     db1.sql_within(SOON, odd).unwrap();
     let other = "SET GLOBAL binlog_checksum = NONE; SET SESSION binlog_format = STATEMENT; ";
     db1.sql_within(SOON, &(other.to_owned() + &rows(1001, 300))).unwrap();
-    db1
 }
 
 /// A million rows, in a hundred transactions and some.

@@ -219,6 +219,11 @@ fn each_mistake_is_named_and_changes_nothing() {
     fs::write(&file, &conf).unwrap();
 
     let [db1, db3] = ["db1", "db3"].map(|name| desk.server(name));
+    let shell = |line| assert!(db1.run("sh", &["-c", line], &[]).unwrap().status.success());
+    shell("mv /srv/data/binlog.index /srv/away");
+    let (_, said) = desk.run(check, &[]);
+    assert!(said.contains("no index file"), "a log that could not be rescued is told of: {said}");
+    shell("mv /srv/away /srv/data/binlog.index");
     let refused = |words: &[&str]| {
         for line in [manager, &unasked] {
             desk.expect(

@@ -34,7 +34,7 @@ pub fn write_and_settle(lab: &Lab, primary: &str) {
 }
 
 /// What a replica's link is like, but for its source: TLS, public key, connect retry, heartbeats.
-fn link(replica: &Host) -> Vec<String> {
+pub fn link(replica: &Host) -> Vec<String> {
     let sql = "SELECT SSL_ALLOWED, SSL_CA_FILE, SSL_VERIFY_SERVER_CERTIFICATE, GET_PUBLIC_KEY, \
                CONNECTION_RETRY_INTERVAL, HEARTBEAT_INTERVAL \
                FROM performance_schema.replication_connection_configuration";

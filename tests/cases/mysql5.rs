@@ -47,7 +47,7 @@ fn server_of_five_six_is_handed_over_and_back_under_writes_of_a_privileged_accou
 }
 
 /// What a replica's link is like, but for its source. Its period of heartbeats is in a table only.
-fn link_of_seven(replica: &Host) -> Vec<String> {
+pub fn link_of_seven(replica: &Host) -> Vec<String> {
     let sql = "SELECT SSL_ALLOWED, SSL_CA_FILE, SSL_VERIFY_SERVER_CERTIFICATE, \
                CONNECTION_RETRY_INTERVAL, HEARTBEAT_INTERVAL \
                FROM performance_schema.replication_connection_configuration";

@@ -117,28 +117,28 @@ fn master_without_gtids_that_was_dead_before_the_command_is_replaced_and_its_las
     assert_eq!([count(&db2), count(&db3)], ["100", "100"], "{said}");
 }
 
-/// db2 is a `candidate_master` without a binary log, and db4 follows db3.
+/// db2 is a `candidate_master` without a binary log, and db3 follows db4.
 #[test]
 fn slave_without_a_log_is_passed_over_and_a_slave_of_a_slave_is_left_where_it_is() {
     let lab = lab_with(LabSpec { servers: 4, ..LabSpec::default() });
     let [db1, db2, db3, db4] = ["db1", "db2", "db3", "db4"].map(|name| lab.host(name).unwrap());
-    follow(&db4, &db3);
+    follow(&db3, &db4);
     stand::restart_with(&db2, "skip_log_bin\nlog_replica_updates=OFF");
     follow(&db2, &db1);
     let file = names::conf(&lab, "multi_tier_slave=1\n");
     let text = std::fs::read_to_string(&file).unwrap();
     std::fs::write(&file, text.replace("[server2]", "[server2]\ncandidate_master=1")).unwrap();
     insert(&db1, 0..50);
-    stand::wait("the replicas to be level", || [&db2, &db4].map(count) == ["50"; 2]);
-    ["db2", "db3"].iter().for_each(|replica| lab.split("db1", replica).unwrap());
+    stand::wait("the replicas to be level", || [&db2, &db3].map(count) == ["50"; 2]);
+    ["db2", "db4"].iter().for_each(|replica| lab.split("db1", replica).unwrap());
     insert(&db1, 50..100);
     db1.kill_mysqld().unwrap();
     replace_dead(&lab, &file, &db1);
-    assert_eq!(stand::reached_writable(&lab), ["db3"]);
-    insert(&db3, 100..150);
-    assert_eq!(count(&db3), "150");
+    assert_eq!(stand::reached_writable(&lab), ["db4"]);
+    insert(&db4, 100..150);
+    assert_eq!(count(&db4), "150");
     stand::wait("the servers to be equal", || {
-        [&db2, &db4].iter().all(|it| state(it) == state(&db3))
+        [&db2, &db3].iter().all(|it| state(it) == state(&db4))
     });
 }
 

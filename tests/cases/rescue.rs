@@ -1,7 +1,7 @@
 //! What only the dead primary's binary log holds is fetched over SSH and executed by its successor. What is
 //! played on every kind of server is in [`super::table`].
 
-use conclave_lab::{Group, GroupSpec, Host, Lab, LabSpec, REPL_PASSWORD, repl_user};
+use conclave_lab::{Group, GroupSpec, Lab, LabSpec, REPL_PASSWORD, repl_user};
 use serde_json::Value;
 
 use super::{
@@ -15,10 +15,6 @@ pub fn asynchronous<'a>(lab: &'a Lab, mode: &str, policy: &[&str]) -> Group<'a> 
     stand::group_in(lab, mode, policy)
 }
 
-fn value(host: &Host, sql: &str) -> String {
-    host.sql_value(sql).unwrap_or_else(|error| error.to_string())
-}
-
 fn report(group: &Group<'_>) -> String {
     group.expect("m1", &["report", "app1"]).expect("the report")
 }
@@ -28,6 +24,7 @@ fn limit_of_the_loss_refuses_a_failover_whose_rescue_fails() {
     let lab = stand::lab();
     let group = asynchronous(&lab, "fenced", &["max_loss_transactions = 10"]);
     let db1 = tail(&lab);
+    let before = state(&db1);
     // What makes the rescue impossible: the replicas' relay logs cannot be written beside.
     for replica in ["db2", "db3"] {
         let dir = lab.host(replica).unwrap().srv().join("data/relay-conclave_rescue.index");
@@ -44,7 +41,24 @@ fn limit_of_the_loss_refuses_a_failover_whose_rescue_fails() {
         std::fs::remove_dir(dir).unwrap();
     }
     let primary = stand::new_primary(&group, "db1");
-    assert_eq!(value(&lab.host(&primary).unwrap(), "SELECT COUNT(*) FROM app.w"), "601");
+    assert_eq!(state(&lab.host(&primary).unwrap()), before);
+}
+
+/// The host of db2 reads back a byte more than it was sent.
+#[test]
+fn copy_that_is_damaged_on_the_candidates_disk_is_not_executed() {
+    let lab = stand::lab();
+    let group = asynchronous(&lab, "fenced", &["retry_pause_ms = 500"]);
+    let spoil = "cp /usr/bin/cksum /srv/cksum; printf '#!/bin/sh\\n{ cat; echo; } | /srv/cksum\\n' >/srv/wrong; \
+                 chmod +x /srv/wrong; mount --bind /srv/wrong /usr/bin/cksum";
+    assert!(lab.host("db2").unwrap().run("sh", &["-ec", spoil], &[]).unwrap().status.success());
+    let db1 = tail(&lab);
+    let before = state(&db1);
+    db1.kill_mysqld().unwrap();
+    assert_eq!(stand::new_primary(&group, "db1"), "db3");
+    assert_eq!(state(&lab.host("db3").unwrap()), before);
+    let said = group.expect("m1", &["report", "app1-1", "-o", "json"]).unwrap();
+    assert!(said.contains("it is damaged on the disk"), "{said}");
 }
 
 /// `mysqlbinlog` on a host of its own has followed the primary's log, whose host is lost with all its disks.

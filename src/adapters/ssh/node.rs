@@ -28,6 +28,24 @@ impl Shared {
         if question.bytes() <= Rescue::PART {
             return None;
         }
+        let server = &place.server.name;
+        let log = self.hear_node(place, question, patience, told).await;
+        match log {
+            Some(_) => tracing::info!("the log of {server} was gone through on its host"),
+            None => tracing::info!(
+                "the log of {server} is read from here: conclave node read-tail gave no answer there"
+            ),
+        }
+        log
+    }
+
+    async fn hear_node(
+        &self,
+        place: &Place,
+        question: &Question,
+        patience: Micros,
+        told: &(dyn Fn(u64) + Send + Sync),
+    ) -> Option<DiskLog> {
         let script = format!(
             "PATH=/usr/local/sbin:/usr/local/bin:$PATH; exec conclave node read-tail --protocol {PROTOCOL}"
         );
@@ -42,10 +60,7 @@ impl Shared {
         while let Ok(Ok(Some(line))) = timeout(seconds(patience), lines.next_line()).await {
             match serde_json::from_str(&line).ok()? {
                 Said::Read(bytes) => told(bytes),
-                Said::Found(log) => {
-                    tracing::info!("the log of {} was gone through on its host", place.server.name);
-                    return Some(log);
-                }
+                Said::Found(log) => return Some(log),
             }
         }
         None

@@ -270,7 +270,8 @@ pub(super) fn servers(faces: &Faces<'_>, journal: &Journal) {
 
 /// A sentence for whoever is told that there is no master.
 pub(super) fn no_master(site: &Site, look: &Look) -> Failure {
-    let pairs = site.application.servers.iter().zip(&look.made.definition.servers);
+    let members = look::members(&site.application, &look.made);
+    let pairs = members.servers.iter().zip(&look.made.definition.servers);
     let silent = pairs.filter_map(|(block, server)| {
         let why = look.silence(server.name.as_str())?;
         Some(format!("\nServer {block} is dead, but must be alive! {why}"))

@@ -13,7 +13,7 @@ use std::{
 
 use conclave_core::{
     decide::{ClusterView, View, upkeep, view::place},
-    model::{Actor, ClusterDefinition, ManagerId, Mode, Observation, ServerFacts},
+    model::{Actor, ClusterDefinition, ManagerId, Micros, Mode, Observation, ServerFacts},
     ports::{Clock, HookOrder, Mysql, Place},
     state::{Command, GroupState},
 };
@@ -106,7 +106,7 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
             }
         },
     );
-    let looks = join_all(looks).await;
+    let mut looks = join_all(looks).await;
     // A dead server is taken to keep its data where all others do: a fence looks before it acts.
     let mut dirs = looks.iter().filter(|(_, seen, _)| seen.is_ok()).map(|it| &it.2.data_dir);
     let usual = dirs.next().filter(|first| dirs.all(|dir| dir == *first)).cloned();
@@ -122,6 +122,8 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
         (block.clone(), found)
     });
     let mut made = mha::translate(application, &found.collect(), CHOICE);
+    let application = &members(application, &made);
+    looks.retain(|(block, _, _)| made.blocks.contains(block));
     if let Ok(here) = std::env::current_dir() {
         // Relative paths count from where the command was typed, as with MHA.
         made.scripts.iter_mut().for_each(|script| script.dir = Some(here.clone()));
@@ -135,10 +137,20 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
         let remote = remote.clone();
         async move {
             let trial = remote.try_login(&place, SystemClock.after(PATIENCE)).await;
-            (place.server.name, trial)
+            let disk = match trial.ended {
+                Ok(()) => Some(
+                    remote
+                        .inspect(&place, Micros(PATIENCE.as_secs() * 1_000_000))
+                        .await
+                        .map_err(|error| error.to_string()),
+                ),
+                Err(_) => None,
+            };
+            let name = place.server.name;
+            ((name.clone(), trial), disk.map(|found| (name, (SystemClock.now(), found))))
         }
     });
-    let logins: Vec<(_, Trial)> = join_all(tries).await;
+    let (logins, disks): (Vec<(_, Trial)>, Vec<_>) = join_all(tries).await.into_iter().unzip();
     let login = |trial: &Trial| trial.ended.clone().map_err(|error| error.to_string());
     let now = SystemClock.now();
     // All are of one round: that one server or host takes long to answer makes no other look old.
@@ -150,6 +162,7 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
     let seen = ClusterView {
         observations: looks.collect(),
         logins: logins.iter().map(|(name, trial)| (name.clone(), login(trial))).collect(),
+        disks: disks.into_iter().flatten().collect(),
         progress_at: now,
         ..ClusterView::default()
     };
@@ -195,6 +208,13 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
     Ok(Look { view, made, ssh, tried, entries, trouble, astray })
 }
 
+/// Without replicas of replicas: its servers are those of the definition, in their order.
+pub(super) fn members(application: &Application, made: &Translation) -> Application {
+    let mut members = application.clone();
+    members.servers.retain(|server| made.blocks.contains(&server.block));
+    members
+}
+
 /// A manager goes by the names that slaves know, where the file may give an address beside them: both have
 /// to lead to the same server.
 async fn astray(mysql: &MysqlPort, application: &Application, view: &View) -> Vec<String> {
@@ -219,7 +239,8 @@ fn wrong_way(block: &Server, wanted: &str, found: Result<String, String>) -> Opt
     };
     let Server { hostname, ip, .. } = block;
     Some(format!(
-        "{hostname} does not lead to ip={ip} from here: {why}. Slaves know that server by its name, and a          manager goes by the same one. Remedy: \"{ip} {hostname}\" in /etc/hosts"
+        "{hostname} does not lead to ip={ip} from here: {why}. Slaves know that server by its name, and a \
+         manager goes by the same one. Remedy: \"{ip} {hostname}\" in /etc/hosts"
     ))
 }
 
@@ -236,7 +257,8 @@ pub(super) async fn excuse(
     journal: &Journal,
     master: Option<&str>,
 ) -> Result<(Look, usize), Failure> {
-    let pairs = site.application.servers.iter().zip(&look.made.definition.servers);
+    let members = members(&site.application, &look.made);
+    let pairs = members.servers.iter().zip(&look.made.definition.servers);
     let is_dead = |name: &str| look.facts(name).is_none() && look.primary() != Some(name);
     let is_master =
         |block: &Server| master.is_some_and(|it| it == block.hostname || it == block.ip);

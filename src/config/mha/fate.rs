@@ -57,7 +57,9 @@ fn sentence(written: &Written) -> &'static str {
         "log_level" => "no effect: [log] level in manager.toml",
         "client_bindir" | "client_libdir" => "no effect: no client program is needed",
         "check_repl_delay" => "may_lag = true if it is 0; otherwise who lags goes last",
-        "check_repl_filter" => "policy filters_may_differ = true if it is 0",
+        "check_repl_filter" => {
+            "policy filters_may_differ = true if it is 0; no effect in mode quorum"
+        }
         "latest_priority" => "policy candidates_in_order = true if it is 0",
         "multi_tier_slave" => "if it is 1, a replica of a replica is no member and left alone",
         "use_gtid_auto_pos" => "no effect: GTIDs are used wherever the servers have them",

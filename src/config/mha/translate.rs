@@ -105,6 +105,8 @@ fn by_server<T>(variable: &str, each: &[(ServerName, T)], line: impl Fn(&T) -> S
 /// All that an application becomes.
 #[derive(Clone, Debug)]
 pub struct Translation {
+    /// The blocks that the servers of the definition come from, in their order.
+    pub blocks: Vec<String>,
     /// For all managers.
     pub definition: ClusterDefinition,
     /// One sentence for each parameter that was written, in its order: where, and what of it.
@@ -156,6 +158,7 @@ pub fn translate(
     maker.doubt(&definition);
     let (secrets, missing_passwords) = secrets(application, &definition);
     Translation {
+        blocks: application.servers.iter().map(|server| server.block.clone()).collect(),
         parameters: fate::tell(application),
         warnings: maker.warnings,
         hints: maker.hints,

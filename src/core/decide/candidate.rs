@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    places, requirement, rescue, switchover,
+    forgetful, places, requirement, rescue, switchover,
     view::{ClusterView, FRESH},
 };
 use crate::{
@@ -84,7 +84,8 @@ pub fn rank(
         };
         let mut against = reasons_against(cluster, server, facts, got, errant.get(&server.name));
         against.extend(places::is_short(cluster, &server.name, &target));
-        if !cluster.definition.policy.filters_may_differ {
+        against.extend(got.and_then(|got| forgetful::gap(cluster, got, &all)));
+        if !cluster.definition.lets_filters_differ() {
             against.extend(filtered);
         }
         partial.extend(is_partial(cluster, view, &server.name).then(|| server.name.clone()));

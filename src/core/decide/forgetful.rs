@@ -6,12 +6,13 @@
 //! reads on from a former primary that is back.
 
 use super::{
-    places, stage, upkeep,
+    places, rescue, stage, upkeep,
     view::{ClusterView, FRESH, View},
 };
 use crate::{
     model::{
-        Attempt, GtidSet, LogPoint, PromotionRule, Rescue, ServerFacts, ServerName, StepEvidence,
+        Attempt, GtidSet, LogPoint, PromotionRule, Rescue, ServerFacts, ServerName, Stage,
+        StepEvidence,
     },
     state::ClusterState,
 };
@@ -52,10 +53,16 @@ pub(super) fn least(
             && link(name).is_none_or(|link| link.delay_seconds == 0 && !link.applier.has_failed())
     });
     let sets = replicas.clone().filter_map(|name| executed(attempt, seen, name)).cloned();
-    let links = replicas.filter_map(link).filter(|link| Some(&link.source_uuid) == identity);
-    let oldest = links
-        .map(|link| &link.applied_to)
-        .reduce(|one, it| if one.is_beyond(it) { it } else { one });
+    // Of the same look as the set: its applier may have gone on since.
+    let place = |name| match attempt.frozen().remove(name) {
+        Some(StepEvidence::Server { applied, .. }) => {
+            applied.as_ref().map(|it| (&it.source, &it.to))
+        }
+        Some(_) | None => link(name).map(|it| (&it.source_uuid, &it.applied_to)),
+    };
+    let places = replicas.filter_map(place).filter(|(source, _)| Some(*source) == identity);
+    let oldest =
+        places.map(|(_, at)| at).reduce(|one, it| if one.is_beyond(it) { it } else { one });
     Some((sets.reduce(|all, set| all.common(&set))?, oldest.cloned()))
 }
 
@@ -82,8 +89,33 @@ pub(super) fn rescue_of_replica(
     on_a_disk(attempt, all.beyond(has)).filter(|_| has.is_subset(&all))
 }
 
-/// It has numbered transactions itself that are not in `target`: its numbers do not tell what it lacks.
-pub(super) fn has_own(
+/// What a forgetful primary had when it took over, and is not in `has`. Its own log does not tell that anything is
+/// missing before it.
+fn missed(cluster: &ClusterState, has: &GtidSet) -> GtidSet {
+    let promotion = cluster.regimes.last().and_then(|regime| cluster.attempt_of(regime.epoch));
+    match promotion.and_then(|it| it.stage.entry_nine()).is_some_and(|it| it.election.levels_all) {
+        true => cluster.logs().history.beyond(has),
+        false => GtidSet::empty(),
+    }
+}
+
+/// Why a server that `has` that is not promoted: there would be a gap in what it has, which neither those who have `all`
+/// nor a disk can fill.
+pub(super) fn gap(cluster: &ClusterState, has: &GtidSet, all: &GtidSet) -> Option<String> {
+    let logs = match &cluster.attempt {
+        // The one that supersedes it will read more disks.
+        Some(attempt) if attempt.stage != Stage::Freeze => return None,
+        attempt => attempt.as_ref().map(Attempt::logs).unwrap_or_default(),
+    };
+    let gap = missed(cluster, has).minus(&rescue::held(all, &logs));
+    (!gap.is_empty())
+        .then(|| format!("it was left behind before, and nobody who is reached has {gap}"))
+}
+
+/// Whether the promotion is to wait while a replica is brought to `target` by another one. Not if the dead primary's log
+/// is there to be had later; nor for one that was left behind before, or has numbered transactions itself, so that its
+/// numbers do not tell what it lacks.
+pub(super) fn needs_donor(
     cluster: &ClusterState,
     attempt: &Attempt,
     name: &ServerName,
@@ -91,7 +123,9 @@ pub(super) fn has_own(
 ) -> bool {
     let identity = cluster.members.get(name).and_then(|member| member.uuid.as_deref());
     let received = stage::received(attempt).remove(name).unwrap_or_default();
-    !received.of_origins(identity.as_slice()).is_subset(target)
+    !attempt.logs().contains_key(&attempt.old_primary)
+        && missed(cluster, &received).is_empty()
+        && received.of_origins(identity.as_slice()).is_subset(target)
 }
 
 /// Why a replica cannot be put behind the primary; `None`: it can, if need be once it has read on from its source.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    ackers, candidate, coverage, fence, lease, places, requirement, switchover, upkeep,
+    ackers, candidate, coverage, fence, lease, places, requirement, rescue, switchover, upkeep,
     verdict::{self, Verdict},
     view::{ClusterView, FRESH, View, Wish},
     vouch,
@@ -234,14 +234,16 @@ pub fn feasible(
     let wanted = wish.and_then(|wish| wish.wanted.as_ref());
     let field = candidate::rank(cluster, seen, view.now, &received, wanted);
     out.extend(choice(cluster, &reached, &field, wanted, |left| left));
-    out.extend(missing_replicas(cluster, seen));
+    out.extend(missing_replicas(view, cluster, seen));
     out
 }
 
 /// Replicas that policy wants to come along, and that cannot. What was begun is finished without them.
 /// **Source:** MHA, parameter `ignore_fail`.
-fn missing_replicas(cluster: &ClusterState, seen: &ClusterView) -> Vec<Refusal> {
-    if !cluster.definition.policy.needs_all_replicas || cluster.attempt.is_some() {
+fn missing_replicas(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Vec<Refusal> {
+    let is_begun =
+        cluster.attempt.is_some() || rescue::is_to_be_repeated(cluster, view.group.clock_ms);
+    if !cluster.definition.policy.needs_all_replicas || is_begun {
         return Vec::new();
     }
     let is_needed = |name| !cluster.is_set_apart(name) && places::must_come_along(cluster, name);

@@ -169,7 +169,7 @@ pub fn donor(
     // GTIDs mean the same in every log.
     let (on_disk, log) = match missing.is_of_places() {
         true => (piece(cluster, attempt, target), Some(source_of(attempt, server)?)),
-        false if forgetful::has_own(cluster, attempt, server, target) => return None,
+        false if !forgetful::needs_donor(cluster, attempt, server, target) => return None,
         false => (forgetful::on_a_disk(attempt, missing), None),
     };
     // In a switchover the old primary lives.

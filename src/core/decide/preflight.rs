@@ -32,7 +32,7 @@ pub fn list(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
         if cluster.primary() != Some(&server.name) {
             let omitted = candidate::omitted(cluster, seen, &server.name);
             let omitted = omitted.or_else(|| candidate::unlogged(cluster, seen, &server.name));
-            let omitted = omitted.filter(|_| !cluster.definition.policy.filters_may_differ);
+            let omitted = omitted.filter(|_| !cluster.definition.lets_filters_differ());
             out.extend(of_replica(server, facts, omitted, lag_s));
         }
         if let Some((id, other)) = ids.iter().find(|(id, _)| *id == facts.server_id) {

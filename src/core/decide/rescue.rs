@@ -116,6 +116,14 @@ pub fn is_repeated(why: &str) -> bool {
     [ELSEWHERE, WENT_DOWN, OTHER_DONOR].iter().any(|it| why.contains(it))
 }
 
+/// The last attempt was undone for that, a short while before this replicated time.
+pub fn is_to_be_repeated(cluster: &ClusterState, now_ms: u64) -> bool {
+    cluster.last_closed().is_some_and(|last| {
+        matches!(&last.outcome, Some(Outcome::Aborted { why, .. }) if is_repeated(why))
+            && now_ms.saturating_sub(last.opening.at_ms) <= RECENT_MS
+    })
+}
+
 /// The open attempt, and those that were undone in the last minutes before it.
 pub fn recent(cluster: &ClusterState) -> impl Iterator<Item = &Attempt> {
     cluster.attempt.iter().flat_map(|open| {
@@ -222,10 +230,18 @@ pub fn loss(attempt: &Attempt) -> String {
             let is_copy =
                 |name: &&ServerName| attempt.revokes.iter().all(|regime| regime.primary != **name);
             let copies: String = logs.filter(is_copy).map(|it| format!(" or {it}")).collect();
+            let received = stage::received(attempt).into_values();
+            let held =
+                held(&received.fold(GtidSet::empty(), |sum, set| sum.union(&set)), &attempt.logs());
+            let beyond = if held.is_empty() {
+                String::new()
+            } else {
+                format!("; that is all beyond {held}")
+            };
             let unknown = unknown(attempt).into_iter().map(|(server, why)| {
                 format!(
                     "what {server} committed and no stopped server{copies} received is lost or still \
-                     on its disk: {why}"
+                     on its disk: {why}{beyond}"
                 )
             });
             let left = left(attempt).map(|(server, left)| {

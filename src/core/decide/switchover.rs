@@ -123,7 +123,7 @@ pub fn refusals(
     let followed = candidate.filter(|_| !plan.leaves_old);
     out.extend(followed.and_then(|candidate| older(view, seen, primary, &candidate)));
     out.extend(busy(view, seen, primary, plan));
-    if cluster.definition.policy.filters_may_differ {
+    if cluster.definition.lets_filters_differ() {
         out.retain(|refusal| !matches!(refusal, Refusal::Filters { .. }));
     }
     out

@@ -268,7 +268,8 @@ pub struct Policy {
     #[serde(skip_serializing_if = "super::is_no")]
     pub candidates_in_order: bool,
     /// A replica that leaves out what others have may be promoted, after those of its rule that do not, and filters
-    /// stop no switchover (MHA: `check_repl_filter=0`). What it has left out is lost then.
+    /// stop no switchover (MHA: `check_repl_filter=0`). What it has left out is lost then, so mode `quorum`
+    /// does not heed it.
     #[serde(skip_serializing_if = "super::is_no")]
     pub filters_may_differ: bool,
     /// No failover begins while a replica is down or its applier broken, unless it is drained or
@@ -392,6 +393,11 @@ impl ClusterDefinition {
             || self.policy.filters_may_differ
             || self.policy.needs_all_replicas
             || self.servers.iter().any(|server| server.may_lag || server.may_be_left_behind)
+    }
+
+    /// Whether [`Policy::filters_may_differ`] is in force.
+    pub fn lets_filters_differ(&self) -> bool {
+        self.policy.filters_may_differ && self.mode != Mode::Quorum
     }
 
     /// Whether the managers use other accounts on some servers.

@@ -75,7 +75,11 @@ impl Attempt {
         let entry = self.stage.entry_nine()?;
         let detach = self.steps.iter().find(|step| step.goal == StepKind::Detach);
         Some(match detach.and_then(StepRecord::met) {
-            Some(StepEvidence::Server { executed, .. }) => entry.executed.union(executed),
+            Some(StepEvidence::Server { executed, applied, .. }) => {
+                let left = applied.as_ref().filter(|_| executed.is_of_places());
+                let left = left.and_then(|left| GtidSet::before(&left.source, &left.to));
+                entry.executed.union(executed).union(&left.unwrap_or_default())
+            }
             Some(_) | None => entry.executed.clone(),
         })
     }

@@ -355,7 +355,7 @@ fn what_a_donor_would_execute_only_later_is_taken_from_its_relay_logs() {
     let (term, took_us) = (Term(TERM), Micros(1));
     order.record.runs.push(StepRun { term, begun: 1, outcome, took_us, ended_at_us: None });
     assert_eq!(ask(&order, &idle, &donor(2, 10)), change_to_db3(None));
-    assert!(matches!(ask(&order, &idle, &filtered), Next::Impossible(_)));
+    assert_eq!(ask(&order, &idle, &filtered), carry, "there is no other way");
     assert_eq!(ask(&order, &idle, &BTreeMap::new()), Next::Wait);
 }
 

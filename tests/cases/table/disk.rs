@@ -20,6 +20,12 @@ fn leftovers(host: &Host) -> Vec<String> {
 pub fn replicas_that_are_level_follow_the_first_of_them(kind: Kind) {
     let lab = kind.lab(LabSpec::default());
     let (group, [db1, db2, db3]) = (group(&lab, "fenced", &[]), hosts(&lab));
+    if kind.0 == Product::MariaDb {
+        let acknowledge =
+            "STOP REPLICA; SET GLOBAL rpl_semi_sync_slave_enabled = ON; START REPLICA";
+        [&db2, &db3].into_iter().for_each(|replica| drop(kind.say(replica, acknowledge)));
+        db1.sql("SET GLOBAL rpl_semi_sync_master_enabled = ON").unwrap();
+    }
     insert(&db1, 0..50);
     level(&db2, &db1);
     level(&db3, &db1);
@@ -167,6 +173,10 @@ pub fn rescue_that_runs_into_a_row_of_all_replicas_keeps_the_file_and_names_the_
     // What came before that row is there, once, however often it was tried.
     assert_eq!(rows(&new, "w"), 401);
     says(&group, "app1", "are still on its disk and not on the new primary");
+    if kind.has_gtids() {
+        says(&group, "app1", " 201 transaction(s) of db1 are still on its disk");
+    }
+    assert_eq!(state(&db2), state(&db3));
     says(&group, "app1", "error 1062");
     let tool = if kind.0 == Product::MariaDb { "mariadb-binlog" } else { "mysqlbinlog" };
     let said = report(&group, "app1");

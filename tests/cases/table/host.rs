@@ -25,13 +25,16 @@ pub fn without_the_disk_the_candidate_gets_what_it_lacks_from_relay_logs(kind: K
     }
     let group = group(&lab, "best_effort", &[("db3", "promotion = \"never\"")]);
     db2_falls_behind(&lab);
-    insert(&db1, 50..300);
+    data::varied(&db1);
     level(&db3, &db1);
     let before = state(&db1);
-    data::tail(&lab).power_off().unwrap();
+    lab.split("db1", "db3").unwrap();
+    insert(&db1, 50..60);
+    db1.power_off().unwrap();
     ends_with(&group, &before, &[&db2, &db3]);
     says(&group, "app1", "it received from db3 what it lacked");
     says(&group, "app1", "is lost or still on its disk");
+    says(&group, "app1", "that is all beyond ");
 }
 
 pub fn without_the_disk_a_replica_that_lacks_a_million_rows_comes_along(kind: Kind) {

@@ -82,12 +82,21 @@ pub fn replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary(k
     let relay = ["--relay-dir", "/srv/data", "--current-relay-log", &relay_log];
     let find = [&["apply-diff-relay-logs", "--command", "find"][..], &relay, &behind].concat();
     assert!(must(&db2, &find).starts_with("the difference begins in relay."), "it is there");
-    let diff = db2.srv().join("diff");
-    let made = ["--diff-file-readtolatest", "/srv/diff"];
+    let test =
+        [&["apply_diff_relay_logs", "--command=test", "--client_bindir", &bindir][..], &relay];
+    assert!(must(&db2, &test.concat()).contains(&bindir), "its tools are found");
+    let ssh = format!(
+        "--ssh_options=-i {} -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null",
+        lab.ssh_key().display()
+    );
+    let made = ["--diff-file-readtolatest", "/srv/diff", "--scp_host", &db3.ip().to_string(), &ssh];
     let generate =
-        [&["apply_diff_relay_logs", "--command=generate"][..], &relay, &behind, &made].concat();
+        [&["apply_diff_relay_logs", "--command=generate_and_send"][..], &relay, &behind, &made]
+            .concat();
     assert!(must(&db2, &generate).starts_with("50 transactions"), "it is whole");
-    fs::copy(&diff, db3.srv().join("diff")).unwrap();
+    let text = b"DELIMITER ;\n# End of log file\nROLLBACK /* added by mysqlbinlog */;\n";
+    let filtered = db3.run(CONCLAVE, &["node", "filter_mysqlbinlog"], text).unwrap();
+    assert!(String::from_utf8_lossy(&filtered.stdout).contains("\n# ROLLBACK"), "{filtered:?}");
 
     // What nobody has, out of the dead primary's binary logs; by GTIDs and by position the same.
     let save = |from: &[&str], to: &str| {
@@ -154,6 +163,7 @@ pub fn relay_logs_that_are_applied_are_purged_and_replication_goes_on(kind: Kind
     let purge = ["purge_relay_logs", "--socket", SOCKET, "--workdir", "/srv"];
     let said = must(&db2, &purge);
     assert!(said.contains("; 0 applied ones are left\n"), "{said}");
+    assert!(!said.contains("without second names"), "{said}");
     // The one in use, the one that the applier has just left, and perhaps one that came since.
     assert!(relay_logs() <= 3, "{} relay logs: {said}", relay_logs());
     assert!(!Path::new(&db2.srv()).join("conclave-relay-links").exists());

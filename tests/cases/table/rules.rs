@@ -1,10 +1,11 @@
 //! Clusters of other shapes and with other rules, as MHA's users have them.
 
-use conclave_lab::{Host, LabSpec};
+use conclave_lab::{Host, LabSpec, mysql5::Five};
 
 use super::kind::{By, Kind, Product, ends_with, group, hosts, level};
 use crate::cases::{
     data::{self, insert, state},
+    mariadb, modes, mysql5,
     stand::{self, SOON},
     switchover::switched,
 };
@@ -72,6 +73,12 @@ pub fn primary_that_dies_right_after_two_switchovers_leaves_nothing_behind(kind:
     let lab = kind.lab(LabSpec::default());
     let rules = [("db3", "promotion = \"prefer\""), ("policy", "last_failover_minutes = 0")];
     let (group, [db1, db2, db3]) = (group(&lab, "fenced", &rules), hosts(&lab));
+    let link = match kind.0 {
+        Product::Mysql => modes::link,
+        Product::Older(Five::Seven) => mysql5::link_of_seven,
+        Product::Older(Five::Six) | Product::MariaDb => mariadb::link,
+    };
+    let options = link(&db2);
     for (from, old, new) in [(0, &db1, &db2), (50, &db2, &db1)] {
         insert(old, from..from + 50);
         stand::wait_fit(&group, &new.name());
@@ -85,4 +92,5 @@ pub fn primary_that_dies_right_after_two_switchovers_leaves_nothing_behind(kind:
     let before = state(&data::tail(&lab));
     db1.kill_mysqld().unwrap();
     ends_with(&group, &before, &[&db3, &db2]);
+    assert_eq!(link(&db2), options, "TLS and the like outlive each change of source");
 }

@@ -366,6 +366,8 @@ fn replica_whose_filters_may_differ_is_promoted_after_the_others_of_its_rule() {
             link(facts).filters = "Replicate_Ignore_DB: toys".into();
         }
     };
+    assert_ne!(field_with(&group, None, filter).0[1].1, [""; 0], "in mode quorum");
+    group.cluster_mut().definition.mode = Mode::Fenced;
     assert_eq!(field_with(&group, None, filter).0, clean(&["db3", "db2"]));
     group.cluster_mut().definition.servers[1].promotion = PromotionRule::Prefer;
     assert_eq!(field_with(&group, None, filter).0, clean(&["db2", "db3"]));

@@ -5,8 +5,8 @@ use crate::{
     decide::{Move, View, forgetful, progress},
     fixture::*,
     model::{
-        ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, Mode, PromotionRule, ServerFacts,
-        StepEvidence, StepOutcome, Term, gtid::server_identity,
+        Attempt, ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, Mode, Outcome,
+        PromotionRule, ServerFacts, StepEvidence, StepOutcome, Term, gtid::server_identity,
     },
     state::{Command, GroupState, Reply},
 };
@@ -140,4 +140,22 @@ fn it_is_followed_from_where_it_took_over_and_from_nowhere_before() {
     let primary = server(1, "0-1-20,0-3-10");
     let withheld = |has| primary.withheld_from(&server(2, has)).to_string();
     assert_eq!(["0-3-7", "0-3-10", "0-1-12"].map(withheld), ["0-3:8-10", "", ""]);
+}
+
+#[test]
+fn replica_that_was_left_behind_is_not_promoted_over_the_gap() {
+    let have = ["0-1-20,0-3-10"; 2];
+    let mut group = frozen(have);
+    read(&mut group, None);
+    let Move::ProposeInTurn { commands } = next(&group, have) else { panic!("both are level") };
+    commands.into_iter().for_each(|command| drop(group.apply(command)));
+    let outcome = Outcome::Promoted { left_behind: Default::default() };
+    let cluster = group.cluster_mut();
+    let promotion =
+        Attempt { outcome: Some(outcome), ..cluster.attempt.take().expect("it is open") };
+    cluster.history.extend([promotion.into()]);
+    let gap = |has, all| forgetful::gap(cluster, &gtids(has), &gtids(all));
+    let why = "it was left behind before, and nobody who is reached has 0-1:16-20";
+    assert_eq!(gap("0-1-15", "0-1-15").as_deref(), Some(why));
+    assert_eq!([gap("0-1-15", "0-1-20"), gap("0-2-21", "0-2-21")], [None, None]);
 }

@@ -116,7 +116,8 @@ fn log_that_cannot_be_read_is_given_up_after_three_tries_and_the_loss_is_told() 
     let election = elected(&group);
     let expected = "what db1 committed and no stopped server received is lost or still on its disk: \
                     a test";
-    assert_eq!((election.rescues, election.loss.as_str()), (Vec::new(), expected));
+    let expected = format!("{expected}; that is all beyond {}", run(1, 9));
+    assert_eq!((election.rescues, election.loss), (Vec::new(), expected));
 }
 
 /// With each of the replicas as that changes it.
@@ -370,7 +371,7 @@ fn copy_of_the_log_is_read_where_the_log_itself_is_not() {
     assert_eq!(moves(&group), goes_on, "nobody knows whether db1 could be fenced again");
     let expected = "what db1 committed and no stopped server or binlog1 received is lost or still \
                     on its disk: a test";
-    assert_eq!(election.loss, expected);
+    assert_eq!(election.loss, format!("{expected}; that is all beyond {}", run(1, 12)));
 }
 
 #[test]
