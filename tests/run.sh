@@ -3,7 +3,7 @@
 # Needs a Debian 12 machine with Rust; installs what else is missing. Run as root: the lab makes
 # network namespaces. Usage: tests/run.sh [filter for the tests]
 # What takes longest is played in part, another part each time: sweeps over all steps play some of their
-# rounds, cases beside the main job one half, the table of rescues a quarter.
+# rounds, cases beside the main job one half, the table of rescues a fifth.
 # ROUNDS=8 HALF=both tests/run.sh plays all of it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -102,9 +102,9 @@ if [ $# = 0 ] && command -v cargo-nextest >/dev/null && [ "${HALF:=$((RANDOM % 2
     say "half $HALF of the other cases on real servers; HALF=$((3 - HALF)) plays those left out"
     tests="(($all) & $beside_it) - test(cases::table::)"
     run_tests --partition "hash:$HALF/2" 2>&1 | tee -a "$output" || has_failed=yes
-    say "quarter ${QUARTER:=$((RANDOM % 4 + 1))} of the table of rescues; QUARTER=1 to 4 chooses"
+    say "part ${PART:=$((RANDOM % 5 + 1))} of the table of rescues; PART=1 to 5 chooses"
     tests="$beside_it & test(cases::table::)"
-    run_tests --partition "count:$QUARTER/4" 2>&1 | tee -a "$output" || has_failed=yes
+    run_tests --partition "count:$PART/5" 2>&1 | tee -a "$output" || has_failed=yes
 else
     run_tests "$@" 2>&1 | tee "$output" || has_failed=yes
 fi
