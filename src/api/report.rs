@@ -245,12 +245,21 @@ fn acknowledged(attempt: &Attempt, rescue: &Rescue) -> String {
     let away = regime.ackers.iter().filter(|name| !frozen.contains_key(*name));
     let away: Vec<String> =
         away.filter(|name| **name != rescue.from).map(ToString::to_string).collect();
-    match away.len() < regime.acks as usize {
+    told_ok(rescue, &away, regime.acks)
+}
+
+/// `away`: the ackers that were not stopped. If these are too few and the rescue is needed all the same, one that was
+/// stopped may have lost what it acknowledged, or commits did not wait.
+fn told_ok(rescue: &Rescue, away: &[String], acks: u32) -> String {
+    match (away.len() < acks as usize, rescue.is_needed) {
         // An orderly stop answers whoever waits.
-        true => {
+        (true, false) => {
             format!("; no client was told OK for it, unless {} was stopped in order", rescue.from)
         }
-        false => format!("; {} may have acknowledged it", away.join(", ")),
+        (true, true) => {
+            "; clients may have been told OK for it: nobody vouches for the ackers".into()
+        }
+        (false, _) => format!("; {} may have acknowledged it", away.join(", ")),
     }
 }
 
@@ -414,5 +423,21 @@ fn rank_of_step(goal: &StepKind) -> u8 {
             HookEvent::Published | HookEvent::Finished => 7,
             HookEvent::Undone => 9,
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rescued_transactions_are_called_unacknowledged_only_if_the_ackers_prove_it() {
+        let told = |away: &[String], is_needed| {
+            let (from, gtids, pieces) = ("db1".into(), Default::default(), Vec::new());
+            told_ok(&Rescue { from, gtids, pieces, is_needed }, away, 1)
+        };
+        assert!(told(&[], false).starts_with("; no client was told OK"));
+        assert!(told(&[], true).starts_with("; clients may have been told OK"));
+        assert_eq!(told(&["db4".into()], true), "; db4 may have acknowledged it");
     }
 }

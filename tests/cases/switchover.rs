@@ -30,10 +30,11 @@ pub(super) fn text(output: &std::process::Output) -> String {
 
 pub(super) fn switched(group: &Group<'_>, more: &[&str]) -> String {
     let mut output = switch(group, more);
-    // On a loaded machine replicas may have to catch up first, or the primary to answer the leader again.
+    // On a loaded machine replicas may have to catch up first, or any server to answer the leader again.
     let until = Instant::now() + SOON;
     let is_passing = |said: &str| {
-        ["gate.lagging", "gate.primary_not_well"].iter().any(|code| said.contains(code))
+        let reasons = ["gate.lagging", "gate.primary_not_well", "gate.no_coverage", "not reached"];
+        said.contains("nothing was done") && reasons.iter().any(|reason| said.contains(reason))
     };
     while is_passing(&text(&output)) && Instant::now() < until {
         output = switch(group, more);

@@ -137,13 +137,9 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
         let remote = remote.clone();
         async move {
             let trial = remote.try_login(&place, SystemClock.after(PATIENCE)).await;
+            let patience = Micros(PATIENCE.as_secs() * 1_000_000);
             let disk = match trial.ended {
-                Ok(()) => Some(
-                    remote
-                        .inspect(&place, Micros(PATIENCE.as_secs() * 1_000_000))
-                        .await
-                        .map_err(|error| error.to_string()),
-                ),
+                Ok(()) => Some(remote.inspect(&place, patience).await.map_err(|e| e.to_string())),
                 Err(_) => None,
             };
             let name = place.server.name;

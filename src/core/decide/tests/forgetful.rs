@@ -72,13 +72,16 @@ fn read(group: &mut Group, holds: Option<&str>) {
     }
 }
 
+fn proposal(group: &Group, have: [&str; 2]) -> Command {
+    match next(group, have) {
+        Move::Propose { command } => *command,
+        other => panic!("wanted a proposal, found {other:?}"),
+    }
+}
+
 /// The election, and what is done before the promotion.
 fn elected(group: &Group, have: [&str; 2]) -> (Election, Vec<String>) {
-    let command = match next(group, have) {
-        Move::Propose { command } => *command,
-        Move::ProposeInTurn { mut commands } => commands.remove(0),
-        other => panic!("wanted a proposal, found {other:?}"),
-    };
+    let command = proposal(group, have);
     let Command::Elect { election, steps, .. } = command else { panic!("found {command:?}") };
     (*election, steps.iter().map(|it| format!("{} {}", it.goal.code(), it.target)).collect())
 }
@@ -147,8 +150,9 @@ fn replica_that_was_left_behind_is_not_promoted_over_the_gap() {
     let have = ["0-1-20,0-3-10"; 2];
     let mut group = frozen(have);
     read(&mut group, None);
-    let Move::ProposeInTurn { commands } = next(&group, have) else { panic!("both are level") };
-    commands.into_iter().for_each(|command| drop(group.apply(command)));
+    for _entry in ["election", "point of no return"] {
+        assert!(matches!(group.apply(proposal(&group, have)), Reply::Opened { .. }));
+    }
     let outcome = Outcome::Promoted { left_behind: Default::default() };
     let cluster = group.cluster_mut();
     let promotion =
