@@ -166,6 +166,27 @@ fn a_node_tool_understands_the_line_that_mha_would_type() {
 }
 
 #[test]
+fn relay_logs_are_found_by_the_file_that_names_one_and_their_own_programs_are_asked_for() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/binlog/mysql97-relay.000002");
+    std::fs::copy(log, dir.path().join("relay.000002")).unwrap();
+    let run = |info: &str, command: &str| {
+        std::fs::write(dir.path().join("info"), info).unwrap();
+        exit(&format!(
+            "conclave node apply_diff_relay_logs --command={command} --relay_log_info={0}/info --client_bindir={0} \
+             --slave_host=localhost --slave_ip=127.0.0.1 --target_mlf=binlog.000001 --target_rmlp=158",
+            dir.path().display()
+        ))
+    };
+    for info in ["./relay.000002\n4\n", "7\n./relay.000002\n4\n"] {
+        assert_eq!(run(info, "find"), (0, String::new()));
+        let (code, said) = run(info, "test");
+        assert!(code == 1 && said.contains("mysqlbinlog"), "{said}");
+    }
+    assert!(run("7\n\n4\nbinlog.000001\n", "find").1.ends_with("give --current-relay-log"));
+}
+
+#[test]
 fn help_is_as_agreed() {
     let mut help = Cli::command().render_long_help().to_string();
     for name in ["status", "explain", "failover", "report", "pause"] {

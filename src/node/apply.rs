@@ -5,12 +5,13 @@
 //! ```
 //! Both programs' ends are seen, and what they complain of: mysqlbinlog ends with success behind a
 //! torn end. With GTIDs, applying again what is there already changes nothing. Servers without them, and
-//! MariaDB, would execute it again: for these a note in the working directory refuses the same events.
+//! MariaDB, would execute it again: for these a note in the working directory refuses a file that begins as one did
+//! that was applied.
 
 use std::{
     collections::BTreeMap,
     fs,
-    io::{self, Read},
+    io::Read,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
@@ -24,10 +25,14 @@ use super::{
     save,
     tool::{self, ToolError},
 };
-use crate::binlog::{Chain, Family, FileFault, LogFile, Selection, Sink, Span, head};
+use crate::binlog::{
+    Chain, Family, Fault, FileFault, Files, LogFile, Need, Selection, Sink, Span, head,
+};
 
 /// The most of what a program complained of that is shown.
 const COMPLAINT: usize = 4096;
+/// So many bytes every transaction has; its time, its server and its place in that one's log are among them.
+const BEGINNING: usize = 64;
 /// What a server's settings have to be meanwhile, if it has them: privileged sessions write, and the events of one
 /// statement come as one packet.
 const MEANWHILE: [(&str, &str); 2] =
@@ -61,6 +66,12 @@ pub enum ApplyError {
     /// Files of two families. Nothing was applied.
     #[error("wanted files of one family of servers, found MySQL's and MariaDB's")]
     Mixed,
+    /// The server would execute twice what two of the files hold. Nothing was applied.
+    #[error("wanted files that follow each other, found that {} begins as one before it: name the longer one alone", file.display())]
+    Overlap {
+        /// The second one.
+        file: PathBuf,
+    },
     /// The server. Nothing was applied.
     #[error("{what}: {cause}")]
     Sql {
@@ -79,10 +90,12 @@ pub enum ApplyError {
     },
     /// The server would execute them again. Nothing was applied.
     #[error(
-        "these events were given to this server before, and it would execute them again; if it has none \
-         of them, remove {} and repeat this", note.display()
+        "events of {} were given to this server before, and it would execute them again; if it has none \
+         of them, remove {} and repeat this", file.display(), note.display()
     )]
     Twice {
+        /// Whose events.
+        file: PathBuf,
         /// What tells so.
         note: PathBuf,
     },
@@ -105,17 +118,14 @@ impl Apply {
     pub async fn run(&self, files: &[PathBuf], name: &str) -> Result<u64, ApplyError> {
         let to = self.workdir.join(name);
         let Some((family, bytes)) = self.put_together(files, &to).await? else { return Ok(0) };
-        let programs = (
-            tool::binlog_tool(self.bindir.as_deref(), family)?,
-            tool::client(self.bindir.as_deref(), family)?,
-        );
-        let settings = self.settings().await?;
-        let note = self.note(&settings, &to)?;
-        if let Some(note) = note.clone().filter(|note| note.exists()) {
-            // It is made of files that are still there.
-            drop(fs::remove_file(&to));
-            return Err(ApplyError::Twice { note });
-        }
+        let ready = async {
+            let (programs, settings) = (self.programs(family)?, self.settings().await?);
+            let notes = self.notes(&settings, files).await?;
+            Ok::<_, ApplyError>((programs, settings, notes))
+        };
+        // It is made of files that are still there.
+        let ([reader, client], settings, notes) =
+            ready.await.inspect_err(|_| drop(fs::remove_file(&to)))?;
         let changed = MEANWHILE.into_iter().filter_map(|(name, wanted)| {
             let found = settings.get(name).filter(|found| *found != wanted)?;
             Some((format!("GLOBAL {name} = {wanted}"), format!("GLOBAL {name} = {found}")))
@@ -124,10 +134,10 @@ impl Apply {
         let what = "make the server ready";
         self.set(&there).await.map_err(|cause| ApplyError::Sql { what, cause })?;
         let applied = async {
-            if let Some(note) = &note {
+            for note in &notes {
                 NewFile::begin(note)?.finish()?;
             }
-            self.pipe(&programs.0, &programs.1, &to).await
+            self.pipe(&reader, &client, &to).await
         };
         let applied = applied.await;
         let sql = format!("SET {}", back.join(", "));
@@ -136,6 +146,20 @@ impl Apply {
         fs::remove_file(&to)
             .map_err(|cause| io_error(format!("remove {}", to.display()), cause))?;
         Ok(bytes)
+    }
+
+    /// Logs in, and finds the programs that would read and apply events of that family.
+    ///
+    /// # Errors
+    /// One is missing, or the server does not let us in.
+    pub async fn check(&self, family: Family) -> Result<[PathBuf; 2], ApplyError> {
+        let programs = self.programs(family)?;
+        self.settings().await.map(|_| programs)
+    }
+
+    fn programs(&self, family: Family) -> Result<[PathBuf; 2], ToolError> {
+        let dir = self.bindir.as_deref();
+        Ok([tool::binlog_tool(dir, family)?, tool::client(dir, family)?])
     }
 
     /// One verified file of several. `None`: none of them has an event.
@@ -151,10 +175,8 @@ impl Apply {
         let mut chain = Chain::default();
         let mut all = Selection::default();
         for path in files {
-            let what = || format!("look at {}", path.display());
-            let len = fs::metadata(path).map_err(|cause| io_error(what(), cause))?.len();
-            let file = LogFile { name: path.display().to_string(), len };
-            let head = head(&disk, &file).await?;
+            let file = log_file(path)?;
+            let (head, len) = (head(&disk, &file).await?, file.len);
             if head.end < len {
                 let (file, format) = (chain.files.len(), all.formats.len());
                 all.spans.push(Span { file, format, begin: head.end, end: len });
@@ -194,22 +216,34 @@ impl Apply {
         conn.disconnect().await
     }
 
-    /// The file that is there once this server was given these events; `None`: it passes over what it has.
-    fn note(
+    /// The notes that are to tell that this server was given these files; none, if it passes over what it has. A file
+    /// is known by its beginning: made anew from where the same replica stands, it may go further.
+    async fn notes(
         &self,
         settings: &BTreeMap<String, String>,
-        events: &Path,
-    ) -> Result<Option<PathBuf>, DiskError> {
+        files: &[PathBuf],
+    ) -> Result<Vec<PathBuf>, ApplyError> {
         let setting = |name: &str| settings.get(name).map_or("", String::as_str);
-        if setting("gtid_mode") == "ON" {
-            return Ok(None);
+        let (disk, mut notes) = (Disk::new(""), Vec::new());
+        for path in files.iter().filter(|_| setting("gtid_mode") != "ON") {
+            let file = log_file(path)?;
+            let need = Need { at: head(&disk, &file).await?.end, len: BEGINNING };
+            let first = disk
+                .read(&file.name, need)
+                .await
+                .map_err(|why| Fault::Read { why }.of(&file.name))?;
+            let name =
+                format!("conclave-applied.{}.{:08x}", setting("server_id"), crc32c::crc32c(&first));
+            let note = self.workdir.join(name);
+            if note.exists() {
+                return Err(ApplyError::Twice { file: path.clone(), note });
+            }
+            if notes.contains(&note) {
+                return Err(ApplyError::Overlap { file: path.clone() });
+            }
+            notes.extend((!first.is_empty()).then_some(note));
         }
-        let mut sum = crc32c::Crc32cWriter::new(io::sink());
-        let read = fs::File::open(events).and_then(|mut file| io::copy(&mut file, &mut sum));
-        let bytes = read.map_err(|cause| io_error(format!("read {}", events.display()), cause))?;
-        let name =
-            format!("conclave-applied.{}.{bytes}-{:08x}", setting("server_id"), sum.crc32c());
-        Ok(Some(self.workdir.join(name)))
+        Ok(notes)
     }
 
     async fn pipe(&self, reader: &Path, client: &Path, events: &Path) -> Result<(), ApplyError> {
@@ -224,22 +258,18 @@ impl Apply {
         let cannot = |path: &Path, error| failed(format!("run {}: {error}", path.display()));
         let mut reading = reading.spawn().map_err(|error| cannot(reader, error))?;
         let text = reading.stdout.take().map_or_else(Stdio::null, Stdio::from);
-        let mut applying = Command::new(client);
-        applying.arg(format!("--defaults-file={}", section.part().display()));
-        applying.args(["--binary-mode", "--unbuffered", "--max-allowed-packet=1G"]);
-        applying.stdin(text).stdout(Stdio::null()).stderr(Stdio::piped());
-        let applying = applying.spawn();
-        if applying.is_err() {
-            let _ = reading.kill();
-        }
-        let applying = applying.map_err(|error| cannot(client, error));
-        let (reading, applying) = match applying {
-            Ok(applying) => (reading, applying),
-            Err(error) => {
-                let _ = reading.wait();
-                return Err(error);
-            }
-        };
+        // The command holds the pipe open, and must not outlive this: if the client ended, the reader would wait for ever.
+        let applying = Command::new(client)
+            .arg(format!("--defaults-file={}", section.part().display()))
+            .args(["--binary-mode", "--unbuffered", "--max-allowed-packet=1G"])
+            .stdin(text)
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn();
+        let applying = applying.map_err(|error| {
+            let _ = (reading.kill(), reading.wait());
+            cannot(client, error)
+        })?;
         // Each complains into its own pipe; whoever is not heard stands still.
         let ended = std::thread::scope(|scope| {
             let other = scope.spawn(|| hear(client, applying, &["ERROR"]));
@@ -259,6 +289,12 @@ impl Apply {
             false => Err(failed(complaints.join("; "))),
         }
     }
+}
+
+fn log_file(path: &Path) -> Result<LogFile, DiskError> {
+    let name = path.display().to_string();
+    let len = fs::metadata(path).map_err(|cause| io_error(format!("look at {name}"), cause))?.len();
+    Ok(LogFile { name, len })
 }
 
 /// Waits for a program's end, and takes a line that begins with one of those words for a failure. A client warns
@@ -327,6 +363,28 @@ mod tests {
         assert!(matches!(put(&mixed), Err(ApplyError::Mixed)));
         assert!(matches!(put(&[dir.path().join("none")]), Err(ApplyError::Disk(_))));
         assert!(!to.exists());
+    }
+
+    #[test]
+    fn two_files_that_begin_alike_are_refused_where_there_are_no_gtids() {
+        let dir = tempfile::tempdir().unwrap();
+        let notes =
+            |names: [&str; 2]| now(apply(dir.path()).notes(&BTreeMap::new(), &names.map(golden)));
+        assert_eq!(notes(["mysql97.000001", "mysql97.000002"]).unwrap().len(), 2);
+        assert!(matches!(notes(["mysql97.000001"; 2]), Err(ApplyError::Overlap { .. })));
+    }
+
+    #[test]
+    fn client_that_ends_while_much_is_left_to_read_ends_the_reader() {
+        use std::os::unix::fs::PermissionsExt;
+        let dir = tempfile::tempdir().unwrap();
+        let reader = dir.path().join("reader");
+        fs::write(&reader, "#!/bin/sh\nexec timeout 60 head -c 9000000 /dev/zero\n").unwrap();
+        fs::set_permissions(&reader, PermissionsExt::from_mode(0o755)).unwrap();
+        let ended =
+            now(apply(dir.path()).pipe(&reader, Path::new("false"), &dir.path().join("all")));
+        let said = ended.unwrap_err().to_string();
+        assert!(said.contains("SIGPIPE") && said.contains("false ended with"), "{said}");
     }
 
     #[test]

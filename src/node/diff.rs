@@ -9,7 +9,7 @@ use super::{
     save,
 };
 use crate::binlog::{
-    Chain, FileFault, Selection, SourcePoint,
+    Chain, Family, FileFault, Selection, SourcePoint, head,
     relay::{self, Found, Place},
 };
 
@@ -71,6 +71,21 @@ impl Relay {
     pub fn ends(&self) -> Option<(&str, &str)> {
         let (first, last) = (self.chain.files.first()?, self.chain.files.last()?);
         Some((&first.name, &last.name))
+    }
+
+    /// Whose programs read them.
+    ///
+    /// # Errors
+    /// The newest one is no relay log, or may not be read.
+    pub async fn family(&self) -> Result<Family, FileFault> {
+        let (_, newest) = self.ends().unwrap_or_default();
+        let file = &self.chain.files[self.chain.index_of(newest)?];
+        Ok(head(&self.disk, file).await?.format.family)
+    }
+
+    /// The directory that they are in.
+    pub fn dir(&self) -> &Path {
+        self.disk.dir()
     }
 
     /// The file and the offset from which on another replica lacks them.

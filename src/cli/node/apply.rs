@@ -1,7 +1,7 @@
 //! `conclave node apply-diff-relay-logs`.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
@@ -10,11 +10,10 @@ use clap::ValueEnum;
 
 use super::{Done, Failure, login::LoginArgs};
 use crate::{
-    binlog::{Family, SourcePoint, index::log_name},
+    binlog::{SourcePoint, index::log_name},
     node::{
         apply::{Apply, ApplyError},
         diff::{DiffError, Relay},
-        tool,
     },
 };
 
@@ -49,6 +48,12 @@ pub struct Args {
     /// Name of any of the relay logs
     #[arg(long, alias = "current_relay_log", value_name = "NAME")]
     current_relay_log: Option<String>,
+    /// Instead of these two: the server's relay-log.info, which names one
+    #[arg(long, alias = "relay_log_info", value_name = "FILE")]
+    relay_log_info: Option<PathBuf>,
+    /// Where paths in that begin; by default beside it
+    #[arg(long, value_name = "DIR")]
+    datadir: Option<PathBuf>,
     /// Where the other replica's applier stands: the source's file (Relay_Source_Log_File) ...
     #[arg(long, alias = "target_mlf", value_name = "NAME")]
     target_mlf: Option<String>,
@@ -101,10 +106,6 @@ pub struct Args {
 /// Options of MHA that have no meaning here.
 #[derive(Debug, clap::Args)]
 struct Ignored {
-    #[arg(long = "datadir", hide = true)]
-    _datadir: Option<String>,
-    #[arg(long = "relay_log_info", hide = true)]
-    _relay_log_info: Option<String>,
     #[arg(long = "server_id", hide = true)]
     _server_id: Option<String>,
     #[arg(long = "target_version", hide = true)]
@@ -123,7 +124,7 @@ struct Ignored {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum What {
-    /// Look whether the relay logs and the programs are there
+    /// Look whether the relay logs and their family's programs are there, and the login works
     Test,
     /// Look whether the relay logs reach back to where the other one stands
     Find,
@@ -138,7 +139,7 @@ enum What {
 
 pub(super) async fn run(args: Args) -> Done {
     match args.command {
-        What::Test => test(&args),
+        What::Test => test(&args).await,
         What::Find => find(&args).await,
         What::Generate => generate(&args).await.map(|_| 0),
         What::GenerateAndSend => {
@@ -147,14 +148,42 @@ pub(super) async fn run(args: Args) -> Done {
             }
             Ok(0)
         }
-        What::Apply => apply(args).await,
+        What::Apply => apply(&args).await,
     }
 }
 
 fn relay(args: &Args) -> Result<Relay, Failure> {
+    let one = match (&args.current_relay_log, &args.relay_log_info) {
+        (Some(name), _) => args.relay_dir.join(Path::new(name).file_name().unwrap_or_default()),
+        (None, Some(info)) => named_in(info, args.datadir.as_deref())?,
+        (None, None) => PathBuf::new(),
+    };
     let missing = || Failure::usage("wanted --current-relay-log, such as db2-relay.000009");
-    let name = args.current_relay_log.as_deref().and_then(log_name).ok_or_else(missing)?;
-    Relay::open(&args.relay_dir, &name.base).map_err(Failure::refused)
+    let name = one.file_name().and_then(|name| log_name(name.to_str()?)).ok_or_else(missing)?;
+    Relay::open(one.parent().unwrap_or(&one), &name.base).map_err(Failure::refused)
+}
+
+/// The relay log is in the first line, or behind a count of the lines.
+/// **Source:** MySQL 5.6 manual, "Replication Metadata Repositories".
+fn named_in(info: &Path, datadir: Option<&Path>) -> Result<PathBuf, Failure> {
+    let info = datadir.unwrap_or(Path::new(".")).join(info);
+    let failed = |found: String| {
+        Failure::refused(format!("wanted a relay log's name in {}, found {found}", info.display()))
+    };
+    let text = fs::read_to_string(&info)
+        .map_err(|error| failed(format!("that it cannot be read: {error}")))?;
+    let named = text.lines().take(2).find(|line| log_name(line).is_some());
+    let named = named.ok_or_else(|| failed("none: give --current-relay-log".into()))?;
+    Ok(datadir.or(info.parent()).unwrap_or(&info).join(named))
+}
+
+fn applier(args: &Args) -> Result<Apply, Failure> {
+    Ok(Apply {
+        login: args.login.clone().login()?,
+        bindir: args.client_bindir.clone(),
+        workdir: args.workdir.clone(),
+        disable_log_bin: args.disable_log_bin != 0,
+    })
 }
 
 fn target(args: &Args) -> Result<SourcePoint, Failure> {
@@ -168,27 +197,18 @@ fn latest(args: &Args) -> Option<SourcePoint> {
     Some(SourcePoint { file: args.latest_mlf.clone()?, position: args.latest_rmlp? })
 }
 
-fn test(args: &Args) -> Done {
+async fn test(args: &Args) -> Done {
     let relay = relay(args)?;
     let (first, last) = relay.ends().unwrap_or_default();
-    println!("relay logs {first} to {last} are in {}", args.relay_dir.display());
-    let mut tools = 0;
-    for family in [Family::MySql, Family::MariaDb] {
-        let dir = args.client_bindir.as_deref();
-        let found = tool::binlog_tool(dir, family)
-            .and_then(|reader| tool::client(dir, family).map(|client| (reader, client)));
-        match found {
-            Ok((reader, client)) => {
-                tools += 1;
-                println!("{family:?}: {} and {}", reader.display(), client.display());
-            }
-            Err(error) => eprintln!("conclave: {error}"),
-        }
-    }
-    match tools {
-        0 => Err(Failure::refused("no programs are here that apply events")),
-        _ => Ok(0),
-    }
+    println!("relay logs {first} to {last} are in {}", relay.dir().display());
+    let family = relay.family().await.map_err(Failure::refused)?;
+    let [reader, client] = applier(args)?.check(family).await.map_err(Failure::refused)?;
+    println!(
+        "the server lets us in; {} and {} would apply them",
+        reader.display(),
+        client.display()
+    );
+    Ok(0)
 }
 
 async fn find(args: &Args) -> Done {
@@ -244,17 +264,12 @@ fn send(args: &Args) -> Result<(), Failure> {
     }
 }
 
-async fn apply(args: Args) -> Done {
+async fn apply(args: &Args) -> Done {
     if args.apply_files.is_empty() {
         return Err(Failure::usage("wanted --apply-files"));
     }
     let name = format!("conclave-apply.{}.binlog", std::process::id());
-    let apply = Apply {
-        login: args.login.login()?,
-        bindir: args.client_bindir,
-        workdir: args.workdir,
-        disable_log_bin: args.disable_log_bin != 0,
-    };
+    let apply = applier(args)?;
     if args.no_apply {
         let to = apply.workdir.join(&name);
         let made = apply.put_together(&args.apply_files, &to).await.map_err(Failure::refused)?;

@@ -6,7 +6,7 @@ use super::Failure;
 use crate::{config::mha::escape, node::login::Login};
 
 /// How to log in to this host's server
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct LoginArgs {
     /// Account; root by default
     #[arg(long, alias = "slave_user", value_name = "NAME")]
@@ -18,7 +18,7 @@ pub struct LoginArgs {
     #[arg(long = "slave_pass", hide = true, conflicts_with = "password")]
     escaped: Option<String>,
     /// Address; 127.0.0.1 by default
-    #[arg(long, aliases = ["slave_host", "slave_ip"], value_name = "HOST")]
+    #[arg(long, aliases = ["slave_host", "slave_ip"], overrides_with = "host", value_name = "HOST")]
     host: Option<String>,
     /// Port; 3306 by default
     #[arg(long, alias = "slave_port")]

@@ -81,8 +81,8 @@ pub struct Args {
 struct Ignored {
     #[arg(long = "handle_raw_binlog", hide = true, default_value_t = 1)]
     handle_raw_binlog: u8,
-    #[arg(long = "disable_log_bin", hide = true, default_value_t = 0)]
-    disable_log_bin: u8,
+    #[arg(long = "disable_log_bin", hide = true)]
+    _disable_log_bin: Option<String>,
     #[arg(long = "skip_filter", hide = true)]
     _skip_filter: Option<String>,
     #[arg(long = "manager_version", hide = true)]
@@ -126,9 +126,9 @@ fn gtids(text: &str) -> Result<Gtids, String> {
 }
 
 pub(super) async fn run(args: Args) -> Done {
-    if args.ignored.handle_raw_binlog == 0 || args.ignored.disable_log_bin != 0 {
+    if args.ignored.handle_raw_binlog == 0 {
         return Err(Failure::usage(
-            "wanted a file of events, found --handle_raw_binlog 0 or --disable_log_bin: save the \
+            "wanted a file of events, found --handle_raw_binlog 0: save the \
              events, and make text of them with mysqlbinlog and its options",
         ));
     }

@@ -89,14 +89,29 @@ impl Kind {
         host.sql_within(SOON, &sql).unwrap()
     }
 
+    /// Changes a replica's link by clauses in the old words.
+    pub fn change(self, replica: &Host, clauses: &str) {
+        let change = match self.0 {
+            Product::Mysql => {
+                format!("REPLICATION SOURCE TO {}", clauses.replace("MASTER", "SOURCE"))
+            }
+            Product::Older(_) | Product::MariaDb => format!("MASTER TO {clauses}"),
+        };
+        self.say(replica, &format!("STOP REPLICA; CHANGE {change}; START REPLICA"));
+    }
+
     /// A row that a person has written on a replica, and that no log tells of.
     pub fn write_aside(self, replica: &Host, table: &str, id: u32) {
-        let row =
-            format!("SET sql_log_bin = 0; INSERT INTO app.{table} (id, v) VALUES ({id}, 'mine')");
+        self.do_aside(replica, &format!("INSERT INTO app.{table} (id, v) VALUES ({id}, 'mine')"));
+    }
+
+    /// The same for any statement.
+    pub fn do_aside(self, replica: &Host, sql: &str) {
+        let sql = format!("SET sql_log_bin = 0; {sql}");
         let shut = "SET GLOBAL super_read_only =";
         let sql = match self.0 {
-            Product::Mysql | Product::Older(Five::Seven) => format!("{shut} OFF; {row}; {shut} ON"),
-            Product::Older(Five::Six) | Product::MariaDb => row,
+            Product::Mysql | Product::Older(Five::Seven) => format!("{shut} OFF; {sql}; {shut} ON"),
+            Product::Older(Five::Six) | Product::MariaDb => sql,
         };
         replica.sql(&sql).unwrap();
     }

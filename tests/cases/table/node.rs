@@ -82,9 +82,11 @@ pub fn replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary(k
     let relay = ["--relay-dir", "/srv/data", "--current-relay-log", &relay_log];
     let find = [&["apply-diff-relay-logs", "--command", "find"][..], &relay, &behind].concat();
     assert!(must(&db2, &find).starts_with("the difference begins in relay."), "it is there");
-    let test =
-        [&["apply_diff_relay_logs", "--command=test", "--client_bindir", &bindir][..], &relay];
-    assert!(must(&db2, &test.concat()).contains(&bindir), "its tools are found");
+    let test = |socket| {
+        let test = ["apply_diff_relay_logs", "--command=test", "--client_bindir", &bindir];
+        node(&db2, &[&test[..], &relay, &["--socket", socket]].concat()).0
+    };
+    assert_eq!([SOCKET, "/srv/none"].map(test), [Some(0), Some(1)]);
     let ssh = format!(
         "--ssh_options=-i {} -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null",
         lab.ssh_key().display()
@@ -129,10 +131,17 @@ pub fn replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary(k
             ["super_read_only", "max_allowed_packet"]
                 .map(|name| host.sql_value(&format!("SELECT @@GLOBAL.{name}")).ok())
         };
+        // It fails at its first row, and leaves the server as it was.
+        let rename = |names| kind.do_aside(host, &format!("RENAME TABLE {names}"));
+        rename("app.b TO app.away");
         let before = settings();
+        let (code, said) = apply(host, files);
+        assert_eq!((code, said.contains("1146"), &settings()), (Some(22), true, &before), "{said}");
+        rename("app.away TO app.b");
+        host.run("sh", &["-c", "rm -f /srv/conclave-applied.*"], &[]).unwrap();
         // The second time changes nothing: the server passes over it, or it is refused.
         let passes_over = kind.has_gtids() && kind.0 != Product::MariaDb;
-        for expected in [0, i32::from(!passes_over)] {
+        for (expected, files) in [(0, files), (i32::from(!passes_over), "/srv/tail")] {
             let (code, said) = apply(host, files);
             assert_eq!(code, Some(expected), "{said}");
             assert_eq!(state(host), wanted);
