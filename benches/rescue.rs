@@ -96,7 +96,7 @@ async fn measure(dir: &Path, made: &Made) -> anyhow::Result<Vec<Value>> {
     let (relay_files, relay) = of("relay")?;
     let (files, binlog) = of("binlog")?;
     let mut results = Vec::new();
-    let near_end = SourcePoint { file: "binlog.000001".into(), position: made.middle_of_last };
+    let near_end = SourcePoint { file: "binlog.000002".into(), position: made.middle_of_last };
     let oldest = SourcePoint { file: "binlog.000001".into(), position: made.middle_of_first };
     for (what, target) in [("newest", &near_end), ("oldest", &oldest)] {
         let name = format!("position in the {what} relay log");
@@ -201,8 +201,9 @@ fn template(name: &str, head: usize, end: usize) -> anyhow::Result<(Vec<u8>, Vec
 
 impl Made {
     fn make(dir: &Path, mb: u64) -> anyhow::Result<Self> {
-        let files = (mb / FILE_MB).max(1);
-        // The relay logs go on with one file of the source's; the first one says its name.
+        let files = (mb / FILE_MB).max(2);
+        // The source rotates once, in the middle; the first relay log of each half says its file's name.
+        let half = files / 2;
         let (relay_head, one) = template("mysql97-relay.000002", 369, 1141)?;
         let (next_head, _) = template("mysql97-relay.000003", 321, 1093)?;
         let (head, _) = template("mysql97-source-binlog.000001", 127, 930)?;
@@ -215,14 +216,19 @@ impl Made {
         for file in 1..=files {
             let name = |base: &str| dir.join(base).join(format!("{base}.{file:06}"));
             let mut relay = BufWriter::new(File::create(name("relay"))?);
-            relay.write_all(if file == 1 { &relay_head } else { &next_head })?;
+            match file {
+                1 => relay.write_all(&relay_head)?,
+                _ if file == half + 1 => relay.write_all(&rotated(&relay_head))?,
+                _ => relay.write_all(&next_head)?,
+            }
+            let in_first = if file > half { half * each } else { 0 };
             let mut binlog = BufWriter::new(File::create(name("binlog"))?);
             binlog.write_all(&head)?;
             let previous = previous_gtids(number);
             binlog.write_all(&previous)?;
             let binlog_begin = (head.len() + previous.len()) as u64;
             for i in 0..each {
-                let position = 158 + (number) * len;
+                let position = 158 + (number - in_first) * len;
                 number += 1;
                 relay.write_all(&numbered(&one, position, number))?;
                 binlog.write_all(&numbered(&one, binlog_begin + i * len, number))?;
@@ -234,11 +240,21 @@ impl Made {
         Ok(Self {
             transactions: number,
             middle_of_first: 158 + each / 2 * len,
-            middle_of_last: 158 + (number - each / 2) * len,
+            middle_of_last: 158 + (number - half * each - each / 2) * len,
             tail_at: last_head + (each - 1000) * len,
             all_from: (format!("binlog.{files:06}"), 4),
         })
     }
+}
+
+/// The template's head of a relay log, whose two rotations name the source's second file.
+fn rotated(head: &[u8]) -> Vec<u8> {
+    let mut head = head.to_vec();
+    for event in [158..202, 325..369] {
+        head[event.end - 5] = b'2';
+        seal(&mut head[event]);
+    }
+    head
 }
 
 /// The transaction with another number, at another place of its source's file.

@@ -78,7 +78,7 @@ fn lab(managers: usize) -> anyhow::Result<Lab> {
         "innodb_redo_log_capacity=1G",
     ];
     let my_cnf = my_cnf.map(str::to_owned).to_vec();
-    // As servers come: each part is read once before it is executed.
+    // As servers come.
     let relay_log_recovery = false;
     Ok(Lab::up_replicated(LabSpec { managers, my_cnf, relay_log_recovery, ..LabSpec::default() })?)
 }
@@ -130,7 +130,7 @@ fn by_hand(args: &Args) -> anyhow::Result<f64> {
 }
 
 fn is_whole(host: &Host, args: &Args) -> anyhow::Result<()> {
-    let found = host.sql_value("SELECT COUNT(*) FROM app.tail")?;
+    let found = host.sql_within(SOON, "SELECT COUNT(*) FROM app.tail")?.concat().concat();
     anyhow::ensure!(found == args.transactions.to_string(), "{found} rows on {}", host.name());
     Ok(())
 }

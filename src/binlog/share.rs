@@ -15,7 +15,7 @@ use std::future::Future;
 use futures::future::join;
 
 use super::{
-    chain::{Chain, Files},
+    chain::{Chain, Files, Scan},
     fault::{Fault, FileFault},
     format::{Format, MAGIC},
     select::Selection,
@@ -101,6 +101,25 @@ impl Share {
     pub fn first_of_channel(mut self) -> Self {
         self.head.extend(self.format.no_previous_gtids());
         self
+    }
+
+    /// Bytes of the head and the first transaction, if that is short and has a GTID of MySQL's; else zero.
+    ///
+    /// For what was received the server reads only from the newest relay log on that holds a GTID, and takes seconds for
+    /// a long one [ran]. These bytes make a short one to stand behind it, whose transaction is passed over as executed.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub async fn repeatable<F: Files>(&self, files: &F, chain: &Chain) -> Result<u64, FileFault> {
+        let Some(span) = self.spans.first() else { return Ok(0) };
+        let mut near = Chain::default();
+        near.files.push(chain.files[span.file].clone());
+        near.files[0].len = span.end.min(span.begin + PIECE);
+        let first =
+            Scan::from(files, &near, 0, span.begin).of_format(self.format.clone()).next().await?;
+        let first = first.filter(|it| it.gtid.as_set().is_some());
+        let end = first.and_then(|it| Some(it.spans.last()?.end));
+        Ok(end.map_or(0, |end| self.head.len() as u64 + end - span.begin))
     }
 
     /// The same as a part of a file behind another share: its head is the description alone.

@@ -70,6 +70,8 @@ pub(super) struct Arrived {
     pub(super) upload: UploadedFile,
     /// Its length.
     pub(super) bytes: u64,
+    /// Bytes of its beginning that are to follow it once more.
+    pub(super) repeated: u64,
     /// What it is to be called while it is kept.
     pub(super) kept: String,
 }
@@ -102,9 +104,7 @@ impl Bringing {
             let told = |bytes| told.store(bytes, Ordering::Relaxed);
             let path = names.upload.clone();
             let upload = UploadedFile { shared: Arc::clone(&shared), on, path, is_used: false };
-            let brought = shared.bring(&order, &names, patience, &told).await?;
-            let kept = |sum: &str| format!("{}.{}", names.prefix, &sum[..12]);
-            Ok(brought.map(|(bytes, sum)| Arrived { upload, bytes, kept: kept(&sum) }))
+            shared.bring(&order, (&names, upload), patience, &told).await
         });
         Ok(Self { pieces, done, task })
     }
@@ -195,12 +195,13 @@ struct Taking<'a> {
 
 impl Taking<'_> {
     /// The parts of the log as one file. Each stands behind the description of its format, as a relay log
-    /// may change that in the middle [ran].
-    async fn copy(&self, order: &RescueOrder, upload: &mut Upload<'_>) -> Result<(), FileFault> {
+    /// may change that in the middle [ran]. Returns [`Arrived::repeated`].
+    async fn copy(&self, order: &RescueOrder, upload: &mut Upload<'_>) -> Result<u64, FileFault> {
         let is_read_for_gtids = order.family == Family::Mysql
             && !order.has_one_channel
             && !order.rescue.gtids.is_of_places();
         let shares = relay_shares(&self.selection, &self.chain);
+        let mut repeated = 0;
         for (number, mut share) in shares.into_iter().enumerate() {
             if let Some(first) = share.spans.first().filter(|_| self.is_of_places)
                 && let Some(at) = relay::begin(&self.reader, &self.chain, first).await?
@@ -209,23 +210,26 @@ impl Taking<'_> {
             }
             if number == 0 && is_read_for_gtids {
                 share = share.first_of_channel();
+                if self.selection.bytes() >= Rescue::PART {
+                    repeated = share.repeatable(&self.reader, &self.chain).await?;
+                }
             }
             upload.skip = if number == 0 { 0 } else { MAGIC };
             share.copy(&self.reader, &self.chain, upload).await?;
         }
-        Ok(())
+        Ok(repeated)
     }
 }
 
 impl Shared {
-    /// Reads what was ordered, and puts it on the disk of the other host: how many bytes, and a checksum of them.
+    /// Reads what was ordered, and puts it on the disk of the other host.
     async fn bring(
         &self,
         order: &RescueOrder,
-        names: &Names,
+        (names, file): (&Names, UploadedFile),
         patience: Micros,
         told: &(dyn Fn(u64) + Send + Sync),
-    ) -> Result<Option<(u64, String)>, NotBrought> {
+    ) -> Result<Option<Arrived>, NotBrought> {
         let from = target(&order.from).map_err(NotBrought::at_origin)?;
         let to = target(&order.to).map_err(NotBrought::at_host)?;
         // What counts is what has come to the other side.
@@ -252,7 +256,11 @@ impl Shared {
             NotBrought { obstacle: Obstacle::Host, why }
         };
         match taking.copy(order, &mut upload).await {
-            Ok(()) => upload.finish().await.map(Some).map_err(refused),
+            Ok(repeated) => {
+                let (bytes, sum) = upload.finish().await.map_err(refused)?;
+                let kept = format!("{}.{}", names.prefix, &sum[..12]);
+                Ok(Some(Arrived { upload: file, bytes, repeated, kept }))
+            }
             Err(FileFault { fault: Fault::Write { why }, .. }) => Err(refused(why)),
             Err(fault) => Err(NotBrought::at_origin(unreadable(&session::label(from), &fault))),
         }

@@ -204,12 +204,19 @@ pub(crate) fn script(command: &RemoteCommand) -> String {
         RemoteCommand::PutRescued {
             upload,
             bytes,
+            repeated,
             relay_log,
             index,
             kept,
             family,
             has_one_channel,
-        } => rescue::put(upload, *bytes, (relay_log, index), kept, (*family, *has_one_channel)),
+        } => rescue::put(
+            upload,
+            (*bytes, *repeated),
+            (relay_log, index),
+            kept,
+            (*family, *has_one_channel),
+        ),
         RemoteCommand::DropKept { prefix } => rescue::drop_kept(prefix),
     }
 }

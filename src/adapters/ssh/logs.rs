@@ -475,6 +475,7 @@ impl Logs for SshPort {
         let command = RemoteCommand::PutRescued {
             upload: arrived.upload.path.clone(),
             bytes: arrived.bytes,
+            repeated: arrived.repeated,
             relay_log: order.relay_log.clone(),
             index: order.relay_index.clone(),
             kept: kept.clone(),

@@ -2,8 +2,9 @@
 //! transactions, and keeps a copy of it (a hard link) in case it cannot be applied.
 //!
 //! ```text
-//!   RELAY-conclave_rescue.index        names the one file
+//!   RELAY-conclave_rescue.index        names the files
 //!   RELAY-conclave_rescue.000001       what is to be applied; removed by RESET REPLICA ALL
+//!   RELAY-conclave_rescue.000002       its first transaction again: see `Share::repeatable`
 //!   conclave-rescue.eEPOCH-STEP.SUM    the copy
 //! ```
 
@@ -48,8 +49,13 @@ $line
   exit 0
 fi
 printf '%s\n' "$line" >"$own_index" || fail "is the disk full?"
-chown --reference="$dir" -- "$own_index" && chmod 640 -- "$own_index" ||
-  fail "no owner could be set"
+set -- "$own_index"
+if [ "$repeated" -gt 0 ]; then
+  set -- "$@" "$channel.000002"
+  dd if="$kept" of="$2" bs="$repeated" count=1 iflag=fullblock status=none &&
+    printf '%s\n' "${line%1}2" >>"$own_index" || fail "is the disk full?"
+fi
+chown --reference="$dir" -- "$@" && chmod 640 -- "$@" || fail "no owner could be set"
 echo "rescue: put as $channel.000001"
 "#;
 
@@ -65,7 +71,7 @@ echo "rescue: $prefix is removed"
 /// `has_one_channel`: it is listed among the server's own relay logs.
 pub(super) fn put(
     upload: &str,
-    bytes: u64,
+    (bytes, repeated): (u64, u64),
     (relay_log, index): (&str, &str),
     kept: &str,
     (family, has_one_channel): (Family, bool),
@@ -74,7 +80,7 @@ pub(super) fn put(
     let is_needed = if family == Family::MariaDb || has_one_channel { "yes" } else { "" };
     let dir = relay_log.rsplit_once('/').map_or(".", |(dir, _)| dir);
     format!(
-        "upload={}\nbytes={bytes}\nis_needed={is_needed}\nis_one={is_one}\nindex={}\nown_index={}\nkept={}\ndir={}\nchannel={}\n{PUT}",
+        "upload={}\nbytes={bytes}\nrepeated={repeated}\nis_needed={is_needed}\nis_one={is_one}\nindex={}\nown_index={}\nkept={}\ndir={}\nchannel={}\n{PUT}",
         quote(upload),
         quote(index),
         quote(&format!("{}-{RESCUE_CHANNEL}.index", index.trim_end_matches(".index"))),
@@ -103,7 +109,7 @@ mod tests {
     fn put_in(dir: &Path, bytes: u64, family: Family) -> (Option<i32>, String) {
         let of = |name: &str| dir.join(name).display().to_string();
         let (upload, kept) = (of("up load"), of("kept.e1-4.abc"));
-        run(&put(&upload, bytes, (&of("relay"), &of("relay.index")), &kept, (family, false)))
+        run(&put(&upload, (bytes, 0), (&of("relay"), &of("relay.index")), &kept, (family, false)))
     }
 
     #[test]
@@ -163,7 +169,7 @@ mod tests {
             let kept = of("kept.e1-4.abc");
             let script = put(
                 &of("up load"),
-                1,
+                (1, 0),
                 (&of("relay"), &of("relay.index")),
                 &kept,
                 (Family::Mysql, true),
@@ -173,6 +179,26 @@ mod tests {
             let expected = "./relay.000001\n./relay.000002\n./relay-conclave_rescue.000001\n";
             assert_eq!(fs::read_to_string(&index).unwrap(), expected);
         }
+    }
+
+    #[test]
+    fn beginning_that_is_repeated_is_a_second_relay_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let of = |name: &str| dir.path().join(name).display().to_string();
+        fs::write(of("up"), "first, rest").unwrap();
+        fs::write(of("r.index"), "./r.000009\n").unwrap();
+        let (status, said) = run(&put(
+            &of("up"),
+            (11, 5),
+            (&of("r"), &of("r.index")),
+            &of("kept.a"),
+            (Family::Mysql, false),
+        ));
+        assert_eq!(status, Some(0), "{said}");
+        let index = fs::read_to_string(of("r-conclave_rescue.index")).unwrap();
+        let logs: Vec<_> =
+            index.lines().map(|name| fs::read_to_string(of(name)).unwrap()).collect();
+        assert_eq!(logs, ["first, rest", "first"]);
     }
 
     #[test]

@@ -217,11 +217,11 @@ fn long_selection_is_marked_at_ends_of_transactions_ever_further_apart() {
         found.add(one(number, ((number as usize - 1) / 6, at, at + 20 * MB)));
     }
     let marks = found.marks.iter().map(|mark| (mark.file, mark.end / MB, mark.bytes / MB));
-    assert_eq!(marks.collect::<Vec<_>>(), [(0, 40, 40), (0, 80, 40), (1, 40, 80), (2, 80, 160)]);
+    assert_eq!(marks.collect::<Vec<_>>(), [(0, 40, 40), (1, 40, 120)]);
     let gtids: Vec<String> = found.marks.iter().map(|mark| mark.gtids.to_string()).collect();
-    let expected = ["1-2", "3-4", "5-8", "9-16"].map(|run| format!("{UUID}:{run}"));
+    let expected = ["1-2", "3-8"].map(|run| format!("{UUID}:{run}"));
     assert_eq!(gtids, expected);
-    assert_eq!(found.unmarked(), set("UUID:17-24"));
+    assert_eq!(found.unmarked(), set("UUID:9-24"));
     assert_eq!(found.spans.len(), 4);
     // What is behind a mark would miss the temporary tables that were made before it.
     found.add(Transaction { is_thread_specific: true, ..one(25, (4, 0, 20 * MB)) });

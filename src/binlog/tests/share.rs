@@ -85,3 +85,17 @@ fn relay_log_says_before_each_files_transactions_of_which_file_they_are() {
         assert_eq!(share.head[checksum - said.len()..checksum], said);
     }
 }
+
+#[test]
+fn only_a_whole_transaction_that_its_server_would_pass_over_is_repeated() {
+    let repeated = |name, most: u64| {
+        let (files, chain) = Memory::of(&[name]);
+        let mut share =
+            relay_shares(&now(select(&files, &chain, Wanted::All)).unwrap(), &chain).remove(0);
+        share.spans[0].end = share.spans[0].end.min(most);
+        now(share.repeatable(&files, &chain)).unwrap().checked_sub(share.head.len() as u64)
+    };
+    assert_eq!(repeated("mysql97-source-binlog.000001", u64::MAX), Some(930 - 158));
+    assert_eq!(repeated("mysql97-source-binlog.000001", 929), None);
+    assert_eq!(repeated("mariadb.000001", u64::MAX), None);
+}

@@ -167,14 +167,14 @@ impl LogPiece {
 }
 
 impl Rescue {
-    /// Bytes of a log that are brought before the first of them are executed. The next part is as long as all
-    /// before it, so that it is there in time and there are few.
+    /// Bytes of a log that are brought before the first of them are executed. The next part is three times as long as
+    /// all before it: the server rests between two, and bringing is several times faster than executing.
     pub const PART: u64 = 32 << 20;
 
     /// Bytes of the part that follows so many. A server may read all of a part before it begins, and has a step's
     /// deadline for that: so they stop growing.
     pub fn part_after(before: u64) -> u64 {
-        before.clamp(Self::PART, 16 * Self::PART)
+        before.saturating_mul(3).clamp(Self::PART, 16 * Self::PART)
     }
 
     /// The same without the pieces that are executed.
@@ -295,10 +295,10 @@ mod tests {
     }
 
     #[test]
-    fn each_part_is_as_long_as_all_before_it() {
-        let wanted = rescue(&[1, 1, 2, 4, 3]);
+    fn each_part_is_three_times_as_long_as_all_before_it() {
+        let wanted = rescue(&[1, 1, 2, 12, 3]);
         let mut executed = GtidSet::empty();
-        for (first, left) in [(1, 4), (11, 3), (21, 2), (31, 1), (1, 0)] {
+        for (first, left) in [(1, 4), (11, 2), (31, 1), (1, 0)] {
             let missing = wanted.clone().beyond(&executed);
             let before = wanted.bytes() - missing.bytes();
             let (part, rest) = missing.part(before);

@@ -301,6 +301,8 @@ pub enum RemoteCommand {
         upload: String,
         /// Its length.
         bytes: u64,
+        /// So many of its first bytes are put behind it once more, as a second relay log; zero: there is none.
+        repeated: u64,
         /// `relay_log_basename` of the server that is to execute it.
         relay_log: String,
         /// Its `relay_log_index`.

@@ -255,6 +255,7 @@ impl Ctx {
         self.world().uploads.insert(upload.clone(), events);
         let kept = "/data/kept".to_owned();
         let command = RemoteCommand::PutRescued {
+            repeated: 0,
             upload,
             bytes: 0,
             relay_log: order.relay_log.clone(),
