@@ -11,7 +11,6 @@ mod cases {
     mod checks;
     mod clusters;
     mod crowd;
-    mod damage;
     mod data;
     mod disk;
     mod exits;

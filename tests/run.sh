@@ -69,17 +69,19 @@ if [ $# = 0 ] && command -v cargo-nextest >/dev/null && command -v chrt >/dev/nu
     tests="($tests) - ($simulator)"
 fi
 # The releases before the newest, and MariaDB: what is said to each, and what it makes of rescued transactions.
-# One of them each time; RELEASE=8.0 tests/run.sh chooses.
+# One of them each time; RELEASE=8.0 tests/run.sh chooses. 5.6 is played only if it is chosen: no distribution
+# builds it any more.
 releases=(5.7 8.0 8.4 mariadb mariadb-10.11)
 run_on_older_release() {
     local kind=mysql more
     case $1 in
     8.0) more="test(killed_primary_without_gtids) + test(semi_sync_plugins_under_their_old_names)" ;;
-    8.4) more="test(plugins_heartbeats_and_accounts)" ;;
+    8.4) more="test(plugins_heartbeats_and_accounts) + test(replica_of_a_newer_release)" ;;
+    5.6) kind=five_six more="test(five_six_that_was_killed)" ;;
     5.7) kind=five_seven more="test(killed_server_of_five_seven)" ;;
     mariadb | mariadb-10.11) kind=mariadb more="test(fenced_mariadb_that_was_killed)" ;;
     *)
-        echo "wanted RELEASE to be one of ${releases[*]}, found $1"
+        echo "wanted RELEASE to be one of 5.6 ${releases[*]}, found $1"
         return 1
         ;;
     esac

@@ -151,6 +151,7 @@ impl Story {
             loss: String::new(),
             rescues: Vec::new(),
             levels_all: false,
+            link: None,
         };
         let steps = vec![
             plan("db2", StepKind::CatchUp { donor: "db3".into(), target: target.clone() }),
@@ -291,6 +292,7 @@ impl Story {
             loss: String::new(),
             rescues: Vec::new(),
             levels_all: false,
+            link: None,
         };
         let epoch = self.epoch();
         self.tell(Command::Elect {

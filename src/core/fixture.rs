@@ -307,6 +307,7 @@ pub fn election() -> Election {
         loss: String::new(),
         rescues: Vec::new(),
         levels_all: false,
+        link: None,
     }
 }
 

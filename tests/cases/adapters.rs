@@ -351,8 +351,19 @@ async fn acts(world: &World) {
         tls: true,
         tls_verify: true,
         tls_ca: "/no/such/ca.pem".into(),
-        tls_files: LinkOptions::tls_files_of(
-            ["/no/folder", "/no/cert", "/no/key"].map(str::to_owned),
+        security: LinkOptions::security_of(
+            [
+                "/no/folder",
+                "/no/cert",
+                "/no/key",
+                "ECDHE-RSA-AES128-GCM-SHA256",
+                "/no/crl",
+                "/no/crls",
+                "TLSv1.3",
+                "/no/public",
+                "TLS_AES_128_GCM_SHA256",
+            ]
+            .map(str::to_owned),
         ),
         get_public_key: false,
         connect_retry_s: 7,

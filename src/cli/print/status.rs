@@ -316,11 +316,17 @@ fn gtids(server: &ServerDocument) -> String {
     }
 }
 
-/// Where a server without GTIDs stands in its own log.
+/// Where a server without GTIDs stands in its own log, or else in those of others.
 fn place(server: &ServerDocument) -> Option<String> {
     let executed: GtidSet = server.executed.as_ref()?.parse().ok()?;
-    let place = executed.place_in(server.uuid.as_ref()?)?;
-    Some(format!("at {}:{}", place.file, place.position))
+    match executed.place_in(server.uuid.as_ref()?) {
+        Some(place) => Some(format!("at {}:{}", place.file, place.position)),
+        None => server
+            .executed_short
+            .as_deref()
+            .filter(|_| executed.is_of_places())
+            .map(|it| format!("has {}", first_part(it))),
+    }
 }
 
 /// The first of a set's parts, whole, and how many more there are: half a part misleads.

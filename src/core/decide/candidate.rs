@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     forgetful, places, requirement, rescue, switchover,
-    view::{ClusterView, FRESH},
+    view::{ClusterView, FRESH, View},
 };
 use crate::{
     model::{
-        Applier, Attempt, Family, GtidSet, Mode, Mono, PromotionRule, Ranked, ServerDefinition,
-        ServerFacts, ServerName,
+        Applier, Attempt, Family, GtidSet, LinkOptions, Mode, PromotionRule, Ranked,
+        ServerDefinition, ServerFacts, ServerName,
     },
-    state::{ClusterState, Member, Standing},
+    state::{ClusterState, GroupState, Member, Standing},
 };
 
 /// The field of candidates.
@@ -29,27 +29,31 @@ pub struct Field {
     pub partial: BTreeSet<ServerName>,
     /// The best one [`ServerFacts::is_forgetful`].
     pub levels_all: bool,
+    /// Options of the best one's link.
+    pub link: Option<LinkOptions>,
 }
 
 /// Ranks the servers that `received` names; the others are listed with the reason that they were
 /// not reached. `wanted` is an operator's choice.
 pub fn rank(
+    view: &View,
     cluster: &ClusterState,
-    view: &ClusterView,
-    now: Mono,
+    seen: &ClusterView,
     received: &BTreeMap<ServerName, GtidSet>,
     wanted: Option<&ServerName>,
 ) -> Field {
     let sets: BTreeMap<ServerName, GtidSet> =
         places::comparable(cluster, received.iter()).collect();
     let received = &sets;
-    let errant = errants(cluster, view, received);
+    let errant = errants(cluster, seen, received);
     let clean = |(name, set): (&ServerName, &GtidSet)| {
         (name.clone(), errant.get(name).map_or_else(|| set.clone(), |own| set.minus(own)))
     };
     let clean: BTreeMap<ServerName, GtidSet> = received.iter().map(clean).collect();
     let all = clean.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
-    let target = target(cluster, view, &clean);
+    let givers = clean.iter().filter(|(name, _)| !keeps_to_itself(cluster, seen, name));
+    let to_be_had = givers.fold(GtidSet::empty(), |sum, (_, set)| sum.union(set));
+    let target = target(cluster, seen, &clean);
     let primaries: BTreeSet<_> = cluster.regimes.iter().map(|regime| &regime.primary).collect();
     let primary_rack = cluster.primary().and_then(|name| cluster.definition.server(name));
     let mut rows: Vec<(Keys, Ranked)> = Vec::new();
@@ -58,14 +62,14 @@ pub fn rank(
         if primaries.contains(&server.name) {
             continue;
         }
-        let facts = view.facts(&server.name, now, FRESH);
+        let facts = seen.facts(&server.name, view.now, FRESH);
         let got = received.get(&server.name);
         let lacks = got.map(|got| all.minus(got));
         let missing = lacks.as_ref().map_or(u64::MAX, GtidSet::count);
         let is_far = primary_rack.is_some_and(|primary| primary.rack != server.rack);
         let lag = facts.and_then(Lag::of);
         let longest = cluster.definition.policy.candidate_lag_seconds;
-        let filtered = filtered(cluster, view, &server.name);
+        let filtered = filtered(cluster, seen, &server.name);
         let keys = Keys {
             is_eligible: std::cmp::Reverse(true),
             is_wanted: std::cmp::Reverse(wanted == Some(&server.name)),
@@ -84,14 +88,14 @@ pub fn rank(
         };
         let mut against = reasons_against(cluster, server, facts, got, errant.get(&server.name));
         against.extend(places::is_short(cluster, &server.name, &target));
-        against.extend(got.and_then(|got| forgetful::gap(cluster, got, &all)));
+        against.extend(got.and_then(|got| forgetful::gap(cluster, got, &to_be_had)));
         if !cluster.definition.lets_filters_differ() {
             against.extend(filtered);
         }
-        partial.extend(is_partial(cluster, view, &server.name).then(|| server.name.clone()));
+        partial.extend(is_partial(cluster, seen, &server.name).then(|| server.name.clone()));
         against.extend(readers(cluster, &server.name, received));
         let others = received.keys().filter(|other| **other != server.name);
-        let others = others.filter_map(|other| Some((other, view.facts(other, now, FRESH)?)));
+        let others = others.filter_map(|other| Some((other, seen.facts(other, view.now, FRESH)?)));
         against
             .extend(facts.into_iter().flat_map(|facts| unfollowed(cluster, facts, others.clone())));
         let keys = Keys { is_eligible: std::cmp::Reverse(against.is_empty()), ..keys };
@@ -102,8 +106,11 @@ pub fn rank(
     let best = rows.iter().find(|(_, ranked)| ranked.against.is_empty());
     let levels_all = best.is_some_and(|(keys, _)| keys.is_forgetful);
     let best = best.map(|(_, ranked)| ranked.server.clone());
+    let link = best.as_ref().and_then(|best| seen.last_facts(best)?.replica.as_ref());
+    let is_known = view.group.format >= GroupState::KEEPS_LINK;
+    let link = link.filter(|_| is_known).map(|link| link.options.clone());
     let ranking = rows.into_iter().map(|(_, ranked)| ranked).collect();
-    Field { best, ranking, target, errant, partial, levels_all }
+    Field { best, ranking, target, errant, partial, levels_all, link }
 }
 
 /// What the candidate is to have of what was `received`, before it is given what is on disks.
@@ -117,14 +124,22 @@ fn target(
     let common = received.values().cloned().reduce(|all, set| all.common(&set)).unwrap_or_default();
     let share = |(name, set): (&ServerName, &GtidSet)| match yields_to_the_disk(cluster, view, name)
     {
-        // An operator's way on, if neither that nor its relay logs can be read.
-        true if cluster.members.get(name).is_some_and(|it| it.left_out.is_some()) => {
-            GtidSet::empty()
-        }
+        true if keeps_to_itself(cluster, view, name) => GtidSet::empty(),
         true => common.union(&set.beyond(&common)).minus(&on_disks),
         false => set.clone(),
     };
     received.iter().map(share).fold(GtidSet::empty(), |sum, set| sum.union(&set))
+}
+
+/// Nothing is taken from it: draining is an operator's way on, if neither the dead primary's disk nor its relay logs
+/// can be read.
+pub(super) fn keeps_to_itself(
+    cluster: &ClusterState,
+    view: &ClusterView,
+    name: &ServerName,
+) -> bool {
+    cluster.members.get(name).is_some_and(|it| it.left_out.is_some())
+        && is_partial(cluster, view, name)
 }
 
 /// How its filters differ from those of others.

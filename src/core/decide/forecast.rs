@@ -76,7 +76,7 @@ pub fn rank(
         .into_iter()
         .filter_map(|s| Some((s.clone(), seen.facts(&s, view.now, FRESH)?.received())))
         .collect();
-    Some(candidate::rank(cluster, seen, view.now, &received, wanted))
+    Some(candidate::rank(view, cluster, seen, &received, wanted))
 }
 
 /// What a failover by this wish would refuse or do.
@@ -116,6 +116,7 @@ pub fn dry_run(view: &View, name: &ClusterName, wish: &Wish) -> DryRun {
             loss: String::new(),
             rescues: Vec::new(),
             levels_all: false,
+            link: None,
             recruits,
         };
         // Nothing is left to recover once the candidate has executed the last write.

@@ -92,8 +92,7 @@ pub(super) fn rescue_of_replica(
 /// What a forgetful primary had when it took over, and is not in `has`. Its own log does not tell that anything is
 /// missing before it.
 fn missed(cluster: &ClusterState, has: &GtidSet) -> GtidSet {
-    let promotion = cluster.regimes.last().and_then(|regime| cluster.attempt_of(regime.epoch));
-    match promotion.and_then(|it| it.stage.entry_nine()).is_some_and(|it| it.election.levels_all) {
+    match cluster.election().is_some_and(|election| election.levels_all) {
         true => cluster.logs().history.beyond(has),
         false => GtidSet::empty(),
     }

@@ -232,7 +232,7 @@ pub fn feasible(
         Mode::BestEffort => {}
     }
     let wanted = wish.and_then(|wish| wish.wanted.as_ref());
-    let field = candidate::rank(cluster, seen, view.now, &received, wanted);
+    let field = candidate::rank(view, cluster, seen, &received, wanted);
     out.extend(choice(cluster, &reached, &field, wanted, |left| left));
     out.extend(missing_replicas(view, cluster, seen));
     out

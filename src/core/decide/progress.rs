@@ -131,7 +131,7 @@ impl Case<'_> {
         let is_frozen = may_elect && has_frozen && self.missed_call(HookEvent::Opened).is_none();
         let unread = self.unread(is_frozen);
         if is_frozen && unread.is_empty() {
-            if let Some(why) = rescue::refused(self.cluster, self.attempt) {
+            if let Some(why) = rescue::refused(self.cluster, self.seen, self.attempt) {
                 return vec![self.give_up(why)];
             }
             if let Some(election) = self.elected(!stops().any(|it| self.is_about_to_be_seen(it))) {
@@ -238,7 +238,7 @@ impl Case<'_> {
         }
         let received = stage::received(self.attempt);
         let wanted = self.attempt.opening.wanted.as_ref();
-        let field = candidate::rank(self.cluster, self.seen, self.view.now, &received, wanted);
+        let field = candidate::rank(self.view, self.cluster, self.seen, &received, wanted);
         let needs_logs = !self.is_covered_with(&BTreeMap::new());
         stage::elect(self.cluster, self.attempt, &field, needs_logs)
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::stage;
+use super::{candidate, stage, view::ClusterView};
 use crate::{
     model::{
         Attempt, DiskLog, GtidSet, Mode, Obstacle, Outcome, Policy, Regime, Rescue, ServerName,
@@ -187,23 +187,24 @@ fn unread(attempt: &Attempt, server: &ServerName) -> String {
     }
 }
 
-/// What an old primary that was closed over SQL had executed, and no stopped server has received.
-fn left(attempt: &Attempt) -> Option<(&ServerName, GtidSet)> {
+/// What an old primary that was closed over SQL had executed, and no stopped server that `counts` has received.
+fn left(attempt: &Attempt, counts: impl Fn(&ServerName) -> bool) -> Option<(&ServerName, GtidSet)> {
     let old = &attempt.old_primary;
-    let received = stage::received(attempt).into_values();
-    let received = received.fold(GtidSet::empty(), |sum, set| sum.union(&set));
+    let received = stage::received(attempt).into_iter().filter(|(name, _)| counts(name));
+    let received = received.fold(GtidSet::empty(), |sum, (_, set)| sum.union(&set));
     let left = attempt.shut(old)?.minus(&received);
     (!left.is_empty()).then_some((old, left))
 }
 
 /// Why the policy forbids to go on although nobody knows what is lost.
-pub fn refused(cluster: &ClusterState, attempt: &Attempt) -> Option<String> {
+pub fn refused(cluster: &ClusterState, seen: &ClusterView, attempt: &Attempt) -> Option<String> {
     let policy = &cluster.definition.policy;
     let has_limit = policy.max_loss_transactions.is_some() || policy.max_loss_bytes.is_some();
     if attempt.mode == Mode::Quorum || !has_limit {
         return None;
     }
-    if let Some((server, left)) = left(attempt)
+    let gives = |name: &ServerName| !candidate::keeps_to_itself(cluster, seen, name);
+    if let Some((server, left)) = left(attempt, gives)
         && (policy.max_loss_bytes.is_some()
             || policy.max_loss_transactions.is_some_and(|most| left.count() > most))
     {
@@ -218,39 +219,41 @@ pub fn refused(cluster: &ClusterState, attempt: &Attempt) -> Option<String> {
     ))
 }
 
-/// What is or may be lost although the attempt goes on; empty: nothing.
-pub fn loss(attempt: &Attempt) -> String {
+/// What is or may be lost although the attempt goes on, and its candidate gets `target` and what is on disks; empty:
+/// nothing.
+pub fn loss(cluster: &ClusterState, attempt: &Attempt, target: &GtidSet) -> String {
     if attempt.opening.cause.switchover().is_some() {
         return String::new();
     }
-    match attempt.mode {
-        Mode::Quorum => "nothing that was acknowledged: the stopped servers hold it all".into(),
-        Mode::Fenced | Mode::BestEffort => {
-            let logs = attempt.logs().into_keys();
-            let is_copy =
-                |name: &&ServerName| attempt.revokes.iter().all(|regime| regime.primary != **name);
-            let copies: String = logs.filter(is_copy).map(|it| format!(" or {it}")).collect();
-            let received = stage::received(attempt).into_values();
-            let held =
-                held(&received.fold(GtidSet::empty(), |sum, set| sum.union(&set)), &attempt.logs());
-            let beyond = if held.is_empty() {
-                String::new()
-            } else {
-                format!("; that is all beyond {held}")
-            };
-            let unknown = unknown(attempt).into_iter().map(|(server, why)| {
-                format!(
-                    "what {server} committed and no stopped server{copies} received is lost or still \
-                     on its disk: {why}{beyond}"
-                )
-            });
-            let left = left(attempt).map(|(server, left)| {
-                format!(
-                    "{} transaction(s) stay on {server}, which was closed and runs on: {left}",
-                    left.counted()
-                )
-            });
-            unknown.chain(left).collect::<Vec<_>>().join("; ")
-        }
+    if attempt.mode == Mode::Quorum {
+        return "nothing that was acknowledged: the stopped servers hold it all".into();
     }
+    let logs = attempt.logs();
+    let held = held(target, &logs);
+    let is_copy =
+        |name: &&ServerName| attempt.revokes.iter().all(|regime| regime.primary != **name);
+    let copies: String = logs.into_keys().filter(is_copy).map(|it| format!(" or {it}")).collect();
+    let beyond =
+        if held.is_empty() { String::new() } else { format!("; that is all beyond {held}") };
+    let unknown = unknown(attempt).into_iter().map(|(server, why)| {
+        format!(
+            "what {server} committed and no stopped server{copies} received is lost or still \
+             on its disk: {why}{beyond}"
+        )
+    });
+    let left = left(attempt, |_| true).map(|(server, left)| {
+        format!(
+            "{} transaction(s) stay on {server}, which was closed and runs on: {left}",
+            left.counted()
+        )
+    });
+    let drained = stage::received(attempt).into_iter().filter_map(|(server, has)| {
+        cluster.members.get(&server)?.left_out.as_ref()?;
+        let left = Some(has.beyond(&held)).filter(|it| !it.is_empty() && !it.is_of_places())?;
+        Some(format!(
+            "{} transaction(s) stay on {server}, which is drained: {left}",
+            left.counted()
+        ))
+    });
+    unknown.chain(left).chain(drained).collect::<Vec<_>>().join("; ")
 }

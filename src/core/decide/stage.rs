@@ -216,10 +216,11 @@ pub fn elect(
     Some(Election {
         donor,
         levels_all: field.levels_all,
+        link: field.link.clone(),
         ackers,
         acks,
         ranking: field.ranking.clone(),
-        loss: rescue::loss(attempt),
+        loss: rescue::loss(cluster, attempt, &target),
         rescues: match by_place {
             true => {
                 places::rescue(cluster, attempt, &candidate, &field.target).into_iter().collect()
@@ -539,7 +540,7 @@ fn is_closed(cluster: &ClusterState, attempt: &Attempt) -> bool {
 }
 
 /// The goal that `server` replicates from `source`. Options are those of its own link, or, if it has
-/// none, of any link seen in the cluster: it gets what its peers have.
+/// none, of any link seen in the cluster: it gets what its peers have, or else what the primary had.
 pub fn follow(
     cluster: &ClusterState,
     view: &ClusterView,
@@ -551,6 +552,7 @@ pub fn follow(
         looks.filter_map(|look| Some(&look.seen.as_ref().ok()?.replica.as_ref()?.options));
     let heartbeat_ms = cluster.definition.policy.heartbeat_ms.0;
     let default = || LinkOptions { heartbeat_ms, ..LinkOptions::default() };
-    let options = links.next().cloned().unwrap_or_else(default);
+    let options =
+        links.next().or_else(|| cluster.election()?.link.as_ref()).cloned().unwrap_or_else(default);
     StepKind::Follow { source: source.clone(), acker, options }
 }

@@ -54,7 +54,7 @@ fn field(
         .iter()
         .filter_map(|name| Some((name.clone(), seen.facts(name, view.now, FRESH)?.received())))
         .collect();
-    let field = candidate::rank(cluster, seen, view.now, &received, wish.wanted.as_ref());
+    let field = candidate::rank(view, cluster, seen, &received, wish.wanted.as_ref());
     (reached, field)
 }
 

@@ -101,10 +101,9 @@ pub struct LinkOptions {
     pub tls_verify: bool,
     /// `SOURCE_SSL_CA`; empty: none.
     pub tls_ca: String,
-    /// Paths of the other files for TLS that are named, by [`LinkOptions::TLS_FILES`]: the replica's own
-    /// certificate, where its account asks for one.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub tls_files: BTreeMap<String, String>,
+    /// Those of [`LinkOptions::SECURITY`] that are set: the replica's own certificate, ciphers and the like.
+    #[serde(rename = "tls_files", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub security: BTreeMap<String, String>,
     /// `GET_SOURCE_PUBLIC_KEY`.
     pub get_public_key: bool,
     /// `SOURCE_CONNECT_RETRY`, in seconds.
@@ -118,18 +117,33 @@ pub struct LinkOptions {
 }
 
 impl LinkOptions {
-    /// As a change of source names them behind `SOURCE_` or `MASTER_`.
-    pub const TLS_FILES: [&str; 3] = ["SSL_CAPATH", "SSL_CERT", "SSL_KEY"];
+    /// As a change of source names them behind `SOURCE_` or `MASTER_`, in the order in which MySQL got them.
+    /// **Source:** MySQL manual, "CHANGE REPLICATION SOURCE TO Statement".
+    pub const SECURITY: [&str; 9] = [
+        "SSL_CAPATH",
+        "SSL_CERT",
+        "SSL_KEY",
+        "SSL_CIPHER",
+        "SSL_CRL",
+        "SSL_CRLPATH",
+        "TLS_VERSION",
+        "PUBLIC_KEY_PATH",
+        "TLS_CIPHERSUITES",
+    ];
 
-    /// Those that are named, of paths in the order of [`LinkOptions::TLS_FILES`].
-    pub fn tls_files_of(paths: [String; 3]) -> BTreeMap<String, String> {
-        let all = Self::TLS_FILES.map(str::to_owned).into_iter().zip(paths);
-        all.filter(|(_, path)| !path.is_empty()).collect()
+    /// Those that are set, of values in the order of [`LinkOptions::SECURITY`].
+    pub fn security_of(values: impl IntoIterator<Item = String>) -> BTreeMap<String, String> {
+        let all = Self::SECURITY.map(str::to_owned).into_iter().zip(values);
+        all.filter(|(_, value)| !value.is_empty()).collect()
     }
 
-    /// The files with their paths.
-    pub fn tls_files(&self) -> impl Iterator<Item = (&'static str, &String)> {
-        Self::TLS_FILES.into_iter().filter_map(|name| Some((name, self.tls_files.get(name)?)))
+    /// Names and values, for a server that knows none behind the one named `newest`.
+    pub fn security(&self, newest: &str) -> impl Iterator<Item = (&'static str, &String)> {
+        let known = Self::SECURITY.iter().take_while(|name| **name != newest).count() + 1;
+        Self::SECURITY
+            .into_iter()
+            .take(known)
+            .filter_map(|name| Some((name, self.security.get(name)?)))
     }
 }
 
@@ -139,7 +153,7 @@ impl Default for LinkOptions {
             tls: true,
             tls_verify: false,
             tls_ca: String::new(),
-            tls_files: BTreeMap::new(),
+            security: BTreeMap::new(),
             get_public_key: true,
             connect_retry_s: 1,
             retry_count: 86_400,

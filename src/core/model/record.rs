@@ -614,6 +614,9 @@ pub struct Election {
     /// The candidate [`super::ServerFacts::is_forgetful`]: the others are brought level before they follow it.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub levels_all: bool,
+    /// Options of the candidate's link, which it is about to forget: it may be the cluster's last one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<LinkOptions>,
 }
 
 /// Entry 9, the point of no return: committed before the candidate can acknowledge.

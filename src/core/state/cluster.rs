@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{lease::Runs, shared::Shared};
 use crate::model::{
-    Actor, Attempt, ClusterDefinition, Epoch, Findings, GtidSet, Guard, Joint, Outcome, Regime,
-    Rejoin, Saved, ServerName, StepId, StepKind, StepRecord, Vip,
+    Actor, Attempt, ClusterDefinition, Election, Epoch, Findings, GtidSet, Guard, Joint, Outcome,
+    Regime, Rejoin, Saved, ServerName, StepId, StepKind, StepRecord, Vip,
 };
 
 /// Where a server stands in its cluster.
@@ -117,7 +117,8 @@ pub struct ClusterState {
     /// one primary only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joints: Vec<Joint>,
-    /// Closed attempts, newest last; the last [`ClusterState::HISTORY`] are kept.
+    /// Closed attempts, newest last; [`ClusterState::HISTORY`] are kept, among them the primary's promotion, which
+    /// tells what no server does; unless it is of a format without [`Election::link`].
     pub history: VecDeque<Shared<Attempt>>,
     /// Number of the next step.
     pub next_seq: u64,
@@ -237,6 +238,11 @@ impl ClusterState {
     /// The attempt of that epoch, open or closed and still kept.
     pub fn attempt_of(&self, epoch: Epoch) -> Option<&Attempt> {
         self.attempt.iter().chain(self.closed()).find(|attempt| attempt.epoch() == epoch)
+    }
+
+    /// How the newest primary was chosen; `None`: it was adopted, or that is on record no more.
+    pub fn election(&self) -> Option<&Election> {
+        Some(&self.attempt_of(self.regimes.last()?.epoch)?.stage.entry_nine()?.election)
     }
 
     /// Milliseconds of group time left of the last-failover interval; zero: over.

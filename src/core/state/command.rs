@@ -289,6 +289,7 @@ impl Command {
     pub fn since(&self) -> u32 {
         match self {
             Command::DropChore { .. } => 2,
+            Command::Elect { election, .. } if election.link.is_some() => GroupState::KEEPS_LINK,
             Command::ApplyDefinition { definition, .. } if definition.has_finer_rules() => {
                 GroupState::LEAVES_NOBODY_BEHIND
             }

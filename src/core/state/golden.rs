@@ -118,6 +118,17 @@ fn commands_of_later_formats_are_written_as_they_were_and_read_back() {
     let mut finer = definition(3);
     (finer.servers[1].may_lag, finer.servers[2].may_be_left_behind) = (true, true);
     finer.policy.candidates_in_order = true;
+    let mut as_mha = definition(3);
+    (as_mha.policy.filters_may_differ, as_mha.policy.needs_all_replicas) = (true, true);
+    let mut election = Box::new(election());
+    (election.levels_all, election.link) = (true, Some(LinkOptions::default()));
+    let elect = Command::Elect {
+        cluster: cluster.clone(),
+        epoch,
+        election,
+        steps: Vec::new(),
+        at_us: None,
+    };
     let (acks, ackers, recruits) = (1, names(&[3]), names(&[2, 3]));
     let ready = Planned { target: name(2), goal: StepKind::MakeReady { acks, ackers, recruits } };
     let commands = vec![
@@ -134,9 +145,11 @@ fn commands_of_later_formats_are_written_as_they_were_and_read_back() {
         Command::ApplyDefinition { definition: Box::new(told_apart), actor: ann(), replaces: None },
         Command::ApplyDefinition { definition: Box::new(copied), actor: ann(), replaces: None },
         Command::ApplyDefinition { definition: Box::new(finer), actor: ann(), replaces: None },
+        Command::ApplyDefinition { definition: Box::new(as_mha), actor: ann(), replaces: None },
+        elect,
     ];
     let since: Vec<u32> = commands.iter().map(Command::since).collect();
-    assert_eq!(since, [2, 3, 3, 4, 5, 6, 7]);
+    assert_eq!(since, [2, 3, 3, 4, 5, 6, 7, 7, 8]);
     let read: Vec<Command> = compared(&path, &commands);
     assert_eq!(read, commands);
 }

@@ -69,8 +69,8 @@ impl GroupState {
     /// leave the new primary read-only, and what [`crate::model::ClusterDefinition::is_plain`] looks at, 4
     /// [`crate::model::StepKind::MakeReady`], 5 accounts of the managers that differ between servers,
     /// and joints of logs that are remembered late, 6 [`crate::model::BinlogServer`], 7
-    /// [`Self::LEAVES_NOBODY_BEHIND`].
-    pub const FORMAT: u32 = 7;
+    /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`].
+    pub const FORMAT: u32 = 8;
 
     /// The format that came with failovers that leave the new primary read-only.
     pub const LEAVES_READ_ONLY: u32 = 3;
@@ -90,6 +90,9 @@ impl GroupState {
     /// The format that came with failovers that are refused for a replica that would be left behind, with draining
     /// that one meanwhile, and with [`crate::model::ClusterDefinition::has_finer_rules`].
     pub const LEAVES_NOBODY_BEHIND: u32 = 7;
+
+    /// The format that came with [`crate::model::Election::link`].
+    pub const KEEPS_LINK: u32 = 8;
 
     /// The format that every group begins with.
     pub const OLDEST: u32 = 1;

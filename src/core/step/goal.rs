@@ -3,14 +3,18 @@
 //! Steps are goals (SAFETY invariant 10): the same look that ends a step tells whether it had to
 //! be begun. A step repeated by a new leader finds where the old one stopped by looking.
 
+mod setup;
+
 use std::collections::{BTreeMap, BTreeSet};
+
+use setup::{harden, let_in, lock_out, make_account, relink};
 
 use super::place;
 use crate::{
     decide::{LastWrites, StepOrder, upkeep},
     model::{
         Applier, Family, GtidSet, LinkOptions, Micros, Receiver, ReplicaFacts, Rescue, ServerFacts,
-        ServerName, Setting, StepKind, StepOutcome,
+        ServerName, StepKind, StepOutcome,
     },
     ports::{Place, SqlAction},
 };
@@ -603,7 +607,7 @@ fn rescue(facts: &ServerFacts, wanted: &Rescue, run: &Run) -> Next {
     match (&facts.rescue, is_there) {
         (None, true) => Next::Met,
         (Some(_), true) => Next::Act(SqlAction::DropRescued),
-        (Some(Applier::On), false) if is_through == Some(true) => Next::Act(SqlAction::DropRescued),
+        (Some(_), false) if is_through == Some(true) => Next::Act(SqlAction::DropRescued),
         (Some(Applier::On), false) => Next::Wait,
         (Some(Applier::Off), false) if is_through == Some(false) => Next::Wait,
         (Some(Applier::Broken { code, text }), false) if run.acts > 0 => {
@@ -902,110 +906,6 @@ fn arm(
         (1, true) => Next::Act(SqlAction::WriteMarker { step: order.record.id }),
         (_, true) => Next::Met,
         (_, false) => Next::Impossible("somebody else changes its semi-sync settings".into()),
-    }
-}
-
-/// As in [`arm`], the marker shows that the others hold all that was acknowledged with the help of
-/// the one locked out: it is acknowledged without it.
-fn lock_out(order: &StepOrder, facts: &ServerFacts, account: &str, acts: usize) -> Next {
-    let Some(inbound) = &facts.inbound else { return blind() };
-    if !facts.is_writable() {
-        return Next::Impossible("it takes no writes".into());
-    }
-    let is_shut = inbound.locked.contains(account) && !inbound.connected.contains(account);
-    match (acts, is_shut) {
-        (0, _) => Next::Act(SqlAction::LockAccount { account: account.into() }),
-        (1, true) => Next::Act(SqlAction::WriteMarker { step: order.record.id }),
-        (_, true) => Next::Met,
-        (_, false) => Next::Impossible(format!("account {account} is still in use")),
-    }
-}
-
-fn let_in(facts: &ServerFacts, account: &str) -> Next {
-    let Some(inbound) = &facts.inbound else { return blind() };
-    if inbound.locked.contains(account) {
-        return Next::Act(SqlAction::UnlockAccount { account: account.into() });
-    }
-    match facts.read_only && !facts.super_read_only {
-        true => Next::Act(SqlAction::SetReadOnly),
-        false => Next::Met,
-    }
-}
-
-fn blind() -> Next {
-    let why = "the managers' account may not look at accounts and connections (it needs PROCESS, and \
-               SELECT on mysql.user)";
-    Next::Impossible(why.into())
-}
-
-fn harden(facts: &ServerFacts, settings: &BTreeSet<Setting>) -> Next {
-    let missing = settings.iter().find(|setting| !setting.is_met(facts));
-    missing.map_or(Next::Met, |setting| Next::Act(SqlAction::Persist { setting: *setting }))
-}
-
-/// What it received is applied before its link is changed, since that may throw the relay log away, and
-/// as many others as commits wait for acknowledge meanwhile.
-fn relink(
-    order: &StepOrder,
-    facts: &ServerFacts,
-    seen: &BTreeMap<ServerName, ServerFacts>,
-    (account, heartbeat_ms): (Option<&str>, u64),
-    (acks, ackers): (u32, &BTreeSet<ServerName>),
-) -> Next {
-    let Some(replica) = &facts.replica else { return Next::Impossible("it has no source".into()) };
-    let source = (replica.source_host.as_str(), replica.source_port);
-    let is_set = account.is_none_or(|account| account == replica.account)
-        && replica.options.heartbeat_ms == heartbeat_ms;
-    match (is_set, &replica.receiver) {
-        (true, Receiver::On) => {
-            let semi_sync = facts.semi_sync.as_ref();
-            match semi_sync.is_some_and(|it| it.replica_enabled && !it.replica_active) {
-                true => Next::Settle,
-                false => Next::Met,
-            }
-        }
-        (true, Receiver::Connecting) => Next::Wait,
-        (true, Receiver::Off) => Next::Act(SqlAction::StartReceiver),
-        (false, Receiver::On | Receiver::Connecting) => {
-            let here = &order.place.server.name;
-            let others = ackers.iter().filter(|name| *name != here);
-            let others = others.filter_map(|name| seen.get(name));
-            let others = others.filter(|facts| facts.acknowledges_to(source)).count();
-            if ackers.contains(here) && others < acks as usize {
-                return Next::Impossible(format!(
-                    "its receiver has to stop for a moment, and {others} other(s) acknowledge: \
-                     commits would wait for {acks}"
-                ));
-            }
-            match replica.applier {
-                Applier::On => Next::Act(SqlAction::StopReceiver),
-                Applier::Off | Applier::Broken { .. } => Next::Impossible(
-                    "its applier does not run: what it received would be thrown away".into(),
-                ),
-            }
-        }
-        (false, Receiver::Off) if !replica.retrieved.is_subset(&facts.executed) => {
-            applying(replica)
-        }
-        (false, Receiver::Off) => Next::Act(SqlAction::ChangeLink {
-            host: replica.source_host.clone(),
-            port: replica.source_port,
-            account: account.map(str::to_owned),
-            heartbeat_ms,
-        }),
-    }
-}
-
-/// That it can be used is tried as it is made. A statement about accounts that waits for acknowledgements
-/// keeps everybody from logging in [ran].
-fn make_account(facts: &ServerFacts, account: &str, is_enough: bool, acts: usize) -> Next {
-    match (facts.is_writable(), acts) {
-        (false, _) => Next::Impossible("it takes no writes".into()),
-        (true, 0) if !is_enough => Next::Impossible(
-            "too few servers acknowledge: nobody could log in as long as it waits for them".into(),
-        ),
-        (true, 0) => Next::Act(SqlAction::MakeAccount { account: account.into() }),
-        (true, _) => Next::Met,
     }
 }
 

@@ -950,6 +950,8 @@ fn long_log_is_executed_part_by_part() {
         (9, None, None, left(0)),
         (9, Some(Applier::On), brought(10), Next::Wait),
         (10, Some(Applier::On), brought(10), removed()),
+        // At the transaction that is repeated behind the part.
+        (10, Some(Applier::Broken { code: 1755, text: String::new() }), brought(10), removed()),
         (10, None, brought(10), left(1)),
         // It has said so before it said what it has executed.
         (10, Some(Applier::Off), brought(11), Next::Wait),

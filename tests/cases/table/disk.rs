@@ -257,10 +257,11 @@ pub fn large_tail_whose_rescue_loses_its_leader_and_then_ssh_is_on_all_servers(k
     db1.kill_mysqld().unwrap();
     let leader = bringing(&group, None);
     group.kill(&leader).unwrap();
+    let shell = |script| assert!(db1.run("sh", &["-ec", script], &[]).unwrap().status.success());
+    // So slowly that most of it is yet to come. The sshd that listens is left alone.
+    shell("tc qdisc add dev eth0 root tbf rate 40mbit burst 256k latency 1s");
     bringing(&group, Some(&leader));
-    // The one that listens is left alone.
-    let sessions = "pkill -P \"$(cat /run/sshd.pid)\"";
-    assert!(db1.run("sh", &["-c", sessions], &[]).unwrap().status.success());
+    shell("pkill -P \"$(cat /run/sshd.pid)\"; tc qdisc del dev eth0 root");
     ends_with(&group, &before, &[&db2, &db3]);
     assert_eq!(rows(&db3, "many"), 1_000_000);
 }

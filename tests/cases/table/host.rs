@@ -37,12 +37,14 @@ pub fn without_the_disk_the_candidate_gets_what_it_lacks_from_relay_logs(kind: K
     says(&group, "app1", "that is all beyond ");
 }
 
+/// And one large transaction.
 pub fn without_the_disk_a_replica_that_lacks_a_million_rows_comes_along(kind: Kind) {
     let lab = kind.lab(with(&["relay_log_purge=OFF"]));
     let (group, [db1, db2, db3]) = (group(&lab, "best_effort", &[]), hosts(&lab));
     db2_falls_behind(&lab);
     db1.sql("FLUSH BINARY LOGS").unwrap();
     data::million(&db1);
+    data::large(&db1, 66);
     level(&db3, &db1);
     let before = state(&db1);
     db1.power_off().unwrap();

@@ -3,6 +3,7 @@
 //! Kinds whose servers have to be fetched are played if they are asked for:
 //! `cargo nextest run --run-ignored all -E 'test(table::mariadb)'`.
 
+mod damage;
 mod disk;
 mod host;
 mod kind;
@@ -33,12 +34,14 @@ macro_rules! column {
             disk::replica_whose_applier_was_stopped_is_promoted_and_one_whose_applier_failed_is_not,
             disk::large_tail_whose_rescue_loses_its_leader_and_then_ssh_is_on_all_servers,
             disk::transaction_that_takes_long_is_waited_for,
+            damage::log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once_it_can,
             host::without_the_disk_the_candidate_gets_what_it_lacks_from_relay_logs,
             host::without_the_disk_a_replica_that_lacks_a_million_rows_comes_along,
             host::purged_relay_logs_leave_nobody_behind_unless_an_operator_says_so,
             rules::pair_of_primaries_is_failed_over_with_its_tail,
             rules::replica_that_is_down_stops_the_failover_if_policy_says_so_until_it_is_drained,
             rules::primary_that_dies_right_after_two_switchovers_leaves_nothing_behind,
+            rules::two_servers_are_handed_over_and_back_under_writes_and_keep_the_options_of_their_link,
             node::replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary,
             node::relay_logs_that_are_applied_are_purged_and_replication_goes_on,
         ]);

@@ -90,7 +90,7 @@ impl Install {
         Install::ensure_release(cache, Release::from_env()?)
     }
 
-    fn ensure_release(cache: &Path, release: Release) -> Result<Install> {
+    pub(crate) fn ensure_release(cache: &Path, release: Release) -> Result<Install> {
         crate::ns::require_root()?;
         fs::create_dir_all(cache).context(|| format!("make cache folder {}", cache.display()))?;
         let install = Install { cache: cache.to_path_buf(), release };

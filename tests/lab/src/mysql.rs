@@ -12,7 +12,9 @@ use nix::sys::signal::Signal;
 use crate::error::{Context, Error, Result};
 use crate::guest::Request;
 use crate::host::Host;
+use crate::install::Install;
 use crate::lab::{Lab, Shared, in_parallel};
+use crate::release::Release;
 use crate::spec::{MYSQL_PORT, Place, WRITER_VIP};
 use crate::template::{ADMIN_PASSWORD, ADMIN_USER, REPL_PASSWORD, base_settings, repl_user};
 
@@ -85,6 +87,33 @@ impl Host {
             }
             thread::sleep(Duration::from_millis(10));
         }
+    }
+
+    /// Stops the server in order, and starts the newest release on its data, until the host is powered off. The lab's
+    /// own has to be the one before: 8.4.
+    ///
+    /// # Errors
+    /// As [`Host::start_mysqld`], or the lab is of another release: nothing was changed then.
+    pub fn upgrade_mysqld(&self) -> Result<()> {
+        let (old, what) = (&self.shared().install, || format!("upgrade {}", self.name()));
+        if old.release() != Release::EightFour {
+            let (wanted, found) = ("CONCLAVE_LAB_MYSQL=8.4".into(), old.release().folder().into());
+            return Err(Error::Malformed { what: what(), wanted, found });
+        }
+        let new = Install::ensure_release(old.cache(), Release::Newest)?;
+        let script = format!(
+            "pid=$(cat /run/mysqld/mysqld.pid); kill $pid; tail --pid=$pid -f /dev/null; cat >>/srv/my.cnf; \
+             printf '#!/bin/sh\\nexec {} \"$@\"\\n' >/srv/newer; chmod +x /srv/newer; mount --bind /srv/newer {}",
+            new.program("mysqld").display(),
+            old.program("mysqld").display()
+        );
+        let done =
+            self.run_within(START_LIMIT, "sh", &["-ec", &script], base_settings(&new).as_bytes())?;
+        if !done.status.success() {
+            let found = String::from_utf8_lossy(&done.stderr).into_owned();
+            return Err(Error::Malformed { what: what(), wanted: "success".into(), found });
+        }
+        self.start_mysqld()
     }
 
     /// Makes the server new, as an operator rebuilds one whose data went another way: `donor`'s data

@@ -36,6 +36,18 @@ pub(super) struct Told {
     pub(super) channel: String,
 }
 
+/// The columns of [`LinkOptions::SECURITY`]; older servers lack the later ones.
+const SECURITY: [&str; 8] = [
+    "Master_SSL_CA_Path",
+    "Master_SSL_Cert",
+    "Master_SSL_Key",
+    "Master_SSL_Cipher",
+    "Master_SSL_Crl",
+    "Master_SSL_Crlpath",
+    "Master_TLS_Version",
+    "Master_public_key_path",
+];
+
 /// A row of the status.
 pub(super) fn replica(row: &Named<'_>, told: Told) -> Result<ReplicaFacts, Odd> {
     let lag = row.maybe("Seconds_Behind_Master")?;
@@ -44,11 +56,7 @@ pub(super) fn replica(row: &Named<'_>, told: Told) -> Result<ReplicaFacts, Odd> 
         tls: !row.text("Master_SSL_Allowed")?.eq_ignore_ascii_case("NO"),
         tls_verify: row.flag("Master_SSL_Verify_Server_Cert")?,
         tls_ca: row.text("Master_SSL_CA_File")?,
-        tls_files: LinkOptions::tls_files_of([
-            row.text("Master_SSL_CA_Path")?,
-            row.text("Master_SSL_Cert")?,
-            row.text("Master_SSL_Key")?,
-        ]),
+        security: LinkOptions::security_of(SECURITY.map(|it| row.text(it).unwrap_or_default())),
         get_public_key: told.get_public_key,
         connect_retry_s: row.value("Connect_Retry")?,
         retry_count: told.retry_count,
@@ -199,11 +207,11 @@ pub(super) fn verb(action: &SqlAction, named: impl Fn(&str, &str) -> String) -> 
 
 /// The clauses of a change of source that are the same everywhere; `by_gtid` says how the place is
 /// found. Options that are not named keep their values, but for the heartbeat period, which falls back
-/// to its default [ran]; so it is named always.
+/// to its default [ran]; so it is named always. `newest`: see [`LinkOptions::security`].
 pub(super) fn change(
     (host, port, account): (&str, u16, &str),
     by_gtid: &str,
-    options: Option<&LinkOptions>,
+    (options, newest): (Option<&LinkOptions>, &str),
     terms: &Terms<'_>,
 ) -> Vec<String> {
     let mut clauses = vec![
@@ -224,8 +232,8 @@ pub(super) fn change(
                 format!("MASTER_CONNECT_RETRY = {}", options.connect_retry_s),
                 format!("MASTER_HEARTBEAT_PERIOD = {}", seconds(options.heartbeat_ms)),
             ]);
-            let files = options.tls_files();
-            clauses.extend(files.map(|(name, path)| format!("MASTER_{name} = {}", quote(path))));
+            let more = options.security(newest);
+            clauses.extend(more.map(|(name, value)| format!("MASTER_{name} = {}", quote(value))));
         }
         (None, Some(heartbeat)) => clauses.push(format!("MASTER_HEARTBEAT_PERIOD = {heartbeat}")),
         (None, None) => {}

@@ -178,7 +178,8 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
     match action {
         SqlAction::ChangeSource { host, port, account, options, at: _ } => {
             let options = options.as_ref();
-            let clauses = classic::change((host, *port, account), BY_GTID, options, terms);
+            let clauses =
+                classic::change((host, *port, account), BY_GTID, (options, "SSL_CRLPATH"), terms);
             let channel = connection(channel_of(options, terms.link));
             Some(format!("{FROM_HERE}; CHANGE MASTER{channel} TO {}", clauses.join(", ")))
         }

@@ -45,8 +45,9 @@ const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', \
 /// These tables fill even with the performance schema off.
 pub(super) const ASK_LINK: &str = "SELECT c.CHANNEL_NAME AS channel, c.HOST AS host, \
     c.SSL_ALLOWED AS tls, c.SSL_VERIFY_SERVER_CERTIFICATE AS tls_verify, \
-    c.SSL_CA_FILE AS tls_ca, c.SSL_CA_PATH AS tls_ca_path, c.SSL_CERTIFICATE AS tls_cert, \
-    c.SSL_KEY AS tls_key, c.GET_PUBLIC_KEY AS get_public_key, \
+    c.SSL_CA_FILE AS tls_ca, c.SSL_CA_PATH AS SSL_CAPATH, c.SSL_CERTIFICATE AS SSL_CERT, c.SSL_KEY, \
+    c.SSL_CIPHER, c.SSL_CRL_FILE AS SSL_CRL, c.SSL_CRL_PATH AS SSL_CRLPATH, c.TLS_VERSION, \
+    c.PUBLIC_KEY_PATH, c.TLS_CIPHERSUITES, c.GET_PUBLIC_KEY AS get_public_key, \
     c.CONNECTION_RETRY_INTERVAL AS connect_retry, c.CONNECTION_RETRY_COUNT AS retry_count, \
     c.HEARTBEAT_INTERVAL AS heartbeat, s.COUNT_RECEIVED_HEARTBEATS AS heartbeats \
     FROM performance_schema.replication_connection_configuration c \
@@ -429,16 +430,14 @@ fn error(row: &Named<'_>, code: &str, text: &str) -> Result<Option<(u32, String)
 
 fn options(link: &Named<'_>, channel: String) -> Result<LinkOptions, Odd> {
     let heartbeat: f64 = link.value("heartbeat")?;
+    let security: Result<Vec<_>, _> =
+        LinkOptions::SECURITY.iter().map(|it| link.text(it)).collect();
     Ok(LinkOptions {
         // IGNORED: asked for, but the server was built without TLS.
         tls: !link.text("tls")?.eq_ignore_ascii_case("NO"),
         tls_verify: link.flag("tls_verify")?,
         tls_ca: link.text("tls_ca")?,
-        tls_files: LinkOptions::tls_files_of([
-            link.text("tls_ca_path")?,
-            link.text("tls_cert")?,
-            link.text("tls_key")?,
-        ]),
+        security: LinkOptions::security_of(security?),
         get_public_key: link.flag("get_public_key")?,
         connect_retry_s: link.value("connect_retry")?,
         retry_count: link.value("retry_count")?,
@@ -608,8 +607,8 @@ fn change_source(
                 format!("SOURCE_RETRY_COUNT = {}", options.retry_count),
                 format!("SOURCE_HEARTBEAT_PERIOD = {}", seconds(options.heartbeat_ms)),
             ]);
-            let files = options.tls_files();
-            clauses.extend(files.map(|(name, path)| format!("SOURCE_{name} = {}", quote(path))));
+            let more = options.security("TLS_CIPHERSUITES");
+            clauses.extend(more.map(|(name, value)| format!("SOURCE_{name} = {}", quote(value))));
         }
         (None, Some(heartbeat)) => clauses.push(format!("SOURCE_HEARTBEAT_PERIOD = {heartbeat}")),
         (None, None) => {}

@@ -314,7 +314,14 @@ impl Age {
                 let begin = at
                     .as_ref()
                     .map_or_else(|| "MASTER_AUTO_POSITION = 1".into(), |at| self.by_place(at));
-                let mut clauses = classic::change((host, *port, account), &begin, options, terms);
+                let newest = match self {
+                    Age::Five5 => "SSL_CIPHER",
+                    Age::Five6 => "SSL_CRLPATH",
+                    Age::Five7 => "TLS_VERSION",
+                    Age::Eight0 => "PUBLIC_KEY_PATH",
+                };
+                let mut clauses =
+                    classic::change((host, *port, account), &begin, (options, newest), terms);
                 if let Some(options) = options.filter(|_| self > Age::Five5) {
                     clauses.push(format!("MASTER_RETRY_COUNT = {}", options.retry_count));
                     let key = u8::from(options.get_public_key);

@@ -294,7 +294,9 @@ fn a_new_link_gets_the_options_that_its_server_knows() {
     let options = LinkOptions {
         tls_verify: true,
         tls_ca: "/ca".into(),
-        tls_files: LinkOptions::tls_files_of(["", "/cert", "/key"].map(str::to_owned)),
+        security: LinkOptions::security_of(
+            ["", "/cert", "/key", "", "/crl", "", "TLSv1.2"].map(str::to_owned),
+        ),
         ..LinkOptions::default()
     };
     let said = |dialect| of(dialect, &change(Some(options.clone())), &Link::default()).unwrap();
@@ -302,7 +304,7 @@ fn a_new_link_gets_the_options_that_its_server_knows() {
                   MASTER_CONNECT_RETRY = 1, MASTER_HEARTBEAT_PERIOD = 0.500";
     for dialect in [Dialect::MariaDb, OLDER[0], OLDER[1], OLDER[2]] {
         assert!(said(dialect).contains(common), "{}", said(dialect));
-        let own = "MASTER_SSL_CERT = '/cert', MASTER_SSL_KEY = '/key'";
+        let own = "MASTER_SSL_CERT = '/cert', MASTER_SSL_KEY = '/key', MASTER_SSL_CRL = '/crl'";
         assert!(said(dialect).contains(own), "{}", said(dialect));
     }
     let of_one = |dialect, word: &str| said(dialect).contains(word);
@@ -311,6 +313,9 @@ fn a_new_link_gets_the_options_that_its_server_knows() {
     let keys = [Dialect::MariaDb, OLDER[0], OLDER[1], OLDER[2]]
         .map(|dialect| of_one(dialect, "GET_MASTER_PUBLIC_KEY = 1"));
     assert_eq!(keys, [false, false, false, true]);
+    let versions = [Dialect::MariaDb, OLDER[0], OLDER[1], OLDER[2]]
+        .map(|dialect| of_one(dialect, "MASTER_TLS_VERSION = 'TLSv1.2'"));
+    assert_eq!(versions, [false, false, true, true]);
 }
 
 #[test]

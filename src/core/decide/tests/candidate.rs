@@ -28,7 +28,7 @@ fn ranked(group: &Group, received: &BTreeMap<ServerName, GtidSet>, wanted: Optio
 
 fn ranked_in(view: &View, received: &BTreeMap<ServerName, GtidSet>, wanted: Option<u64>) -> Field {
     let (cluster, seen) = super::parts(view);
-    rank(cluster, seen, view.now, received, wanted.map(name).as_ref())
+    rank(view, cluster, seen, received, wanted.map(name).as_ref())
 }
 
 /// The order of the servers, each with its reasons against.
@@ -59,6 +59,7 @@ fn whole_field_of_two_equal_servers_is_ranked_in_the_operators_order() {
         errant: BTreeMap::new(),
         partial: BTreeSet::new(),
         levels_all: false,
+        link: None,
     };
     assert_eq!(field, expected);
 }

@@ -2,13 +2,13 @@
 
 use super::{bereft_view, parts, seen};
 use crate::{
-    decide::{Move, View, forgetful, progress},
+    decide::{Move, View, candidate, forgetful, progress, rescue},
     fixture::*,
     model::{
         Attempt, ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, Mode, Outcome,
         PromotionRule, ServerFacts, StepEvidence, StepOutcome, Term, gtid::server_identity,
     },
-    state::{Command, GroupState, Reply},
+    state::{ClusterState, Command, GroupState, Reply},
 };
 
 fn gtids(text: &str) -> GtidSet {
@@ -145,21 +145,95 @@ fn it_is_followed_from_where_it_took_over_and_from_nowhere_before() {
     assert_eq!(["0-3-7", "0-3-10", "0-1-12"].map(withheld), ["0-3:8-10", "", ""]);
 }
 
-#[test]
-fn replica_that_was_left_behind_is_not_promoted_over_the_gap() {
-    let have = ["0-1-20,0-3-10"; 2];
-    let mut group = frozen(have);
+const LEVEL: [&str; 2] = ["0-1-20,0-3-10"; 2];
+
+/// db2 has taken over at number 20.
+fn promoted() -> Group {
+    let mut group = frozen(LEVEL);
     read(&mut group, None);
     for _entry in ["election", "point of no return"] {
-        assert!(matches!(group.apply(proposal(&group, have)), Reply::Opened { .. }));
+        assert!(matches!(group.apply(proposal(&group, LEVEL)), Reply::Opened { .. }));
     }
     let outcome = Outcome::Promoted { left_behind: Default::default() };
     let cluster = group.cluster_mut();
     let promotion =
         Attempt { outcome: Some(outcome), ..cluster.attempt.take().expect("it is open") };
     cluster.history.extend([promotion.into()]);
+    cluster.regimes.remove(0);
+    group
+}
+
+const GAP: &str = "it was left behind before, and nobody who is reached has 0-1:16-20";
+
+#[test]
+fn replica_that_was_left_behind_is_not_promoted_over_the_gap_however_many_attempts_follow() {
+    let mut group = promoted();
+    let cluster = group.cluster_mut();
+    let mut later = cluster.last_closed().expect("the promotion").clone();
+    for _ in 0..ClusterState::HISTORY * 2 {
+        later.id.epoch.0 += 1;
+        cluster.remember(later.clone());
+    }
+    assert_eq!(cluster.history.len(), ClusterState::HISTORY);
     let gap = |has, all| forgetful::gap(cluster, &gtids(has), &gtids(all));
-    let why = "it was left behind before, and nobody who is reached has 0-1:16-20";
-    assert_eq!(gap("0-1-15", "0-1-15").as_deref(), Some(why));
+    assert_eq!(gap("0-1-15", "0-1-15").as_deref(), Some(GAP));
     assert_eq!([gap("0-1-15", "0-1-20"), gap("0-2-21", "0-2-21")], [None, None]);
+}
+
+/// What stands against db3, which has number 15, while db1 is a replica that has 20.
+fn against_db3(group: &Group) -> Vec<String> {
+    let mut view = sight(group, ["0-1-20", "0-1-15"]);
+    seen(&mut view).observations.insert(name(1), look(1, server(1, "0-1-20")));
+    let (cluster, seen) = parts(&view);
+    let received = [(name(1), gtids("0-1-20")), (name(3), gtids("0-1-15"))].into();
+    let ranking = candidate::rank(&view, cluster, seen, &received, None).ranking;
+    ranking.into_iter().find(|it| it.server == name(3)).expect("it is ranked").against
+}
+
+fn drain(group: &mut Group, server: u64) {
+    group.cluster_mut().members.get_mut(&name(server)).expect("a member").left_out = Some(ann());
+}
+
+#[test]
+fn replica_that_is_drained_fills_no_gap() {
+    let mut group = promoted();
+    assert_eq!(against_db3(&group), [""; 0]);
+    drain(&mut group, 1);
+    assert_eq!(against_db3(&group), [GAP]);
+}
+
+#[test]
+fn link_is_put_on_record_once_all_managers_would_keep_it() {
+    let mut group = frozen(LEVEL);
+    read(&mut group, None);
+    assert!(elected(&group, LEVEL).0.link.is_some());
+    group.state.format = GroupState::KEEPS_LINK - 1;
+    assert_eq!(elected(&group, LEVEL).0.link, None);
+}
+
+#[test]
+fn what_a_closed_primary_shares_with_a_drained_replica_alone_counts_against_the_limit_of_the_loss()
+{
+    let mut group = frozen(UNEVEN);
+    group.meet("make_read_only", &gtids(UNEVEN[1]));
+    group.meet("harden", &gtids(UNEVEN[1]));
+    group.cluster_mut().definition.policy.max_loss_transactions = Some(0);
+    let refused = |group: &Group| {
+        let view = sight(group, UNEVEN);
+        let (cluster, seen) = parts(&view);
+        rescue::refused(cluster, seen, group.attempt())
+    };
+    assert_eq!(refused(&group), None);
+    drain(&mut group, 3);
+    assert!(refused(&group).is_some_and(|why| why.contains("policy max_loss is set")));
+}
+
+#[test]
+fn what_only_a_drained_replica_has_is_named_as_lost() {
+    let mut group = frozen(UNEVEN);
+    read(&mut group, None);
+    drain(&mut group, 3);
+    let loss = elected(&group, UNEVEN).0.loss;
+    assert!(loss.contains("that is all beyond 0-3-10; "), "{loss}");
+    assert!(loss.ends_with("stay on db3, which is drained: 0-1:11-20"), "{loss}");
 }

@@ -42,7 +42,7 @@ impl Ctx {
         let field = world.managers.get(&id).and_then(|manager| {
             let (cluster, seen) = manager.view.cluster(&world.cluster)?;
             let received = decide::stage::received(cluster.attempt.as_ref()?);
-            Some(decide::candidate::rank(cluster, seen, manager.view.now, &received, None))
+            Some(decide::candidate::rank(&manager.view, cluster, seen, &received, None))
         });
         world.note(|_| match field {
             Some(field) => format!("m{id} target {}: {:?}", field.target, field.ranking),

@@ -3,17 +3,22 @@
 
 use std::fs;
 
-use conclave_lab::{Group, Host};
+use conclave_lab::{Group, Host, LabSpec};
 use serde_json::Value;
 
-use super::{
+use super::kind::{Kind, ends_with, group, hosts, report};
+use crate::cases::{
     data,
-    rescue::asynchronous,
     stand::{self, SOON},
 };
 
 /// Nothing may be lost: without its log nobody knows what would be.
-const POLICY: [&str; 2] = ["max_loss_transactions = 0", "retry_pause_ms = 500"];
+const POLICY: (&str, &str) = ("policy", "max_loss_transactions = 0");
+
+/// The managers log in as root: from now on they read only what the modes of files allow.
+const UNPRIVILEGED: &str = r#"cp /usr/bin/dd /srv/dd
+printf '#!/bin/sh\nexec setpriv --bounding-set -dac_override,-dac_read_search /srv/dd "$@"\n' >/srv/weak
+chmod +x /srv/weak; mount --bind /srv/weak /usr/bin/dd"#;
 
 /// Between two attempts, while none may begin.
 fn paused(group: &Group<'_>, change: impl FnOnce()) {
@@ -27,8 +32,7 @@ fn paused(group: &Group<'_>, change: impl FnOnce()) {
 /// Until the newest attempt's report says that.
 fn wait_said(group: &Group<'_>, wanted: &str) {
     stand::wait(&format!("a report that says: {wanted}"), || {
-        let said = group.expect("m1", &["report", "app1"]).unwrap_or_default();
-        said.split_whitespace().collect::<Vec<_>>().join(" ").contains(wanted)
+        report(group, "app1").contains(wanted)
     });
 }
 
@@ -45,11 +49,12 @@ fn newest_two(host: &Host) -> [String; 2] {
     [names.next().unwrap(), newest]
 }
 
-#[test]
-fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once_it_can() {
-    let lab = stand::lab();
-    let group = asynchronous(&lab, "fenced", &POLICY);
-    let db1 = data::tail(&lab);
+pub fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once_it_can(
+    kind: Kind,
+) {
+    let lab = kind.lab(LabSpec::default());
+    let (group, [db1, db2, db3]) = (group(&lab, "fenced", &[POLICY]), hosts(&lab));
+    data::tail(&lab);
     let before = data::state(&db1);
     // No attempt begins before the first damage is done.
     group.expect("m1", &["pause", "app1"]).unwrap();
@@ -65,6 +70,11 @@ fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once
             "the file behind it is not there",
         ),
         ("mv binlog.index away".to_owned(), "mv away binlog.index".to_owned(), "no index file"),
+        (
+            format!("chmod 0 {newest}; {UNPRIVILEGED}"),
+            format!("chmod 640 {newest}"),
+            "Permission denied",
+        ),
         // As binlog_encryption makes it.
         (first_byte("375"), first_byte("376"), "only the server with its keyring can read it"),
         (
@@ -74,9 +84,8 @@ fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once
         ),
     ];
     let replicas = || {
-        let of = |host: &Host| {
-            (data::state(host), host.sql("SHOW REPLICA STATUS").unwrap()[0][1].clone())
-        };
+        let of =
+            |host: &Host| (data::state(host), kind.say(host, "SHOW REPLICA STATUS")[0][1].clone());
         lab.servers()[1..].iter().map(of).collect::<Vec<_>>()
     };
     let untouched = replicas();
@@ -88,7 +97,7 @@ fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once
         assert_eq!(replicas(), untouched);
         undo = mend;
     }
-    let file = group.write_cluster("", &[]).unwrap();
+    let file = group.write_cluster("", &[POLICY.1]).unwrap();
     let text = fs::read_to_string(&file).unwrap();
     let elsewhere = "[[server]]\nlog_bin = \"/srv/data/other\"\nname = \"db1\"";
     let apply = |text: &str| {
@@ -101,6 +110,5 @@ fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_once
     });
     wait_said(&group, "found no index file in");
     paused(&group, || apply(&text));
-    let primary = stand::new_primary(&group, "db1");
-    assert_eq!(data::state(&lab.host(&primary).unwrap()), before);
+    ends_with(&group, &before, &[&db2, &db3]);
 }
