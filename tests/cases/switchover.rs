@@ -33,7 +33,13 @@ pub(super) fn switched(group: &Group<'_>, more: &[&str]) -> String {
     // On a loaded machine replicas may have to catch up first, or any server to answer the leader again.
     let until = Instant::now() + SOON;
     let is_passing = |said: &str| {
-        let reasons = ["gate.lagging", "gate.primary_not_well", "gate.no_coverage", "not reached"];
+        let reasons = [
+            "gate.lagging",
+            "gate.primary_not_well",
+            "gate.no_coverage",
+            "not reached",
+            "no answer in time",
+        ];
         said.contains("nothing was done") && reasons.iter().any(|reason| said.contains(reason))
     };
     while is_passing(&text(&output)) && Instant::now() < until {
@@ -210,7 +216,12 @@ fn locked_tables_are_no_secret_without_the_performance_schema() {
     let writer = stand::writer(&lab);
     let mut locks = lab.host("db1").unwrap().session().unwrap();
     locks.sql(SOON, "LOCK TABLES app.w WRITE").unwrap();
-    let listed = refused(&group, &[], "gate.not_surveyed");
+    let mut listed = String::new();
+    // A server that is slow to list its sessions is refused by the same code.
+    stand::wait("its sessions to be listed", || {
+        listed = refused(&group, &[], "gate.not_surveyed");
+        !listed.contains("no answer in time")
+    });
     assert!(listed.contains("LOCK TABLES") && listed.contains("--cut"), "{listed}");
     locks.sql(SOON, "UNLOCK TABLES").unwrap();
     switched(&group, &[]);

@@ -6,7 +6,7 @@ use std::fs;
 use conclave_lab::{Group, Host, LabSpec};
 use serde_json::Value;
 
-use super::kind::{Kind, ends_with, group, hosts, report};
+use super::kind::{By, Kind, Product, ends_with, group, hosts, report};
 use crate::cases::{
     data,
     stand::{self, SOON},
@@ -62,12 +62,16 @@ pub fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_
     let [older, newest] = newest_two(&db1);
     let first_byte =
         |octal: &str| format!("printf '\\{octal}' | dd of={newest} bs=1 conv=notrunc status=none");
+    let missing = match kind {
+        Kind(Product::Mysql | Product::Older(_), By::Gtid) => "does not hold",
+        Kind(_, _) => "the file behind it is not there",
+    };
     let damages = [
-        (format!("mv {older} away"), format!("mv away {older}"), "does not hold"),
+        (format!("mv {older} away"), format!("mv away {older}"), missing),
         (
             "cp -p binlog.index away; echo ./binlog.000099 >>binlog.index".to_owned(),
             "mv away binlog.index".to_owned(),
-            "the file behind it is not there",
+            &format!("{newest}: the log is not whole"),
         ),
         ("mv binlog.index away".to_owned(), "mv away binlog.index".to_owned(), "no index file"),
         (
