@@ -84,7 +84,7 @@ pub fn new_primary(group: &Group<'_>, old: &str) -> String {
     let is_done = |cluster: &Value| {
         cluster["primary"].as_str().is_some_and(|name| name != old) && cluster["attempt"].is_null()
     };
-    let cluster = group.wait_cluster("waiting for a new primary", SOON * 3, is_done);
+    let cluster = group.wait_cluster("waiting for a new primary", SOON, is_done);
     cluster.expect("a new primary")["primary"].as_str().expect("a name").to_owned()
 }
 

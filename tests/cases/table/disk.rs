@@ -169,6 +169,9 @@ pub fn rescue_that_runs_into_a_row_of_all_replicas_keeps_the_file_and_names_the_
     kind.write_aside(&db2, "w", 1100);
     kind.write_aside(&db3, "w", 1100);
     db1.kill_mysqld().unwrap();
+    let is_third = |cluster: &Value| cluster["epoch"].as_u64() >= Some(3);
+    let is_over = |cluster: &Value| is_third(cluster) || cluster["primary"] != "db1";
+    group.wait_cluster("waiting for both replicas to have tried", SOON * 2, is_over).unwrap();
     let new = lab.host(&stand::new_primary(&group, "db1")).unwrap();
     // What came before that row is there, once, however often it was tried.
     assert_eq!(rows(&new, "w"), 401);
