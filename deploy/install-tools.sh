@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the lab shells out to, if they are missing; silent when nothing is.
 # Starts no service: the hosts of the lab run their own sshd inside their namespaces.
-# With --build also a C compiler, which cargo build needs.
+# With --build also a C compiler, which cargo build needs. With --tests also the tools of tests/run.sh.
 set -euo pipefail
 
 # program:package
@@ -20,7 +20,10 @@ needs=(
     systemctl:systemd
     apt-get:apt
 )
-[ "${1:-}" != --build ] || needs+=(cc:gcc cc:libc6-dev)
+case ${1:-} in
+--build) needs+=(cc:gcc cc:libc6-dev) ;;
+--tests) needs+=(shellcheck:shellcheck openssl:openssl sysbench:sysbench sudo:sudo) ;;
+esac
 export PATH="$PATH:/usr/sbin:/sbin"
 
 missing=()

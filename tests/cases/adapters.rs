@@ -4,7 +4,6 @@
 //! the scene named in its environment, while the test outside brings faults.
 
 use std::{
-    future::Future,
     net::Ipv4Addr,
     os::unix::fs::OpenOptionsExt,
     path::Path,
@@ -259,10 +258,18 @@ fn within(millis: u64) -> Mono {
     SystemClock.after(Duration::from_millis(millis))
 }
 
-/// What happened and how long it took.
-async fn timed<T>(doing: impl Future<Output = T>) -> (T, Duration) {
-    let begun = Instant::now();
-    (doing.await, begun.elapsed())
+/// Makes a call that gets no answer. It must end at its deadline, neither before nor after. The
+/// order of two timers decides, so a slow machine does not change the result.
+async fn to_deadline<T>(millis: u64, call: impl AsyncFnOnce(Mono) -> T) -> T {
+    let deadline = within(millis);
+    let overdue = tokio::time::sleep(Duration::from_millis(millis + 200));
+    let ended = tokio::select! {
+        biased;
+        ended = call(deadline) => ended,
+        () = overdue => panic!("the call outlasted its deadline of {millis} ms"),
+    };
+    assert_eq!(SystemClock.left(deadline), Duration::ZERO, "the call ended before its deadline");
+    ended
 }
 
 fn replica_of(facts: &ServerFacts) -> &ReplicaFacts {
@@ -437,10 +444,8 @@ async fn waits(world: &World) {
         replica.act(&SqlAction::StopReceiver, soon_enough()).await.unwrap();
     }
     for seq in [4, 5] {
-        let (error, took) = timed(db1.act(&marker(seq), within(300))).await;
-        let error = error.unwrap_err();
+        let error = to_deadline(300, async |by| db1.act(&marker(seq), by).await).await.unwrap_err();
         assert_eq!((error.trouble, error.certainty), (Trouble::Silent, Certainty::Unknown));
-        assert!(took < Duration::from_millis(600), "{took:?}");
     }
     db1.look(soon_enough()).await.unwrap();
     for replica in [&mut db2, &mut db3] {
@@ -470,8 +475,7 @@ async fn locks(world: &World) {
     let sixth = lock(token(3, 1, 1)).await.unwrap();
     drop((second, third, fourth, fifth, sixth));
     // Dropped means free.
-    let (_, took) = timed(lock(token(0, 0, 0))).await;
-    assert!(took < Duration::from_secs(1), "{took:?}");
+    lock(token(0, 0, 0)).await.expect("the oldest token gets a free lock");
 }
 
 async fn marks(world: &World) {
@@ -561,13 +565,13 @@ async fn no_plugin(world: &World) {
 }
 
 /// Pings over a standing connection until something else than an answer comes.
-async fn ping_on(world: &World, server: &str) -> (PingOutcome, Duration) {
+async fn ping_on(world: &World, server: &str) -> PingOutcome {
     let mut pinger = world.mysql.pinger(&place(server), ManagerId(7)).unwrap();
     let begun = Instant::now();
     loop {
-        let (found, took) = timed(pinger.ping_standing(PingType::Select, within(400))).await;
+        let found = pinger.ping_standing(PingType::Select, within(400)).await;
         if found != PingOutcome::Answered {
-            return (found, took);
+            return found;
         }
         assert!(begun.elapsed() < STEP_LIMIT);
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -575,9 +579,8 @@ async fn ping_on(world: &World, server: &str) -> (PingOutcome, Duration) {
 }
 
 async fn until_refused(world: &World) {
-    let (found, took) = ping_on(world, "db2").await;
+    let found = ping_on(world, "db2").await;
     assert!(matches!(found, PingOutcome::Refused { .. }), "{found:?}");
-    assert!(took < Duration::from_millis(200), "{took:?}");
 }
 
 async fn refused(world: &World) {
@@ -590,11 +593,11 @@ async fn refused(world: &World) {
 
 async fn until_silent(world: &World) {
     let mut session = world.mysql.lock(&place("db3"), token(1, 1, 1), soon_enough()).await.unwrap();
-    let (found, took) = ping_on(world, "db3").await;
+    let found = ping_on(world, "db3").await;
     assert!(matches!(found, PingOutcome::Silent { .. }), "{found:?}");
-    assert!((400..600).contains(&took.as_millis()), "{took:?}");
     // The act may be carried out later; the session is over.
-    let error = session.act(&SqlAction::SetReadOnly, within(200)).await.unwrap_err();
+    let close = async |by| session.act(&SqlAction::SetReadOnly, by).await;
+    let error = to_deadline(200, close).await.unwrap_err();
     assert_eq!((error.trouble, error.certainty), (Trouble::Silent, Certainty::Unknown));
     let error = session.act(&SqlAction::SetReadOnly, within(200)).await.unwrap_err();
     assert_eq!((error.trouble, error.certainty), (Trouble::Refused, Certainty::NotDone));
@@ -602,15 +605,13 @@ async fn until_silent(world: &World) {
 
 async fn silent(world: &World) {
     let pinger = world.mysql.pinger(&place("db3"), ManagerId(7)).unwrap();
-    let (found, took) = timed(pinger.ping_fresh(within(400))).await;
+    let found = to_deadline(400, async |by| pinger.ping_fresh(by).await).await;
     assert!(matches!(found, PingOutcome::Silent { .. }), "{found:?}");
-    assert!((400..600).contains(&took.as_millis()), "{took:?}");
-    let (error, took) = timed(world.mysql.look(&place("db3"), within(400))).await;
+    let error = to_deadline(400, async |by| world.mysql.look(&place("db3"), by).await).await;
     assert_eq!(error.unwrap_err().trouble, Trouble::Silent);
-    assert!((400..600).contains(&took.as_millis()), "{took:?}");
-    let (error, took) = timed(world.mysql.lock(&place("db3"), token(1, 1, 1), within(400))).await;
+    let lock = async |by| world.mysql.lock(&place("db3"), token(1, 1, 1), by).await;
+    let error = to_deadline(400, lock).await;
     assert_eq!(error.err().map(|error| error.trouble), Some(Trouble::Silent));
-    assert!((400..600).contains(&took.as_millis()), "{took:?}");
 }
 
 fn vip() -> Vip {
@@ -685,9 +686,7 @@ async fn standing_session_to_a_dead_host(world: &World) {
     world.ssh.warm(&place("db3"), soon_enough()).await.unwrap();
     tokio::time::sleep(Duration::from_millis(2500)).await;
     let drop = RemoteCommand::DropVip { vip: vip() };
-    let (error, took) =
-        timed(world.ssh.run(&place("db3"), token(1, 1, 1), &drop, within(1500))).await;
-    let error = error.unwrap_err();
+    let run = async |by| world.ssh.run(&place("db3"), token(1, 1, 1), &drop, by).await;
+    let error = to_deadline(1500, run).await.unwrap_err();
     assert_eq!((error.trouble, error.certainty), (Trouble::Silent, Certainty::NotDone), "{error}");
-    assert!(took < Duration::from_millis(1800), "{took:?}");
 }

@@ -36,8 +36,10 @@ fn killed_primary_is_replaced(policy: &[&str]) -> Lab {
     let source = "SELECT host FROM performance_schema.replication_connection_configuration";
     let source = lab.host(other).unwrap().sql_value(source).unwrap();
     assert_eq!(source, lab.host(&primary).unwrap().ip().to_string());
-    let report = group.expect("m2", &["report", "app1"]).unwrap();
-    assert!(report.contains("primary_down") || report.contains("down"), "{report}");
+    let report = stand::report(&group);
+    let told = ["outcome", "old_primary", "new_primary", "by"].map(|key| report[key].clone());
+    assert_eq!(told, ["promoted", "db1", primary.as_str(), "the group"], "{report:#}");
+    assert!(report["down"][0].as_u64() >= Some(2), "no majority said down: {report:#}");
     drop(group);
     lab
 }

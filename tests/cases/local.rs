@@ -65,7 +65,6 @@ pub struct Local {
 impl Local {
     /// Files, and nothing that runs.
     pub fn new() -> Self {
-        conclave_lab::watch();
         let dir = tempfile::tempdir().expect("a directory");
         let secrets = dir.path().join("secrets.toml");
         fs::write(&secrets, "[mysql.conclave]\npassword = \"hunter2\"\n").expect("write secrets");

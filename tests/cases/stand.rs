@@ -228,3 +228,9 @@ pub fn restart_with(server: &Host, lines: &str) {
     std::fs::write(&file, format!("{before}{lines}\n")).unwrap();
     server.start_mysqld().unwrap();
 }
+
+/// The report of the last attempt, as JSON.
+pub fn report(group: &Group<'_>) -> Value {
+    let text = group.expect("client", &["report", "app1", "-o", "json"]).expect("a report");
+    serde_json::from_str(&text).expect("a JSON document")
+}

@@ -16,7 +16,6 @@ use crate::error::{Context, Error, Result};
 use crate::host::Host;
 use crate::install::Install;
 use crate::keeper::{READY, malformed};
-use crate::late;
 use crate::ns::{Namespaces, require_root};
 use crate::spec::{LabSpec, Role};
 
@@ -140,11 +139,6 @@ impl Lab {
     /// # Errors
     /// Not root, a name in use, a host or server that does not start. Nothing is left behind.
     pub fn up(spec: LabSpec) -> Result<Lab> {
-        late::watch();
-        Lab::set_up(spec).inspect_err(|_| late::excuse_no_lab())
-    }
-
-    fn set_up(spec: LabSpec) -> Result<Lab> {
         require_root()?;
         spec.check()?;
         let install = Install::ensure()?;
@@ -169,7 +163,6 @@ impl Lab {
         match lab.replicate("db1") {
             Ok(()) => Ok(lab),
             Err(err) => {
-                late::excuse_no_lab();
                 lab.down()?;
                 Err(err)
             }

@@ -54,7 +54,9 @@ pub use history::{Double, History, Op, Outcome, Table, double, lost_acked, now_u
 pub use host::{Host, Process};
 pub use install::Install;
 pub use lab::{Found, Lab};
-pub use late::{late, wait, watch};
+#[allow(deprecated)]
+pub use late::watch;
+pub use late::{late, wait};
 pub use mysql::{Rows, change_source};
 pub use nix::sys::signal::Signal;
 pub use session::Session;

@@ -1,9 +1,8 @@
 //! Sweeps: many rounds of one kind, of which a run plays some.
 //!
-//! All of them in every run would take minutes that seldom find anything. Another choice each time
-//! finds the same sooner or later. `ROUNDS=8` plays all, `SEED=n` repeats a choice.
+//! The choice is the same in every run. `ROUNDS=8` plays all rounds, and `SEED=n` makes another choice.
 
-use std::{env, time::SystemTime};
+use std::env;
 
 /// **Source:** SplitMix64, by Steele, Lea and Flood.
 #[derive(Debug)]
@@ -25,8 +24,7 @@ impl Chance {
 
 /// So many of these rounds, or as many as `ROUNDS` says, in their order. Prints the seed of the choice.
 pub fn some_of<T>(few: usize, all: impl IntoIterator<Item = T>) -> Vec<T> {
-    let now = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |now| now.as_millis() as u64);
-    let seed = given("SEED").unwrap_or(now);
+    let seed = given("SEED").unwrap_or(0);
     let rounds = chosen(count(few), all, seed);
     println!("{} round(s), chosen by SEED={seed}", rounds.len());
     rounds

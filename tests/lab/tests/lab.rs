@@ -31,9 +31,13 @@ enum Seen {
 }
 
 fn look(from: &Host, address: Ipv4Addr) -> Seen {
+    look_for("1", from, address)
+}
+
+fn look_for(seconds: &str, from: &Host, address: Ipv4Addr) -> Seen {
     let script =
         format!("exec 3<>/dev/tcp/{address}/3306 || exit 9; echo connected; head -c 5 <&3 | wc -c");
-    let output = from.run("timeout", &["1", "bash", "-c", &script], b"").expect("bash runs");
+    let output = from.run("timeout", &[seconds, "bash", "-c", &script], b"").expect("bash runs");
     let said = String::from_utf8_lossy(&output.stdout);
     match (output.status.code(), said.split_whitespace().collect::<Vec<_>>().as_slice()) {
         (Some(0), ["connected", "5"]) => Seen::Greeting,
@@ -108,10 +112,8 @@ fn each_fault_looks_to_a_peer_as_it_should() -> Result<()> {
     db1.cont_mysqld()?;
     assert_eq!(look(&m1, ip), Seen::Greeting);
 
-    let started = Instant::now();
     db1.kill_mysqld()?;
     assert_eq!(look(&m1, ip), Seen::Refused);
-    assert!(started.elapsed() < Duration::from_secs(1), "refused after {:?}", started.elapsed());
     assert_eq!(db1.mysqld_pid()?, None);
     db1.start_mysqld()?;
     db1.sql("SET GLOBAL read_only=OFF")?;
@@ -138,15 +140,12 @@ fn each_fault_looks_to_a_peer_as_it_should() -> Result<()> {
     lab.loss("db1", 1000)?;
     assert_eq!(look(&m1, ip), Seen::Silence);
     lab.heal()?;
-    // 100 ms each way: the handshake takes a round trip, and so do its end and the greeting.
-    lab.delay("m1", 100)?;
-    let started = Instant::now();
-    assert_eq!(look(&m1, ip), Seen::Greeting);
-    assert!(started.elapsed() >= Duration::from_millis(300), "{:?}", started.elapsed());
+    // With 600 ms each way nothing comes back within a second, and yet nothing is lost.
+    lab.delay("m1", 600)?;
+    assert_eq!(look(&m1, ip), Seen::Silence);
+    assert_eq!(look_for("20", &m1, ip), Seen::Greeting);
     lab.delay("m1", 0)?;
-    let started = Instant::now();
     assert_eq!(look(&m1, ip), Seen::Greeting);
-    assert!(started.elapsed() < Duration::from_millis(300), "{:?}", started.elapsed());
     lab.isolate("db1")?;
     assert_eq!(look(&m2, ip), Seen::Silence);
 

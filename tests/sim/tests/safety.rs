@@ -104,3 +104,17 @@ fn every_checker_is_named_in_safety() {
         assert!(name == "mod" || named.contains(&name), "SAFETY.md does not name {name}");
     }
 }
+
+#[test]
+fn listed_cases_cover_every_invariant_mode_and_kind_of_fault() {
+    let list = fs::read_to_string(root().join("tests/cases.txt")).unwrap();
+    let cases = list.lines().filter(|line| !line.starts_with('#'));
+    let covered: BTreeSet<&str> = cases.flat_map(|line| line.split(' ').skip(2)).collect();
+    let invariants = (1..=14).map(|number| format!("invariant:{number}"));
+    let modes = ["quorum", "fenced", "best_effort"].map(|mode| format!("mode:{mode}"));
+    let faults =
+        ["kill", "hang", "power", "partition", "restart", "disk", "replica", "candidate", "leader"];
+    let wanted = invariants.chain(modes).chain(faults.map(|fault| format!("fault:{fault}")));
+    let missing: Vec<String> = wanted.filter(|it| !covered.contains(it.as_str())).collect();
+    assert_eq!(missing, [""; 0], "tests/cases.txt has no case for these");
+}

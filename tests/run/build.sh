@@ -1,0 +1,37 @@
+# shellcheck shell=bash disable=SC2154
+# Builds the tests and finds their programs. Sourced by tests/run.sh, which sets $work.
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+
+# build TARGETS: checks formatting, then lints and builds. Writes "NAME PROGRAM PACKAGE_FOLDER" to
+# $work/programs for each test program. NAME is the path of its source file without ".rs".
+build() {
+    say "formatting, lints and build"
+    command -v cc >/dev/null || deploy/install-tools.sh --build
+    { cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || rustup component add rustfmt clippy
+    cargo fmt --all --check
+    # Clippy is a compiler as well, so one pass lints and builds.
+    export RUSTC_WORKSPACE_WRAPPER=clippy-driver
+    export CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__
+    # A first build is faster without the records for incremental builds.
+    [ -d "$target/debug" ] || export CARGO_INCREMENTAL=0
+    cargo build --quiet --workspace --bins "$1" --message-format json-render-diagnostics >"$work/built"
+    local pattern='"manifest_path":"([^"]*)/Cargo.toml".*"src_path":"([^"]*)\.rs"'
+    pattern+='.*"profile":\{[^}]*"test":true\}.*"executable":"([^"]*)"'
+    grep -v '"kind":\["bench"\]' "$work/built" | sed -nE "s|.*$pattern.*|\2\t\3\t\1|p" \
+        | while IFS= read -r line; do printf '%s\n' "${line#"$(pwd -P)/"}"; done \
+        | sort >"$work/programs"
+    [ -s "$work/programs" ] || refuse "cargo built no test program"
+}
+
+# as_root COMMAND...: the lab makes network namespaces.
+as_root() {
+    if [ "$(id -u)" = 0 ]; then "$@"; else sudo --preserve-env env "PATH=$PATH" "$@"; fi
+}
+
+install_servers() {
+    say "the lab's servers"
+    deploy/install-tools.sh --tests
+    shellcheck tests/run.sh tests/run/*.sh
+    as_root "$target/debug/conclave-lab" install
+}
