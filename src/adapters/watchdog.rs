@@ -11,6 +11,26 @@ use std::{
 // WDIOC_SETTIMEOUT: takes seconds, and answers with those that the driver made of them.
 nix::ioctl_readwrite!(set_timeout, b'W', 6, nix::libc::c_int);
 
+/// `struct watchdog_info`.
+#[repr(C)]
+#[derive(Default)]
+struct Info {
+    options: u32,
+    firmware_version: u32,
+    identity: [u8; 32],
+}
+
+/// WDIOF_MAGICCLOSE. Without it the kernel stops the timer when a killed guard's descriptor closes.
+const HAS_MAGIC_CLOSE: u32 = 0x0100;
+
+/// The options of the driver, by WDIOC_GETSUPPORT.
+fn options(device: &File) -> nix::Result<u32> {
+    nix::ioctl_read!(get_support, b'W', 0, Info);
+    let mut info = Info::default();
+    // SAFETY: the descriptor is open, and the request writes this one structure.
+    unsafe { get_support(device.as_raw_fd(), &mut info) }.map(|_| info.options)
+}
+
 /// Closed with this written last, it is disarmed ("magic close"), unless the kernel forbids that.
 const DISARM: &[u8] = b"V";
 const FEED: &[u8] = b"\0";
@@ -42,7 +62,13 @@ impl Watchdog {
         let mut found = i32::try_from(seconds).unwrap_or(i32::MAX);
         // SAFETY: the descriptor is open, and the request reads and writes this one number.
         let set = unsafe { set_timeout(armed.device.as_raw_fd(), &mut found) };
+        let outlasts_guard =
+            options(&armed.device).is_ok_and(|options| options & HAS_MAGIC_CLOSE != 0);
         let why = match set {
+            Ok(_) if !outlasts_guard => format!(
+                "{label} lacks the magic close feature, so it would stop when the guard is killed: use another \
+                 driver, such as softdog"
+            ),
             Ok(_) if found > 0 && found.unsigned_abs() <= seconds => return Ok(armed),
             Ok(_) => {
                 format!("{label} waits for {found} s at least: take a lease of {} s", found * 5)

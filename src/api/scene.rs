@@ -548,6 +548,7 @@ pub fn primary(uuid: &str, executed: GtidSet) -> ServerFacts {
         purged: GtidSet::empty(),
         replica: None,
         rescue: None,
+        conditions: Default::default(),
         rescued_to: None,
         settings: Default::default(),
         log_end: None,

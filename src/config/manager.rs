@@ -13,7 +13,7 @@ use super::{
     ConfigError, Security, is_host_port, read,
     reader::{self, Section},
 };
-use crate::raft::store::engine::Kind;
+use crate::{adapters::mysql::MysqlTls, raft::store::engine::Kind};
 
 /// How the log is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,6 +59,8 @@ pub struct ManagerConfig {
     pub hooks_dir: PathBuf,
     /// Mutual TLS, or plain text by choice.
     pub security: Security,
+    /// How connections to MySQL servers are secured.
+    pub mysql_tls: MysqlTls,
     /// The pace of the Raft group.
     pub raft: RaftTimings,
     /// How the log is written.
@@ -117,6 +119,7 @@ fn manager(top: &Section<'_, '_>) -> ManagerConfig {
         is_part: false,
         hooks_dir: top.text("hooks_dir").unwrap_or_else(|| HOOKS_DIR.into()).into(),
         security: top.security(),
+        mysql_tls: mysql_tls(top),
         raft: raft(top),
         log_format,
         log_level,
@@ -132,17 +135,37 @@ fn directory(top: &Section<'_, '_>) -> Option<PathBuf> {
     Some(path)
 }
 
+fn mysql_tls(top: &Section<'_, '_>) -> MysqlTls {
+    let Some(mysql) = top.section("mysql") else { return MysqlTls::default() };
+    let ca = mysql.text("ca");
+    let words = ["preferred", "required", "verified", "off"].map(|word| (word, word));
+    let word = mysql.choice("tls", &words);
+    if ca.is_some() && word != Some("verified") {
+        mysql.blame("ca", "ca has an effect only with tls = \"verified\": add that, or remove ca");
+    }
+    let tls = match word {
+        Some("required") => MysqlTls::Required,
+        Some("verified") => MysqlTls::Verified { ca_file: mysql.need("ca", ca).into() },
+        Some("off") => MysqlTls::Off,
+        Some(_) | None => MysqlTls::Preferred,
+    };
+    mysql.finish();
+    tls
+}
+
+/// A heartbeat must be answered before the next one is due, so the default allows for 150 ms of round trip.
 fn raft(top: &Section<'_, '_>) -> RaftTimings {
-    let (mut heartbeat, mut election) = (50, (150, 300));
+    let (mut heartbeat, mut election) = (200, (250, 400));
     if let Some(raft) = top.section("raft") {
-        heartbeat = raft.number("heartbeat_ms", 10, 10_000).unwrap_or(heartbeat);
         election = raft.pair("election_ms").unwrap_or(election);
         let (least, most) = election;
-        if least < 2 * heartbeat || most <= least || most > 60_000 {
+        let longest = least.saturating_mul(4) / 5;
+        heartbeat = raft.number("heartbeat_ms", 10, 10_000).unwrap_or(longest.clamp(10, heartbeat));
+        if heartbeat > longest || most <= least || most > 60_000 {
             raft.blame(
                 "election_ms",
                 format!(
-                    "election_ms: wanted [least, most] with 2 x heartbeat_ms <= least < most <= \
+                    "election_ms: wanted [least, most] with 1.25 x heartbeat_ms <= least < most <= \
                      60000, found heartbeat_ms = {heartbeat}, election_ms = [{least}, {most}]"
                 ),
             );

@@ -22,7 +22,7 @@ fn sample_manager_is_right() {
     let manager = ManagerConfig::parse("manager.toml", MANAGER).unwrap();
     assert_eq!(manager.id.0, 1);
     assert_eq!(manager.advertise, "192.0.2.11:7300");
-    assert_eq!(manager.raft.election_max.as_millis(), 300);
+    assert_eq!(manager.raft.election_max.as_millis(), 400);
     assert_eq!(manager.log_format, LogFormat::Text);
     assert!(matches!(manager.security, Security::Tls(files) if files.ca.ends_with("ca.pem")));
 }

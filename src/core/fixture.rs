@@ -383,6 +383,7 @@ pub fn primary_facts(server: u64, executed: GtidSet) -> ServerFacts {
         purged: GtidSet::empty(),
         replica: None,
         rescue: None,
+        conditions: Default::default(),
         rescued_to: None,
         settings: Default::default(),
         log_end: None,

@@ -371,9 +371,13 @@ impl RaftNetworkV2<TypeConfig> for Line {
         rpc: AppendRequest,
         option: RPCOption,
     ) -> Result<AppendResponse, RpcError> {
-        let times = if rpc.entries.is_empty() { 1 } else { ENTRIES_TTL };
+        let ttl = if rpc.entries.is_empty() {
+            option.hard_ttl()
+        } else {
+            option.soft_ttl() * ENTRIES_TTL
+        };
         let peer = self.peer();
-        let response = peer.call(Method::Append, &rpc, option.soft_ttl() * times).await?;
+        let response = peer.call(Method::Append, &rpc, ttl).await?;
         peer.acked(&rpc, &response);
         Ok(response)
     }

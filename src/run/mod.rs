@@ -77,7 +77,8 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
         tls: tls.as_ref().map(|tls: &Tls| tls.client.clone()),
     })
     .await?;
-    let mysql = Arc::new(MysqlPort::new(secrets.clone(), &MysqlPortOptions::default())?);
+    let options = MysqlPortOptions { tls: config.mysql_tls };
+    let mysql = Arc::new(MysqlPort::new(secrets.clone(), &options)?);
     let remote = Arc::new(SshPort::new(secrets.clone(), &SshPortOptions::default()));
     let state = node.state();
     let reporter = Arc::new(move |order: &HookOrder| mail::write(&state.borrow(), order));

@@ -108,6 +108,7 @@ impl Supervisor {
         loop {
             let group = state.borrow_and_update().clone();
             let changed = changed(&before, &group, std::mem::take(&mut has_ended));
+            changed.iter().filter_map(|name| group.get(name)).for_each(|it| me.mysql.know(it));
             let of = |name: &ClusterName| group.get(name).map(|cluster| jobs(name, cluster));
             let wanted: BTreeSet<Job> = changed.iter().filter_map(of).flatten().collect();
             running.retain(|job, handle| {
@@ -211,7 +212,7 @@ impl Supervisor {
         let mut pinger = self.pinger(place).await;
         loop {
             let began = SystemClock.now();
-            let deadline = began.plus(policy.connect_deadline_ms);
+            let deadline = self.deadline(place, policy, began);
             let outcome = pinger.ping_standing(policy.ping, deadline).await;
             match self.note(place, policy, (began, &outcome)) {
                 Some(soon) => self.pace.rest(soon).await,
@@ -225,7 +226,7 @@ impl Supervisor {
         let pinger = self.pinger(place).await;
         loop {
             let began = SystemClock.now();
-            let deadline = began.plus(policy.connect_deadline_ms);
+            let deadline = self.deadline(place, policy, began);
             let outcome = pinger.ping_fresh(deadline).await;
             let calm = Millis(policy.ping_interval_ms.0 * FRESH_EVERY);
             match self.note(place, policy, (began, &outcome)) {
@@ -233,6 +234,11 @@ impl Supervisor {
                 None => self.pace.rest_unless(&mut alarm, calm).await,
             }
         }
+    }
+
+    /// A connection and a look take about ten round trips, which count for a distant server.
+    fn deadline(&self, place: &Place, policy: &Policy, began: Mono) -> Mono {
+        began.plus(policy.connect_deadline_ms).plus(self.mysql.round_trips(place, 10))
     }
 
     /// Waits until this manager has a password for the account.
@@ -294,7 +300,7 @@ impl Supervisor {
         loop {
             let Some((place, policy)) = target(state, cluster, server) else { return };
             let at = SystemClock.now();
-            let deadline = at.plus(policy.connect_deadline_ms);
+            let deadline = self.deadline(&place, &policy, at);
             let seen = self.mysql.look(&place, deadline).await.map_err(|error| error.to_string());
             let group = state.borrow().clone();
             let Some(agreed) = group.clusters.get(cluster) else { return };

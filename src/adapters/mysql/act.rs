@@ -3,8 +3,8 @@
 use std::{pin::pin, time::Duration};
 
 use conclave_core::{
-    model::{Mono, Setting, StepId},
-    ports::{PortError, SqlAction, Trouble},
+    model::{Applier, Channel, Mono, Setting, StepId},
+    ports::{PortError, Session, SqlAction, Trouble},
 };
 use mysql_async::Row;
 use secrecy::{ExposeSecret, SecretString};
@@ -100,8 +100,9 @@ impl MysqlSession {
             None if needs_link(action) => self.ask_link(deadline).await?,
             None => Link::default(),
         };
+        let (action, link) = &self.beside_outside_channels(action, link);
         let password = password.as_ref();
-        let terms = Terms { link: &link, password };
+        let terms = Terms { link, password };
         let Some(sql) = self.dialect.statement(action, &terms) else {
             let why = format!("{} on {label}: no statement for it", describe(action));
             return Err(PortError::not_done(Trouble::Local, why));
@@ -117,7 +118,12 @@ impl MysqlSession {
         }
         let is_cut = *action == SqlAction::SetReadOnly && self.dialect.cuts_one_by_one();
         let mut done = if *action == SqlAction::StopApplier {
-            self.stop_applier(&sql, deadline).await
+            match self.stop_applier(&sql, deadline).await {
+                Err(fault) if fault.code() == Some(LOCKED_FOR_BACKUP) => {
+                    self.kill_applier(fault, deadline).await
+                }
+                other => other,
+            }
         } else if is_cut {
             self.close_and_cut(&sql, deadline).await
         } else {
@@ -147,12 +153,18 @@ impl MysqlSession {
     }
 
     async fn ask_link(&mut self, deadline: Mono) -> Result<Link, PortError> {
-        let asked = self.wire.run(self.dialect.ask_link(), deadline).await;
-        let read = asked.and_then(|sets| self.dialect.link(&sets).map_err(|odd| Fault::Odd(odd.0)));
-        let wanted = || format!("read the replication link of {}", self.wire.target().label);
-        let link = read.map_err(|fault| fault.not_done(&wanted()))?;
-        self.link = Some(link.clone());
-        Ok(link)
+        self.look(deadline).await?;
+        Ok(self.link.clone().unwrap_or_default())
+    }
+
+    /// A server without a link gets one, and an outside channel may have the name that was meant for it.
+    fn beside_outside_channels(&self, action: &SqlAction, link: Link) -> (SqlAction, Link) {
+        let free = |name: &str| Channel::free_name(name, &self.outside).to_owned();
+        let mut action = action.clone();
+        if let SqlAction::ChangeSource { options: Some(options), .. } = &mut action {
+            options.channel = free(&options.channel);
+        }
+        (action, Link { channel: free(&link.channel), ..link })
     }
 
     /// Over a connection of its own: on a primary without acknowledgements it waits, and a session
@@ -211,6 +223,33 @@ impl MysqlSession {
                 tracing::info!("{}", fault.not_done(&what));
             }
         }
+    }
+}
+
+/// `LOCK INSTANCE FOR BACKUP` forbids stopping the applier.
+const LOCKED_FOR_BACKUP: u16 = 3857;
+
+impl MysqlSession {
+    /// Ends an idle applier that the server has refused to stop. A backup lock does not forbid `KILL`.
+    /// Returns `refusal` if the applier still runs after half a second.
+    async fn kill_applier(
+        &mut self,
+        refusal: Fault,
+        deadline: Mono,
+    ) -> Result<Vec<Vec<Row>>, Fault> {
+        let lock = format!("conclave.{}", self.place.cluster);
+        let kill = self.dialect.kill_idle_applier(&lock, self.wire.id());
+        for _ in 0..50 {
+            match self.wire.run(&kill, deadline).await {
+                Err(fault) if fault.code() != Some(NO_THREAD) => return Err(fault),
+                Ok(_) | Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
+            }
+            let facts = self.eye.look(&mut self.wire, deadline).await?;
+            if facts.replica.is_none_or(|replica| replica.applier != Applier::On) {
+                return Ok(Vec::new());
+            }
+        }
+        Err(refusal)
     }
 }
 

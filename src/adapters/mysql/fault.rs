@@ -97,6 +97,15 @@ fn trouble_of_driver(error: &DriverError) -> Trouble {
     }
 }
 
+/// The TLS handshake has failed.
+pub(super) fn is_of_tls(error: &Error) -> bool {
+    match error {
+        Error::Io(IoError::Io(error)) => is_tls(error),
+        Error::Io(IoError::Tls(_)) => true,
+        Error::Driver(_) | Error::Server(_) | Error::Url(_) | Error::Other(_) => false,
+    }
+}
+
 /// What TLS has against the peer comes as an input error.
 fn is_tls(error: &std::io::Error) -> bool {
     error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>())
@@ -132,8 +141,9 @@ fn is_interrupted(code: u16) -> bool {
 pub(super) fn sentence(error: &Error) -> String {
     match error {
         Error::Io(IoError::Io(error)) if is_tls(error) => format!(
-            "TLS: {error}; the server needs a certificate of the configured authority that names \
-             the address we connect to"
+            "TLS: {error}; the server needs TLS 1.2 with ECDHE or newer and an X.509 version 3 certificate. With \
+             [mysql] tls = \"verified\", that certificate must come from the configured authority and name the \
+             address that the managers connect to"
         ),
         Error::Io(IoError::Io(error)) => io_sentence(error),
         Error::Io(IoError::Tls(error)) => format!("TLS: {error}"),
@@ -143,7 +153,8 @@ pub(super) fn sentence(error: &Error) -> String {
         }
         Error::Driver(DriverError::UnexpectedPacket { .. }) => "a malformed reply".into(),
         Error::Driver(DriverError::NoClientSslFlagFromServer) => {
-            "the server offers no TLS; enable it there or choose another tls setting here".into()
+            "the server offers no TLS; enable it there, or change [mysql] tls in manager.toml"
+                .into()
         }
         Error::Driver(error) => error.to_string(),
         Error::Url(error) => error.to_string(),

@@ -9,8 +9,10 @@
 
 mod act;
 mod admission;
+mod channels;
 mod claim;
 mod close;
+mod dial;
 mod dialect;
 mod fault;
 mod home;
@@ -30,8 +32,11 @@ use std::{
 };
 
 use conclave_core::{
-    model::{ClusterName, Epoch, ManagerId, Mono, ServerFacts, Survey, Term, Token},
+    model::{
+        ClusterName, Epoch, ManagerId, Micros, Mono, ServerFacts, Source, Survey, Term, Token,
+    },
     ports::{Clock, Mysql, Place, PortError, Trouble},
+    state::ClusterState,
 };
 use secrecy::SecretString;
 
@@ -43,6 +48,7 @@ pub use sentry::{MhaLock, Sentry};
 pub use session::MysqlSession;
 
 use self::{
+    channels::Sources,
     dialect::Dialect,
     fault::Fault,
     read::{Eye, Sight},
@@ -58,10 +64,12 @@ pub(crate) const RESCUE_CHANNEL: &str = "conclave_rescue";
 pub enum MysqlTls {
     /// Plain text; passwords still go through `caching_sha2_password`'s own exchange.
     Off,
-    /// TLS where the server offers it, whatever its certificate: keeps listeners out, not
+    /// TLS where the server offers a kind that can be used, whatever its certificate: keeps listeners out, not
     /// impostors. MySQL's self-made certificates can be had in no other way.
     #[default]
     Preferred,
+    /// TLS or no connection, whatever the server's certificate.
+    Required,
     /// TLS, with a certificate of one of these authorities for the address we connect to.
     Verified {
         /// PEM file.
@@ -81,6 +89,7 @@ pub struct MysqlPortOptions {
 enum Tls {
     Off,
     Unverified,
+    Required,
     Verified { ca_pem: Vec<u8> },
 }
 
@@ -98,6 +107,8 @@ struct Shared {
     tls: Tls,
     /// One per server that was ever named; bounded by the definitions.
     targets: Mutex<BTreeMap<Key, Arc<Target>>>,
+    /// The servers of each cluster.
+    sources: Mutex<BTreeMap<ClusterName, Sources>>,
     /// At most [`IDLE_MOST`] idle connections per server, between two looks or steps.
     idle: Mutex<BTreeMap<Key, Vec<Idle>>>,
     /// Connections that keep a server closed between two steps, with the cluster's lock on it: whoever
@@ -142,6 +153,7 @@ impl MysqlPort {
         let tls = match &options.tls {
             MysqlTls::Off => Tls::Off,
             MysqlTls::Preferred => Tls::Unverified,
+            MysqlTls::Required => Tls::Required,
             MysqlTls::Verified { ca_file } => {
                 let failed = |cause| {
                     let why = format!("read certificate authority {}: {cause}", ca_file.display());
@@ -154,11 +166,27 @@ impl MysqlPort {
             secrets,
             tls,
             targets: Mutex::default(),
+            sources: Mutex::default(),
             idle: Mutex::default(),
             closing: Mutex::default(),
             held: Mutex::default(),
         };
         Ok(Self { shared: Arc::new(shared) })
+    }
+
+    /// Tells the port which servers a cluster has. Looks then choose each server's channel by its source.
+    pub fn know(&self, cluster: &ClusterState) {
+        let sources = cluster.definition.servers.iter().map(|server| Source {
+            host: server.host.clone(),
+            port: server.port,
+            uuid: cluster.members.get(&server.name).and_then(|member| member.uuid.clone()),
+        });
+        self.shared.sources(&cluster.definition.name).replace(sources.collect());
+    }
+
+    /// The time that `count` round trips to a server take; zero before the first connection.
+    pub fn round_trips(&self, place: &Place, count: u64) -> Micros {
+        self.shared.target(place).map_or(Micros(0), |target| target.round_trips(count))
     }
 
     /// Opens connections that steps are about to need, and could not wait for.
@@ -241,9 +269,15 @@ impl Shared {
         let password = self.admin_password(place)?;
         let label = format!("{} ({}:{})", server.name, server.host, server.port);
         let (host, port) = (&server.host, server.port);
-        let made = Arc::new(Target::new(label, host, port, account, &password, &self.tls));
+        let made = Target::new(label, host, port, account, &password, &self.tls);
+        let made = Arc::new(made.among(self.sources(&place.cluster)));
         self.targets.lock().expect("no panic under this lock").insert(key, made.clone());
         Ok(made)
+    }
+
+    fn sources(&self, cluster: &ClusterName) -> Sources {
+        let mut all = self.sources.lock().expect("no panic under this lock");
+        all.entry(cluster.clone()).or_default().clone()
     }
 
     fn password(&self, cluster: &ClusterName, account: &str) -> Result<SecretString, PortError> {
@@ -294,7 +328,8 @@ impl Shared {
         let wanted = || format!("look at {}", target.label);
         let mut eye = Eye::default();
         if let Some(mut idle) = self.take_idle(place) {
-            let seen = idle.eye.watch(&mut idle.wire, sight, standing_deadline(deadline)).await;
+            let seen =
+                idle.eye.watch(&mut idle.wire, sight, standing_deadline(&target, deadline)).await;
             if seen.is_ok() || !idle.wire.is_broken() {
                 self.put_idle(place, idle.wire, idle.eye);
                 return seen.map_err(|fault| fault.not_done(&wanted()));
@@ -364,8 +399,8 @@ impl Shared {
 }
 
 /// The nearer of `deadline` and the patience with a standing connection.
-fn standing_deadline(deadline: Mono) -> Mono {
-    deadline.min(SystemClock.after(STANDING_LIMIT))
+fn standing_deadline(target: &Target, deadline: Mono) -> Mono {
+    deadline.min(SystemClock.after(STANDING_LIMIT).plus(target.round_trips(4)))
 }
 
 impl Mysql for MysqlPort {

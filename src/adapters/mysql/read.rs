@@ -218,7 +218,12 @@ impl Eye {
                 let seldom = dialect.seldom(&sets).map_err(odd)?;
                 self.seldom = seldom.map(|seldom| (now, seldom)).or(known);
                 let known = self.seldom.as_ref().map(|(_, seldom)| seldom.clone());
+                let target = wire.target().clone();
+                let channels = target.sources.sort(&mut sets).map_err(odd)?;
                 let mut facts = dialect.facts(&sets, plugins, known).map_err(odd)?;
+                target.sources.identify(target.address(), &facts.uuid);
+                channels.tell(&mut facts);
+                tell_counters(&mut facts, sets.get(2).map_or(&[], Vec::as_slice)).map_err(odd)?;
                 if sight == Sight::Whole && facts.replica.is_some() {
                     let settings = self.settings(wire, dialect, deadline).await?;
                     dialect.tell_settings(&mut facts, &sets, settings).map_err(odd)?;
@@ -253,6 +258,35 @@ impl Eye {
     pub(super) fn forget_settled(&mut self) {
         self.settled = None;
     }
+}
+
+/// Puts the rows of `SHOW GLOBAL STATUS` that mean the same on all releases into the facts.
+fn tell_counters(facts: &mut ServerFacts, rows: &[Row]) -> Result<(), Odd> {
+    for row in rows.iter().map(Named) {
+        let (name, value) = (row.text("Variable_name")?.to_lowercase(), row.text("Value")?);
+        // A look asks for no other `Com_` counters than those of START REPLICA and STOP REPLICA.
+        facts.conditions.were_threads_switched |= name.starts_with("com_") && value != "0";
+        let is_status =
+            ["rpl_semi_sync_source_status", "rpl_semi_sync_master_status"].contains(&&*name);
+        if let Some(semi_sync) = facts.semi_sync.as_mut().filter(|_| is_status) {
+            semi_sync.has_fallen_back = semi_sync.source_enabled && value == "OFF";
+        }
+    }
+    Ok(())
+}
+
+/// Whether a session holds the global read lock. It needs no performance schema. A busy server can be slow
+/// by itself, so a short wait is confirmed by a longer one.
+pub(super) async fn is_read_locked(wire: &mut Wire, deadline: Mono) -> Result<bool, Fault> {
+    let dialect = Dialect::of(wire.version()).map_err(Fault::Local)?;
+    for millis in [30, 150] {
+        match wire.run(&dialect.probe_read_lock(millis), deadline).await {
+            Err(fault) if fault.code().is_some_and(Dialect::is_timed_out) => {}
+            Err(fault) if fault.code().is_none() => return Err(fault),
+            Ok(_) | Err(_) => return Ok(false),
+        }
+    }
+    Ok(true)
 }
 
 fn odd(odd: Odd) -> Fault {

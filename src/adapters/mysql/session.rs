@@ -12,7 +12,7 @@
 use std::{sync::Arc, time::Duration};
 
 use conclave_core::{
-    model::{Epoch, GtidSet, Mono, ServerFacts, Term, Token, Trail},
+    model::{Channel, Epoch, GtidSet, Mono, ServerFacts, Term, Token, Trail},
     ports::{Clock, Done, Place, PortError, Session, SqlAction, Trouble},
 };
 use mysql_async::Row;
@@ -23,7 +23,7 @@ use super::{
     claim,
     dialect::{Dialect, Link},
     fault::Fault,
-    read::{Eye, Named, Odd},
+    read::{self, Eye, Named, Odd},
     standing_deadline, trail,
     wire::Wire,
 };
@@ -34,10 +34,8 @@ const BITS: u32 = 32;
 /// "No such thread": the holder went by itself.
 const NO_SUCH_THREAD: u16 = 1094;
 
-/// Waiting for metadata locks is short, so that a step fails and says why rather than hangs; a
-/// session whose manager has vanished is ended by the server after a minute.
-const SETTINGS: &str = "SET SESSION sql_mode = '', lock_wait_timeout = 2, \
-    innodb_lock_wait_timeout = 2, wait_timeout = 60";
+/// The server ends the session of a manager that has vanished after a minute, and the lock with it.
+const SETTINGS: &str = "SET SESSION lock_wait_timeout = 2, wait_timeout = 60";
 
 /// Lets all locks of a connection go.
 const RELEASE: &str = "SELECT RELEASE_ALL_LOCKS()";
@@ -52,6 +50,8 @@ pub struct MysqlSession {
     pub(super) dialect: Dialect,
     /// The present link, once read.
     pub(super) link: Option<Link>,
+    /// The server's outside channels, by the last look.
+    pub(super) outside: Vec<Channel>,
     pub(super) eye: Eye,
     /// It keeps the server closed by a lock on its tables, over the end of this step.
     pub(super) is_closing: bool,
@@ -71,6 +71,7 @@ impl MysqlSession {
             wire,
             dialect,
             link: None,
+            outside: Vec::new(),
             eye,
             is_closing: false,
             shown: None,
@@ -116,7 +117,7 @@ impl MysqlSession {
         let idle = || shared.take_idle(place).map(|idle| (idle.wire, idle.eye));
         if let Some((mut wire, known)) = closing.or_else(idle) {
             eye = known;
-            let first = standing_deadline(deadline);
+            let first = standing_deadline(&target, deadline);
             match begin(&mut wire, place, token, first).await {
                 Ok(sets) => begun = Some((wire, sets)),
                 // Whatever became of it, its connection is gone and the lock with it.
@@ -187,7 +188,13 @@ impl Session for MysqlSession {
         let began = SystemClock.now();
         self.known = None;
         let seen = self.eye.look(&mut self.wire, deadline).await;
-        let facts = seen.map_err(|fault| fault.not_done(&wanted()))?;
+        let mut facts = seen.map_err(|fault| fault.not_done(&wanted()))?;
+        if facts.is_writable() && !self.is_closing {
+            let is_locked = read::is_read_locked(&mut self.wire, deadline).await;
+            facts.conditions.is_read_locked =
+                is_locked.map_err(|fault| fault.not_done(&wanted()))?;
+        }
+        self.outside.clone_from(&facts.conditions.outside_channels);
         self.known = Some((began, facts.clone()));
         let old = self.link.take();
         self.link = facts.replica.as_ref().map(|replica| Link::of(&replica.options)).or(old);

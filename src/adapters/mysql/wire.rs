@@ -1,18 +1,36 @@
 //! One connection to one server, with a deadline over everything and no second life.
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
-use conclave_core::model::Mono;
-use mysql_async::{Conn, DriverError, Error, Opts, OptsBuilder, Row, SslOpts, prelude::Queryable};
+use conclave_core::{
+    model::{Micros, Mono},
+    ports::Clock,
+};
+use mysql_async::{Conn, DriverError, Error, OptsBuilder, Row, SslOpts, prelude::Queryable};
 use secrecy::{ExposeSecret, SecretString};
 use tokio::{net::lookup_host, time::timeout};
 
-use super::{Tls, fault::Fault};
+use super::{
+    Tls,
+    channels::Sources,
+    dial::Dialer,
+    dialect::Dialect,
+    fault::{self, Fault},
+};
 use crate::adapters::clock::SystemClock;
 
 /// Bound of the effort to end a statement whose answer nobody waits for any more.
 const KILL_LIMIT: Duration = Duration::from_secs(2);
 const KEEPALIVE: Duration = Duration::from_secs(5);
+/// The longest round trip that deadlines allow for.
+const FARTHEST: Micros = Micros(300_000);
 const MAX_PACKET: usize = 64 << 20;
 /// Only the pool would look at it.
 const IDLE_SECONDS: usize = 28_800;
@@ -29,6 +47,13 @@ pub(super) struct Target {
     secured: Option<OptsBuilder>,
     /// A server without TLS is talked to in plain text.
     is_tls_optional: bool,
+    /// The log already says that this server's TLS cannot be used.
+    has_warned: AtomicBool,
+    dialer: Arc<Dialer>,
+    /// The shortest recent round trip, in microseconds; zero before the first connection.
+    round_trip: AtomicU64,
+    /// The servers of its cluster.
+    pub(super) sources: Sources,
 }
 
 /// The connection. After a time-out or a broken socket it stays broken.
@@ -88,7 +113,9 @@ impl Target {
             .connect_attribute("program_name", "conclave");
         let options = match tls {
             Tls::Off => None,
-            Tls::Unverified => Some(SslOpts::default().with_danger_accept_invalid_certs(true)),
+            Tls::Unverified | Tls::Required => {
+                Some(SslOpts::default().with_danger_accept_invalid_certs(true))
+            }
             Tls::Verified { ca_pem } => Some(
                 SslOpts::default()
                     .with_disable_built_in_roots(true)
@@ -98,27 +125,95 @@ impl Target {
         let secured = options.map(|options| plain.clone().ssl_opts(options));
         let is_tls_optional = matches!(tls, Tls::Unverified);
         let (host, account) = (host.to_owned(), account.to_owned());
-        Self { label, host, port, account, plain, secured, is_tls_optional }
+        Self {
+            label,
+            host,
+            port,
+            account,
+            plain,
+            secured,
+            is_tls_optional,
+            has_warned: AtomicBool::new(false),
+            dialer: Arc::default(),
+            round_trip: AtomicU64::new(0),
+            sources: Sources::default(),
+        }
+    }
+
+    /// For a server of a cluster.
+    pub(super) fn among(self, sources: Sources) -> Self {
+        Self { sources, ..self }
+    }
+
+    pub(super) fn address(&self) -> (&str, u16) {
+        (&self.host, self.port)
+    }
+
+    /// The time that `count` round trips to this server take.
+    pub(super) fn round_trips(&self, count: u64) -> Micros {
+        Micros(self.round_trip.load(Ordering::Relaxed) * count)
+    }
+
+    /// One slow reply says little about the distance, so the estimate rises by a quarter at most.
+    fn note_round_trip(&self, took: Micros) {
+        let known = self.round_trip.load(Ordering::Relaxed);
+        let most = if known == 0 { FARTHEST.0 } else { FARTHEST.0.min(known + known / 4 + 10_000) };
+        self.round_trip.store(took.0.clamp(1, most), Ordering::Relaxed);
+    }
+
+    /// TCP, greeting, TLS and authentication.
+    async fn handshake(self: Arc<Self>, ip: IpAddr) -> mysql_async::Result<Conn> {
+        let connect =
+            |builder: &OptsBuilder| Conn::new(builder.clone().resolved_ips(Some(vec![ip])));
+        let refusal = match connect(self.secured.as_ref().unwrap_or(&self.plain)).await {
+            Err(error) if self.is_tls_optional => error,
+            other => return other,
+        };
+        if matches!(refusal, Error::Driver(DriverError::NoClientSslFlagFromServer)) {
+            return connect(&self.plain).await;
+        }
+        if !fault::is_of_tls(&refusal) {
+            return Err(refusal);
+        }
+        // A server that insists on TLS is better described by the first error.
+        let Ok(conn) = connect(&self.plain).await else { return Err(refusal) };
+        if !self.has_warned.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                "connections to {} are not encrypted, because its TLS cannot be used ({refusal}); give it an \
+                 X.509 version 3 certificate and TLS 1.2 with ECDHE, or forbid plain text with [mysql] tls = \
+                 \"required\" in manager.toml",
+                self.label
+            );
+        }
+        Ok(conn)
     }
 }
 
 impl Wire {
-    /// TCP, greeting, TLS and authentication under one deadline.
+    /// Connects and sets the session up, under one deadline.
     pub(super) async fn open(target: &Arc<Target>, deadline: Mono) -> Result<Self, Fault> {
+        if let Some(spare) = target.dialer.take_spare()
+            && let Ok(wire) = Self::set_up(target, spare, deadline).await
+        {
+            return Ok(wire);
+        }
         let ip = resolve(&target.host, target.port, deadline).await?;
-        let to = |builder: &OptsBuilder| builder.clone().resolved_ips(Some(vec![ip])).into();
-        let opts = to(target.secured.as_ref().unwrap_or(&target.plain));
-        let opened = match dial(opts, deadline).await {
-            Err(Fault::Error(Error::Driver(DriverError::NoClientSslFlagFromServer)))
-                if target.is_tls_optional =>
-            {
-                dial(to(&target.plain), deadline).await
-            }
-            other => other,
-        };
-        let conn = opened?;
+        let (address, handshake) = (SocketAddr::new(ip, target.port), target.clone().handshake(ip));
+        Self::set_up(target, target.dialer.dial(address, handshake, deadline).await?, deadline)
+            .await
+    }
+
+    /// No statement of ours depends on the server's global defaults.
+    async fn set_up(target: &Arc<Target>, conn: Conn, deadline: Mono) -> Result<Self, Fault> {
         let (id, version) = (conn.id(), conn.server_version());
-        Ok(Self { target: target.clone(), conn: Some(conn), id, version })
+        let mut wire = Self { target: target.clone(), conn: Some(conn), id, version };
+        // The first look reports a release that has no dialect.
+        if let Ok(dialect) = Dialect::of(version) {
+            let began = SystemClock.now();
+            wire.run_unkilled(&dialect.set_up_session(), deadline).await?;
+            target.note_round_trip(SystemClock.now().since(began));
+        }
+        Ok(wire)
     }
 
     pub(super) fn version(&self) -> (u16, u16, u16) {
@@ -211,13 +306,6 @@ impl Wire {
 /// thread without one it just closes the socket.
 fn let_go(conn: Conn) {
     drop(std::thread::Builder::new().name("mysql-close".into()).spawn(move || drop(conn)));
-}
-
-async fn dial(opts: Opts, deadline: Mono) -> Result<Conn, Fault> {
-    match timeout(SystemClock.left(deadline), Conn::new(opts)).await {
-        Ok(opened) => opened.map_err(Fault::Error),
-        Err(_) => Err(Fault::Late),
-    }
 }
 
 /// The first address of a name; an address is itself.

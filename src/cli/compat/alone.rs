@@ -152,6 +152,7 @@ impl House {
             secrets: self.dir.join("secrets.toml"),
             hooks_dir: self.dir.join("hooks"),
             security: Security::Tls(self.files(ME)),
+            mysql_tls: Default::default(),
             raft: RaftTimings {
                 heartbeat: Duration::from_millis(50),
                 election_min: Duration::from_millis(150),

@@ -110,6 +110,11 @@ pub fn rank(
     let is_known = view.group.format >= GroupState::KEEPS_LINK;
     let link = link.filter(|_| is_known).map(|link| link.options.clone());
     let ranking = rows.into_iter().map(|(_, ranked)| ranked).collect();
+    // Transactions from an outside channel keep a server from being promoted, but not from acknowledging.
+    let is_fed = |name: &ServerName, set: &GtidSet| {
+        seen.last_facts(name).is_some_and(|facts| set.is_subset(&facts.received_from_outside()))
+    };
+    let errant = errant.into_iter().filter(|(name, set)| !is_fed(name, set)).collect();
     Field { best, ranking, target, errant, partial, levels_all, link }
 }
 

@@ -184,6 +184,10 @@ fn of_primary(
     if !semi_sync.source_enabled {
         out.push(arm("rpl_semi_sync_source_enabled = ON".into()));
     }
+    if semi_sync.has_fallen_back {
+        let text = "-- reconnect the replicas: semi-sync is on again once one has caught up";
+        out.push(hand(format!("active semi-sync ({})", SemiSync::FALLEN_BACK), text.into()));
+    }
     if semi_sync.acks < acks {
         out.push(arm(format!(
             "rpl_semi_sync_source_wait_for_replica_count = {acks}, as defined (it is {})",

@@ -10,8 +10,8 @@ use super::{
 use crate::{
     model::{
         Applier, ClusterName, Family, Findings, GtidSet, Micros, Mode, Mono, Outcome, Receiver,
-        Regime, RestartPolicy, Saved, ServerDefinition, ServerFacts, ServerName, StepKind,
-        StepRecord, Term, Vip,
+        Regime, ReplicaFacts, RestartPolicy, Saved, ServerDefinition, ServerFacts, ServerName,
+        StepKind, StepRecord, Term, Vip,
     },
     state::{ClusterState, Command, GroupState, Member, Planned, Standing},
     step::goal::is_fatal,
@@ -409,6 +409,8 @@ fn stray(
 ) -> Option<Wanted> {
     let source = cluster.definition.server(primary)?;
     let is_astray = match &facts.replica {
+        // A person has pointed it elsewhere.
+        None if !facts.conditions.outside_channels.is_empty() => is_half_linked(cluster, server),
         None => true,
         Some(replica) => {
             let is_behind_it =
@@ -477,7 +479,12 @@ fn may_be_ours(cluster: &ClusterState, server: &ServerName, facts: &ServerFacts)
     let last = cluster.last_closed().and_then(|attempt| attempt.outcome.as_ref());
     let is_unfinished =
         matches!(last, Some(Outcome::Aborted { unfinished, .. }) if !unfinished.is_empty());
-    facts.uptime_seconds < YOUNG_SECONDS || is_unfinished || is_half_linked(cluster, server)
+    // After RESET REPLICA a link by position begins at the source's oldest binary log, and repeats it.
+    let is_reset = |link: &ReplicaFacts| !link.auto_position && link.read_to.file.is_empty();
+    let is_left_off_by_restart = facts.uptime_seconds < YOUNG_SECONDS
+        && !facts.conditions.were_threads_switched
+        && !facts.replica.as_ref().is_some_and(is_reset);
+    is_left_off_by_restart || is_unfinished || is_half_linked(cluster, server)
 }
 
 fn is_half_linked(cluster: &ClusterState, server: &ServerName) -> bool {
@@ -635,7 +642,13 @@ fn quarantined(
 /// itself wrote in between is not errant.
 pub fn errant(primary: &ServerFacts, server: &ServerFacts) -> GtidSet {
     let extra = server.received().minus(&primary.executed);
-    extra.minus(&extra.of_origins(&[&primary.uuid]))
+    let extra = extra.minus(&extra.of_origins(&[&primary.uuid]));
+    // An outside source that feeds this server alone is no part of the cluster's data.
+    let outside = server.received_from_outside();
+    match outside.common(&primary.executed).is_empty() && server.replica.is_some() {
+        true => extra.minus(&outside),
+        false => extra,
+    }
 }
 
 /// Its source was the primary before, runs still with the same log, and had more when the present one took

@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{GtidSet, Logs, Micros, Mono, ServerName};
+use super::{Channel, GtidSet, Logs, Micros, Mono, ServerName};
 
 /// Something looked at: known with an age, or unknown with a reason. Never a default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -129,6 +129,15 @@ impl LinkOptions {
         "TLS_VERSION",
         "PUBLIC_KEY_PATH",
         "TLS_CIPHERSUITES",
+    ];
+
+    /// Further entries of [`LinkOptions::security`], for MySQL 8.0.26 and newer: the channel's compression,
+    /// and the checks that its applier makes.
+    pub const CHECKS: [&str; 4] = [
+        "COMPRESSION_ALGORITHMS",
+        "PRIVILEGE_CHECKS_USER",
+        "REQUIRE_ROW_FORMAT",
+        "REQUIRE_TABLE_PRIMARY_KEY_CHECK",
     ];
 
     /// Those that are set, of values in the order of [`LinkOptions::SECURITY`].
@@ -256,11 +265,21 @@ pub struct SemiSync {
     pub wait_no_replica: bool,
     /// `Rpl_semi_sync_source_wait_sessions`: sessions waiting for acknowledgements right now.
     pub waiting: u32,
+    /// It is enabled and `Rpl_semi_sync_source_status` is OFF: a wait has timed out, and commits
+    /// are acknowledged without a replica until one has caught up.
+    #[serde(default)]
+    pub has_fallen_back: bool,
 }
 
 impl SemiSync {
     /// The least `rpl_semi_sync_source_timeout` that counts as waiting for ever: a day.
     pub const LONG_MS: u64 = 86_400_000;
+
+    /// The greatest `rpl_semi_sync_source_timeout`, 49 days. A promotion sets it.
+    pub const LONGEST_MS: u64 = 4_294_967_295;
+
+    /// How [`SemiSync::has_fallen_back`] is put in a sentence.
+    pub const FALLEN_BACK: &str = "Rpl_semi_sync_source_status is OFF: semi-sync has timed out and fallen back to asynchronous";
 
     /// Why commits here do not wait for so many acknowledgements, by setting; empty: they do.
     pub fn slack(&self, acks: u32) -> Vec<String> {
@@ -271,6 +290,7 @@ impl SemiSync {
         odd(self.acks < acks, format!("{name} is {}", self.acks));
         odd(!self.after_sync, "rpl_semi_sync_source_wait_point is not AFTER_SYNC".into());
         odd(!self.wait_no_replica, "rpl_semi_sync_source_wait_no_replica is OFF".into());
+        odd(self.has_fallen_back, Self::FALLEN_BACK.into());
         let timeout = self.timeout_ms;
         odd(timeout < Self::LONG_MS, format!("rpl_semi_sync_source_timeout is {timeout} ms"));
         out
@@ -326,6 +346,19 @@ pub struct ReplicaSettings {
     /// What it keeps out of its binary log, as `binlog_ignore_db = app`; empty: nothing, or it is a step's look at
     /// its own server, which does not ask.
     pub binlog_filters: String,
+}
+
+/// What people and other programs have done to a server.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Conditions {
+    /// Channels other than the cluster's own. No step changes them.
+    pub outside_channels: Vec<Channel>,
+    /// A session has started or stopped replication since mysqld started. So a thread that is off
+    /// now was not left off by the restart.
+    pub were_threads_switched: bool,
+    /// A session holds the global read lock, so no transaction can commit. Only a step asks this,
+    /// and only of a writable server.
+    pub is_read_locked: bool,
 }
 
 /// Everything looked at on one server, at one moment.
@@ -390,6 +423,9 @@ pub struct ServerFacts {
     pub settings: ReplicaSettings,
     /// Semi-synchronous replication; `None`: the plugins are not there.
     pub semi_sync: Option<SemiSync>,
+    /// What people and other programs have done to it.
+    #[serde(default)]
+    pub conditions: Conditions,
 }
 
 impl ReplicaFacts {
@@ -558,6 +594,14 @@ impl ServerFacts {
                 && (&*replica.source_host, replica.source_port) == (host, port)
         });
         is_on && self.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.replica_active)
+    }
+
+    /// The transactions that it has from the sources of its outside channels.
+    pub fn received_from_outside(&self) -> GtidSet {
+        let channels = self.conditions.outside_channels.iter();
+        channels.fold(GtidSet::empty(), |all, channel| {
+            all.union(&channel.retrieved).union(&self.executed.of_origins(&[&channel.source_uuid]))
+        })
     }
 
     /// Whether its receiver is not running, or it has none.

@@ -1,6 +1,7 @@
 //! Values: the words of the product. No behaviour beyond arithmetic and formatting.
 
 pub mod ballot;
+pub mod channel;
 pub mod definition;
 pub mod extra;
 pub mod facts;
@@ -19,6 +20,7 @@ mod tests;
 pub mod time;
 
 pub use ballot::{Answer, Ballot, CountedBallot, Evidence, Hearing, Route, Tally};
+pub use channel::{Channel, Source};
 pub use definition::{
     BinlogServer, ClusterDefinition, DeadAckerPolicy, LastAckerPolicy, Mode, PingType, Policy,
     PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget, Vip,
@@ -27,8 +29,8 @@ pub use extra::{
     Discard, Doubt, FileEnd, Findings, LogFile, LogMark, Rejoin, Saved, Suspicion, Trail,
 };
 pub use facts::{
-    Applier, Boot, Family, Inbound, LinkOptions, LogPoint, Observation, Observed, Receiver,
-    ReplicaFacts, ReplicaSettings, SemiSync, ServerFacts,
+    Applier, Boot, Conditions, Family, Inbound, LinkOptions, LogPoint, Observation, Observed,
+    Receiver, ReplicaFacts, ReplicaSettings, SemiSync, ServerFacts,
 };
 pub use gtid::{GtidSet, Interval, Joint, Logs, Origin};
 pub use hook::{HookCall, HookDefinition, HookEvent, MhaHook, MhaScript};

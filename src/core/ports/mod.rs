@@ -118,7 +118,7 @@ pub enum SqlAction {
         at: Option<LogPoint>,
     },
     /// Receive from there instead, by GTID as before. The receiver is stopped, and the applier goes on
-    /// with what was received. MySQL 8.4 and newer.
+    /// with what was received. MySQL 5.7 and newer.
     RepointReceiver {
         /// Address of the source.
         host: String,

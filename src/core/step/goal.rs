@@ -125,6 +125,24 @@ pub struct Run {
     pub closed_with: Option<(GtidSet, Micros)>,
     /// What this run has brought last to be executed, by GTID.
     pub brought: Option<GtidSet>,
+    /// [`is_applier_held`], by the first look of this run.
+    pub is_applier_held: bool,
+}
+
+/// Whether a person has stopped the applier of a replica that an attempt is about to repoint, for
+/// instance for a dump. The applier then stays stopped, and the receiver fetches its relay log again.
+pub fn is_applier_held(order: &StepOrder, facts: &ServerFacts) -> bool {
+    let StepKind::Follow { source, .. } = &order.record.goal else { return false };
+    let source = order.others.get(source).map(|place| (&*place.server.host, place.server.port));
+    let is_held = |link: &ReplicaFacts| {
+        let is_repointed = source == Some((&*link.source_host, link.source_port));
+        link.applier == Applier::Off && link.auto_position && !is_repointed
+    };
+    !order.is_chore
+        && !order.revoked.contains(&order.place.server.name)
+        && facts.changes_links()
+        && facts.conditions.were_threads_switched
+        && facts.replica.as_ref().is_some_and(is_held)
 }
 
 /// The next act. `seen` holds the witnesses that answered.
@@ -167,7 +185,7 @@ pub fn next(
         }
         StepKind::OpenForWrites { acks, ackers, recruits } => {
             match make_ready(order, facts, seen, (*acks, ackers, recruits)) {
-                Next::Met => open_for_writes(facts),
+                Next::Met => open_for_writes(order, facts),
                 next => next,
             }
         }
@@ -461,18 +479,17 @@ fn aim(
     if replica.receiver != Receiver::Off {
         return Some(Next::Act(SqlAction::StopReceiver));
     }
-    if !is_level(replica, facts, run) {
-        let may_run = options.is_some() && facts.changes_links();
-        return Some(match replica.applier {
-            Applier::On if may_run && replica.auto_position => {
-                Next::Act(SqlAction::RepointReceiver {
-                    host: place.server.host.clone(),
-                    port: place.server.port,
-                    account: order.place.server.replication_account.clone(),
-                })
-            }
-            Applier::On | Applier::Off | Applier::Broken { .. } => applying(replica),
-        });
+    // A backup lock forbids stopping the applier, so the applier is left running where that is possible.
+    let may_run = options.is_some() && facts.changes_links() && replica.auto_position;
+    if may_run && replica.applier == Applier::On {
+        return Some(Next::Act(SqlAction::RepointReceiver {
+            host: place.server.host.clone(),
+            port: place.server.port,
+            account: order.place.server.replication_account.clone(),
+        }));
+    }
+    if !is_level(replica, facts, run) && !run.is_applier_held {
+        return Some(applying(replica));
     }
     Some(match replica.applier {
         Applier::On => Next::Act(SqlAction::StopApplier),
@@ -776,9 +793,11 @@ fn follow(
         (_, _, Applier::Broken { code, text }) => {
             Next::Impossible(format!("{} {code}: {text}", Applier::STOPPED))
         }
-        (Receiver::Off, _, _) | (_, _, Applier::Off) => Next::Act(SqlAction::StartReplica),
-        (Receiver::Connecting, _, Applier::On) => Next::Wait,
-        (Receiver::On, _, Applier::On) => {
+        (Receiver::Off, _, _) if run.is_applier_held => Next::Act(SqlAction::StartReceiver),
+        (Receiver::Off, _, _) => Next::Act(SqlAction::StartReplica),
+        (_, _, Applier::Off) if !run.is_applier_held => Next::Act(SqlAction::StartReplica),
+        (Receiver::Connecting, _, Applier::On | Applier::Off) => Next::Wait,
+        (Receiver::On, _, Applier::On | Applier::Off) => {
             let is_active = facts.semi_sync.as_ref().is_some_and(|s| s.replica_active);
             match (acker, is_active, run.acts) {
                 (true, true, _) | (false, false, _) => Next::Met,
@@ -832,10 +851,16 @@ fn make_ready(
     }
 }
 
-fn open_for_writes(facts: &ServerFacts) -> Next {
+/// A promotion is done only when a transaction could commit.
+fn open_for_writes(order: &StepOrder, facts: &ServerFacts) -> Next {
     match (facts.read_only || facts.super_read_only, facts.offline) {
         (true, _) => Next::Act(SqlAction::SetWritable),
         (false, true) => Next::Act(SqlAction::SetOffline { on: false }),
+        (false, false) if facts.conditions.is_read_locked && !order.is_chore => Next::Impossible(
+            "read_only is off, but a session holds the global read lock (FLUSH TABLES WITH READ LOCK) and \
+             blocks every commit; end that session with KILL"
+                .into(),
+        ),
         (false, false) => Next::Met,
     }
 }

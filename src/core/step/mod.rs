@@ -202,6 +202,7 @@ async fn pursue<P: Ports>(
     // Where it stood in its source's log when it forgot that, if nothing else tells.
     let mut left = None;
     let mut waited_for = None;
+    let mut is_applier_held = false;
     let mut closing: Option<(Mono, Vec<String>)> = None;
     let mut closed_since = None;
     let mut carried: Option<rescue::Carried<P>> = None;
@@ -233,6 +234,7 @@ async fn pursue<P: Ports>(
         }
         if progress.is_none() {
             waited_for = acks_waited_for(&facts);
+            is_applier_held = goal::is_applier_held(order, &facts);
         }
         let amount = facts.executed.count() + facts.received().count();
         if progress.is_some_and(|before| amount > before) {
@@ -259,7 +261,8 @@ async fn pursue<P: Ports>(
             (all, now.since(*closed_since.get_or_insert(now)))
         });
         let brought = carried.as_ref().and_then(rescue::Carried::gtids);
-        let so_far = goal::Run { acts, last: latest.clone(), waited, closed_with, brought };
+        let so_far =
+            goal::Run { acts, last: latest.clone(), waited, closed_with, brought, is_applier_held };
         let most = ACTS + carried.as_ref().map_or(0, rescue::Carried::acts);
         match goal::next(order, &facts, &seen, &so_far) {
             Next::Met => {

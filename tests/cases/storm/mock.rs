@@ -386,6 +386,8 @@ impl Cluster {
             rows(&columns, vec![values.map(|it| Some(it.into())).into()])
         } else if starts("SELECT @@") {
             self.variables(at, sql)
+        } else if sql.contains("conclave.no_such_table") {
+            Reply::error(1049, "Unknown database")
         } else if starts("SELECT 1") {
             self.servers[at].note_ping(id);
             rows(&["1"], vec![vec![Some("1".into())]])
@@ -513,7 +515,7 @@ impl Server {
     fn act(&mut self, id: u32, sql: &str) -> Reply {
         let starts = |prefix: &str| sql.starts_with(prefix);
         let held = |text: String| rows(&["held"], vec![vec![Some(text)]]);
-        if starts("SET SESSION") || starts("CREATE ") || starts("DO ") {
+        if starts("SET SESSION") || starts("SET NAMES") || starts("CREATE ") || starts("DO ") {
         } else if let Some(list) = sql.strip_prefix("SET GLOBAL ") {
             for part in list.split(", GLOBAL ") {
                 let Some((name, value)) = part.split_once(" = ") else { return Reply::syntax(sql) };
@@ -558,11 +560,12 @@ impl Server {
     fn replicate(&mut self, sql: &str) -> Reply {
         let sql = sql.strip_suffix(" FOR CHANNEL ''").unwrap_or(sql);
         if let Some(list) = sql.strip_prefix("CHANGE REPLICATION SOURCE TO ") {
+            let applies = self.link.as_ref().is_some_and(|link| link.applies);
             let old = self.link.take().map(|link| link.clauses).unwrap_or_default();
             let kept = old.into_iter().filter(|(name, _)| name != "SOURCE_HEARTBEAT_PERIOD");
             let clauses = kept.chain(clauses(list)).collect();
             let since = Instant::now();
-            self.link = Some(Link { clauses, receives: false, applies: false, since });
+            self.link = Some(Link { clauses, receives: false, applies, since });
             return Reply::Ok;
         }
         if sql == "RESET REPLICA ALL" {

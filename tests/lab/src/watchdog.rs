@@ -27,6 +27,9 @@ const DEVICE: u64 = 2;
 const NAME: &str = "watchdog";
 /// `WDIOC_SETTIMEOUT`.
 const SET_TIMEOUT: u32 = 0xc004_5706;
+/// WDIOC_GETSUPPORT, and the options of its answer: WDIOF_SETTIMEOUT and WDIOF_MAGICCLOSE.
+const GET_SUPPORT: u32 = 0x8028_5700;
+const OPTIONS: u32 = 0x0180;
 /// Until it is told, in seconds.
 const USUAL: u64 = 60;
 
@@ -188,6 +191,7 @@ impl Filesystem for Device {
                 lock(&self.0).wait = Duration::from_secs(seconds.unsigned_abs().into());
                 reply.ioctl(0, in_data);
             }
+            (GET_SUPPORT, _) => reply.ioctl(0, &[&OPTIONS.to_ne_bytes()[..], &[0; 36]].concat()),
             _ => reply.error(Errno::EINVAL),
         }
     }

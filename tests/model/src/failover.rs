@@ -533,6 +533,7 @@ impl State {
             purged: GtidSet::empty(),
             replica,
             rescue: None,
+            conditions: Default::default(),
             rescued_to: None,
             settings: Default::default(),
             log_end: None,
@@ -551,6 +552,7 @@ impl State {
                 timeout_ms: SemiSync::LONG_MS,
                 after_sync: true,
                 wait_no_replica: true,
+                has_fallen_back: false,
                 waiting: 0,
             }),
         }

@@ -587,6 +587,7 @@ impl Server {
             purged: GtidSet::empty(),
             replica: self.link.as_ref().map(|link| link.facts(&self.uuids, self.apply_us)),
             rescue: self.rescue.as_ref().map(Channel::told),
+            conditions: Default::default(),
             rescued_to: None,
             settings: Default::default(),
             log_end: None,
@@ -602,6 +603,7 @@ impl Server {
                 timeout_ms: 86_400_000_000,
                 after_sync: true,
                 wait_no_replica: true,
+                has_fallen_back: false,
                 waiting: self.waits.len() as u32,
             }),
         }

@@ -97,7 +97,7 @@ pub(super) fn applied_to(row: &Named<'_>) -> Result<LogPoint, Odd> {
     Ok(LogPoint { file, position })
 }
 
-/// The row of the default channel, or of the first one. Others are none of our business.
+/// The row of the cluster's channel. The rows of outside channels were taken out before.
 pub(super) fn first<'a>(rows: &'a [Row], channel: &str) -> Result<Option<Named<'a>>, Odd> {
     let mut first: Option<(String, Named<'a>)> = None;
     for row in rows.iter().map(Named) {

@@ -31,12 +31,12 @@ pub(super) const LOOK: &str = "SHOW ALL SLAVES STATUS; SELECT @@version AS versi
     @@rpl_semi_sync_master_wait_no_slave AS wait_no_replica, \
     @@rpl_semi_sync_slave_enabled AS replica_enabled; \
     SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', 'Rpl_semi_sync_master_clients', \
-    'Rpl_semi_sync_master_wait_sessions', 'Rpl_semi_sync_slave_status')";
+    'Rpl_semi_sync_master_wait_sessions', 'Rpl_semi_sync_slave_status', \
+     'Rpl_semi_sync_master_status', 'Com_start_slave', 'Com_stop_slave', 'Com_start_all_slaves', \
+     'Com_stop_all_slaves')";
 
 /// Semi-sync is built in.
 pub(super) const PLUGINS: Plugins = Plugins::both(Naming::Old);
-
-pub(super) const ASK_LINK: &str = "SHOW ALL SLAVES STATUS";
 
 pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
     let [replicas, variables, status] = sets else {
@@ -78,6 +78,7 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
         purged: GtidSet::empty(),
         replica: replica(replicas, row.flag("workers_idle")?)?,
         rescue: rescue(replicas, row.flag("strict")? && row.flag("workers_idle")?)?,
+        conditions: Default::default(),
         rescued_to: None,
         settings: Default::default(),
         log_end: None,
@@ -93,6 +94,7 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
             timeout_ms: row.value("timeout")?,
             after_sync: row.text("wait_point")?.eq_ignore_ascii_case("AFTER_SYNC"),
             wait_no_replica: row.flag("wait_no_replica")?,
+            has_fallen_back: false,
             waiting: count("Rpl_semi_sync_master_wait_sessions")?,
         }),
     };
@@ -154,13 +156,6 @@ fn has_read_all(row: &Named<'_>) -> Result<bool, Odd> {
 fn is_through(row: &Named<'_>, are_workers_idle: bool) -> Result<bool, Odd> {
     let waits = has_read_all(row)?;
     Ok(classic::applied_to(row)? == classic::read_to(row)? || waits && are_workers_idle)
-}
-
-pub(super) fn link(sets: &[Vec<Row>]) -> Result<Link, Odd> {
-    let rows = sets.first().map_or(&[][..], Vec::as_slice);
-    let Some(row) = classic::first(rows, "Connection_name")? else { return Ok(Link::default()) };
-    let heartbeat = row.maybe("Slave_heartbeat_period")?;
-    Ok(Link { channel: row.text("Connection_name")?, heartbeat })
 }
 
 /// A former primary's own transactions are in its binary log only: it goes on from where it is, and not

@@ -44,6 +44,9 @@ pub(super) struct Link {
     pub(super) channel: String,
     /// Heartbeat period in seconds, which a change of source would set back.
     pub(super) heartbeat: Option<String>,
+    /// It has neither TLS nor a way to the source's public key. With `caching_sha2_password` it can log in
+    /// only to a source that has the account in its cache.
+    pub(super) lacks_public_key: bool,
 }
 
 /// What statements need besides the action.
@@ -58,30 +61,72 @@ impl Link {
     /// As a look shows it.
     pub(super) fn of(options: &LinkOptions) -> Self {
         let heartbeat = Some(seconds(options.heartbeat_ms));
-        Self { channel: options.channel.clone(), heartbeat }
+        Self {
+            channel: options.channel.clone(),
+            heartbeat,
+            lacks_public_key: lacks_public_key(options),
+        }
     }
 }
 
 impl Dialect {
-    /// By the version the server greets with. MariaDB greets with 10 and above; a look makes sure.
+    /// By the version the server greets with. MariaDB greets with 10 and above, and MySQL after 9 with
+    /// the year of its release, from 26 on. A look makes sure.
     ///
     /// # Errors
     /// One sentence.
     pub(super) fn of(version: (u16, u16, u16)) -> Result<Self, String> {
         match version {
-            (8, 2.., _) | (9, _, _) => Ok(Dialect::Mysql8 { has_log_status: true }),
+            (8, 2.., _) | (9 | 26.., _, _) => Ok(Dialect::Mysql8 { has_log_status: true }),
             (8, 0, 26..) | (8, 1, _) => Ok(Dialect::Mysql8 { has_log_status: false }),
             // `RESET SLAVE ALL` came with 5.5.16.
             (5, 5, 16..) => Ok(Dialect::Older(Age::Five5)),
             (5, 6, _) => Ok(Dialect::Older(Age::Five6)),
             (5, 7, _) => Ok(Dialect::Older(Age::Five7)),
             (8, 0, _) => Ok(Dialect::Older(Age::Eight0)),
-            (10, 6.., _) | (11.., _, _) => Ok(Dialect::MariaDb),
+            (10, 6.., _) | (11..26, _, _) => Ok(Dialect::MariaDb),
             (major, minor, patch) => Err(format!(
-                "wanted MySQL 5.5.16 to 9, or MariaDB 10.6 or newer, found a server of version \
+                "wanted MySQL 5.5.16 to 9 or 26 and newer, or MariaDB 10.6 or newer, found a server of version \
                  {major}.{minor}.{patch}"
             )),
         }
+    }
+
+    /// Sets all session state that statements rely on. `innodb_trx` shows times in the system's zone.
+    pub(super) fn set_up_session(self) -> String {
+        let more = match self {
+            Dialect::Older(Age::Five5) => "",
+            Dialect::Older(Age::Five6) => "; SET SESSION TRANSACTION READ WRITE",
+            Dialect::Mysql8 { .. } | Dialect::Older(Age::Five7 | Age::Eight0) => {
+                ", max_execution_time = 0; SET SESSION TRANSACTION READ WRITE"
+            }
+            Dialect::MariaDb => ", max_statement_time = 0; SET SESSION TRANSACTION READ WRITE",
+        };
+        format!(
+            "SET NAMES utf8mb4; SET SESSION autocommit = 1, sql_mode = '', time_zone = 'SYSTEM', \
+             wait_timeout = 600, lock_wait_timeout = 2, innodb_lock_wait_timeout = 2, sql_safe_updates = 0, \
+             sql_big_selects = 1, sql_select_limit = 18446744073709551615{more}"
+        )
+    }
+
+    /// Waits for the global read lock for `millis`, and then fails with an error of
+    /// [`Dialect::is_timed_out`]. Without that lock it ends at once, as there is no such table. MySQL 5.6 and
+    /// older cannot wait for less than a second.
+    pub(super) fn probe_read_lock(self, millis: u64) -> String {
+        let read = "1 FROM conclave.no_such_table FOR UPDATE";
+        match self {
+            Dialect::Mysql8 { .. } | Dialect::Older(_) => {
+                format!("SELECT /*+ MAX_EXECUTION_TIME({millis}) */ {read}")
+            }
+            Dialect::MariaDb => {
+                format!("SET STATEMENT max_statement_time = {} FOR SELECT {read}", seconds(millis))
+            }
+        }
+    }
+
+    /// The errors for a lock wait, and for MariaDB's and MySQL's limit on a statement's time.
+    pub(super) fn is_timed_out(code: u16) -> bool {
+        matches!(code, 1205 | 1969 | 3024)
     }
 
     /// What its semi-sync plugins are called as a rule.
@@ -354,24 +399,6 @@ impl Dialect {
         format!("SELECT @@datadir AS datadir, {base} AS base; {replication}")
     }
 
-    /// Asks for the present link.
-    pub(super) fn ask_link(self) -> &'static str {
-        match self {
-            Dialect::Mysql8 { .. } => mysql8::ASK_LINK,
-            Dialect::Older(age) => age.ask_link(),
-            Dialect::MariaDb => mariadb::ASK_LINK,
-        }
-    }
-
-    /// Reads the present link.
-    pub(super) fn link(self, sets: &[Vec<Row>]) -> Result<Link, Odd> {
-        match self {
-            Dialect::Mysql8 { .. } => mysql8::link(sets),
-            Dialect::Older(age) => age.link(sets),
-            Dialect::MariaDb => mariadb::link(sets),
-        }
-    }
-
     /// The statement of an action; `None` for those that have several.
     pub(super) fn statement(self, action: &SqlAction, terms: &Terms<'_>) -> Option<String> {
         match self {
@@ -472,6 +499,10 @@ pub(super) fn quote(text: &str) -> String {
     }
     out.push('\'');
     out
+}
+
+fn lacks_public_key(options: &LinkOptions) -> bool {
+    !options.tls && !options.get_public_key && !options.security.contains_key("PUBLIC_KEY_PATH")
 }
 
 /// Milliseconds as decimal seconds.

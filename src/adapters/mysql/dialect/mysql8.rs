@@ -12,7 +12,7 @@ use conclave_core::{
 use mysql_async::Row;
 use secrecy::ExposeSecret;
 
-use super::{Link, Terms, channel_of, older, quote, seconds};
+use super::{Link, Terms, channel_of, lacks_public_key, older, quote, seconds};
 use crate::adapters::mysql::{
     RESCUE_CHANNEL,
     read::{Named, Naming, Odd, Plugins, Seldom, Wide, parse},
@@ -40,18 +40,23 @@ const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', \
     'Rpl_semi_sync_source_clients', 'Rpl_semi_sync_source_wait_sessions', \
     'Rpl_semi_sync_replica_status', \
     'Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
-    'Rpl_semi_sync_slave_status')";
+    'Rpl_semi_sync_slave_status', 'Rpl_semi_sync_source_status', 'Rpl_semi_sync_master_status', \
+     'Com_replica_start', 'Com_replica_stop')";
 
 /// These tables fill even with the performance schema off.
-pub(super) const ASK_LINK: &str = "SELECT c.CHANNEL_NAME AS channel, c.HOST AS host, \
+const ASK_LINK: &str = "SELECT c.CHANNEL_NAME AS channel, c.HOST AS host, \
     c.SSL_ALLOWED AS tls, c.SSL_VERIFY_SERVER_CERTIFICATE AS tls_verify, \
     c.SSL_CA_FILE AS tls_ca, c.SSL_CA_PATH AS SSL_CAPATH, c.SSL_CERTIFICATE AS SSL_CERT, c.SSL_KEY, \
     c.SSL_CIPHER, c.SSL_CRL_FILE AS SSL_CRL, c.SSL_CRL_PATH AS SSL_CRLPATH, c.TLS_VERSION, \
     c.PUBLIC_KEY_PATH, c.TLS_CIPHERSUITES, c.GET_PUBLIC_KEY AS get_public_key, \
     c.CONNECTION_RETRY_INTERVAL AS connect_retry, c.CONNECTION_RETRY_COUNT AS retry_count, \
-    c.HEARTBEAT_INTERVAL AS heartbeat, s.COUNT_RECEIVED_HEARTBEATS AS heartbeats \
+    c.HEARTBEAT_INTERVAL AS heartbeat, s.COUNT_RECEIVED_HEARTBEATS AS heartbeats, \
+     NULLIF(c.COMPRESSION_ALGORITHM, 'uncompressed') AS COMPRESSION_ALGORITHMS, a.PRIVILEGE_CHECKS_USER, \
+     NULLIF(a.REQUIRE_ROW_FORMAT, 'NO') AS REQUIRE_ROW_FORMAT, \
+     NULLIF(a.REQUIRE_TABLE_PRIMARY_KEY_CHECK, 'STREAM') AS REQUIRE_TABLE_PRIMARY_KEY_CHECK \
     FROM performance_schema.replication_connection_configuration c \
     JOIN performance_schema.replication_connection_status s USING (CHANNEL_NAME) \
+     JOIN performance_schema.replication_applier_configuration a USING (CHANNEL_NAME) \
     WHERE c.HOST <> '' AND c.CHANNEL_NAME <> 'conclave_rescue' ORDER BY CHANNEL_NAME";
 
 /// Where the settings of the boot come from, and what is persisted. These tables fill even with the
@@ -207,6 +212,7 @@ pub(super) fn facts(
         purged: row.value("purged")?,
         replica: replica(&replies)?,
         rescue: rescue(&replies)?,
+        conditions: Default::default(),
         rescued_to: None,
         settings: Default::default(),
         log_end: None,
@@ -306,8 +312,7 @@ fn semi_sync(replies: &Replies<'_>, asked: Plugins) -> Result<Option<SemiSync>, 
     Ok(Some(seen))
 }
 
-/// The link of the default channel, or of the first one with a source. Further channels, and
-/// those of group replication, are none of our business.
+/// The link of the cluster's channel. The rows of outside channels were taken out of the replies before.
 fn replica(replies: &Replies<'_>) -> Result<Option<ReplicaFacts>, Odd> {
     let Some(link) = replies.links.iter().map(Named).next() else { return Ok(None) };
     let channel = link.text("channel")?;
@@ -412,9 +417,11 @@ pub(super) fn ask_cause(facts: &ServerFacts) -> Option<&'static str> {
 
 pub(super) fn tell_cause(facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result<(), Odd> {
     for row in sets.iter().flatten().map(Named) {
-        let applier = match row.text("channel")? == RESCUE_CHANNEL {
+        let channel = row.text("channel")?;
+        let own = facts.replica.as_mut().filter(|replica| replica.options.channel == channel);
+        let applier = match channel == RESCUE_CHANNEL {
             true => facts.rescue.as_mut(),
-            false => facts.replica.as_mut().map(|replica| &mut replica.applier),
+            false => own.map(|replica| &mut replica.applier),
         };
         if let Some(applier) = applier.filter(|applier| is_consequence(applier)) {
             *applier = Applier::Broken { code: row.value("code")?, text: row.text("text")? };
@@ -432,25 +439,22 @@ fn options(link: &Named<'_>, channel: String) -> Result<LinkOptions, Odd> {
     let heartbeat: f64 = link.value("heartbeat")?;
     let security: Result<Vec<_>, _> =
         LinkOptions::SECURITY.iter().map(|it| link.text(it)).collect();
+    let checks =
+        LinkOptions::CHECKS.map(|name| (name.to_owned(), link.text(name).unwrap_or_default()));
+    let mut security = LinkOptions::security_of(security?);
+    security.extend(checks.into_iter().filter(|(_, value)| !value.is_empty()));
     Ok(LinkOptions {
         // IGNORED: asked for, but the server was built without TLS.
         tls: !link.text("tls")?.eq_ignore_ascii_case("NO"),
         tls_verify: link.flag("tls_verify")?,
         tls_ca: link.text("tls_ca")?,
-        security: LinkOptions::security_of(security?),
+        security,
         get_public_key: link.flag("get_public_key")?,
         connect_retry_s: link.value("connect_retry")?,
         retry_count: link.value("retry_count")?,
         heartbeat_ms: (heartbeat * 1000.0).round() as u64,
         channel,
     })
-}
-
-pub(super) fn link(sets: &[Vec<Row>]) -> Result<Link, Odd> {
-    let Some(row) = sets.first().and_then(|rows| rows.first()).map(Named) else {
-        return Ok(Link::default());
-    };
-    Ok(Link { channel: row.text("channel")?, heartbeat: row.maybe("heartbeat")? })
 }
 
 /// The server itself compares, when it comes to it: said by one who was overtaken, it does nothing.
@@ -468,15 +472,13 @@ pub(super) fn kill_idle_applier(lock: &str, holder: u32) -> String {
 pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String> {
     let on = |on: &bool| if *on { "ON" } else { "OFF" };
     let channel = |verb: &str| format!("{verb}{}", for_channel(&terms.link.channel));
-    // Without a name it would be meant for all channels, those of others, too.
-    let own = |verb: &str| format!("{verb} FOR CHANNEL {}", quote(&terms.link.channel));
     Some(match action {
         SqlAction::StopReceiver => channel("STOP REPLICA IO_THREAD"),
         SqlAction::StartReceiver => channel("START REPLICA IO_THREAD"),
         SqlAction::StartApplier => channel("START REPLICA SQL_THREAD"),
-        SqlAction::StopReplica | SqlAction::StopApplier => own("STOP REPLICA"),
+        SqlAction::StopReplica | SqlAction::StopApplier => channel("STOP REPLICA"),
         SqlAction::StartReplica => channel("START REPLICA"),
-        SqlAction::ForgetSource => own("RESET REPLICA ALL"),
+        SqlAction::ForgetSource => channel("RESET REPLICA ALL"),
         SqlAction::ApplyRescued { relay_log } => apply_rescued(relay_log),
         SqlAction::DropRescued => {
             let channel = for_channel(RESCUE_CHANNEL);
@@ -493,10 +495,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
             let mut clauses = vec![by_place(to)];
             let heartbeat = terms.link.heartbeat.iter();
             clauses.extend(heartbeat.map(|it| format!("SOURCE_HEARTBEAT_PERIOD = {it}")));
-            // There are two now, and the nameless one has to be named, too.
-            let channel = quote(&terms.link.channel);
-            let clauses = clauses.join(", ");
-            format!("CHANGE REPLICATION SOURCE TO {clauses} FOR CHANNEL {channel}")
+            channel(&format!("CHANGE REPLICATION SOURCE TO {}", clauses.join(", ")))
         }
         SqlAction::ReadUntil { to: LogPoint { file, position } } => {
             let until = format!("SOURCE_LOG_FILE = {}, SOURCE_LOG_POS = {position}", quote(file));
@@ -517,10 +516,9 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
             "SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = {acks}, \
              GLOBAL rpl_semi_sync_source_wait_point = 'AFTER_SYNC', \
              GLOBAL rpl_semi_sync_source_wait_no_replica = ON, \
-             GLOBAL rpl_semi_sync_source_timeout = \
-             CAST(GREATEST(@@GLOBAL.rpl_semi_sync_source_timeout, {}) AS UNSIGNED), \
+             GLOBAL rpl_semi_sync_source_timeout = {}, \
              GLOBAL rpl_semi_sync_source_enabled = ON",
-            SemiSync::LONG_MS
+            SemiSync::LONGEST_MS
         ),
         SqlAction::SetSemiSyncSource { on: false, acks: _ } => {
             "SET GLOBAL rpl_semi_sync_source_enabled = OFF".into()
@@ -575,8 +573,30 @@ pub(super) fn ask_connections(account: &str) -> String {
     )
 }
 
+/// The default channel is named too: a statement without a name acts on all channels, or is refused.
 pub(super) fn for_channel(channel: &str) -> String {
-    if channel.is_empty() { String::new() } else { format!(" FOR CHANNEL {}", quote(channel)) }
+    format!(" FOR CHANNEL {}", quote(channel))
+}
+
+/// The clause that lets a link without TLS log in to a source that has not cached its account.
+fn public_key(link: &Link) -> Option<String> {
+    link.lacks_public_key.then(|| "GET_SOURCE_PUBLIC_KEY = 1".into())
+}
+
+/// The clauses for [`LinkOptions::CHECKS`].
+fn checks(options: &LinkOptions) -> impl Iterator<Item = String> {
+    options.security.iter().filter_map(|(name, value)| match name.as_str() {
+        "COMPRESSION_ALGORITHMS" => Some(format!("SOURCE_{name} = {}", quote(value))),
+        "PRIVILEGE_CHECKS_USER" => {
+            let (user, host) = value.strip_prefix('\'')?.strip_suffix('\'')?.rsplit_once("'@'")?;
+            Some(format!("{name} = {}@{}", quote(user), quote(host)))
+        }
+        "REQUIRE_ROW_FORMAT" => Some(format!("{name} = 1")),
+        "REQUIRE_TABLE_PRIMARY_KEY_CHECK" => {
+            ["ON", "OFF", "GENERATE"].contains(&value.as_str()).then(|| format!("{name} = {value}"))
+        }
+        _ => None,
+    })
 }
 
 /// Options that are not named keep their values, but for the heartbeat period, which falls back
@@ -602,17 +622,22 @@ fn change_source(
                 format!("SOURCE_SSL = {}", u8::from(options.tls)),
                 format!("SOURCE_SSL_VERIFY_SERVER_CERT = {}", u8::from(options.tls_verify)),
                 format!("SOURCE_SSL_CA = {}", quote(&options.tls_ca)),
-                format!("GET_SOURCE_PUBLIC_KEY = {}", u8::from(options.get_public_key)),
+                format!(
+                    "GET_SOURCE_PUBLIC_KEY = {}",
+                    u8::from(options.get_public_key || lacks_public_key(options))
+                ),
                 format!("SOURCE_CONNECT_RETRY = {}", options.connect_retry_s),
                 format!("SOURCE_RETRY_COUNT = {}", options.retry_count),
                 format!("SOURCE_HEARTBEAT_PERIOD = {}", seconds(options.heartbeat_ms)),
             ]);
             let more = options.security("TLS_CIPHERSUITES");
             clauses.extend(more.map(|(name, value)| format!("SOURCE_{name} = {}", quote(value))));
+            clauses.extend(checks(options));
         }
         (None, Some(heartbeat)) => clauses.push(format!("SOURCE_HEARTBEAT_PERIOD = {heartbeat}")),
         (None, None) => {}
     }
+    clauses.extend(public_key(terms.link).filter(|_| options.is_none()));
     let channel = for_channel(channel_of(options, terms.link));
     format!("CHANGE REPLICATION SOURCE TO {}{channel}", clauses.join(", "))
 }
@@ -628,6 +653,7 @@ fn repoint_receiver((host, port, account): (&str, u16, &str), terms: &Terms<'_>)
     clauses.extend(password.map(|it| format!("SOURCE_PASSWORD = {}", quote(it.expose_secret()))));
     let heartbeat = terms.link.heartbeat.iter();
     clauses.extend(heartbeat.map(|it| format!("SOURCE_HEARTBEAT_PERIOD = {it}")));
+    clauses.extend(public_key(terms.link));
     let channel = for_channel(&terms.link.channel);
     format!("CHANGE REPLICATION SOURCE TO {}{channel}", clauses.join(", "))
 }
@@ -647,6 +673,7 @@ fn change_link(account: Option<&str>, heartbeat_ms: u64, terms: &Terms<'_>) -> S
         clauses.push(format!("SOURCE_USER = {}", quote(account)));
         clauses.push(format!("SOURCE_PASSWORD = {}", quote(password.expose_secret())));
     }
+    clauses.extend(public_key(terms.link));
     let channel = for_channel(&terms.link.channel);
     format!("CHANGE REPLICATION SOURCE TO {}{channel}", clauses.join(", "))
 }

@@ -8,7 +8,7 @@ use conclave_core::{
 use mysql_async::Row;
 use secrecy::ExposeSecret;
 
-use super::{Link, Terms, channel_of, classic, mysql8, quote, seconds};
+use super::{Link, Terms, channel_of, classic, lacks_public_key, mysql8, quote, seconds};
 use crate::adapters::mysql::{
     RESCUE_CHANNEL,
     read::{Named, Naming, Odd, Plugins, Wide, parse},
@@ -59,7 +59,8 @@ pub(super) const REPLICA_VARIABLES: &str = "@@rpl_semi_sync_slave_enabled AS rep
 /// The heartbeats among them are 5.6's; later servers have a table for them.
 const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', \
     'Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
-    'Rpl_semi_sync_slave_status', 'Slave_received_heartbeats', 'Slave_heartbeat_period')";
+    'Rpl_semi_sync_slave_status', 'Slave_received_heartbeats', 'Slave_heartbeat_period', \
+     'Rpl_semi_sync_master_status', 'Com_slave_start', 'Com_slave_stop')";
 
 const HEARTBEATS: &str = "SELECT c.CHANNEL_NAME AS channel, c.HEARTBEAT_INTERVAL AS heartbeat, \
     s.COUNT_RECEIVED_HEARTBEATS AS heartbeats \
@@ -149,6 +150,7 @@ impl Age {
             executed,
             purged: row.value("purged")?,
             replica,
+            conditions: Default::default(),
             rescued_to: None,
             settings: Default::default(),
             log_end: None,
@@ -239,29 +241,6 @@ impl Age {
         Ok(Some(classic::replica(&row, told)?))
     }
 
-    pub(super) fn ask_link(self) -> &'static str {
-        match self {
-            Age::Five5 | Age::Five6 => {
-                "SHOW GLOBAL STATUS WHERE Variable_name = 'Slave_heartbeat_period'"
-            }
-            Age::Five7 | Age::Eight0 => HEARTBEATS,
-        }
-    }
-
-    pub(super) fn link(self, sets: &[Vec<Row>]) -> Result<Link, Odd> {
-        let Some(row) = sets.first().and_then(|rows| rows.first()).map(Named) else {
-            return Ok(Link::default());
-        };
-        Ok(match self {
-            Age::Five5 | Age::Five6 => {
-                Link { channel: String::new(), heartbeat: row.maybe("Value")? }
-            }
-            Age::Five7 | Age::Eight0 => {
-                Link { channel: row.text("channel")?, heartbeat: row.maybe("heartbeat")? }
-            }
-        })
-    }
-
     /// `file`: quoted.
     fn apply_rescued(self, file: &str, link: &Link) -> String {
         let place = format!("RELAY_LOG_FILE = {file}, RELAY_LOG_POS = 4");
@@ -295,16 +274,12 @@ impl Age {
     pub(super) fn statement(self, action: &SqlAction, terms: &Terms<'_>) -> Option<String> {
         let on = |on: &bool| if *on { "ON" } else { "OFF" };
         let is_later = self >= Age::Five7;
-        let channel = mysql8::for_channel(&terms.link.channel);
-        let is_for_own = matches!(
-            action,
-            SqlAction::StopReplica | SqlAction::StopApplier | SqlAction::ForgetSource
-        );
-        let named = |verb: &str, rest: &str| match is_for_own && is_later {
-            // Without a name it would be meant for all channels, those of others, too.
-            true => format!("{verb}{rest} FOR CHANNEL {}", quote(&terms.link.channel)),
-            false => format!("{verb}{rest}{channel}"),
-        };
+        let for_channel =
+            |name: &str| if is_later { mysql8::for_channel(name) } else { String::new() };
+        let channel = for_channel(&terms.link.channel);
+        let named = |verb: &str, rest: &str| format!("{verb}{rest}{channel}");
+        let lacks_key = self == Age::Eight0 && terms.link.lacks_public_key;
+        let public_key = lacks_key.then(|| "GET_MASTER_PUBLIC_KEY = 1".to_owned());
         if let Some(verb) = classic::verb(action, named) {
             return Some(verb);
         }
@@ -324,11 +299,12 @@ impl Age {
                     classic::change((host, *port, account), &begin, (options, newest), terms);
                 if let Some(options) = options.filter(|_| self > Age::Five5) {
                     clauses.push(format!("MASTER_RETRY_COUNT = {}", options.retry_count));
-                    let key = u8::from(options.get_public_key);
+                    let key = u8::from(options.get_public_key || lacks_public_key(options));
                     let has_keys = self == Age::Eight0;
                     clauses.extend(has_keys.then(|| format!("GET_MASTER_PUBLIC_KEY = {key}")));
                 }
-                let channel = mysql8::for_channel(channel_of(options, terms.link));
+                clauses.extend(public_key.filter(|_| options.is_none()));
+                let channel = for_channel(channel_of(options, terms.link));
                 Some(format!("CHANGE MASTER TO {}{channel}", clauses.join(", ")))
             }
             SqlAction::RepointReceiver { host, port, account } => is_later.then(|| {
@@ -338,14 +314,14 @@ impl Age {
                 let heartbeat = heartbeat.map(|it| format!("MASTER_HEARTBEAT_PERIOD = {it}"));
                 let login = login(account, terms);
                 let clauses: Vec<String> =
-                    place.into_iter().chain(login).chain(heartbeat).collect();
+                    place.into_iter().chain(login).chain(heartbeat).chain(public_key).collect();
                 format!("CHANGE MASTER TO {}{channel}", clauses.join(", "))
             }),
             // Neither host nor port is named: that would make another source of it.
             SqlAction::ChangeLink { account, heartbeat_ms, .. } => is_later.then(|| {
                 let login = account.iter().flat_map(|account| login(account, terms));
                 let heartbeat = format!("MASTER_HEARTBEAT_PERIOD = {}", seconds(*heartbeat_ms));
-                let clauses: Vec<String> = login.chain([heartbeat]).collect();
+                let clauses: Vec<String> = login.chain([heartbeat]).chain(public_key).collect();
                 format!("CHANGE MASTER TO {}{channel}", clauses.join(", "))
             }),
             SqlAction::ApplyRescued { relay_log } => {
@@ -370,10 +346,7 @@ impl Age {
                 let mut clauses = vec![self.by_place(to)];
                 let heartbeat = terms.link.heartbeat.iter();
                 clauses.extend(heartbeat.map(|it| format!("MASTER_HEARTBEAT_PERIOD = {it}")));
-                let (clauses, channel) = (clauses.join(", "), quote(&terms.link.channel));
-                let channel =
-                    if is_later { format!(" FOR CHANNEL {channel}") } else { String::new() };
-                Some(format!("CHANGE MASTER TO {clauses}{channel}"))
+                Some(format!("CHANGE MASTER TO {}{channel}", clauses.join(", ")))
             }
             SqlAction::ReadUntil { to: LogPoint { file, position } } => {
                 let until = format!(
@@ -454,10 +427,9 @@ pub(super) fn semi_sync(action: &SqlAction) -> Option<String> {
             "SET GLOBAL rpl_semi_sync_master_wait_for_slave_count = {acks}, \
              GLOBAL rpl_semi_sync_master_wait_point = 'AFTER_SYNC', \
              GLOBAL rpl_semi_sync_master_wait_no_slave = ON, \
-             GLOBAL rpl_semi_sync_master_timeout = \
-             CAST(GREATEST(@@GLOBAL.rpl_semi_sync_master_timeout, {}) AS UNSIGNED), \
+             GLOBAL rpl_semi_sync_master_timeout = {}, \
              GLOBAL rpl_semi_sync_master_enabled = ON",
-            SemiSync::LONG_MS
+            SemiSync::LONGEST_MS
         )),
         SqlAction::SetSemiSyncSource { on: false, acks: _ } => {
             Some("SET GLOBAL rpl_semi_sync_master_enabled = OFF".into())

@@ -21,7 +21,7 @@ fn of(dialect: Dialect, action: &SqlAction, link: &Link) -> Option<String> {
 }
 
 fn link() -> Link {
-    Link { channel: String::new(), heartbeat: Some("0.500".into()) }
+    Link { channel: String::new(), heartbeat: Some("0.500".into()), lacks_public_key: false }
 }
 
 fn change(options: Option<LinkOptions>) -> SqlAction {
@@ -98,6 +98,7 @@ fn replica_of_mariadb_is_read() {
         executed: set("0-1-20"),
         purged: GtidSet::empty(),
         rescue: None,
+        conditions: Default::default(),
         rescued_to: None,
         settings: Default::default(),
         log_end: None,
@@ -279,7 +280,9 @@ fn a_change_of_source_keeps_the_options_of_the_link() {
     let here = "MASTER_HOST = 'h', MASTER_PORT = 3306, MASTER_USER = 'repl'";
     let rest = "MASTER_PASSWORD = 'p', MASTER_HEARTBEAT_PERIOD = 0.500";
     for dialect in OLDER {
-        let expected = format!("CHANGE MASTER TO {here}, MASTER_AUTO_POSITION = 1, {rest}");
+        let channel = if dialect == OLDER[0] { "" } else { " FOR CHANNEL ''" };
+        let expected =
+            format!("CHANGE MASTER TO {here}, MASTER_AUTO_POSITION = 1, {rest}{channel}");
         assert_eq!(of(dialect, &change(None), &link()), Some(expected));
     }
     let expected = format!(
@@ -320,7 +323,7 @@ fn a_new_link_gets_the_options_that_its_server_knows() {
 
 #[test]
 fn verbs_name_a_channel_where_their_server_wants_it() {
-    let west = Link { channel: "west".into(), heartbeat: None };
+    let west = Link { channel: "west".into(), heartbeat: None, lacks_public_key: false };
     let said = |dialect, action: &SqlAction| of(dialect, action, &west).unwrap();
     let stop = said(Dialect::MariaDb, &SqlAction::StopReceiver);
     assert_eq!(stop, "STOP SLAVE 'west' IO_THREAD");
@@ -338,7 +341,7 @@ fn link_of_a_replica_that_applies_is_changed_without_a_word_about_its_place() {
     let repoint =
         SqlAction::RepointReceiver { host: "h".into(), port: 3306, account: "repl".into() };
     let expected = "CHANGE MASTER TO MASTER_HOST = 'h', MASTER_PORT = 3306, MASTER_USER = 'repl', \
-                    MASTER_PASSWORD = 'p', MASTER_HEARTBEAT_PERIOD = 0.500";
+                    MASTER_PASSWORD = 'p', MASTER_HEARTBEAT_PERIOD = 0.500 FOR CHANNEL ''";
     let said = OLDER.map(|older| of(older, &repoint, &link()));
     assert_eq!(said.each_ref().map(Option::as_deref), [None, Some(expected), Some(expected)]);
 }

@@ -37,7 +37,9 @@ fn versions_that_are_understood() {
     for other in [(5, 5, 15), (10, 5, 9), (6, 0, 0)] {
         let why = Dialect::of(other).unwrap_err();
         assert!(
-            why.starts_with("wanted MySQL 5.5.16 to 9, or MariaDB 10.6 or newer, found"),
+            why.starts_with(
+                "wanted MySQL 5.5.16 to 9 or 26 and newer, or MariaDB 10.6 or newer, found"
+            ),
             "{why}"
         );
     }
@@ -51,7 +53,8 @@ fn quotes_cannot_be_broken_out_of() {
 
 #[test]
 fn a_change_of_source_without_options_names_nothing_but_the_heartbeat() {
-    let link = Link { channel: "c'1".into(), heartbeat: Some("0.500".into()) };
+    let link =
+        Link { channel: "c'1".into(), heartbeat: Some("0.500".into()), lacks_public_key: false };
     assert_eq!(
         sql(change(None), &link, Some("p'w")),
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'h', SOURCE_PORT = 3306, SOURCE_USER = 'repl', \
@@ -68,25 +71,27 @@ fn a_change_of_source_with_options_sets_them_all() {
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'h', SOURCE_PORT = 3306, SOURCE_USER = 'repl', \
          SOURCE_AUTO_POSITION = 1, SOURCE_PASSWORD = 'p', SOURCE_SSL = 1, \
          SOURCE_SSL_VERIFY_SERVER_CERT = 1, SOURCE_SSL_CA = '', GET_SOURCE_PUBLIC_KEY = 1, \
-         SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = 86400, SOURCE_HEARTBEAT_PERIOD = 1.050"
+         SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = 86400, SOURCE_HEARTBEAT_PERIOD = 1.050 FOR CHANNEL ''"
     );
 }
 
 #[test]
 fn receiver_is_repointed_beside_a_running_applier_without_a_word_on_positions() {
-    let link = Link { channel: String::new(), heartbeat: Some("0.500".into()) };
+    let link =
+        Link { channel: String::new(), heartbeat: Some("0.500".into()), lacks_public_key: false };
     let (host, account) = ("h".into(), "repl".into());
     assert_eq!(
         sql(SqlAction::RepointReceiver { host, port: 3306, account }, &link, Some("p")),
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'h', SOURCE_PORT = 3306, SOURCE_USER = 'repl', \
-         SOURCE_PASSWORD = 'p', SOURCE_HEARTBEAT_PERIOD = 0.500"
+         SOURCE_PASSWORD = 'p', SOURCE_HEARTBEAT_PERIOD = 0.500 FOR CHANNEL ''"
     );
 }
 
 #[test]
 fn without_gtids_a_source_is_followed_from_a_place_in_its_log() {
     let place = || LogPoint { file: "binlog.000003".into(), position: 158 };
-    let link = Link { channel: String::new(), heartbeat: Some("0.500".into()) };
+    let link =
+        Link { channel: String::new(), heartbeat: Some("0.500".into()), lacks_public_key: false };
     let mut action = change(None);
     if let SqlAction::ChangeSource { at, .. } = &mut action {
         *at = Some(place());
@@ -95,14 +100,14 @@ fn without_gtids_a_source_is_followed_from_a_place_in_its_log() {
         sql(action, &link, None),
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'h', SOURCE_PORT = 3306, SOURCE_USER = 'repl', \
          SOURCE_AUTO_POSITION = 0, SOURCE_LOG_FILE = 'binlog.000003', SOURCE_LOG_POS = 158, \
-         SOURCE_HEARTBEAT_PERIOD = 0.500"
+         SOURCE_HEARTBEAT_PERIOD = 0.500 FOR CHANNEL ''"
     );
     assert_eq!(
         sql(SqlAction::SkipTo { to: place() }, &link, None),
         "CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 0, SOURCE_LOG_FILE = 'binlog.000003', \
          SOURCE_LOG_POS = 158, SOURCE_HEARTBEAT_PERIOD = 0.500 FOR CHANNEL ''"
     );
-    let link = Link { channel: "west".into(), heartbeat: None };
+    let link = Link { channel: "west".into(), heartbeat: None, lacks_public_key: false };
     assert_eq!(
         sql(SqlAction::ReadUntil { to: place() }, &link, None),
         "START REPLICA UNTIL SOURCE_LOG_FILE = 'binlog.000003', SOURCE_LOG_POS = 158 FOR CHANNEL 'west'"
@@ -116,18 +121,20 @@ fn acknowledgements_are_counted_before_they_are_waited_for() {
         "SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = 2, \
          GLOBAL rpl_semi_sync_source_wait_point = 'AFTER_SYNC', \
          GLOBAL rpl_semi_sync_source_wait_no_replica = ON, \
-         GLOBAL rpl_semi_sync_source_timeout = \
-         CAST(GREATEST(@@GLOBAL.rpl_semi_sync_source_timeout, 86400000) AS UNSIGNED), \
+         GLOBAL rpl_semi_sync_source_timeout = 4294967295, \
          GLOBAL rpl_semi_sync_source_enabled = ON"
     );
 }
 
 #[test]
 fn verbs_of_a_channel_name_it() {
-    let link = Link { channel: "west".into(), heartbeat: None };
+    let link = Link { channel: "west".into(), heartbeat: None, lacks_public_key: false };
     let stop = sql(SqlAction::StopReceiver, &link, None);
     assert_eq!(stop, "STOP REPLICA IO_THREAD FOR CHANNEL 'west'");
-    assert_eq!(sql(SqlAction::StopReceiver, &Link::default(), None), "STOP REPLICA IO_THREAD");
+    assert_eq!(
+        sql(SqlAction::StopReceiver, &Link::default(), None),
+        "STOP REPLICA IO_THREAD FOR CHANNEL ''"
+    );
     // Other channels are somebody else's.
     let forget = sql(SqlAction::ForgetSource, &Link::default(), None);
     assert_eq!(forget, "RESET REPLICA ALL FOR CHANNEL ''");
@@ -166,12 +173,12 @@ fn a_changed_link_names_no_source_so_that_it_stays_the_same() {
     };
     assert_eq!(
         sql(change(None), &Link::default(), None),
-        "CHANGE REPLICATION SOURCE TO SOURCE_HEARTBEAT_PERIOD = 0.500"
+        "CHANGE REPLICATION SOURCE TO SOURCE_HEARTBEAT_PERIOD = 0.500 FOR CHANNEL ''"
     );
     assert_eq!(
         sql(change(Some("repl_db2")), &Link::default(), Some("p")),
         "CHANGE REPLICATION SOURCE TO SOURCE_HEARTBEAT_PERIOD = 0.500, SOURCE_USER = 'repl_db2', \
-         SOURCE_PASSWORD = 'p'"
+         SOURCE_PASSWORD = 'p' FOR CHANNEL ''"
     );
 }
 
@@ -183,4 +190,10 @@ fn an_account_for_replication_may_do_nothing_else() {
         "CREATE USER IF NOT EXISTS 'repl_db2'@'%' IDENTIFIED BY 'p'; \
          GRANT REPLICATION SLAVE ON *.* TO 'repl_db2'@'%'"
     );
+}
+
+#[test]
+fn mysql_with_the_year_as_its_version_is_not_taken_for_mariadb() {
+    assert_eq!(Dialect::of((26, 7, 0)), Ok(Dialect::Mysql8 { has_log_status: true }));
+    assert_eq!(Dialect::of((12, 1, 2)), Ok(Dialect::MariaDb));
 }

@@ -1,0 +1,114 @@
+//! Separates the cluster's own replication channel from outside ones in the replies to a look.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use conclave_core::model::{Channel, ServerFacts, Source, channel, gtid::server_identity};
+use mysql_async::Row;
+
+use super::{
+    RESCUE_CHANNEL,
+    read::{Named, Odd},
+};
+
+/// The servers of one cluster, shared by the connections to them. It is empty in a program that has no
+/// definition of the cluster.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sources(Arc<Mutex<Vec<Source>>>);
+
+/// A server's channels, sorted.
+#[derive(Debug, Default)]
+pub(super) struct Sorted {
+    /// The source of the cluster's channel, if it is one of the cluster's servers.
+    source: Option<Source>,
+    outside: Vec<Channel>,
+}
+
+impl Sources {
+    /// Takes the servers of a definition. Identities that the group has not agreed on yet stay as seen.
+    pub(super) fn replace(&self, mut new: Vec<Source>) {
+        let mut known = self.lock();
+        for source in new.iter_mut().filter(|source| source.uuid.is_none()) {
+            let old = known.iter().find(|old| old.host == source.host && old.port == source.port);
+            source.uuid = old.and_then(|old| old.uuid.clone());
+        }
+        *known = new;
+    }
+
+    /// Notes the identity of the server that has answered at an address.
+    pub(super) fn identify(&self, (host, port): (&str, u16), uuid: &str) {
+        for source in self.lock().iter_mut().filter(|it| it.host == host && it.port == port) {
+            source.uuid.get_or_insert_with(|| uuid.to_owned());
+        }
+    }
+
+    /// Takes the rows of outside channels out of the replies to a look: out of the replica status, which
+    /// comes first, and out of the links' settings, which come fourth.
+    pub(super) fn sort(&self, sets: &mut [Vec<Row>]) -> Result<Sorted, Odd> {
+        let rows = sets.first().into_iter().flatten().map(Named);
+        let named = rows.filter_map(|row| Some((name(&row)?, row)));
+        let named = named.filter(|(name, _)| name != RESCUE_CHANNEL);
+        let channels: Vec<Channel> =
+            named.map(|(name, row)| read(name, &row)).collect::<Result<_, _>>()?;
+        let sources = self.lock();
+        if channels.is_empty() {
+            // MySQL 5.6 has one link and no names: that link is the cluster's.
+            let link = sets.first().and_then(|rows| rows.first()).map(Named);
+            let link = link.filter(|row| name(row).is_none()).map(|row| read(String::new(), &row));
+            let source = link.transpose()?.and_then(|link| Source::of(&link, &sources).cloned());
+            return Ok(Sorted { source, outside: Vec::new() });
+        }
+        let variables = sets.get(1).and_then(|rows| rows.first()).map(Named);
+        let is_read_only = variables.map(|row| row.text("read_only")).transpose()?;
+        let is_read_only = !matches!(is_read_only.as_deref(), Some("0" | "OFF"));
+        let own = channel::own(&channels, &sources, is_read_only);
+        let outside: Vec<Channel> =
+            channels.iter().filter(|it| Some(*it) != own).cloned().collect();
+        let is_outside = |row: &Row| {
+            name(&Named(row)).is_some_and(|name| outside.iter().any(|it| it.name == name))
+        };
+        for at in [0, 3] {
+            sets.get_mut(at).into_iter().for_each(|rows| rows.retain(|row| !is_outside(row)));
+        }
+        Ok(Sorted { source: own.and_then(|own| Source::of(own, &sources)).cloned(), outside })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Source>> {
+        self.0.lock().expect("no panic under this lock")
+    }
+}
+
+impl Sorted {
+    /// The facts name the source by its address in the definition, whatever name the link uses.
+    pub(super) fn tell(self, facts: &mut ServerFacts) {
+        if let Some((link, source)) = facts.replica.as_mut().zip(self.source) {
+            (link.source_host, link.source_port) = (source.host, source.port);
+        }
+        facts.conditions.outside_channels = self.outside;
+    }
+}
+
+/// The first of these columns that a row has. Each release has its own names for them.
+fn any(row: &Named<'_>, columns: &[&str]) -> Option<String> {
+    columns.iter().find_map(|column| row.text(column).ok())
+}
+
+fn name(row: &Named<'_>) -> Option<String> {
+    any(row, &["Channel_Name", "Connection_name", "channel"])
+}
+
+fn read(name: String, row: &Named<'_>) -> Result<Channel, Odd> {
+    let port = any(row, &["Source_Port", "Master_Port"]).unwrap_or_default();
+    let by_number = || {
+        let id: u32 = row.value("Master_Server_Id").ok()?;
+        (id != 0).then(|| server_identity(id))
+    };
+    Ok(Channel {
+        name,
+        host: any(row, &["Source_Host", "Master_Host"]).unwrap_or_default(),
+        port: super::read::parse("the source's port", &port)?,
+        source_uuid: any(row, &["Source_UUID", "Master_UUID"])
+            .or_else(by_number)
+            .unwrap_or_default(),
+        retrieved: row.value("Retrieved_Gtid_Set").unwrap_or_default(),
+    })
+}
