@@ -16,6 +16,7 @@ mod cases {
     mod exits;
     mod failover;
     mod fence;
+    mod field;
     mod guard;
     mod hooks;
     mod leader;

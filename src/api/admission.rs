@@ -71,6 +71,7 @@ pub fn findings(
                 "GRANT SELECT ON mysql.user to the managers' account".into(),
             ));
         }
+        out.extend(other_passwords(name, entries));
         for (account, found) in lacks(server) {
             let what = match found.is_empty() {
                 true => format!(
@@ -93,6 +94,21 @@ pub fn findings(
         }
     }
     out
+}
+
+/// The accounts to which no entry on `server` lets a replica log in with the configured password.
+fn other_passwords(server: &ServerName, entries: &Entries) -> Vec<FindingDocument> {
+    let found = entries.get(server).and_then(|found| found.as_deref().ok()).unwrap_or_default();
+    let mut accounts: BTreeSet<&str> = found.iter().map(|entry| entry.account.as_str()).collect();
+    accounts
+        .retain(|account| found.iter().all(|it| it.account != *account || it.has_other_password));
+    let told = |account| {
+        let what =
+            format!("account {account} has another password on {server} than the configured one");
+        let remedy = "correct it in the managers' secrets file, or repl_password in MHA's file";
+        finding(server, Health::Critical, what, remedy.into())
+    };
+    accounts.into_iter().map(told).collect()
 }
 
 fn finding(server: &ServerName, health: Health, what: String, remedy: String) -> FindingDocument {
@@ -127,6 +143,7 @@ mod tests {
             account: server.replication_account.clone(),
             host: "10.%".into(),
             may_replicate: true,
+            has_other_password: false,
         };
         let entries: Vec<Entry> = all.clone().map(entry).collect();
         all.map(|server| (server.name.clone(), Ok(entries.clone()))).collect()

@@ -1,7 +1,7 @@
 //! What does this code mean, how does it come about, and what is to be done? Every code that an
 //! operator may see: `conclave explain CODE`.
 
-use conclave_core::model::{Epoch, Micros, Problem, Refusal};
+use conclave_core::model::{Blockage, Epoch, Hindrance, Lock, LockKind, Micros, Problem, Refusal};
 
 /// One code explained.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +57,7 @@ pub fn refusal_remedy(refusal: &Refusal) -> &'static str {
             | Refusal::NotSurveyed { .. }
             | Refusal::OtherManager { .. }
             | Refusal::Unsupported { .. }
+            | Refusal::NotReady { .. }
             | Refusal::Paused { .. }
             | Refusal::NotAutomatic
             | Refusal::AttemptOpen { .. }
@@ -87,6 +88,10 @@ const OTHER_MANAGER: &str = "somebody holds the lock MHA_Master_High_Availabilit
 
 fn refusal_cause(refusal: &Refusal) -> &'static str {
     match refusal {
+        Refusal::NotReady { .. } => {
+            "The managers audit each server for locks, accounts and binary logs. With this finding a failover would begin, \
+             and then wait until the cause has ended. A switchover is refused."
+        }
         Refusal::Paused { .. } => {
             "somebody said conclave pause: the group goes on watching, and neither fails over nor \
              opens a restarted primary by itself"
@@ -192,6 +197,18 @@ fn refusal_cause(refusal: &Refusal) -> &'static str {
 /// What to do about a problem.
 pub fn problem_remedy(problem: &Problem) -> &'static str {
     match problem {
+        Problem::NotReady { hindrance, .. } => hindrance.remedy(),
+        Problem::CannotCommit { blockage, .. } => blockage.remedy(),
+        Problem::AttemptStuck { .. } => {
+            "remove the cause on that server, and the failover goes on by itself; or choose another server: \
+             conclave failover CLUSTER --to SERVER"
+        }
+        Problem::OutsideChannel { .. } => {
+            "after a failover or switchover, set that channel up on the new primary"
+        }
+        Problem::EventsNotMoved { .. } => {
+            "remove the cause, and the managers try again; or run ALTER EVENT ... ENABLE there"
+        }
         Problem::NoPrimary { .. } => {
             "make one server writable and let the others replicate from it; it is then adopted"
         }
@@ -295,6 +312,25 @@ pub fn problem_remedy(problem: &Problem) -> &'static str {
 
 fn problem_cause(problem: &Problem) -> &'static str {
     match problem {
+        Problem::NotReady { .. } => {
+            "The managers audit each server for locks, accounts, privileges and binary logs, and each host for the needs \
+             of a fence and a VIP move. A server with a finding is promoted last."
+        }
+        Problem::CannotCommit { .. } => {
+            "Three audits in a row found a commit that hangs, the global read lock, or no free connection. With policy \
+             stalled_primary = \"failover\" the managers replace such a primary, unless the lock is the cause."
+        }
+        Problem::AttemptStuck { .. } => {
+            "A step that clients wait for has failed twice, or has made no progress for two seconds. The managers promote \
+             another server if one can take writes safely, and otherwise keep trying this step."
+        }
+        Problem::OutsideChannel { .. } => {
+            "The primary replicates from a server outside the cluster. The managers never change such a channel."
+        }
+        Problem::EventsNotMoved { .. } => {
+            "Replication disables scheduled events on replicas. The managers enable the primary's events on its \
+             successor, and that step has not succeeded yet."
+        }
         Problem::NoPrimary { .. } => {
             "no server is writable with the others behind it, or more than one is"
         }
@@ -418,6 +454,10 @@ fn refusals() -> Vec<Refusal> {
             what: "it runs without GTIDs (gtid_mode = ON) and others have them".into(),
         },
         Refusal::OtherManager { who: "mha@10.0.0.5:41022, connection 17".into() },
+        Refusal::NotReady {
+            server: "db2".into(),
+            hindrance: Hindrance::Blocked { by: read_lock() },
+        },
     ]
 }
 
@@ -457,5 +497,26 @@ fn problems() -> Vec<Problem> {
             primary: primary(),
             who: "mha@10.0.0.5:41022, connection 17".into(),
         },
+        Problem::NotReady {
+            server: "db2".into(),
+            hindrance: Hindrance::Blocked { by: read_lock() },
+        },
+        Problem::CannotCommit { primary: primary(), blockage: Blockage::Connections },
+        Problem::AttemptStuck {
+            server: "db2".into(),
+            step: "apply".into(),
+            why: read_lock().sentence(),
+        },
+        Problem::OutsideChannel {
+            primary: primary(),
+            channel: "channel 'feed' from 192.0.2.7:3306".into(),
+        },
+        Problem::EventsNotMoved { primary: primary(), why: "error 1227 (Access denied)".into() },
     ]
+}
+
+fn read_lock() -> Blockage {
+    Blockage::Locked {
+        lock: Lock { kind: LockKind::GlobalRead, holder: Some((17, "backup".into())) },
+    }
 }

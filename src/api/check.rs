@@ -3,7 +3,7 @@
 
 use conclave_core::{
     decide::{View, forecast, preflight, problem},
-    model::{ClusterName, Problem, ServerName},
+    model::{ClusterName, Hindrance, Problem, ServerName},
 };
 
 use super::{
@@ -101,6 +101,19 @@ pub fn hosts(name: &ClusterName, me: u64, tried: &Tried) -> CheckDocument {
         }
     }));
     put_together(name, me, logins, findings)
+}
+
+/// As [`hosts`], with the faults that this manager's audits have found on the hosts.
+pub fn audited_hosts(view: &View, name: &ClusterName, tried: &Tried) -> CheckDocument {
+    let CheckDocument { logins, mut findings, .. } = hosts(name, view.me.0, tried);
+    let audits = view.clusters.get(name).into_iter().flat_map(|seen| &seen.audits);
+    for (server, audit) in audits {
+        findings.extend(audit.host.iter().flat_map(|host| &host.faults).map(|fault| {
+            let hindrance = Hindrance::Host { fault: fault.clone() };
+            of_problem(&Problem::NotReady { server: server.clone(), hindrance })
+        }));
+    }
+    put_together(name, view.me.0, logins, findings)
 }
 
 /// Who tried it; 0: a command that needs no manager.

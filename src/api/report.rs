@@ -407,6 +407,7 @@ fn rank_of_step(goal: &StepKind) -> u8 {
         | StepKind::Examine { .. }
         | StepKind::SaveExtra { .. }
         | StepKind::Rebuild { .. }
+        | StepKind::TakeDuties { .. }
         | StepKind::StartServer => 7,
         StepKind::ResumeReceiver | StepKind::Wake | StepKind::Reopen { .. } | StepKind::Unfence => {
             9

@@ -464,6 +464,7 @@ pub fn tally(answer: Answer) -> Tally {
             },
             vouched: ["db2", "db3"].map(ServerName::from).into(),
             is_restarted: false,
+            cannot_commit: false,
             is_unarmed: false,
             lacks: Default::default(),
             routes: BTreeSet::new(),
@@ -526,7 +527,7 @@ pub fn primary(uuid: &str, executed: GtidSet) -> ServerFacts {
     ServerFacts {
         uuid: uuid.into(),
         version: "9.7.0".into(),
-        server_id: 1,
+        server_id: UUIDS.iter().take_while(|it| **it != uuid).count() as u32 + 1,
         uptime_seconds: 86_400,
         read_only: false,
         super_read_only: false,

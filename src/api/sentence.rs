@@ -38,6 +38,12 @@ pub fn cause(cause: &Cause) -> String {
             "the primary was reached, and nobody that could acknowledge its writes reached it"
                 .into()
         }
+        Cause::PrimaryStalled => {
+            "a majority said that the primary answered and could not commit".into()
+        }
+        Cause::CandidateReplaced { superseded, server, why } => {
+            format!("the promotion of {server} in {superseded} was stuck in step {why}")
+        }
         Cause::CandidateLost { superseded } => {
             format!("the new primary of {superseded} was lost")
         }
@@ -178,6 +184,7 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
         StepKind::TakeVip { vip } => format!("{target} takes the address {}", vip.address),
         StepKind::DropVips { vips } => format!("{target} drops the addresses {}", list(vips)),
         StepKind::ResumeReceiver => format!("start the receiver of {target} again"),
+        StepKind::TakeDuties { duties } => take_duties(target, duties),
         StepKind::Wake => format!("release the sessions on {target} that wait in vain"),
         StepKind::MakeReadOnly => format!("make {target} read-only, its clients cut first"),
         StepKind::Rebuild { donor, extra } => format!(
@@ -418,7 +425,8 @@ pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
         },
         Some(Outcome::Superseded { by }) => {
             let lost = match attempt.stage.entry_nine() {
-                Some(_) => "the new primary was lost on the way",
+                Some(_) => "the new primary was lost or stuck on the way",
+                None if attempt.opening.cause.switchover().is_none() => "the candidate was stuck",
                 None => "the old primary was found dead on the way",
             };
             ("superseded", format!("{lost}; attempt {}-{by} went on", attempt.id.cluster))
@@ -485,4 +493,16 @@ pub fn short(set: &GtidSet) -> String {
         Some(_) | None => part.to_owned(),
     });
     parts.collect::<Vec<_>>().join(" ")
+}
+
+fn take_duties(target: &ServerName, duties: &conclave_core::model::Duties) -> String {
+    let events: Vec<String> =
+        duties.events.iter().map(|it| format!("{}.{}", it.schema, it.name)).collect();
+    let enabled = (!events.is_empty())
+        .then(|| format!("enable the scheduled events {} on {target}", events.join(", ")));
+    let left = duties
+        .channels
+        .iter()
+        .map(|channel| format!("{channel} is not moved: set it up on {target}"));
+    enabled.into_iter().chain(left).collect::<Vec<_>>().join("; ")
 }

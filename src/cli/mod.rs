@@ -9,6 +9,7 @@ mod compat;
 mod drain;
 mod explain;
 mod failover;
+mod grants;
 mod group;
 mod guard;
 mod harden;
@@ -92,6 +93,7 @@ enum Command {
     /// Make certificates
     #[command(subcommand)]
     Tls(tls::Command),
+    Grants(grants::Args),
     Manager(manager::Args),
     Guard(guard::Args),
     /// Save, apply and purge logs on a database host, by hand or from cron
@@ -191,6 +193,7 @@ fn run(cli: Cli, start: Start) -> Done {
             Command::Resume(args) => pause::resume(&reach, args).await,
             Command::Cluster(command) => cluster::run(&reach, command).await,
             Command::Group(command) => group::run(&reach, command).await,
+            Command::Grants(args) => grants::run(&args),
             Command::Tls(command) => tls::run(command),
             Command::Manager(args) => manager::run(args, start).await,
             Command::Guard(args) => guard::run(&reach, args).await,

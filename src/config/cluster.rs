@@ -8,7 +8,7 @@ use std::path::Path;
 use conclave_core::model::{
     BinlogServer, ClusterDefinition, DeadAckerPolicy, HookDefinition, HookEvent, LastAckerPolicy,
     MailDefinition, MailTls, MhaHook, MhaScript, Millis, Mode, PingType, Policy, PromotedPolicy,
-    PromotionRule, RestartPolicy, ServerDefinition, SshTarget, Vip,
+    PromotionRule, RestartPolicy, ServerDefinition, SshTarget, StallPolicy, Vip,
 };
 
 use super::{
@@ -227,15 +227,7 @@ fn server(section: &Section<'_, '_>, defaults: &Defaults) -> ServerDefinition {
     let rack = or_default(own.rack, &defaults.rack).unwrap_or_else(|| lacks("rack"));
     let account = or_default(own.replication_account, &defaults.replication_account);
     let ssh = ssh(own.ssh, defaults.ssh.as_ref(), &host, &lacks);
-    let data_dir = or_default(own.data_dir, &defaults.data_dir);
-    let data_dir = match (data_dir, &ssh) {
-        (Some(found), _) => found,
-        (None, Some(_)) => {
-            lacks("data_dir (fencing finds mysqld by it)");
-            "/".into()
-        }
-        (None, None) => String::new(),
-    };
+    let data_dir = or_default(own.data_dir, &defaults.data_dir).unwrap_or_default();
     ServerDefinition {
         port: u16::try_from(port).unwrap_or(3306),
         rack,
@@ -440,6 +432,13 @@ fn policy(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Policy 
         dead_acker_ms: millis("dead_acker_ms", usual.dead_acker_ms),
         last_acker: section.choice("last_acker", &last).unwrap_or(usual.last_acker),
         last_acker_ms: millis("last_acker_ms", usual.last_acker_ms),
+        stalled_primary: section
+            .choice(
+                "stalled_primary",
+                &[("wait", StallPolicy::Wait), ("failover", StallPolicy::Failover)],
+            )
+            .unwrap_or(usual.stalled_primary),
+        stalled_primary_ms: millis("stalled_primary_ms", usual.stalled_primary_ms),
         max_loss_transactions: limit("max_loss_transactions"),
         max_loss_bytes: limit("max_loss_bytes"),
     };

@@ -340,6 +340,7 @@ pub fn tally(epoch: Epoch, answers: [Answer; 3]) -> Tally {
             hearing: hearing.clone(),
             vouched: names(&[2, 3]),
             is_restarted: false,
+            cannot_commit: false,
             is_unarmed: false,
             lacks: Default::default(),
             routes: BTreeSet::new(),

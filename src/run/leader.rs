@@ -424,6 +424,8 @@ fn cluster_of(command: &Command) -> Option<ClusterName> {
         | Command::Resume { cluster }
         | Command::Adopt { cluster, .. }
         | Command::Identify { cluster, .. }
+        | Command::LearnFiles { cluster, .. }
+        | Command::LearnDuties { cluster, .. }
         | Command::OpenAttempt { cluster, .. }
         | Command::BeginStep { cluster, .. }
         | Command::EndStep { cluster, .. }

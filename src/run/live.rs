@@ -11,15 +11,16 @@ use conclave_core::{
         ClusterView, StepOrder, View, Wish,
         ackers::Attendance,
         hear::Tracker,
+        readiness,
         suspect::{Ping, PingHistory},
         upkeep,
         vouch::Vouches,
     },
     model::{
-        Amount, Answer, Attempt, Ballot, Boot, ClusterDefinition, ClusterName, CountedBallot,
-        Evidence, GtidSet, Hearing, ManagerId, MhaScript, Micros, Millis, Mono, Nonce, Observation,
-        Outcome, Policy, Progress, Route, ServerName, StepId, StepOutcome, Survey, Tally, Term,
-        Vip,
+        Amount, Answer, Attempt, Audit, Ballot, Boot, ClusterDefinition, ClusterName,
+        CountedBallot, Evidence, Family, GtidSet, Hearing, ManagerId, MhaScript, Micros, Millis,
+        Mono, Nonce, Observation, Outcome, Policy, Progress, Route, ServerName, StepId,
+        StepOutcome, Survey, Tally, Term, Vip,
     },
     ports::Place,
     state::{ClusterState, GroupState},
@@ -304,12 +305,42 @@ impl Live {
             seen.view.absent = seen.attendance.absent();
             seen.view.stuck = seen.attendance.stuck();
         }
-        seen.view.tried(Route::Server(look.server.clone()), look.seen.is_ok(), now);
-        seen.view.observations.insert(look.server.clone(), look);
+        seen.view.observe(look, now);
         seen.view.vouched = seen.vouches.standing(seen.view.observations.values());
         seen.view.unarmed = seen.vouches.unarmed();
         drop(inner);
         self.wake.notify_one();
+    }
+
+    /// An audit of a server has ended, and `note` puts its findings in.
+    pub fn audited(
+        &self,
+        cluster: &ClusterName,
+        server: &ServerName,
+        note: impl FnOnce(&mut Audit),
+    ) {
+        self.with(cluster, |seen| {
+            let audit = seen.view.audits.entry(server.clone()).or_default();
+            let files = |audit: &Audit| audit.host.as_ref().and_then(|host| host.files.clone());
+            let before = files(audit);
+            note(audit);
+            // What a rescue lacked there may have been looked for in the wrong directory.
+            if files(audit) != before {
+                seen.view.disks.retain(|name, (_, found)| name != server || found.is_ok());
+            }
+        });
+    }
+
+    /// A server's uptime in seconds, if it answered the last look.
+    pub fn uptime(&self, cluster: &ClusterName, server: &ServerName) -> Option<u64> {
+        let inner = self.inner.lock().expect("no panic while held");
+        Some(inner.clusters.get(cluster)?.view.last_facts(server)?.uptime_seconds)
+    }
+
+    /// The kind of a server, if it answered the last look.
+    pub fn family(&self, cluster: &ClusterName, server: &ServerName) -> Option<Family> {
+        let inner = self.inner.lock().expect("no panic while held");
+        Some(inner.clusters.get(cluster)?.view.last_facts(server)?.family())
     }
 
     /// Whether an acker is about to be vouched for: a failover would be refused until then.
@@ -448,6 +479,7 @@ impl Live {
             hearing: BTreeMap::new(),
             vouched: BTreeSet::new(),
             is_restarted: false,
+            cannot_commit: false,
             is_unarmed: false,
             lacks: BTreeSet::new(),
             routes: BTreeSet::new(),
@@ -479,6 +511,7 @@ impl Live {
             hearing: hearing(&state.definition, seen, primary, now),
             vouched: seen.view.vouched.clone(),
             is_restarted,
+            cannot_commit: readiness::votes_to_replace(state, &seen.view, primary, now),
             is_unarmed: seen.view.unarmed.is_some(),
             routes: seen.view.routes(now),
             ..blank(Evidence::NotProbed)

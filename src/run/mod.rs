@@ -10,6 +10,7 @@
 // Loops rest and look at the clock; decisions get the time as a value.
 #![allow(clippy::disallowed_methods)]
 
+mod audit;
 pub mod ballot;
 pub mod desk;
 pub mod leader;
@@ -93,10 +94,12 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let (stopper, stop) = watch::channel(false);
     let leader = leader::Loop::new(node.clone(), live.clone(), booths.clone(), world);
     let me = ManagerId(node.id());
-    let stock = stock::Stock { secrets: secrets.clone(), hooks: hooks.clone() };
+    let stock =
+        stock::Stock { secrets: secrets.clone(), mysql: mysql.clone(), hooks: hooks.clone() };
     let probes = probe::Supervisor {
         live: live.clone(),
         mysql: mysql.clone(),
+        remote: remote.clone(),
         booths,
         me,
         hooks: hooks.clone(),
@@ -202,7 +205,11 @@ async fn warm(remote: Arc<SshPort>, node: Node, live: live::Live, mut stop: watc
                         let is_in = login.is_ok();
                         let (cluster, server) = (&at.cluster, &at.server.name);
                         live.saw_host(cluster, server, login, SystemClock.now());
-                        if is_in && live.wants_inspection(cluster, server, SystemClock.now()) {
+                        let is_located = at.server.is_copy() || !at.server.data_dir.is_empty();
+                        if is_in
+                            && is_located
+                            && live.wants_inspection(cluster, server, SystemClock.now())
+                        {
                             let found = remote.inspect(&at, WARM).await;
                             let found = found.map_err(|error| error.to_string());
                             live.inspected(cluster, server, found, SystemClock.now());

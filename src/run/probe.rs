@@ -18,7 +18,7 @@ use conclave_core::{
         ClusterName, ManagerId, MhaHook, MhaScript, Micros, Millis, Mono, Observation, PingType,
         Policy, ServerName,
     },
-    ports::{Clock, Mysql, Place},
+    ports::{Clock, Mysql, Place, Trouble},
     state::{ClusterState, GroupState},
 };
 use futures::future::join_all;
@@ -30,6 +30,7 @@ use crate::{
         clock::SystemClock,
         hook::HookPort,
         mysql::{Claim, MhaLock, MysqlPort, PingOutcome, Pinger, Sentry},
+        ssh::SshPort,
     },
     raft::Node,
 };
@@ -61,6 +62,8 @@ pub struct Supervisor {
     pub live: Live,
     /// MySQL.
     pub mysql: Arc<MysqlPort>,
+    /// SSH, for the checks of hosts.
+    pub remote: Arc<SshPort>,
     /// Calls to other managers.
     pub booths: Booths,
     /// Who this manager is: names its own row for insert pings.
@@ -87,6 +90,7 @@ async fn leave_way(state: &watch::Receiver<Arc<GroupState>>, cluster: &ClusterNa
 enum Job {
     Pings(ClusterName, ServerName, u64),
     Looks(ClusterName, ServerName, u64),
+    Audits(ClusterName, ServerName, u64),
     Vips(ClusterName, u64),
     Rivals(ClusterName, ServerName, u64),
     Claims(ClusterName, u64),
@@ -146,6 +150,7 @@ impl Supervisor {
         match job {
             Job::Pings(cluster, primary, _) => self.pings(&state, &cluster, &primary).await,
             Job::Looks(cluster, server, _) => self.looks(&state, &cluster, &server).await,
+            Job::Audits(cluster, server, _) => self.audits(&state, &cluster, &server).await,
             Job::Vips(cluster, _) => self.vips(&state, &cluster).await,
             Job::Rivals(cluster, primary, _) => self.rivals(&state, &cluster, &primary).await,
             Job::Claims(cluster, _) => self.claims(&state, &cluster).await,
@@ -445,14 +450,37 @@ impl Supervisor {
             let Some(agreed) = group.clusters.get(cluster) else { return };
             let Some(primary) = agreed.primary() else { continue };
             for vip in agreed.vips() {
-                let Some(mut at) = place(agreed, primary) else { continue };
-                at.server.host.clone_from(&vip.address);
-                let began = SystemClock.now();
-                let deadline = began.plus(agreed.definition.policy.connect_deadline_ms);
-                let who = self.mysql.look(&at, deadline).await;
-                let who = who.map(|facts| facts.uuid).map_err(|error| error.to_string());
-                self.live.saw_vip(cluster, &vip.address, began, who);
+                let Some(home) = place(agreed, primary) else { continue };
+                let (began, policy) = (SystemClock.now(), &agreed.definition.policy);
+                if let Some(who) = self.who_answers(&home, &vip.address, policy).await {
+                    self.live.saw_vip(cluster, &vip.address, began, who);
+                }
             }
+        }
+    }
+
+    /// The identity of the server at a VIP, or why no server is there; `None` if that is unknown. An error of
+    /// MySQL comes from some server. Silence counts only if it is repeated after the primary has answered at its
+    /// own address: a busy server is silent at both.
+    async fn who_answers(
+        &self,
+        primary: &Place,
+        vip: &str,
+        policy: &Policy,
+    ) -> Option<Result<String, String>> {
+        let mut at = primary.clone();
+        vip.clone_into(&mut at.server.host);
+        let look = async |place| {
+            self.mysql.look(place, self.deadline(primary, policy, SystemClock.now())).await
+        };
+        let mut seen = look(&at).await;
+        if seen.as_ref().is_err_and(|error| error.trouble == Trouble::Silent) {
+            look(primary).await.ok()?;
+            seen = look(&at).await;
+        }
+        match seen {
+            Err(error) if matches!(error.trouble, Trouble::Answered | Trouble::Denied) => None,
+            seen => Some(seen.map(|facts| facts.uuid).map_err(|error| error.to_string())),
         }
     }
 }
@@ -469,6 +497,7 @@ impl Job {
         match self {
             Job::Pings(cluster, ..)
             | Job::Looks(cluster, ..)
+            | Job::Audits(cluster, ..)
             | Job::Vips(cluster, _)
             | Job::Rivals(cluster, ..)
             | Job::Claims(cluster, _)
@@ -498,7 +527,10 @@ fn jobs(name: &ClusterName, cluster: &ClusterState) -> BTreeSet<Job> {
     out.extend(pinged(cluster).map(|server| Job::Pings(name.clone(), server, version)));
     out.extend(pinged(cluster).map(|server| Job::Rivals(name.clone(), server, version)));
     let servers = cluster.definition.servers.iter();
-    out.extend(servers.map(|server| Job::Looks(name.clone(), server.name.clone(), version)));
+    for server in servers.map(|server| &server.name) {
+        out.insert(Job::Looks(name.clone(), server.clone(), version));
+        out.insert(Job::Audits(name.clone(), server.clone(), version));
+    }
     out
 }
 

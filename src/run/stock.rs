@@ -19,7 +19,12 @@ use conclave_core::{
 use tokio::sync::watch;
 
 use super::live::Live;
-use crate::adapters::{clock::SystemClock, hook::HookPort, secrets::Secrets};
+use crate::adapters::{
+    clock::SystemClock,
+    hook::HookPort,
+    mysql::{MysqlPort, PasswordFault},
+    secrets::Secrets,
+};
 
 /// Pause between two looks at what there is.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -30,6 +35,8 @@ const AGAIN: Micros = Micros(60_000_000);
 pub struct Stock {
     /// Passwords.
     pub secrets: Arc<Secrets>,
+    /// Knows which of them the servers do not have.
+    pub mysql: Arc<MysqlPort>,
     /// Scripts.
     pub hooks: HookPort,
 }
@@ -59,7 +66,9 @@ impl Stock {
                 // Scripts and passwords that are not there are told at once, and what scripts say as soon
                 // as they have said it.
                 for cluster in group.clusters.values() {
-                    live.lacks(&cluster.definition.name, self.lacks(cluster, &words));
+                    let mut lacks = self.lacks(cluster, &words);
+                    lacks.extend(self.useless_passwords(cluster, &live));
+                    live.lacks(&cluster.definition.name, lacks);
                 }
                 let mut heard = Vec::new();
                 for cluster in group.clusters.values() {
@@ -104,6 +113,29 @@ impl Stock {
         let mute = user.filter(|user| self.secrets.smtp_password(&definition.name, user).is_none());
         let mute = mute.map(|user| format!("the password by which {user:?} sends mail"));
         unknown.chain(unfit).chain(mute).chain(self.secrets.trouble()).collect()
+    }
+
+    /// The replication passwords with which no replica could log in to the primary.
+    fn useless_passwords(&self, cluster: &ClusterState, live: &Live) -> Vec<String> {
+        let Some(primary) = cluster.primary().and_then(|name| place(cluster, name)) else {
+            return Vec::new();
+        };
+        let Some(family) = live.family(&primary.cluster, &primary.server.name) else {
+            return Vec::new();
+        };
+        let accounts = cluster.definition.servers.iter().map(|server| &server.replication_account);
+        let lacks = |account: &String| {
+            Some(match self.mysql.password_fault(&primary, account, family)? {
+                PasswordFault::Wrong => format!(
+                    "the right password of account {account:?}: the primary has another one"
+                ),
+                PasswordFault::TooLong => format!(
+                    "a password of at most {} bytes for account {account:?}: SOURCE_PASSWORD takes no longer one",
+                    PasswordFault::LONGEST
+                ),
+            })
+        };
+        accounts.filter_map(lacks).collect()
     }
 
     /// Asks the scripts of a cluster that were not asked yet about this definition and this primary, or

@@ -3,7 +3,7 @@
 use std::{pin::pin, time::Duration};
 
 use conclave_core::{
-    model::{Applier, Channel, Mono, Setting, StepId},
+    model::{Applier, Channel, Family, Mono, Setting, StepId},
     ports::{PortError, Session, SqlAction, Trouble},
 };
 use mysql_async::Row;
@@ -12,8 +12,9 @@ use tokio::time::timeout;
 
 use super::{
     MysqlSession,
-    dialect::{Link, Terms},
+    dialect::{Dialect, Link, Terms},
     fault::Fault,
+    privilege::{Purpose, Release},
     read::Named,
     wire::Wire,
 };
@@ -39,6 +40,10 @@ impl MysqlSession {
         }
         match action {
             SqlAction::WriteMarker { step } => return self.write_marker(*step, deadline).await,
+            SqlAction::EnableEvents { duties } => {
+                let enabled = self.enable_events(duties, deadline).await;
+                return enabled.map_err(|fault| self.failed(&fault, &describe(action)));
+            }
             SqlAction::LockAccount { account } => {
                 return self.lock_account(account, deadline).await;
             }
@@ -91,6 +96,7 @@ impl MysqlSession {
             Some(_) if matches!(action, SqlAction::Clone { .. }) => {
                 Some(shared.admin_password(&self.place)?)
             }
+            Some(_) if self.keeps_stored_password(action) => None,
             Some(account) => Some(shared.password(&self.place.cluster, account)?),
             None => None,
         };
@@ -148,11 +154,31 @@ impl MysqlSession {
         match done {
             Ok(_) if self.is_closing => self.unlock(false, deadline).await,
             Ok(_) => Ok(()),
+            Err(fault) if fault.is_denial() => {
+                let needs = Purpose::of(action).needs(Release::of(self.wire.version()));
+                let mut error = failed(&fault, &describe(action), &label, password);
+                error.why += &format!("; such statements need {needs} (conclave grants)");
+                // A new global privilege counts from the next connection on.
+                self.wire.take().close(deadline).await;
+                Err(error)
+            }
             Err(fault) => Err(failed(&fault, &describe(action), &label, password)),
         }
     }
 
-    async fn ask_link(&mut self, deadline: Mono) -> Result<Link, PortError> {
+    /// This manager's password would not work on the new source, and the link has one stored for that account.
+    fn keeps_stored_password(&self, action: &SqlAction) -> bool {
+        let (SqlAction::ChangeSource { host, port, account, .. }
+        | SqlAction::RepointReceiver { host, port, account }) = action
+        else {
+            return false;
+        };
+        let family = if self.dialect == Dialect::MariaDb { Family::MariaDb } else { Family::Mysql };
+        let fault = self.shared.password_fault(&self.place.cluster, (host, *port), account, family);
+        fault.is_some() && self.link_account.as_ref() == Some(account)
+    }
+
+    pub(super) async fn ask_link(&mut self, deadline: Mono) -> Result<Link, PortError> {
         self.look(deadline).await?;
         Ok(self.link.clone().unwrap_or_default())
     }
@@ -427,6 +453,7 @@ fn account(action: &SqlAction) -> Option<&str> {
         | SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
         | SqlAction::WriteMarker { .. }
+        | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. }
         | SqlAction::Persist { .. } => None,
@@ -463,6 +490,7 @@ fn needs_link(action: &SqlAction) -> bool {
         | SqlAction::CutClients
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
+        | SqlAction::EnableEvents { .. }
         | SqlAction::MakeAccount { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. }
@@ -515,6 +543,7 @@ pub(super) fn describe(action: &SqlAction) -> String {
              SONAME 'mysql_clone.so')"
         ),
         SqlAction::WriteMarker { step } => format!("write the marker row of step {step}"),
+        SqlAction::EnableEvents { .. } => "enable the scheduled events".into(),
         SqlAction::MakeAccount { account } => format!("make account {account}"),
         SqlAction::LockAccount { account } => {
             format!("lock account {account} and end its connections")

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    model::Mono,
+    model::{Account, Mono, Password},
     ports::{Place, PortError},
 };
 
-use super::{MysqlPort, dialect::quote, fault::Fault, read::Named, wire::Wire};
+use super::{MysqlPort, dialect::audit, fault::Fault, wire::Wire};
 
 /// One entry of a server's accounts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +19,8 @@ pub struct Entry {
     pub host: String,
     /// It has the privilege `REPLICATION SLAVE`.
     pub may_replicate: bool,
+    /// Its password is known not to be the one that this program was given.
+    pub has_other_password: bool,
 }
 
 impl MysqlPort {
@@ -36,24 +38,18 @@ impl MysqlPort {
         let fail = |fault: Fault| {
             fault.not_done(&format!("ask {} who may replicate from it", target.label))
         };
-        let names: Vec<String> = accounts.iter().map(|account| quote(account)).collect();
-        let ask = format!(
-            "SELECT User AS account, Host AS host, Repl_slave_priv AS may FROM mysql.user \
-             WHERE User IN ({})",
-            names.join(", ")
-        );
+        let ask = audit::ask_accounts(accounts.iter().copied());
         let mut wire = Wire::open(&target, deadline).await.map_err(fail)?;
         let sets = wire.run(&ask, deadline).await.map_err(fail)?;
         wire.close(deadline).await;
-        let entry = |row: Named<'_>| {
-            Ok(Entry {
-                account: row.text("account")?,
-                host: row.text("host")?,
-                may_replicate: row.text("may")? == "Y",
-            })
+        let found =
+            self.shared.accounts(place, &sets).await.map_err(|odd| fail(Fault::Odd(odd.0)))?;
+        let entry = |account: Account| Entry {
+            account: account.user,
+            host: account.host,
+            may_replicate: account.may_replicate,
+            has_other_password: account.password == Password::Wrong,
         };
-        let entries: Result<_, super::read::Odd> =
-            sets.iter().flatten().map(Named).map(entry).collect();
-        entries.map_err(|odd| fail(Fault::Odd(odd.0)))
+        Ok(found.into_iter().map(entry).collect())
     }
 }

@@ -9,14 +9,19 @@
 
 mod act;
 mod admission;
+mod audit;
 mod channels;
 mod claim;
 mod close;
 mod dial;
 mod dialect;
+mod events;
 mod fault;
 mod home;
+mod outside;
+mod password;
 mod ping;
+pub mod privilege;
 mod query;
 mod read;
 mod sentry;
@@ -25,7 +30,7 @@ mod trail;
 mod wire;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     sync::{Arc, Mutex},
     time::Duration,
@@ -33,14 +38,16 @@ use std::{
 
 use conclave_core::{
     model::{
-        ClusterName, Epoch, ManagerId, Micros, Mono, ServerFacts, Source, Survey, Term, Token,
+        ClusterName, Epoch, Family, ManagerId, Micros, Mono, Password, ServerFacts, Source, Survey,
+        Term, Token,
     },
     ports::{Clock, Mysql, Place, PortError, Trouble},
     state::ClusterState,
 };
-use secrecy::SecretString;
+use secrecy::{ExposeSecret, SecretString};
 
 pub use admission::Entry;
+pub use audit::Whereabouts;
 pub use claim::Claim;
 pub use home::Home;
 pub use ping::{PingOutcome, Pinger};
@@ -77,6 +84,20 @@ pub enum MysqlTls {
     },
 }
 
+/// Why a password from the secrets file is of no use to a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PasswordFault {
+    /// The source has another one for the account.
+    Wrong,
+    /// MySQL's `SOURCE_PASSWORD` takes [`PasswordFault::LONGEST`] bytes.
+    TooLong,
+}
+
+impl PasswordFault {
+    /// **Source:** MySQL manual, "CHANGE REPLICATION SOURCE TO Statement".
+    pub const LONGEST: usize = 32;
+}
+
 /// Settings of this manager's own for MySQL connections.
 #[derive(Clone, Debug, Default)]
 pub struct MysqlPortOptions {
@@ -102,6 +123,9 @@ pub struct MysqlPort {
 /// Cluster, account, host and port.
 type Key = (ClusterName, String, String, u16);
 
+/// Cluster, account, and the hash of its password on a server.
+type Hash = (ClusterName, String, Vec<u8>);
+
 struct Shared {
     secrets: Arc<Secrets>,
     tls: Tls,
@@ -109,6 +133,12 @@ struct Shared {
     targets: Mutex<BTreeMap<Key, Arc<Target>>>,
     /// The servers of each cluster.
     sources: Mutex<BTreeMap<ClusterName, Sources>>,
+    /// How this manager's password compares with each hash that an account was seen with.
+    hashes: tokio::sync::Mutex<BTreeMap<Hash, Password>>,
+    /// Replication accounts whose password on a server is not this manager's.
+    wrong_passwords: Mutex<BTreeSet<Key>>,
+    /// Outside channels of each server whose receivers have to be reconnected; see [`outside`].
+    disturbed: Mutex<BTreeMap<Key, BTreeSet<String>>>,
     /// At most [`IDLE_MOST`] idle connections per server, between two looks or steps.
     idle: Mutex<BTreeMap<Key, Vec<Idle>>>,
     /// Connections that keep a server closed between two steps, with the cluster's lock on it: whoever
@@ -167,6 +197,9 @@ impl MysqlPort {
             tls,
             targets: Mutex::default(),
             sources: Mutex::default(),
+            hashes: Default::default(),
+            wrong_passwords: Mutex::default(),
+            disturbed: Mutex::default(),
             idle: Mutex::default(),
             closing: Mutex::default(),
             held: Mutex::default(),
@@ -222,6 +255,17 @@ impl MysqlPort {
         self.shared.password(cluster, account).is_ok()
     }
 
+    /// Why a replica could not use this manager's password for `account` to log in to a server, by the last audit.
+    pub fn password_fault(
+        &self,
+        place: &Place,
+        account: &str,
+        family: Family,
+    ) -> Option<PasswordFault> {
+        let source = (place.server.host.as_str(), place.server.port);
+        self.shared.password_fault(&place.cluster, source, account, family)
+    }
+
     /// Logs in to a server with another account, and out again.
     ///
     /// # Errors
@@ -234,6 +278,13 @@ impl MysqlPort {
     ) -> Result<(), PortError> {
         let address = (place.server.host.as_str(), place.server.port);
         let password = self.shared.password(&place.cluster, account)?;
+        if self.password_fault(place, account, Family::Mysql) == Some(PasswordFault::TooLong) {
+            let why = format!(
+                "the password of {account} is longer than the {} bytes that SOURCE_PASSWORD takes: choose a shorter one",
+                PasswordFault::LONGEST
+            );
+            return Err(PortError::not_done(Trouble::Local, why));
+        }
         self.shared.try_account(address, account, &password, deadline).await
     }
 
@@ -283,6 +334,22 @@ impl Shared {
     fn password(&self, cluster: &ClusterName, account: &str) -> Result<SecretString, PortError> {
         let found = self.secrets.mysql_password(cluster, account);
         found.ok_or_else(|| self.no_password(cluster, account))
+    }
+
+    fn password_fault(
+        &self,
+        cluster: &ClusterName,
+        (host, port): (&str, u16),
+        account: &str,
+        family: Family,
+    ) -> Option<PasswordFault> {
+        let length = self.password(cluster, account).ok()?.expose_secret().len();
+        if family == Family::Mysql && length > PasswordFault::LONGEST {
+            return Some(PasswordFault::TooLong);
+        }
+        let key = (cluster.clone(), account.to_owned(), host.to_owned(), port);
+        let wrong = self.wrong_passwords.lock().expect("no panic under this lock");
+        wrong.contains(&key).then_some(PasswordFault::Wrong)
     }
 
     /// Password of the managers' own account on a server.

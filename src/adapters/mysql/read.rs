@@ -317,6 +317,15 @@ impl Named<'_> {
         }
     }
 
+    /// A value that need not be text; empty if it is NULL or the column is missing.
+    pub(super) fn bytes(&self, column: &str) -> Vec<u8> {
+        self.0
+            .get_opt::<Option<Vec<u8>>, _>(column)
+            .and_then(Result::ok)
+            .flatten()
+            .unwrap_or_default()
+    }
+
     /// A value; NULL is the empty text.
     pub(super) fn text(&self, column: &str) -> Result<String, Odd> {
         Ok(self.maybe(column)?.unwrap_or_default())

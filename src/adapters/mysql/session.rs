@@ -50,6 +50,8 @@ pub struct MysqlSession {
     pub(super) dialect: Dialect,
     /// The present link, once read.
     pub(super) link: Option<Link>,
+    /// The account of that link, by the last look.
+    pub(super) link_account: Option<String>,
     /// The server's outside channels, by the last look.
     pub(super) outside: Vec<Channel>,
     pub(super) eye: Eye,
@@ -71,6 +73,7 @@ impl MysqlSession {
             wire,
             dialect,
             link: None,
+            link_account: None,
             outside: Vec::new(),
             eye,
             is_closing: false,
@@ -194,6 +197,7 @@ impl Session for MysqlSession {
             facts.conditions.is_read_locked =
                 is_locked.map_err(|fault| fault.not_done(&wanted()))?;
         }
+        self.link_account = facts.replica.as_ref().map(|link| link.account.clone());
         self.outside.clone_from(&facts.conditions.outside_channels);
         self.known = Some((began, facts.clone()));
         let old = self.link.take();
@@ -224,7 +228,7 @@ impl Session for MysqlSession {
                 let cut = self.cut_clients(deadline).await;
                 cut.map(|cut| Done { cut, closed_with: None })
             }
-            other => self.carry_out(other, deadline).await.map(|()| Done::default()),
+            other => self.carry_out_beside_others(other, deadline).await.map(|()| Done::default()),
         };
         let (server, took) = (&self.place.server.name, SystemClock.now().since(began));
         tracing::debug!(%server, %took, is_ok = done.is_ok(), "{}", describe(action));

@@ -49,11 +49,29 @@ pub(super) struct Target {
     is_tls_optional: bool,
     /// The log already says that this server's TLS cannot be used.
     has_warned: AtomicBool,
+    /// The server counts each failed TLS handshake against `max_connect_errors`, so one connection finds this out
+    /// for all.
+    trial: tokio::sync::Mutex<Trial>,
     dialer: Arc<Dialer>,
     /// The shortest recent round trip, in microseconds; zero before the first connection.
     round_trip: AtomicU64,
     /// The servers of its cluster.
     pub(super) sources: Sources,
+}
+
+/// Whether a server's TLS can be used, where plain text is allowed too.
+#[derive(Clone, Copy)]
+enum Trial {
+    Open,
+    Passed,
+    Failed { again_at: Mono },
+}
+
+impl Trial {
+    /// How long a connection waits for the trial of another one.
+    const PATIENCE: Duration = Duration::from_millis(300);
+    /// Pause between two trials of TLS that could not be used.
+    const PAUSE: Micros = Micros(60_000_000);
 }
 
 /// The connection. After a time-out or a broken socket it stays broken.
@@ -134,6 +152,7 @@ impl Target {
             secured,
             is_tls_optional,
             has_warned: AtomicBool::new(false),
+            trial: tokio::sync::Mutex::new(Trial::Open),
             dialer: Arc::default(),
             round_trip: AtomicU64::new(0),
             sources: Sources::default(),
@@ -165,11 +184,29 @@ impl Target {
     async fn handshake(self: Arc<Self>, ip: IpAddr) -> mysql_async::Result<Conn> {
         let connect =
             |builder: &OptsBuilder| Conn::new(builder.clone().resolved_ips(Some(vec![ip])));
-        let refusal = match connect(self.secured.as_ref().unwrap_or(&self.plain)).await {
-            Err(error) if self.is_tls_optional => error,
-            other => return other,
+        let first = self.secured.as_ref().unwrap_or(&self.plain);
+        if !self.is_tls_optional {
+            return connect(first).await;
+        }
+        let mut trial = tokio::time::timeout(Trial::PATIENCE, self.trial.lock()).await.ok();
+        match trial.as_deref().copied() {
+            Some(Trial::Failed { again_at }) if SystemClock.now() < again_at => {
+                drop(trial);
+                return connect(&self.plain).await;
+            }
+            Some(Trial::Passed) => trial = None,
+            Some(Trial::Open | Trial::Failed { .. }) | None => {}
+        }
+        let mut conclude = |result| trial.iter_mut().for_each(|trial| **trial = result);
+        let refusal = match connect(first).await {
+            Ok(conn) => {
+                conclude(Trial::Passed);
+                return Ok(conn);
+            }
+            Err(error) => error,
         };
         if matches!(refusal, Error::Driver(DriverError::NoClientSslFlagFromServer)) {
+            conclude(Trial::Failed { again_at: SystemClock.now().plus(Trial::PAUSE) });
             return connect(&self.plain).await;
         }
         if !fault::is_of_tls(&refusal) {
@@ -177,6 +214,7 @@ impl Target {
         }
         // A server that insists on TLS is better described by the first error.
         let Ok(conn) = connect(&self.plain).await else { return Err(refusal) };
+        conclude(Trial::Failed { again_at: SystemClock.now().plus(Trial::PAUSE) });
         if !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 "connections to {} are not encrypted, because its TLS cannot be used ({refusal}); give it an \

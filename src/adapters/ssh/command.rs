@@ -12,10 +12,18 @@ use super::{
 };
 
 /// Finds this server's mysqld by its working directory, which is its data directory, so that
-/// neighbours on the host survive. A supervisor that would start it again goes first.
+/// neighbours on the host survive. Where `uuid` is set, the `auto.cnf` there decides. A supervisor that would start it again goes first.
 pub(super) const MYSQLD: &str = r#"
 real=$(readlink -f -- "$data_dir")
+is_its_data() {
+  while read -r line; do
+    [ "$line" = "server-uuid=$uuid" ] && return 0
+  done 2>/dev/null <"$1/auto.cnf"
+  return 1
+}
 ours() {
+  if [ -n "${uuid:-}" ] && [ -s "/proc/$1/cwd/auto.cnf" ]; then is_its_data "/proc/$1/cwd"; return; fi
+  [ -n "$data_dir" ] || return 1
   [ "$(readlink "/proc/$1/cwd" 2>/dev/null)" = "$real" ] || [ "/proc/$1/cwd" -ef "$data_dir" ]
 }
 is_gone() {
@@ -66,7 +74,13 @@ const FENCE: &str = r#"
 unproved=0
 scan
 if [ -z "$found" ]; then
-  if [ -e "$data_dir/mysql.ibd" ] || [ -e "$data_dir/ibdata1" ]; then
+  if [ -z "$data_dir" ]; then
+    echo "fence: not proved: the managers have not learnt this server's data directory; set data_dir"
+    unproved=1
+  elif [ -n "${uuid:-}" ] && ! is_its_data "$data_dir"; then
+    echo "fence: not proved: $data_dir/auto.cnf does not name server $uuid; are ssh and data_dir right?"
+    unproved=1
+  elif [ -e "$data_dir/mysql.ibd" ] || [ -e "$data_dir/ibdata1" ]; then
     echo "fence: no mysqld was running in $data_dir"
   else
     echo "fence: not proved: $data_dir holds no data of mysqld; is data_dir right?"
@@ -185,6 +199,14 @@ pub(crate) fn script(command: &RemoteCommand) -> String {
                 quote(&addresses.join(" ")),
             )
         }
+        RemoteCommand::FenceServer { uuid, data_dir, service, vips } => {
+            let (data_dir, service, vips) = (data_dir.clone(), service.clone(), vips.clone());
+            format!(
+                "uuid={}\n{}",
+                quote(uuid),
+                script(&RemoteCommand::Fence { data_dir, service, vips })
+            )
+        }
         RemoteCommand::TakeVip { vip, is_handed_over } => {
             let asks = if *is_handed_over { "" } else { "1" };
             format!("{}asks={asks}\n{TAKE_VIP}", parameters(vip))
@@ -233,7 +255,9 @@ pub(crate) fn is_down(data_dir: &str) -> String {
 /// For log lines and sentences.
 pub(super) fn describe(command: &RemoteCommand) -> String {
     match command {
-        RemoteCommand::Fence { data_dir, .. } => format!("fence mysqld of {data_dir}"),
+        RemoteCommand::Fence { data_dir, .. } | RemoteCommand::FenceServer { data_dir, .. } => {
+            format!("fence mysqld of {data_dir}")
+        }
         RemoteCommand::TakeVip { vip, .. } => format!("take address {}", vip.address),
         RemoteCommand::DropVip { vip } => format!("drop address {}", vip.address),
         RemoteCommand::StartService { service } => format!("start unit {service}"),

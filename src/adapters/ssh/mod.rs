@@ -9,6 +9,7 @@
 
 mod carry;
 pub(crate) mod command;
+mod host;
 mod known_hosts;
 mod logs;
 mod node;

@@ -619,7 +619,8 @@ impl<D: Desk> admin_server::Admin for Admin<D> {
         let found = match ask.what() {
             CheckWhat::Hosts => {
                 self.known(&name)?;
-                check::hosts(&name, self.desk.me(), &self.desk.try_out(&name).await)
+                let tried = self.desk.try_out(&name).await;
+                check::audited_hosts(&self.desk.snapshot().view, &name, &tried)
             }
             CheckWhat::Replication => {
                 if let Seat::Other(mut there) = self.leader(&asker).await? {

@@ -104,6 +104,18 @@ pub fn present(view: &View, cluster: &ClusterState, seen: &ClusterView) -> usize
     ackers.into_iter().flatten().filter(|name| acknowledges(view, cluster, seen, name)).count()
 }
 
+/// Whether fewer servers acknowledge than a commit waits for. An acker that this manager does not reach may be
+/// merely busy: it counts as long as the primary has enough semi-sync clients and its commits go on.
+pub fn are_too_few(view: &View, cluster: &ClusterState, seen: &ClusterView) -> bool {
+    let Some(regime) = cluster.regime() else { return false };
+    let facts = |name: &ServerName| seen.facts(name, view.now, FRESH);
+    let semi_sync = facts(&regime.primary).and_then(|facts| facts.semi_sync.as_ref());
+    let is_stuck = seen.stuck.is_some_and(|since| view.now.since(since) >= STUCK);
+    let commits = semi_sync.is_some_and(|it| it.clients >= regime.acks) && !is_stuck;
+    let unknown = regime.ackers.iter().filter(|name| commits && facts(name).is_none()).count();
+    present(view, cluster, seen) + unknown < regime.acks as usize
+}
+
 /// Whether so many ackers have asked the primary in vain for so long that fewer are left than a commit
 /// waits for. One that was stopped by hand, or that is turned away, does not count: it would not follow
 /// another primary either.

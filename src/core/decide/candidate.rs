@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    forgetful, places, requirement, rescue, switchover,
+    forgetful, places, readiness, requirement, rescue, switchover,
     view::{ClusterView, FRESH, View},
 };
 use crate::{
     model::{
-        Applier, Attempt, Family, GtidSet, LinkOptions, Mode, PromotionRule, Ranked,
+        Applier, Attempt, Family, GtidSet, Hindrance, LinkOptions, Mode, PromotionRule, Ranked,
         ServerDefinition, ServerFacts, ServerName,
     },
     state::{ClusterState, GroupState, Member, Standing},
@@ -70,9 +70,15 @@ pub fn rank(
         let lag = facts.and_then(Lag::of);
         let longest = cluster.definition.policy.candidate_lag_seconds;
         let filtered = filtered(cluster, seen, &server.name);
+        let hindrances = readiness::of_candidate(view, cluster, seen, &server.name);
         let keys = Keys {
             is_eligible: std::cmp::Reverse(true),
             is_wanted: std::cmp::Reverse(wanted == Some(&server.name)),
+            was_replaced: cluster.was_replaced(&server.name),
+            is_blocked: hindrances
+                .iter()
+                .any(|it| matches!(it, Hindrance::Blocked { by } if by.stops_commits())),
+            is_hindered: !hindrances.is_empty(),
             refuses: facts
                 .is_some_and(|facts| requirement::of_managers(cluster, server, facts).is_some()),
             failures: rescue::failures_on(cluster, &server.name),
@@ -99,7 +105,8 @@ pub fn rank(
         against
             .extend(facts.into_iter().flat_map(|facts| unfollowed(cluster, facts, others.clone())));
         let keys = Keys { is_eligible: std::cmp::Reverse(against.is_empty()), ..keys };
-        let named = keys.named(server, facts, (lacks.as_ref(), lag));
+        let mut named = keys.named(server, facts, (lacks.as_ref(), lag));
+        named.splice(0..0, hindrances.iter().map(|it| format!("last, as {}", it.sentence())));
         rows.push((keys, Ranked { server: server.name.clone(), against, keys: named }));
     }
     rows.sort_by(|a, b| a.0.cmp(&b.0));
@@ -161,8 +168,14 @@ fn filtered(cluster: &ClusterState, view: &ClusterView, name: &ServerName) -> Ve
 struct Keys {
     is_eligible: std::cmp::Reverse<bool>,
     is_wanted: std::cmp::Reverse<bool>,
+    /// Its promotion was stuck a moment ago.
+    was_replaced: bool,
+    /// No transaction commits on it.
+    is_blocked: bool,
     /// It would refuse to be opened for writes, but for a privilege that came a moment ago.
     refuses: bool,
+    /// It has a [`Hindrance`].
+    is_hindered: bool,
     /// In so many attempts it could not execute what others had.
     failures: usize,
     /// It would take long to apply what it has received.
@@ -191,6 +204,7 @@ impl Keys {
         if self.is_wanted.0 {
             out.push("asked for by the operator".into());
         }
+        out.extend(self.was_replaced.then(|| "last, as its promotion was stuck".into()));
         if self.refuses {
             out.push("last, as the managers' account lacks privileges there".into());
         }

@@ -19,8 +19,8 @@ use super::{
 };
 use crate::{
     model::{
-        Attempt, Backing, HookCall, Micros, Mode, Refusal, ServerName, StepEvidence, StepKind,
-        StepOutcome, StepRecord,
+        Attempt, Backing, HookCall, HostFault, Micros, Mode, Refusal, ServerName, StepEvidence,
+        StepKind, StepOutcome, StepRecord,
     },
     state::ClusterState,
 };
@@ -55,6 +55,7 @@ pub fn judge(view: &View, cluster: &ClusterState, seen: &ClusterView, attempt: &
     let is_otherwise = |server: &ServerName| {
         attempt.is_powered_off(server)
             || attempt.shut(server).is_some()
+            || attempt.stood_down(server).is_some()
             || attempt.lapsed.contains(server)
     };
     let is_met = |step: &StepRecord| step.met().is_some() || is_otherwise(&step.target);
@@ -76,8 +77,10 @@ pub fn judge(view: &View, cluster: &ClusterState, seen: &ClusterView, attempt: &
         },
         Mode::Fenced => {
             let may_be_shut = shuts(view, seen, attempt).next().is_some();
+            let may_stand_down = standing_down(attempt).any(|step| failures(step) < TRIES);
             let is_awaited = !is_proved && lease::left(view, cluster, seen, old).is_some();
-            let is_hopeless = !is_proved && tried_out && !may_be_shut && !is_awaited;
+            let is_hopeless =
+                !is_proved && tried_out && !may_be_shut && !may_stand_down && !is_awaited;
             Fence { is_enough: is_proved, is_hopeless, is_awaited }
         }
         // A try may take as long as a step may: by then the attempt would be undone.
@@ -101,6 +104,14 @@ pub fn lapsed<'a>(
     let revoked = attempt.revokes.iter().map(|regime| &regime.primary);
     let mut open = revoked.filter(|server| !attempt.lapsed.contains(*server));
     open.find(|server| lease::is_over(view, cluster, seen, server))
+}
+
+/// The step that reads a replaced candidate back as read-only, until it is met. It takes the place of a fence.
+pub fn standing_down(attempt: &Attempt) -> impl Iterator<Item = &StepRecord> {
+    let is_it = |step: &&StepRecord| {
+        step.goal == StepKind::StopReceiver && step.target == attempt.old_primary
+    };
+    attempt.steps.iter().filter(is_it).filter(|step| step.met().is_none())
 }
 
 fn fences(attempt: &Attempt) -> impl Iterator<Item = &StepRecord> {
@@ -210,12 +221,15 @@ pub fn refusal(
         return None;
     }
     let primary = cluster.primary()?;
-    if lease::left(view, cluster, seen, primary).is_some() {
+    if lease::left(view, cluster, seen, primary).is_some() || cluster.was_replaced(primary) {
         return None;
     }
     let has_ssh = cluster.definition.server(primary).is_some_and(|server| server.ssh.is_some());
+    let is_on_other_host =
+        seen.audits.get(primary).is_some_and(|audit| audit.has(&HostFault::OtherHost));
     let ssh = match (fault, has_ssh, seen.logins.get(primary)) {
         (_, false, _) => NO_LOGIN.to_owned(),
+        (_, true, _) if is_on_other_host => HostFault::OtherHost.sentence(),
         (Fault::Host, true, _) => "a host that does not answer cannot be logged in to".into(),
         (Fault::Present | Fault::Process | Fault::ProcessAndLeader, true, Some(Err(why))) => {
             why.clone()

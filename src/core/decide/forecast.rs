@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 use super::{
     candidate,
     gate::{self, Fault},
-    stage, switchover,
-    view::{FRESH, View, Wish},
+    readiness, stage, switchover,
+    view::{ClusterView, FRESH, View, Wish},
 };
 use crate::{
     model::{ClusterName, Election, GtidSet, Ranked, Refusal, ServerName, StepKind},
-    state::Planned,
+    state::{ClusterState, Planned},
 };
 
 /// What one fault would lead to.
@@ -40,10 +40,12 @@ pub struct DryRun {
 pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
     let Some((cluster, seen)) = view.cluster(name) else { return Vec::new() };
     let Some(primary) = cluster.primary() else { return Vec::new() };
-    let to = rank(view, name, None).and_then(|field| field.best);
+    let field = field(view, cluster, seen, None);
+    let (to, not_ready) = (&field.best, not_ready(view, cluster, seen, &field));
     let outlook = |fault: String, against: Vec<Refusal>| {
         let mut refusals = gate::standing(view, cluster, seen);
         refusals.extend(against);
+        refusals.extend(not_ready.clone());
         Forecast { fault, to: to.clone().filter(|_| refusals.is_empty()), refusals }
     };
     let feasible = |fault| gate::feasible(view, cluster, seen, fault, None);
@@ -70,13 +72,38 @@ pub fn rank(
     wanted: Option<&ServerName>,
 ) -> Option<candidate::Field> {
     let (cluster, seen) = view.cluster(name)?;
+    Some(field(view, cluster, seen, wanted))
+}
+
+/// The hindrance with which the best candidate could not take writes.
+pub(super) fn not_ready(
+    view: &View,
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    field: &candidate::Field,
+) -> Option<Refusal> {
+    let server = field.best.clone()?;
+    let mut able = seen.reached(view.now, FRESH);
+    able.retain(|name| !cluster.is_set_apart(name));
+    let ackers = gate::ackers_for(cluster, &server, &able, field);
+    let hindrances = readiness::of_candidate(view, cluster, seen, &server);
+    let hindrance = readiness::fatal(hindrances, &ackers, gate::wanted_acks(cluster))?;
+    Some(Refusal::NotReady { server, hindrance })
+}
+
+pub(super) fn field(
+    view: &View,
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    wanted: Option<&ServerName>,
+) -> candidate::Field {
     let mut reached = seen.reached(view.now, FRESH);
-    reached.retain(|server| !cluster.is_primary(server));
+    reached.retain(|server| !cluster.is_primary(server) || cluster.was_replaced(server));
     let received = reached
         .into_iter()
         .filter_map(|s| Some((s.clone(), seen.facts(&s, view.now, FRESH)?.received())))
         .collect();
-    Some(candidate::rank(view, cluster, seen, &received, wanted))
+    candidate::rank(view, cluster, seen, &received, wanted)
 }
 
 /// What a failover by this wish would refuse or do.

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    ackers, candidate, coverage, fence, lease, places, requirement, rescue, switchover, upkeep,
+    ackers, candidate, coverage, fence, lease, places, replace, requirement, rescue, switchover,
+    upkeep,
     verdict::{self, Verdict},
     view::{ClusterView, FRESH, View, Wish},
     vouch,
@@ -46,6 +47,9 @@ pub fn refusals(view: &View, name: &ClusterName, wish: Option<&Wish>) -> Vec<Ref
     };
     if let Some((wish, plan)) = wish.and_then(|wish| Some((wish, wish.switchover.as_ref()?))) {
         return switchover::refusals(view, cluster, seen, wish, plan);
+    }
+    if let Some(replaced) = wish.and_then(|wish| replace::decide(view, cluster, seen, Some(wish))) {
+        return replaced.err().unwrap_or_default();
     }
     let mut out = own_doubts(view);
     let mut alive = dead(view, cluster, seen, wish);
@@ -387,7 +391,10 @@ fn coverage_refusals(
     let union = received.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
     let intact: BTreeSet<ServerName> = reached.intersection(vouched).cloned().collect();
     let regimes = cluster.to_revoke();
-    let mut uncovered = regimes.iter().filter(|regime| !disks.contains(&regime.primary));
+    // A candidate that is replaced hands on all that it has by itself.
+    let stands_down = |name: &ServerName| cluster.was_replaced(name) && reached.contains(name);
+    let mut uncovered =
+        regimes.iter().filter(|it| !disks.contains(&it.primary) && !stands_down(&it.primary));
     let uncovered = uncovered.find(|regime| {
         !coverage::is_revoked(regime, reached) || !coverage::is_covered(regime, &intact, &union)
     });

@@ -182,6 +182,7 @@ fn cure(cluster: &ClusterState, refusal: &Refusal) -> Option<Vec<Route>> {
         | Refusal::Filters { .. }
         | Refusal::OlderVersion { .. }
         | Refusal::NotSurveyed { .. }
+        | Refusal::NotReady { .. }
         | Refusal::Unsupported { .. } => None,
     }
 }

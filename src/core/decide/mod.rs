@@ -14,6 +14,7 @@ pub mod gate;
 pub mod handover;
 pub mod harden;
 pub mod hear;
+pub mod learn;
 pub mod lease;
 pub mod mail;
 pub mod order;
@@ -21,10 +22,13 @@ pub mod places;
 pub mod preflight;
 pub mod problem;
 pub mod progress;
+pub mod readiness;
 pub mod rejoin;
+pub mod replace;
 pub mod requirement;
 pub mod rescue;
 pub mod stage;
+pub mod stuck;
 pub mod suspect;
 pub mod switchover;
 #[cfg(test)]
@@ -97,6 +101,9 @@ fn tick_cluster(
             Opened::NoCause => {}
         }
     }
+    if let Some(Ok(command)) = replace::decide(view, cluster, seen, seen.wish.as_ref()) {
+        return vec![Move::Propose { command: Box::new(command) }];
+    }
     moves.extend(switchover::survey(view, cluster, seen));
     moves.extend(answer_wish(view, name, cluster, seen));
     match &cluster.attempt {
@@ -104,6 +111,7 @@ fn tick_cluster(
         None => {
             moves.extend(upkeep::next(view, cluster, seen, term));
             moves.extend(mail::next(view, cluster, seen, term));
+            moves.extend(learn::next(view, cluster, seen));
         }
     }
     moves
@@ -164,11 +172,13 @@ fn open(
         }
         None if is_to_be_replaced(view, cluster, seen, &tally) => (Cause::PrimaryRestarted, None),
         None if is_to_be_left(view, cluster, seen) => (Cause::AckersLost, None),
+        None if is_stalled(cluster, &tally) => (Cause::PrimaryStalled, None),
         None => (Cause::PrimaryDown, None),
     };
     let refusals = match &cause {
         Cause::CandidateLost { .. } => gate::superseding(view, cluster, seen),
-        Cause::PrimaryRestarted => gate::without_keys(view, cluster, seen),
+        Cause::CandidateReplaced { .. } => return Opened::NoCause,
+        Cause::PrimaryRestarted | Cause::PrimaryStalled => gate::without_keys(view, cluster, seen),
         Cause::AckersLost if wish.is_none() => gate::without_keys(view, cluster, seen),
         Cause::PrimaryDown if cluster.attempt.is_some() => gate::taking_over(view, cluster, seen),
         Cause::Manual | Cause::PrimaryDown | Cause::AckersLost | Cause::Switchover { .. } => {
@@ -253,6 +263,16 @@ fn is_to_be_replaced(
         && is_settled
         && tally.epoch == cluster.epoch
         && says_so.count() > tally.voters.len() / 2
+}
+
+/// A majority of all voters says that the primary answers and cannot commit. A manager says so only where the
+/// policy replaces such a primary.
+fn is_stalled(cluster: &ClusterState, tally: &Tally) -> bool {
+    let limit = Micros::from(cluster.definition.policy.ballot_age_ms);
+    let says_so = tally.ballots.iter().filter(|(id, counted)| {
+        tally.voters.contains(id) && counted.age <= limit && counted.ballot.cannot_commit
+    });
+    tally.epoch == cluster.epoch && says_so.count() > tally.voters.len() / 2
 }
 
 /// Nobody has acknowledged the primary's commits for long, as only its links to its ackers are cut, and

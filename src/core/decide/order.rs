@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     model::{
-        Attempt, GtidSet, HookCall, HookEvent, Known, Micros, Mode, Mono, ServerFacts, ServerName,
-        StepEvidence, StepKind, StepRecord, Term, Token,
+        Attempt, GtidSet, HookCall, HookEvent, HostFault, Known, Micros, Mode, Mono, ServerFacts,
+        ServerName, StepEvidence, StepKind, StepRecord, Term, Token,
     },
     state::{ClusterState, Member, Standing},
 };
@@ -99,6 +99,11 @@ pub(super) fn step_order(
             _ => None,
         },
         is_chore,
+        was_replaced: cluster.was_replaced(&step.target),
+        is_on_other_host: seen
+            .audits
+            .get(&step.target)
+            .is_some_and(|audit| audit.has(&HostFault::OtherHost)),
         is_handover: !is_chore && cluster.attempt.as_ref().is_some_and(|it| it.closed().is_some()),
         is_scripted: cluster.attempt.as_ref().is_some_and(|it| is_scripted(it, &step.target)),
     };

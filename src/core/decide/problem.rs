@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ackers, lease, places, requirement, upkeep,
+    ackers, lease, places, readiness, requirement, stuck, upkeep,
     verdict::{self, Outcome},
     view::{ClusterView, FRESH, View},
 };
 use crate::{
     model::{
-        Applier, ClusterName, ManagerId, Mode, Policy, Problem, Receiver, Regime, ServerDefinition,
-        ServerFacts, ServerName,
+        Applier, ClusterName, ManagerId, Mode, Policy, Problem, PromotionRule, Receiver, Regime,
+        ServerDefinition, ServerFacts, ServerName,
     },
     state::{ClusterState, Standing},
 };
@@ -33,10 +33,13 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
             }));
             out.extend(of_ballots(cluster, seen, &regime.primary));
             out.extend(of_primary(view, cluster, seen, regime));
+            out.extend(of_attempt(view, cluster, seen));
+            out.extend(of_role(view, cluster, seen, &regime.primary));
         }
     }
     for server in &cluster.definition.servers {
         out.extend(of_server(view, cluster, seen, server));
+        out.extend(of_readiness(view, cluster, seen, server));
     }
     out.extend(of_copies(cluster, seen));
     out.extend(of_vips(view, cluster, seen));
@@ -82,7 +85,7 @@ fn of_primary(
         });
     }
     let waiting = facts.semi_sync.as_ref().map_or(0, |semi_sync| semi_sync.waiting);
-    if ackers::present(view, cluster, seen) < regime.acks as usize {
+    if ackers::are_too_few(view, cluster, seen) {
         out.push(Problem::LastAckerLost { primary: primary.clone(), waiting });
     }
     if ackers::has_lost_acks(view, cluster, seen) {
@@ -101,6 +104,67 @@ fn of_primary(
         }),
     );
     out
+}
+
+fn of_attempt(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Option<Problem> {
+    let stuck::Stuck { step, why } = stuck::find(view, seen, cluster.attempt.as_ref()?)?;
+    Some(Problem::AttemptStuck { server: step.target.clone(), step: step.goal.code().into(), why })
+}
+
+/// Whether the primary commits, and what would stay behind if it were replaced.
+fn of_role(
+    view: &View,
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    name: &ServerName,
+) -> Vec<Problem> {
+    if cluster.attempt.is_some() {
+        return Vec::new();
+    }
+    let primary = || name.clone();
+    let blockage = readiness::cannot_commit(seen, name, view.now).cloned();
+    let mut out: Vec<Problem> = blockage
+        .map(|blockage| Problem::CannotCommit { primary: primary(), blockage })
+        .into_iter()
+        .collect();
+    let facts = seen.facts(name, view.now, FRESH);
+    let channels = facts.into_iter().flat_map(|facts| &facts.conditions.outside_channels);
+    out.extend(
+        channels.map(|channel| Problem::OutsideChannel {
+            primary: primary(),
+            channel: channel.label(),
+        }),
+    );
+    if cluster.duties_due(name).is_some_and(|duties| !duties.events.is_empty()) {
+        let failed = cluster.chores.get(name).and_then(|chore| chore.outcome()?.why());
+        let why = failed.unwrap_or("they are enabled once it takes writes").to_owned();
+        out.push(Problem::EventsNotMoved { primary: primary(), why });
+    }
+    out
+}
+
+/// A lock or a login matters only on a server that may be promoted.
+fn of_readiness(
+    view: &View,
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    server: &ServerDefinition,
+) -> Vec<Problem> {
+    let name = &server.name;
+    let is_drained = cluster.members.get(name).is_some_and(|member| member.left_out.is_some());
+    let is_candidate = server.promotion != PromotionRule::Never
+        && cluster.primary().is_some_and(|primary| primary != name)
+        && cluster.attempt.is_none()
+        && is_member(cluster, name)
+        && !is_drained;
+    let hindrances = match is_candidate {
+        true => readiness::of_candidate(view, cluster, seen, name),
+        false => readiness::of_any_role(cluster, seen, name),
+    };
+    hindrances
+        .into_iter()
+        .map(|hindrance| Problem::NotReady { server: name.clone(), hindrance })
+        .collect()
 }
 
 /// What managers say of themselves: this one now, the others when they were asked last.
@@ -222,7 +286,14 @@ fn of_replica(
     }
     let name = &server.name;
     let broken = |why: String| Problem::ReplicaBroken { server: name.clone(), why };
-    let Some(replica) = &facts.replica else { return vec![broken("it has no source".into())] };
+    let Some(replica) = &facts.replica else {
+        return vec![broken(match facts.conditions.outside_channels.first() {
+            Some(channel) => {
+                format!("it replicates over {} and not from {primary}", channel.label())
+            }
+            None => "it has no source".into(),
+        })];
+    };
     let mut out = Vec::new();
     let source = cluster.definition.server(primary);
     if source.is_none_or(|s| (&*s.host, s.port) != (&*replica.source_host, replica.source_port)) {

@@ -119,6 +119,8 @@ impl Case<'_> {
         let is_drained = || fence::is_drained(self.view, self.seen, self.attempt);
         if !is_fence_first || fence.is_enough && is_drained() {
             moves.extend(stops().filter_map(|step| self.run(step)));
+        } else {
+            moves.extend(fence::standing_down(self.attempt).filter_map(|step| self.run(step)));
         }
         let is_settled =
             stops().all(|step| self.is_settled(step, None) && !self.may_hold_more(step));
@@ -302,6 +304,8 @@ impl Case<'_> {
                 let held = rescue::held(&union, logs);
                 self.attempt.revokes.iter().all(|regime| {
                     rescue::is_covered_by_log(self.attempt, regime, logs, &held)
+                        || regime.closed_with.is_none()
+                            && self.attempt.stood_down(&regime.primary).is_some()
                         || coverage::is_revoked(regime, &recruits)
                             && coverage::is_covered(regime, &intact, &held)
                 })
@@ -445,7 +449,10 @@ impl Case<'_> {
                 let hears = |hearing: &Hearing| matches!(hearing, Hearing::Hears { .. });
                 self.seen.hearing.values().any(hears)
             }
-            Cause::PrimaryRestarted | Cause::Switchover { .. } => false,
+            Cause::PrimaryRestarted
+            | Cause::PrimaryStalled
+            | Cause::CandidateReplaced { .. }
+            | Cause::Switchover { .. } => false,
         };
         is_heard && !self.attempt.steps.iter().any(|step| self.strikes(step) || stops(step))
     }
@@ -492,7 +499,8 @@ impl Case<'_> {
         // A closed primary answers nobody: its successor need not have forgotten it before it is opened,
         // and the address may lead there before that.
         let is_closed = self.attempt.closed().is_some();
-        let is_detached = detach().all(|step| step.met().is_some());
+        let is_left_attached = |step: &StepRecord| self.is_left_attached(step, election);
+        let is_detached = detach().all(|step| step.met().is_some() || is_left_attached(step));
         // Without GTIDs the others are told by that where its log begins.
         let may_wait = is_closed && !election.target.is_of_places();
         let is_lost = |step: &&StepRecord| !is_opened && self.is_lost(step, &election.candidate);
@@ -542,7 +550,7 @@ impl Case<'_> {
             let is_wanted = is_calm || !is_enough || step.target != self.attempt.old_primary;
             is_wanted && self.may_follow(step, !is_enough)
         };
-        let may_detach = |_: &&StepRecord| is_calm || !may_wait;
+        let may_detach = |step: &&StepRecord| (is_calm || !may_wait) && !is_left_attached(step);
         let mut wanted: Vec<&StepRecord> =
             detach().filter(may_detach).chain(followers().filter(may_follow)).collect();
         wanted.extend(fences);
@@ -566,6 +574,20 @@ impl Case<'_> {
         let again = again.filter_map(|step| self.run_again(step));
         let calls = self.call_promoting().filter(|_| may_call);
         again.chain(wanted.into_iter().filter_map(|step| self.run(step))).chain(calls).collect()
+    }
+
+    /// The candidate refuses to forget its source, and its receiver is stopped. With GTIDs it can be opened as it
+    /// is, and upkeep removes the link later.
+    fn is_left_attached(&self, detach: &StepRecord, election: &Election) -> bool {
+        let facts = self.seen.facts(&detach.target, self.view.now, FRESH);
+        let is_opened = |step: &StepRecord| {
+            step.id > detach.id && step.target == detach.target && !step.runs.is_empty()
+        };
+        failures(detach) >= TRIES
+            && !self.seen.running.contains_key(&detach.id)
+            && !election.target.is_of_places()
+            && (facts.is_some_and(ServerFacts::is_receiver_off)
+                || self.attempt.steps.iter().any(is_opened))
     }
 
     /// An acker that followed the candidate, as was read back, and does so no more.
@@ -617,7 +639,8 @@ impl Case<'_> {
                 step.target != *candidate && step.met().is_none() && !recover::is_tried_out(step)
             })
         };
-        let is_settled = followers().all(|step| step.met().is_some() || step.has_failed())
+        let duties = || self.steps(|goal| matches!(goal, StepKind::TakeDuties { .. }));
+        let is_settled = followers().chain(duties()).all(|step| step.met().is_some() || step.has_failed())
             && rescues().next().is_none()
             && self.drops().chain(self.cuts()).all(|step| step.met().is_some())
             && self.is_told(&[HookEvent::Opened, HookEvent::Published])
@@ -630,7 +653,12 @@ impl Case<'_> {
         let ready = followers().filter(|step| {
             self.may_follow(step, false) && !rescues().any(|rescue| rescue.target == step.target)
         });
-        let wanted = ready.chain(rescues()).chain(fences).chain(self.drops()).chain(self.cuts());
+        let wanted = ready
+            .chain(rescues())
+            .chain(duties())
+            .chain(fences)
+            .chain(self.drops())
+            .chain(self.cuts());
         let mut moves: Vec<Move> = wanted.filter_map(|step| self.run(step)).collect();
         let events = [HookEvent::Opened, HookEvent::Published];
         moves.extend(events.into_iter().flat_map(|event| self.call(event)));
@@ -810,7 +838,11 @@ fn is_of_ballots(attempt: &Attempt) -> bool {
     match attempt.opening.cause {
         Cause::PrimaryDown | Cause::CandidateLost { .. } => true,
         Cause::Manual => !attempt.opening.asserted_dead,
-        Cause::PrimaryRestarted | Cause::AckersLost | Cause::Switchover { .. } => false,
+        Cause::PrimaryRestarted
+        | Cause::PrimaryStalled
+        | Cause::CandidateReplaced { .. }
+        | Cause::AckersLost
+        | Cause::Switchover { .. } => false,
     }
 }
 

@@ -157,7 +157,8 @@ pub fn failures_on(cluster: &ClusterState, server: &ServerName) -> usize {
 pub fn unknown(attempt: &Attempt) -> Vec<(&ServerName, String)> {
     let logs = attempt.logs();
     let open = attempt.revokes.iter().filter(|regime| regime.closed_with.is_none());
-    let open = open.filter(|regime| attempt.shut(&regime.primary).is_none());
+    let open =
+        open.filter(|it| attempt.shut(&it.primary).or(attempt.stood_down(&it.primary)).is_none());
     let lacking = open.map(|regime| &regime.primary).filter_map(|name| {
         let why = match logs.get(name) {
             Some(log) if log.purged.is_empty() => return None,
@@ -255,5 +256,11 @@ pub fn loss(cluster: &ClusterState, attempt: &Attempt, target: &GtidSet) -> Stri
             left.counted()
         ))
     });
-    unknown.chain(left).chain(drained).collect::<Vec<_>>().join("; ")
+    // What the first primary took with it stays lost under another candidate.
+    let is_replacement =
+        matches!(attempt.opening.cause, crate::model::Cause::CandidateReplaced { .. });
+    let before =
+        cluster.last_closed().filter(|_| is_replacement).and_then(|it| it.stage.entry_nine());
+    let before = before.map(|entry| entry.election.loss.clone()).filter(|loss| !loss.is_empty());
+    before.into_iter().chain(unknown).chain(left).chain(drained).collect::<Vec<_>>().join("; ")
 }

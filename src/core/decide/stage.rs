@@ -9,9 +9,9 @@ use super::{
 };
 use crate::{
     model::{
-        Actor, Attempt, Election, GtidSet, HookCall, HookDefinition, HookEvent, LinkOptions, Mode,
-        Outcome, PromotedPolicy, Regime, Rescue, ServerName, Setting, Stage, StepEvidence,
-        StepKind, StepOutcome, StepRun, Switchover,
+        Actor, Attempt, Election, GtidSet, HookCall, HookDefinition, HookEvent, LinkOptions,
+        MhaScript, Mode, Outcome, PromotedPolicy, Regime, Rescue, ServerName, Setting, Stage,
+        StepEvidence, StepKind, StepOutcome, StepRun, Switchover,
     },
     state::{ClusterState, Planned, Standing},
 };
@@ -30,7 +30,10 @@ pub fn freeze(cluster: &ClusterState) -> Vec<Planned> {
         let is_counted = regime.acks == 0 || coverage::is_revoked(regime, &BTreeSet::new());
         regime.closed_with.is_some() && is_counted
     };
-    let open = cluster.regimes.iter().filter(|regime| !is_revoked(regime));
+    let open = cluster
+        .regimes
+        .iter()
+        .filter(|regime| !is_revoked(regime) && !cluster.was_replaced(&regime.primary));
     let reachable = open
         .map(|regime| &regime.primary)
         .filter(|name| cluster.definition.server(name).is_some_and(|server| server.ssh.is_some()));
@@ -41,13 +44,19 @@ pub fn freeze(cluster: &ClusterState) -> Vec<Planned> {
     let needs_fence = cluster.definition.mode != Mode::Quorum;
     let shuts = cluster
         .primary()
-        .filter(|_| needs_fence)
+        .filter(|name| needs_fence && !cluster.was_replaced(name))
         .map(|name| [planned(name, StepKind::MakeReadOnly), planned(name, lasting)]);
     let shuts = shuts.into_iter().flatten();
     let primary = cluster.primary();
     let calls = primary.map(|old| hooks(cluster, &Moment::of(HookEvent::Opened, None, old)));
-    let reads = rescue::reads(cluster);
-    stops.chain(fences).chain(shuts).chain(reads).chain(calls.into_iter().flatten()).collect()
+    // A replaced candidate goes on as a replica, so no script may cut its power.
+    let is_spared = |call: &Planned| {
+        let script = call.goal.hook().and_then(|call| call.mha).map(|mha| mha.script);
+        script == Some(MhaScript::Shutdown) && cluster.was_replaced(&call.target)
+    };
+    let calls = calls.into_iter().flatten().filter(|call| !is_spared(call));
+    let reads = rescue::reads(cluster).filter(|read| !cluster.was_replaced(&read.target));
+    stops.chain(fences).chain(shuts).chain(reads).chain(calls).collect()
 }
 
 /// Freeze of a planned switchover. The candidate comes level, and as many replicas as the primary can
@@ -357,7 +366,11 @@ pub fn promote(cluster: &ClusterState, view: &ClusterView, election: &Election) 
         };
         let drop = StepKind::DropVips { vips: vec![vip.clone()] };
         out.push(planned(candidate, StepKind::TakeVip { vip }));
-        out.extend(old.filter(is_there).map(|name| planned(name, drop)));
+        // The candidate of a switchover takes the address before it is opened, and may have been replaced since.
+        let primaries = cluster.regimes.iter().map(|regime| &regime.primary);
+        let replaced = primaries.filter(|name| cluster.was_replaced(name));
+        let holders = old.into_iter().chain(replaced);
+        out.extend(holders.filter(is_there).map(|name| planned(name, drop.clone())));
     }
     out
 }
@@ -422,7 +435,15 @@ pub fn repoint(cluster: &ClusterState, view: &ClusterView, election: &Election) 
         events.map(|event| hooks(cluster, &Moment { new, ..Moment::of(event, plan, old) }))
     });
     let mail = attempt.and_then(|it| mail::plan(cluster, it, Some(&election.candidate), ""));
-    follows.chain(late.into_iter().flatten()).chain(calls.flatten()).chain(mail).collect()
+    let is_opened = attempt.is_none_or(|attempt| !attempt.opening.leaves_read_only);
+    let duties = cluster.duties_due(&election.candidate).filter(|_| is_opened).cloned();
+    let duties = duties.map(|duties| planned(&election.candidate, StepKind::TakeDuties { duties }));
+    follows
+        .chain(late.into_iter().flatten())
+        .chain(duties)
+        .chain(calls.flatten())
+        .chain(mail)
+        .collect()
 }
 
 /// An operator works on it, and had stopped its replication.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    candidate, coverage, gate, places, requirement, stage, upkeep, verdict,
+    candidate, coverage, forecast, gate, places, requirement, stage, upkeep, verdict,
     view::{ClusterView, FRESH, Move, View, Wish, place},
 };
 use crate::{
@@ -118,6 +118,7 @@ pub fn refusals(
     if let Some(candidate) = &candidate {
         out.extend(behind(view, cluster, seen, primary, (candidate, &field)));
     }
+    out.extend(forecast::not_ready(view, cluster, seen, &field));
     out.extend(filters(view, cluster, seen));
     out.extend(unmet(view, cluster, seen, &concerned));
     let followed = candidate.filter(|_| !plan.leaves_old);

@@ -788,7 +788,9 @@ fn primary_goal(
         |vip: &&Vip| seen.vips.get(&vip.address).is_some_and(|at| at.as_ref().ok() != uuid);
     let vip = vip.filter(is_elsewhere).filter(|_| facts.is_writable() && has_ssh);
     let takes = vip.map(|vip| StepKind::TakeVip { vip: vip.clone() });
-    takes.or_else(|| is_of_pair(cluster, facts).then_some(StepKind::Detach))
+    let duties = cluster.duties_due(&regime.primary).filter(|_| facts.is_writable());
+    let duties = || duties.map(|duties| StepKind::TakeDuties { duties: duties.clone() });
+    takes.or_else(duties).or_else(|| is_of_pair(cluster, facts).then_some(StepKind::Detach))
 }
 
 /// It replicates from a member, as one of a pair of primaries: as long as it does, nobody could tell it from a

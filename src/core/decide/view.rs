@@ -8,7 +8,7 @@ use std::{
 
 use crate::{
     model::{
-        Actor, BinlogServer, ClusterName, Hearing, Known, Logs, ManagerId, Micros, Mono,
+        Actor, Audit, BinlogServer, ClusterName, Hearing, Known, Logs, ManagerId, Micros, Mono,
         Observation, Progress, Route, ServerFacts, ServerName, StepId, StepRecord, Survey,
         Switchover, Tally, Term, Token,
     },
@@ -38,6 +38,8 @@ pub struct Wish {
 pub struct ClusterView {
     /// Newest look at each server.
     pub observations: BTreeMap<ServerName, Observation>,
+    /// Newest audit of each server; missing: none yet.
+    pub audits: BTreeMap<ServerName, Audit>,
     /// Whether each server hears the primary, as this manager judges.
     pub hearing: BTreeMap<ServerName, Hearing>,
     /// Ackers that have not restarted since this manager saw them acknowledge and lack nothing.
@@ -99,6 +101,17 @@ pub struct ClusterView {
     pub lacks: BTreeSet<String>,
     /// Since when each way was tried by this manager in vain.
     pub lost: BTreeMap<Route, Mono>,
+    /// The servers that answered this manager's newest look.
+    pub contacts: BTreeMap<ServerName, Contact>,
+}
+
+/// How a server answers this manager's looks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Contact {
+    /// Every look since this time has been answered.
+    pub since: Mono,
+    /// The duration of the newest look.
+    pub took: Micros,
 }
 
 /// What one tick looks at.
@@ -180,6 +193,10 @@ pub struct StepOrder {
     pub is_scripted: bool,
     /// What the donor keeps out of its binary log, unlike other replicas; `None`: nothing, or there is no donor.
     pub donor_filters: Option<String>,
+    /// The server's SSH login was found to lead to a host that does not run it.
+    pub is_on_other_host: bool,
+    /// The server is a candidate that was replaced, and may have been opened.
+    pub was_replaced: bool,
 }
 
 /// What is to be done; performed by `run`, in one `match`.
@@ -264,6 +281,17 @@ impl ClusterView {
         self.reached(now, FRESH).into_iter().map(Route::Server).chain(hosts).collect()
     }
 
+    /// Takes a look that has ended just now.
+    pub fn observe(&mut self, look: Observation, now: Mono) {
+        let server = look.server.clone();
+        self.tried(Route::Server(server.clone()), look.seen.is_ok(), now);
+        let since = self.contacts.remove(&server).map_or(now, |contact| contact.since);
+        if look.seen.is_ok() {
+            self.contacts.insert(server.clone(), Contact { since, took: now.since(look.at) });
+        }
+        self.observations.insert(server, look);
+    }
+
     /// Takes note of how an attempt to use a way ended just now. Others need as long to notice.
     pub fn tried(&mut self, route: Route, is_there: bool, now: Mono) {
         if is_there {
@@ -285,7 +313,7 @@ impl View {
 pub fn place(cluster: &ClusterState, name: &ServerName) -> Option<Place> {
     let definition = &cluster.definition;
     let copy = || definition.binlog_server(name).map(BinlogServer::as_server);
-    let server = definition.server(name).cloned().or_else(copy)?;
+    let server = cluster.located(name).or_else(copy)?;
     let admin_account = definition.admin_account_on(&server).clone();
     Some(Place { cluster: definition.name.clone(), admin_account, server })
 }

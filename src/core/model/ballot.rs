@@ -108,6 +108,9 @@ pub struct Ballot {
     /// acknowledged what tells nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unarmed: bool,
+    /// The policy replaces a primary that cannot commit, and this manager has seen that for long enough.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cannot_commit: bool,
     /// What this manager lacks to look after the cluster: passwords, scripts.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lacks: BTreeSet<String>,

@@ -118,6 +118,29 @@ pub enum LastAckerPolicy {
     Failover,
 }
 
+/// What to do with a primary that answers and cannot commit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StallPolicy {
+    /// Report it as critical.
+    #[default]
+    Wait,
+    /// Also fence and replace it, once a majority of the managers has seen that for `stalled_primary_ms`.
+    Failover,
+}
+
+impl StallPolicy {
+    const USUAL_MS: Millis = Millis(10_000);
+
+    fn is_usual(&self) -> bool {
+        *self == Self::default()
+    }
+
+    fn is_usual_time(millis: &Millis) -> bool {
+        *millis == Self::USUAL_MS
+    }
+}
+
 /// How managers log in to a host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SshTarget {
@@ -158,7 +181,8 @@ pub struct ServerDefinition {
     pub admin_account: Option<String>,
     /// How to reach its host; `None`: no fencing over SSH and no VIPs on this server.
     pub ssh: Option<SshTarget>,
-    /// mysqld's data directory on its host; tells this mysqld from its neighbours.
+    /// mysqld's data directory on its host. What the managers learn from the running server takes its place;
+    /// empty if the definition names none.
     pub data_dir: String,
     /// Where its binary log files are and how their names begin (`log_bin_basename`), for when it
     /// cannot be asked any more; `None`: they are in the data directory, where their index tells. Directories,
@@ -299,6 +323,12 @@ pub struct Policy {
     pub last_acker: LastAckerPolicy,
     /// How long there must have been too few.
     pub last_acker_ms: Millis,
+    /// What to do with a primary whose commits hang or whose connections are all in use.
+    #[serde(skip_serializing_if = "StallPolicy::is_usual")]
+    pub stalled_primary: StallPolicy,
+    /// How long that must have lasted.
+    #[serde(skip_serializing_if = "StallPolicy::is_usual_time")]
+    pub stalled_primary_ms: Millis,
     /// In `fenced` and `best_effort` mode: nobody is promoted without more transactions than these
     /// of the old primary; `None`: however many cannot be rescued.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -338,6 +368,8 @@ impl Default for Policy {
             dead_acker_ms: Millis(600_000),
             last_acker: LastAckerPolicy::Wait,
             last_acker_ms: Millis(60_000),
+            stalled_primary: StallPolicy::Wait,
+            stalled_primary_ms: StallPolicy::USUAL_MS,
             max_loss_transactions: None,
             max_loss_bytes: None,
         }
@@ -393,6 +425,13 @@ impl ClusterDefinition {
             || self.policy.filters_may_differ
             || self.policy.needs_all_replicas
             || self.servers.iter().any(|server| server.may_lag || server.may_be_left_behind)
+    }
+
+    /// Whether it has settings that came with [`crate::state::GroupState::AUDITS`].
+    pub fn relies_on_audits(&self) -> bool {
+        !self.policy.stalled_primary.is_usual()
+            || !StallPolicy::is_usual_time(&self.policy.stalled_primary_ms)
+            || self.servers.iter().any(|server| server.ssh.is_some() && server.data_dir.is_empty())
     }
 
     /// Whether [`Policy::filters_may_differ`] is in force.
@@ -505,7 +544,10 @@ impl ClusterDefinition {
                     server.name
                 ));
             }
-            if server.ssh.is_some() && !server.data_dir.starts_with('/') {
+            if server.ssh.is_some()
+                && !server.data_dir.is_empty()
+                && !server.data_dir.starts_with('/')
+            {
                 out.push(format!(
                     "server {}: data_dir {:?} is not an absolute path; fencing finds mysqld by it",
                     server.name, server.data_dir
@@ -574,6 +616,7 @@ impl ClusterDefinition {
             ("progress_budget_ms", policy.progress_budget_ms.0, 1000, 3_600_000),
             ("retry_pause_ms", policy.retry_pause_ms.0, 100, 3_600_000),
             ("dead_acker_ms", policy.dead_acker_ms.0, 1000, 86_400_000),
+            ("stalled_primary_ms", policy.stalled_primary_ms.0, 2000, 86_400_000),
             ("last_acker_ms", policy.last_acker_ms.0, 1000, 86_400_000),
         ];
         for (name, found, least, most) in ranges {

@@ -71,6 +71,11 @@ pub fn server_identity(server_id: u32) -> String {
     format!("server_id {server_id}")
 }
 
+/// Whether an identity is a `@@server_uuid`. Those of MariaDB and MySQL 5.5 are made from `server_id`.
+pub fn is_server_uuid(identity: &str) -> bool {
+    identity.len() == 36 && !identity.ends_with("-0000-0000-0000-000000000055")
+}
+
 /// Transaction numbers from `first` to `last`, both included; `1 <= first <= last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Interval {

@@ -1,11 +1,13 @@
 //! Values: the words of the product. No behaviour beyond arithmetic and formatting.
 
+pub mod audit;
 pub mod ballot;
 pub mod channel;
 pub mod definition;
 pub mod extra;
 pub mod facts;
 pub mod gtid;
+pub mod hindrance;
 pub mod hook;
 pub mod id;
 pub mod lease;
@@ -19,11 +21,15 @@ pub mod switchover;
 mod tests;
 pub mod time;
 
+pub use audit::{
+    Account, Audit, Blockage, Duties, Event, Files, HostFault, HostReport, Lock, LockKind,
+    Password, Setup,
+};
 pub use ballot::{Answer, Ballot, CountedBallot, Evidence, Hearing, Route, Tally};
 pub use channel::{Channel, Source};
 pub use definition::{
     BinlogServer, ClusterDefinition, DeadAckerPolicy, LastAckerPolicy, Mode, PingType, Policy,
-    PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget, Vip,
+    PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget, StallPolicy, Vip,
 };
 pub use extra::{
     Discard, Doubt, FileEnd, Findings, LogFile, LogMark, Rejoin, Saved, Suspicion, Trail,
@@ -33,6 +39,7 @@ pub use facts::{
     Receiver, ReplicaFacts, ReplicaSettings, SemiSync, ServerFacts,
 };
 pub use gtid::{GtidSet, Interval, Joint, Logs, Origin};
+pub use hindrance::{Hindrance, LoginFault};
 pub use hook::{HookCall, HookDefinition, HookEvent, MhaHook, MhaScript};
 pub use id::{ClusterName, Epoch, FailoverId, ManagerId, Nonce, ServerName, StepId, Term, Token};
 pub use lease::{Backing, Charge, Guard, Lease};

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Epoch, Micros, ServerName};
+use super::{Blockage, Epoch, Hindrance, Micros, ServerName};
 
 /// Why no attempt is opened. The gate lists all that apply, not the first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +70,9 @@ pub enum Refusal {
     Unsupported { server: ServerName, what: String },
     /// Managers that are none of ours watch the same primary.
     OtherManager { who: String },
+    /// The best candidate could not be promoted as it is now. Only forecasts say this: a failover begins all
+    /// the same, and ends when the hindrance does.
+    NotReady { server: ServerName, hindrance: Hindrance },
 }
 
 impl Refusal {
@@ -103,6 +106,7 @@ impl Refusal {
             Refusal::NotSurveyed { .. } => "gate.not_surveyed",
             Refusal::OtherManager { .. } => "gate.other_manager",
             Refusal::Unsupported { .. } => "gate.unsupported",
+            Refusal::NotReady { .. } => "gate.not_ready",
         }
     }
 
@@ -205,6 +209,12 @@ impl Refusal {
             Refusal::Unsupported { server, what } => {
                 format!("servers of the kind of {server} cannot do that: {what}")
             }
+            Refusal::NotReady { server, hindrance } => {
+                format!(
+                    "{server} is the best candidate and could not take writes: {}",
+                    hindrance.sentence()
+                )
+            }
             Refusal::OtherManager { who } => {
                 format!("another manager watches the primary and may act on it: {who}")
             }
@@ -240,6 +250,7 @@ impl Refusal {
             | Refusal::OlderVersion { .. }
             | Refusal::NotSurveyed { .. }
             | Refusal::OtherManager { .. }
+            | Refusal::NotReady { .. }
             | Refusal::Unsupported { .. } => false,
         }
     }
@@ -247,6 +258,7 @@ impl Refusal {
     /// What to do about it; empty where waiting is the remedy.
     pub fn remedy(&self) -> &'static str {
         match self {
+            Refusal::NotReady { hindrance, .. } => hindrance.remedy(),
             Refusal::Paused { .. } => "conclave resume CLUSTER",
             Refusal::NotAutomatic => "conclave failover CLUSTER, or automatic = true",
             Refusal::AttemptOpen { .. } => "conclave status shows its steps",
@@ -390,6 +402,16 @@ pub enum Problem {
     OtherManager { primary: ServerName, who: String },
     /// A manager could not do its part.
     ManagerLacks { manager: u64, what: String },
+    /// A step of a failover would not work on this server, or would take long.
+    NotReady { server: ServerName, hindrance: Hindrance },
+    /// The primary answers, and applications cannot write.
+    CannotCommit { primary: ServerName, blockage: Blockage },
+    /// The open attempt makes no progress because of a step on this server.
+    AttemptStuck { server: ServerName, step: String, why: String },
+    /// The primary replicates from outside the cluster, and a new primary would not.
+    OutsideChannel { primary: ServerName, channel: String },
+    /// The scheduled events of the former primary do not run on the present one.
+    EventsNotMoved { primary: ServerName, why: String },
 }
 
 impl Problem {
@@ -421,6 +443,11 @@ impl Problem {
             Problem::VipMisplaced { .. } => "problem.vip_misplaced",
             Problem::OtherManager { .. } => "problem.other_manager",
             Problem::ManagerLacks { .. } => "problem.manager_lacks",
+            Problem::NotReady { .. } => "problem.not_ready",
+            Problem::CannotCommit { .. } => "problem.cannot_commit",
+            Problem::AttemptStuck { .. } => "problem.attempt_stuck",
+            Problem::OutsideChannel { .. } => "problem.outside_channel",
+            Problem::EventsNotMoved { .. } => "problem.events_not_moved",
         }
     }
 
@@ -439,6 +466,9 @@ impl Problem {
             | Problem::LastAckerLost { primary, .. }
             | Problem::AcksLost { primary, .. }
             | Problem::OtherManager { primary, .. }
+            | Problem::CannotCommit { primary, .. }
+            | Problem::OutsideChannel { primary, .. }
+            | Problem::EventsNotMoved { primary, .. }
             | Problem::AcksLowered { primary, .. } => Some(primary),
             Problem::TwoWritable { other, .. } => Some(other),
             Problem::AckerDropped { server, .. }
@@ -451,6 +481,8 @@ impl Problem {
             | Problem::SameServer { server, .. }
             | Problem::NoRescue { server, .. }
             | Problem::NoGtids { server }
+            | Problem::NotReady { server, .. }
+            | Problem::AttemptStuck { server, .. }
             | Problem::Requirement { server, .. } => Some(server),
         }
     }
@@ -468,6 +500,8 @@ impl Problem {
             | Problem::LastAckerLost { .. }
             | Problem::AcksLost { .. }
             | Problem::OtherManager { .. }
+            | Problem::CannotCommit { .. }
+            | Problem::AttemptStuck { .. }
             | Problem::WrongIdentity { .. } => true,
             // Without any, what is acknowledged may be lost.
             Problem::AcksLowered { acks, .. } => *acks == 0,
@@ -483,6 +517,9 @@ impl Problem {
             | Problem::NoRescue { .. }
             | Problem::NoGtids { .. }
             | Problem::VipMisplaced { .. }
+            | Problem::NotReady { .. }
+            | Problem::OutsideChannel { .. }
+            | Problem::EventsNotMoved { .. }
             | Problem::ManagerLacks { .. } => false,
         }
     }
@@ -561,6 +598,24 @@ impl Problem {
                 "{server} runs without gtid_mode = ON: it cannot be compared with others, nor follow them \
                  by GTID"
             ),
+            Problem::NotReady { server, hindrance } => {
+                format!("{server} is not ready for a failover: {}", hindrance.sentence())
+            }
+            Problem::CannotCommit { primary, blockage } => {
+                format!(
+                    "primary {primary} answers, but applications cannot write: {}",
+                    blockage.sentence()
+                )
+            }
+            Problem::AttemptStuck { server, step, why } => {
+                format!("the failover is stuck in step {step} on {server}: {why}")
+            }
+            Problem::OutsideChannel { primary, channel } => format!(
+                "primary {primary} replicates over {channel}; a failover or switchover does not move that channel"
+            ),
+            Problem::EventsNotMoved { primary, why } => {
+                format!("the scheduled events of the former primary do not run on {primary}: {why}")
+            }
             Problem::VipMisplaced { vip, why } => format!("address {vip}: {why}"),
             Problem::OtherManager { primary, who } => format!(
                 "another manager watches {primary}, and nothing is done here as long as it does: {who}"

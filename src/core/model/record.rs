@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Applied, Closing, ClusterName, DiskLog, Epoch, FailoverId, Findings, GtidSet, HookCall,
+    Applied, Closing, ClusterName, DiskLog, Duties, Epoch, FailoverId, Findings, GtidSet, HookCall,
     HookEvent, LinkOptions, Micros, Millis, Mode, Obstacle, Rescue, ServerName, Setting, StepId,
     Suspicion, Switchover, Tally, Term, Vip,
 };
@@ -81,6 +81,17 @@ pub enum Cause {
         /// The superseded attempt.
         superseded: FailoverId,
     },
+    /// The candidate of an open attempt runs, but its promotion was stuck. It goes on as a replica.
+    CandidateReplaced {
+        /// The superseded attempt.
+        superseded: FailoverId,
+        /// Its candidate.
+        server: ServerName,
+        /// What its promotion was stuck at, for people.
+        why: String,
+    },
+    /// A majority of ballots said that the primary answers and cannot commit.
+    PrimaryStalled,
     /// An operator asked for it.
     Manual,
     /// An operator asked for another primary while this one is well.
@@ -308,6 +319,11 @@ pub enum StepKind {
         /// Who asked for it.
         by: Actor,
     },
+    /// The scheduled events that ran on the former primary are enabled here.
+    TakeDuties {
+        /// What the former primary did.
+        duties: Duties,
+    },
     /// A script of the operators' own was called and ended well, on the leader's host.
     Hook {
         /// The call.
@@ -337,6 +353,7 @@ impl StepKind {
             StepKind::DropVips { .. } => "drop_vips",
             StepKind::ResumeReceiver => "resume_receiver",
             StepKind::Wake => "wake",
+            StepKind::TakeDuties { .. } => "take_duties",
             StepKind::MakeReadOnly => "make_read_only",
             StepKind::Examine { .. } => "examine",
             StepKind::SaveExtra { .. } => "save_extra",
@@ -383,6 +400,7 @@ impl StepKind {
             | StepKind::MakeReady { .. }
             | StepKind::ResumeReceiver
             | StepKind::Wake
+            | StepKind::TakeDuties { .. }
             | StepKind::MakeReadOnly
             | StepKind::Examine { .. }
             | StepKind::Rebuild { .. }
@@ -678,6 +696,7 @@ impl Stage {
             }
             StepKind::Fence { .. } => is_forward,
             StepKind::ReadLog => *self == Stage::Freeze,
+            StepKind::TakeDuties { .. } => matches!(self, Stage::Repoint { .. }),
             StepKind::CatchUp { .. } | StepKind::Apply { .. } => {
                 matches!(self, Stage::Recover { .. })
             }
@@ -876,6 +895,19 @@ impl Attempt {
         fences.any(|step| step.target == *server && step.met().is_some())
     }
 
+    /// What a revoked server had executed when this attempt, holding its lock, found it read-only as a replica.
+    /// Only a candidate that was replaced, or the old primary of a switchover, is stopped like that.
+    pub fn stood_down(&self, server: &ServerName) -> Option<&GtidSet> {
+        self.revokes.iter().find(|regime| regime.primary == *server)?;
+        match self.frozen().remove(server)? {
+            StepEvidence::Server { executed, read_only, .. } => read_only.then_some(executed),
+            StepEvidence::Host { .. }
+            | StepEvidence::Log { .. }
+            | StepEvidence::Examined { .. }
+            | StepEvidence::Hook { .. } => None,
+        }
+    }
+
     /// That server was closed over SQL in this attempt and read back, and so it will start again: what it
     /// had executed then.
     pub fn shut(&self, server: &ServerName) -> Option<&GtidSet> {
@@ -906,6 +938,24 @@ impl Attempt {
         self.steps.iter().find(
             |step| matches!(&step.goal, StepKind::Rescue { rescue: it } if it.from == rescue.from),
         )
+    }
+
+    /// The candidate, until it has been read back as open for writes. Before the point of no return a switchover
+    /// has none: it is undone.
+    pub fn replaceable_candidate(&self) -> Option<&ServerName> {
+        let opens = |step: &&StepRecord| matches!(step.goal, StepKind::OpenForWrites { .. });
+        let is_open = self.steps.iter().filter(opens).any(|step| step.met().is_some());
+        match &self.stage {
+            Stage::Recover { election } if self.opening.cause.switchover().is_none() => {
+                Some(&election.candidate)
+            }
+            Stage::Promote { entry } if !is_open => Some(&entry.election.candidate),
+            Stage::Freeze
+            | Stage::Recover { .. }
+            | Stage::Promote { .. }
+            | Stage::Repoint { .. }
+            | Stage::Undo { .. } => None,
+        }
     }
 
     /// The step of that number.

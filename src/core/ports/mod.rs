@@ -17,9 +17,9 @@ use thiserror::Error;
 
 use crate::{
     model::{
-        Amount, ClusterName, DiskLog, Family, GtidSet, HookCall, Known, LinkOptions, LogPiece,
-        LogPoint, Micros, Mono, Obstacle, Rejection, Rescue, ServerDefinition, ServerFacts,
-        Setting, StepId, Survey, Token, Trail, Vip,
+        Amount, ClusterName, DiskLog, Duties, Family, GtidSet, HookCall, Known, LinkOptions,
+        LogPiece, LogPoint, Micros, Mono, Obstacle, Rejection, Rescue, ServerDefinition,
+        ServerFacts, Setting, StepId, Survey, Token, Trail, Vip,
     },
     state::{Command, Reply},
 };
@@ -230,6 +230,12 @@ pub enum SqlAction {
     StopRescued,
     /// Stop that channel, and remove it with its files.
     DropRescued,
+    /// Enable those of the events that replication has disabled, each under its own definer, and start the
+    /// scheduler if it ran. These are transactions: all servers get them.
+    EnableEvents {
+        /// The events.
+        duties: Duties,
+    },
     /// Set it for good.
     Persist {
         /// What.
@@ -254,6 +260,18 @@ pub enum RemoteCommand {
     /// answer OK to waiting clients.
     Fence {
         /// mysqld's data directory.
+        data_dir: String,
+        /// systemd unit.
+        service: Option<String>,
+        /// Addresses to drop.
+        vips: Vec<Vip>,
+    },
+    /// As [`RemoteCommand::Fence`], for a server that has its identity in `auto.cnf`. It finds that mysqld
+    /// wherever it runs, and proves nothing by a data directory of another identity.
+    FenceServer {
+        /// `@@server_uuid`.
+        uuid: String,
+        /// mysqld's data directory; empty if it is not known.
         data_dir: String,
         /// systemd unit.
         service: Option<String>,

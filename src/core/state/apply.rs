@@ -36,6 +36,12 @@ impl GroupState {
                 self.cluster_mut(&cluster)?.adopt(primary, executed, uuids)
             }
             Command::Identify { cluster, uuids } => self.cluster_mut(&cluster)?.identify(uuids),
+            Command::LearnFiles { cluster, server, files } => {
+                self.cluster_mut(&cluster)?.learn_files(&server, files)
+            }
+            Command::LearnDuties { cluster, epoch, duties } => {
+                self.cluster_mut(&cluster)?.learn_duties(epoch, duties)
+            }
             Command::OpenAttempt { cluster, expected, opening, steps } => {
                 self.cluster_mut(&cluster)?.open(expected, *opening, steps, clock_ms, term)
             }
@@ -243,7 +249,7 @@ impl ClusterState {
         Ok(Reply::Ok)
     }
 
-    fn open(
+    pub(crate) fn open(
         &mut self,
         expected: Epoch,
         opening: Opening,
@@ -257,7 +263,8 @@ impl ClusterState {
             return refused(Refusal::NoPrimary { why: "none was adopted yet".into() });
         };
         let old_primary = regime.primary.clone();
-        let is_superseding = matches!(opening.cause, Cause::CandidateLost { .. });
+        let is_superseding =
+            matches!(opening.cause, Cause::CandidateLost { .. } | Cause::CandidateReplaced { .. });
         match &self.attempt {
             Some(open) if !may_go_on_with(open, &opening.cause) => {
                 return refused(Refusal::AttemptOpen { epoch: open.epoch() });
@@ -636,7 +643,7 @@ impl ClusterState {
         Ok(Reply::Ok)
     }
 
-    fn same_epoch(&self, wanted: Epoch) -> Result<(), Rejection> {
+    pub(super) fn same_epoch(&self, wanted: Epoch) -> Result<(), Rejection> {
         match wanted == self.epoch {
             true => Ok(()),
             false => Err(Rejection::WrongEpoch { wanted, found: self.epoch }),
@@ -710,16 +717,20 @@ impl Pause {
 }
 
 /// Whether an attempt may be opened for that cause although this one is open: past entry 9, if its
-/// candidate was lost; before it only one that finds the primary of a switchover dead.
+/// candidate was lost; before it only one that finds the primary of a switchover dead; and one that replaces
+/// a candidate that has not been opened.
 fn may_go_on_with(open: &Attempt, cause: &Cause) -> bool {
     match cause {
         Cause::CandidateLost { .. } => open.stage.entry_nine().is_some(),
         Cause::PrimaryDown => {
             open.stage.entry_nine().is_none() && open.opening.cause.switchover().is_some()
         }
-        Cause::PrimaryRestarted | Cause::AckersLost | Cause::Manual | Cause::Switchover { .. } => {
-            false
-        }
+        Cause::CandidateReplaced { server, .. } => open.replaceable_candidate() == Some(server),
+        Cause::PrimaryRestarted
+        | Cause::PrimaryStalled
+        | Cause::AckersLost
+        | Cause::Manual
+        | Cause::Switchover { .. } => false,
     }
 }
 

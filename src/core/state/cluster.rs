@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::{lease::Runs, shared::Shared};
+use super::{HeldDuties, lease::Runs, shared::Shared};
 use crate::model::{
-    Actor, Attempt, ClusterDefinition, Election, Epoch, Findings, GtidSet, Guard, Joint, Outcome,
-    Regime, Rejoin, Saved, ServerName, StepId, StepKind, StepRecord, Vip,
+    Actor, Attempt, Cause, ClusterDefinition, Election, Epoch, Files, Findings, GtidSet, Guard,
+    Joint, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind, StepRecord, Vip,
 };
 
 /// Where a server stands in its cluster.
@@ -67,6 +67,9 @@ pub struct Member {
     /// Which guard on its host came after which.
     #[serde(default, skip_serializing_if = "Runs::is_empty")]
     pub guards: Runs,
+    /// Where its files are, as found on its host while it ran; `None` until then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<Files>,
 }
 
 /// Automatic failover is switched off by a person.
@@ -120,6 +123,9 @@ pub struct ClusterState {
     /// Closed attempts, newest last; [`ClusterState::HISTORY`] are kept, among them the primary's promotion, which
     /// tells what no server does; unless it is of a format without [`Election::link`].
     pub history: VecDeque<Shared<Attempt>>,
+    /// What moves with the primary's role; `None` if there is nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duties: Option<HeldDuties>,
     /// Number of the next step.
     pub next_seq: u64,
 }
@@ -147,6 +153,7 @@ impl ClusterState {
             locks: BTreeMap::new(),
             joints: Vec::new(),
             history: VecDeque::new(),
+            duties: None,
             next_seq: 1,
         }
     }
@@ -184,7 +191,25 @@ impl ClusterState {
 
     /// Whether a server is primary, or was and is being replaced, and is no replica for anybody.
     pub fn is_set_apart(&self, server: &ServerName) -> bool {
-        self.is_primary(server) && self.stepped_down() != Some(server)
+        self.is_primary(server) && self.stepped_down() != Some(server) && !self.was_replaced(server)
+    }
+
+    /// Whether `server` was a candidate that was replaced because its promotion was stuck, by the open attempt
+    /// or by one that this attempt supersedes. It takes part as a replica (SAFETY invariant 9).
+    pub fn was_replaced(&self, server: &ServerName) -> bool {
+        let is_superseded = |it: &&Attempt| matches!(it.outcome, Some(Outcome::Superseded { .. }));
+        let before = self.closed().rev().take_while(is_superseded);
+        let has_replaced = |attempt: &Attempt| matches!(&attempt.opening.cause, Cause::CandidateReplaced { server: it, .. } if it == server);
+        self.attempt.iter().chain(before).any(has_replaced) && !self.was_elected_again(server)
+    }
+
+    /// A candidate that was replaced before the point of no return may be elected after all.
+    fn was_elected_again(&self, server: &ServerName) -> bool {
+        let regime = self.regimes.iter().rfind(|regime| regime.primary == *server);
+        regime.is_some_and(|regime| {
+            let next = self.attempt_of(regime.epoch.next()).map(|attempt| &attempt.opening.cause);
+            !matches!(next, Some(Cause::CandidateReplaced { .. }))
+        })
     }
 
     /// The regimes that an attempt opened now has to revoke. One that was to acknowledge for the newest
@@ -266,6 +291,7 @@ impl Member {
             is_half_linked: false,
             guard: None,
             guards: Runs::default(),
+            files: None,
         }
     }
 }

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::GroupState;
 use crate::model::{
-    Actor, ClusterDefinition, ClusterName, Election, Epoch, FailoverId, GtidSet, Guard, Micros,
-    Opening, Outcome, Rejection, Rejoin, ServerName, StepId, StepKind, StepOutcome, Term,
+    Actor, Cause, ClusterDefinition, ClusterName, Duties, Election, Epoch, FailoverId, Files,
+    GtidSet, Guard, Micros, Opening, Outcome, Rejection, Rejoin, ServerName, StepId, StepKind,
+    StepOutcome, Term,
 };
 
 /// A step to be added to the record; the state numbers it.
@@ -78,6 +79,24 @@ pub enum Command {
         cluster: ClusterName,
         /// Name to uuid.
         uuids: BTreeMap<ServerName, String>,
+    },
+    /// Notes where a server's files are on its host.
+    LearnFiles {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The server.
+        server: ServerName,
+        /// Its files.
+        files: Files,
+    },
+    /// Notes what the primary does that its replicas do not.
+    LearnDuties {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The epoch in which the primary was asked.
+        epoch: Epoch,
+        /// Its duties.
+        duties: Duties,
     },
     /// Open an attempt: epoch `expected` becomes `expected + 1`.
     OpenAttempt {
@@ -288,6 +307,18 @@ impl Command {
     /// too.
     pub fn since(&self) -> u32 {
         match self {
+            Command::LearnFiles { .. } | Command::LearnDuties { .. } => GroupState::AUDITS,
+            Command::ApplyDefinition { definition, .. } if definition.relies_on_audits() => {
+                GroupState::AUDITS
+            }
+            Command::OpenAttempt { opening, .. }
+                if matches!(
+                    opening.cause,
+                    Cause::CandidateReplaced { .. } | Cause::PrimaryStalled
+                ) =>
+            {
+                GroupState::AUDITS
+            }
             Command::DropChore { .. } => 2,
             Command::Elect { election, .. } if election.link.is_some() => GroupState::KEEPS_LINK,
             Command::ApplyDefinition { definition, .. } if definition.has_finer_rules() => {
@@ -347,6 +378,8 @@ impl Command {
             Command::Resume { .. } => "resume",
             Command::Adopt { .. } => "adopt",
             Command::Identify { .. } => "identify",
+            Command::LearnFiles { .. } => "learn_files",
+            Command::LearnDuties { .. } => "learn_duties",
             Command::OpenAttempt { .. } => "open_attempt",
             Command::BeginStep { .. } => "begin_step",
             Command::EndStep { .. } => "end_step",
@@ -403,6 +436,7 @@ mod tests {
             vouched: Default::default(),
             is_restarted: false,
             is_unarmed: false,
+            cannot_commit: false,
             lacks: Default::default(),
             routes: [Route::Server("db2".into()), Route::Host("db2".into())].into(),
         };

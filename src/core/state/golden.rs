@@ -154,6 +154,34 @@ fn commands_of_later_formats_are_written_as_they_were_and_read_back() {
     assert_eq!(read, commands);
 }
 
+#[test]
+fn commands_of_format_9_are_written_as_they_were_and_read_back() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_format_9.json");
+    let cluster = ClusterName::from("app1");
+    let open = |cause| Command::OpenAttempt {
+        cluster: cluster.clone(),
+        expected: Epoch(0),
+        opening: Box::new(Opening { cause, ..opening(Epoch(0)) }),
+        steps: Vec::new(),
+    };
+    let files =
+        Files { data_dir: "/data".into(), log_bin: Some("/logs/bin".into()), pid_file: None };
+    let events = [Event { schema: "app".into(), name: "ticker".into() }].into();
+    let duties = Duties { events, runs_scheduler: true, channels: ["feed".to_owned()].into() };
+    let superseded = Group::elected().attempt().id.clone();
+    let mut stalling = definition(3);
+    stalling.policy.stalled_primary = StallPolicy::Failover;
+    let commands = vec![
+        Command::LearnFiles { cluster: cluster.clone(), server: name(1), files },
+        Command::LearnDuties { cluster: cluster.clone(), epoch: Epoch(0), duties },
+        open(Cause::CandidateReplaced { superseded, server: name(2), why: "a lock".into() }),
+        open(Cause::PrimaryStalled),
+        Command::ApplyDefinition { definition: Box::new(stalling), actor: ann(), replaces: None },
+    ];
+    assert!(commands.iter().all(|command| command.since() == 9));
+    assert_eq!(compared(&path, &commands), commands);
+}
+
 /// What the golden file holds, which is what is written now.
 fn compared<T: Serialize + DeserializeOwned>(path: &Path, value: &T) -> T {
     let mut written = serde_json::to_string_pretty(value).expect("it is plain data");

@@ -100,7 +100,7 @@ impl ClusterState {
         Some(Charge {
             cluster: self.definition.name.clone(),
             admin_account: self.definition.admin_account_on(defined).clone(),
-            server: defined.clone(),
+            server: self.located(server)?,
             uuid: self.members.get(server)?.uuid.clone(),
             writer: self.definition.writer.clone(),
             readers: self.definition.readers.clone(),

@@ -9,6 +9,7 @@ mod command;
 #[cfg(test)]
 mod golden;
 mod joint;
+mod learn;
 mod lease;
 mod shared;
 mod step;
@@ -20,6 +21,7 @@ use std::collections::BTreeMap;
 
 pub use cluster::{ClusterState, LastFailover, Member, Pause, Standing};
 pub use command::{Command, Planned, Reply};
+pub use learn::HeldDuties;
 pub use lease::{Runs, Word};
 use serde::{Deserialize, Serialize};
 pub use shared::Shared;
@@ -69,8 +71,8 @@ impl GroupState {
     /// leave the new primary read-only, and what [`crate::model::ClusterDefinition::is_plain`] looks at, 4
     /// [`crate::model::StepKind::MakeReady`], 5 accounts of the managers that differ between servers,
     /// and joints of logs that are remembered late, 6 [`crate::model::BinlogServer`], 7
-    /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`].
-    pub const FORMAT: u32 = 8;
+    /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`], 9 [`Self::AUDITS`].
+    pub const FORMAT: u32 = 9;
 
     /// The format that came with failovers that leave the new primary read-only.
     pub const LEAVES_READ_ONLY: u32 = 3;
@@ -93,6 +95,10 @@ impl GroupState {
 
     /// The format that came with [`crate::model::Election::link`].
     pub const KEEPS_LINK: u32 = 8;
+
+    /// The format that came with what managers learn from running servers, with the replacement of a stuck
+    /// candidate, and with the failover of a primary that cannot commit.
+    pub const AUDITS: u32 = 9;
 
     /// The format that every group begins with.
     pub const OLDEST: u32 = 1;

@@ -111,6 +111,7 @@ impl ClusterState {
             | StepKind::DropVips { .. }
             | StepKind::ResumeReceiver
             | StepKind::Wake
+            | StepKind::TakeDuties { .. }
             | StepKind::MakeReadOnly
             | StepKind::Examine { .. }
             | StepKind::SaveExtra { .. }
@@ -176,6 +177,7 @@ impl ClusterState {
             | StepKind::DropVips { .. }
             | StepKind::ResumeReceiver
             | StepKind::Wake
+            | StepKind::TakeDuties { .. }
             | StepKind::MakeReadOnly
             | StepKind::Examine { .. }
             | StepKind::SaveExtra { .. }
@@ -229,6 +231,9 @@ impl ClusterState {
         }
         if let Some(evidence) = evidence.as_ref().filter(|_| goal == StepKind::Detach) {
             self.remember_joint(&target, evidence);
+        }
+        if is_met && matches!(goal, StepKind::TakeDuties { .. }) {
+            self.took_duties(&target);
         }
         if is_chore && is_met {
             self.chores.remove(&target);
@@ -307,6 +312,7 @@ impl Member {
             | StepKind::TakeVip { .. }
             | StepKind::ResumeReceiver
             | StepKind::Wake
+            | StepKind::TakeDuties { .. }
             | StepKind::Unfence
             | StepKind::Arm { .. }
             | StepKind::LockOut { .. }

@@ -7,7 +7,7 @@ mod setup;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use setup::{harden, let_in, lock_out, make_account, relink};
+use setup::{harden, let_in, lock_out, make_account, relink, take_duties};
 
 use super::place;
 use crate::{
@@ -79,6 +79,7 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
         | StepKind::DropVips { .. }
         | StepKind::ResumeReceiver
         | StepKind::Wake
+        | StepKind::TakeDuties { .. }
         | StepKind::MakeReadOnly
         | StepKind::Examine { .. }
         | StepKind::SaveExtra { .. }
@@ -111,6 +112,17 @@ pub fn may_be_seen_early(goal: &StepKind) -> bool {
     !matches!(goal, StepKind::CloseForWrites { .. } | StepKind::Examine { .. })
 }
 
+/// Whether clients wait for this step after the point of no return. Each of its acts counts as progress, so
+/// that a distant server is not taken for a stuck one.
+pub fn is_of_promotion(order: &StepOrder) -> bool {
+    let is_promoted = matches!(
+        order.record.goal,
+        StepKind::Detach | StepKind::MakeReady { .. } | StepKind::OpenForWrites { .. }
+    );
+    let follows = matches!(&order.record.goal, StepKind::Follow { source, .. } if !order.revoked.contains(source) && order.primary.as_ref() == Some(source));
+    !order.is_chore && order.record.runs.is_empty() && (is_promoted || follows)
+}
+
 /// How far a run of a step has come.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Run {
@@ -127,6 +139,8 @@ pub struct Run {
     pub brought: Option<GtidSet>,
     /// [`is_applier_held`], by the first look of this run.
     pub is_applier_held: bool,
+    /// This run has started the receiver. Until then, the receiver's last error may be about another source.
+    pub has_started: bool,
 }
 
 /// Whether a person has stopped the applier of a replica that an attempt is about to repoint, for
@@ -155,6 +169,9 @@ pub fn next(
     let acts = run.acts;
     let by_place = facts.goes_by_place();
     match &order.record.goal {
+        StepKind::StopReceiver if order.was_replaced && harmless(facts).is_some() => {
+            harmless(facts).map_or(Next::Wait, Next::Act)
+        }
         StepKind::StopReceiver if by_place => place::stop_receiver(order, facts, run),
         StepKind::Rescue { rescue } if by_place => place::rescue(facts, rescue, run),
         StepKind::CatchUp { donor, target } if by_place => {
@@ -191,6 +208,7 @@ pub fn next(
         }
         StepKind::ResumeReceiver => resume(order, facts, run),
         StepKind::Wake => wake(order, facts, acts),
+        StepKind::TakeDuties { duties } => take_duties(facts, duties, acts),
         StepKind::MakeReadOnly => harmless(facts).map_or(Next::Met, Next::Act),
         StepKind::Arm { acks, ackers, by: _ } => arm(order, facts, seen, (*acks, ackers), acts),
         StepKind::LockOut { account, .. } => lock_out(order, facts, account, acts),
@@ -391,7 +409,9 @@ fn catch_up(
     let omitted = omitted.or_else(unlogged).or_else(|| order.donor_filters.clone());
     let is_sooner =
         has_channels(facts) && !has_failed && theirs.is_some_and(|it| holds_back(it, &lacks));
-    let is_only_way = theirs.is_some() && omitted.is_some() && !facts.has_one_channel();
+    let is_refused = run.has_started && has_channels(facts) && is_refused_by(order, facts, donor);
+    let is_only_way =
+        theirs.is_some() && (omitted.is_some() || is_refused) && !facts.has_one_channel();
     let is_carried = facts.rescue.is_some() || has_ssh && (is_only_way || is_sooner);
     if !facts.is_receiver_off() && (lacks.is_empty() || is_carried) {
         return Next::Act(SqlAction::StopReceiver);
@@ -424,6 +444,16 @@ fn catch_up(
             Some(Receiver::Off) | None => Next::Act(SqlAction::StartReplica),
         },
     }
+}
+
+/// The server has tried to replicate from `donor`, and could not log in or was not sent the binary log.
+fn is_refused_by(order: &StepOrder, facts: &ServerFacts, donor: &ServerName) -> bool {
+    let donor = order.others.get(donor).map(|place| (&*place.server.host, place.server.port));
+    facts.replica.as_ref().is_some_and(|link| {
+        donor == Some((&*link.source_host, link.source_port))
+            && link.receiver != Receiver::On
+            && link.receiver_error.is_some()
+    })
 }
 
 /// An applier that has said for so long that it has nothing to do has not just been started.
@@ -782,8 +812,11 @@ fn follow(
         return Next::Act(SqlAction::StopReceiver);
     }
     let Some(replica) = &facts.replica else { return Next::Wait };
+    // A change of source leaves the receiver's last error in place.
+    let is_untouched = run.acts == 0 && (order.is_chore || order.record.runs.is_empty());
+    let is_error_current = run.has_started || is_untouched;
     match (&replica.receiver, &replica.receiver_error, &replica.applier) {
-        (Receiver::Off, Some((code, text)), _) if is_fatal(*code) => {
+        (Receiver::Off, Some((code, text)), _) if is_fatal(*code) && is_error_current => {
             Next::Impossible(format!("its receiver stopped with error {code}: {text}"))
         }
         // Stopped by this very step, perhaps: it waited for the rest of a transaction, which comes now.
@@ -840,8 +873,18 @@ fn make_ready(
     if facts.replica_is_running() {
         return Next::Impossible("it still receives from another server".into());
     }
-    if connected(order, seen, ackers) < acks as usize {
+    // A candidate that could not forget its source is opened once its relay log is applied.
+    let is_applying =
+        |link: &ReplicaFacts| link.applier == Applier::On && !link.is_applied(&facts.executed);
+    if !order.is_handover && !order.is_chore && facts.replica.as_ref().is_some_and(is_applying) {
         return Next::Wait;
+    }
+    if connected(order, seen, ackers) < acks as usize {
+        return match facts.offline && facts.super_read_only && !order.is_chore {
+            // Its ackers cannot log in.
+            true => Next::Act(SqlAction::SetOffline { on: false }),
+            false => Next::Wait,
+        };
     }
     match &facts.semi_sync {
         _ if acks == 0 => Next::Met,

@@ -23,8 +23,8 @@ use goal::Next;
 use crate::{
     decide::StepOrder,
     model::{
-        Applied, Closing, HookCall, HookEvent, Micros, Mono, Obstacle, ReplicaFacts, ServerFacts,
-        ServerName, StepEvidence, StepKind, StepOutcome,
+        Applied, Closing, HookCall, HookEvent, HostFault, Micros, Mono, Obstacle, ReplicaFacts,
+        ServerFacts, ServerName, StepEvidence, StepKind, StepOutcome, Vip, gtid,
     },
     ports::{
         Certainty, Clock, Consensus, HookOrder, Hooks, Mysql, Place, PortError, Ports,
@@ -202,7 +202,7 @@ async fn pursue<P: Ports>(
     // Where it stood in its source's log when it forgot that, if nothing else tells.
     let mut left = None;
     let mut waited_for = None;
-    let mut is_applier_held = false;
+    let (mut is_applier_held, mut has_started) = (false, false);
     let mut closing: Option<(Mono, Vec<String>)> = None;
     let mut closed_since = None;
     let mut carried: Option<rescue::Carried<P>> = None;
@@ -261,8 +261,15 @@ async fn pursue<P: Ports>(
             (all, now.since(*closed_since.get_or_insert(now)))
         });
         let brought = carried.as_ref().and_then(rescue::Carried::gtids);
-        let so_far =
-            goal::Run { acts, last: latest.clone(), waited, closed_with, brought, is_applier_held };
+        let so_far = goal::Run {
+            acts,
+            last: latest.clone(),
+            waited,
+            closed_with,
+            brought,
+            is_applier_held,
+            has_started,
+        };
         let most = ACTS + carried.as_ref().map_or(0, rescue::Carried::acts);
         match goal::next(order, &facts, &seen, &so_far) {
             Next::Met => {
@@ -306,6 +313,11 @@ async fn pursue<P: Ports>(
                         told = Some((ports.clock().now(), facts));
                     }
                     acts += 1;
+                    has_started |=
+                        matches!(action, SqlAction::StartReplica | SqlAction::StartReceiver);
+                    if goal::is_of_promotion(order) {
+                        ports.progressed(cluster);
+                    }
                     let is_fresh = ports.clock().now().since(looked) < YOUNG;
                     next = goal::then(order, &facts, &action).filter(|_| is_fresh);
                     latest = Some(action);
@@ -538,6 +550,11 @@ async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> End 
     if is_void(ports, order, began) {
         return end(ports, order, began, stalled()).await;
     }
+    // It would kill another server, or find none and call that a proof.
+    if order.is_on_other_host && matches!(order.record.goal, StepKind::Fence { .. }) {
+        return end(ports, order, began, StepOutcome::failed(HostFault::OtherHost.sentence()))
+            .await;
+    }
     let others = order.others.values().filter(|place| order.is_chore && place.server.ssh.is_some());
     let (mut text, holding) = release(ports, order, others, RELEASE).await;
     let limit = match matches!(order.record.goal, StepKind::SaveExtra { .. }) {
@@ -634,14 +651,19 @@ async fn release<'o, P: Ports>(
     (text, holding)
 }
 
+fn fence(order: &StepOrder, vips: Vec<Vip>) -> RemoteCommand {
+    let server = &order.place.server;
+    let (data_dir, service) = (server.data_dir.clone(), server.service.clone());
+    match order.uuid.clone().filter(|identity| gtid::is_server_uuid(identity)) {
+        Some(uuid) => RemoteCommand::FenceServer { uuid, data_dir, service, vips },
+        None => RemoteCommand::Fence { data_dir, service, vips },
+    }
+}
+
 fn remote_commands(order: &StepOrder) -> Vec<RemoteCommand> {
     let service = order.place.server.service.iter().cloned();
     match &order.record.goal {
-        StepKind::Fence { vips } => vec![RemoteCommand::Fence {
-            data_dir: order.place.server.data_dir.clone(),
-            service: order.place.server.service.clone(),
-            vips: vips.clone(),
-        }],
+        StepKind::Fence { vips } => vec![fence(order, vips.clone())],
         StepKind::TakeVip { vip } => {
             vec![RemoteCommand::TakeVip { vip: vip.clone(), is_handed_over: order.is_handover }]
         }
@@ -675,6 +697,7 @@ fn remote_commands(order: &StepOrder) -> Vec<RemoteCommand> {
         | StepKind::MakeReady { .. }
         | StepKind::ResumeReceiver
         | StepKind::Wake
+        | StepKind::TakeDuties { .. }
         | StepKind::MakeReadOnly
         | StepKind::Examine { .. }
         | StepKind::Rebuild { .. }

@@ -492,6 +492,8 @@ mod tests {
             is_chore: false,
             is_handover: false,
             is_scripted: false,
+            is_on_other_host: false,
+            was_replaced: false,
             donor_filters: None,
             readable: BTreeSet::new(),
             is_new: false,

@@ -37,6 +37,8 @@ fn order(target: u64, goal: StepKind) -> StepOrder {
         is_chore: false,
         is_handover: false,
         is_scripted: false,
+        is_on_other_host: false,
+        was_replaced: false,
         donor_filters: None,
     }
 }

@@ -87,8 +87,10 @@ pub fn is_sync(call: i64) -> bool {
 
 impl Drop for Frozen {
     fn drop(&mut self) {
-        // Fails if its process has been killed.
-        let _ = ptrace::detach(self.0, None);
+        // Fails if its process has been killed. That process ends only once the tracer has reaped the thread.
+        if ptrace::detach(self.0, None).is_err() {
+            let _ = waitpid(self.0, Some(WaitPidFlag::__WALL));
+        }
     }
 }
 

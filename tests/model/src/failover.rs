@@ -462,6 +462,7 @@ impl State {
             | SqlAction::Persist { .. }
             | SqlAction::StopApplier
             | SqlAction::AllowRebuild
+            | SqlAction::EnableEvents { .. }
             | SqlAction::CutClients
             | SqlAction::Clone { .. } => {}
         }
@@ -604,6 +605,7 @@ impl State {
             hearing: (1..SERVERS).filter(|ix| self.servers[*ix].is_alive).map(hears).collect(),
             vouched: BTreeSet::new(),
             is_restarted: false,
+            cannot_commit: false,
             is_unarmed: false,
             lacks: Default::default(),
             routes: BTreeSet::new(),

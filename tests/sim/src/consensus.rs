@@ -516,6 +516,8 @@ fn told(command: &Command) -> String {
         Command::Rejoin { server, rejoin, .. } => format!(" {server} {:?}", rejoin.discard),
         Command::Guard { server, .. } | Command::Lapse { server, .. } => format!(" {server}"),
         Command::Pause { .. }
+        | Command::LearnFiles { .. }
+        | Command::LearnDuties { .. }
         | Command::Resume { .. }
         | Command::ApplyDefinition { .. }
         | Command::RemoveCluster { .. }

@@ -137,7 +137,7 @@ impl Ctx {
 impl World {
     fn run_command(&mut self, at: Ix, command: &RemoteCommand) -> Result<String, PortError> {
         Ok(match command {
-            RemoteCommand::Fence { vips, .. } => {
+            RemoteCommand::Fence { vips, .. } | RemoteCommand::FenceServer { vips, .. } => {
                 self.hosts[at].is_masked = true;
                 self.servers[at].crash();
                 vips.iter().for_each(|vip| self.drop_vip(at, &vip.address));

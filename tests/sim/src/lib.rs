@@ -27,6 +27,7 @@ pub mod link;
 pub mod manager;
 pub mod mutant;
 pub mod network;
+pub mod obstacle;
 pub mod places;
 pub mod ports;
 pub mod random;

@@ -199,6 +199,14 @@ impl Ctx {
             if !world.is_open(handle) {
                 return Answer::Now(Err(gone()));
             }
+            if let Some(statements) = &mut world.statements {
+                statements.push((handle.server, action.clone()));
+            }
+            if let Some(obstacle) =
+                world.obstacle.as_ref().filter(|it| it.stops(handle.server, &action))
+            {
+                return obstacle.answer();
+            }
             if world.is_blocked(handle.server, &action) {
                 world.servers[handle.server].closing = Some(world.sim.now());
                 return Answer::Blocked;
@@ -398,7 +406,9 @@ impl World {
             }
             SqlAction::ChangeLink { heartbeat_ms, .. } => self.change_link(at, *heartbeat_ms),
             // They are transactions.
-            SqlAction::WriteMarker { .. } | SqlAction::MakeAccount { .. } => Ok(()),
+            SqlAction::WriteMarker { .. }
+            | SqlAction::MakeAccount { .. }
+            | SqlAction::EnableEvents { .. } => Ok(()),
         }
     }
 

@@ -90,6 +90,10 @@ pub struct World {
     pub errant: Vec<Trx>,
     /// A fault that waits for its moment.
     pub ambush: Option<Ambush>,
+    /// A statement that one server never completes.
+    pub obstacle: Option<crate::obstacle::Obstacle>,
+    /// The statements that managers have sent, each with its server; `None`: not wanted.
+    pub statements: Option<Vec<(Ix, conclave_core::ports::SqlAction)>>,
     /// The invariants, watching.
     pub checker: Checker,
     /// Readable lines of what happened; `None`: not wanted.
@@ -141,6 +145,8 @@ impl World {
             away: BTreeMap::new(),
             errant: Vec::new(),
             ambush: None,
+            obstacle: None,
+            statements: None,
             checker: Checker::new(mode),
             trace: None,
             names,

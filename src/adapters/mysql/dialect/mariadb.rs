@@ -212,6 +212,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         | SqlAction::AllowRebuild
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
+        | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. }
         | SqlAction::ChangeLink { .. }

@@ -1,5 +1,6 @@
 //! Which words does this server understand? The only place where SQL for servers is written.
 
+pub(super) mod audit;
 mod classic;
 mod logs8;
 mod mariadb;

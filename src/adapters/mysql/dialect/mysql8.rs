@@ -542,6 +542,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
         | SqlAction::WriteMarker { .. }
+        | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. } => return None,
     })

@@ -381,6 +381,7 @@ impl Age {
             | SqlAction::AllowRebuild
             | SqlAction::Clone { .. }
             | SqlAction::WriteMarker { .. }
+            | SqlAction::EnableEvents { .. }
             | SqlAction::LockAccount { .. }
             | SqlAction::UnlockAccount { .. }
             | SqlAction::MakeAccount { .. }

@@ -142,8 +142,10 @@ impl Case<'_> {
 
     /// Undone, it is followed by another attempt.
     fn is_followed(&self) -> bool {
-        matches!(self.attempt.opening.cause, Cause::PrimaryDown | Cause::AckersLost)
-            && self.cluster.definition.policy.automatic
+        matches!(
+            self.attempt.opening.cause,
+            Cause::PrimaryDown | Cause::AckersLost | Cause::PrimaryStalled
+        ) && self.cluster.definition.policy.automatic
             && self.cluster.pause.is_none()
     }
 

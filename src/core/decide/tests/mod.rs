@@ -16,6 +16,7 @@ mod places;
 mod preflight;
 mod problem;
 mod progress;
+mod readiness;
 mod rejoin;
 mod rescue;
 mod switchover;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Next, applying};
 use crate::{
     decide::StepOrder,
-    model::{Applier, Receiver, ServerFacts, ServerName, Setting},
+    model::{Applier, Duties, Receiver, ServerFacts, ServerName, Setting},
     ports::SqlAction,
 };
 
@@ -114,6 +114,16 @@ pub(super) fn make_account(
             "too few servers acknowledge: nobody could log in as long as it waits for them".into(),
         ),
         (true, 0) => Next::Act(SqlAction::MakeAccount { account: account.into() }),
+        (true, _) => Next::Met,
+    }
+}
+
+/// The act skips events that are enabled already, so it is done once in each run.
+pub(super) fn take_duties(facts: &ServerFacts, duties: &Duties, acts: usize) -> Next {
+    match (facts.is_writable(), acts) {
+        _ if duties.events.is_empty() => Next::Met,
+        (false, _) => Next::Impossible("it is read-only".into()),
+        (true, 0) => Next::Act(SqlAction::EnableEvents { duties: duties.clone() }),
         (true, _) => Next::Met,
     }
 }

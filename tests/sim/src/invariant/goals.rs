@@ -90,7 +90,12 @@ fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
     Some(match goal {
         // Without GTIDs it has to execute what it has, or nobody knows that.
         StepKind::StopReceiver if server.goes_by_place => return None,
-        StepKind::StopReceiver => is_off,
+        StepKind::StopReceiver => {
+            let group = world.consensus.newest();
+            let was_replaced =
+                of(&group, &world.cluster).is_some_and(|it| it.was_replaced(&world.names[ix]));
+            is_off && (!was_replaced || is_met(world, &StepKind::MakeReadOnly, ix)?)
+        }
         StepKind::CatchUp { target, .. } | StepKind::Apply { target } if target.is_of_places() => {
             return None;
         }
@@ -116,6 +121,7 @@ fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
         | StepKind::Follow { .. }
         | StepKind::ResumeReceiver
         | StepKind::Wake
+        | StepKind::TakeDuties { .. }
         | StepKind::Examine { .. }
         | StepKind::SaveExtra { .. }
         | StepKind::Rebuild { .. }

@@ -47,7 +47,11 @@ impl Invariant for Recruited {
                 Stage::Freeze | Stage::Promote { .. } | Stage::Repoint { .. } => false,
             };
             let helps = |regime: &&Regime| {
-                is_candidate && regime.closed_with.is_some() && frozen.contains_key(&regime.primary)
+                let has_stood_down = cluster.was_replaced(&regime.primary)
+                    && attempt.stood_down(&regime.primary).is_some();
+                is_candidate
+                    && (regime.closed_with.is_some() || has_stood_down)
+                    && frozen.contains_key(&regime.primary)
             };
             let reads = link.receiver != Receiver::Off;
             if let Some(regime) = revoked.filter(|regime| reads && !helps(regime)) {

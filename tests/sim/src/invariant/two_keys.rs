@@ -126,7 +126,11 @@ impl TwoKeys {
 fn is_of_death(cause: &Cause) -> bool {
     match cause {
         Cause::PrimaryDown | Cause::CandidateLost { .. } | Cause::Manual => true,
-        Cause::PrimaryRestarted | Cause::AckersLost | Cause::Switchover { .. } => false,
+        Cause::PrimaryRestarted
+        | Cause::PrimaryStalled
+        | Cause::CandidateReplaced { .. }
+        | Cause::AckersLost
+        | Cause::Switchover { .. } => false,
     }
 }
 

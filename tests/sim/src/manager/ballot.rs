@@ -60,6 +60,7 @@ impl World {
                 .map(|seen| seen.vouched.clone())
                 .unwrap_or_default(),
             is_restarted: manager.is_restarted(now, cluster),
+            cannot_commit: false,
             is_unarmed: manager
                 .view
                 .clusters

@@ -2,7 +2,7 @@
 
 use conclave_core::{
     decide::suspect::Ping,
-    model::{Mono, Observation, Route},
+    model::{Mono, Observation},
     ports::Trouble,
 };
 
@@ -160,9 +160,8 @@ impl super::Manager {
             self.attendance.record(&regime, (&host, port), &look);
         }
         let seen = self.view.clusters.entry(name.clone()).or_default();
-        seen.tried(Route::Server(look.server.clone()), look.seen.is_ok(), ended);
         self.looks.insert(look.server.clone(), look.clone());
-        seen.observations.insert(look.server.clone(), look);
+        seen.observe(look, ended);
         seen.vouched = self.vouches.standing(seen.observations.values());
         seen.unarmed = self.vouches.unarmed();
         (seen.absent, seen.stuck) = (self.attendance.absent(), self.attendance.stuck());

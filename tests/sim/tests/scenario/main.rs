@@ -9,6 +9,7 @@ mod guard;
 mod handover;
 mod hook;
 mod leader;
+mod liveness;
 mod operator;
 mod random;
 mod rescue;

@@ -4,8 +4,8 @@ use std::{collections::BTreeSet, fs};
 
 use conclave_core::{
     model::{
-        Actor, DeadAckerPolicy, Discard, Epoch, GtidSet, MhaHook, MhaScript, Millis, Mode, Rejoin,
-        ServerName, Setting, StepKind, Switchover,
+        Actor, DeadAckerPolicy, Discard, Duties, Epoch, Event, GtidSet, MhaHook, MhaScript, Millis,
+        Mode, Rejoin, ServerName, Setting, StepKind, Switchover,
     },
     state::{Command, Planned, Reply, Standing},
 };
@@ -65,6 +65,7 @@ fn stories() -> Vec<Story> {
         story("hook", HOST, failover_with_scripts, 1),
         story("make_ready", SERVER, failover_with_a_script_that_opens, 1),
         story("mail", HOST, failover_that_is_mailed, 1),
+        story("take_duties", SERVER, failover_with_an_event, 1),
         story("read_log", HOST, failover_with_a_tail, 1),
         story("rescue", SERVER, failover_with_a_tail, 1),
         story("level", LOOK, switchover, 1),
@@ -169,6 +170,18 @@ fn failover_with_a_script_that_opens(ambush: Ambush) -> Run {
 fn failover_that_is_mailed(ambush: Ambush) -> Run {
     let mut run = Run::new(&Setup::quorum().mailed().traced());
     run.pass(3_000);
+    lay(&run, ambush);
+    run.world(|world| world.kill_server(0));
+    run
+}
+
+fn failover_with_an_event(ambush: Ambush) -> Run {
+    let mut run = Run::new(&Setup::quorum().traced());
+    run.pass(3_000);
+    let events = [Event { schema: "app".into(), name: "ticker".into() }].into();
+    let duties = Duties { events, runs_scheduler: true, ..Duties::default() };
+    let learn = Command::LearnDuties { cluster: "app1".into(), epoch: Epoch(0), duties };
+    assert_eq!(run.operate(learn), Ok(Reply::Ok));
     lay(&run, ambush);
     run.world(|world| world.kill_server(0));
     run

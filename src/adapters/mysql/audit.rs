@@ -1,0 +1,271 @@
+//! Audits a server: asks what would be in the way of a failover's steps. It changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use conclave_core::{
+    model::{Account, Blockage, Duties, Files, Lock, LockKind, Mono, Password, Setup},
+    ports::{Place, PortError},
+};
+use mysql_async::Row;
+use secrecy::ExposeSecret;
+
+use super::{
+    MysqlPort, Shared,
+    dialect::audit,
+    fault::Fault,
+    password,
+    privilege::{self, Release},
+    read::{self, Named, Odd},
+    wire::Wire,
+};
+
+/// The server has no free connection.
+const TOO_MANY_CONNECTIONS: u16 = 1040;
+
+/// A server's word on where it runs. It holds a connection open, by which its host can be recognised.
+pub struct Whereabouts {
+    /// Its files, as the server names them.
+    pub files: Files,
+    /// `@@server_uuid`; empty if the release has none.
+    pub uuid: String,
+    /// The server's port.
+    pub port: u16,
+    /// The other port of the open connection, as the server sees it.
+    pub peer_port: u16,
+    _wire: Wire,
+}
+
+impl MysqlPort {
+    /// What keeps a server from committing or applying at this moment.
+    ///
+    /// # Errors
+    /// The server did not answer.
+    pub async fn blockages(
+        &self,
+        place: &Place,
+        deadline: Mono,
+    ) -> Result<Vec<Blockage>, PortError> {
+        let asked =
+            self.shared.borrow(place, deadline, async |wire| blockages(wire, deadline).await);
+        match asked.await? {
+            Err(fault) if fault.code() == Some(TOO_MANY_CONNECTIONS) => {
+                Ok(vec![Blockage::Connections])
+            }
+            other => other.map_err(|fault| fault.not_done(&format!("audit {}", place.server.name))),
+        }
+    }
+
+    /// The managers' privileges on a server, its entries of these replication accounts, and its events.
+    ///
+    /// # Errors
+    /// The server did not answer.
+    pub async fn setup(
+        &self,
+        place: &Place,
+        accounts: &BTreeSet<&str>,
+        deadline: Mono,
+    ) -> Result<Setup, PortError> {
+        let asked = self.shared.borrow(place, deadline, async |wire| {
+            let grants = wire.run("SHOW GRANTS", deadline).await?;
+            let lines = grants.iter().flatten().map(|row| Named(row).first());
+            let lines: Vec<String> = lines.collect::<Result<_, _>>().map_err(odd)?;
+            let lacking = privilege::lacking(Release::of(wire.version()), &lines);
+            let users =
+                optional(wire, &audit::ask_accounts(accounts.iter().copied()), deadline).await?;
+            let events = optional(wire, audit::ASK_EVENTS, deadline).await?;
+            // Without that privilege the list is empty, and no error says so.
+            let duties = events.filter(|_| !lacking.contains("EVENT")).map(|sets| duties(&sets));
+            Ok((lacking, users, duties.transpose().map_err(odd)?))
+        });
+        let failed = |fault: Fault| fault.not_done(&format!("audit {}", place.server.name));
+        let (lacking, users, duties) = asked.await?.map_err(failed)?;
+        let accounts = match users {
+            Some(sets) => {
+                Some(self.shared.accounts(place, &sets).await.map_err(odd).map_err(failed)?)
+            }
+            None => None,
+        };
+        Ok(Setup { lacking, accounts, duties })
+    }
+
+    /// Asks a server where it runs.
+    ///
+    /// # Errors
+    /// The server did not answer.
+    pub async fn whereabouts(
+        &self,
+        place: &Place,
+        deadline: Mono,
+    ) -> Result<Whereabouts, PortError> {
+        let target = self.shared.target(place)?;
+        let failed = |fault: Fault| fault.not_done(&format!("ask {} for its files", target.label));
+        let mut wire = Wire::open(&target, deadline).await.map_err(failed)?;
+        let sets = wire.run(audit::ASK_FILES, deadline).await.map_err(failed)?;
+        let pairs = set(&sets, 0)
+            .iter()
+            .map(Named)
+            .map(|row| Ok((row.text("Variable_name")?, row.text("Value")?)));
+        let mut variables: BTreeMap<String, String> =
+            pairs.collect::<Result<_, _>>().map_err(odd).map_err(failed)?;
+        let mut take = |name: &str| variables.remove(name).filter(|value| !value.is_empty());
+        let peer =
+            set(&sets, 1).first().and_then(|row| Named(row).text("peer").ok()).unwrap_or_default();
+        let data_dir = take("datadir").unwrap_or_default().trim_end_matches('/').to_owned();
+        Ok(Whereabouts {
+            files: Files {
+                data_dir,
+                log_bin: take("log_bin_basename"),
+                pid_file: take("pid_file"),
+            },
+            uuid: take("server_uuid").unwrap_or_default(),
+            port: take("port").and_then(|port| port.parse().ok()).unwrap_or_default(),
+            peer_port: peer
+                .rsplit(':')
+                .next()
+                .and_then(|port| port.parse().ok())
+                .unwrap_or_default(),
+            _wire: wire,
+        })
+    }
+}
+
+impl Shared {
+    /// Lends an idle connection, or else a new one.
+    async fn borrow<T>(
+        &self,
+        place: &Place,
+        deadline: Mono,
+        ask: impl AsyncFnOnce(&mut Wire) -> Result<T, Fault>,
+    ) -> Result<Result<T, Fault>, PortError> {
+        let (mut wire, eye) = match self.take_idle(place) {
+            Some(idle) => (idle.wire, idle.eye),
+            None => match Wire::open(&self.target(place)?, deadline).await {
+                Ok(wire) => (wire, Default::default()),
+                Err(fault) => return Ok(Err(fault)),
+            },
+        };
+        let answer = ask(&mut wire).await;
+        self.put_idle(place, wire, eye);
+        Ok(answer)
+    }
+
+    /// Reads rows of `mysql.user`, and notes the accounts for which this manager's password is wrong.
+    pub(super) async fn accounts(
+        &self,
+        place: &Place,
+        sets: &[Vec<Row>],
+    ) -> Result<Vec<Account>, Odd> {
+        let mut out = Vec::new();
+        for row in set(sets, 0).iter().map(Named) {
+            let is = |column: &str| row.text(column).is_ok_and(|value| value == "Y");
+            let user = row.text("User")?;
+            let hash =
+                ["authentication_string", "Password"].into_iter().map(|column| row.bytes(column));
+            let hash = hash.into_iter().find(|hash| !hash.is_empty()).unwrap_or_default();
+            // While a password is rotated, the account has a second one.
+            let has_two =
+                row.text("User_attributes").is_ok_and(|it| it.contains("additional_password"));
+            out.push(Account {
+                host: row.text("Host")?,
+                may_replicate: is("Repl_slave_priv"),
+                is_locked: is("account_locked"),
+                is_expired: is("password_expired"),
+                needs_tls: !row.text("ssl_type")?.is_empty(),
+                password: match self.compare(place, &user, hash).await {
+                    Password::Wrong if has_two => Password::Unknown,
+                    other => other,
+                },
+                user,
+            });
+        }
+        let server = &place.server;
+        let mut wrong = self.wrong_passwords.lock().expect("no panic under this lock");
+        for user in out.iter().map(|account| &account.user) {
+            let key = (place.cluster.clone(), user.clone(), server.host.clone(), server.port);
+            match out.iter().filter(|it| it.user == *user).all(|it| it.password == Password::Wrong)
+            {
+                true => wrong.insert(key),
+                false => wrong.remove(&key),
+            };
+        }
+        Ok(out)
+    }
+
+    /// A hash takes milliseconds by design, so each is computed once, and beside the runtime's threads.
+    async fn compare(&self, place: &Place, user: &str, hash: Vec<u8>) -> Password {
+        let Some(secret) = self.secrets.mysql_password(&place.cluster, user) else {
+            return Password::Unknown;
+        };
+        let key = (place.cluster.clone(), user.to_owned(), hash.clone());
+        let mut known = self.hashes.lock().await;
+        if let Some(found) = known.get(&key) {
+            return *found;
+        }
+        let compare = move || password::compare(secret.expose_secret().as_bytes(), &hash);
+        *known
+            .entry(key)
+            .or_insert(tokio::task::spawn_blocking(compare).await.unwrap_or(Password::Unknown))
+    }
+}
+
+async fn blockages(wire: &mut Wire, deadline: Mono) -> Result<Vec<Blockage>, Fault> {
+    let sets = wire.run(audit::ASK_ACTIVITY, deadline).await?;
+    let state = set(&sets, 0)
+        .first()
+        .map(Named)
+        .ok_or_else(|| Fault::Odd("no reply about its connections".into()))?;
+    let mut out = audit::waits(set(&sets, 1)).map_err(odd)?;
+    if state.value::<u64>("used").map_err(odd)? >= state.value("most").map_err(odd)? {
+        out.push(Blockage::Connections);
+    }
+    let lists_locks = matches!(Release::of(wire.version()), Release::Mysql84 | Release::Mysql80);
+    let listed = match lists_locks && state.flag("is_instrumented").map_err(odd)? {
+        true => optional(wire, audit::ASK_LOCKS, deadline).await?,
+        false => None,
+    };
+    match listed {
+        Some(sets) => out.extend(audit::locks(set(&sets, 0)).map_err(odd)?),
+        None if read::is_read_locked(wire, deadline).await? => {
+            out.push(Blockage::Locked { lock: Lock { kind: LockKind::GlobalRead, holder: None } });
+        }
+        None => {}
+    }
+    if state.flag("read_only").map_err(odd)? {
+        let waiting = optional(wire, audit::ASK_ROW_LOCKS, deadline).await?.unwrap_or_default();
+        out.extend(
+            set(&waiting, 0).first().map(|_| Blockage::Applier { state: "LOCK WAIT".into() }),
+        );
+    }
+    Ok(out)
+}
+
+fn duties(sets: &[Vec<Row>]) -> Result<Duties, Odd> {
+    let enabled = audit::events(set(sets, 0))?.into_iter().filter(|listed| listed.is_enabled);
+    let events: BTreeSet<_> = enabled.map(|listed| listed.event).collect();
+    let is_on = set(sets, 1).first().map(|row| Named(row).flag("scheduler")).transpose()?;
+    Ok(Duties {
+        runs_scheduler: is_on == Some(true) && !events.is_empty(),
+        events,
+        channels: BTreeSet::new(),
+    })
+}
+
+/// The replies, or `None` if the server refuses the statement.
+async fn optional(
+    wire: &mut Wire,
+    sql: &str,
+    deadline: Mono,
+) -> Result<Option<Vec<Vec<Row>>>, Fault> {
+    match wire.run(sql, deadline).await {
+        Err(fault) if fault.code().is_some() => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+fn set(sets: &[Vec<Row>], at: usize) -> &[Row] {
+    sets.get(at).map_or(&[], Vec::as_slice)
+}
+
+fn odd(odd: Odd) -> Fault {
+    Fault::Odd(odd.0)
+}

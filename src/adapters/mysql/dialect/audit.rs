@@ -1,0 +1,103 @@
+//! The statements of an audit, and the statements that enable events. All releases understand them.
+
+use conclave_core::model::{Blockage, Event, Lock, LockKind};
+use mysql_async::Row;
+
+use super::quote;
+use crate::adapters::mysql::read::{Named, Odd};
+
+/// The settings and counters that say which further questions to ask, then the sessions that have been waiting
+/// for a second: replication threads behind a lock or a full disk, and commits.
+pub(in crate::adapters::mysql) const ASK_ACTIVITY: &str = "SELECT @@performance_schema AS is_instrumented, @@GLOBAL.read_only AS read_only, \
+     @@GLOBAL.max_connections AS most, (SELECT COUNT(*) FROM information_schema.processlist \
+     WHERE USER NOT IN ('system user', 'event_scheduler')) AS used; \
+     SELECT ID AS id, USER = 'system user' AS is_replication, STATE AS state, TIME AS seconds \
+     FROM information_schema.processlist WHERE STATE LIKE 'Waiting for%lock' OR STATE LIKE 'Waiting for disk space%' \
+     OR STATE IN ('waiting for handler commit', 'query end', 'Commit') ORDER BY TIME DESC, ID LIMIT 100";
+
+/// The holders of locks on the whole server. Before MySQL 8.0 the table is empty or missing.
+pub(in crate::adapters::mysql) const ASK_LOCKS: &str = "SELECT m.OBJECT_TYPE AS kind, t.PROCESSLIST_ID AS id, t.PROCESSLIST_USER AS account \
+     FROM performance_schema.metadata_locks m JOIN performance_schema.threads t ON t.THREAD_ID = m.OWNER_THREAD_ID \
+     WHERE m.OBJECT_TYPE IN ('GLOBAL', 'BACKUP LOCK') AND m.LOCK_TYPE = 'SHARED' AND m.LOCK_STATUS = 'GRANTED'";
+
+/// An applier that waits for a row lock. The process list does not show that.
+pub(in crate::adapters::mysql) const ASK_ROW_LOCKS: &str = "SELECT t.trx_id FROM information_schema.innodb_trx t JOIN information_schema.processlist p \
+     ON p.ID = t.trx_mysql_thread_id WHERE t.trx_state = 'LOCK WAIT' AND p.USER = 'system user' \
+     AND t.trx_wait_started < NOW() - INTERVAL 1 SECOND";
+
+/// The events, and the scheduler.
+pub(in crate::adapters::mysql) const ASK_EVENTS: &str = "SELECT EVENT_SCHEMA AS db, EVENT_NAME AS name, DEFINER AS definer, STATUS AS status \
+     FROM information_schema.events WHERE STATUS <> 'DISABLED'; SELECT @@GLOBAL.event_scheduler AS scheduler";
+
+pub(in crate::adapters::mysql) const START_SCHEDULER: &str = "SET GLOBAL event_scheduler = ON";
+
+/// The server's files, its port, and this connection's address as the server sees it. `SHOW VARIABLES` leaves
+/// out a name that a release lacks.
+pub(in crate::adapters::mysql) const ASK_FILES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('datadir', 'log_bin_basename', 'pid_file', 'port', 'server_uuid'); \
+     SELECT HOST AS peer FROM information_schema.processlist WHERE ID = CONNECTION_ID()";
+
+/// The rows of these accounts. Each release has other columns.
+pub(in crate::adapters::mysql) fn ask_accounts<'a>(
+    accounts: impl Iterator<Item = &'a str>,
+) -> String {
+    let names: Vec<String> = accounts.map(quote).collect();
+    format!("SELECT * FROM mysql.user WHERE User IN ({})", names.join(", "))
+}
+
+/// What the second reply to [`ASK_ACTIVITY`] shows.
+pub(in crate::adapters::mysql) fn waits(rows: &[Row]) -> Result<Vec<Blockage>, Odd> {
+    let (mut applier, mut commit) = (None, None);
+    for row in rows.iter().map(Named) {
+        let state = row.text("state")?;
+        let is_for_lock = state.ends_with("lock");
+        // The time of a replication thread is its lag, so it does not tell how long the thread has waited.
+        if row.flag("is_replication")? {
+            let is_blocked = is_for_lock || state.starts_with("Waiting for disk");
+            applier = applier.or(is_blocked.then_some(Blockage::Applier { state }));
+        } else if !is_for_lock && row.value::<i64>("seconds")? >= 1 {
+            commit = commit.or(Some(Blockage::Commit { connection: row.value("id")?, state }));
+        }
+    }
+    Ok(applier.into_iter().chain(commit).collect())
+}
+
+/// What the reply to [`ASK_LOCKS`] shows.
+pub(in crate::adapters::mysql) fn locks(rows: &[Row]) -> Result<Vec<Blockage>, Odd> {
+    let lock = |row: Named<'_>| {
+        let kind =
+            if row.text("kind")? == "GLOBAL" { LockKind::GlobalRead } else { LockKind::Backup };
+        let holder = row.value("id").ok().zip(row.maybe("account")?);
+        Ok(Blockage::Locked { lock: Lock { kind, holder } })
+    };
+    rows.iter().map(Named).map(lock).collect()
+}
+
+/// An event of the first reply to [`ASK_EVENTS`].
+pub(in crate::adapters::mysql) struct Listed {
+    pub(in crate::adapters::mysql) event: Event,
+    /// Otherwise replication has disabled it.
+    pub(in crate::adapters::mysql) is_enabled: bool,
+    definer: String,
+}
+
+pub(in crate::adapters::mysql) fn events(rows: &[Row]) -> Result<Vec<Listed>, Odd> {
+    let listed = |row: Named<'_>| {
+        let event = Event { schema: row.text("db")?, name: row.text("name")? };
+        Ok(Listed {
+            event,
+            is_enabled: row.text("status")? == "ENABLED",
+            definer: row.text("definer")?,
+        })
+    };
+    rows.iter().map(Named).map(listed).collect()
+}
+
+impl Listed {
+    /// Without `DEFINER` the event would run with the privileges of the managers' account.
+    pub(in crate::adapters::mysql) fn enable(&self) -> String {
+        let (user, host) = self.definer.rsplit_once('@').unwrap_or((&self.definer, ""));
+        let name = |name: &str| format!("`{}`", name.replace('`', "``"));
+        let (schema, event) = (name(&self.event.schema), name(&self.event.name));
+        format!("ALTER DEFINER = {}@{} EVENT {schema}.{event} ENABLE", quote(user), quote(host))
+    }
+}

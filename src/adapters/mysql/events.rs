@@ -1,0 +1,32 @@
+//! Enables the former primary's scheduled events on the new one.
+//! **Source:** MySQL manual, "Replication of Invoked Features".
+
+use conclave_core::model::{Duties, Mono};
+
+use super::{MysqlSession, dialect::audit, fault::Fault, wire::Wire};
+
+impl MysqlSession {
+    /// It uses a connection of its own: each statement waits for acknowledgements, and a session that waits for
+    /// them cannot be ended, so it must not hold the cluster's lock.
+    pub(super) async fn enable_events(
+        &mut self,
+        duties: &Duties,
+        deadline: Mono,
+    ) -> Result<(), Fault> {
+        let mut wire = Wire::open(self.wire.target(), deadline).await?;
+        let sets = wire.run(audit::ASK_EVENTS, deadline).await?;
+        let listed = audit::events(sets.first().map_or(&[], Vec::as_slice))
+            .map_err(|odd| Fault::Odd(odd.0))?;
+        // One event that cannot be enabled does not keep the others from running.
+        let mut outcome = Ok(());
+        for event in listed.iter().filter(|it| !it.is_enabled && duties.events.contains(&it.event))
+        {
+            outcome = outcome.and(wire.run(&event.enable(), deadline).await.map(drop));
+        }
+        if duties.runs_scheduler {
+            outcome = outcome.and(wire.run(audit::START_SCHEDULER, deadline).await.map(drop));
+        }
+        wire.close(deadline).await;
+        outcome
+    }
+}

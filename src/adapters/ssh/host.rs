@@ -1,0 +1,133 @@
+//! Checks a server's host while the server runs: is this the right host, and would a fence and a VIP move work?
+//!
+//! The manager holds a connection to the server open meanwhile. The right mysqld is the one whose network has
+//! that connection, or whose `auto.cnf` has the server's identity.
+
+use conclave_core::{
+    model::{Files, HostFault, HostReport, Micros, Vip},
+    ports::{Place, PortError, Trouble},
+};
+use tokio::time::timeout;
+
+use super::{SshPort, command::quote, session};
+use crate::adapters::mysql::Whereabouts;
+
+/// Prints one finding per line, and `end` last.
+const CHECK: &str = r#"
+PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
+found=
+for path in /proc/[0-9]*; do
+  read -r name 2>/dev/null <"$path/comm" || continue
+  case $name in mysqld|mariadbd) ;; *) continue ;; esac
+  if [ -n "$uuid" ] && grep -qsx "server-uuid=$uuid" "$path/cwd/auto.cnf"; then found=$path; break; fi
+  [ "$path/cwd" -ef "$path/root$own_dir" ] || [ "$path/cwd" -ef "$own_dir" ] || continue
+  if grep -qs "$connection" "$path/net/tcp" "$path/net/tcp6"; then found=$path; break; fi
+done
+if [ -z "$found" ]; then
+  echo other_host
+elif [ "$found/cwd" -ef "$own_dir" ]; then
+  echo "data_dir $own_dir"
+  set -- "$log_bin".[0-9]*
+  [ -z "$log_bin" ] || [ ! -e "$1" ] || echo "log_bin $log_bin"
+  [ ! -e "$pid_file" ] || echo "pid_file $pid_file"
+elif [ "$found/cwd" -ef "$defined_dir" ]; then
+  echo "data_dir $defined_dir"
+else
+  echo no_data_dir
+fi
+if [ -n "$found" ] && [ -n "$unit" ] && [ "$found/root" -ef / ]; then
+  group=$(timeout 5 systemctl show -p ControlGroup -- "$unit" 2>/dev/null)
+  case $group in
+    ControlGroup=) echo "other_unit $unit" ;;
+    ControlGroup=*) grep -qsF "/${group##*/}" "$found/cgroup" || echo "other_unit $unit" ;;
+  esac
+fi
+for program in flock timeout ${interfaces:+ip arping}; do
+  command -v "$program" >/dev/null 2>&1 || echo "no_program $program"
+done
+if [ -n "$interfaces" ] && command -v arping >/dev/null 2>&1; then
+  case $(arping -V 2>&1) in *iputils*) ;; *) echo "no_program arping of iputils" ;; esac
+fi
+for interface in $interfaces; do
+  [ -n "$(ip -o link show dev "$interface" up 2>/dev/null)" ] || echo "no_interface $interface"
+done
+while read -r key mask; do
+  [ "$key" = CapEff: ] || continue
+  [ $((0x$mask >> 5 & 1)) = 1 ] || echo "no_capability CAP_KILL"
+  [ -z "$interfaces" ] || [ $((0x$mask >> 12 & 1)) = 1 ] || echo "no_capability CAP_NET_ADMIN"
+done </proc/self/status
+echo end
+"#;
+
+/// The most output that is read.
+const OUTPUT_BYTES: usize = 16 << 10;
+
+impl SshPort {
+    /// Checks the host of a running server. `place` has the definition's own `data_dir`.
+    ///
+    /// # Errors
+    /// The check did not run to its end. It changes nothing in any case.
+    pub async fn check_host(
+        &self,
+        place: &Place,
+        server: &Whereabouts,
+        vips: &[Vip],
+        patience: Micros,
+    ) -> Result<HostReport, PortError> {
+        let failed = |trouble, why: &str| {
+            PortError::not_done(trouble, format!("check the host of {}: {why}", place.server.name))
+        };
+        let target = place
+            .server
+            .ssh
+            .as_ref()
+            .ok_or_else(|| failed(Trouble::Local, "it has no ssh entry"))?;
+        let mut channel = self.shared.start(target, &script(place, server, vips), patience).await?;
+        let ended =
+            timeout(patience.into(), session::read_to_end(&mut channel, OUTPUT_BYTES)).await;
+        let printed = ended.map_err(|_| failed(Trouble::Silent, "no answer"))?.text;
+        read(&printed).ok_or_else(|| failed(Trouble::Answered, printed.trim()))
+    }
+}
+
+fn script(place: &Place, server: &Whereabouts, vips: &[Vip]) -> String {
+    let mut interfaces: Vec<&str> = vips.iter().map(|vip| vip.interface.as_str()).collect();
+    interfaces.sort_unstable();
+    interfaces.dedup();
+    // As /proc/net/tcp shows an established connection.
+    let connection = format!(":{:04X} [0-9A-F]*:{:04X} 01 ", server.port, server.peer_port);
+    let values = [
+        ("uuid", server.uuid.as_str()),
+        ("connection", &connection),
+        ("own_dir", &server.files.data_dir),
+        ("defined_dir", &place.server.data_dir),
+        ("log_bin", server.files.log_bin.as_deref().unwrap_or_default()),
+        ("pid_file", server.files.pid_file.as_deref().unwrap_or_default()),
+        ("unit", place.server.service.as_deref().unwrap_or_default()),
+        ("interfaces", &interfaces.join(" ")),
+    ];
+    values.map(|(name, value)| format!("{name}={}\n", quote(value))).concat() + CHECK
+}
+
+/// `None` if the output does not end as [`CHECK`] ends it.
+fn read(printed: &str) -> Option<HostReport> {
+    let (mut files, mut faults) = (Files::default(), Vec::new());
+    for line in printed.trim_end().strip_suffix("end")?.lines() {
+        let (word, value) = line.split_once(' ').unwrap_or((line, ""));
+        let value = value.to_owned();
+        match word {
+            "data_dir" => files.data_dir = value,
+            "log_bin" => files.log_bin = Some(value),
+            "pid_file" => files.pid_file = Some(value),
+            "other_host" => faults.push(HostFault::OtherHost),
+            "no_data_dir" => faults.push(HostFault::DataDirUnknown),
+            "other_unit" => faults.push(HostFault::OtherUnit { unit: value }),
+            "no_program" => faults.push(HostFault::NoProgram { program: value }),
+            "no_interface" => faults.push(HostFault::NoInterface { interface: value }),
+            "no_capability" => faults.push(HostFault::NoCapability { capability: value }),
+            // A login script may print anything.
+            _ => {}
+        }
+    }
+    Some(HostReport { files: Some(files).filter(|files| !files.data_dir.is_empty()), faults })
+}

@@ -1,0 +1,94 @@
+//! Hindrances from audits, and their effect on the ranking, the forecast and the ballot.
+
+use super::{parts, seen};
+use crate::{
+    decide::{View, forecast, problem, readiness},
+    fixture::*,
+    model::{
+        Account, Blockage, Hindrance, Lock, LockKind, LoginFault, Mono, Password, Setup,
+        StallPolicy,
+    },
+};
+
+fn lock(kind: LockKind) -> Blockage {
+    Blockage::Locked { lock: Lock { kind, holder: None } }
+}
+
+/// One audit a second has found the blockage on that server for so many seconds.
+fn block(view: &mut View, server: u64, seconds: u64, blockage: &Blockage) {
+    let audit = seen(view).audits.entry(name(server)).or_default();
+    for ago in (0..=seconds).rev() {
+        audit.record(Mono(NOW.0 - ago * 1_000_000), [blockage.clone()]);
+    }
+}
+
+fn outlook(view: &View) -> forecast::Forecast {
+    forecast::list(view, &"app1".into()).remove(0)
+}
+
+fn codes(view: &View) -> Vec<&'static str> {
+    problem::list(view, &"app1".into()).iter().map(|problem| problem.code()).collect()
+}
+
+#[test]
+fn replica_with_a_backup_ranks_after_a_free_one_and_before_one_that_cannot_commit() {
+    let mut view = view(&Group::adopted(), healthy());
+    assert_eq!(outlook(&view).to, Some(name(2)));
+    block(&mut view, 2, 0, &lock(LockKind::Backup));
+    assert_eq!((outlook(&view).to, codes(&view)), (Some(name(3)), vec!["problem.not_ready"]));
+    block(&mut view, 3, 0, &lock(LockKind::GlobalRead));
+    assert_eq!(outlook(&view).to, Some(name(2)));
+    block(&mut view, 2, 0, &lock(LockKind::GlobalRead));
+    let refusals: Vec<_> = outlook(&view).refusals.iter().map(|it| it.code()).collect();
+    assert_eq!(refusals, ["gate.not_ready"]);
+}
+
+#[test]
+fn password_differs_only_if_the_managers_password_is_right_on_the_primary() {
+    let fault = |on_primary, on_candidate| {
+        let mut view = view(&Group::adopted(), healthy());
+        let user = definition(3).servers[2].replication_account.clone();
+        for (server, password) in [(1, on_primary), (2, on_candidate)] {
+            let account = Account {
+                user: user.clone(),
+                host: "10.0.%".into(),
+                may_replicate: true,
+                is_locked: false,
+                is_expired: false,
+                needs_tls: false,
+                password,
+            };
+            let setup = Setup { accounts: Some(vec![account]), ..Setup::default() };
+            seen(&mut view).audits.entry(name(server)).or_default().setup = Some((NOW, setup));
+        }
+        let (cluster, seen) = parts(&view);
+        let hindrances = readiness::of_candidate(&view, cluster, seen, &name(2));
+        hindrances.into_iter().find_map(|it| match it {
+            Hindrance::Login { replica, fault, .. } if replica == name(3) => Some(fault),
+            _ => None,
+        })
+    };
+    assert_eq!(fault(Password::Right, Password::Right), None);
+    assert_eq!(fault(Password::Right, Password::Wrong), Some(LoginFault::OtherPassword));
+    assert_eq!(fault(Password::Wrong, Password::Wrong), None);
+}
+
+#[test]
+fn ballot_asks_to_replace_a_stalled_primary_only_by_policy_and_never_for_a_lock() {
+    let hung = Blockage::Commit { connection: 7, state: "waiting for handler commit".into() };
+    let votes = |policy, seconds, blockage: &Blockage| {
+        let mut definition = definition(3);
+        definition.policy.stalled_primary = policy;
+        let mut group = Group::adopted();
+        group.cluster_mut().definition = definition;
+        let mut view = view(&group, healthy());
+        block(&mut view, 1, seconds, blockage);
+        assert!(codes(&view).contains(&"problem.cannot_commit"));
+        let (cluster, seen) = parts(&view);
+        readiness::votes_to_replace(cluster, seen, &name(1), NOW)
+    };
+    assert!(votes(StallPolicy::Failover, 90, &hung));
+    assert!(!votes(StallPolicy::Failover, 2, &hung));
+    assert!(!votes(StallPolicy::default(), 90, &hung));
+    assert!(!votes(StallPolicy::Failover, 90, &lock(LockKind::GlobalRead)));
+}

@@ -1,0 +1,257 @@
+//! What a manager finds out about a server beside its replication: locks, accounts, privileges and files.
+//!
+//! A look tells how replication stands. An audit tells whether the steps of a failover would work.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Micros, Mono};
+
+/// A lock on a whole server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LockKind {
+    /// `FLUSH TABLES WITH READ LOCK`: nothing commits.
+    GlobalRead,
+    /// `LOCK INSTANCE FOR BACKUP`: no DDL runs.
+    Backup,
+}
+
+/// A lock on a whole server that a session holds.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Lock {
+    /// Which lock.
+    pub kind: LockKind,
+    /// The connection's id and account; `None` without the performance schema.
+    pub holder: Option<(u64, String)>,
+}
+
+impl Lock {
+    /// `connection 7 of backup holds ...`.
+    pub fn sentence(&self) -> String {
+        let holder =
+            self.holder.as_ref().map(|(id, account)| format!("connection {id} of {account}"));
+        let lock = match self.kind {
+            LockKind::GlobalRead => "the global read lock (FLUSH TABLES WITH READ LOCK)",
+            LockKind::Backup => "the backup lock (LOCK INSTANCE FOR BACKUP)",
+        };
+        format!("{} holds {lock}", holder.as_deref().unwrap_or("a session"))
+    }
+}
+
+/// Something that keeps a server from committing or applying transactions at this moment.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Blockage {
+    /// A session holds a lock on the whole server.
+    Locked { lock: Lock },
+    /// A replication thread waits for a lock or for disk space, in this state.
+    Applier { state: String },
+    /// The oldest commit under way: its connection, and its state in the process list.
+    Commit { connection: u64, state: String },
+    /// All of `max_connections` are in use.
+    Connections,
+}
+
+impl Blockage {
+    /// One clause.
+    pub fn sentence(&self) -> String {
+        match self {
+            Blockage::Locked { lock } => lock.sentence(),
+            Blockage::Applier { state } => {
+                format!("a replication thread is blocked in state \"{state}\"")
+            }
+            Blockage::Commit { connection, state } => format!(
+                "the commit of connection {connection} hangs in state \"{state}\", as on a full or stalled disk"
+            ),
+            Blockage::Connections => {
+                "all of max_connections are in use (Too many connections)".into()
+            }
+        }
+    }
+}
+
+/// Whether a manager's password for an account fits the hash in `mysql.user`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Password {
+    /// It fits.
+    Right,
+    /// It does not fit.
+    Wrong,
+    /// The manager has no password, or cannot compute the plugin's hash.
+    Unknown,
+}
+
+/// One row of `mysql.user`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Account {
+    /// `User`.
+    pub user: String,
+    /// `Host`, a pattern.
+    pub host: String,
+    /// It has `REPLICATION SLAVE`.
+    pub may_replicate: bool,
+    /// `ACCOUNT LOCK`.
+    pub is_locked: bool,
+    /// `PASSWORD EXPIRE`.
+    pub is_expired: bool,
+    /// `REQUIRE SSL` or more.
+    pub needs_tls: bool,
+    /// How this manager's password compares.
+    pub password: Password,
+}
+
+/// A scheduled event.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Event {
+    /// Its database.
+    pub schema: String,
+    /// Its name.
+    pub name: String,
+}
+
+/// What a primary does that its replicas do not.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Duties {
+    /// The enabled events. A replica disables every event, and does not know which ones were enabled.
+    pub events: BTreeSet<Event>,
+    /// There are such events, and `event_scheduler` is not OFF.
+    pub runs_scheduler: bool,
+    /// Its channels from outside the cluster, by [`super::Channel::label`]. They are not moved.
+    pub channels: BTreeSet<String>,
+}
+
+impl Duties {
+    /// Whether there is nothing to move or to report.
+    pub fn is_empty(&self) -> bool {
+        self.events.is_empty() && self.channels.is_empty()
+    }
+}
+
+/// Where a server's files are on its host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Files {
+    /// The data directory, without a slash at its end.
+    pub data_dir: String,
+    /// How the names of its binary logs begin; `None` if the host does not have them under that name.
+    pub log_bin: Option<String>,
+    /// Its process id file; `None` if the host does not have it under that name.
+    pub pid_file: Option<String>,
+}
+
+/// The part of an audit that changes seldom.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Setup {
+    /// Privileges that the managers' account needs and lacks, as `GRANT` names them.
+    pub lacking: BTreeSet<String>,
+    /// The cluster's replication accounts; `None` if the managers may not read them.
+    pub accounts: Option<Vec<Account>>,
+    /// The enabled events and the scheduler, without channels; `None` if the managers may not list events.
+    pub duties: Option<Duties>,
+}
+
+/// Why a fence or a VIP move would not work on a server's host.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum HostFault {
+    /// No mysqld on the host that SSH leads to is this server.
+    OtherHost,
+    /// mysqld runs in a container, and the definition does not name its data directory on the host.
+    DataDirUnknown,
+    /// `service` is not the unit that runs this mysqld.
+    OtherUnit { unit: String },
+    /// The host lacks a program.
+    NoProgram { program: String },
+    /// The SSH user lacks a capability.
+    NoCapability { capability: String },
+    /// The VIP's interface is missing or down.
+    NoInterface { interface: String },
+}
+
+impl HostFault {
+    /// One clause.
+    pub fn sentence(&self) -> String {
+        match self {
+            HostFault::OtherHost => "its ssh entry leads to a host that does not run this mysqld".into(),
+            HostFault::DataDirUnknown => {
+                "its mysqld runs in a container, and data_dir does not name its data directory on the host".into()
+            }
+            HostFault::OtherUnit { unit } => format!("service {unit} is not the unit that runs its mysqld"),
+            HostFault::NoProgram { program } => format!("its host lacks the program {program}"),
+            HostFault::NoCapability { capability } => format!("its SSH user lacks {capability}"),
+            HostFault::NoInterface { interface } => format!("its host has no interface {interface} that is up"),
+        }
+    }
+}
+
+/// What a manager has found on a server's host while the server ran.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostReport {
+    /// The server's files; `None` if they were not found.
+    pub files: Option<Files>,
+    /// Empty if a fence and a VIP move would work.
+    pub faults: Vec<HostFault>,
+}
+
+/// One manager's audits of one server.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Audit {
+    /// When the newest list of blockages was asked for.
+    at: Mono,
+    /// Those blockages, each with the time since which every audit has found it.
+    blockages: BTreeMap<Blockage, Mono>,
+    /// The newest setup, and when it was asked for.
+    pub setup: Option<(Mono, Setup)>,
+    /// The newest check of the host.
+    pub host: Option<HostReport>,
+}
+
+impl Audit {
+    /// Blockages older than this may have ended.
+    const FRESH: Micros = Micros(3_500_000);
+
+    /// Takes the blockages that were asked for at `at`.
+    pub fn record(&mut self, at: Mono, found: impl IntoIterator<Item = Blockage>) {
+        let before = std::mem::take(&mut self.blockages);
+        let is_unbroken = at.since(self.at) <= Self::FRESH;
+        let since = |it: &Blockage| before.get(it).copied().filter(|_| is_unbroken).unwrap_or(at);
+        self.blockages = found.into_iter().map(|it| (it.clone(), since(&it))).collect();
+        self.at = at;
+    }
+
+    /// The present blockages that audits have found for `span` without a break.
+    pub fn lasting(&self, span: Micros, now: Mono) -> impl Iterator<Item = &Blockage> {
+        let is_fresh = now.since(self.at) <= Self::FRESH;
+        let lasting = self
+            .blockages
+            .iter()
+            .filter(move |(_, since)| is_fresh && self.at.since(**since) >= span);
+        lasting.map(|(blockage, _)| blockage)
+    }
+
+    /// Whether the host's check found this fault.
+    pub fn has(&self, fault: &HostFault) -> bool {
+        self.host.as_ref().is_some_and(|host| host.faults.contains(fault))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Micros = Micros(1_000_000);
+
+    #[test]
+    fn blockage_lasts_from_the_first_of_the_audits_that_found_it_in_a_row() {
+        let mut audit = Audit::default();
+        let count =
+            |audit: &Audit, seconds: u64| audit.lasting(SECOND, Mono(seconds * SECOND.0)).count();
+        audit.record(Mono(SECOND.0), [Blockage::Connections]);
+        assert_eq!(count(&audit, 2), 0, "one audit shows no duration");
+        audit.record(Mono(2 * SECOND.0), [Blockage::Connections]);
+        assert_eq!([count(&audit, 2), count(&audit, 9)], [1, 0], "an old audit shows nothing");
+        audit.record(Mono(9 * SECOND.0), [Blockage::Connections]);
+        assert_eq!(count(&audit, 9), 0, "it may have ended between the audits");
+    }
+}

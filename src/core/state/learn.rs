@@ -1,0 +1,64 @@
+//! What the managers have learnt from running servers, and need when a server is dead.
+
+use serde::{Deserialize, Serialize};
+
+use super::{ClusterState, Reply, apply::Applied};
+use crate::model::{Duties, Epoch, Files, Rejection, ServerDefinition, ServerName};
+
+/// The primary's duties, and the server that last had them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldDuties {
+    /// The primary, or a former one until its successor has taken the duties.
+    pub server: ServerName,
+    /// Never empty.
+    pub duties: Duties,
+}
+
+impl ClusterState {
+    /// A server's definition, with the files that were found on its host in place of the defined ones.
+    pub fn located(&self, name: &ServerName) -> Option<ServerDefinition> {
+        let mut server = self.definition.server(name)?.clone();
+        if let Some(files) = self.members.get(name).and_then(|member| member.files.as_ref()) {
+            server.data_dir.clone_from(&files.data_dir);
+            server.log_bin = files.log_bin.clone().or(server.log_bin);
+            server.pid_file = server.pid_file.or(files.pid_file.clone());
+        }
+        Some(server)
+    }
+
+    /// The duties that `primary` has yet to take from a former primary.
+    pub fn duties_due(&self, primary: &ServerName) -> Option<&Duties> {
+        self.duties.as_ref().filter(|held| held.server != *primary).map(|held| &held.duties)
+    }
+
+    pub(super) fn learn_files(&mut self, server: &ServerName, files: Files) -> Applied {
+        let why = || format!("server {server} is not defined");
+        let member =
+            self.members.get_mut(server).ok_or_else(|| Rejection::NotNow { why: why() })?;
+        member.files = Some(files);
+        Ok(Reply::Ok)
+    }
+
+    /// A new primary has no enabled events until it has taken the duties, so its word counts only after that.
+    pub(super) fn learn_duties(&mut self, epoch: Epoch, duties: Duties) -> Applied {
+        self.same_epoch(epoch)?;
+        self.no_attempt("noting the primary's duties")?;
+        let Some(primary) = self.primary().filter(|primary| self.duties_due(primary).is_none())
+        else {
+            return Err(Rejection::NotNow {
+                why: "the primary has not taken its duties yet".into(),
+            });
+        };
+        let server = primary.clone();
+        self.duties = (!duties.is_empty()).then_some(HeldDuties { server, duties });
+        Ok(Reply::Ok)
+    }
+
+    /// The step that enables the events has ended well on `server`. The channels were not moved.
+    pub(super) fn took_duties(&mut self, server: &ServerName) {
+        let duties =
+            self.duties.take().map(|held| Duties { channels: Default::default(), ..held.duties });
+        let duties = duties.filter(|duties| !duties.is_empty());
+        self.duties = duties.map(|duties| HeldDuties { server: server.clone(), duties });
+    }
+}

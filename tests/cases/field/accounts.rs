@@ -1,0 +1,71 @@
+//! Accounts, passwords and privileges that differ from the managers' expectations.
+
+use super::{fail_over, health, profile, sql, wait_gone, wait_told};
+use crate::cases::stand;
+
+/// Runs a statement on one replica alone.
+fn unlogged(statement: &str) -> String {
+    format!(
+        "SET sql_log_bin = 0; SET GLOBAL super_read_only = OFF; {statement}; SET GLOBAL super_read_only = ON"
+    )
+}
+
+#[test]
+fn each_revoked_privilege_of_conclave_grants_is_named_by_status() {
+    let lab = profile::lab();
+    let group = profile::group(&lab, "quorum");
+    let text = profile::grants();
+    let mut revoked = 0;
+    for line in text.lines().filter_map(|line| line.strip_prefix("GRANT ")) {
+        let (names, rest) = line.split_once(" ON ").unwrap();
+        let (object, _) = rest.split_once(" TO ").unwrap();
+        for name in names.split(", ") {
+            let grant = format!("{name} ON {object}");
+            // A session keeps the global privileges of its login.
+            let sessions = "SELECT id FROM information_schema.processlist WHERE user = 'conclave'";
+            let db3 = lab.host("db3").unwrap();
+            db3.sql(&unlogged(&format!("REVOKE {grant} FROM conclave"))).unwrap();
+            for id in db3.sql(sessions).unwrap().into_iter().flatten() {
+                let _ended_already = db3.sql(&format!("KILL {id}"));
+            }
+            let words = if object == "*.*" { name } else { &grant };
+            let is_named =
+                |cluster: &serde_json::Value| cluster["problems"].to_string().contains(words);
+            group.wait_cluster(&format!("waiting for {grant}"), stand::SOON, is_named).unwrap();
+            db3.sql(&unlogged(&format!("GRANT {grant} TO conclave"))).unwrap();
+            revoked += 1;
+        }
+    }
+    assert!(revoked > 10, "{text}");
+}
+
+#[test]
+fn candidate_that_a_replica_could_not_log_in_to_is_named_and_ranks_last() {
+    let lab = profile::lab();
+    let group = profile::group(&lab, "quorum");
+    sql(&lab, "db2", &unlogged("ALTER USER repl_db3 ACCOUNT LOCK"));
+    wait_told(&group, "problem.not_ready", "repl_db3 is locked");
+    sql(&lab, "db2", &unlogged("ALTER USER repl_db3 ACCOUNT UNLOCK"));
+    wait_gone(&group, "problem.not_ready");
+    sql(&lab, "db2", &unlogged("ALTER USER repl_db3 IDENTIFIED BY 'stale'"));
+    wait_told(&group, "problem.not_ready", "another password");
+    assert_eq!(health(&group), Some(1));
+    assert_eq!(fail_over(&lab, &group), "db3");
+}
+
+#[test]
+fn failover_keeps_a_rotated_password_and_logs_in_with_an_empty_login_cache() {
+    let lab = profile::lab();
+    sql(&lab, "db1", "ALTER USER repl_db2 IDENTIFIED BY 'new', repl_db3 IDENTIFIED BY 'new'");
+    profile::wait_applied(&lab);
+    let threads = "SELECT service_state FROM performance_schema.replication_connection_status";
+    for replica in ["db2", "db3"] {
+        profile::relink(&lab, replica, "SOURCE_PASSWORD = 'new'");
+        stand::wait("the replica to log in", || sql(&lab, replica, threads) == "ON");
+        // From now on it logs in only to a server that has its account in the cache.
+        profile::relink(&lab, replica, "SOURCE_SSL = 0, GET_SOURCE_PUBLIC_KEY = 0");
+    }
+    let group = profile::group(&lab, "quorum");
+    assert_eq!(fail_over(&lab, &group), "db2");
+    assert_eq!(sql(&lab, "db3", threads), "ON");
+}

@@ -1,0 +1,81 @@
+//! Channels and threads that are not the managers' to change.
+
+use conclave_lab::{Lab, LabSpec, change_source};
+
+use super::{fail_over, profile, sql, wait_told};
+use crate::cases::stand;
+
+/// The profile's three servers, and db4 as the primary of another cluster.
+fn lab_with_outsider() -> Lab {
+    let lab = profile::lab_of(LabSpec { servers: 4, ..LabSpec::default() });
+    let leave = "STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF; \
+                 CREATE DATABASE other; CREATE TABLE other.t (id INT PRIMARY KEY)";
+    sql(&lab, "db4", leave);
+    // Its dump thread would linger on db1 until the next heartbeat.
+    let dump =
+        sql(&lab, "db1", "SELECT id FROM information_schema.processlist WHERE user = 'repl_db4'");
+    let _ended_already = lab.host("db1").unwrap().sql(&format!("KILL {dump}"));
+    lab
+}
+
+fn add_channel(lab: &Lab, replica: &str, source: &str, channel: &str) {
+    let change = change_source(replica, lab.host(source).unwrap().ip());
+    sql(
+        lab,
+        replica,
+        &format!("{change} FOR CHANNEL '{channel}'; START REPLICA FOR CHANNEL '{channel}'"),
+    );
+}
+
+/// Inserts a row on db4 and waits for it on `replica`.
+fn wait_fed(lab: &Lab, replica: &str, id: u32) {
+    sql(lab, "db4", &format!("INSERT INTO other.t VALUES ({id})"));
+    let (host, count) =
+        (lab.host(replica).unwrap(), format!("SELECT COUNT(*) FROM other.t WHERE id = {id}"));
+    stand::wait("a row from outside", || host.sql_value(&count).is_ok_and(|it| it == "1"));
+}
+
+#[test]
+fn replica_keeps_its_channel_from_another_cluster_through_a_failover() {
+    let lab = lab_with_outsider();
+    sql(&lab, "db3", "STOP REPLICA; RESET REPLICA ALL");
+    add_channel(&lab, "db3", "db1", "shop");
+    let group = profile::group(&lab, "fenced");
+    add_channel(&lab, "db3", "db4", "billing");
+    wait_fed(&lab, "db3", 1);
+    assert_eq!(fail_over(&lab, &group), "db2");
+    wait_fed(&lab, "db3", 2);
+    sql(&lab, "db2", "CREATE TABLE app.later (id INT PRIMARY KEY)");
+    let db3 = lab.host("db3").unwrap();
+    stand::wait("db3 to follow db2", || db3.sql("SELECT * FROM app.later").is_ok());
+    let names = "SELECT GROUP_CONCAT(channel_name ORDER BY 1) \
+                 FROM performance_schema.replication_connection_configuration";
+    assert_eq!(sql(&lab, "db3", names), "billing,shop");
+}
+
+#[test]
+fn channel_of_the_primary_from_outside_runs_on_and_is_named_in_status_and_in_the_report() {
+    let lab = lab_with_outsider();
+    let group = profile::group(&lab, "quorum");
+    add_channel(&lab, "db1", "db4", "feed");
+    wait_told(&group, "problem.outside_channel", "feed");
+    stand::wait("the channel to be learnt", || {
+        profile::state(&group)["duties"].to_string().contains("feed")
+    });
+    wait_fed(&lab, "db3", 1);
+    fail_over(&lab, &group);
+    let report = group.expect("client", &["report", "app1"]).unwrap();
+    assert!(report.contains("feed"), "{report}");
+}
+
+#[test]
+fn applier_that_a_person_stopped_on_a_young_server_stays_stopped_through_a_failover() {
+    let lab = profile::lab();
+    let group = profile::group(&lab, "fenced");
+    sql(&lab, "db3", "STOP REPLICA SQL_THREAD");
+    sql(&lab, "db1", "CREATE TABLE app.later (id INT PRIMARY KEY)");
+    assert_eq!(fail_over(&lab, &group), "db2");
+    let applier = "SELECT service_state FROM performance_schema.replication_applier_status";
+    assert_eq!(sql(&lab, "db3", applier), "OFF");
+    assert_eq!(sql(&lab, "db3", "SHOW TABLES FROM app LIKE 'later'"), "");
+}

@@ -1,0 +1,58 @@
+//! Failovers under the conditions of production servers, on the profile in [`profile`].
+
+mod accounts;
+mod channels;
+mod defaults;
+mod duties;
+mod locks;
+mod profile;
+mod proofs;
+mod stalls;
+
+use conclave_lab::{Group, Lab, Session};
+use serde_json::Value;
+
+use super::stand::{self, SOON};
+
+/// Holds the lock that `statement` takes on a server, until the session is dropped.
+fn hold(lab: &Lab, server: &str, statement: &str) -> Session {
+    let mut session = lab.host(server).unwrap().session().unwrap();
+    session.sql(SOON, statement).unwrap();
+    session
+}
+
+/// Runs statements on a server; returns the first value of their result, or an empty string.
+fn sql(lab: &Lab, server: &str, statements: &str) -> String {
+    let rows = lab.host(server).unwrap().sql(statements).unwrap();
+    rows.into_iter().flatten().next().unwrap_or_default()
+}
+
+/// Waits for a problem with this code whose sentence has these words; returns the cluster's status.
+fn wait_told(group: &Group<'_>, code: &str, words: &str) -> Value {
+    let is_it = |it: &Value| it["code"] == code && it["sentence"].as_str().unwrap().contains(words);
+    let shows = |cluster: &Value| cluster["problems"].as_array().unwrap().iter().any(is_it);
+    group.wait_cluster(&format!("waiting for {code}: {words}"), SOON, shows).unwrap()
+}
+
+/// Waits until status no longer shows a problem with this code.
+fn wait_gone(group: &Group<'_>, code: &str) {
+    let is_gone = |cluster: &Value| !stand::problems(cluster).iter().any(|found| found == code);
+    group.wait_cluster(&format!("waiting for the end of {code}"), SOON, is_gone).unwrap();
+}
+
+/// The exit status of `conclave status`.
+fn health(group: &Group<'_>) -> Option<i32> {
+    group.cli("client", &["status", "app1"]).unwrap().status.code()
+}
+
+/// Kills db1 under a client. Expects writes to come back, and every acknowledged row on the new primary.
+/// Returns the new primary's name.
+fn fail_over(lab: &Lab, group: &Group<'_>) -> String {
+    let mut writer = stand::slow_writer(lab);
+    lab.host("db1").unwrap().kill_mysqld().unwrap();
+    stand::writes_again(&mut writer, stand::now());
+    let primary = stand::new_primary(group, "db1");
+    let history = stand::nothing_lost(lab, writer, &primary);
+    println!("longest pause of writes: {:?}", history.longest_gap());
+    primary
+}
