@@ -18,6 +18,8 @@ const FAILURES: usize = 2;
 /// A running step without progress for this long is stuck.
 const STANDSTILL: Micros = Micros(2_000_000);
 
+/// A failure tells of the present for this long.
+const RECENT: Micros = Micros(300_000);
 /// The round trips that a step may need between two signs of progress.
 const ROUND_TRIPS: u64 = 10;
 
@@ -56,8 +58,8 @@ pub fn find<'a>(view: &View, seen: &ClusterView, attempt: &'a Attempt) -> Option
     Some(Stuck { step, why: search.why(step) })
 }
 
-/// Whether a stuck step has had its chance while all of `servers` answered. A step that failed because a server
-/// was away is run again first.
+/// Whether a stuck step has had its chance while all of `servers` answered. The cause of an older failure may have
+/// ended, so that step is run again first.
 pub fn has_had_its_chance<'a>(
     view: &View,
     seen: &ClusterView,
@@ -70,7 +72,10 @@ pub fn has_had_its_chance<'a>(
     let has_waited = |began: &Mono| view.now.since(*began) >= patience;
     seen.contacts.contains_key(&step.target)
         && has_waited(&since)
-        && (seen.ended.get(&step.id).is_some_and(|ended| *ended > since)
+        && (seen
+            .ended
+            .get(&step.id)
+            .is_some_and(|ended| *ended > since && view.now.since(*ended) < RECENT)
             || seen.running.get(&step.id).is_some_and(has_waited))
 }
 

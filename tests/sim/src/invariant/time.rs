@@ -35,7 +35,10 @@ impl Invariant for Time {
             (Command::OpenAttempt { opening, .. }, Reply::Opened { .. }) => {
                 let is_bound = !opening.interval_waived
                     && opening.cause.switchover().is_none()
-                    && !matches!(opening.cause, Cause::CandidateLost { .. });
+                    && !matches!(
+                        opening.cause,
+                        Cause::CandidateLost { .. } | Cause::CandidateReplaced { .. }
+                    );
                 let passed = self.last.map(|last| state.clock_ms - last.0);
                 match passed.filter(|passed| is_bound && *passed < interval) {
                     Some(passed) => Err(format!("opened {passed} ms after the last failover")),
