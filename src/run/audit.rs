@@ -65,12 +65,12 @@ impl Supervisor {
     /// A server's files can move only while it is down, so its host is checked again after each restart.
     async fn audit_host(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
         let (mut due, mut uptime) = (SystemClock.now(), 0);
+        // This loop begins anew with each definition, which may have corrected the earlier findings.
+        self.live.audited(cluster, server, |audit| audit.host = None);
         loop {
             let group = state.borrow().clone();
             let Some(agreed) = group.get(cluster) else { return };
-            let Some(at) = defined(agreed, server) else {
-                return self.live.audited(cluster, server, |audit| audit.host = None);
-            };
+            let Some(at) = defined(agreed, server) else { return };
             let now = self.live.uptime(cluster, server).filter(|_| agreed.attempt.is_none());
             if let Some(now) = now
                 && (std::mem::replace(&mut uptime, now) > now || SystemClock.now() >= due)

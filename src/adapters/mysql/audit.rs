@@ -8,6 +8,7 @@ use conclave_core::{
 };
 use mysql_async::Row;
 use secrecy::ExposeSecret;
+use sha2::{Digest, Sha256};
 
 use super::{
     MysqlPort, Shared,
@@ -196,7 +197,9 @@ impl Shared {
         let Some(secret) = self.secrets.mysql_password(&place.cluster, user) else {
             return Password::Unknown;
         };
-        let key = (place.cluster.clone(), user.to_owned(), hash.clone());
+        // The secrets may change while the manager runs.
+        let digest = Sha256::new_with_prefix(&hash).chain_update(secret.expose_secret()).finalize();
+        let key = (place.cluster.clone(), user.to_owned(), digest.to_vec());
         let mut known = self.hashes.lock().await;
         if let Some(found) = known.get(&key) {
             return *found;

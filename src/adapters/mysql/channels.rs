@@ -13,7 +13,15 @@ use super::{
 /// The servers of one cluster, shared by the connections to them. It is empty in a program that has no
 /// definition of the cluster.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Sources(Arc<Mutex<Vec<Source>>>);
+pub(super) struct Sources(Arc<Mutex<Known>>);
+
+#[derive(Debug, Default)]
+struct Known {
+    defined: Vec<Source>,
+    /// Servers that were removed from the definition while this manager ran. A replica that has missed a failover
+    /// may still follow one of them.
+    removed: Vec<Source>,
+}
 
 /// A server's channels, sorted.
 #[derive(Debug, Default)]
@@ -28,15 +36,20 @@ impl Sources {
     pub(super) fn replace(&self, mut new: Vec<Source>) {
         let mut known = self.lock();
         for source in new.iter_mut().filter(|source| source.uuid.is_none()) {
-            let old = known.iter().find(|old| old.host == source.host && old.port == source.port);
+            let old =
+                known.defined.iter().find(|old| old.host == source.host && old.port == source.port);
             source.uuid = old.and_then(|old| old.uuid.clone());
         }
-        *known = new;
+        let mut removed = std::mem::take(&mut known.removed);
+        removed.append(&mut known.defined);
+        removed.retain(|old| !new.iter().any(|it| it.host == old.host && it.port == old.port));
+        *known = Known { defined: new, removed };
     }
 
     /// Notes the identity of the server that has answered at an address.
     pub(super) fn identify(&self, (host, port): (&str, u16), uuid: &str) {
-        for source in self.lock().iter_mut().filter(|it| it.host == host && it.port == port) {
+        for source in self.lock().defined.iter_mut().filter(|it| it.host == host && it.port == port)
+        {
             source.uuid.get_or_insert_with(|| uuid.to_owned());
         }
     }
@@ -49,18 +62,22 @@ impl Sources {
         let named = named.filter(|(name, _)| name != RESCUE_CHANNEL);
         let channels: Vec<Channel> =
             named.map(|(name, row)| read(name, &row)).collect::<Result<_, _>>()?;
-        let sources = self.lock();
+        let known = self.lock();
+        let sources = &known.defined;
         if channels.is_empty() {
             // MySQL 5.6 has one link and no names: that link is the cluster's.
             let link = sets.first().and_then(|rows| rows.first()).map(Named);
             let link = link.filter(|row| name(row).is_none()).map(|row| read(String::new(), &row));
-            let source = link.transpose()?.and_then(|link| Source::of(&link, &sources).cloned());
+            let source = link.transpose()?.and_then(|link| Source::of(&link, sources).cloned());
             return Ok(Sorted { source, outside: Vec::new() });
         }
         let variables = sets.get(1).and_then(|rows| rows.first()).map(Named);
         let is_read_only = variables.map(|row| row.text("read_only")).transpose()?;
         let is_read_only = !matches!(is_read_only.as_deref(), Some("0" | "OFF"));
-        let own = channel::own(&channels, &sources, is_read_only);
+        let is_left_behind =
+            |it: &&Channel| is_read_only && Source::of(it, &known.removed).is_some();
+        let own =
+            channel::own(&channels, sources, is_read_only).or(channels.iter().find(is_left_behind));
         let outside: Vec<Channel> =
             channels.iter().filter(|it| Some(*it) != own).cloned().collect();
         let is_outside = |row: &Row| {
@@ -69,10 +86,10 @@ impl Sources {
         for at in [0, 3] {
             sets.get_mut(at).into_iter().for_each(|rows| rows.retain(|row| !is_outside(row)));
         }
-        Ok(Sorted { source: own.and_then(|own| Source::of(own, &sources)).cloned(), outside })
+        Ok(Sorted { source: own.and_then(|own| Source::of(own, sources)).cloned(), outside })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Source>> {
+    fn lock(&self) -> MutexGuard<'_, Known> {
         self.0.lock().expect("no panic under this lock")
     }
 }

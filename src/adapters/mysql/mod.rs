@@ -123,7 +123,7 @@ pub struct MysqlPort {
 /// Cluster, account, host and port.
 type Key = (ClusterName, String, String, u16);
 
-/// Cluster, account, and the hash of its password on a server.
+/// Cluster, account, and a digest of both the account's hash on a server and this manager's password.
 type Hash = (ClusterName, String, Vec<u8>);
 
 struct Shared {

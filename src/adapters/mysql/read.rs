@@ -279,7 +279,9 @@ fn tell_counters(facts: &mut ServerFacts, rows: &[Row]) -> Result<(), Odd> {
 /// by itself, so a short wait is confirmed by a longer one.
 pub(super) async fn is_read_locked(wire: &mut Wire, deadline: Mono) -> Result<bool, Fault> {
     let dialect = Dialect::of(wire.version()).map_err(Fault::Local)?;
-    for millis in [30, 150] {
+    // Before 5.7 MySQL ignores the limit, and waits for `lock_wait_timeout`: once is enough.
+    let waits: &[_] = if wire.version() < (5, 7, 0) { &[150] } else { &[30, 150] };
+    for &millis in waits {
         match wire.run(&dialect.probe_read_lock(millis), deadline).await {
             Err(fault) if fault.code().is_some_and(Dialect::is_timed_out) => {}
             Err(fault) if fault.code().is_none() => return Err(fault),

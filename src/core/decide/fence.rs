@@ -19,8 +19,8 @@ use super::{
 };
 use crate::{
     model::{
-        Attempt, Backing, HookCall, HostFault, Micros, Mode, Refusal, ServerName, StepEvidence,
-        StepKind, StepOutcome, StepRecord,
+        Attempt, Backing, Cause, HookCall, HostFault, Micros, Mode, Refusal, ServerName,
+        StepEvidence, StepKind, StepOutcome, StepRecord,
     },
     state::ClusterState,
 };
@@ -66,7 +66,11 @@ pub fn judge(view: &View, cluster: &ClusterState, seen: &ClusterView, attempt: &
     let tried_out = fences.iter().all(|step| is_met(step) || failures(step) >= TRIES)
         && attempt.steps.iter().filter(|step| is_called(step)).all(is_called_out);
     let waited = view.now.since(seen.opened_at.unwrap_or(seen.progress_at));
-    match attempt.mode {
+    // Mode `best_effort` goes on without a proof only where the server is taken for dead.
+    let is_alive = attempt.opening.cause == Cause::PrimaryStalled || cluster.was_replaced(old);
+    let mode =
+        if is_alive && attempt.mode == Mode::BestEffort { Mode::Fenced } else { attempt.mode };
+    match mode {
         Mode::Quorum => Fence {
             is_enough: all_met
                 || is_asserted

@@ -26,7 +26,12 @@ pub fn decide(
     let attempt = cluster.attempt.as_ref().filter(|attempt| is_replaceable(view, attempt))?;
     let candidate = attempt.replaceable_candidate()?;
     // One that does not answer is a matter for the ballots.
-    seen.facts(candidate, view.now, FRESH)?;
+    let facts = seen.facts(candidate, view.now, FRESH)?;
+    // `read_only` alone does not stop a privileged client that has found the candidate open.
+    let may_be_open = cluster.regime().is_some_and(|it| it.primary == *candidate && it.may_be_open);
+    if may_be_open && !facts.has_super_read_only() {
+        return None;
+    }
     let stuck = stuck::find(view, seen, attempt)?;
     let was_asked_for = attempt.opening.wanted.is_some() && attempt.stage.entry_nine().is_none();
     let is_automatic = !was_asked_for

@@ -186,7 +186,11 @@ impl ClusterState {
             locked.retain(|name| new.server(name).is_some());
         }
         for server in &new.servers {
-            self.members.entry(server.name.clone()).or_insert_with(Member::unseen);
+            let member = self.members.entry(server.name.clone()).or_insert_with(Member::unseen);
+            // A corrected entry counts until the files are learnt again.
+            if self.definition.server(&server.name) != Some(server) {
+                member.files = None;
+            }
         }
         self.chores.clear();
         // Its server may stand on another host by now; it makes itself known again.

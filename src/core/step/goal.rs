@@ -787,6 +787,10 @@ fn follow(
             || Next::Impossible(format!("it lacks {withheld}, which {source} has not logged"));
         return read_on(order, facts, run).unwrap_or_else(refusal);
     }
+    // With a held applier the relay log is thrown away, so the primary in force must be able to send it again.
+    let can_resend =
+        order.primary.as_ref() == Some(source) && theirs.purged.is_subset(&facts.executed);
+    let run = &Run { is_applier_held: run.is_applier_held && can_resend, ..run.clone() };
     let is_flagged = |facts: &ServerFacts| {
         facts.semi_sync.as_ref().is_none_or(|semi_sync| semi_sync.replica_enabled == acker)
     };

@@ -69,6 +69,25 @@ fn channel_of_the_primary_from_outside_runs_on_and_is_named_in_status_and_in_the
 }
 
 #[test]
+fn replica_that_missed_a_failover_is_repointed_after_the_former_primary_was_removed() {
+    let lab = profile::lab();
+    let group = profile::group(&lab, "fenced");
+    let db3 = lab.host("db3").unwrap();
+    db3.kill_mysqld().unwrap();
+    assert_eq!(fail_over(&lab, &group), "db2");
+    let file = group.dir().join("app1.toml");
+    let text = std::fs::read_to_string(&file).unwrap();
+    let kept: Vec<&str> = text.split("[[server]]").filter(|it| !it.contains("db1")).collect();
+    std::fs::write(&file, kept.join("[[server]]")).unwrap();
+    group.expect("m1", &["cluster", "apply", file.to_str().unwrap()]).unwrap();
+
+    db3.start_mysqld().unwrap();
+    let sources =
+        "SELECT GROUP_CONCAT(host) FROM performance_schema.replication_connection_configuration";
+    stand::wait("db3 to follow db2 alone", || db3.sql_value(sources).unwrap() == "db2");
+}
+
+#[test]
 fn applier_that_a_person_stopped_on_a_young_server_stays_stopped_through_a_failover() {
     let lab = profile::lab();
     let group = profile::group(&lab, "fenced");

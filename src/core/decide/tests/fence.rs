@@ -32,6 +32,17 @@ fn next(view: &View) -> Vec<crate::decide::Move> {
 }
 
 #[test]
+fn stalled_primary_is_closed_before_any_receiver_is_stopped_even_in_best_effort_mode() {
+    let mut definition = ClusterDefinition { mode: Mode::BestEffort, ..definition(3) };
+    definition.servers[0].ssh = None;
+    let mut group = Group::with(definition);
+    group.open();
+    group.cluster_mut().attempt.as_mut().unwrap().opening.cause =
+        crate::model::Cause::PrimaryStalled;
+    assert_eq!(short(&next(&answering(&group))), ["run make_read_only db1"]);
+}
+
+#[test]
 fn old_primary_that_answers_is_closed_over_sql_where_ssh_does_not_help() {
     let mut group = fenced(true);
     assert_eq!(short(&next(&answering(&group))), ["run fence db1"]);
