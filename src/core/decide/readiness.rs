@@ -9,7 +9,7 @@ use super::view::{ClusterView, FRESH, View};
 use crate::{
     model::{
         Account, Blockage, GtidSet, Hindrance, LoginFault, Micros, Mono, Password,
-        ServerDefinition, ServerFacts, ServerName, StallPolicy,
+        ServerDefinition, ServerFacts, ServerName, StallPolicy, StepEvidence,
     },
     state::{ClusterState, Standing},
 };
@@ -29,7 +29,12 @@ pub fn of_candidate(
     let Some(facts) = seen.facts(name, view.now, FRESH) else {
         return of_any_role(cluster, seen, name);
     };
-    let blocked = blockages(seen, name, view.now).map(|by| Hindrance::Blocked { by: by.clone() });
+    // An audit may be a second old: an applier that an attempt has read back as level is blocked no more.
+    let frozen = cluster.attempt.as_ref().and_then(|attempt| attempt.frozen().remove(name));
+    let is_level = matches!(frozen, Some(StepEvidence::Server { received, executed, .. }) if received.is_subset(executed));
+    let blocked = blockages(seen, name, view.now)
+        .filter(|it| !is_level || !matches!(it, Blockage::Applier { .. }))
+        .map(|by| Hindrance::Blocked { by: by.clone() });
     let mut out: Vec<Hindrance> = blocked.collect();
     out.extend(facts.offline.then_some(Hindrance::Offline));
     for replica in followers(cluster, name) {
