@@ -188,7 +188,11 @@ impl ClusterState {
         for server in &new.servers {
             let member = self.members.entry(server.name.clone()).or_insert_with(Member::unseen);
             // A corrected entry counts until the files are learnt again.
-            if self.definition.server(&server.name) != Some(server) {
+            let is_same_place = self.definition.server(&server.name).is_some_and(|old| {
+                (&old.host, old.port, &old.ssh) == (&server.host, server.port, &server.ssh)
+                    && (&old.data_dir, &old.log_bin) == (&server.data_dir, &server.log_bin)
+            });
+            if !is_same_place {
                 member.files = None;
             }
         }

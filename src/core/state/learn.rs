@@ -20,7 +20,13 @@ impl ClusterState {
         let mut server = self.definition.server(name)?.clone();
         if let Some(files) = self.members.get(name).and_then(|member| member.files.as_ref()) {
             server.data_dir.clone_from(&files.data_dir);
-            server.log_bin = files.log_bin.clone().or(server.log_bin);
+            // Logs in the data directory are found by their index file, which also shows whether they are whole.
+            let is_beside_data = |log_bin: &String| {
+                log_bin.rsplit_once('/').is_some_and(|(dir, _)| dir == files.data_dir)
+            };
+            if files.log_bin.is_some() && files.log_bin != server.log_bin {
+                server.log_bin = files.log_bin.clone().filter(|it| !is_beside_data(it));
+            }
             server.pid_file = server.pid_file.or(files.pid_file.clone());
         }
         Some(server)
