@@ -5,7 +5,9 @@ use std::{fs, path::Path};
 
 /// Compares `found` with the file of that name, whole.
 pub fn check(name: &str, found: &str) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
+    let mut folders =
+        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().map(|it| it.join("tests/golden"));
+    let file = folders.find(|it| it.is_dir()).expect("the repository has tests/golden").join(name);
     if std::env::var_os("REWRITE").is_some() {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(&file, found).unwrap();

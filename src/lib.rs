@@ -2,14 +2,16 @@
 
 pub mod adapters;
 pub mod api;
-pub mod binlog;
 pub mod cli;
+pub mod clock;
 pub mod config;
 #[cfg(test)]
 mod golden;
 pub mod guard;
 pub mod node;
-pub mod raft;
 pub mod run;
 pub mod tls;
 pub mod turnstile;
+
+pub use conclave_binlog as binlog;
+pub use conclave_raft as raft;

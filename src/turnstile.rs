@@ -29,7 +29,7 @@ use nix::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{adapters::clock::SystemClock, cli::print::utc};
+use crate::clock::{SystemClock, utc};
 
 /// Version of the requests and files that this build can handle. The first knew one home for the files, and
 /// so did not compare with the other; the second was told all by arguments.

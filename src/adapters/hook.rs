@@ -12,6 +12,8 @@
 mod mha;
 mod voice;
 
+pub use mha::Mail;
+
 use std::{
     collections::BTreeMap,
     io,
@@ -24,11 +26,10 @@ use std::{
 use conclave_core::{
     model::{
         ClusterDefinition, ClusterName, HookDefinition, HookEvent, MailDefinition, MhaScript,
-        Millis, Mono, PingType, ServerDefinition,
+        Millis, Mono, PingType, ServerDefinition, hook::ping_word,
     },
     ports::{Clock, HookEnd, HookOrder, Hooks, Place, PortError, Trouble},
 };
-pub use mha::Mail;
 use nix::{
     sys::signal::{Signal, killpg},
     unistd::Pid,
@@ -47,7 +48,6 @@ use super::{
     mail::{Letter, Post},
     secrets::Secrets,
 };
-use crate::config::mha::ping_word;
 
 /// Exit status of MHA's scripts: it did not work, and that holds nothing up.
 const GO_ON: i32 = 10;

@@ -16,7 +16,7 @@ use std::io::ErrorKind;
 
 use conclave_core::ports::Trouble;
 
-pub mod clock;
+pub use crate::clock;
 pub mod hook;
 pub mod mail;
 pub mod mysql;

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, future::Future, sync::Arc};
 
 use conclave_core::{
     decide::{
-        View, Wish, forecast,
-        forecast::{DryRun, Forecast},
+        View, Wish,
+        forecast::{self, DryRun, Forecast},
         gate,
         harden::Admission,
         problem,
@@ -15,7 +15,7 @@ use conclave_core::{
     ports::ProposeError,
     state::{Command, GroupState, Reply, Word},
 };
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::admission::Entries;
 use crate::{adapters::ssh::Trial, raft};
@@ -57,6 +57,20 @@ pub trait Desk: Send + Sync + 'static {
         cluster: &ClusterName,
         wish: Wish,
     ) -> Result<mpsc::UnboundedReceiver<String>, String>;
+
+    /// [`Desk::wish`]. If the request is refused, `refusals` gets the reasons before the sentence about them is sent.
+    ///
+    /// # Errors
+    /// As [`Desk::wish`].
+    fn request(
+        &self,
+        cluster: &ClusterName,
+        wish: Wish,
+        refusals: oneshot::Sender<Vec<Refusal>>,
+    ) -> Result<mpsc::UnboundedReceiver<String>, String> {
+        drop(refusals);
+        self.wish(cluster, wish)
+    }
 
     /// Asks the primary who is busy on it, on the leader only, and waits a moment for the answer: a
     /// later snapshot has it.

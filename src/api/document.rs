@@ -227,6 +227,9 @@ pub struct ClusterDocument {
     pub automatic: bool,
     /// Who paused it and why; missing: not paused.
     pub paused: Option<String>,
+    /// The reason alone; missing: not paused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_reason: Option<String>,
     /// Its servers in the order of the tree: each source before its replicas.
     pub servers: Vec<ServerDocument>,
     /// Its floating addresses.
@@ -260,7 +263,7 @@ pub struct ServerDocument {
     pub depth: usize,
     /// The server it replicates from, or an unknown one's address; missing: none.
     pub source: Option<String>,
-    /// `primary`, `replica`, `former`, `quarantined`, `alone` or `unknown`.
+    /// `primary`, `replica`, `draining`, `drained`, `former`, `quarantined`, `alone` or `unknown`.
     pub role: String,
     /// Whether a look at it succeeded lately.
     pub is_reached: bool,
@@ -413,6 +416,9 @@ pub struct BallotDocument {
     pub age_us: Option<u64>,
     /// Why it answers so.
     pub evidence: String,
+    /// How many connections in a row the primary refused; missing: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_connections: Option<u32>,
     /// What it knows of the replicas' links to the primary.
     pub hearing: Vec<String>,
 }
@@ -454,6 +460,9 @@ pub struct StepDocument {
     pub target: String,
     /// Stable code of the goal.
     pub goal: String,
+    /// The event on which a required hook is called; missing: the step is no required hook.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub required_on: Option<conclave_core::model::HookEvent>,
     /// The goal as a sentence.
     pub sentence: String,
     /// `planned`, `running`, `done`, `found_done`, `failed` or `unknown`.
@@ -674,6 +683,9 @@ pub struct ReportDocument {
     pub outcome: String,
     /// The outcome as a sentence.
     pub outcome_sentence: String,
+    /// It was undone in order to try again with another server.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_retried: bool,
     /// The same for a mail, in MHA's words; missing: of a planned switchover it sends none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mail: Option<MailDocument>,

@@ -17,14 +17,17 @@ pub mod document;
 pub mod export;
 pub mod follow;
 pub mod grpc;
+pub mod kind;
 pub mod mha;
 pub mod operator;
 pub mod report;
 #[cfg(test)]
 pub(crate) mod scene;
 pub mod sentence;
+pub mod service;
 #[cfg(test)]
 mod tests;
+pub mod text;
 
 /// Messages and services of `proto/admin.proto`.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]

@@ -4,7 +4,7 @@
 use conclave_core::{
     model::{
         Answer, Attempt, Closing, ClusterName, Election, Epoch, HookEvent, Mode, Outcome, Rescue,
-        ServerName, Stage, StepEvidence, StepKind, StepOutcome, StepRecord, StepRun,
+        Retry, ServerName, Stage, StepEvidence, StepKind, StepOutcome, StepRecord, StepRun,
     },
     state::{ClusterState, GroupState},
 };
@@ -72,6 +72,7 @@ pub fn document(cluster: &ClusterState, attempt: &Attempt) -> ReportDocument {
         new_primary,
         outcome: outcome.into(),
         outcome_sentence,
+        is_retried: matches!(&attempt.outcome, Some(Outcome::Aborted { why, .. }) if Retry::of(why).is_some()),
         mail: attempt.opening.cause.switchover().is_none().then(|| mail(cluster, attempt)),
         left_behind: match &attempt.outcome {
             Some(Outcome::Promoted { left_behind }) => {

@@ -6,7 +6,7 @@ use conclave_core::{
     decide::ClusterView,
     model::{
         Actor, Amount, Answer, Attempt, Cause, DiskLog, Doubt, Evidence, Findings, GtidSet,
-        Hearing, LogPiece, Mono, Outcome, Progress, Refusal, Regime, ServerName, Stage,
+        Hearing, LogPiece, Mono, Outcome, Progress, Refusal, Regime, Retry, ServerName, Stage,
         StepEvidence, StepKind, StepOutcome, StepRecord, Tally, Unit, Vip,
     },
     state::Planned,
@@ -17,6 +17,7 @@ use super::{
     document::{
         BallotDocument, GtidDocument, ProgressDocument, ReasonDocument, RunDocument, StepDocument,
     },
+    kind::{Ending, StepState},
 };
 
 /// Who.
@@ -102,6 +103,11 @@ pub fn ballots(tally: &Tally) -> Vec<BallotDocument> {
             answer: answer(counted.ballot.answer).into(),
             age_us: Some(counted.age.0),
             evidence: evidence(&counted.ballot.evidence),
+            refused_connections: if let Evidence::Refused { times, .. } = counted.ballot.evidence {
+                Some(times)
+            } else {
+                None
+            },
             hearing: counted
                 .ballot
                 .hearing
@@ -114,6 +120,7 @@ pub fn ballots(tally: &Tally) -> Vec<BallotDocument> {
             answer: "silent".into(),
             age_us: None,
             evidence: "no ballot; counts against".into(),
+            refused_connections: None,
             hearing: Vec::new(),
         },
     });
@@ -286,8 +293,11 @@ pub fn step(record: &StepRecord) -> StepDocument {
         id: record.id.to_string(),
         target: record.target.to_string(),
         goal: record.goal.code().into(),
+        required_on: record.goal.hook().filter(|call| call.required).map(|call| call.event),
         sentence: goal(&record.target, &record.goal),
-        state: runs.last().map_or_else(|| "planned".into(), |run| run.state.clone()),
+        state: runs
+            .last()
+            .map_or_else(|| StepState::Planned.code().into(), |run| run.state.clone()),
         runs,
         progress: None,
     }
@@ -317,11 +327,11 @@ fn progress(progress: &Progress, now: Mono) -> ProgressDocument {
 
 fn state(outcome: Option<&StepOutcome>) -> &'static str {
     match outcome {
-        None => "running",
-        Some(StepOutcome::Done { .. }) => "done",
-        Some(StepOutcome::FoundDone { .. }) => "found_done",
-        Some(StepOutcome::Failed { .. }) => "failed",
-        Some(StepOutcome::Unknown { .. }) => "unknown",
+        None => StepState::Running.code(),
+        Some(StepOutcome::Done { .. }) => StepState::Done.code(),
+        Some(StepOutcome::FoundDone { .. }) => StepState::FoundDone.code(),
+        Some(StepOutcome::Failed { .. }) => StepState::Failed.code(),
+        Some(StepOutcome::Unknown { .. }) => StepState::Unknown.code(),
     }
 }
 
@@ -403,7 +413,7 @@ pub fn extra(findings: &Findings) -> String {
 /// How an attempt stands or ended: a stable word and a sentence.
 pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
     match &attempt.outcome {
-        None => ("open", format!("still open, in stage {}", attempt.stage.code())),
+        None => (Ending::Open.code(), format!("still open, in stage {}", attempt.stage.code())),
         Some(Outcome::Promoted { left_behind }) => {
             let new = attempt.stage.entry_nine().map(|entry| &entry.election.candidate);
             let mut text = format!("{} is the primary", names(new));
@@ -414,13 +424,17 @@ pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
             if !left_behind.is_empty() {
                 text += &format!("; left behind for now: {}", names(left_behind));
             }
-            ("promoted", text)
+            (Ending::Promoted.code(), text)
         }
         Some(Outcome::Aborted { why, unfinished }) => match unfinished.is_empty() {
-            true => ("aborted", format!("undone: {why}")),
+            true => (Ending::Aborted.code(), format!("undone: {}", Retry::describe(why))),
             false => (
-                "aborted",
-                format!("undone: {why}; could not be put back: {}", unfinished.join("; ")),
+                Ending::Aborted.code(),
+                format!(
+                    "undone: {}; could not be put back: {}",
+                    Retry::describe(why),
+                    unfinished.join("; ")
+                ),
             ),
         },
         Some(Outcome::Superseded { by }) => {
@@ -429,7 +443,10 @@ pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
                 None if attempt.opening.cause.switchover().is_none() => "the candidate was stuck",
                 None => "the old primary was found dead on the way",
             };
-            ("superseded", format!("{lost}; attempt {}-{by} went on", attempt.id.cluster))
+            (
+                Ending::Superseded.code(),
+                format!("{lost}; attempt {}-{by} went on", attempt.id.cluster),
+            )
         }
     }
 }

@@ -232,7 +232,7 @@ pub fn torn(chain: &Chain, selection: &Selection) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::binlog::{LogFile, Span};
+    use crate::{LogFile, Span};
 
     #[test]
     fn spans_are_cut_at_marks_and_each_piece_says_what_is_brought_with_it() {

@@ -121,6 +121,8 @@ enum Output {
 pub struct Failure {
     exit_code: u8,
     text: String,
+    /// A signal told the process to stop.
+    is_signal: bool,
 }
 
 impl Failure {
@@ -131,17 +133,17 @@ impl Failure {
 
     /// Refused, or tried and failed.
     fn refused(text: impl fmt::Display) -> Self {
-        Self { exit_code: 1, text: text.to_string() }
+        Self { exit_code: 1, text: text.to_string(), is_signal: false }
     }
 
     /// Asked for in a wrong way.
     fn usage(text: impl fmt::Display) -> Self {
-        Self { exit_code: 2, text: text.to_string() }
+        Self { exit_code: 2, text: text.to_string(), is_signal: false }
     }
 
     /// No manager could be asked.
     fn unreachable(text: impl fmt::Display) -> Self {
-        Self { exit_code: 3, text: text.to_string() }
+        Self { exit_code: 3, text: text.to_string(), is_signal: false }
     }
 }
 

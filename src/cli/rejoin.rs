@@ -15,6 +15,7 @@ use super::{
 };
 use crate::api::{
     document::{RejoinDocument, StatusDocument},
+    kind::Role,
     pb::{RejoinRequest, StatusRequest, admin_client::AdminClient},
 };
 
@@ -120,7 +121,7 @@ async fn follow(managers: &Managers, args: &Args) -> Done {
             println!("{}", now.trim_end_matches([':', ' ']));
             told = now;
         }
-        if server.role == "replica" {
+        if server.is(Role::Replica) {
             return Ok(0);
         }
         tokio::time::sleep(LOOK).await;

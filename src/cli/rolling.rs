@@ -16,6 +16,7 @@ use super::{
 };
 use crate::api::{
     document::{ClusterDocument, ServerDocument, StatusDocument},
+    kind::Role,
     pb::{StatusRequest, SwitchoverRequest},
 };
 
@@ -50,7 +51,7 @@ pub(super) async fn run(reach: &Reach, args: &Args) -> Done {
                 drain::ask(reach, cluster, name, false).await?;
             }
         }
-        wait(reach, cluster, name, Some(DRAINED), |server| server.role == "drained").await?;
+        wait(reach, cluster, name, Some(DRAINED), |server| server.is(Role::Drained)).await?;
         if !hand_over(name)? {
             return Err(Failure::refused(format!(
                 "stopped at {name}, which stays drained: conclave undrain {cluster} {name} has it \
@@ -82,7 +83,7 @@ fn switch(args: &Args) -> SwitchoverRequest {
 fn is_back(server: &ServerDocument) -> bool {
     let lacks = server.missing.as_ref().map_or(u64::MAX, |missing| missing.count);
     let acknowledges = !server.is_acker || server.semi_sync.as_deref() == Some("replica");
-    server.role == "replica" && acknowledges && server.lag_s == Some(0) && lacks < 1_000
+    server.is(Role::Replica) && acknowledges && server.lag_s == Some(0) && lacks < 1_000
 }
 
 async fn is_primary(reach: &Reach, cluster: &str, name: &str) -> Result<bool, Failure> {

@@ -10,6 +10,7 @@ pub mod decide;
 mod fixture;
 pub mod guard;
 pub mod model;
+pub mod observe;
 pub mod ports;
 pub mod state;
 pub mod step;

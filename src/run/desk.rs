@@ -4,12 +4,12 @@ use std::{collections::BTreeMap, sync::Arc, time::SystemTime};
 
 use conclave_core::{
     decide::{Wish, harden::Admission, view::place},
-    model::{ClusterName, Epoch, ManagerId, Mono, ServerName, Term},
+    model::{ClusterName, Epoch, ManagerId, Mono, Refusal, ServerName, Term},
     ports::{Clock, ProposeError, Trouble},
     state::{Command, GroupState, Reply, Word},
 };
 use futures::{future::join_all, join};
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, mpsc, oneshot};
 
 use super::{
     live::{Frame, Live},
@@ -113,8 +113,17 @@ impl Desk for Office {
         cluster: &ClusterName,
         wish: Wish,
     ) -> Result<mpsc::UnboundedReceiver<String>, String> {
+        self.request(cluster, wish, oneshot::channel().0)
+    }
+
+    fn request(
+        &self,
+        cluster: &ClusterName,
+        wish: Wish,
+        refusals: oneshot::Sender<Vec<Refusal>>,
+    ) -> Result<mpsc::UnboundedReceiver<String>, String> {
         let (answers, told) = mpsc::unbounded_channel();
-        self.live.wish(cluster, wish, answers, SystemClock.now())?;
+        self.live.request(cluster, wish, (answers, refusals), SystemClock.now())?;
         Ok(told)
     }
 

@@ -247,7 +247,7 @@ impl Loop {
             Move::Run { order } => self.run_step(*order),
             Move::Say { cluster, sentence, answers_wish } => {
                 if answers_wish {
-                    self.live.answer_wish(&cluster, &sentence);
+                    self.live.refuse(&cluster, &sentence, decide::refusals_of_wish(view, &cluster));
                 }
                 if self.said.get(&cluster) != Some(&sentence) {
                     tracing::info!(%cluster, "{sentence}");
@@ -285,7 +285,7 @@ impl Loop {
 
     /// The log gets them in this order: none waits for the one before to be agreed.
     fn propose(&mut self, commands: Vec<Command>) {
-        let cluster = commands.first().and_then(cluster_of);
+        let cluster = commands.first().and_then(Command::cluster).cloned();
         if !self.proposing.insert(cluster.clone()) {
             return;
         }
@@ -412,35 +412,5 @@ fn log_end(end: &step::End, what: &str) {
         }
         step::End::NotBegun(error) => tracing::warn!("{what}: not begun: {error}"),
         step::End::NotRecorded(_, error) => tracing::warn!("{what}: not recorded: {error}"),
-    }
-}
-
-fn cluster_of(command: &Command) -> Option<ClusterName> {
-    match command {
-        Command::ApplyDefinition { definition, .. } => Some(definition.name.clone()),
-        Command::RemoveCluster { cluster }
-        | Command::TakeOver { cluster, .. }
-        | Command::Pause { cluster, .. }
-        | Command::Resume { cluster }
-        | Command::Adopt { cluster, .. }
-        | Command::Identify { cluster, .. }
-        | Command::LearnFiles { cluster, .. }
-        | Command::LearnDuties { cluster, .. }
-        | Command::OpenAttempt { cluster, .. }
-        | Command::BeginStep { cluster, .. }
-        | Command::EndStep { cluster, .. }
-        | Command::Elect { cluster, .. }
-        | Command::PassPointOfNoReturn { cluster, .. }
-        | Command::EnterRepoint { cluster, .. }
-        | Command::Undo { cluster, .. }
-        | Command::CloseAttempt { cluster, .. }
-        | Command::Guard { cluster, .. }
-        | Command::Lapse { cluster, .. }
-        | Command::PlanChore { cluster, .. }
-        | Command::DropChore { cluster, .. }
-        | Command::Quarantine { cluster, .. }
-        | Command::Rejoin { cluster, .. }
-        | Command::LeaveOut { cluster, .. } => Some(cluster.clone()),
-        Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
     }
 }

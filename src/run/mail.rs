@@ -4,8 +4,10 @@ use conclave_core::{decide::stage, model::ServerName, ports::HookOrder, state::G
 
 use crate::{
     adapters::{hook::Mail, mail::host_name},
-    api::{mha, report},
-    cli::print::{self, Paint},
+    api::{
+        mha, report,
+        text::{self, Paint},
+    },
 };
 
 /// The mail about the attempt that a script is called for. That one is still open, but for its end all is
@@ -29,7 +31,7 @@ pub fn write(group: &GroupState, order: &HookOrder) -> Mail {
     let hosts = notice.new_replicas.iter().filter_map(place).map(|server| server.host.clone());
     Mail {
         subject: notice.subject,
-        body: format!("{}\n\n{}", notice.body, print::report(&document, Paint::Plain)),
+        body: format!("{}\n\n{}", notice.body, text::report(&document, Paint::Plain)),
         new_replicas: hosts.collect(),
     }
 }

@@ -39,7 +39,7 @@ play_full() {
     install_servers
     if [ "$1" = 1 ]; then
         play_units
-        record "100 seeds of the simulated Raft group" within src/lib {} --ignored
+        record "100 seeds of the simulated Raft group" within src/raft/lib {} --ignored
         play_simulations
     fi
     full_cases | awk -v shard="$1" -v shards="$2" '(NR - shard) % shards == 0' >"$work/shard"
@@ -57,7 +57,7 @@ play_soak() {
     say "soak; SOAK_SEED=$seed repeats it"
     PROPTEST_RNG_SEED=$seed PROPTEST_CASES=5000 play_units
     CONCLAVE_GLUE_SEEDS=$seed..$((seed + 100)) \
-        record "simulated Raft group from seed $seed" within src/lib {} --ignored
+        record "simulated Raft group from seed $seed" within src/raft/lib {} --ignored
     simulator=(env -u RUSTC_WORKSPACE_WRAPPER cargo run --quiet --release -p conclave-sim --)
     record "simulator from seed $seed" "${simulator[@]}" --seeds 5000 --from "$seed"
     record "simulator without GTIDs from seed $seed" "${simulator[@]}" --seeds 1000 --from "$seed" --by-place

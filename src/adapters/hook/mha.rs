@@ -10,13 +10,11 @@
 use std::time::Duration;
 
 use conclave_core::{
-    model::{HookEvent, MhaHook, MhaScript},
+    model::{HookEvent, MhaHook, MhaScript, escape},
     ports::Place,
 };
 use secrecy::{ExposeSecret, SecretString};
 use tokio::{io::AsyncReadExt, net::TcpStream, time::timeout};
-
-use crate::config::mha::escape;
 
 /// How long a name may take to be looked up.
 const LOOK_UP: Duration = Duration::from_secs(2);

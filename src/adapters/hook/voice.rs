@@ -1,9 +1,8 @@
 //! What does a script say? Every line goes to the log, the last ones are kept, and no secret that it
 //! was told is in either.
 
+use conclave_core::model::escape;
 use secrecy::{ExposeSecret, SecretString};
-
-use crate::config::mha::escape;
 
 /// So much of what a script prints is kept.
 pub(super) const KEPT: usize = 4096;

@@ -15,7 +15,7 @@ use super::{
     dialect::{Dialect, Link, Terms},
     fault::Fault,
     privilege::{Purpose, Release},
-    read::Named,
+    reply::Named,
     wire::Wire,
 };
 

@@ -16,7 +16,8 @@ use super::{
     fault::Fault,
     password,
     privilege::{self, Release},
-    read::{self, Named, Odd},
+    read,
+    reply::{Named, Odd},
     wire::Wire,
 };
 

@@ -7,7 +7,7 @@ use mysql_async::Row;
 
 use super::{
     RESCUE_CHANNEL,
-    read::{Named, Odd},
+    reply::{Named, Odd},
 };
 
 /// The servers of one cluster, shared by the connections to them. It is empty in a program that has no
@@ -122,7 +122,7 @@ fn read(name: String, row: &Named<'_>) -> Result<Channel, Odd> {
     Ok(Channel {
         name,
         host: any(row, &["Source_Host", "Master_Host"]).unwrap_or_default(),
-        port: super::read::parse("the source's port", &port)?,
+        port: super::reply::parse("the source's port", &port)?,
         source_uuid: any(row, &["Source_UUID", "Master_UUID"])
             .or_else(by_number)
             .unwrap_or_default(),

@@ -22,7 +22,8 @@ use super::{
     act::{MARKER_SETTINGS, failed},
     dialect::quote,
     fault::Fault,
-    read::{Eye, Named, Odd},
+    read::Eye,
+    reply::{Named, Odd},
     wire::Wire,
 };
 

@@ -6,7 +6,7 @@ use conclave_core::{
     ports::{Place, PortError, Trouble},
 };
 
-use super::{MysqlPort, dialect::Dialect, fault::Fault, read::Named, wire::Wire};
+use super::{MysqlPort, dialect::Dialect, fault::Fault, reply::Named, wire::Wire};
 
 /// What a definition has to say of a server and nobody but the server knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,6 +42,6 @@ impl MysqlPort {
                 replication_account: replica.transpose()?.filter(|account| !account.is_empty()),
             })
         };
-        home().map_err(|odd: super::read::Odd| fail(Fault::Odd(odd.0)))
+        home().map_err(|odd: super::reply::Odd| fail(Fault::Odd(odd.0)))
     }
 }

@@ -24,6 +24,7 @@ mod ping;
 pub mod privilege;
 mod query;
 mod read;
+mod reply;
 mod sentry;
 mod session;
 mod trail;

@@ -13,7 +13,7 @@ use super::{
     MysqlSession, Shared,
     dialect::{Dialect, Link, Terms},
     fault::Fault,
-    read::Named,
+    reply::Named,
 };
 
 const ASK_RECEIVERS: &str = "SHOW GLOBAL STATUS WHERE Value = 'ON' \

@@ -5,7 +5,7 @@ use conclave_core::{
     ports::{Place, PortError},
 };
 
-use super::{MysqlPort, fault::Fault, read::Named, wire::Wire};
+use super::{MysqlPort, fault::Fault, reply::Named, wire::Wire};
 
 impl MysqlPort {
     /// Everybody's statements that have run for so many seconds, replication left out; one sentence each.
@@ -35,7 +35,7 @@ impl MysqlPort {
             let (host, seconds) = (row.text("host")?, row.text("seconds")?);
             Ok(format!("connection {id} of {account}@{host}, for {seconds} s"))
         };
-        let all: Result<_, super::read::Odd> =
+        let all: Result<_, super::reply::Odd> =
             sets.iter().flatten().map(Named).map(sentence).collect();
         all.map_err(|odd| fail(Fault::Odd(odd.0)))
     }

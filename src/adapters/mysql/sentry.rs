@@ -16,7 +16,7 @@ use mysql_async::Row;
 use super::{
     dialect::{Dialect, quote},
     fault::Fault,
-    read::Named,
+    reply::Named,
     wire::{Target, Wire},
 };
 

@@ -23,7 +23,8 @@ use super::{
     claim,
     dialect::{Dialect, Link},
     fault::Fault,
-    read::{self, Eye, Named, Odd},
+    read::{self, Eye},
+    reply::{Named, Odd},
     standing_deadline, trail,
     wire::Wire,
 };
@@ -349,7 +350,7 @@ fn holder(sets: &[Vec<Row>]) -> Result<Option<Holder>, Odd> {
             numbers[index / BITS as usize] |= 1 << (index % BITS as usize);
         }
     }
-    let connection = super::read::parse("IS_USED_LOCK", &connection)?;
+    let connection = super::reply::parse("IS_USED_LOCK", &connection)?;
     let shown = (numbers != [0, 0]).then_some((numbers[0], numbers[1]));
     Ok(Some(Holder { connection, shown }))
 }

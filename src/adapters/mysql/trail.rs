@@ -7,7 +7,7 @@ use conclave_core::model::{FileEnd, GtidSet, LogFile, Mono, Trail};
 use super::{
     dialect::{Dialect, Listed},
     fault::Fault,
-    read::Odd,
+    reply::Odd,
     wire::Wire,
 };
 

@@ -40,6 +40,7 @@ pub(super) fn document(
         acks: regime_acks,
         automatic: cluster.definition.policy.automatic,
         paused: cluster.pause.as_ref().map(conclave_core::state::Pause::by),
+        pause_reason: cluster.pause.as_ref().map(|pause| pause.reason.clone()),
         servers: server::tree(view, cluster, seen),
         vips: vips(cluster, seen),
         ballots: match &seen.tally {

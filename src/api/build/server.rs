@@ -8,7 +8,7 @@ use conclave_core::{
     state::{ClusterState, Standing},
 };
 
-use crate::api::{document::ServerDocument, sentence};
+use crate::api::{document::ServerDocument, kind::Role, sentence};
 
 /// The servers in the order of the tree. What hangs nowhere hangs below the primary.
 pub(super) fn tree(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Vec<ServerDocument> {
@@ -83,7 +83,7 @@ impl<'a> Found<'a> {
                 Some(source) => source.name.to_string(),
                 None => format!("{}:{}", replica.source_host, replica.source_port),
             }),
-            role: self.role(name, facts).into(),
+            role: self.role(name, facts).code().into(),
             is_reached: facts.is_some(),
             look_age_us: self.seen.observations.get(name).map(|o| self.view.now.since(o.at).0),
             state: self.state(name, facts),
@@ -107,23 +107,23 @@ impl<'a> Found<'a> {
         }
     }
 
-    fn role(&self, name: &ServerName, facts: Option<&ServerFacts>) -> &'static str {
+    fn role(&self, name: &ServerName, facts: Option<&ServerFacts>) -> Role {
         if self.cluster.primary() == Some(name) {
-            return "primary";
+            return Role::Primary;
         }
         let member = self.cluster.members.get(name);
         if member.is_some_and(|member| member.left_out.is_some()) {
             let acknowledges = self.cluster.regime().is_some_and(|it| it.ackers.contains(name));
-            return if acknowledges { "draining" } else { "drained" };
+            return if acknowledges { Role::Draining } else { Role::Drained };
         }
         let standing = member.map(|member| &member.standing);
         match (standing, facts) {
-            (Some(Standing::Former { .. }), _) => "former",
-            (Some(Standing::Quarantined { .. }), _) => "quarantined",
-            (Some(Standing::Member) | None, None) => "unknown",
+            (Some(Standing::Former { .. }), _) => Role::Former,
+            (Some(Standing::Quarantined { .. }), _) => Role::Quarantined,
+            (Some(Standing::Member) | None, None) => Role::Unknown,
             (Some(Standing::Member) | None, Some(facts)) => match facts.replica {
-                Some(_) => "replica",
-                None => "alone",
+                Some(_) => Role::Replica,
+                None => Role::Alone,
             },
         }
     }

@@ -3,7 +3,7 @@
 use conclave_core::model::GtidSet;
 
 use super::fixture::{Memory, golden, now};
-use crate::binlog::*;
+use crate::*;
 
 /// The logs of one MySQL 9.7: rotated by hand, then by switching checksums off; then it was killed.
 const MYSQL: &[&str] = &["mysql97.000001", "mysql97.000002", "mysql97.000003"];

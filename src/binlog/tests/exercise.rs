@@ -7,7 +7,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use crate::binlog::*;
+use crate::*;
 
 /// Files in memory, and how much of them was read.
 #[derive(Default)]

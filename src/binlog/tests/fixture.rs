@@ -3,11 +3,11 @@
 use std::path::Path;
 
 pub use super::exercise::{Memory, now};
-use crate::binlog::*;
+use crate::*;
 
 /// A file of `tests/golden/binlog`.
 pub fn golden(name: &str) -> Vec<u8> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/binlog").join(name);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/binlog").join(name);
     std::fs::read(&path).unwrap_or_else(|error| panic!("read {}: {error}", path.display()))
 }
 

@@ -6,7 +6,7 @@ use super::{
     exercise::all_of,
     fixture::{golden, walk},
 };
-use crate::binlog::*;
+use crate::*;
 
 const SEEDS: &[&str] = &[
     "mysql97.000001",

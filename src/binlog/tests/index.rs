@@ -1,6 +1,6 @@
 //! The list of files, held against what is there.
 
-use crate::binlog::{
+use crate::{
     LogFile,
     index::{Mismatch, log_name, paths, reconcile},
 };

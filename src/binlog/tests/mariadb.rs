@@ -3,7 +3,7 @@
 use conclave_core::model::{GtidSet, Origin};
 
 use super::fixture::{Memory, golden, now, said, walk};
-use crate::binlog::{relay::Found, *};
+use crate::{relay::Found, *};
 
 const MARIADB: &[&str] = &["mariadb.000001", "mariadb.000002", "mariadb.000003"];
 const RELAY: &[&str] = &[

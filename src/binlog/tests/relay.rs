@@ -1,7 +1,7 @@
 //! Positions of a source in its replica's relay logs.
 
 use super::fixture::{Memory, golden, now, walk};
-use crate::binlog::{relay::Found, *};
+use crate::{relay::Found, *};
 
 /// The relay logs were rotated by their size (4 kB) and with the source, and the receiver connected
 /// anew before the last one.

@@ -1,7 +1,7 @@
 //! Files to hand to a server.
 
 use super::fixture::{Memory, golden, now, walk, walk_from};
-use crate::binlog::*;
+use crate::*;
 
 fn copy(files: &Memory, chain: &Chain, share: &Share) -> Result<Vec<u8>, FileFault> {
     let mut out = Vec::new();

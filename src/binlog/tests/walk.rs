@@ -1,7 +1,7 @@
 //! One file: the walk against what the file's own server says of it.
 
 use super::fixture::{golden, said, walk};
-use crate::binlog::*;
+use crate::*;
 
 const FILES: &[&str] = &[
     "mysql97.000001",

@@ -124,14 +124,11 @@ impl House {
         let managers = Reach::at(self.address.to_string(), self.files("admin")).managers()?;
         let manager = start(self.config());
         tokio::select! {
-            ended = manager => Err(Failure::refused(match ended {
-                Ok(()) => signals::ENDED.to_owned(),
-                Err(error) => format!(
+            ended = manager => Err(match ended { Ok(()) => signals::ended(), Err(error) => Failure::refused(format!(
                     "the manager inside this process ended: {error:#}. If it does so again, remove {}: that is \
                      made anew then",
                     self.dir.join("data").display()
-                ),
-            })),
+                )), }),
             done = work(&managers) => done,
         }
     }

@@ -190,7 +190,7 @@ pub(super) fn of_cluster(cluster: &ClusterDocument) -> (State, Vec<String>) {
 
 /// The same, whether or not anybody would do something about it.
 pub(super) fn of_primary(cluster: &ClusterDocument) -> (State, Vec<String>) {
-    let failover = cluster.attempt.as_ref().filter(|attempt| !is_planned(&attempt.cause));
+    let failover = cluster.attempt.as_ref().filter(|attempt| !attempt.is_switchover());
     let problem = |codes: &[&str]| {
         let named = |code: &String| codes.contains(&code.as_str());
         let found = cluster.problems.iter().find(|problem| named(&problem.reason.code));
@@ -219,11 +219,6 @@ pub(super) fn of_primary(cluster: &ClusterDocument) -> (State, Vec<String>) {
         Some(why) => (State::PingFailing, vec![why]),
         None => (State::PingOk, Vec::new()),
     }
-}
-
-/// An attempt that somebody planned replaces a live primary.
-pub(super) fn is_planned(cause: &str) -> bool {
-    cause.starts_with("a planned")
 }
 
 /// The file that a manager keeps while it runs.

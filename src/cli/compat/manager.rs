@@ -12,10 +12,7 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_core::{
-    decide::rescue::is_repeated,
-    model::{ClusterDefinition, Policy, PromotedPolicy, PromotionRule},
-};
+use conclave_core::model::{ClusterDefinition, Policy, PromotedPolicy, PromotionRule};
 
 use super::{
     Name, VERSION,
@@ -36,6 +33,7 @@ use super::{
 use crate::{
     api::{
         document::{BallotDocument, ClusterDocument, ReportDocument},
+        kind,
         pb::{ClusterApplyRequest, ClusterRequest, FailoverRequest, admin_client::AdminClient},
     },
     cli::{
@@ -92,7 +90,7 @@ pub(super) async fn run(given: &Given, start: Start, part: Part) -> Done {
         Err(failure) => {
             journal.error(&failure.text);
             // Whoever ended it does not wait.
-            if failure.text != signals::ENDED {
+            if !failure.is_signal {
                 watch.wait_with_error().await;
             }
             // The log has it, and so has the screen.
@@ -208,8 +206,7 @@ impl Watch<'_> {
         }
         let status = site::status(managers).await?;
         let cluster = site::cluster(&status, name);
-        let paused = cluster.and_then(|cluster| cluster.paused.as_ref());
-        if paused.is_some_and(|by| by.contains(stop::REASON)) {
+        if cluster.is_some_and(|cluster| cluster.is_paused_for(stop::REASON)) {
             let ask = ClusterRequest { caller: caller(), cluster: name.to_owned() };
             ensure(managers, ask, AdminClient::resume).await?;
             self.journal.info("The group fails over by itself again.");
@@ -511,20 +508,20 @@ impl Watch<'_> {
         is_alone: bool,
     ) -> Result<Option<Ending>, Failure> {
         let report = Box::new(story::report(managers, id).await?);
-        if health::is_planned(&report.cause) {
+        if report.is_switchover() {
             let new = report.new_primary.clone().unwrap_or_default();
             self.journal.info(format!("{id}: {}: {new}", report.outcome_sentence));
             return Ok(None);
         }
-        match report.outcome.as_str() {
-            "promoted" => Ok(Some(Ending::Replaced(report))),
-            "aborted" => {
+        match report.ending() {
+            Some(kind::Ending::Promoted) => Ok(Some(Ending::Replaced(report))),
+            Some(kind::Ending::Aborted) => {
                 self.journal.error(format!("{id}: {}", report.outcome_sentence));
                 let status = site::status(managers).await?;
                 let cluster = site::cluster(&status, &self.site.cluster);
                 let is_alive = cluster.is_some_and(|it| health::of_cluster(it).0 == State::PingOk);
                 // A group tries again by itself, and so does a master that came back.
-                let is_over = is_alone && !is_alive && !is_repeated(&report.outcome_sentence);
+                let is_over = is_alone && !is_alive && !report.is_retried;
                 Ok(is_over.then_some(Ending::Failed(report)))
             }
             _ => Ok(None),

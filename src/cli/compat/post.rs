@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use super::{journal::Journal, story};
-use crate::cli::reach::Managers;
+use crate::{api::kind::Goal, cli::reach::Managers};
 
 /// A mail has a deadline of its own, which is shorter as a rule.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -21,7 +21,7 @@ pub(super) async fn wait(managers: &Managers, id: &str, journal: &Journal) {
             Ok(report) => report,
             Err(failure) => return journal.error(failure.text),
         };
-        let Some(mail) = report.steps.iter().find(|step| step.goal == "mail") else { return };
+        let Some(mail) = report.steps.iter().find(|step| step.is(Goal::Mail)) else { return };
         let said = mail.runs.last().map(|run| run.evidence.clone()).unwrap_or_default();
         match mail.state.as_str() {
             "done" => journal.info(format!("Sent by mail: {said}")),

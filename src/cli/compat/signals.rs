@@ -51,12 +51,10 @@ pub(super) async fn unless_ended<T>(
     }
 }
 
-fn ended() -> Failure {
-    Failure::refused(ENDED)
+/// The end of a process that a signal has told to stop.
+pub(super) fn ended() -> Failure {
+    Failure { is_signal: true, ..Failure::refused("Got terminate signal. Exit.") }
 }
-
-/// What is said at the end of a process that was told to end.
-pub(super) const ENDED: &str = "Got terminate signal. Exit.";
 
 /// Waits for a signal to end. One that was ignored from the start goes on being so: many run it under
 /// `nohup`, and log out.

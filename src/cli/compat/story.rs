@@ -1,12 +1,13 @@
 //! What happened, in the lines that MHA's users look for. From the replicated record, so that it reads the
 //! same whoever acted.
 
-use conclave_core::model::GtidSet;
+use conclave_core::model::{GtidSet, HookEvent};
 
 use super::{faces::Faces, journal::Journal};
 use crate::{
     api::{
         document::{BallotDocument, MailDocument, ReportDocument, StepDocument},
+        kind::{Ending, Goal, Role, StepState},
         pb::ReportRequest,
     },
     cli::{
@@ -30,12 +31,9 @@ pub(super) async fn report(managers: &Managers, what: &str) -> Result<ReportDocu
 /// Exit code of a failover or switch: 0 all is well, 10 the new master is up and a slave is not behind
 /// it or its address does not lead there, 1 there is none.
 pub(super) fn exit_code(report: &ReportDocument) -> u8 {
-    match (
-        report.outcome.as_str(),
-        report.left_behind.is_empty() && address_trouble(report).is_none(),
-    ) {
-        ("promoted", true) => 0,
-        ("promoted", false) => 10,
+    match (report.ending(), report.left_behind.is_empty() && address_trouble(report).is_none()) {
+        (Some(Ending::Promoted), true) => 0,
+        (Some(Ending::Promoted), false) => 10,
         _ => 1,
     }
 }
@@ -43,28 +41,24 @@ pub(super) fn exit_code(report: &ReportDocument) -> u8 {
 /// The script that was to put the new master into service, and failed.
 fn address_trouble(report: &ReportDocument) -> Option<&StepDocument> {
     report.steps.iter().find(|step| {
-        let is_it = step.sentence.contains(" on promoting, required");
-        step.goal == "hook" && is_it && matches!(step.state.as_str(), "failed" | "unknown")
+        let has_failed = matches!(step.step_state(), Some(StepState::Failed | StepState::Unknown));
+        step.required_on == Some(HookEvent::Promoting) && has_failed
     })
 }
 
 /// How often the dead master refused a connection, by the manager that counted most; `None`: it was
 /// silent.
 pub(super) fn refusals(ballots: &[BallotDocument]) -> Option<u32> {
-    let times = |ballot: &BallotDocument| {
-        let rest = ballot.evidence.strip_prefix("refused or reset ")?;
-        rest.split(' ').next()?.parse().ok()
-    };
-    ballots.iter().filter_map(times).max()
+    ballots.iter().filter_map(|ballot| ballot.refused_connections).max()
 }
 
 /// Whether the dead master's host let a manager in; `None`: nobody tried, or it did and failed at
 /// something else.
 fn is_let_in(report: &ReportDocument) -> Option<bool> {
-    let mut fences = report.steps.iter().filter(|step| step.goal == "fence");
+    let mut fences = report.steps.iter().filter(|step| step.is(Goal::Fence));
     let fence = fences.find(|step| step.target == report.old_primary)?;
-    match fence.state.as_str() {
-        "done" | "found_done" => Some(true),
+    match fence.step_state() {
+        Some(StepState::Done | StepState::FoundDone) => Some(true),
         _ => {
             // It is tried again and again, also when all is over.
             let why = &fence.runs.iter().rfind(|run| run.took_us.is_some())?.evidence;
@@ -122,7 +116,7 @@ pub(super) fn failover(report: &ReportDocument, faces: &Faces<'_>, journal: &Jou
             continue;
         }
         if let (Some("repoint"), Some(new)) = (stage, new) {
-            let is_opened = report.steps.iter().any(|step| step.goal == "open_for_writes");
+            let is_opened = report.steps.iter().any(|step| step.is(Goal::OpenForWrites));
             let access = match is_opened {
                 true => "it takes writes",
                 false => "it is left read_only, as asked for",
@@ -174,7 +168,7 @@ fn ending(report: &ReportDocument, faces: &Faces<'_>, journal: &Journal) {
 pub(super) fn from_to(report: &ReportDocument, faces: &Faces<'_>, new: &str) -> String {
     let old = report.old_primary.as_str();
     let without = if report.left_behind.iter().any(|name| name == old) { "" } else { old };
-    let is_replica = faces.cluster.servers.iter().any(|it| it.name == old && it.role == "replica");
+    let is_replica = faces.cluster.servers.iter().any(|it| it.name == old && it.is(Role::Replica));
     let gone = if is_replica { "" } else { without };
     format!(
         "\nFrom:\n{}\nTo:\n{}",
@@ -237,7 +231,7 @@ mod tests {
         assert_eq!(refusals(&report.ballots), Some(3), "{:?}", report.ballots);
         assert_eq!(is_let_in(&report), Some(true));
         let mut lost = report.clone();
-        let fence = lost.steps.iter_mut().find(|step| step.goal == "fence").unwrap();
+        let fence = lost.steps.iter_mut().find(|step| step.is(Goal::Fence)).unwrap();
         fence.state = "failed".into();
         fence.runs[0].evidence = "log in to root@db1:22: no answer in time".into();
         assert_eq!(is_let_in(&lost), Some(false));

@@ -283,7 +283,11 @@ async fn apply(args: &Args) -> Done {
         Ok(0) => println!("there is nothing to apply"),
         Ok(bytes) => println!("applied {bytes} bytes of events"),
         Err(error @ ApplyError::Failed { .. }) => {
-            return Err(Failure { exit_code: NOT_APPLIED, text: error.to_string() });
+            return Err(Failure {
+                is_signal: false,
+                exit_code: NOT_APPLIED,
+                text: error.to_string(),
+            });
         }
         Err(error) => return Err(Failure::refused(error)),
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use conclave_core::model::Mode;
 
-use super::wrap;
+use crate::api::text::layout::wrap;
 use crate::config::mha::{Application, Outlook, Script, Translation};
 
 /// What became of each parameter, and what to look at twice.

@@ -11,7 +11,7 @@
 
 mod application;
 pub mod edit;
-pub mod escape;
+pub use conclave_core::model::escape;
 mod fate;
 mod ini;
 mod outlook;

@@ -190,11 +190,4 @@ pub(super) fn ping_type(value: &str) -> Option<PingType> {
     all.into_iter().find(|ping| ping_word(*ping).eq_ignore_ascii_case(value))
 }
 
-/// A ping as MHA calls it.
-pub fn ping_word(ping: PingType) -> &'static str {
-    match ping {
-        PingType::Select => "SELECT",
-        PingType::Connect => "CONNECT",
-        PingType::Insert => "INSERT",
-    }
-}
+pub use conclave_core::model::hook::ping_word;

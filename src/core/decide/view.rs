@@ -247,6 +247,12 @@ pub enum Move {
     },
 }
 
+impl Move {
+    pub(super) fn propose(command: Command) -> Self {
+        Self::Propose { command: Box::new(command) }
+    }
+}
+
 /// How old a look may be and still count as fresh.
 pub const FRESH: Micros = Micros(2_500_000);
 

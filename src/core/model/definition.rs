@@ -409,6 +409,16 @@ pub struct ClusterDefinition {
 }
 
 impl ClusterDefinition {
+    /// The source that `server` should replicate from while `primary` is the primary. Every rule that repoints or
+    /// judges a replica asks this function. `None`: `server` is the primary, or the primary is not defined.
+    pub fn source_for(
+        &self,
+        server: &ServerName,
+        primary: &ServerName,
+    ) -> Option<&ServerDefinition> {
+        self.server(primary).filter(|source| source.name != *server)
+    }
+
     /// Whether managers that know only the first formats of the log take it as it is meant.
     pub fn is_plain(&self) -> bool {
         let is_told_more =

@@ -429,6 +429,17 @@ pub struct ServerFacts {
 }
 
 impl ReplicaFacts {
+    /// The channel's source is this server.
+    pub fn follows(&self, server: &super::ServerDefinition) -> bool {
+        self.source_host == server.host && self.source_port == server.port
+    }
+
+    /// A receiver error that no retry cures: the source has purged the binary log, or has less than the replica.
+    /// **Source:** MySQL error reference, 1236 and 13114.
+    pub fn is_fatal(code: u32) -> bool {
+        matches!(code, 1236 | 13114)
+    }
+
     /// Whether every whole transaction in its relay log is among those executed.
     pub fn is_applied(&self, executed: &GtidSet) -> bool {
         !self.is_untold && self.retrieved.is_subset(executed)
@@ -436,6 +447,11 @@ impl ReplicaFacts {
 }
 
 impl ServerFacts {
+    /// Its receiver runs or tries to connect.
+    pub fn replica_is_running(&self) -> bool {
+        self.replica.as_ref().is_some_and(|replica| replica.receiver != Receiver::Off)
+    }
+
     /// What kind of server it is.
     pub fn family(&self) -> Family {
         match self.version.contains("MariaDB") {

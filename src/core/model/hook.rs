@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{MailDefinition, Millis, ServerName};
+use super::{MailDefinition, Millis, PingType, ServerName};
 
 /// A moment of an attempt at which scripts are called. Each sees the attempt's old primary, and
 /// from `Published` on the new one.
@@ -209,5 +209,14 @@ impl HookCall {
     /// See [`HookDefinition::is_power_switch`].
     pub fn is_power_switch(&self) -> bool {
         self.mha.is_some_and(|mha| mha.is_power_switch())
+    }
+}
+
+/// A ping as MHA calls it.
+pub fn ping_word(ping: PingType) -> &'static str {
+    match ping {
+        PingType::Select => "SELECT",
+        PingType::Connect => "CONNECT",
+        PingType::Insert => "INSERT",
     }
 }

@@ -4,6 +4,8 @@ pub mod audit;
 pub mod ballot;
 pub mod channel;
 pub mod definition;
+pub mod endpoint;
+pub mod escape;
 pub mod extra;
 pub mod facts;
 pub mod gtid;
@@ -12,10 +14,13 @@ pub mod hook;
 pub mod id;
 pub mod lease;
 pub mod mail;
+mod opening;
 pub mod reason;
 pub mod record;
 pub mod rescue;
+pub mod retry;
 pub mod setting;
+mod step;
 pub mod switchover;
 #[cfg(test)]
 mod tests;
@@ -31,6 +36,7 @@ pub use definition::{
     BinlogServer, ClusterDefinition, DeadAckerPolicy, LastAckerPolicy, Mode, PingType, Policy,
     PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget, StallPolicy, Vip,
 };
+pub use endpoint::{Endpoint, Publication};
 pub use extra::{
     Discard, Doubt, FileEnd, Findings, LogFile, LogMark, Rejoin, Saved, Suspicion, Trail,
 };
@@ -50,6 +56,7 @@ pub use record::{
     StepEvidence, StepKind, StepOutcome, StepRecord, StepRun,
 };
 pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Obstacle, Progress, Rescue, Unit};
+pub use retry::Retry;
 pub use setting::Setting;
 pub use switchover::{Busy, Closing, Survey, Switchover, Work};
 pub use time::{Micros, Millis, Mono};

@@ -15,6 +15,9 @@ use std::{fmt, future::Future};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+mod publisher;
+
+pub use self::publisher::{Publisher, VipPublisher};
 use crate::{
     model::{
         Amount, ClusterName, DiskLog, Duties, Family, GtidSet, HookCall, Known, LinkOptions,
@@ -651,6 +654,11 @@ pub trait Ports: Send + Sync {
     fn consensus(&self) -> &Self::Consensus;
     /// The clock.
     fn clock(&self) -> &Self::Clock;
+
+    /// The cluster's published addresses.
+    fn publisher(&self) -> impl Publisher {
+        VipPublisher(self.remote())
+    }
 
     /// A step of this cluster moves on, although its goal is not met yet: its attempt is not
     /// stuck.

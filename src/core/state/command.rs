@@ -302,6 +302,37 @@ pub enum Reply {
 }
 
 impl Command {
+    /// The cluster that the command changes; `None`: it changes the group.
+    pub fn cluster(&self) -> Option<&ClusterName> {
+        match self {
+            Command::ApplyDefinition { definition, .. } => Some(&definition.name),
+            Command::RemoveCluster { cluster }
+            | Command::TakeOver { cluster, .. }
+            | Command::Pause { cluster, .. }
+            | Command::Resume { cluster }
+            | Command::Adopt { cluster, .. }
+            | Command::Identify { cluster, .. }
+            | Command::LearnFiles { cluster, .. }
+            | Command::LearnDuties { cluster, .. }
+            | Command::OpenAttempt { cluster, .. }
+            | Command::BeginStep { cluster, .. }
+            | Command::EndStep { cluster, .. }
+            | Command::Elect { cluster, .. }
+            | Command::PassPointOfNoReturn { cluster, .. }
+            | Command::EnterRepoint { cluster, .. }
+            | Command::Undo { cluster, .. }
+            | Command::CloseAttempt { cluster, .. }
+            | Command::Guard { cluster, .. }
+            | Command::Lapse { cluster, .. }
+            | Command::PlanChore { cluster, .. }
+            | Command::DropChore { cluster, .. }
+            | Command::Quarantine { cluster, .. }
+            | Command::Rejoin { cluster, .. }
+            | Command::LeaveOut { cluster, .. } => Some(cluster),
+            Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
+        }
+    }
+
     /// The format that it came with: it must not be proposed while the group uses an older one, and a
     /// manager that does not know it stops. What comes with new values in older commands is asked here,
     /// too.

@@ -87,6 +87,6 @@ impl Attempt {
 
 impl StepRecord {
     fn is_failed_rescue(&self) -> bool {
-        self.goal.code() == "rescue" && self.has_failed()
+        matches!(self.goal, crate::model::StepKind::Rescue { .. }) && self.has_failed()
     }
 }

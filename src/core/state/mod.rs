@@ -4,13 +4,16 @@
 //! answered with a [`Rejection`]. It touches no server, hook, clock or random number.
 
 mod apply;
+mod attempt;
 mod cluster;
 mod command;
 #[cfg(test)]
 mod golden;
+mod invariant;
 mod joint;
 mod learn;
 mod lease;
+mod member;
 mod shared;
 mod step;
 mod takeover;
@@ -108,10 +111,15 @@ impl GroupState {
 
     /// Applies one committed command. `index` and `term` are the log entry's own.
     pub fn apply(&mut self, index: u64, term: u64, command: Command) -> Reply {
-        match self.try_apply(index, crate::model::Term(term), command) {
+        let before = cfg!(debug_assertions).then(|| invariant::Before::of(self, &command));
+        let reply = match self.try_apply(index, crate::model::Term(term), command) {
             Ok(reply) => reply,
             Err(rejection) => Reply::Rejected { rejection },
+        };
+        if let Some(before) = before {
+            assert_eq!(before.broken_in(self), [], "entry {index} broke the state");
         }
+        reply
     }
 
     /// Every manager of the group knows this command.

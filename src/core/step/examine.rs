@@ -1,6 +1,6 @@
 //! Reads a returned server's own logs and judges what it has extra. Looks, and changes nothing.
 
-use super::{broken, wrong_identity};
+use super::journal::{broken, wrong_identity};
 use crate::{
     decide::{StepOrder, classify},
     model::{GtidSet, StepEvidence, StepOutcome, Suspicion},

@@ -15,7 +15,10 @@
 
 use std::collections::BTreeSet;
 
-use super::goal::{Next, Run, has_last_writes, on_its_channel};
+use super::goal::{
+    channel::{has_last_writes, on_its_channel},
+    next::{Next, Run},
+};
 use crate::{
     decide::StepOrder,
     model::{

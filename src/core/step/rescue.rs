@@ -7,7 +7,10 @@
 //! The server's own applier executes it: every kind of event, in parallel, under `super_read_only`,
 //! and what it has executed already is passed over. Of a long log the next part travels meanwhile.
 
-use super::{begin, broken_act, failed_at, goal::Run};
+use super::{
+    goal::Run,
+    journal::{begin, broken_act, failed_at},
+};
 use crate::{
     decide::StepOrder,
     model::{

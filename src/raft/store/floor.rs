@@ -25,7 +25,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{StoreError, record};
-use crate::raft::{
+use crate::{
     group::GroupId,
     types::{LogId, Vote},
 };

@@ -28,7 +28,7 @@ use super::{
     record::{self, Assembler, Flaw, log_key, name_key},
     sync::{Done, Effect, Job, Syncer},
 };
-use crate::raft::{
+use crate::{
     fatal::Fatal,
     group::GroupId,
     types::{Entry, LogId, TypeConfig, Vote},

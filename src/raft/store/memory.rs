@@ -22,7 +22,7 @@ use openraft::{
 use tokio::sync::{Notify, oneshot};
 
 use super::{Ledger, Points};
-use crate::raft::{
+use crate::{
     group::GroupId,
     types::{Entry, LogId, TypeConfig, Vote},
 };

@@ -33,7 +33,7 @@ use std::{
 use futures::future::BoxFuture;
 
 use self::{engine::Kind, record::Flaw};
-use crate::raft::{
+use crate::{
     fatal::Fatal,
     group::GroupId,
     machine::{Machine, Shelf},

@@ -11,7 +11,7 @@
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::raft::types::{Entry, LogId};
+use crate::types::{Entry, LogId};
 
 /// The version of this format, of the side file and of snapshots.
 pub const FORMAT: u32 = 1;

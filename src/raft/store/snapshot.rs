@@ -15,7 +15,7 @@ use super::{
     StoreError,
     record::{self, Flaw},
 };
-use crate::raft::types::{Snapshot, SnapshotMeta};
+use crate::types::{Snapshot, SnapshotMeta};
 
 /// The file's name in the data directory.
 pub const NAME: &str = "snapshot";

@@ -23,7 +23,7 @@ use super::{
     engine::Engine,
     floor::{Ballot, FloorFile, Point},
 };
-use crate::raft::{fatal::Fatal, group::GroupId};
+use crate::{fatal::Fatal, group::GroupId};
 
 /// The longest time that the floor may trail what was acknowledged, while the disk keeps up.
 const FLOOR_LAG: Duration = Duration::from_millis(5);

@@ -12,13 +12,13 @@ use std::{
 use tempfile::TempDir;
 use tokio::{runtime::Runtime, time::sleep};
 
-use super::{get, put};
+use super::{
+    certificate::{Authority, Tls},
+    get, put,
+};
 use crate::{
-    raft::{
-        Change, Compaction, ConfirmError, FormError, Leadership, MemberNode, Node, NodeOptions,
-        ProposeError, Reply, Timings, TransferError, listen, server, store::floor, types::State,
-    },
-    tls::{self, Tls, TlsFiles},
+    Change, Compaction, ConfirmError, FormError, Leadership, MemberNode, Node, NodeOptions,
+    ProposeError, Reply, Timings, TransferError, listen, server, store::floor, types::State,
 };
 
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -41,6 +41,7 @@ impl Manager {
 /// The hosts of a group: directories, addresses and certificates outlive the managers.
 struct Hosts {
     dir: TempDir,
+    authority: Authority,
     addrs: BTreeMap<u64, SocketAddr>,
     managers: BTreeMap<u64, Manager>,
 }
@@ -57,11 +58,8 @@ impl Hosts {
     /// Three managers, empty.
     fn empty() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let local = || vec!["127.0.0.1".to_owned()];
-        let names = [1, 2, 3].map(|id: u64| (id.to_string(), local()));
-        tls::init(&dir.path().join("tls"), &names).expect("certificates");
         let addrs = [1, 2, 3].map(|id| (id, free_address())).into();
-        let mut hosts = Self { dir, addrs, managers: BTreeMap::new() };
+        let mut hosts = Self { authority: Authority::new(), dir, addrs, managers: BTreeMap::new() };
         for id in [1, 2, 3] {
             hosts.start(id);
         }
@@ -75,7 +73,7 @@ impl Hosts {
     }
 
     fn tls(&self, id: u64) -> Tls {
-        TlsFiles::of(&self.dir.path().join("tls"), &id.to_string()).load().expect("certificates")
+        self.authority.issue(id)
     }
 
     fn data(&self, id: u64) -> std::path::PathBuf {

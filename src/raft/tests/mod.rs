@@ -1,5 +1,6 @@
 //! Tests of the group and its storage.
 
+mod certificate;
 mod format;
 mod group;
 pub mod sim;

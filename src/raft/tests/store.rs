@@ -15,7 +15,7 @@ use openraft::{
 use tempfile::TempDir;
 
 use super::{get, put};
-use crate::raft::{
+use crate::{
     fatal::Fatal,
     group::GroupId,
     store::{self, Ledger, Opened, StoreError, engine::Kind, floor, log::LogStore},

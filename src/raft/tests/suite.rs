@@ -6,7 +6,7 @@ use openraft::{
 };
 use tempfile::TempDir;
 
-use crate::raft::{
+use crate::{
     fatal::Fatal,
     machine::{Machine, Shelf},
     store::{self, engine::Kind, log::LogStore, memory::MemoryStore},

@@ -121,8 +121,11 @@ impl Ports for SimPorts {
 
     fn has_stalled_since(&self, since: Mono) -> bool {
         let now = self.now();
-        let world = self.ctx.world();
-        world.managers.get(&self.manager).is_some_and(|me| me.has_stalled_since(since, now))
+        let mut world = self.ctx.world();
+        world
+            .managers
+            .get_mut(&self.manager)
+            .is_some_and(|me| me.observer.has_stalled_since(since, now))
     }
 }
 

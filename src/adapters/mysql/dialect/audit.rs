@@ -3,8 +3,8 @@
 use conclave_core::model::{Blockage, Event, Lock, LockKind};
 use mysql_async::Row;
 
-use super::quote;
-use crate::adapters::mysql::read::{Named, Odd};
+use super::terms::quote;
+use crate::adapters::mysql::reply::{Named, Odd};
 
 /// The settings and counters that say which further questions to ask, then the sessions that have been waiting
 /// for a second: replication threads behind a lock or a full disk, and commits.

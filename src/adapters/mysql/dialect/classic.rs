@@ -8,10 +8,10 @@ use conclave_core::{
 use mysql_async::Row;
 use secrecy::ExposeSecret;
 
-use super::{Terms, quote, seconds};
+use super::terms::{Terms, quote, seconds};
 use crate::adapters::mysql::{
     RESCUE_CHANNEL,
-    read::{Named, Odd, parse},
+    reply::{Named, Odd, parse},
 };
 
 /// What the status of a replica does not tell in the same words everywhere.

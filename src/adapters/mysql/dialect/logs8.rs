@@ -4,8 +4,8 @@
 use conclave_core::model::{GtidSet, LogMark};
 use mysql_async::Row;
 
-use super::quote;
-use crate::adapters::mysql::read::{Named, Odd};
+use super::terms::quote;
+use crate::adapters::mysql::reply::{Named, Odd};
 
 /// The files with their sizes; then where they are, and whether the error log can be read.
 pub(super) const LIST: &str = "SHOW BINARY LOGS; SELECT @@log_bin_basename AS base, \

@@ -9,10 +9,13 @@ use conclave_core::{
 };
 use mysql_async::Row;
 
-use super::{Link, Terms, channel_of, classic, quote};
+use super::{
+    classic,
+    terms::{Link, Terms, channel_of, quote},
+};
 use crate::adapters::mysql::{
     RESCUE_CHANNEL,
-    read::{Named, Naming, Odd, Plugins, parse},
+    reply::{Named, Naming, Odd, Plugins, parse},
 };
 
 /// Received before executed, as [`super::mysql8::look`] says.

@@ -7,68 +7,29 @@ mod mariadb;
 mod mysql8;
 mod older;
 mod places;
+mod release;
 mod sessions8;
 mod settings;
+mod terms;
+
+pub(super) use self::{
+    release::Dialect,
+    terms::{Link, Terms, quote},
+};
+
+pub(super) use logs8::Listed;
+pub(super) use sessions8::Client;
 
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    model::{Applier, Family, GtidSet, LinkOptions, LogMark, ServerFacts, StepId, Survey},
+    model::{Applier, Family, GtidSet, LogMark, ServerFacts, StepId, Survey},
     ports::SqlAction,
 };
-pub(super) use logs8::Listed;
 use mysql_async::Row;
-use secrecy::SecretString;
-pub(super) use sessions8::Client;
 
-use self::older::Age;
-use super::read::{Naming, Odd, Plugins, Seldom, Wide};
-
-/// One way of speaking.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Dialect {
-    /// MySQL 8.0.26 and newer: `REPLICA` and `SOURCE`.
-    Mysql8 {
-        /// `SHOW BINARY LOG STATUS`, since 8.2; before it is called `SHOW MASTER STATUS`.
-        has_log_status: bool,
-    },
-    /// MySQL before that: `SLAVE` and `MASTER`.
-    Older(Age),
-    /// MariaDB.
-    MariaDb,
-}
-
-/// The link a replica has now, as far as a change of source must know it.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Link {
-    /// Channel, or empty.
-    pub(super) channel: String,
-    /// Heartbeat period in seconds, which a change of source would set back.
-    pub(super) heartbeat: Option<String>,
-    /// It has neither TLS nor a way to the source's public key. With `caching_sha2_password` it can log in
-    /// only to a source that has the account in its cache.
-    pub(super) lacks_public_key: bool,
-}
-
-/// What statements need besides the action.
-pub(super) struct Terms<'a> {
-    /// The present link.
-    pub(super) link: &'a Link,
-    /// Password of the account named in the action.
-    pub(super) password: Option<&'a SecretString>,
-}
-
-impl Link {
-    /// As a look shows it.
-    pub(super) fn of(options: &LinkOptions) -> Self {
-        let heartbeat = Some(seconds(options.heartbeat_ms));
-        Self {
-            channel: options.channel.clone(),
-            heartbeat,
-            lacks_public_key: lacks_public_key(options),
-        }
-    }
-}
+use self::{release::Age, terms::seconds};
+use super::reply::{Naming, Odd, Plugins, Seldom, Wide};
 
 impl Dialect {
     /// By the version the server greets with. MariaDB greets with 10 and above, and MySQL after 9 with
@@ -481,39 +442,6 @@ impl Dialect {
     pub(super) fn make_marker(self) -> [&'static str; 2] {
         mysql8::MAKE_MARKER
     }
-}
-
-/// A string literal. Sessions run with an empty `sql_mode`, so backslashes escape.
-pub(super) fn quote(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 2);
-    out.push('\'');
-    for c in text.chars() {
-        match c {
-            '\'' => out.push_str("\\'"),
-            '\\' => out.push_str("\\\\"),
-            '\0' => out.push_str("\\0"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\u{1a}' => out.push_str("\\Z"),
-            other => out.push(other),
-        }
-    }
-    out.push('\'');
-    out
-}
-
-fn lacks_public_key(options: &LinkOptions) -> bool {
-    !options.tls && !options.get_public_key && !options.security.contains_key("PUBLIC_KEY_PATH")
-}
-
-/// Milliseconds as decimal seconds.
-fn seconds(millis: u64) -> String {
-    format!("{}.{:03}", millis / 1000, millis % 1000)
-}
-
-/// Whether the options name a channel of their own.
-fn channel_of<'a>(options: Option<&'a LinkOptions>, link: &'a Link) -> &'a str {
-    options.map_or(&link.channel, |options| &options.channel)
 }
 
 #[cfg(test)]

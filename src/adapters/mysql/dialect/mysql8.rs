@@ -12,10 +12,13 @@ use conclave_core::{
 use mysql_async::Row;
 use secrecy::ExposeSecret;
 
-use super::{Link, Terms, channel_of, lacks_public_key, older, quote, seconds};
+use super::terms::{
+    Link, OLD_LATER_SOURCE_VARIABLES, OLD_REPLICA_VARIABLES, OLD_SOURCE_VARIABLES, Terms,
+    channel_of, lacks_public_key, quote, seconds,
+};
 use crate::adapters::mysql::{
     RESCUE_CHANNEL,
-    read::{Named, Naming, Odd, Plugins, Seldom, Wide, parse},
+    reply::{Named, Naming, Odd, Plugins, Seldom, Wide, parse},
 };
 
 const VARIABLES: &str = "@@server_uuid AS server_uuid, @@version AS version, \
@@ -93,12 +96,12 @@ pub(super) const ASK_INBOUND: &str = "SELECT USER AS account, SUM(COMMAND LIKE '
 pub(super) fn glance(plugins: Plugins) -> String {
     let source: &[&str] = match plugins.source {
         Some(Naming::Today) => &[SOURCE_VARIABLES],
-        Some(Naming::Old) => &[older::SOURCE_VARIABLES, older::LATER_SOURCE_VARIABLES],
+        Some(Naming::Old) => &[OLD_SOURCE_VARIABLES, OLD_LATER_SOURCE_VARIABLES],
         None => &[],
     };
     let replica: &[&str] = match plugins.replica {
         Some(Naming::Today) => &[REPLICA_VARIABLES],
-        Some(Naming::Old) => &[older::REPLICA_VARIABLES],
+        Some(Naming::Old) => &[OLD_REPLICA_VARIABLES],
         None => &[],
     };
     let variables = [&[VARIABLES], source, replica].concat().join(", ");

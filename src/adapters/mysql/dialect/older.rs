@@ -8,24 +8,18 @@ use conclave_core::{
 use mysql_async::Row;
 use secrecy::ExposeSecret;
 
-use super::{Link, Terms, channel_of, classic, lacks_public_key, mysql8, quote, seconds};
+use super::{
+    classic, mysql8,
+    release::Age,
+    terms::{
+        Link, OLD_LATER_SOURCE_VARIABLES, OLD_REPLICA_VARIABLES, OLD_SOURCE_VARIABLES, Terms,
+        channel_of, lacks_public_key, quote, seconds,
+    },
+};
 use crate::adapters::mysql::{
     RESCUE_CHANNEL,
-    read::{Named, Naming, Odd, Plugins, Wide, parse},
+    reply::{Named, Naming, Odd, Plugins, Wide, parse},
 };
-
-/// How old.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::adapters::mysql) enum Age {
-    /// 5.5: as 5.6 without GTIDs, and without a uuid.
-    Five5,
-    /// 5.6: no `super_read_only`, no `offline_mode`, one lock for a session, no channels.
-    Five6,
-    /// 5.7: channels, and replication tables of the performance schema.
-    Five7,
-    /// 8.0 to 8.0.25: `caching_sha2_password`, so that links may ask for public keys.
-    Eight0,
-}
 
 /// Files of a binary log that are begun by one statement.
 const FLUSHES: u32 = 200;
@@ -46,15 +40,6 @@ const FIRST_VARIABLES: &str = "@@slave_parallel_workers AS workers";
 
 const LATER_VARIABLES: &str = "@@global.super_read_only AS super_read_only, @@global.offline_mode AS offline_mode, \
     @@performance_schema AS performance_schema";
-
-pub(super) const SOURCE_VARIABLES: &str = "@@rpl_semi_sync_master_enabled AS source_enabled, \
-    @@rpl_semi_sync_master_timeout AS timeout, \
-    @@rpl_semi_sync_master_wait_no_slave AS wait_no_replica";
-
-pub(super) const LATER_SOURCE_VARIABLES: &str = "@@rpl_semi_sync_master_wait_for_slave_count AS acks, \
-    @@rpl_semi_sync_master_wait_point AS wait_point";
-
-pub(super) const REPLICA_VARIABLES: &str = "@@rpl_semi_sync_slave_enabled AS replica_enabled";
 
 /// The heartbeats among them are 5.6's; later servers have a table for them.
 const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', \
@@ -94,9 +79,9 @@ impl Age {
             (self > Age::Five5, GTID_VARIABLES),
             (self == Age::Five6, FIRST_VARIABLES),
             (is_later, LATER_VARIABLES),
-            (plugins.source.is_some(), SOURCE_VARIABLES),
-            (plugins.source.is_some() && is_later, LATER_SOURCE_VARIABLES),
-            (plugins.replica.is_some(), REPLICA_VARIABLES),
+            (plugins.source.is_some(), OLD_SOURCE_VARIABLES),
+            (plugins.source.is_some() && is_later, OLD_LATER_SOURCE_VARIABLES),
+            (plugins.replica.is_some(), OLD_REPLICA_VARIABLES),
         ];
         let parts: Vec<&str> = parts.iter().filter(|(is_in, _)| *is_in).map(|it| it.1).collect();
         let mut sql = format!("SHOW SLAVE STATUS; SELECT {}; {STATUS}", parts.join(", "));

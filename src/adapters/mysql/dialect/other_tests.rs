@@ -4,11 +4,12 @@
 use std::sync::Arc;
 
 use conclave_core::model::{
-    Applier, Boot, GtidSet, LogPoint, Receiver, ReplicaFacts, SemiSync, ServerFacts,
+    Applier, Boot, GtidSet, LinkOptions, LogPoint, Receiver, ReplicaFacts, SemiSync, ServerFacts,
     gtid::server_identity,
 };
 use mysql_async::Value;
 use mysql_common::{constants::ColumnType, packets::Column, row::new_row};
+use secrecy::SecretString;
 
 use super::*;
 

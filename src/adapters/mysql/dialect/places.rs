@@ -7,7 +7,7 @@ use mysql_async::Row;
 
 use crate::adapters::mysql::{
     RESCUE_CHANNEL,
-    read::{Named, Odd},
+    reply::{Named, Odd},
 };
 
 /// An applier with nothing left to do: all of its relay logs are read, and no worker is busy. Threads

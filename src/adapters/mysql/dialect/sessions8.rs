@@ -6,8 +6,8 @@ use conclave_core::model::{Busy, GtidSet, Survey, Work};
 use mysql_async::Row;
 
 use super::{
-    super::read::{Named, Odd},
-    quote,
+    super::reply::{Named, Odd},
+    terms::quote,
 };
 
 /// The sessions of all accounts but the managers' own, replicas' left out. The lists of

@@ -3,8 +3,8 @@
 use conclave_core::model::{ReplicaSettings, ServerFacts};
 use mysql_async::Row;
 
-use super::{Dialect, older::Age};
-use crate::adapters::mysql::read::{Named, Odd};
+use super::release::{Age, Dialect};
+use crate::adapters::mysql::reply::{Named, Odd};
 
 pub(super) fn ask(dialect: Dialect) -> String {
     let workers = match dialect {

@@ -1,4 +1,5 @@
-use conclave_core::model::{Epoch, LogPoint};
+use conclave_core::model::{Epoch, LinkOptions, LogPoint};
+use secrecy::SecretString;
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use super::{bereft_view, parts, seen};
 use crate::{
-    decide::{Move, View, candidate, forgetful, progress, rescue},
+    decide::{Move, View, candidate, progress, rescue},
     fixture::*,
     model::{
         Attempt, ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, Mode, Outcome,
@@ -109,8 +109,14 @@ fn disk_is_read_for_the_replica_that_has_least_and_gives_the_candidate_what_that
 fn replica_gets_from_a_disk_neither_a_gap_nor_more_than_the_new_primary_has() {
     let mut group = frozen(UNEVEN);
     read(&mut group, Some("0-1:15-30"));
-    let counted =
-        |lacks| Some(forgetful::on_a_disk(group.attempt(), gtids(lacks))?.pieces.remove(0).gtids);
+    let counted = |lacks| {
+        Some(
+            crate::decide::rules::forgetful::on_a_disk(group.attempt(), gtids(lacks))?
+                .pieces
+                .remove(0)
+                .gtids,
+        )
+    };
     assert_eq!(counted("0-1:11-30"), None);
     assert_eq!(counted("0-1:15-30"), Some(gtids("0-1:15-30")));
     assert_eq!(counted("0-1:15-25"), Some(GtidSet::empty()), "to be gone through");
@@ -175,7 +181,7 @@ fn replica_that_was_left_behind_is_not_promoted_over_the_gap_however_many_attemp
         cluster.remember(later.clone());
     }
     assert_eq!(cluster.history.len(), ClusterState::HISTORY);
-    let gap = |has, all| forgetful::gap(cluster, &gtids(has), &gtids(all));
+    let gap = |has, all| crate::decide::rules::forgetful::gap(cluster, &gtids(has), &gtids(all));
     assert_eq!(gap("0-1-15", "0-1-15").as_deref(), Some(GAP));
     assert_eq!([gap("0-1-15", "0-1-20"), gap("0-2-21", "0-2-21")], [None, None]);
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Next, applying};
+use super::{channel::applying, next::Next};
 use crate::{
     decide::StepOrder,
     model::{Applier, Duties, Receiver, ServerFacts, ServerName, Setting},

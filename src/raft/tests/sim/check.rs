@@ -16,7 +16,7 @@ use super::{
     host::Seen,
     violation::{Check, Violation, violated},
 };
-use crate::raft::{
+use crate::{
     Leadership, Reply,
     store::{Points, memory::Pages, record},
     types::{Command, Entry, LogId, State},

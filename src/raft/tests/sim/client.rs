@@ -11,7 +11,7 @@ use super::{
     violation::Violation,
     world::World,
 };
-use crate::raft::{
+use crate::{
     ProposeError, Reply,
     tests::put,
     types::{Command, State},

@@ -11,7 +11,7 @@ use super::{
     violation::{Check, Violation},
     world::{COMPACTION, World},
 };
-use crate::raft::{
+use crate::{
     machine::Shelf,
     store::{
         Ledger,

@@ -29,7 +29,7 @@ use super::{
     runtime::{Rng, with_seed},
     stream::Stream,
 };
-use crate::raft::{
+use crate::{
     Compaction, ConfirmError, Fatal, MemberNode, Node, ProposeError, Reply, StartError, Timings,
     machine::{Machine, Shelf},
     network::Wire,

@@ -16,7 +16,7 @@ use super::{
     runtime::Rng,
     violation::{Check, Violation, violated},
 };
-use crate::raft::{
+use crate::{
     Compaction,
     store::{Ledger, memory::MemoryStore},
 };

@@ -26,7 +26,11 @@ impl Ctx {
                 world.refresh(id);
                 world.look_at_addresses(id);
                 world.look_at_hosts(id);
-                let moves = decide::tick(&world.managers[&id].view);
+                let leader = world.managers.get_mut(&id).filter(|it| it.view.term.is_some());
+                let moves = leader.map_or_else(Vec::new, |leader| {
+                    leader.snapshot();
+                    decide::tick(&leader.view)
+                });
                 (moves, world.tick_pause(id))
             };
             for each in moves {
@@ -71,7 +75,7 @@ impl Ctx {
                     && answers_wish
                 {
                     manager.said.push(sentence);
-                    manager.seen(&name).wish = None;
+                    manager.observer.end_wish(&name);
                 }
             }
         }
@@ -172,14 +176,13 @@ impl Ctx {
             let Some(manager) = world.managers.get_mut(&id) else { return };
             let ended = Mono(now + manager.ahead);
             if let step::End::Recorded(outcome) = &end {
-                manager.vouches.followed(&order, outcome, began, ended);
+                manager.observer.step_recorded(&order, outcome, began, ended);
             }
             manager.ending.remove(&step);
             let seen = manager.seen(&name);
             // A run of an earlier term leaves the newer one's marks alone.
             if seen.running.get(&step) == Some(&began) {
-                seen.running.remove(&step);
-                seen.ended.insert(step, ended);
+                manager.observer.step_ended(&name, step, ended);
                 manager.steps.remove(&step);
             }
         });
@@ -192,12 +195,12 @@ impl Ctx {
 }
 
 impl World {
-    fn tick_pause(&self, id: u64) -> u64 {
+    fn tick_pause(&mut self, id: u64) -> u64 {
+        let is_alert = self.is_alert(id);
         let manager = &self.managers[&id];
         let cluster = manager.view.group.clusters.get(&self.cluster);
-        let seen = manager.view.clusters.get(&self.cluster);
-        let is_busy = cluster.is_some_and(|c| c.attempt.is_some() || !c.chores.is_empty())
-            || seen.is_some_and(|seen| seen.doubt.is_some() || seen.wish.is_some());
+        let is_busy =
+            cluster.is_some_and(|c| c.attempt.is_some() || !c.chores.is_empty()) || is_alert;
         if is_busy && manager.view.term.is_some() { TICKS.0 } else { TICKS.1 }
     }
 
@@ -245,10 +248,8 @@ impl World {
         let Some(leader) = self.consensus.leader() else { return };
         let actor = Actor::Operator { name: operator.into() };
         if let Some(manager) = self.managers.get_mut(&leader) {
-            // Only what is answered from now on counts.
-            manager.ballots.clear();
-            manager.seen(&name).asked_at = None;
-            manager.seen(&name).wish = Some(Wish { actor, ..wish });
+            let now = Mono(self.sim.now() + manager.ahead);
+            manager.observer.wish(&name, Wish { actor, ..wish }, now);
         }
     }
 }

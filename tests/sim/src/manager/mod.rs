@@ -1,4 +1,4 @@
-//! One manager process: what it keeps between two ticks, and how its view is put together.
+//! One manager process: what it keeps between two ticks, and how it feeds its observer.
 //!
 //! It decides nothing: [`conclave_core::decide::tick`] does, on the view that is built here.
 
@@ -12,15 +12,10 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{
-        ClusterView, View, ackers::Attendance, hear::Tracker, suspect::PingHistory, upkeep,
-        vouch::Vouches,
-    },
-    model::{
-        Attempt, Ballot, ClusterName, CountedBallot, GtidSet, ManagerId, Micros as Span, Mono,
-        Nonce, Observation, Outcome, Policy, ServerFacts, ServerName, StepId, Tally, Term,
-    },
-    state::{ClusterState, GroupState},
+    decide::{ClusterView, View},
+    model::{ClusterName, GtidSet, ManagerId, Mono, StepId, Term},
+    observe::{Frame, Observer},
+    state::GroupState,
 };
 
 use crate::{
@@ -34,9 +29,6 @@ fn wall(id: u64, now: Mono) -> u64 {
     if id == 2 { begin - ms } else { begin + ms }
 }
 
-/// How long a report of trouble counts.
-const NUDGE: Span = Span(500_000);
-
 /// One manager.
 pub struct Manager {
     /// Its id.
@@ -47,30 +39,20 @@ pub struct Manager {
     pub is_alive: bool,
     /// Its clock runs ahead of the world's by this.
     pub ahead: Micros,
-    /// What decisions look at.
+    /// What decisions look at. Its clusters are filled in at each tick, and only while this manager leads.
     pub view: View,
     /// What it told operators.
     pub said: Vec<String>,
-    pings: PingHistory,
-    pinged: Option<ServerName>,
-    trackers: BTreeMap<ServerName, Tracker>,
-    /// The newest looks as they were, for what is told anew whenever more is known of binary logs.
-    looks: BTreeMap<ServerName, Observation>,
-    pub(crate) vouches: Vouches,
+    /// The same observer as a real manager's.
+    pub(crate) observer: Observer,
     /// What a primary had executed when that step had closed it for writes.
     pub(crate) closed: Option<(StepId, GtidSet)>,
-    attendance: Attendance,
-    ballots: BTreeMap<ManagerId, (Ballot, Mono)>,
-    asked: BTreeMap<Nonce, Mono>,
-    nudges: BTreeMap<u64, (Mono, Span)>,
-    last_nonce: u64,
     applied: usize,
     is_proposing: bool,
     /// Steps that run here: put in, the slot ends one.
     steps: BTreeMap<StepId, Slot<()>>,
     /// Steps that have acted and only wait for their end to be agreed.
     ending: BTreeSet<StepId>,
-    awake_at: Mono,
 }
 
 impl Manager {
@@ -97,22 +79,12 @@ impl Manager {
                 clusters: BTreeMap::new(),
             },
             said: Vec::new(),
-            pings: PingHistory::new(now),
-            pinged: None,
-            trackers: BTreeMap::new(),
-            looks: BTreeMap::new(),
-            vouches: Vouches::default(),
+            observer: Observer::new(ManagerId(id), now),
             closed: None,
-            attendance: Attendance::default(),
-            ballots: BTreeMap::new(),
-            asked: BTreeMap::new(),
-            nudges: BTreeMap::new(),
-            last_nonce: 0,
             applied: 0,
             is_proposing: false,
             steps: BTreeMap::new(),
             ending: BTreeSet::new(),
-            awake_at: now,
         }
     }
 
@@ -123,31 +95,12 @@ impl Manager {
 
     /// A step of this manager moves on.
     pub fn progressed(&mut self, now: Mono) {
-        for seen in self.view.clusters.values_mut() {
-            seen.progress_at = now;
+        for name in self.view.group.clusters.keys() {
+            self.observer.notes(name, now).progress_at = now;
         }
     }
 
-    /// Looks at the clock: a gap means that this process did not run, and all it saw is void.
-    fn wake(&mut self, now: Mono, policy: &Policy) {
-        let gap = now.since(self.awake_at);
-        self.awake_at = now;
-        if gap >= policy.stall_ms.into() {
-            self.pings.stall(now);
-            self.ballots.clear();
-            self.view.stalled = Some((now, gap));
-        }
-    }
-
-    /// Its process did not run for a while since then, or does so again just now.
-    pub fn has_stalled_since(&self, since: Mono, now: Mono) -> bool {
-        let cluster = self.view.group.clusters.values().next();
-        let patience = cluster.map(|cluster| Span::from(cluster.definition.policy.stall_ms));
-        patience.is_some_and(|patience| now.since(self.awake_at) >= patience)
-            || self.view.stalled.is_some_and(|(at, _)| at >= since)
-    }
-
-    /// Brings the view up to date.
+    /// Takes in the time, the replicated state and the leadership.
     fn refresh(
         &mut self,
         now: Mono,
@@ -155,83 +108,45 @@ impl Manager {
         (applied, group): (usize, Arc<GroupState>),
         term: Option<Term>,
     ) {
+        self.observer.beat(now);
+        (self.view.now, self.view.wall_ms) = (now, wall(self.id, now));
         if applied != self.applied {
-            self.absorb(now, name, applied, group);
+            self.applied = applied;
+            self.absorb(now, name, group);
         }
         if self.view.term != term {
             self.view.term = term;
             (self.view.advanced_at, self.view.leads_since) = (now, now);
-            self.ballots.clear();
-            self.asked.clear();
-            for seen in self.view.clusters.values_mut() {
-                seen.progress_at = now;
-                seen.running.clear();
-                seen.ended.clear();
-            }
+            self.progressed(now);
         }
-        self.view.now = now;
-        self.view.wall_ms = wall(self.id, now);
-        let group = self.view.group.clone();
-        let Some(cluster) = group.clusters.get(name) else { return };
-        self.wake(now, &cluster.definition.policy);
-        let doubt = self.doubt(now);
-        let tally = self.tally(now, cluster);
-        let hearing = self.hearing(now, cluster);
-        let seen = self.view.clusters.entry(name.clone()).or_default();
-        if self.looks.values().any(|look| look.seen.as_ref().is_ok_and(ServerFacts::goes_by_place))
-        {
-            seen.observations.clone_from(&self.looks);
-            seen.join(&cluster.logs());
-        }
-        seen.doubt = doubt;
-        if doubt.is_none() && seen.wish.is_none() {
-            seen.asked_at = None;
-        }
-        seen.tally = tally;
-        seen.hearing = hearing;
     }
 
-    /// Takes newer agreed state in and notes what changed about attempts.
-    fn absorb(&mut self, now: Mono, name: &ClusterName, applied: usize, group: Arc<GroupState>) {
-        let is_fresh = self.applied == 0;
-        self.applied = applied;
-        let before = std::mem::replace(&mut self.view.group, group);
-        if before.clock_ms != self.view.group.clock_ms {
+    /// Copies the observations into the view.
+    fn snapshot(&mut self) {
+        let View { term, format, now, advanced_at, leads_since, handed_at, wall_ms, .. } =
+            self.view;
+        let (voters, group) = (std::mem::take(&mut self.view.voters), self.view.group.clone());
+        self.view = self.observer.view(Frame {
+            term,
+            voters,
+            format,
+            group,
+            now,
+            advanced_at,
+            leads_since,
+            handed_at,
+            wall_ms,
+        });
+    }
+
+    fn absorb(&mut self, now: Mono, name: &ClusterName, group: Arc<GroupState>) {
+        if group.clock_ms != self.view.group.clock_ms {
             self.view.advanced_at = now;
         }
-        let old = before.clusters.get(name);
-        let Some(new) = self.view.group.clusters.get(name) else { return };
-        let seen = self.view.clusters.entry(name.clone()).or_default();
-        let was = old.and_then(|cluster| cluster.attempt.as_ref());
-        let come_to = |open: &Attempt| (open.epoch(), open.progress());
-        if was.map(come_to) != new.attempt.as_ref().map(come_to) {
-            seen.progress_at = now;
-        }
-        match &new.attempt {
-            Some(open) if was.is_none_or(|was| was.epoch() != open.epoch()) => {
-                seen.opened_at = (!is_fresh).then_some(now);
-                seen.running.clear();
-                seen.ended.clear();
-                if seen.wish.as_ref().is_some_and(|wish| wish.actor == open.opening.actor) {
-                    seen.wish = None;
-                    self.said.push(format!("opened {}", open.id));
-                }
-            }
-            Some(_) => {}
-            None => {
-                seen.opened_at = None;
-                let last = new.history.back().and_then(|last| last.outcome.as_ref());
-                if was.is_some() && matches!(last, Some(Outcome::Aborted { .. })) {
-                    seen.aborted_at = Some(now);
-                }
-            }
-        }
-        if self.pinged.as_ref() != new.primary() {
-            self.pinged = new.primary().cloned();
-            self.pings = PingHistory::new(now);
-            self.ballots.clear();
-            seen.seen_writable = None;
-        }
+        let was_asked = self.observer.seen(name).is_some_and(|seen| seen.wish.is_some());
+        let opened = self.observer.agreed(&group, now);
+        self.said.extend(opened.iter().filter(|_| was_asked).map(|id| format!("opened {id}")));
+        self.view.group = group;
         self.end_stray_steps(now, name);
     }
 
@@ -239,14 +154,12 @@ impl Manager {
     /// One that has acted is left to say so. As the product's leader does.
     fn end_stray_steps(&mut self, now: Mono, name: &ClusterName) {
         let Some(cluster) = self.view.group.clusters.get(name) else { return };
-        let seen = self.view.clusters.entry(name.clone()).or_default();
-        let ending = &self.ending;
+        let (ending, observer) = (&self.ending, &mut self.observer);
         self.steps.retain(|step, end| {
             let is_kept = cluster.step(*step).is_some() || ending.contains(step);
             if !is_kept {
                 end.put(());
-                seen.running.remove(step);
-                seen.ended.insert(*step, now);
+                observer.step_ended(name, *step, now);
             }
             is_kept
         });
@@ -257,66 +170,9 @@ impl Manager {
         self.ending.insert(step);
     }
 
-    /// For how long the primary has been in doubt, by anybody's word.
-    fn doubt(&mut self, now: Mono) -> Option<Span> {
-        self.nudges.retain(|_, (at, _)| now.since(*at) < NUDGE);
-        let mine = self.pings.trouble().map(|since| now.since(since));
-        let theirs = self.nudges.values().map(|(at, age)| Span(age.0 + now.since(*at).0));
-        theirs.chain(mine).max()
-    }
-
-    fn tally(&self, now: Mono, cluster: &ClusterState) -> Option<Tally> {
-        let primary = cluster.primary()?;
-        let is_asked = self.view.term.is_some() && self.last_nonce > 0;
-        is_asked.then(|| Tally {
-            primary: primary.clone(),
-            epoch: cluster.epoch,
-            nonce: Nonce(self.last_nonce),
-            voters: self.view.voters.clone(),
-            ballots: self
-                .ballots
-                .iter()
-                .map(|(id, (ballot, asked))| {
-                    let age = now.since(*asked);
-                    (*id, CountedBallot { ballot: ballot.clone(), age })
-                })
-                .collect(),
-        })
-    }
-
-    fn hearing(
-        &self,
-        now: Mono,
-        cluster: &ClusterState,
-    ) -> BTreeMap<ServerName, conclave_core::model::Hearing> {
-        let Some(primary) = cluster.primary().and_then(|p| cluster.definition.server(p)) else {
-            return BTreeMap::new();
-        };
-        let looks = self.view.clusters.get(&cluster.definition.name).map(|seen| &seen.observations);
-        let others = cluster.definition.servers.iter().filter(|s| s.name != primary.name);
-        others
-            .map(|server| {
-                let look = looks.and_then(|looks| looks.get(&server.name));
-                let tracker = self.trackers.get(&server.name).cloned().unwrap_or_default();
-                let hears = tracker.judge(look, primary, &cluster.definition.policy, now);
-                (server.name.clone(), hears)
-            })
-            .collect()
-    }
-
-    /// Whether the primary runs, read-only, since a restart.
-    fn is_restarted(&self, now: Mono, cluster: &ClusterState) -> bool {
-        let seen = self.view.clusters.get(&cluster.definition.name);
-        let facts = seen.zip(cluster.primary()).and_then(|(seen, primary)| {
-            seen.facts(primary, now, conclave_core::decide::view::FRESH)
-        });
-        let seen_writable = seen.and_then(|seen| seen.seen_writable);
-        facts.is_some_and(|facts| upkeep::is_restarted(facts, seen_writable, now))
-    }
-
-    /// What it sees of the cluster.
+    /// Its notes about the cluster.
     pub fn seen(&mut self, name: &ClusterName) -> &mut ClusterView {
-        self.view.clusters.entry(name.clone()).or_default()
+        self.observer.notes(name, self.view.now)
     }
 }
 
@@ -354,8 +210,8 @@ impl World {
         *manager = Manager::new(id, owner, ahead, voters);
         manager.said = said;
         let now = Mono(self.sim.now() + ahead);
-        manager.awake_at = now;
-        manager.pings = PingHistory::new(now);
+        manager.view.now = now;
+        manager.observer = Observer::new(ManagerId(id), now);
         self.note(|_| format!("FAULT manager {id} is started again"));
         self.run_manager(id);
     }

@@ -61,14 +61,16 @@ impl Ctx {
                 let (name, ahead) = (world.cluster.clone(), world.managers[&id].ahead);
                 let seen = seen.map_err(|error| error.to_string());
                 let look = Observation { server, at: Mono(began + ahead), seen };
-                if let Some(manager) = world.managers.get_mut(&id) {
-                    manager.looked(&name, look, Mono(self.sim.now() + ahead));
+                if let Some(manager) = world.managers.get_mut(&id)
+                    && let Some(state) = manager.view.group.get(&name)
+                {
+                    manager.observer.looked(state, look, Mono(self.sim.now() + ahead));
                 }
             }
             loop {
                 let pause = GLANCE + self.world().rng.below(5_000);
                 self.sim.sleep(pause).await;
-                let world = self.world();
+                let mut world = self.world();
                 if self.sim.now() >= began + world.look_pause(id) {
                     break;
                 }
@@ -87,10 +89,10 @@ impl Ctx {
             let owner = ctx.world().managers[&to].owner;
             let again = ctx.clone();
             ctx.sim.spawn(owner, async move {
-                let now = again.sim.now();
+                let (now, cluster) = (again.sim.now(), again.world().cluster.clone());
                 if let Some(manager) = again.world().managers.get_mut(&to) {
                     let now = Mono(now + manager.ahead);
-                    manager.nudges.insert(from, (now, age));
+                    manager.observer.nudged(&cluster, age, now);
                 }
             });
         });
@@ -113,60 +115,43 @@ impl World {
         let (now, name) = (self.sim.now(), self.names[ix].clone());
         let Some(manager) = self.managers.get_mut(&id) else { return GLANCE };
         let now = Mono(now + manager.ahead);
-        if manager.pinged.as_ref() == Some(&name) {
-            manager.pings.record(Mono(began + manager.ahead), ping);
-        }
         let Some(cluster) = manager.view.group.clusters.get(&self.cluster) else { return GLANCE };
         let policy = &cluster.definition.policy;
-        let Some(since) = manager.pings.trouble() else {
+        manager.observer.pinged(
+            &self.cluster,
+            &name,
+            Mono(began + manager.ahead),
+            (ping, policy),
+            now,
+        );
+        let Some(age) = manager.observer.own_trouble(&self.cluster, now) else {
             return policy.ping_interval_ms.0 * 1000;
         };
         let pause = policy.doubt_interval_ms.0 * 1000;
-        let age = now.since(since);
         if let Some(leader) = leader.filter(|leader| *leader != id) {
             self.ctx().nudge(id, leader, age);
         }
         pause
     }
 
+    /// The manager suspects the primary, or an operator waits for its answer.
+    pub(super) fn is_alert(&mut self, id: u64) -> bool {
+        let Some(manager) = self.managers.get_mut(&id) else { return false };
+        let now = Mono(self.sim.now() + manager.ahead);
+        manager.observer.trouble(&self.cluster, now).is_some()
+            || manager.observer.seen(&self.cluster).is_some_and(|seen| seen.wish.is_some())
+    }
+
     /// How long after the beginning of a look the next one begins.
-    fn look_pause(&self, id: u64) -> u64 {
+    fn look_pause(&mut self, id: u64) -> u64 {
+        let is_busy = self.is_alert(id);
         let manager = &self.managers[&id];
         let Some(cluster) = manager.view.group.clusters.get(&self.cluster) else {
             return 200_000;
         };
-        let seen = manager.view.clusters.get(&self.cluster);
-        let is_busy = cluster.attempt.is_some()
-            || manager.pings.trouble().is_some()
-            || seen.is_some_and(|seen| seen.doubt.is_some() || seen.wish.is_some());
-        match is_busy {
+        match is_busy || cluster.attempt.is_some() {
             true => GLANCE,
             false => cluster.definition.policy.watch_interval_ms.0 * 1000,
-        }
-    }
-}
-
-impl super::Manager {
-    fn looked(&mut self, name: &conclave_core::model::ClusterName, look: Observation, ended: Mono) {
-        self.trackers.entry(look.server.clone()).or_default().record(&look);
-        let cluster = self.view.group.clusters.get(name);
-        let is_primary = cluster.and_then(|c| c.primary()) == Some(&look.server);
-        let is_writable = look.seen.as_ref().is_ok_and(|facts| facts.is_writable());
-        let at = look.at;
-        let here = cluster.and_then(|c| c.definition.server(c.primary()?));
-        let here = here.map(|here| (here.host.clone(), here.port));
-        if let Some((regime, (host, port))) = cluster.and_then(|c| c.regime()).cloned().zip(here) {
-            self.vouches.record(&regime, &look);
-            self.attendance.record(&regime, (&host, port), &look);
-        }
-        let seen = self.view.clusters.entry(name.clone()).or_default();
-        self.looks.insert(look.server.clone(), look.clone());
-        seen.observe(look, ended);
-        seen.vouched = self.vouches.standing(seen.observations.values());
-        seen.unarmed = self.vouches.unarmed();
-        (seen.absent, seen.stuck) = (self.attendance.absent(), self.attendance.stuck());
-        if is_primary && is_writable {
-            seen.seen_writable = Some(at);
         }
     }
 }

@@ -1,0 +1,171 @@
+//! The calls of the service and their answers. `proto/admin.proto` describes each of them.
+
+use conclave_core::model::Actor;
+use futures::stream::BoxStream;
+
+use super::error::ApiError;
+use crate::api::{
+    document::FORMAT,
+    pb::{
+        Caller, CheckRequest, CheckWhat, ClusterApplyReply, ClusterApplyRequest,
+        ClusterListRequest, ClusterRequest, Document, Done, DrainRequest, FailoverRequest,
+        GroupChangeReply, GroupChangeRequest, GroupExportRequest, GroupInitReply, GroupInitRequest,
+        HardenRequest, LeaseReply, LeaseRequest, PauseRequest, Progress, RejoinRequest,
+        ReportRequest, StatusRequest, SwitchoverRequest, TakeOverReply, TakeOverRequest,
+        TryAccountReply, TryAccountRequest,
+    },
+};
+
+/// One call.
+#[derive(Clone, Debug)]
+pub enum Call {
+    Status(StatusRequest),
+    Explain(ClusterRequest),
+    Report(ReportRequest),
+    Check(CheckRequest),
+    ClusterApply(ClusterApplyRequest),
+    ClusterList(ClusterListRequest),
+    ClusterShow(ClusterRequest),
+    ClusterHarden(HardenRequest),
+    TryAccount(TryAccountRequest),
+    ClusterRemove(ClusterRequest),
+    ClusterTakeOver(TakeOverRequest),
+    Pause(PauseRequest),
+    Resume(ClusterRequest),
+    FailoverPlan(FailoverRequest),
+    SwitchoverPlan(SwitchoverRequest),
+    Drain(DrainRequest),
+    Rejoin(RejoinRequest),
+    Lease(LeaseRequest),
+    GroupInit(GroupInitRequest),
+    GroupChange(GroupChangeRequest),
+    GroupExport(GroupExportRequest),
+    Failover(FailoverRequest),
+    Switchover(SwitchoverRequest),
+}
+
+/// The answer to a [`Call`].
+pub enum Answer {
+    Document(Document),
+    Done(Done),
+    Applied(ClusterApplyReply),
+    Tried(TryAccountReply),
+    TakenOver(TakeOverReply),
+    Lease(LeaseReply),
+    Formed(GroupInitReply),
+    Changed(GroupChangeReply),
+    /// The progress of an attempt, until it ends.
+    Progress(Updates),
+}
+
+/// The progress of an attempt.
+pub type Updates = BoxStream<'static, Result<Progress, ApiError>>;
+
+/// The manager that answers a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Route {
+    /// The manager that was asked.
+    Here,
+    /// The leader.
+    Leader,
+    /// The leader. Without one, the manager that was asked answers from its own probes, and says so.
+    LeaderOrOwnProbes,
+    /// The leader. If it gives no answer, the manager that was asked answers from its copy of the replicated state.
+    LeaderOrOwnState,
+}
+
+impl Call {
+    pub(super) fn route(&self) -> Route {
+        match self {
+            Self::TryAccount(_) | Self::GroupInit(_) => Route::Here,
+            Self::Check(ask) if ask.what() == CheckWhat::Hosts => Route::Here,
+            Self::Status(_) | Self::Explain(_) => Route::LeaderOrOwnProbes,
+            Self::Report(_)
+            | Self::ClusterList(_)
+            | Self::ClusterShow(_)
+            | Self::GroupExport(_) => Route::LeaderOrOwnState,
+            Self::Check(_)
+            | Self::ClusterApply(_)
+            | Self::ClusterHarden(_)
+            | Self::ClusterRemove(_)
+            | Self::ClusterTakeOver(_)
+            | Self::Pause(_)
+            | Self::Resume(_)
+            | Self::FailoverPlan(_)
+            | Self::SwitchoverPlan(_)
+            | Self::Drain(_)
+            | Self::Rejoin(_)
+            | Self::Lease(_)
+            | Self::GroupChange(_)
+            | Self::Failover(_)
+            | Self::Switchover(_) => Route::Leader,
+        }
+    }
+
+    /// The field that names the operator.
+    pub fn caller(&mut self) -> &mut Option<Caller> {
+        match self {
+            Self::Status(ask) => &mut ask.caller,
+            Self::Explain(ask)
+            | Self::ClusterShow(ask)
+            | Self::ClusterRemove(ask)
+            | Self::Resume(ask) => &mut ask.caller,
+            Self::Report(ask) => &mut ask.caller,
+            Self::Check(ask) => &mut ask.caller,
+            Self::ClusterApply(ask) => &mut ask.caller,
+            Self::ClusterList(ask) => &mut ask.caller,
+            Self::ClusterHarden(ask) => &mut ask.caller,
+            Self::TryAccount(ask) => &mut ask.caller,
+            Self::ClusterTakeOver(ask) => &mut ask.caller,
+            Self::Pause(ask) => &mut ask.caller,
+            Self::FailoverPlan(ask) | Self::Failover(ask) => &mut ask.caller,
+            Self::SwitchoverPlan(ask) | Self::Switchover(ask) => &mut ask.caller,
+            Self::Drain(ask) => &mut ask.caller,
+            Self::Rejoin(ask) => &mut ask.caller,
+            Self::Lease(ask) => &mut ask.caller,
+            Self::GroupInit(ask) => &mut ask.caller,
+            Self::GroupChange(ask) => &mut ask.caller,
+            Self::GroupExport(ask) => &mut ask.caller,
+        }
+    }
+}
+
+/// The person behind a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Asker {
+    /// Their name.
+    pub name: String,
+    /// Another manager passed it on; it is not passed on again.
+    pub is_forwarded: bool,
+}
+
+impl Asker {
+    /// The operator as the record names them.
+    pub fn actor(&self) -> Actor {
+        Actor::Operator { name: self.name.clone() }
+    }
+
+    /// How another manager is asked in this person's name.
+    pub fn passed_on(&self) -> Caller {
+        let on_behalf_of = self.name.clone();
+        Caller { login: String::new(), on_behalf_of, forwarded: true, format: FORMAT }
+    }
+}
+
+/// Names end up in the record: bounded, and without control characters.
+pub(crate) fn asker(name: &str, is_forwarded: bool) -> Asker {
+    let clean: String = name.chars().filter(|c| !c.is_control()).take(64).collect();
+    let name = if clean.is_empty() { "unknown".to_owned() } else { clean };
+    Asker { name, is_forwarded }
+}
+
+impl Answer {
+    /// The document that answers the call.
+    ///
+    /// # Errors
+    /// The call has another kind of answer.
+    pub fn document(self) -> Result<Document, ApiError> {
+        let Self::Document(document) = self else { return Err(ApiError::mismatch()) };
+        Ok(document)
+    }
+}

@@ -1,0 +1,122 @@
+//! The calls that change a cluster's definition or the standing of its servers.
+
+use conclave_core::{
+    decide::rejoin,
+    model::{
+        ClusterDefinition, ClusterName, Discard, Epoch, GtidSet, Rejoin, ServerName,
+        gtid::ParseError,
+    },
+    state::{Command, Reply},
+};
+
+use super::{Service, call::Asker, document, error::ApiError};
+use crate::api::{
+    advice, build,
+    desk::{Desk, Told},
+    pb::{
+        ClusterApplyReply, ClusterApplyRequest, ClusterRequest, Document, Done, DrainRequest,
+        PauseRequest, RejoinRequest, TakeOverReply, TakeOverRequest,
+    },
+};
+
+impl<D: Desk> Service<D> {
+    pub(super) async fn cluster_apply(
+        &self,
+        asker: &Asker,
+        ask: ClusterApplyRequest,
+    ) -> Result<ClusterApplyReply, ApiError> {
+        let parsed: Result<ClusterDefinition, _> = serde_json::from_str(&ask.definition);
+        let definition = parsed.map_err(|error| {
+            let text = format!("the definition is not one of this version: {error}");
+            ApiError::invalid_argument(text)
+        })?;
+        let warnings = advice::on_definition(&definition);
+        let command = Command::ApplyDefinition {
+            definition: Box::new(definition),
+            replaces: ask.replaces,
+            actor: asker.actor(),
+        };
+        match self.propose(command).await? {
+            Reply::Version { version } => Ok(ClusterApplyReply { version, warnings }),
+            other @ (Reply::Ok | Reply::Opened { .. } | Reply::Rejected { .. }) => {
+                Err(ApiError::internal(format!("wanted a version, the state answered {other}")))
+            }
+        }
+    }
+
+    pub(super) async fn cluster_remove(&self, ask: ClusterRequest) -> Result<Done, ApiError> {
+        let cluster = ClusterName::from(ask.cluster.as_str());
+        self.known(&cluster)?;
+        self.propose(Command::RemoveCluster { cluster }).await?;
+        Ok(Done {})
+    }
+
+    pub(super) async fn pause(&self, asker: &Asker, ask: PauseRequest) -> Result<Done, ApiError> {
+        let cluster = ClusterName::from(ask.cluster.as_str());
+        self.known(&cluster)?;
+        let command = Command::Pause { cluster, actor: asker.actor(), reason: ask.reason };
+        self.propose(command).await?;
+        Ok(Done {})
+    }
+
+    pub(super) async fn resume(&self, ask: ClusterRequest) -> Result<Done, ApiError> {
+        let cluster = ClusterName::from(ask.cluster.as_str());
+        self.known(&cluster)?;
+        self.propose(Command::Resume { cluster }).await?;
+        Ok(Done {})
+    }
+
+    pub(super) async fn drain(&self, asker: &Asker, ask: DrainRequest) -> Result<Done, ApiError> {
+        let (cluster, server) = self.wanted(&ask.cluster, &ask.server)?;
+        let Some(server) = server else {
+            return Err(ApiError::invalid_argument("wanted the name of a server, found none"));
+        };
+        let by = (!ask.is_over).then(|| asker.actor());
+        self.propose(Command::LeaveOut { cluster, server, by }).await?;
+        Ok(Done {})
+    }
+
+    pub(super) async fn rejoin(
+        &self,
+        asker: &Asker,
+        ask: RejoinRequest,
+    ) -> Result<Document, ApiError> {
+        let (name, server) =
+            (ClusterName::from(ask.cluster.as_str()), ServerName::from(ask.server.as_str()));
+        self.known(&name)?;
+        let discard = match (ask.discard_proved, ask.discard_all) {
+            (_, true) => Discard::All,
+            (true, false) => Discard::Proved,
+            (false, false) => Discard::Nothing,
+        };
+        let view = self.desk.snapshot().view;
+        let plan = rejoin::plan(&view, &name, &server, discard);
+        let cluster = view.group.cluster(&name);
+        let cluster = cluster.map_err(|error| ApiError::not_found(error.to_string()))?;
+        if plan.refusals.is_empty() && !ask.dry_run {
+            let extra: GtidSet = ask.extra.parse().map_err(|error: ParseError| {
+                ApiError::invalid_argument(format!("what is to be discarded: {error}"))
+            })?;
+            let rejoin = Rejoin { actor: asker.actor(), discard, extra, is_started: false };
+            let (cluster, epoch) = (name.clone(), cluster.epoch);
+            let server = server.clone();
+            self.propose(Command::Rejoin { cluster, epoch, server, rejoin }).await?;
+        }
+        let exit_code = u8::from(!plan.refusals.is_empty());
+        document(&build::extra::rejoin(cluster, &server, &plan), exit_code)
+    }
+
+    pub(super) async fn cluster_take_over(
+        &self,
+        asker: &Asker,
+        ask: TakeOverRequest,
+    ) -> Result<TakeOverReply, ApiError> {
+        let cluster = ClusterName::from(ask.cluster.as_str());
+        self.known(&cluster)?;
+        tracing::warn!(who = asker.name, %cluster, "the cluster is taken over from its former managers");
+        let told = self.desk.take_over(&cluster, Epoch(ask.above), ask.anyway).await;
+        let Told { epoch, missed } = told.map_err(ApiError::failed_precondition)?;
+        self.propose(Command::TakeOver { cluster, epoch }).await?;
+        Ok(TakeOverReply { epoch: epoch.0, missed })
+    }
+}

@@ -1,0 +1,146 @@
+//! Finds and sets the settings and accounts that `quorum` mode needs.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use conclave_core::{
+    decide::harden::{self, Admission, Hardening},
+    model::ClusterName,
+    state::{Command, Planned},
+};
+
+use super::{
+    Service,
+    call::{Answer, Asker, Call},
+    document,
+    error::ApiError,
+    route::PeerError,
+};
+use crate::api::{
+    build,
+    desk::Desk,
+    pb::{Document, HardenRequest, TryAccountReply, TryAccountRequest, try_account_reply::Found},
+};
+
+impl<D: Desk> Service<D> {
+    pub(super) async fn cluster_harden(
+        &self,
+        asker: &Asker,
+        ask: HardenRequest,
+    ) -> Result<Document, ApiError> {
+        let name = ClusterName::from(ask.cluster.as_str());
+        self.known(&name)?;
+        let mut list = self.lacking(asker, &name).await;
+        let planned = match ask.apply {
+            true => self.plan_hardening(asker, &name, &list).await?,
+            false => Vec::new(),
+        };
+        let view = self.desk.snapshot().view;
+        list.iter_mut().for_each(|each| each.see_step(&view, &name));
+        let found = build::harden(&view, &name, &list, &planned);
+        document(&found, u8::from(found.missing > 0))
+    }
+
+    pub(super) async fn try_account(
+        &self,
+        ask: TryAccountRequest,
+    ) -> Result<TryAccountReply, ApiError> {
+        let name = ClusterName::from(ask.cluster.as_str());
+        self.known(&name)?;
+        let (found, why) = match self.desk.try_account(&name, &ask.account).await {
+            Admission::LetIn => (Found::LetIn, String::new()),
+            Admission::NoPassword => (Found::NoPassword, String::new()),
+            Admission::Refused => (Found::Refused, String::new()),
+            Admission::Unknown { why } => (Found::Unknown, why),
+        };
+        Ok(TryAccountReply { found: found.into(), why })
+    }
+
+    /// What every server lacks, with what only its host or another manager can tell.
+    async fn lacking(&self, asker: &Asker, name: &ClusterName) -> Vec<Hardening> {
+        let signals = self.desk.kill_signals(name).await;
+        let mut list = harden::list(&self.desk.snapshot().view, name);
+        for each in &mut list {
+            let view = self.desk.snapshot().view;
+            let cluster = view.group.clusters.get(name);
+            let defined = cluster.and_then(|cluster| cluster.definition.server(&each.server));
+            let unit = defined.and_then(|server| server.service.as_ref());
+            let lacks = unit.zip(signals.get(&each.server));
+            each.needs.extend(lacks.and_then(|(unit, found)| harden::of_unit(unit, found)));
+            if let Some(account) = each.account() {
+                let tried = self.try_everywhere(asker, name, account).await;
+                each.try_out(name, &tried);
+            }
+        }
+        list
+    }
+
+    /// Has every manager log in to the primary with an account, each with its own password.
+    async fn try_everywhere(
+        &self,
+        asker: &Asker,
+        name: &ClusterName,
+        account: &str,
+    ) -> BTreeMap<String, Admission> {
+        let raft = self.desk.snapshot().raft;
+        let managers = raft.voters.iter().chain(&raft.learners);
+        let asked = managers.map(|(id, manager)| async move {
+            let found = match *id == self.desk.me() {
+                true => self.desk.try_account(name, account).await,
+                false => self.try_at(asker, &manager.addr, name, account).await,
+            };
+            (format!("manager {id}"), found)
+        });
+        futures::future::join_all(asked).await.into_iter().collect()
+    }
+
+    async fn try_at(
+        &self,
+        asker: &Asker,
+        address: &str,
+        cluster: &ClusterName,
+        account: &str,
+    ) -> Admission {
+        let unknown = |why: String| Admission::Unknown { why };
+        let caller = Some(asker.passed_on());
+        let ask = TryAccountRequest { caller, cluster: cluster.0.clone(), account: account.into() };
+        let Ok(answer) =
+            tokio::time::timeout(TRIED, self.peers.pass(address, Call::TryAccount(ask))).await
+        else {
+            return unknown(format!("no answer within {} s", TRIED.as_secs()));
+        };
+        match answer {
+            Ok(Answer::Tried(answer)) => match answer.found() {
+                Found::LetIn => Admission::LetIn,
+                Found::NoPassword => Admission::NoPassword,
+                Found::Refused => Admission::Refused,
+                Found::Unknown => unknown(answer.why),
+            },
+            Ok(_) => unknown(ApiError::mismatch().message),
+            Err(PeerError::Unreachable(why)) => unknown(format!("manager at {address}: {why}")),
+            Err(PeerError::Lost) => {
+                unknown(format!("the connection to the manager at {address} was lost"))
+            }
+            Err(PeerError::Answered(error)) => unknown(error.message),
+        }
+    }
+
+    /// Plans what sets what is missing, one step per server at a time.
+    async fn plan_hardening(
+        &self,
+        asker: &Asker,
+        name: &ClusterName,
+        list: &[Hardening],
+    ) -> Result<Vec<Planned>, ApiError> {
+        let view = self.desk.snapshot().view;
+        let Some((cluster, _)) = view.cluster(name) else { return Ok(Vec::new()) };
+        let all = harden::plans(list, cluster, &asker.actor());
+        for planned in all.clone() {
+            let (cluster, epoch) = (name.clone(), cluster.epoch);
+            self.propose(Command::PlanChore { cluster, epoch, planned }).await?;
+        }
+        Ok(all)
+    }
+}
+
+/// Longest time for another manager to log in to a server.
+const TRIED: Duration = Duration::from_secs(10);

@@ -1,0 +1,92 @@
+//! Leases of guarded servers, on the leader (SAFETY section 6).
+
+use conclave_core::{
+    model::{ClusterName, Epoch, Guard, Lease, ServerName},
+    state::{Command, Word},
+};
+
+use super::{Service, error::ApiError};
+use crate::api::{
+    desk::Desk,
+    pb::{self, LeaseReply, LeaseRequest},
+};
+
+impl<D: Desk> Service<D> {
+    /// The answer to a guard: first it goes on record, then it is granted its lease.
+    pub(super) async fn lend(&self, ask: LeaseRequest) -> Result<LeaseReply, ApiError> {
+        let (cluster, server) =
+            (ClusterName::from(ask.cluster.as_str()), ServerName::from(ask.server.as_str()));
+        self.known(&cluster)?;
+        let guard = read(&ask.guard)?;
+        let group = self.desk.group();
+        let agreed = group.cluster(&cluster).map_err(|it| ApiError::not_found(it.to_string()))?;
+        let Some(member) = agreed.members.get(&server) else {
+            let text = format!("cluster {cluster} has no server {server}");
+            return Err(ApiError::not_found(text));
+        };
+        let is_known = member.guard == guard;
+        let word = match &guard {
+            Some(guard) => agreed.lease_for(&server, guard),
+            None => agreed.lease_of(&server),
+        };
+        let word = match (word, &guard) {
+            (Word::Held, Some(_)) => {
+                if !is_known {
+                    let (cluster, server) = (cluster.clone(), server.clone());
+                    self.propose(Command::Guard { cluster, server, guard, stopped: None }).await?;
+                }
+                self.desk.grant(&cluster, &server).await.map_err(ApiError::unavailable)?
+            }
+            // Always agreed on: this manager may lead no more, and not know what is on record.
+            (Word::Held | Word::Unwanted, None) => {
+                let (cluster, server) = (cluster.clone(), server.clone());
+                let stopped = Some(ask.stopped).filter(|run| !run.is_empty());
+                self.propose(Command::Guard { cluster, server, guard, stopped }).await?;
+                word
+            }
+            (Word::ShutOut { epoch }, _) => {
+                let run = |guard: &Option<Guard>| guard.as_ref().map(|guard| guard.run.clone());
+                if run(&member.guard) == run(&guard) && ask.closed_in.map(Epoch) == Some(epoch) {
+                    let (cluster, server) = (cluster.clone(), server.clone());
+                    let lapse = Command::Lapse { cluster, epoch, server, at_us: None };
+                    // It may be on record by now, or no longer matter: then nothing is lost.
+                    let told = self.propose(lapse).await;
+                    told.inspect_err(|status| tracing::debug!("{}", status.message.as_str())).ok();
+                }
+                word
+            }
+            (Word::Former, _) | (Word::Unwanted, Some(_)) => word,
+        };
+        let (word, epoch) = match word {
+            Word::Held => (pb::Word::Held, None),
+            Word::ShutOut { epoch } => (pb::Word::ShutOut, Some(epoch.0)),
+            Word::Former => (pb::Word::ShutOut, None),
+            Word::Unwanted => (pb::Word::Unwanted, None),
+        };
+        let charge = serde_json::to_string(&agreed.charge(&server));
+        let charge = charge.map_err(|error| ApiError::internal(error.to_string()))?;
+        // What was begun meanwhile has taken its guard off the record.
+        let may_be_open =
+            self.desk.group().clusters.get(&cluster).is_none_or(|it| it.is_primary(&server));
+        Ok(LeaseReply { word: word.into(), epoch, charge, may_be_open, passed_on: false })
+    }
+}
+
+fn read(guard: &str) -> Result<Option<Guard>, ApiError> {
+    if guard.is_empty() {
+        return Ok(None);
+    }
+    let guard: Guard = serde_json::from_str(guard).map_err(|error| {
+        ApiError::invalid_argument(format!("the guard is not one of this version: {error}"))
+    })?;
+    let Lease(length) = guard.lease;
+    match Lease::SECONDS.contains(&(length.0 / 1000)) {
+        true => Ok(Some(guard)),
+        false => {
+            let (least, most) = (Lease::SECONDS.start(), Lease::SECONDS.end());
+            Err(ApiError::invalid_argument(format!(
+                "wanted a lease of {least} to {most} s, found {length}"
+            )))
+        }
+    }
+}

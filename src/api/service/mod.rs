@@ -1,0 +1,161 @@
+//! The managers' service, free of any transport. Any manager takes a [`Call`]. It passes the call on to the leader
+//! where that is needed, once, in the name of the operator.
+
+mod call;
+mod cluster;
+mod error;
+mod follow;
+mod group;
+mod harden;
+mod lease;
+mod read;
+mod request;
+mod route;
+
+use std::sync::Arc;
+
+use conclave_core::{
+    model::ClusterName,
+    ports::ProposeError,
+    state::{Command, Reply},
+};
+use serde::Serialize;
+use tokio::time::Instant;
+
+use self::{follow::Follow, route::Routed};
+use crate::api::{
+    advice,
+    desk::Desk,
+    document::FORMAT,
+    pb::{Document, HelloReply},
+};
+
+pub(crate) use self::call::asker;
+pub use self::{
+    call::{Answer, Asker, Call, Updates},
+    error::{ApiError, ErrorKind},
+    route::{PeerError, Peers},
+};
+
+/// The service of one manager.
+pub struct Service<D> {
+    desk: Arc<D>,
+    peers: Arc<dyn Peers>,
+}
+
+impl<D> Clone for Service<D> {
+    fn clone(&self) -> Self {
+        Self { desk: self.desk.clone(), peers: self.peers.clone() }
+    }
+}
+
+impl<D: Desk> Service<D> {
+    /// The service of the manager behind `desk`.
+    pub fn new(desk: Arc<D>, peers: Arc<dyn Peers>) -> Self {
+        Self { desk, peers }
+    }
+
+    /// Answers a call.
+    ///
+    /// # Errors
+    /// Nothing was changed, unless the kind is [`ErrorKind::Unknown`].
+    pub async fn call(&self, asker: &Asker, mut call: Call) -> Result<Answer, ApiError> {
+        *call.caller() = Some(asker.passed_on());
+        match self.route(asker, &call).await? {
+            Routed::Answered(answer) => Ok(answer),
+            Routed::Here { notice } => self.answer(asker, call, &notice).await,
+        }
+    }
+
+    /// The manager's id and version. It is the one call that needs no caller.
+    pub fn hello(&self) -> HelloReply {
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        HelloReply {
+            manager: self.desk.me(),
+            version,
+            has_group: self.desk.snapshot().raft.group.is_some(),
+        }
+    }
+
+    /// `notice` says why this manager answers instead of the leader.
+    async fn answer(&self, asker: &Asker, call: Call, notice: &str) -> Result<Answer, ApiError> {
+        match call {
+            Call::Status(ask) => self.local_status(&ask, notice).map(Answer::Document),
+            Call::Explain(ask) => self.explain(ask, notice).map(Answer::Document),
+            Call::Report(ask) => self.local_report(&ask.what).map(Answer::Document),
+            Call::Check(ask) => self.check(ask).await.map(Answer::Document),
+            Call::ClusterApply(ask) => self.cluster_apply(asker, ask).await.map(Answer::Applied),
+            Call::ClusterList(_) => self.cluster_list().map(Answer::Document),
+            Call::ClusterShow(ask) => self.cluster_show(ask).map(Answer::Document),
+            Call::ClusterHarden(ask) => self.cluster_harden(asker, ask).await.map(Answer::Document),
+            Call::TryAccount(ask) => self.try_account(ask).await.map(Answer::Tried),
+            Call::ClusterRemove(ask) => self.cluster_remove(ask).await.map(Answer::Done),
+            Call::ClusterTakeOver(ask) => {
+                self.cluster_take_over(asker, ask).await.map(Answer::TakenOver)
+            }
+            Call::Pause(ask) => self.pause(asker, ask).await.map(Answer::Done),
+            Call::Resume(ask) => self.resume(ask).await.map(Answer::Done),
+            Call::FailoverPlan(ask) => self.failover_plan(asker, ask).map(Answer::Document),
+            Call::SwitchoverPlan(ask) => {
+                self.switchover_plan(asker, ask).await.map(Answer::Document)
+            }
+            Call::Drain(ask) => self.drain(asker, ask).await.map(Answer::Done),
+            Call::Rejoin(ask) => self.rejoin(asker, ask).await.map(Answer::Document),
+            Call::Lease(ask) => self.lend(ask).await.map(Answer::Lease),
+            Call::GroupInit(ask) => self.group_init(ask).await.map(Answer::Formed),
+            Call::GroupChange(ask) => self.group_change(asker, ask).await.map(Answer::Changed),
+            Call::GroupExport(_) => self.group_export().map(Answer::Document),
+            Call::Failover(ask) => Follow::wish(self.desk.clone(), self.wish(asker, &ask)?),
+            Call::Switchover(ask) => Follow::wish(self.desk.clone(), self.switch(asker, &ask)?),
+        }
+    }
+
+    pub(super) fn known(&self, name: &ClusterName) -> Result<(), ApiError> {
+        let group = self.desk.group();
+        if group.clusters.contains_key(name) {
+            return Ok(());
+        }
+        let names: Vec<&str> = group.clusters.keys().map(ClusterName::as_str).collect();
+        let known = match names.is_empty() {
+            true => "none is defined yet: conclave cluster apply FILE".to_owned(),
+            false => format!("known: {}", names.join(", ")),
+        };
+        Err(ApiError::not_found(format!("there is no cluster {name}; {known}")))
+    }
+
+    /// Has it agreed on. A leader that heard no majority for a moment, as on a loaded machine, has done
+    /// nothing, and is asked again for a while.
+    pub(super) async fn propose(&self, command: Command) -> Result<Reply, ApiError> {
+        let until = Instant::now() + route::PATIENCE;
+        // Agreed on as soon as the leader has heard which version each manager has.
+        while !self.desk.group().is_known_to_all(&command) && Instant::now() < until {
+            tokio::time::sleep(route::PAUSE).await;
+        }
+        let mut answer = self.desk.propose(command.clone()).await;
+        while answer == Err(ProposeError::NoQuorum) && Instant::now() < until {
+            tokio::time::sleep(route::PAUSE).await;
+            answer = self.desk.propose(command.clone()).await;
+        }
+        match answer {
+            Ok(reply) => Ok(reply),
+            Err(ProposeError::Rejected(rejection)) => {
+                Err(ApiError::failed_precondition(advice::rejection(&rejection)))
+            }
+            Err(ProposeError::NotLeader) => {
+                Err(ApiError::aborted("leadership moved to another manager; say it again"))
+            }
+            Err(error @ ProposeError::NoQuorum) => Err(ApiError::unavailable(error.to_string())),
+            Err(ProposeError::Unknown(why)) => Err(ApiError::unknown(format!(
+                "it may or may not have been done: {why}; look at conclave status before you say \
+                 it again"
+            ))),
+        }
+    }
+}
+
+/// A document as it is sent.
+fn document(value: &impl Serialize, exit_code: u8) -> Result<Document, ApiError> {
+    let json = serde_json::to_string(value);
+    let json = json.map_err(|error| ApiError::internal(format!("write the document: {error}")))?;
+    Ok(Document { format: FORMAT, json, exit_code: exit_code.into() })
+}

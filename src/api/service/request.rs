@@ -1,0 +1,122 @@
+//! Requests for a failover or a switchover, and their dry runs.
+
+use conclave_core::{
+    decide::Wish,
+    model::{ClusterName, Millis, Refusal, ServerName, Switchover},
+    state::GroupState,
+};
+
+use super::{Service, call::Asker, document, error::ApiError};
+use crate::api::{
+    advice, build,
+    desk::{Desk, rehearse},
+    pb::{Document, FailoverRequest, SwitchoverRequest},
+};
+
+impl<D: Desk> Service<D> {
+    pub(super) fn failover_plan(
+        &self,
+        asker: &Asker,
+        ask: FailoverRequest,
+    ) -> Result<Document, ApiError> {
+        let (name, wish) = self.wish(asker, &ask)?;
+        // What a rehearsal finds is as old as the view: no ballots are asked for.
+        let run = rehearse(&self.desk.snapshot().view, &name, &wish);
+        let exit_code = u8::from(!run.refusals.is_empty());
+        document(&build::plan(&name, &run), exit_code)
+    }
+
+    pub(super) async fn switchover_plan(
+        &self,
+        asker: &Asker,
+        ask: SwitchoverRequest,
+    ) -> Result<Document, ApiError> {
+        let (name, wish) = self.switch(asker, &ask)?;
+        self.desk.survey(&name).await;
+        let run = rehearse(&self.desk.snapshot().view, &name, &wish);
+        let exit_code = u8::from(!run.refusals.is_empty());
+        document(&build::plan(&name, &run), exit_code)
+    }
+
+    pub(super) fn wish(
+        &self,
+        asker: &Asker,
+        ask: &FailoverRequest,
+    ) -> Result<(ClusterName, Wish), ApiError> {
+        let (name, wanted) = self.wanted(&ask.cluster, &ask.to)?;
+        if ask.leave_read_only && self.desk.group().format < GroupState::LEAVES_READ_ONLY {
+            return Err(ApiError::failed_precondition(
+                "some manager runs an older version, which would open the new primary for writes: \
+                 nothing was begun",
+            ));
+        }
+        let wish = Wish {
+            actor: asker.actor(),
+            wanted,
+            asserted_dead: ask.old_primary_is_dead,
+            interval_waived: ask.ignore_last_failover,
+            leaves_read_only: ask.leave_read_only,
+            switchover: None,
+        };
+        Ok((name, wish))
+    }
+
+    pub(super) fn switch(
+        &self,
+        asker: &Asker,
+        ask: &SwitchoverRequest,
+    ) -> Result<(ClusterName, Wish), ApiError> {
+        let (name, wanted) = self.wanted(&ask.cluster, &ask.to)?;
+        let deadline_ms = match ask.deadline_ms {
+            0 => Switchover::DEADLINE,
+            some @ 500..=600_000 => Millis(some),
+            other => {
+                let text = format!("wanted a deadline of 500 ms to 600 s, found {other} ms");
+                return Err(ApiError::invalid_argument(text));
+            }
+        };
+        let plan = Switchover {
+            deadline_ms,
+            leaves_old: ask.leave_old,
+            cuts: ask.cut,
+            long_s: ask.long_s,
+        };
+        let wish = Wish {
+            actor: asker.actor(),
+            wanted,
+            asserted_dead: false,
+            interval_waived: false,
+            leaves_read_only: false,
+            switchover: Some(plan),
+        };
+        Ok((name, wish))
+    }
+
+    /// The cluster, which has a primary, and its server of that name; empty: none is asked for.
+    pub(super) fn wanted(
+        &self,
+        cluster: &str,
+        to: &str,
+    ) -> Result<(ClusterName, Option<ServerName>), ApiError> {
+        let name = ClusterName::from(cluster);
+        self.known(&name)?;
+        let wanted = (!to.is_empty()).then(|| ServerName::from(to));
+        let group = self.desk.group();
+        let cluster = group.clusters.get(&name);
+        if cluster.is_some_and(|cluster| cluster.primary().is_none()) {
+            return Err(ApiError::failed_precondition(advice::refusal(&Refusal::NoPrimary {
+                why: "none was adopted yet".into(),
+            })));
+        }
+        let definition = cluster.map(|cluster| &cluster.definition);
+        if let (Some(wanted), Some(definition)) = (&wanted, definition)
+            && definition.server(wanted).is_none()
+        {
+            let names: Vec<&str> = definition.servers.iter().map(|s| s.name.as_str()).collect();
+            let known = names.join(", ");
+            let text = format!("cluster {name} has no server {wanted}; its servers: {known}");
+            return Err(ApiError::not_found(text));
+        }
+        Ok((name, wanted))
+    }
+}

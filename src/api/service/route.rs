@@ -1,0 +1,158 @@
+//! Finds the manager that answers a call, and passes the call on.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tokio::time::Instant;
+
+use super::{
+    Service,
+    call::{Answer, Asker, Call, Route},
+    error::ApiError,
+    follow::Follow,
+};
+use crate::api::{
+    desk::Desk,
+    pb::{FailoverRequest, LeaseReply, SwitchoverRequest},
+};
+
+/// How long a call waits for a leader with a majority behind it.
+pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Pause between looks for one.
+pub(super) const PAUSE: Duration = Duration::from_millis(25);
+
+/// The way to the other managers.
+pub trait Peers: Send + Sync + 'static {
+    /// Makes a call to the manager at `host:port`.
+    fn pass<'a>(&'a self, address: &'a str, call: Call)
+    -> BoxFuture<'a, Result<Answer, PeerError>>;
+}
+
+/// Why another manager gave no answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PeerError {
+    /// The call was not sent.
+    Unreachable(String),
+    /// The connection broke after the call was sent.
+    Lost,
+    /// The manager answered with an error.
+    Answered(ApiError),
+}
+
+pub(super) enum Routed {
+    Answered(Answer),
+    /// This manager answers. `notice` says why the leader does not, if that matters to the reader.
+    Here {
+        notice: String,
+    },
+}
+
+/// Why the leader gave no answer.
+enum NoAnswer {
+    NoLeader(ApiError),
+    Lost,
+    Refused(ApiError),
+}
+
+impl<D: Desk> Service<D> {
+    pub(super) async fn route(&self, asker: &Asker, call: &Call) -> Result<Routed, ApiError> {
+        let route = call.route();
+        let here = || Ok(Routed::Here { notice: String::new() });
+        if route == Route::Here {
+            return here();
+        }
+        let partial = |why: &str| {
+            Ok(Routed::Here {
+                notice: format!(
+                    "{why}; this is only what manager {} sees by itself",
+                    self.desk.me()
+                ),
+            })
+        };
+        match (self.ask_leader(asker, call).await, route) {
+            (Ok(Some(answer)), _) => Ok(Routed::Answered(answer)),
+            (Ok(None), _) | (Err(_), Route::LeaderOrOwnState) => here(),
+            (Err(NoAnswer::Lost), Route::LeaderOrOwnProbes) => {
+                partial("the leader does not answer")
+            }
+            (Err(NoAnswer::NoLeader(error)), Route::LeaderOrOwnProbes) => partial(&error.message),
+            (Err(NoAnswer::Lost), _) => Err(ApiError::unknown(
+                "the leader was lost before it answered, so it may or may not have been done: look at \
+                 conclave status before you say it again",
+            )),
+            (Err(NoAnswer::NoLeader(error) | NoAnswer::Refused(error)), _) => Err(error),
+        }
+    }
+
+    /// Waits a little for an election. `None`: this manager leads.
+    async fn ask_leader(&self, asker: &Asker, call: &Call) -> Result<Option<Answer>, NoAnswer> {
+        let deadline = Instant::now() + PATIENCE;
+        let mut unreachable = None;
+        loop {
+            match self.desk.leader() {
+                Some(leader) if leader.id == self.desk.me() && self.hears_quorum() => {
+                    return Ok(None);
+                }
+                Some(leader) if leader.id == self.desk.me() => {}
+                Some(_) if asker.is_forwarded => {
+                    let moved = "leadership moved to another manager meanwhile: say it again";
+                    return Err(NoAnswer::NoLeader(ApiError::aborted(moved)));
+                }
+                Some(leader) if !leader.addr.is_empty() => {
+                    match self.pass(&leader.addr, call).await {
+                        Ok(answer) => return Ok(Some(answer)),
+                        Err(PeerError::Unreachable(why)) => unreachable = Some((leader.id, why)),
+                        Err(PeerError::Lost) => return Err(NoAnswer::Lost),
+                        Err(PeerError::Answered(error)) => return Err(NoAnswer::Refused(error)),
+                    }
+                }
+                Some(_) | None => {}
+            }
+            // A manager that is in no group finds no leader by waiting.
+            if Instant::now() >= deadline || self.desk.snapshot().raft.group.is_none() {
+                return Err(NoAnswer::NoLeader(ApiError::unavailable(self.no_leader(unreachable))));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn pass(&self, leader: &str, call: &Call) -> Result<Answer, PeerError> {
+        Ok(match (self.peers.pass(leader, call.clone()).await?, call) {
+            (Answer::Lease(lease), _) => Answer::Lease(LeaseReply { passed_on: true, ..lease }),
+            (
+                Answer::Progress(updates),
+                Call::Failover(FailoverRequest { cluster, .. })
+                | Call::Switchover(SwitchoverRequest { cluster, .. }),
+            ) => Follow::relay(self.desk.clone(), cluster.as_str().into(), updates),
+            (answer, _) => answer,
+        })
+    }
+
+    /// A leader that a majority has not answered for long may not lead any more.
+    fn hears_quorum(&self) -> bool {
+        let status = self.desk.snapshot().raft;
+        status.voters.len() < 2 || status.quorum_ack.is_some_and(|age| age < PATIENCE)
+    }
+
+    fn no_leader(&self, unreachable: Option<(u64, String)>) -> String {
+        let status = self.desk.snapshot().raft;
+        if status.group.is_none() {
+            return format!(
+                "manager {} is in no group yet: conclave group init makes one",
+                self.desk.me()
+            );
+        }
+        if let Some((id, error)) = unreachable {
+            return format!("manager {id} leads and cannot be reached from here: {error}");
+        }
+        format!(
+            "no quorum: manager {} found no leader with a majority behind it within {} s; {} of {} \
+             managers have to be up and reach each other",
+            self.desk.me(),
+            PATIENCE.as_secs(),
+            status.voters.len() / 2 + 1,
+            status.voters.len()
+        )
+    }
+}

@@ -1,0 +1,76 @@
+//! What servers lack, and what cures it.
+
+use super::layout::{Paint, wrap};
+use crate::api::document::{HardenDocument, HardenServer, NeedDocument};
+
+/// Server by server, then what is to be kept in files.
+pub fn harden(found: &HardenDocument, was_applied: bool, paint: Paint) -> String {
+    let mut out = format!("{}   mode {}\n\n", paint.strong(&found.cluster), found.mode);
+    if !found.is_quorum() && found.is_all_there() {
+        out +=
+            "only mode quorum rests on settings of the servers; nothing is missing for this one\n";
+        return out;
+    }
+    for server in &found.servers {
+        out += &one(server, paint);
+    }
+    let unreached: Vec<&str> = found.unreached().collect();
+    out += &match (found.missing, found.applicable, was_applied) {
+        (0, _, _) if !unreached.is_empty() => {
+            paint.odd(&format!("What {} may lack is not known: not reached", unreached.join(", ")))
+        }
+        (0, _, _) => paint.good("Nothing is missing, as far as the servers tell"),
+        (_, 0, _) => paint.odd("What is left is yours to do: the statements are above"),
+        (_, _, true) => paint.odd("Not all could be set: see above"),
+        (_, _, false) => {
+            let name = &found.cluster;
+            paint.odd(&format!("conclave cluster harden {name} --apply sets what is marked with *"))
+        }
+    };
+    out += "\n";
+    if found.is_quorum() {
+        out += "\nTo be kept in files, which no manager writes: any server may become primary, and an orderly \
+                stop of\nan isolated one would answer OK to clients whose writes no replica has.\n";
+        out.extend(found.servers.iter().map(files));
+    }
+    out
+}
+
+/// What one server keeps, ready to be pasted.
+fn files(server: &HardenServer) -> String {
+    let lines = |lines: &[String]| lines.iter().map(|line| format!("{line}\n")).collect::<String>();
+    let HardenServer { name, my_cnf, unit, .. } = server;
+    format!(
+        "\n# {name}: my.cnf\n{}\n# {name}: its service unit (systemctl edit)\n{}",
+        lines(my_cnf),
+        lines(unit)
+    )
+}
+
+fn one(server: &HardenServer, paint: Paint) -> String {
+    let role = if server.is_primary { "primary" } else { "replica" };
+    let mut out = format!("{}  {role}\n", paint.strong(&server.name));
+    if !server.is_reached {
+        out += &format!("    {}\n", paint.bad("not reached: nobody can tell"));
+    } else if server.missing.is_empty() {
+        out += &format!("    {}\n", paint.good("nothing is missing"));
+    }
+    for need in &server.missing {
+        out += &shown(need, paint);
+    }
+    if let Some(step) = &server.step {
+        let why = step.runs.last().map_or("", |run| run.evidence.as_str());
+        let text = format!("{} ({}) {why}", step.sentence, step.state);
+        out += &wrap("    last step: ", 6, text.trim_end());
+    }
+    out + "\n"
+}
+
+fn shown(need: &NeedDocument, paint: Paint) -> String {
+    let mark = if need.is_applicable { "*" } else { " " };
+    let mut out = wrap(&format!("  {mark} "), 4, &need.what);
+    for line in &need.lines {
+        out += &format!("      {}\n", paint.faint(line));
+    }
+    out
+}

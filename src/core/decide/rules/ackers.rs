@@ -1,0 +1,304 @@
+//! Who acknowledges the primary's commits, since when somebody does not, and what follows from it:
+//! the number that commits wait for, a dead acker locked out and let in again, sessions woken that
+//! wait in vain (SAFETY section 3).
+//!
+//! The order keeps the agreed set never smaller, and the agreed number never larger, than the real
+//! one, whoever dies in between:
+//!
+//! ```text
+//!   add an acker        log (the step begins) -> enable, or unlock its account
+//!   remove an acker     disable, read back    -> log (the step ends)
+//!   remove a dead one   lock its account, end its connections, commit a marker -> log
+//!   more acks           set, commit a marker  -> log
+//!   fewer acks          log                   -> set
+//! ```
+
+use std::collections::BTreeMap;
+
+use super::member;
+use crate::{
+    decide::{
+        case::Case,
+        view::{ClusterView, View},
+    },
+    model::{
+        Actor, DeadAckerPolicy, GtidSet, Hearing, LastAckerPolicy, Micros, Mode, Mono, Observation,
+        Receiver, Regime, SemiSync, ServerFacts, ServerName, StepKind,
+    },
+};
+
+/// Sessions that wait for so long while nothing is committed wait in vain.
+const STUCK: Micros = Micros(3_000_000);
+
+/// An acker that receives and was not seen to acknowledge for so long will not do so by itself: one
+/// that has just connected is about to.
+const IDLE: Micros = Micros(3_000_000);
+
+/// Errors of a receiver whose source does not answer.
+/// **Source:** MySQL manual, "Client Error Message Reference".
+const NETWORK: [u32; 5] = [2002, 2003, 2005, 2006, 2013];
+
+/// What one manager saw of the ackers of one primary.
+#[derive(Clone, Debug, Default)]
+pub struct Attendance {
+    primary: Option<ServerName>,
+    /// Since when each acker was not seen to acknowledge.
+    absent: BTreeMap<ServerName, Mono>,
+    /// Since when sessions wait on the primary and this is all that it has executed.
+    stuck: Option<(Mono, GtidSet)>,
+}
+
+impl Attendance {
+    /// Takes a look into account. `regime` is the one in force; `here` the address of its primary.
+    pub fn record(&mut self, regime: &Regime, here: (&str, u16), look: &Observation) {
+        if self.primary.as_ref() != Some(&regime.primary) {
+            *self = Self { primary: Some(regime.primary.clone()), ..Self::default() };
+        }
+        let facts = look.seen.as_ref().ok();
+        if look.server == regime.primary {
+            let waits = |facts: &&ServerFacts| {
+                facts.is_writable() && facts.semi_sync.as_ref().is_some_and(|s| s.waiting > 0)
+            };
+            self.stuck = facts.filter(waits).map(|facts| match self.stuck.take() {
+                Some((since, executed)) if executed == facts.executed => (since, executed),
+                Some(_) | None => (look.at, facts.executed.clone()),
+            });
+            return;
+        }
+        match facts.is_some_and(|facts| facts.acknowledges_to(here)) {
+            true => {
+                self.absent.remove(&look.server);
+            }
+            false => {
+                self.absent.entry(look.server.clone()).or_insert(look.at);
+            }
+        }
+    }
+
+    /// Since when each server was not seen to acknowledge; missing: it does, or nobody looked.
+    pub fn absent(&self) -> BTreeMap<ServerName, Mono> {
+        self.absent.clone()
+    }
+
+    /// Since when sessions wait on the primary while nothing is committed.
+    pub fn stuck(&self) -> Option<Mono> {
+        self.stuck.as_ref().map(|(since, _)| *since)
+    }
+}
+
+/// Whether that server acknowledges the primary's commits, by a fresh look.
+pub fn acknowledges(case: Case<'_>, server: &ServerName) -> bool {
+    let Case { cluster, .. } = case;
+    let here = cluster.primary().and_then(|primary| cluster.definition.server(primary));
+    let facts = case.facts(server);
+    here.zip(facts).is_some_and(|(here, facts)| facts.acknowledges_to((&here.host, here.port)))
+}
+
+/// How many agreed ackers acknowledge now.
+pub fn present(case: Case<'_>) -> usize {
+    let ackers = case.cluster.regime().map(|regime| &regime.ackers);
+    ackers.into_iter().flatten().filter(|name| acknowledges(case, name)).count()
+}
+
+/// Whether fewer servers acknowledge than a commit waits for. An acker that this manager does not reach may be
+/// merely busy: it counts as long as the primary has enough semi-sync clients and its commits go on.
+pub fn are_too_few(case: Case<'_>) -> bool {
+    let Some(regime) = case.cluster.regime() else { return false };
+    let facts = |name: &ServerName| case.facts(name);
+    let semi_sync = facts(&regime.primary).and_then(|facts| facts.semi_sync.as_ref());
+    let is_stuck = case.seen.stuck.is_some_and(|since| case.view.now.since(since) >= STUCK);
+    let commits = semi_sync.is_some_and(|it| it.clients >= regime.acks) && !is_stuck;
+    let unknown = regime.ackers.iter().filter(|name| commits && facts(name).is_none()).count();
+    present(case) + unknown < regime.acks as usize
+}
+
+/// Whether so many ackers have asked the primary in vain for so long that fewer are left than a commit
+/// waits for. One that was stopped by hand, or that is turned away, does not count: it would not follow
+/// another primary either.
+pub fn are_cut_off(case: Case<'_>, span: Micros) -> bool {
+    let Case { seen, .. } = case;
+    let Some(regime) = case.cluster.regime().filter(|regime| regime.acks > 0) else { return false };
+    let absent = |name: &ServerName| {
+        let since = seen.absent.get(name);
+        since.map_or(Micros(0), |since| case.view.now.since(*since))
+    };
+    let in_vain = |name: &ServerName| match seen.hearing.get(name)? {
+        Hearing::Silent { age } => Some(*age),
+        Hearing::Disconnected => Some(absent(name)),
+        Hearing::NotListening | Hearing::Hears { .. } | Hearing::Unknown => None,
+    };
+    let is_cut_off = |name: &&ServerName| {
+        let replica = case.facts(name).and_then(|facts| facts.replica.as_ref());
+        let error = replica.and_then(|replica| replica.receiver_error.as_ref());
+        let is_turned_away = error.is_some_and(|(code, _)| !NETWORK.contains(code));
+        !is_turned_away && in_vain(name).is_some_and(|waited| waited >= span)
+    };
+    let cut_off = regime.ackers.iter().filter(is_cut_off).count();
+    regime.ackers.len() - cut_off < regime.acks as usize
+}
+
+/// Whether sessions wait for acknowledgements that will not come, although enough servers give
+/// some: a receiver was restarted between receiving and acknowledging.
+pub fn has_lost_acks(case: Case<'_>) -> bool {
+    let is_long = case.seen.stuck.is_some_and(|since| case.view.now.since(since) >= STUCK);
+    let acks = case.cluster.regime().map_or(0, |regime| regime.acks);
+    is_long && acks > 0 && present(case) >= acks as usize
+}
+
+/// What the primary, which takes writes, needs for its ackers' sake.
+pub fn goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
+    let Case { cluster, .. } = case;
+    if has_lost_acks(case) {
+        return Some(StepKind::Wake);
+    }
+    if cluster.pause.is_some() || case.seen.doubt.is_some() {
+        return None;
+    }
+    let regime = cluster.regime()?;
+    let back = let_in(case, &regime.primary, facts);
+    back.or_else(|| arm(case, facts)).or_else(|| lock_out(case, facts))
+}
+
+/// The number of acknowledgements that is to be agreed on and set.
+fn arm(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
+    let Case { cluster, .. } = case;
+    let regime = cluster.regime().filter(|_| cluster.definition.mode == Mode::Quorum)?;
+    let acks = wanted(case);
+    let lowers = cluster.definition.policy.last_acker == LastAckerPolicy::Lower;
+    let is_more = |it: &SemiSync| match acks {
+        0 => it.source_enabled && lowers,
+        1.. => it.acks > acks,
+    };
+    // Set and not agreed on: a lowering that was lost with its leader, a restart, or somebody's hand.
+    let is_unfinished = acks == regime.acks && facts.semi_sync.as_ref().is_some_and(is_more);
+    let is_possible = present(case) >= acks as usize;
+    ((acks != regime.acks || is_unfinished) && is_possible).then(|| StepKind::Arm {
+        acks,
+        ackers: regime.ackers.clone(),
+        by: Actor::Group,
+    })
+}
+
+/// As defined; where the policy says so, no more than have acknowledged lately.
+pub fn wanted(case: Case<'_>) -> u32 {
+    let Case { cluster, .. } = case;
+    let defined = cluster.definition.acks;
+    let Some(regime) = cluster.regime() else { return defined };
+    let policy = &cluster.definition.policy;
+    let here = u32::try_from(present(case)).unwrap_or(u32::MAX);
+    match policy.last_acker {
+        // A number that cannot be had now would only make writes hang.
+        LastAckerPolicy::Wait | LastAckerPolicy::Failover if here < defined => {
+            defined.min(regime.acks)
+        }
+        LastAckerPolicy::Wait | LastAckerPolicy::Failover => defined,
+        LastAckerPolicy::Lower if here >= regime.acks => defined.min(here),
+        LastAckerPolicy::Lower => {
+            let patience = Micros::from(policy.last_acker_ms);
+            let is_gone = |name: &&ServerName| {
+                case.seen
+                    .absent
+                    .get(*name)
+                    .is_some_and(|since| case.view.now.since(*since) >= patience)
+            };
+            let gone = regime.ackers.iter().filter(is_gone).count();
+            let left = u32::try_from(regime.ackers.len() - gone).unwrap_or(u32::MAX);
+            if left < regime.acks { here.max(left).min(defined) } else { regime.acks.min(defined) }
+        }
+    }
+}
+
+/// An acker that was dead for long: as long as others are enough, it is taken out of the set.
+fn lock_out(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
+    let Case { cluster, seen, .. } = case;
+    let regime = cluster.regime()?;
+    let policy = &cluster.definition.policy;
+    let inbound = facts.inbound.as_ref()?;
+    if policy.dead_acker == DeadAckerPolicy::Wait || regime.acks == 0 {
+        return None;
+    }
+    let others = present(case);
+    let is_dead = |name: &&ServerName| {
+        let patience = Micros::from(policy.dead_acker_ms);
+        let account = cluster.definition.server(name).map(|server| &server.replication_account);
+        // Not reached by us, it may be well: then the primary sends it the binary log.
+        let is_served = account.is_some_and(|account| inbound.dumps.contains(account));
+        let is_reached = case.facts(name).is_some();
+        // It is being put behind the primary right now.
+        let chore = cluster.chores.get(*name).map(|step| &step.id);
+        let is_attended = chore.is_some_and(|step| seen.running.contains_key(step));
+        !is_attended
+            && seen.absent.get(*name).is_some_and(|since| case.view.now.since(*since) >= patience)
+            && (is_reached || !is_served)
+            && !asks(case, &regime.primary, name)
+            && !account.is_some_and(|account| cluster.definition.is_for_managers(account))
+            && cluster.definition.sharing_account(name).is_empty()
+    };
+    let server = regime.ackers.iter().find(is_dead)?;
+    let is_enough = others >= regime.acks as usize && regime.ackers.len() > regime.acks as usize;
+    let account = cluster.definition.server(server)?.replication_account.clone();
+    is_enough.then(|| StepKind::LockOut { server: server.clone(), account })
+}
+
+/// Whether a server replicates from that one, or tries to: it is not dead, although it may not
+/// acknowledge yet.
+fn asks(case: Case<'_>, at: &ServerName, name: &ServerName) -> bool {
+    let replica = case.facts(name).and_then(|facts| facts.replica.as_ref());
+    let source = replica.filter(|replica| replica.receiver != Receiver::Off);
+    let source = source.map(|replica| (replica.source_host.as_str(), replica.source_port));
+    let here = case.cluster.definition.server(at).map(|here| (here.host.as_str(), here.port));
+    source.is_some() && source == here
+}
+
+/// A server that was locked out on this one, by us: on the primary it is let in when it asks for
+/// it and has nothing that the primary lacks, elsewhere at once, so that it may follow if that
+/// server is promoted.
+pub fn let_in(case: Case<'_>, at: &ServerName, facts: &ServerFacts) -> Option<StepKind> {
+    let Case { cluster, .. } = case;
+    let is_primary = cluster.primary() == Some(at);
+    let may = |name: &&ServerName| {
+        let theirs = case.facts(name);
+        let is_clean = theirs.is_some_and(|theirs| {
+            let is_itself = member::known_uuid(cluster, name) == Some(&theirs.uuid);
+            // One that is to acknowledge no more is told so first: it would, unrecorded.
+            let acknowledges = theirs.semi_sync.as_ref().is_some_and(|it| it.replica_enabled);
+            let is_acker = cluster.definition.ackers_of(at).contains(*name);
+            is_itself && (is_acker || !acknowledges) && member::errant(facts, theirs).is_empty()
+        });
+        is_clean && asks(case, at, name)
+    };
+    let server = cluster.locks.get(at)?.iter().find(|name| !is_primary || may(name))?;
+    let account = cluster.definition.server(server)?.replication_account.clone();
+    Some(StepKind::LetIn { server: server.clone(), account })
+}
+
+/// Flagged otherwise while its receiver ran, it goes on acknowledging, or goes on without: the flag
+/// counts from the next connection on.
+pub fn is_flagged_in_vain(
+    view: &View,
+    seen: &ClusterView,
+    (server, facts): (&ServerName, &ServerFacts),
+    is_acker: bool,
+) -> bool {
+    let receives = facts.replica.as_ref().is_some_and(|replica| replica.receiver == Receiver::On);
+    let Some(semi_sync) = facts.semi_sync.as_ref().filter(|_| receives) else { return false };
+    match (is_acker, semi_sync.replica_active) {
+        (true, true) | (false, false) => false,
+        (false, true) => true,
+        (true, false) => {
+            let since = seen.absent.get(server);
+            since.is_some_and(|since| view.now.since(*since) >= IDLE)
+        }
+    }
+}
+
+/// Locked out by us, it asks the primary in vain: it is not let in with what the primary lacks.
+pub fn is_shut_out(
+    case: Case<'_>,
+    primary: &ServerName,
+    (server, facts): (&ServerName, &ServerFacts),
+) -> bool {
+    let is_locked = case.cluster.locks.get(primary).is_some_and(|locked| locked.contains(server));
+    let theirs = case.facts(primary);
+    is_locked && theirs.is_some_and(|theirs| !member::errant(theirs, facts).is_empty())
+}

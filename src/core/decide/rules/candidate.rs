@@ -1,0 +1,401 @@
+//! Who becomes primary: filter with reasons, then rank with keys, and keep both.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{filter, forgetful, places, readiness, requirement, rescue};
+use crate::{
+    decide::{case::Case, view::ClusterView},
+    model::{
+        Applier, Attempt, Family, GtidSet, Hindrance, LinkOptions, Mode, PromotionRule, Ranked,
+        ServerDefinition, ServerFacts, ServerName,
+    },
+    state::{ClusterState, GroupState, Member, Standing},
+};
+
+/// A candidate that lacks more than this has to catch up first: with writes going on it may take
+/// long.
+pub(super) const LAG: u64 = 10_000;
+
+/// The field of candidates.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Field {
+    /// All servers but the old primary, best first, with reasons.
+    pub ranking: Vec<Ranked>,
+    /// The best eligible one.
+    pub best: Option<ServerName>,
+    /// The union of what they received, errant transactions left out.
+    pub target: GtidSet,
+    /// Transactions that only one server has and no primary of this cluster numbered.
+    pub errant: BTreeMap<ServerName, GtidSet>,
+    /// Servers whose binary logs do not hold all that they have received.
+    pub partial: BTreeSet<ServerName>,
+    /// The best one [`ServerFacts::is_forgetful`].
+    pub levels_all: bool,
+    /// Options of the best one's link.
+    pub link: Option<LinkOptions>,
+}
+
+/// Ranks the servers that `received` names; the others are listed with the reason that they were
+/// not reached. `wanted` is an operator's choice.
+pub fn rank(
+    case: Case<'_>,
+    received: &BTreeMap<ServerName, GtidSet>,
+    wanted: Option<&ServerName>,
+) -> Field {
+    let Case { cluster, seen, .. } = case;
+    let sets: BTreeMap<ServerName, GtidSet> =
+        places::comparable(cluster, received.iter()).collect();
+    let received = &sets;
+    let errant = errants(cluster, seen, received);
+    let clean = |(name, set): (&ServerName, &GtidSet)| {
+        (name.clone(), errant.get(name).map_or_else(|| set.clone(), |own| set.minus(own)))
+    };
+    let clean: BTreeMap<ServerName, GtidSet> = received.iter().map(clean).collect();
+    let all = clean.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
+    let givers = clean.iter().filter(|(name, _)| !filter::keeps_to_itself(cluster, seen, name));
+    let to_be_had = givers.fold(GtidSet::empty(), |sum, (_, set)| sum.union(set));
+    let target = target(cluster, seen, &clean);
+    let primaries: BTreeSet<_> = cluster.regimes.iter().map(|regime| &regime.primary).collect();
+    let primary_rack = cluster.primary().and_then(|name| cluster.definition.server(name));
+    let mut rows: Vec<(Keys, Ranked)> = Vec::new();
+    let mut partial = BTreeSet::new();
+    for (order, server) in cluster.definition.servers.iter().enumerate() {
+        if primaries.contains(&server.name) {
+            continue;
+        }
+        let facts = case.facts(&server.name);
+        let got = received.get(&server.name);
+        let lacks = got.map(|got| all.minus(got));
+        let missing = lacks.as_ref().map_or(u64::MAX, GtidSet::count);
+        let is_far = primary_rack.is_some_and(|primary| primary.rack != server.rack);
+        let lag = facts.and_then(Lag::of);
+        let longest = cluster.definition.policy.candidate_lag_seconds;
+        let filtered = filter::filtered(cluster, seen, &server.name);
+        let hindrances = readiness::of_candidate(case, &server.name);
+        let keys = Keys {
+            is_eligible: std::cmp::Reverse(true),
+            is_wanted: std::cmp::Reverse(wanted == Some(&server.name)),
+            was_replaced: cluster.was_replaced(&server.name),
+            is_blocked: hindrances
+                .iter()
+                .any(|it| matches!(it, Hindrance::Blocked { by } if by.stops_commits())),
+            is_hindered: !hindrances.is_empty(),
+            refuses: facts
+                .is_some_and(|facts| requirement::of_managers(cluster, server, facts).is_some()),
+            failures: rescue::failures_on(cluster, &server.name),
+            is_late: !server.may_lag && lag.is_some_and(|lag| lag.is_over(longest)),
+            rule: server.promotion,
+            is_filtered: !filtered.is_empty(),
+            is_forgetful: facts.is_some_and(ServerFacts::is_forgetful),
+            turn: cluster.definition.policy.candidates_in_order.then_some(order),
+            missing,
+            is_far,
+            version: facts.map(ServerFacts::release).unwrap_or_default(),
+            order,
+        };
+        let mut against = reasons_against(cluster, server, facts, got, errant.get(&server.name));
+        against.extend(places::is_short(cluster, &server.name, &target));
+        against.extend(got.and_then(|got| forgetful::gap(cluster, got, &to_be_had)));
+        if !cluster.definition.lets_filters_differ() {
+            against.extend(filtered);
+        }
+        partial
+            .extend(filter::is_partial(cluster, seen, &server.name).then(|| server.name.clone()));
+        against.extend(readers(cluster, &server.name, received));
+        let others = received.keys().filter(|other| **other != server.name);
+        let others = others.filter_map(|other| Some((other, case.facts(other)?)));
+        against
+            .extend(facts.into_iter().flat_map(|facts| unfollowed(cluster, facts, others.clone())));
+        let keys = Keys { is_eligible: std::cmp::Reverse(against.is_empty()), ..keys };
+        let mut named = keys.named(server, facts, (lacks.as_ref(), lag));
+        named.splice(0..0, hindrances.iter().map(|it| format!("last, as {}", it.sentence())));
+        rows.push((keys, Ranked { server: server.name.clone(), against, keys: named }));
+    }
+    rows.sort_by(|a, b| a.0.cmp(&b.0));
+    let best = rows.iter().find(|(_, ranked)| ranked.against.is_empty());
+    let levels_all = best.is_some_and(|(keys, _)| keys.is_forgetful);
+    let best = best.map(|(_, ranked)| ranked.server.clone());
+    let link = best.as_ref().and_then(|best| seen.last_facts(best)?.replica.as_ref());
+    let is_known = case.view.group.format >= GroupState::KEEPS_LINK;
+    let link = link.filter(|_| is_known).map(|link| link.options.clone());
+    let ranking = rows.into_iter().map(|(_, ranked)| ranked).collect();
+    // Transactions from an outside channel keep a server from being promoted, but not from acknowledging.
+    let is_fed = |name: &ServerName, set: &GtidSet| {
+        seen.last_facts(name).is_some_and(|facts| set.is_subset(&facts.received_from_outside()))
+    };
+    let errant = errant.into_iter().filter(|(name, set)| !is_fed(name, set)).collect();
+    Field { best, ranking, target, errant, partial, levels_all, link }
+}
+
+/// What the candidate is to have of what was `received`, before it is given what is on disks.
+fn target(
+    cluster: &ClusterState,
+    view: &ClusterView,
+    received: &BTreeMap<ServerName, GtidSet>,
+) -> GtidSet {
+    let logs = cluster.attempt.as_ref().map(Attempt::logs).unwrap_or_default();
+    let on_disks = rescue::held(&GtidSet::empty(), &logs);
+    let common = received.values().cloned().reduce(|all, set| all.common(&set)).unwrap_or_default();
+    let share = |(name, set): (&ServerName, &GtidSet)| match filter::yields_to_the_disk(
+        cluster, view, name,
+    ) {
+        true if filter::keeps_to_itself(cluster, view, name) => GtidSet::empty(),
+        true => common.union(&set.beyond(&common)).minus(&on_disks),
+        false => set.clone(),
+    };
+    received.iter().map(share).fold(GtidSet::empty(), |sum, set| sum.union(&set))
+}
+
+/// Compared in this order; smaller is better.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Keys {
+    is_eligible: std::cmp::Reverse<bool>,
+    is_wanted: std::cmp::Reverse<bool>,
+    /// Its promotion was stuck a moment ago.
+    was_replaced: bool,
+    /// No transaction commits on it.
+    is_blocked: bool,
+    /// It would refuse to be opened for writes, but for a privilege that came a moment ago.
+    refuses: bool,
+    /// It has a [`Hindrance`].
+    is_hindered: bool,
+    /// In so many attempts it could not execute what others had.
+    failures: usize,
+    /// It would take long to apply what it has received.
+    is_late: bool,
+    rule: PromotionRule,
+    /// It leaves out what others have.
+    is_filtered: bool,
+    /// Whoever is not reached now could not come level behind it.
+    is_forgetful: bool,
+    /// Its place in the definition, if policy puts that before what follows.
+    turn: Option<usize>,
+    missing: u64,
+    is_far: bool,
+    version: (u32, u32),
+    order: usize,
+}
+
+impl Keys {
+    fn named(
+        &self,
+        server: &ServerDefinition,
+        facts: Option<&ServerFacts>,
+        (lacks, lag): (Option<&GtidSet>, Option<Lag>),
+    ) -> Vec<String> {
+        let mut out = Vec::new();
+        if self.is_wanted.0 {
+            out.push("asked for by the operator".into());
+        }
+        out.extend(self.was_replaced.then(|| "last, as its promotion was stuck".into()));
+        if self.refuses {
+            out.push("last, as the managers' account lacks privileges there".into());
+        }
+        if self.failures > 0 {
+            out.push("could not be brought level a moment ago".into());
+        }
+        out.push(match self.rule {
+            PromotionRule::Prefer => "rule prefer".into(),
+            PromotionRule::Allow => "rule allow".into(),
+            PromotionRule::Avoid => "rule avoid".into(),
+            PromotionRule::Never => "rule never".into(),
+        });
+        out.extend(self.is_filtered.then(|| "its filters differ".into()));
+        out.extend(self.is_forgetful.then(|| "does not log what it replicates".into()));
+        out.extend(self.turn.map(|turn| format!("number {} in the definition", turn + 1)));
+        out.push(match lacks {
+            None => "received set unknown".into(),
+            Some(lacks) if lacks.is_empty() => "lacks no transaction".into(),
+            Some(lacks) => format!("lacks {}", lacks.amount()),
+        });
+        match lag.filter(|_| self.is_late) {
+            Some(Lag::Seconds(seconds)) => out.push(format!("applies what is {seconds} s old")),
+            Some(Lag::Transactions(count)) => {
+                out.push(format!("has {count} transactions yet to apply"));
+            }
+            None => {}
+        }
+        out.push(match self.is_far {
+            true => format!("rack {}", server.rack),
+            false => format!("rack {}, the old primary's", server.rack),
+        });
+        out.extend(facts.map(|facts| format!("version {}", facts.version)));
+        out
+    }
+}
+
+/// How much of what a replica has received is still to be applied.
+#[derive(Clone, Copy, Debug)]
+enum Lag {
+    /// What it applies now was committed so many seconds ago.
+    Seconds(u64),
+    /// Its applier does not run, or has nothing to tell the time by.
+    Transactions(u64),
+}
+
+impl Lag {
+    fn of(facts: &ServerFacts) -> Option<Lag> {
+        let replica = facts.replica.as_ref()?;
+        let waiting = || match facts.goes_by_place() {
+            true => 0,
+            false => replica.retrieved.minus(&facts.executed).count(),
+        };
+        Some(replica.lag_seconds.map_or_else(|| Lag::Transactions(waiting()), Lag::Seconds))
+    }
+
+    /// Whether that is more than `longest` seconds, or so many transactions that it may be.
+    fn is_over(self, longest: u64) -> bool {
+        longest > 0
+            && match self {
+                Lag::Seconds(seconds) => seconds > longest,
+                Lag::Transactions(count) => count > LAG,
+            }
+    }
+}
+
+fn reasons_against(
+    cluster: &ClusterState,
+    server: &ServerDefinition,
+    facts: Option<&ServerFacts>,
+    received: Option<&GtidSet>,
+    errant: Option<&GtidSet>,
+) -> Vec<String> {
+    let mut out = Vec::new();
+    if server.promotion == PromotionRule::Never {
+        out.push("its rule is never".into());
+    }
+    match cluster.members.get(&server.name).map(|member| &member.standing) {
+        Some(Standing::Member) => {}
+        Some(Standing::Former { .. }) => out.push("a former primary not readmitted yet".into()),
+        Some(Standing::Quarantined { errant, .. }) => {
+            out.push(format!("quarantined for {errant}"));
+        }
+        None => out.push("not a member".into()),
+    }
+    if cluster.members.get(&server.name).is_some_and(|member| member.left_out.is_some()) {
+        out.push("left out by an operator (conclave undrain brings it back)".into());
+    }
+    match (received, facts) {
+        (None, _) => out.push("not reached".into()),
+        (Some(_), None) => out.push("its settings were not seen in time".into()),
+        (Some(_), Some(_)) => {}
+    }
+    if let Some(errant) = errant {
+        out.push(format!("errant transactions {errant}"));
+    }
+    if let Some(facts) = facts {
+        if !facts.can_be_followed() {
+            out.push("log_bin or log_replica_updates is off: nobody could follow it".into());
+        }
+        let has_source = facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.has_source);
+        match (cluster.definition.mode, facts.family()) {
+            (Mode::Quorum, Family::MariaDb) => out.push(requirement::NO_QUORUM.into()),
+            (Mode::Quorum, Family::Mysql) if !has_source => out.push(
+                "the semi-sync source plugin is not there: its commits could not wait".into(),
+            ),
+            (Mode::Quorum | Mode::Fenced | Mode::BestEffort, _) => {}
+        }
+        let is_comparable = facts.goes_by_place()
+            && cluster.definition.mode != Mode::Quorum
+            && received.is_some_and(GtidSet::is_of_places);
+        if facts.has_no_gtids() && !is_comparable {
+            out.push("gtid_mode is off".into());
+        }
+        let delay = facts.replica.as_ref().map_or(0, |replica| replica.delay_seconds);
+        if delay > 0 {
+            out.push(format!(
+                "it applies everything {delay} s late, as it is told to (SOURCE_DELAY)"
+            ));
+        }
+        let applier = facts.replica.as_ref().map(|replica| &replica.applier);
+        let applier = applier.filter(|it| !(facts.goes_by_place() && it.is_cut_short()));
+        if let Some(Applier::Broken { code, text }) = applier {
+            out.push(format!("{} {code}: {text}", Applier::STOPPED));
+        }
+    }
+    out
+}
+
+/// A former primary's old replicas that did not come along and were not reached now may still have it
+/// for their source: they would acknowledge its commits without being on record (SAFETY section 3).
+fn readers(
+    cluster: &ClusterState,
+    candidate: &ServerName,
+    received: &BTreeMap<ServerName, GtidSet>,
+) -> Option<String> {
+    let attempts = &cluster.history;
+    let was_primary = attempts.len() >= ClusterState::HISTORY
+        || attempts.iter().any(|attempt| attempt.old_primary == *candidate);
+    if cluster.definition.mode != Mode::Quorum || !was_primary {
+        return None;
+    }
+    let is_apart = |(name, member): &(&ServerName, &Member)| {
+        member.standing != Standing::Member && !received.contains_key(*name)
+    };
+    let mut apart = cluster.members.iter().filter(is_apart).map(|(name, _)| name);
+    let reader = apart.find(|name| *name != candidate)?;
+    Some(format!(
+        "it was primary before, and {reader}, which may still read from it, was not reached"
+    ))
+}
+
+/// Members that could not replicate from this server: it is of a newer release than they are, or of
+/// another family.
+/// **Source:** MySQL manual, "Replication Compatibility Between MySQL Versions".
+fn unfollowed<'a>(
+    cluster: &ClusterState,
+    facts: &ServerFacts,
+    others: impl Iterator<Item = (&'a ServerName, &'a ServerFacts)>,
+) -> Vec<String> {
+    let is_member = |name: &ServerName| {
+        let member = cluster.members.get(name);
+        member.is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none())
+    };
+    let mine = facts.product();
+    let why = others.filter(|(name, _)| is_member(name)).filter_map(|(name, theirs)| {
+        let its = theirs.product();
+        match theirs.family() == facts.family() {
+            false => {
+                Some(format!("{name} could not follow it: {its} does not replicate from {mine}"))
+            }
+            true => (theirs.release() < facts.release()).then(|| {
+                format!(
+                    "{name} could not follow it: {its} does not replicate from the newer {mine}"
+                )
+            }),
+        }
+    });
+    why.collect()
+}
+
+/// Transactions that one server alone has. Those that a primary of this cluster numbered are not
+/// errant: they are its tail. With nothing to compare with, nothing is called errant.
+fn errants(
+    cluster: &ClusterState,
+    view: &ClusterView,
+    received: &BTreeMap<ServerName, GtidSet>,
+) -> BTreeMap<ServerName, GtidSet> {
+    let primaries: BTreeSet<_> = cluster.regimes.iter().map(|regime| &regime.primary).collect();
+    let uuids: Vec<&str> =
+        primaries.iter().filter_map(|name| cluster.members.get(*name)?.uuid.as_deref()).collect();
+    let seen_on_primaries = primaries.iter().filter_map(|name| {
+        let look = view.observations.get(*name)?;
+        Some(&look.seen.as_ref().ok()?.executed)
+    });
+    let bases = cluster.regimes.iter().map(|regime| &regime.base);
+    let known = seen_on_primaries.chain(bases).fold(GtidSet::empty(), |sum, set| sum.union(set));
+    let mut out = BTreeMap::new();
+    for (name, set) in received {
+        let others = received.iter().filter(|(other, _)| *other != name);
+        let baseline = others.fold(known.clone(), |sum, (_, set)| sum.union(set));
+        if baseline.is_empty() {
+            continue;
+        }
+        let alone = set.minus(&baseline);
+        let errant = alone.minus(&alone.of_origins(&uuids));
+        if !errant.is_empty() {
+            out.insert(name.clone(), errant);
+        }
+    }
+    out
+}

@@ -1,0 +1,248 @@
+//! What is missing on each server, and the steps that set it when a person asks for it: `conclave
+//! cluster harden`. Nothing here is done by the group on its own.
+//!
+//! A replication account for a server that shares one comes in this order, so that whoever leads next
+//! can log in with it, and no account is locked in vain (`decide::ackers`):
+//!
+//! ```text
+//!   every manager has its password -> made on the primary -> every manager is let in with it
+//!                                  -> the link uses it -> the definition names it
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::requirement::{self, Need, Remedy};
+use crate::{
+    decide::{
+        case::Case,
+        view::{ClusterView, View},
+    },
+    model::{
+        Actor, ClusterName, Millis, ServerDefinition, ServerName, Setting, StepKind, StepRecord,
+    },
+    state::{ClusterState, Planned},
+};
+
+/// How often a step that a person asked for is tried.
+pub const RUNS: usize = 3;
+
+/// One server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hardening {
+    /// The server.
+    pub server: ServerName,
+    /// It was reached.
+    pub is_reached: bool,
+    /// What is missing.
+    pub needs: Vec<Need>,
+    /// The step that was planned for it last and is not over, or has failed for good.
+    pub step: Option<StepRecord>,
+}
+
+/// What a manager found when it tried to log in to the primary with an account.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// It was let in.
+    LetIn,
+    /// It has no password for it.
+    NoPassword,
+    /// There is no such account, or its password is another one.
+    Refused,
+    /// Nobody knows.
+    Unknown {
+        /// Why not.
+        why: String,
+    },
+}
+
+/// A step that is run because a person asked for it.
+pub fn is_asked_for(goal: &StepKind) -> bool {
+    let StepKind::Arm { by, .. } = goal else {
+        return matches!(
+            goal,
+            StepKind::Harden { .. } | StepKind::Relink { .. } | StepKind::MakeAccount { .. }
+        );
+    };
+    *by != Actor::Group
+}
+
+/// Receivers are stopped one after the other: this step's turn has come.
+pub fn is_next(cluster: &ClusterState, seen: &ClusterView, step: &StepRecord) -> bool {
+    let is_relink = |step: &&StepRecord| matches!(step.goal, StepKind::Relink { .. });
+    if !is_relink(&step) {
+        return true;
+    }
+    let open = || cluster.chores.values().filter(is_relink);
+    let is_busy = open().any(|it| it.id != step.id && seen.running.contains_key(&it.id));
+    let first = open().find(|step| step.runs.len() < RUNS);
+    !is_busy && first.is_some_and(|first| first.id == step.id)
+}
+
+/// Every server with what it lacks; empty: there is no such cluster.
+pub fn list(view: &View, name: &ClusterName) -> Vec<Hardening> {
+    let Some(case) = Case::of(view, name) else { return Vec::new() };
+    let Case { cluster, .. } = case;
+    let of = |server: &ServerDefinition| {
+        let facts = case.facts(&server.name);
+        let mut needs = requirement::of(case, server);
+        needs.extend(facts.and_then(|it| requirement::of_managers(cluster, server, it)));
+        needs.extend(facts.map(|it| requirement::beside(cluster, server, it)).unwrap_or_default());
+        let step = cluster.chores.get(&server.name);
+        Hardening {
+            server: server.name.clone(),
+            is_reached: facts.is_some(),
+            needs,
+            step: step.filter(|step| is_asked_for(&step.goal)).cloned(),
+        }
+    };
+    cluster.definition.servers.iter().map(of).collect()
+}
+
+/// The steps that set what can be set: at most one per server. One account is made at a time.
+pub fn plans(list: &[Hardening], cluster: &ClusterState, by: &Actor) -> Vec<Planned> {
+    let mut out: Vec<Planned> = list.iter().filter_map(|each| each.plan(cluster, by)).collect();
+    let account = list.iter().find_map(Hardening::account);
+    if let Some((regime, account)) = cluster.regime().zip(account)
+        && !out.iter().any(|planned| planned.target == regime.primary)
+        && !is_busy(cluster, &regime.primary)
+    {
+        let (account, by) = (account.to_owned(), by.clone());
+        let (acks, ackers) = (regime.acks, regime.ackers.clone());
+        let goal = StepKind::MakeAccount { account, acks, ackers, by };
+        out.push(Planned { target: regime.primary.clone(), goal });
+    }
+    out
+}
+
+fn is_busy(cluster: &ClusterState, server: &ServerName) -> bool {
+    let is_open = |step: &StepRecord| {
+        !is_asked_for(&step.goal) || step.runs.len() < RUNS || !step.has_failed()
+    };
+    cluster.attempt.is_some() || cluster.chores.get(server).is_some_and(is_open)
+}
+
+impl Hardening {
+    /// The step that sets what can be set over SQL; settings first, as waiting for acknowledgements
+    /// rests on them. `None`: there is nothing, or another step has to end first.
+    fn plan(&self, cluster: &ClusterState, by: &Actor) -> Option<Planned> {
+        if is_busy(cluster, &self.server) {
+            return None;
+        }
+        let settings: BTreeSet<Setting> = self.needs.iter().filter_map(setting).collect();
+        let by = by.clone();
+        // The plugins alone: other settings are theirs, and are found missing only then.
+        let goal = match (settings.contains(&Setting::Plugins), settings.is_empty()) {
+            (true, _) => StepKind::Harden { settings: [Setting::Plugins].into(), by },
+            (false, false) => StepKind::Harden { settings, by },
+            (false, true) => {
+                let regime = cluster.regime()?;
+                let ackers = regime.ackers.clone();
+                let acks = self.needs.iter().find_map(acks);
+                match acks.filter(|_| regime.primary == self.server) {
+                    Some(acks) => StepKind::Arm { acks, ackers, by },
+                    None => {
+                        let (account, heartbeat_ms) = self.needs.iter().filter_map(link).max()?;
+                        let acks = regime.acks;
+                        StepKind::Relink { account, heartbeat_ms, acks, ackers, by }
+                    }
+                }
+            }
+        };
+        Some(Planned { target: self.server.clone(), goal })
+    }
+
+    /// The step that is there now.
+    pub fn see_step(&mut self, view: &View, name: &ClusterName) {
+        let cluster = view.group.clusters.get(name);
+        let step = cluster.and_then(|cluster| cluster.chores.get(&self.server));
+        self.step = step.filter(|step| is_asked_for(&step.goal)).cloned();
+    }
+
+    /// The account that it is to have: every manager must be able to log in with it.
+    pub fn account(&self) -> Option<&str> {
+        self.needs.iter().find_map(|need| match &need.remedy {
+            Remedy::Account { account, .. } => Some(account.as_str()),
+            Remedy::Set(_) | Remedy::Arm { .. } | Remedy::Relink { .. } | Remedy::Hand { .. } => {
+                None
+            }
+        })
+    }
+
+    /// Says of the account that this server is to have what can be done next, from what every manager
+    /// found: one that could not log in with it could put no server behind another.
+    pub fn try_out(&mut self, cluster: &ClusterName, tried: &BTreeMap<String, Admission>) {
+        let all = |wanted: fn(&Admission) -> bool| {
+            let names = tried.iter().filter(|(_, found)| wanted(found)).map(|(name, _)| &**name);
+            names.collect::<Vec<_>>().join(", ")
+        };
+        let lacking = all(|it| *it == Admission::NoPassword);
+        let refused = all(|it| *it == Admission::Refused);
+        let unknown = tried.iter().find_map(|(name, found)| match found {
+            Admission::Unknown { why } => Some(format!("-- {name} could not try it: {why}")),
+            Admission::LetIn | Admission::NoPassword | Admission::Refused => None,
+        });
+        let is_let_in = tried.values().any(|it| *it == Admission::LetIn);
+        for need in &mut self.needs {
+            let Remedy::Account { account, heartbeat_ms } = &need.remedy else { continue };
+            let text = match (&*lacking, unknown.clone(), &*refused) {
+                ("", None, "") => {
+                    let (account, heartbeat_ms) = (Some(account.clone()), *heartbeat_ms);
+                    need.remedy = Remedy::Relink { account, heartbeat_ms };
+                    continue;
+                }
+                ("", None, _) if !is_let_in => continue,
+                ("", None, refused) => format!(
+                    "-- the password of {account} in the secrets of {refused} is not the one that lets \
+                     the other managers in"
+                ),
+                ("", Some(unknown), _) => unknown,
+                (lacking, _, _) => format!(
+                    "-- put this into the secrets file of {lacking}, the same password in each, and \
+                     restart them one after the other; or, without a restart, into a file in secrets.d \
+                     beside it:\n\
+                     [cluster.{cluster}.mysql.{account}]\npassword = \"...\"\n\
+                     -- then conclave cluster harden {cluster} --apply makes the account and uses it"
+                ),
+            };
+            need.remedy = Remedy::Hand { text };
+        }
+    }
+}
+
+/// What a server's service unit lacks, where its host was asked; `found` is systemd's answer.
+pub fn of_unit(unit: &str, found: &Result<String, String>) -> Option<Need> {
+    let (what, is_certain) = match found.as_deref() {
+        Ok("9" | "SIGKILL") => return None,
+        Ok(found) => (format!("KillSignal=SIGKILL in its unit {unit} (it is {found})"), true),
+        Err(why) => (format!("KillSignal=SIGKILL in its unit {unit} ({why})"), false),
+    };
+    let text = "-- the lines for its unit are below";
+    Some(Need { what, remedy: Remedy::Hand { text: text.into() }, is_certain })
+}
+
+fn setting(need: &Need) -> Option<Setting> {
+    match &need.remedy {
+        Remedy::Set(setting) => Some(*setting),
+        Remedy::Arm { .. }
+        | Remedy::Relink { .. }
+        | Remedy::Account { .. }
+        | Remedy::Hand { .. } => None,
+    }
+}
+
+fn acks(need: &Need) -> Option<u32> {
+    match &need.remedy {
+        Remedy::Arm { acks } => Some(*acks),
+        Remedy::Set(_) | Remedy::Relink { .. } | Remedy::Account { .. } | Remedy::Hand { .. } => {
+            None
+        }
+    }
+}
+
+/// How the link is to be; one with an account is more than one without.
+fn link(need: &Need) -> Option<(Option<String>, Millis)> {
+    match &need.remedy {
+        Remedy::Relink { account, heartbeat_ms } => Some((account.clone(), *heartbeat_ms)),
+        Remedy::Set(_) | Remedy::Arm { .. } | Remedy::Account { .. } | Remedy::Hand { .. } => None,
+    }
+}

@@ -1,0 +1,50 @@
+//! Puts into the agreed state what the leader has learnt from running servers: their files, and the
+//! primary's duties. A failover needs both after the server has died.
+
+use crate::{
+    decide::{
+        case::Case,
+        view::{ClusterView, Move},
+    },
+    model::{Channel, Duties},
+    state::{ClusterState, Command, GroupState},
+};
+
+/// One command for something that has changed, outside attempts.
+pub fn next(case: Case<'_>) -> Option<Move> {
+    let Case { seen, .. } = case;
+    if case.view.group.format < GroupState::AUDITS || seen.doubt.is_some() {
+        return None;
+    }
+    let command = files(case.cluster, seen).or_else(|| duties(case))?;
+    Some(Move::Propose { command: Box::new(command) })
+}
+
+fn files(cluster: &ClusterState, seen: &ClusterView) -> Option<Command> {
+    cluster.members.iter().find_map(|(server, member)| {
+        let files = seen.audits.get(server)?.host.as_ref()?.files.as_ref()?;
+        let is_itself = member.uuid.as_ref() == Some(&seen.last_facts(server)?.uuid);
+        (is_itself && member.files.as_ref() != Some(files)).then(|| Command::LearnFiles {
+            cluster: cluster.definition.name.clone(),
+            server: server.clone(),
+            files: files.clone(),
+        })
+    })
+}
+
+fn duties(case: Case<'_>) -> Option<Command> {
+    let Case { cluster, seen, .. } = case;
+    let primary = cluster.primary().filter(|primary| cluster.duties_due(primary).is_none())?;
+    let facts = case.facts(primary).filter(|facts| facts.is_writable())?;
+    let (asked, setup) = seen.audits.get(primary)?.setup.as_ref()?;
+    // An older audit may show the events as they were before they were enabled.
+    let mut changes = seen.ended.values().chain([&seen.progress_at, &case.view.leads_since]);
+    if !seen.running.is_empty() || changes.any(|at| at > asked) {
+        return None;
+    }
+    let known = cluster.duties.as_ref().map(|held| held.duties.clone()).unwrap_or_default();
+    let channels = facts.conditions.outside_channels.iter().map(Channel::label).collect();
+    let duties = Duties { channels, ..setup.duties.clone().unwrap_or_else(|| known.clone()) };
+    let (cluster, epoch) = (cluster.definition.name.clone(), cluster.epoch);
+    (duties != known).then_some(Command::LearnDuties { cluster, epoch, duties })
+}

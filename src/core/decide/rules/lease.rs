@@ -1,0 +1,61 @@
+//! When the managers may rely on a server's guard (SAFETY section 6); what that does is in
+//! [`crate::guard`].
+
+use crate::{
+    decide::{
+        case::Case,
+        view::{ClusterView, Move, View},
+    },
+    model::{Guard, Micros, Mode, Mono, ServerName},
+    state::Command,
+};
+
+/// How long it will take until the lease of a server has surely run out; `None`: nothing is proved by that,
+/// as it has no guard or one without a watchdog.
+///
+/// It counts from the latest moment in which this group can have granted one: when this leader did, or when it
+/// began to lead, as a former one cannot have been confirmed by a majority since.
+pub fn left(case: Case<'_>, server: &ServerName) -> Option<Micros> {
+    let Case { view, seen, .. } = case;
+    let guard =
+        case.cluster.members.get(server)?.guard.as_ref().filter(|guard| guard.is_proof())?;
+    Some(over_at(view, seen, server, guard).since(view.now))
+}
+
+/// It takes no writes, whoever hears it: what cut it off from the managers has had its guard close it.
+pub fn is_over(case: Case<'_>, server: &ServerName) -> bool {
+    left(case, server) == Some(Micros(0))
+}
+
+/// A server has a guard, and that has asked this leader for no lease for so long that it must have closed it.
+/// For people: what the group relies on is [`is_over`].
+pub fn is_missed(case: Case<'_>, server: &ServerName) -> bool {
+    let Case { view, seen, .. } = case;
+    let guard = case.cluster.members.get(server).and_then(|member| member.guard.as_ref());
+    // It may have asked a former leader until this one began.
+    let asked = seen.granted.get(server).copied().unwrap_or_default().max(seen.progress_at);
+    view.term.is_some() && guard.is_some_and(|it| asked.plus(it.lease.is_over()) <= view.now)
+}
+
+fn over_at(view: &View, seen: &ClusterView, server: &ServerName, guard: &Guard) -> Mono {
+    let granted = seen.granted.get(server).copied().unwrap_or_default();
+    granted.max(view.leads_since).plus(guard.lease.is_over())
+}
+
+/// A primary that takes writes although its lease has run out is guarded by nobody, whatever is on record.
+pub fn withdraw(case: Case<'_>) -> Option<Move> {
+    let Case { cluster, seen, .. } = case;
+    let primary = cluster.primary().filter(|_| cluster.definition.mode != Mode::Quorum)?;
+    let guard = cluster.members.get(primary)?.guard.as_ref()?;
+    let over = over_at(case.view, seen, primary, guard);
+    let is_open = case.facts(primary).is_some_and(|facts| facts.is_writable());
+    let looked = seen.observations.get(primary)?.at;
+    (is_open && looked > over).then(|| Move::Propose {
+        command: Box::new(Command::Guard {
+            cluster: cluster.definition.name.clone(),
+            server: primary.clone(),
+            guard: None,
+            stopped: None,
+        }),
+    })
+}

@@ -1,0 +1,211 @@
+//! The order to run a step: when it may be given, and what it tells whoever runs it.
+
+use std::collections::BTreeSet;
+
+use super::{filter, forgetful};
+use crate::{
+    decide::{
+        case::Case,
+        view::{ClusterView, LastWrites, Move, StepOrder, place},
+    },
+    model::{
+        Attempt, GtidSet, HookCall, HookEvent, HostFault, Known, Micros, Mode, Mono, ServerFacts,
+        ServerName, StepEvidence, StepKind, StepRecord, Term, Token,
+    },
+    state::{ClusterState, Member, Standing},
+};
+
+/// Failed runs in a row after which a step before entry 9 counts as impossible.
+pub(super) const TRIES: usize = 3;
+
+/// Pause before a step is run again whose beginning or end the log did not take: with no majority
+/// it refuses at once, and would be asked as fast as the leader can.
+const UNAGREED: Micros = Micros(100_000);
+
+/// Failed runs at the end of a step's record, whether or not another one is under way.
+pub(super) fn failures(step: &StepRecord) -> usize {
+    let failed = |run: &&crate::model::StepRun| {
+        run.outcome.as_ref().is_some_and(|outcome| outcome.evidence().is_none())
+    };
+    let is_under_way = |run: &&crate::model::StepRun| run.outcome.is_none();
+    step.runs.iter().rev().skip_while(is_under_way).take_while(failed).count()
+}
+
+/// An order to run a step now, unless it is met, running, or failed less than `pause` ago; each
+/// further failure in a row doubles the pause, up to sixteen times. One that ended without a word
+/// about it in the record rests for a moment, too.
+pub fn due(case: Case<'_>, step: &StepRecord, term: Term, pause: Micros) -> Option<Move> {
+    let Case { seen, .. } = case;
+    let ended = seen.ended.get(&step.id);
+    let pause = Micros(pause.0 << failures(step).saturating_sub(1).min(4));
+    let pause = if step.has_failed() { pause } else { UNAGREED };
+    let rests = |ended: &Mono| case.view.now.since(*ended) < pause;
+    if step.met().is_some() || seen.running.contains_key(&step.id) || ended.is_some_and(rests) {
+        return None;
+    }
+    step_order(case.cluster, seen, step, term)
+}
+
+pub(super) fn step_order(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    step: &StepRecord,
+    term: Term,
+) -> Option<Move> {
+    let servers = cluster.definition.servers.iter().map(|server| &server.name);
+    // Nothing else is ever done with these.
+    let is_rescue = matches!(step.goal, StepKind::Rescue { .. });
+    let copies = cluster.definition.binlog_servers.iter().filter(|_| is_rescue);
+    let copies = copies.map(|host| &host.name);
+    let others = servers
+        .chain(copies)
+        .filter(|name| **name != step.target)
+        .filter_map(|name| Some((name.clone(), place(cluster, name)?)));
+    let revoked = cluster.attempt.iter().flat_map(|attempt| &attempt.revokes);
+    let is_chore = cluster.chores.get(&step.target).is_some_and(|chore| chore.id == step.id);
+    let order = StepOrder {
+        token: Token { epoch: cluster.epoch, term, seq: step.id.seq },
+        record: step.clone(),
+        place: place(cluster, &step.target)?,
+        uuid: cluster.members.get(&step.target).and_then(|member| member.uuid.clone()),
+        others: others.collect(),
+        primary: cluster.primary().cloned(),
+        revoked: revoked.map(|regime| regime.primary.clone()).collect(),
+        last_writes: last_writes(cluster, step),
+        logs: cluster.logs(),
+        is_new: cluster
+            .members
+            .get(&step.target)
+            .is_some_and(|member| matches!(member.standing, Standing::Quarantined { .. })),
+        readable: match step.goal {
+            StepKind::Follow { .. } => readable(cluster, seen),
+            _ => BTreeSet::new(),
+        },
+        known: match step.goal {
+            StepKind::ReadLog => known(cluster, seen, step),
+            _ => Known::default(),
+        },
+        deadline: match step.goal.hook() {
+            Some(call) => call.deadline_ms.into(),
+            None => cluster.definition.policy.step_deadline_ms.into(),
+        },
+        opened_at: seen.opened_at,
+        donor_filters: match &step.goal {
+            StepKind::CatchUp { donor, .. } => {
+                filter::unlogged(cluster, seen, donor).map(str::to_owned)
+            }
+            _ => None,
+        },
+        is_chore,
+        was_replaced: cluster.was_replaced(&step.target),
+        is_on_other_host: seen
+            .audits
+            .get(&step.target)
+            .is_some_and(|audit| audit.has(&HostFault::OtherHost)),
+        is_handover: !is_chore && cluster.attempt.as_ref().is_some_and(|it| it.closed().is_some()),
+        is_scripted: cluster.attempt.as_ref().is_some_and(|it| is_scripted(it, &step.target)),
+    };
+    Some(Move::Run { order: Box::new(order) })
+}
+
+/// Without GTIDs a place means nothing in the log of a server that was made anew: one whose log ends before it
+/// did once, or that is kept out and follows somebody.
+pub(super) fn readable(cluster: &ClusterState, seen: &ClusterView) -> BTreeSet<String> {
+    let ends = cluster.logs().ends;
+    let is_as_it_was = |name: &ServerName, member: &Member, uuid: &String| {
+        let facts = seen.observations.get(name).and_then(|look| look.seen.as_ref().ok());
+        facts.is_some_and(|facts| {
+            let went = ends.get(uuid);
+            let is_whole =
+                facts.log_end.as_ref().is_some_and(|end| !went.is_some_and(|it| it.is_beyond(end)));
+            let is_in = member.standing == Standing::Member || facts.replica.is_none();
+            facts.uuid == *uuid && is_whole && is_in
+        })
+    };
+    let members = cluster.members.iter().filter(|_| !ends.is_empty());
+    let known = members.filter_map(|(name, member)| Some((name, member, member.uuid.as_ref()?)));
+    let intact = known.filter(|(name, member, uuid)| is_as_it_was(name, member, uuid));
+    intact.map(|(_, _, uuid)| uuid.clone()).collect()
+}
+
+fn is_scripted(attempt: &Attempt, server: &ServerName) -> bool {
+    let promotes = |call: &HookCall| call.event == HookEvent::Promoting;
+    let mut calls = attempt.steps.iter().filter(|step| step.target == *server);
+    calls.any(|step| step.goal.hook().is_some_and(promotes) && !step.runs.is_empty())
+}
+
+/// A receiver that is stopped while the primary of a switchover is being closed takes in the last
+/// writes first; the candidate executes them.
+fn last_writes(cluster: &ClusterState, step: &StepRecord) -> Option<LastWrites> {
+    let attempt = cluster.attempt.as_ref()?;
+    let is_due = attempt.opening.cause.switchover().is_some() && attempt.closed().is_none();
+    let executed = attempt.opening.wanted.as_ref() == Some(&step.target);
+    let mut steps = attempt.steps.iter();
+    let closing = steps.find(|step| matches!(step.goal, StepKind::CloseForWrites { .. }))?.id;
+    (is_due && step.goal == StepKind::StopReceiver).then_some(LastWrites { closing, executed })
+}
+
+/// What the servers that were stopped in the open attempt have of a dead one's log. Where the promise
+/// rests on that log all of it is looked at that may hold something new.
+fn known(cluster: &ClusterState, seen: &ClusterView, read: &StepRecord) -> Known {
+    let Some(attempt) = &cluster.attempt else { return Known::default() };
+    let counts = |name: &ServerName| !filter::yields_to_the_disk(cluster, seen, name);
+    let mut received = attempt.received();
+    received.retain(|name, _| counts(name));
+    let gtids = received.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
+    let is_copy = cluster.definition.binlog_server(&read.target).is_some();
+    let server = if is_copy { &attempt.old_primary } else { &read.target };
+    let identity = cluster.members.get(server).and_then(|member| member.uuid.as_ref());
+    let copy_of = identity.filter(|_| is_copy).cloned();
+    let do_all_yield = received.is_empty() && !attempt.frozen().is_empty();
+    if (do_all_yield || forgetful::may_be_promoted(cluster, seen))
+        && let Some((gtids, up_to)) = forgetful::least(cluster, seen, identity)
+    {
+        return Known { gtids, up_to, by_place: None, copy_of };
+    }
+    let mut frozen = attempt.frozen();
+    frozen.retain(|name, _| counts(name));
+    let places = frozen.values().filter_map(|evidence| match evidence {
+        StepEvidence::Server { applied: Some(applied), .. } => {
+            (Some(&applied.source) == identity).then_some(&applied.to)
+        }
+        StepEvidence::Server { applied: None, .. }
+        | StepEvidence::Host { .. }
+        | StepEvidence::Log { .. }
+        | StepEvidence::Examined { .. }
+        | StepEvidence::Hook { .. } => None,
+    });
+    // Without GTIDs whoever has least is brought all of it from there on.
+    let mut looks = seen.observations.values().filter_map(|look| look.seen.as_ref().ok());
+    let is_by_place = (gtids.is_of_places() || looks.any(ServerFacts::has_no_gtids))
+        && received.values().all(|set| set.is_empty() || set.is_of_places());
+    let by_place = identity.filter(|_| is_by_place).cloned();
+    // One whose receiver takes long to stop is not waited for, and is to be brought the rest, too. What was
+    // seen of it before is no further than where it will stand.
+    let late = attempt
+        .steps
+        .iter()
+        .filter(|step| is_by_place && step.goal == StepKind::StopReceiver && step.met().is_none());
+    let late = late.filter_map(|step| {
+        let link = seen.observations.get(&step.target)?.seen.as_ref().ok()?.replica.as_ref()?;
+        (Some(&link.source_uuid) == identity && !link.applied_to.file.is_empty())
+            .then_some(&link.applied_to)
+    });
+    let newest = places
+        .chain(late)
+        .reduce(|one, other| if other.is_beyond(one) == by_place.is_none() { other } else { one });
+    let up_to = match attempt.mode {
+        Mode::Quorum if !is_copy => None,
+        Mode::Quorum | Mode::Fenced | Mode::BestEffort => newest.cloned(),
+    };
+    Known { gtids, up_to, by_place, copy_of }
+}
+
+/// A script's call ended well, or as often as it is tried.
+pub(super) fn is_called_out(step: &StepRecord) -> bool {
+    let tries = match step.goal.hook().is_some_and(|call| call.required) {
+        true => TRIES,
+        false => 1,
+    };
+    step.met().is_some() || failures(step) >= tries
+}

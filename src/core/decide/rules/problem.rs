@@ -1,0 +1,339 @@
+//! What is wrong with a cluster, each by name. What may be done about a problem is decided by
+//! [`super::tick`] and [`super::upkeep`]; this list is for people.
+
+use std::collections::BTreeSet;
+
+use super::{
+    ackers, lease, member, places, publish, readiness, requirement, stuck, upkeep,
+    verdict::{self, Outcome},
+};
+use crate::{
+    decide::{
+        case::Case,
+        view::{ClusterView, View},
+    },
+    model::{
+        Applier, ClusterName, ManagerId, Mode, Policy, Problem, PromotionRule, Receiver, Regime,
+        ServerDefinition, ServerFacts, ServerName,
+    },
+    state::{ClusterState, Standing},
+};
+
+/// Every problem of a cluster, as this manager sees it; worst first.
+pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
+    let Some(case) = Case::of(view, name) else { return Vec::new() };
+    let Case { cluster, seen, .. } = case;
+    let mut out = Vec::new();
+    match cluster.regime() {
+        None => {
+            let why = upkeep::discover(case).err();
+            let why = why.unwrap_or_else(|| "it is being adopted".into());
+            out.push(Problem::NoPrimary { why });
+        }
+        Some(regime) => {
+            out.extend(seen.rival.as_ref().map(|who| Problem::OtherManager {
+                primary: regime.primary.clone(),
+                who: who.clone(),
+            }));
+            out.extend(of_ballots(cluster, seen, &regime.primary));
+            out.extend(of_primary(case, regime));
+            out.extend(of_attempt(case));
+            out.extend(of_role(case, &regime.primary));
+        }
+    }
+    for server in &cluster.definition.servers {
+        out.extend(of_server(case, server));
+        out.extend(of_readiness(case, server));
+    }
+    out.extend(of_copies(cluster, seen));
+    out.extend(of_vips(case));
+    out.extend(of_managers(view, seen));
+    out.sort_by_key(|problem| !problem.is_critical());
+    out
+}
+
+fn of_ballots(cluster: &ClusterState, seen: &ClusterView, primary: &ServerName) -> Option<Problem> {
+    let tally = seen.tally.as_ref().filter(|tally| tally.primary == *primary)?;
+    // Status may look between two calm rounds of asking, which are further apart than a ballot
+    // stays young for a verdict.
+    let policy =
+        Policy { ballot_age_ms: crate::model::Millis(5000), ..cluster.definition.policy.clone() };
+    let verdict = verdict::count(tally, cluster.epoch, &policy);
+    let primary = primary.clone();
+    match verdict.outcome {
+        Outcome::Down | Outcome::Unconfirmed => Some(Problem::PrimaryDown { primary }),
+        Outcome::Unreachable => Some(Problem::PrimaryUnreachable { primary, by: verdict.heard_by }),
+        Outcome::NotDown if verdict.down > 0 => {
+            Some(Problem::PrimaryDoubtful { primary, down: verdict.down, voters: verdict.voters })
+        }
+        Outcome::NotDown => None,
+    }
+}
+
+fn of_primary(case: Case<'_>, regime: &Regime) -> Vec<Problem> {
+    let Case { cluster, .. } = case;
+    let mut out = Vec::new();
+    let primary = regime.primary.clone();
+    let Some(facts) = case.facts(&primary) else { return out };
+    if member::is_restarted(facts, case.seen.seen_writable, case.view.now) {
+        out.push(Problem::PrimaryRestarted { primary: primary.clone() });
+    } else if !facts.is_writable() && cluster.attempt.is_none() {
+        let primary = primary.clone();
+        out.push(match lease::is_missed(case, &primary) {
+            true => Problem::GuardCutOff { primary },
+            false => Problem::PrimaryReadOnly { primary },
+        });
+    }
+    let waiting = facts.semi_sync.as_ref().map_or(0, |semi_sync| semi_sync.waiting);
+    if ackers::are_too_few(case) {
+        out.push(Problem::LastAckerLost { primary: primary.clone(), waiting });
+    }
+    if ackers::has_lost_acks(case) {
+        out.push(Problem::AcksLost { primary: primary.clone(), waiting });
+    }
+    let (acks, wanted) = (regime.acks, cluster.definition.acks);
+    if cluster.definition.mode == Mode::Quorum && acks < wanted {
+        out.push(Problem::AcksLowered { primary: primary.clone(), acks, wanted });
+    }
+    let dropped = cluster.locks.get(&primary).into_iter().flatten();
+    let dropped = dropped.filter(|server| !regime.ackers.contains(*server));
+    out.extend(
+        dropped.map(|server| Problem::AckerDropped {
+            server: server.clone(),
+            primary: primary.clone(),
+        }),
+    );
+    out
+}
+
+fn of_attempt(case: Case<'_>) -> Option<Problem> {
+    let Case { seen, .. } = case;
+    let stuck::Stuck { step, why } = stuck::find(case.view, seen, case.cluster.attempt.as_ref()?)?;
+    Some(Problem::AttemptStuck { server: step.target.clone(), step: step.goal.code().into(), why })
+}
+
+/// Whether the primary commits, and what would stay behind if it were replaced.
+fn of_role(case: Case<'_>, name: &ServerName) -> Vec<Problem> {
+    let Case { cluster, .. } = case;
+    if cluster.attempt.is_some() {
+        return Vec::new();
+    }
+    let primary = || name.clone();
+    let blockage = readiness::cannot_commit(case.seen, name, case.view.now).cloned();
+    let mut out: Vec<Problem> = blockage
+        .map(|blockage| Problem::CannotCommit { primary: primary(), blockage })
+        .into_iter()
+        .collect();
+    let facts = case.facts(name);
+    let channels = facts.into_iter().flat_map(|facts| &facts.conditions.outside_channels);
+    out.extend(
+        channels.map(|channel| Problem::OutsideChannel {
+            primary: primary(),
+            channel: channel.label(),
+        }),
+    );
+    if cluster.duties_due(name).is_some_and(|duties| !duties.events.is_empty()) {
+        let failed = cluster.chores.get(name).and_then(|chore| chore.outcome()?.why());
+        let why = failed.unwrap_or("they are enabled once it takes writes").to_owned();
+        out.push(Problem::EventsNotMoved { primary: primary(), why });
+    }
+    out
+}
+
+/// A lock or a login matters only on a server that may be promoted.
+fn of_readiness(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
+    let Case { cluster, seen, .. } = case;
+    let name = &server.name;
+    let is_drained = cluster.members.get(name).is_some_and(|member| member.left_out.is_some());
+    let is_candidate = server.promotion != PromotionRule::Never
+        && cluster.primary().is_some_and(|primary| primary != name)
+        && cluster.attempt.is_none()
+        && is_member(cluster, name)
+        && !is_drained;
+    let hindrances = match is_candidate {
+        true => readiness::of_candidate(case, name),
+        false => readiness::of_any_role(cluster, seen, name),
+    };
+    hindrances
+        .into_iter()
+        .map(|hindrance| Problem::NotReady { server: name.clone(), hindrance })
+        .collect()
+}
+
+/// What managers say of themselves: this one now, the others when they were asked last.
+fn of_managers(view: &View, seen: &ClusterView) -> Vec<Problem> {
+    let ballots = seen.tally.iter().flat_map(|tally| &tally.ballots);
+    let others = ballots.filter(|(manager, _)| **manager != view.me);
+    let others = others.map(|(manager, counted)| (manager, &counted.ballot.lacks));
+    let all = [(&view.me, &seen.lacks)].into_iter().chain(others);
+    let lacks = |(manager, lacks): (&ManagerId, &BTreeSet<String>)| {
+        let what = lacks.iter().cloned().collect::<Vec<_>>().join("; ");
+        (!what.is_empty()).then_some(Problem::ManagerLacks { manager: manager.0, what })
+    };
+    all.filter_map(lacks).collect()
+}
+
+/// Copies of the binary log that would not help.
+fn of_copies(cluster: &ClusterState, seen: &ClusterView) -> Vec<Problem> {
+    let names = cluster.definition.binlog_servers.iter().map(|host| &host.name);
+    let trouble = |name: &ServerName| match (seen.logins.get(name), seen.disks.get(name)) {
+        (Some(Err(why)), _) | (_, Some((_, Err(why)))) => Some(why.clone()),
+        (_, _) => None,
+    };
+    names
+        .filter_map(|name| Some(Problem::NoRescue { server: name.clone(), why: trouble(name)? }))
+        .collect()
+}
+
+fn requirement(server: &ServerName, what: String) -> Problem {
+    Problem::Requirement { server: server.clone(), what }
+}
+
+fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
+    let Case { cluster, seen, .. } = case;
+    let name = &server.name;
+    let is_primary = cluster.primary() == Some(name);
+    let mut out = Vec::new();
+    match cluster.members.get(name).map(|member| &member.standing) {
+        Some(Standing::Former { .. }) => out.push(Problem::Former { server: name.clone() }),
+        Some(Standing::Quarantined { errant, .. }) => {
+            out.push(Problem::Errant { server: name.clone(), gtids: errant.to_string() });
+        }
+        Some(Standing::Member) | None => {}
+    }
+    let Some(facts) = case.facts(name) else {
+        let look = seen.observations.get(name).map(|look| look.seen.as_ref().err());
+        let why = look.flatten().cloned().unwrap_or_else(|| "no look in time".into());
+        out.push(Problem::ServerUnreachable { server: name.clone(), why });
+        return out;
+    };
+    if let Some(Err(why)) = seen.logins.get(name) {
+        out.push(Problem::HostUnreachable { server: name.clone(), why: why.clone() });
+    } else if let Some((_, Err(why))) = seen.disks.get(name) {
+        out.push(Problem::NoRescue { server: name.clone(), why: why.clone() });
+    }
+    if places::is_odd(case, facts) {
+        out.push(Problem::NoGtids { server: name.clone() });
+    }
+    if let Some(wanted) = member::known_uuid(cluster, name).filter(|uuid| *uuid != facts.uuid) {
+        out.push(Problem::WrongIdentity {
+            server: name.clone(),
+            wanted: wanted.into(),
+            found: facts.uuid.clone(),
+        });
+    }
+    if let Some(other) = member::namesake(cluster, name, &facts.uuid) {
+        let (server, other, uuid) = (name.clone(), other.clone(), facts.uuid.clone());
+        out.push(Problem::SameServer { server, other, uuid });
+    }
+    let needs = requirement::of(case, server).into_iter();
+    let beside = requirement::beside(cluster, server, facts).into_iter();
+    let beside = beside.filter(|_| is_member(cluster, name) && cluster.attempt.is_none());
+    let needs = needs.chain(requirement::of_managers(cluster, server, facts));
+    let certain = needs.chain(beside).filter(|need| need.is_certain);
+    out.extend(certain.map(|need| requirement(name, need.what)));
+    if !is_primary && !is_member(cluster, name) && member::has_lost_its_own(case, facts) {
+        let why = "it lacks transactions that it numbered itself, and takes none with its own server \
+                   id from others: rebuild it with a copy of the primary's data (CLONE)";
+        out.push(Problem::ReplicaBroken { server: name.clone(), why: why.into() });
+    }
+    let why = upkeep::has_no_place(case, facts).filter(|_| !is_primary);
+    let has_place = why.is_none();
+    out.extend(why.map(|why| Problem::ReplicaBroken { server: name.clone(), why }));
+    if let Some(primary) = cluster.primary().filter(|_| !is_primary) {
+        if facts.is_writable() {
+            let (primary, other) = (primary.clone(), name.clone());
+            out.push(Problem::TwoWritable { primary, other });
+        }
+        out.extend(of_replica(cluster, primary, server, facts));
+        let theirs = case.facts(primary).filter(|_| is_member(cluster, name));
+        let theirs = theirs.filter(|theirs| theirs.has_no_gtids() == facts.has_no_gtids());
+        let theirs = theirs.filter(|_| has_place);
+        let errant = theirs.map(|theirs| member::errant(theirs, facts)).unwrap_or_default();
+        if !errant.is_empty() {
+            out.push(Problem::Errant { server: name.clone(), gtids: errant.to_string() });
+        }
+    }
+    out
+}
+
+fn is_member(cluster: &ClusterState, name: &ServerName) -> bool {
+    cluster.members.get(name).is_some_and(|member| member.standing == Standing::Member)
+}
+
+fn of_replica(
+    cluster: &ClusterState,
+    primary: &ServerName,
+    server: &ServerDefinition,
+    facts: &ServerFacts,
+) -> Vec<Problem> {
+    if cluster.attempt.is_some() || !is_member(cluster, &server.name) {
+        return Vec::new();
+    }
+    let name = &server.name;
+    let broken = |why: String| Problem::ReplicaBroken { server: name.clone(), why };
+    let Some(replica) = &facts.replica else {
+        return vec![broken(match facts.conditions.outside_channels.first() {
+            Some(channel) => {
+                format!("it replicates over {} and not from {primary}", channel.label())
+            }
+            None => "it has no source".into(),
+        })];
+    };
+    let mut out = Vec::new();
+    let source = cluster.definition.server(primary);
+    if source.is_none_or(|s| (&*s.host, s.port) != (&*replica.source_host, replica.source_port)) {
+        let found = format!("{}:{}", replica.source_host, replica.source_port);
+        out.push(broken(format!("it follows {found} instead of {primary}")));
+    }
+    out.extend(requirement::of_link(facts).map(|need| requirement(name, need.what)));
+    match replica.receiver {
+        Receiver::On => {}
+        Receiver::Connecting => out.push(broken("its receiver does not get a connection".into())),
+        Receiver::Off => out.push(broken("its receiver is stopped".into())),
+    }
+    match &replica.applier {
+        Applier::On => {}
+        Applier::Off => out.push(broken("its applier is stopped".into())),
+        Applier::Broken { code, text } => {
+            out.push(broken(format!("{} {code}: {text}", Applier::STOPPED)));
+        }
+    }
+    out
+}
+
+fn of_vips(case: Case<'_>) -> Vec<Problem> {
+    let Case { cluster, .. } = case;
+    let Some(primary) = cluster.primary().filter(|_| cluster.attempt.is_none()) else {
+        return Vec::new();
+    };
+    let homes = publish::reader_homes(case);
+    let writer = cluster.definition.writer.iter().map(|vip| (vip, vec![primary]));
+    let readers = cluster.definition.readers.iter().map(|vip| (vip, homes.clone()));
+    let misplaced = writer.chain(readers).filter_map(|(vip, homes)| {
+        let why = misplaced(cluster, case.seen.vips.get(&vip.address)?, &homes)?;
+        Some(Problem::VipMisplaced { vip: vip.address.clone(), why })
+    });
+    misplaced.collect()
+}
+
+/// Why an address is not where it belongs; `None`: it is.
+fn misplaced(
+    cluster: &ClusterState,
+    at: &Result<String, String>,
+    homes: &[&ServerName],
+) -> Option<String> {
+    let names: Vec<&str> = homes.iter().map(|name| name.as_str()).collect();
+    let wanted = names.join(" or ");
+    match at {
+        Ok(uuid) => {
+            let is_home = |name: &&ServerName| member::known_uuid(cluster, name) == Some(uuid);
+            let is_right = homes.is_empty() || homes.iter().any(is_home);
+            let who = cluster.members.iter().find(|(_, m)| m.uuid.as_ref() == Some(uuid));
+            let who =
+                who.map_or_else(|| format!("an unknown server ({uuid})"), |w| w.0.to_string());
+            (!is_right).then(|| format!("{who} answers there instead of {wanted}"))
+        }
+        Err(why) => Some(format!("nobody answers there, wanted {wanted}: {why}")),
+    }
+}

@@ -1,0 +1,96 @@
+//! The last stages of an attempt: repointing the other replicas, or undoing every change.
+
+use super::{Driver, recover};
+use crate::{
+    decide::{
+        rules::{
+            order::{TRIES, failures},
+            stage,
+        },
+        view::Move,
+    },
+    model::{HookEvent, ServerName, StepKind, StepRecord},
+    state::Command,
+};
+
+impl Driver<'_> {
+    pub(super) fn repoint(&self, candidate: &ServerName) -> Vec<Move> {
+        let followers = || self.steps(|goal| matches!(goal, StepKind::Follow { .. }));
+        // What replicas without GTIDs lack of the old primary's log comes before they follow.
+        let rescues = || {
+            let of_replicas = self.steps(|goal| matches!(goal, StepKind::Rescue { .. }));
+            of_replicas.filter(move |step| {
+                step.target != *candidate && step.met().is_none() && !recover::is_tried_out(step)
+            })
+        };
+        let duties = || self.steps(|goal| matches!(goal, StepKind::TakeDuties { .. }));
+        let is_settled = followers().chain(duties()).all(|step| step.met().is_some() || step.has_failed())
+            && rescues().next().is_none()
+            && self.drops().chain(self.cuts()).all(|step| step.met().is_some())
+            && self.is_told(&[HookEvent::Opened, HookEvent::Published])
+            // One that was restarted is opened by upkeep, and no script may do that.
+            && (self.is_told(&[HookEvent::Promoting]) || self.is_still_ready() == Some(false));
+        if is_settled && self.is_told(&[HookEvent::Finished]) {
+            return self.close();
+        }
+        let fences = self.steps(|goal| matches!(goal, StepKind::Fence { .. }));
+        let ready = followers().filter(|step| {
+            self.may_follow(step, false) && !rescues().any(|rescue| rescue.target == step.target)
+        });
+        let wanted = ready
+            .chain(rescues())
+            .chain(duties())
+            .chain(fences)
+            .chain(self.drops())
+            .chain(self.cuts());
+        let mut moves: Vec<Move> = wanted.filter_map(|step| self.run(step)).collect();
+        let events = [HookEvent::Opened, HookEvent::Published];
+        moves.extend(events.into_iter().flat_map(|event| self.call(event)));
+        moves.extend(self.call_promoting());
+        moves.extend(self.call(HookEvent::Finished).filter(|_| is_settled));
+        moves
+    }
+
+    pub(super) fn undo(&self) -> Vec<Move> {
+        let resumes = || {
+            self.steps(|goal| match goal {
+                StepKind::Follow { source, .. } => *source == self.attempt.old_primary,
+                goal => matches!(
+                    goal,
+                    StepKind::ResumeReceiver | StepKind::Reopen { .. } | StepKind::Unfence
+                ),
+            })
+        };
+        let wakes = || self.steps(|goal| *goal == StepKind::Wake);
+        let is_over = |step: &StepRecord| step.met().is_some() || failures(step) >= TRIES;
+        if resumes().any(|step| !is_over(step)) {
+            return resumes().filter(|s| !is_over(s)).filter_map(|s| self.run(s)).collect();
+        }
+        if let Some(step) = wakes().find(|step| !is_over(step)) {
+            return self.run(step).into_iter().collect();
+        }
+        // A script that was called when it was opened is heard out, so that its end is on record.
+        let is_running = |step: &StepRecord| self.seen.running.contains_key(&step.id);
+        let early = [HookEvent::Opened, HookEvent::Closing];
+        let is_busy = early.into_iter().flat_map(|event| self.calls(event)).any(is_running);
+        if !self.is_told(&[HookEvent::Undone]) || is_busy {
+            // What takes a primary out of service ends before the primary is put back into it.
+            let puts_back = |step: &StepRecord| step.goal.hook().is_some_and(|it| it.mha.is_some());
+            let may_call = !is_busy || !self.calls(HookEvent::Undone).any(puts_back);
+            return self.call(HookEvent::Undone).filter(|_| may_call).collect();
+        }
+        self.close()
+    }
+
+    fn close(&self) -> Vec<Move> {
+        let close = |outcome| {
+            Move::propose(Command::CloseAttempt {
+                cluster: self.attempt.cluster().clone(),
+                epoch: self.attempt.epoch(),
+                outcome,
+                at_us: self.at(),
+            })
+        };
+        stage::outcome(self.cluster, self.attempt).map(close).into_iter().collect()
+    }
+}

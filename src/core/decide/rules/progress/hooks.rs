@@ -1,0 +1,80 @@
+//! When the hooks of an open attempt are called, and which of them the attempt waits for.
+
+use super::Driver;
+use crate::{
+    decide::{
+        rules::order::{failures, is_called_out},
+        view::Move,
+    },
+    model::{HookCall, HookEvent, Micros, StepKind, StepRecord},
+};
+
+/// How long the new primary stays closed for a script that is not required and does not end.
+const OPTIONAL_HOOK_WAIT: Micros = Micros(3_000_000);
+
+pub(super) fn hook_name(step: &StepRecord) -> String {
+    let call = step.goal.hook();
+    call.map_or_else(String::new, |call| format!("hook {} on {}", call.name, call.event.as_str()))
+}
+
+impl Driver<'_> {
+    /// Orders to call the scripts of that moment that have not ended for good.
+    /// MHA's are called one after the other.
+    pub(super) fn call(&self, event: HookEvent) -> impl Iterator<Item = Move> {
+        let calls = self.calls(event).filter(|step| !is_called_out(step));
+        let mut is_first = true;
+        let calls = calls.filter(move |step| {
+            let is_mha = step.goal.hook().is_some_and(|call| call.mha.is_some());
+            !is_mha || std::mem::take(&mut is_first)
+        });
+        calls.filter_map(|step| self.run(step))
+    }
+
+    /// A required script of that moment that has to end well before anything goes on, and has not.
+    pub(super) fn missed_call(&self, event: HookEvent) -> Option<&StepRecord> {
+        let is_required = |step: &&StepRecord| step.goal.hook().is_some_and(|call| call.required);
+        self.calls(event).filter(is_required).find(|step| step.met().is_none())
+    }
+
+    pub(super) fn calls(&self, event: HookEvent) -> impl Iterator<Item = &StepRecord> {
+        let is_due = move |call: &HookCall| call.event == event && call.mail.is_none();
+        self.steps(move |goal| goal.hook().is_some_and(is_due))
+    }
+
+    /// Every script of these moments ended, well or for good.
+    pub(super) fn is_told(&self, events: &[HookEvent]) -> bool {
+        events.iter().flat_map(|event| self.calls(*event)).all(is_called_out)
+    }
+
+    /// Clients wait for this script: it ended once, well or not, or has had its time. What is tried again is
+    /// tried while they write.
+    pub(super) fn has_had_its_time(&self, step: &StepRecord) -> bool {
+        let is_required = step.goal.hook().is_some_and(|call| call.required);
+        let began = self.seen.running.get(&step.id);
+        let is_slow = began.is_some_and(|began| self.view.now.since(*began) >= OPTIONAL_HOOK_WAIT);
+        step.met().is_some() || failures(step) > 0 || !is_required && is_slow
+    }
+
+    /// Scripts may open the new primary by themselves, so they are called only while its commits wait.
+    pub(super) fn call_promoting(&self) -> impl Iterator<Item = Move> {
+        self.call(HookEvent::Promoting).filter(|_| self.is_still_ready() == Some(true))
+    }
+
+    /// Whether the new primary's commits wait as they were made to: they do not once it was restarted.
+    /// `None`: this leader does not know, and is to look.
+    pub(super) fn is_still_ready(&self) -> Option<bool> {
+        let is_armed = |step: &StepRecord| {
+            let StepKind::MakeReady { acks, .. } = step.goal else { return Some(true) };
+            let ended = self.seen.ended.get(&step.id).copied();
+            let look = self.seen.observations.get(&step.target);
+            match look.filter(|look| look.at >= ended.unwrap_or_default()) {
+                None => ended.map(|_| true),
+                Some(look) => look.seen.as_ref().ok().map(|facts| {
+                    facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.is_armed(acks))
+                }),
+            }
+        };
+        let mut steps = self.steps(|goal| matches!(goal, StepKind::MakeReady { .. }));
+        steps.next().map_or(Some(true), is_armed)
+    }
+}

@@ -1,0 +1,141 @@
+//! What to do next about an open attempt, from its record alone. A new leader finds the same
+//! record and comes to the same answer: there is no other resume code.
+//!
+//! A step not begun is run; begun and lost with its leader, it is run again, and finds its goal
+//! met if it was; failed, it is tried again. Before entry 9 an attempt that gets nowhere is undone;
+//! past it there is only forward, or the next epoch.
+
+mod confirm;
+mod finish;
+mod freeze;
+mod hooks;
+mod promote;
+mod proof;
+mod recover;
+mod switch;
+
+pub use self::confirm::wants_ballots;
+
+use crate::{
+    decide::{
+        case::Case,
+        rules::{
+            fence::{self, Fence},
+            order::{self, step_order},
+            stage,
+        },
+        view::{ClusterView, Move, View},
+    },
+    model::{
+        Attempt, Election, GtidSet, Micros, ServerName, Stage, StepEvidence, StepKind, StepRecord,
+        Term,
+    },
+    state::{ClusterState, Command, GroupState},
+};
+
+/// Pause before a failed step is tried again.
+const RETRY: Micros = Micros(200_000);
+
+/// Drives one open attempt. Each stage has its rules in a file of its own.
+struct Driver<'a> {
+    view: &'a View,
+    cluster: &'a ClusterState,
+    seen: &'a ClusterView,
+    attempt: &'a Attempt,
+    term: Term,
+}
+
+/// The next moves for the open attempt of a cluster.
+pub fn next(case: Case<'_>, attempt: &Attempt, term: Term) -> Vec<Move> {
+    let Case { view, cluster, seen } = case;
+    let driver = Driver { attempt, term, seen, cluster, view };
+    match &attempt.stage {
+        Stage::Freeze => match attempt.opening.cause.switchover() {
+            Some(plan) => driver.switch(plan),
+            None => driver.freeze(),
+        },
+        Stage::Recover { election } => driver.recover(election),
+        Stage::Promote { entry } => driver.promote(&entry.election),
+        Stage::Repoint { entry } => driver.repoint(&entry.election.candidate),
+        Stage::Undo { .. } => driver.undo(),
+    }
+}
+
+impl<'a> Driver<'a> {
+    fn case(&self) -> Case<'a> {
+        Case { view: self.view, cluster: self.cluster, seen: self.seen }
+    }
+
+    /// What a server is known to have applied: after its last step of the recovery, or when it was
+    /// frozen.
+    fn applied_by(&self, server: &ServerName) -> GtidSet {
+        let applies =
+            self.steps(|goal| matches!(goal, StepKind::Apply { .. } | StepKind::Rescue { .. }));
+        let mut met = applies.filter(|step| step.target == *server).filter_map(StepRecord::met);
+        let applied = met.next_back();
+        match applied.or_else(|| self.attempt.frozen().remove(server)) {
+            Some(StepEvidence::Server { executed, .. }) => executed.clone(),
+            Some(
+                StepEvidence::Host { .. }
+                | StepEvidence::Log { .. }
+                | StepEvidence::Examined { .. }
+                | StepEvidence::Hook { .. },
+            )
+            | None => GtidSet::empty(),
+        }
+    }
+
+    fn pass(&self, election: &Election) -> Command {
+        let steps = stage::promote(self.cluster, self.seen, election);
+        let is_known = self.view.group.format >= GroupState::MAKES_READY;
+        Command::PassPointOfNoReturn {
+            cluster: self.attempt.cluster().clone(),
+            epoch: self.attempt.epoch(),
+            executed: self.applied_by(&election.candidate),
+            steps: if is_known { steps } else { stage::without_making_ready(steps) },
+            at_us: self.at(),
+        }
+    }
+
+    fn steps(
+        &self,
+        is_wanted: impl Fn(&StepKind) -> bool,
+    ) -> impl DoubleEndedIterator<Item = &StepRecord> {
+        self.attempt.steps.iter().filter(move |step| is_wanted(&step.goal))
+    }
+
+    /// An order to run this step now, unless it is met, running, or failed a moment ago.
+    fn run(&self, step: &StepRecord) -> Option<Move> {
+        order::due(self.case(), step, self.term, RETRY)
+    }
+
+    /// An order to run a step again whose goal was met and is so no more.
+    fn run_again(&self, step: &StepRecord) -> Option<Move> {
+        let is_running = self.seen.running.contains_key(&step.id);
+        let order = || step_order(self.cluster, self.seen, step, self.term);
+        (!is_running).then(order).flatten()
+    }
+
+    fn fence(&self) -> Fence {
+        fence::judge(self.case(), self.attempt)
+    }
+
+    fn is_stuck(&self) -> bool {
+        let budget = Micros::from(self.cluster.definition.policy.progress_budget_ms);
+        self.view.now.since(self.seen.progress_at) >= budget
+    }
+
+    fn give_up(&self, why: String) -> Move {
+        Move::propose(Command::Undo {
+            cluster: self.attempt.cluster().clone(),
+            epoch: self.attempt.epoch(),
+            steps: stage::undo(self.cluster, self.attempt, &why),
+            why,
+            at_us: self.at(),
+        })
+    }
+
+    fn at(&self) -> Option<Micros> {
+        self.seen.opened_at.map(|opened| self.view.now.since(opened))
+    }
+}

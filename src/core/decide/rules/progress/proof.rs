@@ -1,0 +1,87 @@
+//! Whether the stopped servers hold every write that the old primary can have acknowledged.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Driver;
+use crate::{
+    decide::rules::{coverage, rescue, vouch},
+    model::{DiskLog, GtidSet, Micros, Mode, ServerName, StepEvidence, StepKind, StepRecord},
+};
+
+impl Driver<'_> {
+    pub(super) fn is_covered(&self) -> bool {
+        self.is_covered_with(&self.attempt.logs())
+    }
+
+    pub(super) fn is_covered_with(&self, logs: &BTreeMap<&ServerName, &DiskLog>) -> bool {
+        if self.attempt.opening.cause.switchover().is_some() {
+            return self.is_closed_and_revoked();
+        }
+        match self.attempt.mode {
+            Mode::Fenced | Mode::BestEffort => !self.attempt.received().is_empty(),
+            Mode::Quorum => {
+                let received = self.attempt.received();
+                let recruits: BTreeSet<ServerName> = received.keys().cloned().collect();
+                let intact = recruits.iter().filter(|name| self.is_intact(name)).cloned().collect();
+                let union = received.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
+                let held = rescue::held(&union, logs);
+                self.attempt.revokes.iter().all(|regime| {
+                    rescue::is_covered_by_log(self.attempt, regime, logs, &held)
+                        || regime.closed_with.is_none()
+                            && self.attempt.stood_down(&regime.primary).is_some()
+                        || coverage::is_revoked(regime, &recruits)
+                            && coverage::is_covered(regime, &intact, &held)
+                })
+            }
+        }
+    }
+
+    /// The old primary was read back as closed, what it had executed is there, and enough of its
+    /// ackers read from it no more: whoever opens it again by hand gets no acknowledgement.
+    fn is_closed_and_revoked(&self) -> bool {
+        let received = self.attempt.received();
+        let recruits: BTreeSet<ServerName> = received.keys().cloned().collect();
+        let union = received.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
+        let is_revoked = match self.attempt.mode {
+            Mode::Fenced | Mode::BestEffort => true,
+            Mode::Quorum => {
+                let mut regimes = self.attempt.revokes.iter();
+                regimes.all(|regime| coverage::is_revoked(regime, &recruits))
+            }
+        };
+        is_revoked && self.attempt.closed().is_some_and(|closed| closed.is_subset(&union))
+    }
+
+    /// It holds what it acknowledged: this manager vouches for it, or another did when the attempt
+    /// was opened and it has not restarted since.
+    fn is_intact(&self, server: &ServerName) -> bool {
+        if self.attempt.opening.tally.is_unarmed() || self.seen.unarmed.is_some() {
+            return false;
+        }
+        if self.seen.vouched.contains(server) {
+            return !self.may_have_restarted(server);
+        }
+        let facts = self.case().facts(server);
+        let since = self.seen.opened_at.map(|opened| self.view.now.since(opened));
+        let is_older = facts.zip(since).is_some_and(|(facts, since)| vouch::is_older(facts, since));
+        let limit = Micros::from(self.cluster.definition.policy.ballot_age_ms);
+        is_older && self.attempt.opening.tally.vouched(limit).any(|name| name == server)
+    }
+
+    /// Between the look that it is vouched for by and the look that found its receiver stopped: it
+    /// would not be the server that was seen level any more.
+    fn may_have_restarted(&self, server: &ServerName) -> bool {
+        let stops =
+            |step: &&StepRecord| step.goal == StepKind::StopReceiver && step.target == *server;
+        let stop = self.attempt.steps.iter().find(stops);
+        let Some((stop, Some(StepEvidence::Server { uptime_seconds: Some(uptime), .. }))) =
+            stop.map(|stop| (stop, stop.met()))
+        else {
+            return false;
+        };
+        let Some(look) = self.seen.observations.get(server) else { return true };
+        let stopped = self.seen.ended.get(&stop.id).copied().unwrap_or(self.seen.progress_at);
+        let was_up = look.seen.as_ref().map_or(0, |facts| facts.uptime_seconds);
+        look.at < stopped && *uptime < was_up
+    }
+}

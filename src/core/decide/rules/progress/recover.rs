@@ -1,0 +1,187 @@
+//! Stage recover: is the candidate level, who else is waited for, and what if a server cannot get what it lacks?
+
+use super::Driver;
+use crate::{
+    decide::{
+        rules::{
+            order::{TRIES, failures},
+            places, rescue,
+        },
+        view::Move,
+    },
+    model::{
+        Cause, Election, Micros, Obstacle, Ranked, Rescue, Retry, StepKind, StepOutcome,
+        StepRecord, StepRun,
+    },
+    state::{GroupState, Planned},
+};
+
+/// How long the promotion waits for a replica that may be left behind.
+const LEFT_BEHIND: Micros = Micros(10_000_000);
+
+/// Tries at a host that turns them away at once. With the pauses they take six seconds: enough for an sshd to restart.
+const QUICK_TRIES: usize = 6;
+
+/// A run that failed within this time has waited for nobody.
+const QUICK: Micros = Micros(1_000_000);
+
+/// A step that gets transactions has failed as often as it is tried.
+pub(super) fn is_tried_out(step: &StepRecord) -> bool {
+    let is_quick = |run: &StepRun| {
+        matches!(&run.outcome, Some(StepOutcome::Failed { obstacle: Some(Obstacle::Origin), .. }))
+            && run.took_us < QUICK
+    };
+    let ended = step.runs.iter().rfind(|run| run.outcome.is_some());
+    failures(step) >= if ended.is_some_and(is_quick) { QUICK_TRIES } else { TRIES }
+}
+
+impl Driver<'_> {
+    /// Brings replicas level from relay logs, where nothing else can.
+    pub(super) fn levels<'s>(
+        &'s self,
+        election: &'s Election,
+    ) -> impl Iterator<Item = Planned> + 's {
+        let is_known = self.view.group.format >= GroupState::MAKES_READY;
+        let behind = places::behind(self.cluster, self.attempt, election);
+        behind.filter(move |_| is_known).map(|(name, donor)| {
+            let goal = StepKind::CatchUp { donor, target: election.target.clone() };
+            Planned { target: name.clone(), goal }
+        })
+    }
+
+    pub(super) fn recover(&self, election: &Election) -> Vec<Move> {
+        let plan = self.attempt.opening.cause.switchover();
+        if let Some(why) = plan.and_then(|plan| self.overdue(plan)) {
+            return vec![self.give_up(why)];
+        }
+        let gets = |goal: &StepKind| {
+            matches!(
+                goal,
+                StepKind::CatchUp { .. } | StepKind::Apply { .. } | StepKind::Rescue { .. }
+            )
+        };
+        let open = self.steps(gets).filter(|step| step.met().is_none());
+        let (mine, mut others): (Vec<_>, Vec<_>) =
+            open.partition(|step| step.target == election.candidate);
+        if mine.iter().any(|step| self.may_do_better(election, step)) {
+            return vec![self.give_up(Retry::OtherCandidate.stored(&election.candidate))];
+        }
+        if let Some(why) = others.iter().find_map(|step| self.stranded(step)) {
+            return vec![self.give_up(why)];
+        }
+        others.retain(|step| self.is_awaited(step));
+        let is_given_up = |step: &StepRecord| matches!(&step.goal, StepKind::Rescue { rescue } if self.is_given_up(step, rescue));
+        let Some(step) = mine.into_iter().find(|step| !is_given_up(step)) else {
+            return match others.is_empty() || self.is_stuck() {
+                true => vec![Move::propose(self.pass(election))],
+                false => others.into_iter().filter_map(|step| self.run(step)).collect(),
+            };
+        };
+        // A run ends by its own deadline, and then the attempt goes on without; undone, it would need the dead
+        // primary's host once more, which may be what does not answer.
+        let is_heard_out = self.seen.running.contains_key(&step.id)
+            && matches!(&step.goal, StepKind::Rescue { rescue } if !rescue.is_needed);
+        if (self.is_stuck() || is_tried_out(step)) && !is_heard_out {
+            let is_rescue = matches!(step.goal, StepKind::Rescue { .. });
+            return vec![self.give_up(
+                match is_rescue && step.obstacle() == Some(Obstacle::Down) {
+                    true => Retry::CandidateDown.stored(&election.candidate),
+                    false => format!("{} could not be brought level", election.candidate),
+                },
+            )];
+        }
+        let fences = self.steps(|goal| matches!(goal, StepKind::Fence { .. }));
+        fences.chain([step]).chain(others).filter_map(|step| self.run(step)).collect()
+    }
+
+    /// Nobody has said that the replica of this step may be left behind.
+    fn must_come_along(&self, step: &StepRecord) -> bool {
+        self.view.group.format >= GroupState::LEAVES_NOBODY_BEHIND
+            && places::must_come_along(self.cluster, &step.target)
+    }
+
+    /// Relay logs go when their server is promoted or repointed: a replica is waited for as long as it gets on with
+    /// them. Clients wait, too: one that may be left behind has one short try.
+    fn is_awaited(&self, step: &StepRecord) -> bool {
+        let began = self.seen.running.get(&step.id);
+        let is_slow = began.is_some_and(|began| self.view.now.since(*began) >= LEFT_BEHIND);
+        match self.must_come_along(step) {
+            true => !is_tried_out(step),
+            false => !step.has_failed() && !is_slow,
+        }
+    }
+
+    /// Why nobody is moved: nothing is wrong with a replica, and it could never follow the new primary.
+    /// **Source:** MHA refuses, too, unless the slave has `ignore_fail=1`.
+    fn stranded(&self, step: &StepRecord) -> Option<String> {
+        let StepKind::CatchUp { donor, target } = &step.goal else { return None };
+        let (cluster, replica) = (self.attempt.cluster(), &step.target);
+        (step.obstacle() == Some(Obstacle::Purged) && self.must_come_along(step)).then(|| {
+            let next = places::donor(self.cluster, self.attempt, replica, target);
+            if next.is_some_and(|next| places::doubts(self.cluster, &next) == 0) {
+                return Retry::OtherDonor.stored(donor);
+            }
+            format!(
+                "{replica} would be left behind: what it lacks is purged from the relay logs of {donor}, \
+                 and the log of {} was not read; to go on without it: conclave drain {cluster} {replica} \
+                 (in MHA's file: ignore_fail=1)",
+                self.attempt.old_primary
+            )
+        })
+    }
+
+    /// A rescue that failed as often as it is tried, or for as long, and that the promise does not
+    /// rest on: what it should have brought is lost, and told.
+    fn is_given_up(&self, step: &StepRecord, rescue: &Rescue) -> bool {
+        let is_over = is_tried_out(step) || self.is_stuck() && step.has_failed();
+        !rescue.is_needed && step.has_failed() && is_over && !self.may_come_back(step, rescue)
+    }
+
+    /// Its server is down, and perhaps being started: opened when it is back, it would lack all of that. A new
+    /// attempt takes another one, or waits for it; unless it went down with each of the last ones.
+    fn may_come_back(&self, step: &StepRecord, rescue: &Rescue) -> bool {
+        step.obstacle() == Some(Obstacle::Down)
+            && self.is_followed()
+            && self.may_be_read_again(rescue)
+            && rescue::failures_on(self.cluster, &step.target) < TRIES
+    }
+
+    /// Undone, it is followed by another attempt.
+    fn is_followed(&self) -> bool {
+        matches!(
+            self.attempt.opening.cause,
+            Cause::PrimaryDown | Cause::AckersLost | Cause::PrimaryStalled
+        ) && self.cluster.definition.policy.automatic
+            && self.cluster.pause.is_none()
+    }
+
+    /// The next attempt needs the old primary's host again, to fence it and to read its log: where a copy of that
+    /// had to do, it might end with nobody promoted.
+    fn may_be_read_again(&self, rescue: &Rescue) -> bool {
+        rescue.from == self.attempt.old_primary
+            && !matches!(self.seen.logins.get(&rescue.from), Some(Err(_)))
+    }
+
+    /// The candidate could not get what this step was to bring, for the first time, and somebody else is eligible who
+    /// might.
+    fn may_do_better(&self, election: &Election, step: &StepRecord) -> bool {
+        let failures = |server| rescue::failures_on(self.cluster, server);
+        let is_worth_it = if let StepKind::Rescue { rescue } = &step.goal {
+            // What cannot be done without is tried on each of them; anything else on one more.
+            let all: usize = election.ranking.iter().map(|it| failures(&it.server)).sum();
+            let has_turn = match rescue.is_needed {
+                true => is_tried_out(step) && failures(&step.target) == 1,
+                false => self.is_given_up(step, rescue) && all == 1,
+            };
+            has_turn
+                && step.obstacle().is_some_and(Obstacle::is_its_own)
+                && self.may_be_read_again(rescue)
+        } else {
+            (election.target.is_of_places() || election.levels_all)
+                && is_tried_out(step)
+                && failures(&step.target) == 1
+        };
+        let is_other = |it: &Ranked| it.server != election.candidate && it.against.is_empty();
+        is_worth_it && self.is_followed() && election.ranking.iter().any(is_other)
+    }
+}

@@ -1,0 +1,148 @@
+//! What is particular to a switchover: its freeze, what undoes it, and an old primary that lives.
+
+use super::{Driver, hooks::hook_name};
+use crate::{
+    decide::{
+        rules::order::{TRIES, failures, is_called_out},
+        view::Move,
+    },
+    model::{
+        Election, HookEvent, Micros, Publication, Route, StepKind, StepOutcome, StepRecord,
+        Switchover,
+    },
+};
+
+impl Driver<'_> {
+    /// The freeze of a switchover: one thing after the other, and the first that does not work undoes
+    /// it all. The receivers' stops wait for the last writes by themselves: they are begun with the
+    /// end of writes, so that no time is lost after it.
+    pub(super) fn switch(&self, plan: &Switchover) -> Vec<Move> {
+        if let Some(why) = self.obstacle(plan) {
+            return vec![self.give_up(why)];
+        }
+        let mut moves: Vec<Move> = self.call(HookEvent::Opened).collect();
+        if self.missed_call(HookEvent::Opened).is_some() {
+            return moves;
+        }
+        let phases: [fn(&StepKind) -> bool; 4] = [
+            |goal| matches!(goal, StepKind::Level { .. }),
+            |goal| matches!(goal, StepKind::Follow { .. }),
+            |goal| goal.hook().is_some_and(|call| call.event == HookEvent::Closing),
+            |goal| matches!(goal, StepKind::CloseForWrites { .. } | StepKind::StopReceiver),
+        ];
+        let closed = self.steps(|goal| matches!(goal, StepKind::CloseForWrites { .. })).next();
+        // What is agreed may be seen before the step is seen to end.
+        let ended = |step: &StepRecord| self.seen.ended.get(&step.id).copied();
+        let closed = closed.filter(|step| step.met().is_some());
+        let closed_at = closed.map(|step| ended(step).unwrap_or(self.view.now));
+        let is_over = |step: &StepRecord| match step.goal {
+            StepKind::StopReceiver => self.is_settled(step, closed_at),
+            StepKind::Hook { .. } => is_called_out(step),
+            _ => step.met().is_some(),
+        };
+        let open = |phase: &&fn(&StepKind) -> bool| self.steps(**phase).any(|step| !is_over(step));
+        if let Some(phase) = phases.iter().find(open) {
+            let steps = self.steps(*phase).filter(|step| step.goal.hook().is_none());
+            moves.extend(steps.filter_map(|step| self.run(step)));
+            let is_call = self.steps(*phase).any(|step| step.goal.hook().is_some());
+            moves.extend(self.call(HookEvent::Closing).filter(|_| is_call));
+            return moves;
+        }
+        // Whoever acknowledges to the candidate already must be on record as its acker.
+        let acknowledges =
+            |step: &StepRecord| matches!(step.goal, StepKind::Follow { acker: true, .. });
+        let is_as_planned = |it: &Election| {
+            let mut ahead = self.attempt.steps.iter().filter(|step| acknowledges(step));
+            Some(&it.candidate) == self.attempt.opening.wanted.as_ref()
+                && ahead.all(|step| it.ackers.contains(&step.target))
+        };
+        match self.elected(true).filter(is_as_planned) {
+            Some(election) => vec![self.elect_and_pass(election)],
+            None => vec![self.give_up(self.why_not_elected())],
+        }
+    }
+
+    /// Why a switchover before entry 9 is undone now.
+    fn obstacle(&self, plan: &Switchover) -> Option<String> {
+        let failed = self.attempt.steps.iter().find(|step| {
+            let may_fail = matches!(step.goal, StepKind::StopReceiver | StepKind::Hook { .. });
+            step.has_failed() && !may_fail && !self.may_be_dying(step)
+        });
+        if let Some(step) = failed {
+            let why = match step.outcome() {
+                Some(StepOutcome::Failed { why, .. } | StepOutcome::Unknown { why }) => {
+                    why.as_str()
+                }
+                Some(StepOutcome::Done { .. } | StepOutcome::FoundDone { .. }) | None => "",
+            };
+            return Some(format!("{} on {} failed: {why}", step.goal.code(), step.target));
+        }
+        let early = [HookEvent::Opened, HookEvent::Closing];
+        let mut missed = early.into_iter().filter_map(|event| self.missed_call(event));
+        if let Some(step) = missed.find(|step| is_called_out(step)) {
+            return Some(format!("{} failed, and is required", hook_name(step)));
+        }
+        self.lost_candidate().or_else(|| self.overdue(plan))
+    }
+
+    /// It failed on a primary that may be dying. Whether this becomes a failover is for the ballots
+    /// to say: they need a moment, and an undo would only be in its way.
+    fn may_be_dying(&self, failed: &StepRecord) -> bool {
+        let policy = &self.cluster.definition.policy;
+        let notice = Micros(Micros::from(policy.ping_interval_ms).0 * 2);
+        let ended = self.seen.ended.get(&failed.id);
+        failed.target == self.attempt.old_primary
+            && (ended.is_some_and(|ended| self.view.now.since(*ended) < notice)
+                || self.seen.doubt.is_some_and(|age| age < policy.silence_ms.into()))
+    }
+
+    /// Nothing that waits for a new primary that is gone can end well, and clients may be waiting.
+    fn lost_candidate(&self) -> Option<String> {
+        let candidate = self.attempt.opening.wanted.as_ref()?;
+        let since = *self.seen.lost.get(&Route::Server(candidate.clone()))?;
+        let silent = self.view.now.since(since);
+        (silent >= Micros::from(self.cluster.definition.policy.silence_ms)).then(|| {
+            format!("{candidate}, the new primary, has not answered for {} ms", silent.0 / 1_000)
+        })
+    }
+
+    /// Its operator's deadline is over. A leader that did not see it begin cannot tell, and clients
+    /// may be waiting: it gives up.
+    pub(super) fn overdue(&self, plan: &Switchover) -> Option<String> {
+        let limit = plan.deadline_ms;
+        let Some(opened) = self.seen.opened_at else {
+            return Some(format!(
+                "nobody knows how much of its deadline of {} ms is left: no manager that saw it \
+                 begin leads any more",
+                limit.0
+            ));
+        };
+        let mut open = self.attempt.steps.iter().filter(|step| step.met().is_none());
+        let waited_for = open.next().map(|step| format!("{} on {}", step.goal.code(), step.target));
+        (self.view.now.since(opened) >= Micros::from(limit)).then(|| {
+            let waited_for = waited_for.unwrap_or_else(|| "the decision".into());
+            format!("its deadline of {} ms was over, in {waited_for}", limit.0)
+        })
+    }
+
+    /// The clients of the old primary of a switchover are sent away.
+    pub(super) fn cuts(&self) -> impl Iterator<Item = &StepRecord> {
+        let cuts = self.steps(|goal| *goal == StepKind::CutClients);
+        cuts.filter(|step| failures(step) < TRIES)
+    }
+
+    /// The old primary of a switchover has no clients any more when it is made a replica, and unless its
+    /// acknowledgements are needed none can come by: it lets nobody log in for up to a second while it ends
+    /// waiting for acknowledgements [ran].
+    pub(super) fn may_follow(&self, step: &StepRecord, is_needed: bool) -> bool {
+        let is_left = || is_needed || self.drops().all(|drop| drop.met().is_some());
+        step.target != self.attempt.old_primary
+            || self.cuts().all(|cut| cut.met().is_some()) && is_left()
+    }
+
+    /// The old primary of a switchover lets go of the address.
+    pub(super) fn drops(&self) -> impl Iterator<Item = &StepRecord> {
+        let drops = self.steps(|goal| matches!(goal.publication(), Some(Publication::Withdraw(_))));
+        drops.filter(|step| failures(step) < TRIES)
+    }
+}

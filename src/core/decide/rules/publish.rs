@@ -1,0 +1,98 @@
+//! Decides where the cluster's addresses belong: the writer address on the primary, and each reader address
+//! on a healthy replica.
+
+use super::member;
+use crate::{
+    decide::case::Case,
+    model::{Applier, Receiver, ServerFacts, ServerName, StepKind},
+    state::{ClusterState, Planned, Standing},
+};
+
+/// A replica that lags more than this is no home for readers.
+const READER_LAG_SECONDS: u64 = 30;
+
+/// What a server owes the readers' addresses: each stands on a healthy replica, or on the primary
+/// where there is none. It stays where it is as long as that is right.
+pub(super) fn reader_goal(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
+    let Case { cluster, .. } = case;
+    cluster.definition.server(server)?.ssh.as_ref()?;
+    let homes = reader_homes(case);
+    let uuid = member::known_uuid(cluster, server)?;
+    for (number, vip) in cluster.definition.readers.iter().enumerate() {
+        let home = homes.get(number % homes.len().max(1));
+        match case.seen.vips.get(&vip.address) {
+            Some(Ok(at)) if at == uuid && !homes.contains(&server) && !homes.is_empty() => {
+                return Some(StepKind::DropVips { vips: vec![vip.clone()] });
+            }
+            Some(Err(_)) if home == Some(&server) => {
+                return Some(StepKind::TakeVip { vip: vip.clone() });
+            }
+            Some(Ok(_) | Err(_)) | None => {}
+        }
+    }
+    None
+}
+
+/// Servers that readers may be sent to, in the definition's order.
+pub fn reader_homes<'a>(case: Case<'a>) -> Vec<&'a ServerName> {
+    let Case { cluster, .. } = case;
+    let names = || cluster.definition.servers.iter().map(|server| &server.name);
+    let is_member = |name: &&ServerName| {
+        let member = cluster.members.get(*name);
+        member.is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none())
+    };
+    let replicates = |name: &&ServerName| {
+        let replica = case.facts(name).and_then(|facts| facts.replica.as_ref());
+        replica.is_some_and(|replica| {
+            replica.receiver == Receiver::On
+                && replica.applier == Applier::On
+                && replica.lag_seconds.is_some_and(|lag| lag <= READER_LAG_SECONDS)
+        })
+    };
+    let primary = cluster.primary();
+    let replicas = names().filter(|name| Some(*name) != primary);
+    let healthy: Vec<_> = replicas.filter(is_member).filter(replicates).collect();
+    if !healthy.is_empty() {
+        return healthy;
+    }
+    let is_open = |name: &&ServerName| case.facts(name).is_some_and(ServerFacts::is_writable);
+    names().filter(|name| Some(*name) == primary).filter(is_open).collect()
+}
+
+/// The steps that move the writer address to the candidate. `stepped_down` is the old primary of a switchover:
+/// no fence has taken the address from it, so it drops the address itself.
+pub(super) fn promotion_steps(
+    cluster: &ClusterState,
+    candidate: &ServerName,
+    stepped_down: Option<&ServerName>,
+) -> Vec<Planned> {
+    let Some(vip) = cluster.definition.writer.clone().filter(|_| can_hold(cluster, candidate))
+    else {
+        return Vec::new();
+    };
+    // The candidate of a switchover takes the address before it is writable, and may have been replaced since.
+    let primaries = cluster.regimes.iter().map(|regime| &regime.primary);
+    let replaced = primaries.filter(|name| cluster.was_replaced(name));
+    let holders = stepped_down.into_iter().chain(replaced).filter(|name| can_hold(cluster, name));
+    let drop = StepKind::DropVips { vips: vec![vip.clone()] };
+    let drops = holders.map(|name| Planned { target: name.clone(), goal: drop.clone() });
+    let take = Planned { target: candidate.clone(), goal: StepKind::TakeVip { vip } };
+    [take].into_iter().chain(drops).collect()
+}
+
+/// The step that brings the writer address back to a writable primary.
+pub(super) fn writer_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
+    let Case { cluster, seen, .. } = case;
+    let primary = cluster.primary()?;
+    // A suspected primary may be dying. The failover then moves the address.
+    let vip = cluster.definition.writer.as_ref().filter(|_| seen.doubt.is_none())?;
+    let holder = seen.vips.get(&vip.address)?;
+    let is_elsewhere = holder.as_deref().ok() != member::known_uuid(cluster, primary);
+    let is_due = is_elsewhere && facts.is_writable() && can_hold(cluster, primary);
+    is_due.then(|| StepKind::TakeVip { vip: vip.clone() })
+}
+
+/// The managers move an address over SSH.
+fn can_hold(cluster: &ClusterState, server: &ServerName) -> bool {
+    cluster.definition.server(server).is_some_and(|server| server.ssh.is_some())
+}

@@ -1,0 +1,242 @@
+//! Whether the steps of a failover would work on a server, by this manager's looks and audits.
+//!
+//! A hindrance never makes a server ineligible: it may end before it matters, or be mistaken. It puts the
+//! server last among the candidates, and status names it.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    decide::{case::Case, view::ClusterView},
+    model::{
+        Account, Blockage, GtidSet, Hindrance, LoginFault, Micros, Mono, Password,
+        ServerDefinition, ServerFacts, ServerName, StallPolicy, StepEvidence,
+    },
+    state::{ClusterState, Standing},
+};
+
+/// A blockage counts once two audits in a row have found it.
+const TWICE: Micros = Micros(500_000);
+/// The primary counts as unable to commit once three audits in a row have found that.
+const THRICE: Micros = Micros(1_500_000);
+
+/// Everything that would hinder the promotion of a server.
+pub fn of_candidate(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
+    let Case { cluster, seen, .. } = case;
+    let Some(facts) = case.facts(name) else {
+        return of_any_role(cluster, seen, name);
+    };
+    // An audit may be a second old: an applier that an attempt has read back as level is blocked no more.
+    let frozen = cluster.attempt.as_ref().and_then(|attempt| attempt.frozen().remove(name));
+    let is_level = matches!(frozen, Some(StepEvidence::Server { received, executed, .. }) if received.is_subset(executed));
+    let blocked = blockages(seen, name, case.view.now)
+        .filter(|it| !is_level || !matches!(it, Blockage::Applier { .. }))
+        .map(|by| Hindrance::Blocked { by: by.clone() });
+    let mut out: Vec<Hindrance> = blocked.collect();
+    out.extend(facts.offline.then_some(Hindrance::Offline));
+    for replica in followers(cluster, name) {
+        let Some(theirs) = case.facts(&replica.name) else { continue };
+        let login = login_fault(cluster, seen, name, (replica, theirs));
+        let (replica, account) = (replica.name.clone(), replica.replication_account.clone());
+        out.extend(login.map(|fault| Hindrance::Login {
+            replica: replica.clone(),
+            account,
+            fault,
+        }));
+        let gtids = purged(facts, theirs);
+        if !gtids.is_empty() {
+            out.push(Hindrance::Purged { replica: replica.clone(), gtids });
+        }
+        if theirs.server_id == facts.server_id && theirs.uuid != facts.uuid {
+            out.push(Hindrance::SameServerId { replica });
+        }
+    }
+    out.extend(of_any_role(cluster, seen, name));
+    out
+}
+
+/// What hinders the steps on a server whether it is promoted, repointed or fenced.
+pub fn of_any_role(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    name: &ServerName,
+) -> Vec<Hindrance> {
+    let Some((audit, server)) = seen.audits.get(name).zip(cluster.definition.server(name)) else {
+        return Vec::new();
+    };
+    // `requirement` reports those.
+    let inbound = seen.last_facts(name).and_then(|facts| facts.inbound.as_ref());
+    let is_told =
+        |privilege: &&String| inbound.is_some_and(|inbound| inbound.lacking.contains(*privilege));
+    let lacking = audit.setup.iter().flat_map(|(_, setup)| &setup.lacking);
+    let lacking: BTreeSet<String> = lacking.filter(|it| !is_told(it)).cloned().collect();
+    let account = cluster.definition.admin_account_on(server).clone();
+    let privileges = (!lacking.is_empty()).then_some(Hindrance::Privileges { account, lacking });
+    let faults = audit.host.iter().flat_map(|host| &host.faults);
+    privileges
+        .into_iter()
+        .chain(faults.map(|fault| Hindrance::Host { fault: fault.clone() }))
+        .collect()
+}
+
+/// What keeps a replica from applying or committing. A lock counts at first sight: backups hold it for long.
+pub fn blockages<'a>(
+    seen: &'a ClusterView,
+    name: &ServerName,
+    now: Mono,
+) -> impl Iterator<Item = &'a Blockage> + use<'a> {
+    let is_lock = |it: &&Blockage| matches!(it, Blockage::Locked { .. });
+    seen.audits.get(name).into_iter().flat_map(move |audit| {
+        let others = audit.lasting(TWICE, now).filter(move |it| !is_lock(it));
+        audit.lasting(Micros(0), now).filter(is_lock).chain(others)
+    })
+}
+
+/// The hindrance, if any, with which a candidate could not take writes at all. It would have `ackers`, and its
+/// commits would wait for `acks` of them.
+pub fn fatal(
+    hindrances: Vec<Hindrance>,
+    ackers: &BTreeSet<ServerName>,
+    acks: u32,
+) -> Option<Hindrance> {
+    let is_hindered = |acker: &&ServerName| hindrances.iter().any(|it| it.replica() == Some(acker));
+    let is_short = ackers.iter().filter(|acker| !is_hindered(acker)).count() < acks as usize;
+    hindrances.into_iter().find(|hindrance| match hindrance {
+        Hindrance::Blocked { by } => by.stops_commits() || matches!(by, Blockage::Applier { .. }),
+        Hindrance::Login { .. } | Hindrance::Purged { .. } | Hindrance::SameServerId { .. } => {
+            is_short
+        }
+        Hindrance::Offline | Hindrance::Privileges { .. } | Hindrance::Host { .. } => false,
+    })
+}
+
+/// Why applications cannot write to a primary that answers.
+pub fn cannot_commit<'a>(
+    seen: &'a ClusterView,
+    primary: &ServerName,
+    now: Mono,
+) -> Option<&'a Blockage> {
+    stalls(seen, primary, THRICE, now).next()
+}
+
+/// Whether this manager's ballot asks to replace the primary because it cannot commit. A lock is a person's
+/// doing, and is no reason for that.
+pub fn votes_to_replace(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    primary: &ServerName,
+    now: Mono,
+) -> bool {
+    let policy = &cluster.definition.policy;
+    let mut stalls = stalls(seen, primary, policy.stalled_primary_ms.into(), now);
+    policy.stalled_primary == StallPolicy::Failover
+        && stalls.any(|it| !matches!(it, Blockage::Locked { .. }))
+}
+
+/// Commits that wait for acknowledgements are a matter of the ackers, and have problems of their own.
+fn stalls<'a>(
+    seen: &'a ClusterView,
+    primary: &ServerName,
+    span: Micros,
+    now: Mono,
+) -> impl Iterator<Item = &'a Blockage> + use<'a> {
+    let semi_sync = seen.last_facts(primary).and_then(|facts| facts.semi_sync.as_ref());
+    let waits_for_acks = semi_sync.is_some_and(|semi_sync| semi_sync.waiting > 0);
+    let lasting =
+        seen.audits.get(primary).into_iter().flat_map(move |audit| audit.lasting(span, now));
+    lasting.filter(move |blockage| match blockage {
+        Blockage::Commit { .. } => !waits_for_acks,
+        Blockage::Locked { .. } => blockage.stops_commits(),
+        Blockage::Connections => true,
+        Blockage::Applier { .. } => false,
+    })
+}
+
+/// The replicas that would have to follow `candidate`.
+fn followers<'a>(
+    cluster: &'a ClusterState,
+    candidate: &'a ServerName,
+) -> impl Iterator<Item = &'a ServerDefinition> {
+    cluster.definition.servers.iter().filter(move |server| {
+        let member = cluster.members.get(&server.name);
+        let is_in =
+            member.is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none());
+        is_in && server.name != *candidate && !cluster.is_set_apart(&server.name)
+    })
+}
+
+/// What `replica` has not received and `candidate` can no longer send. Errant transactions are told elsewhere,
+/// and the two looks are of different moments, so only a replica's sure lack counts.
+fn purged(candidate: &ServerFacts, replica: &ServerFacts) -> GtidSet {
+    let lacks = candidate.purged.minus(&replica.received());
+    match candidate.log_replica_updates {
+        true => lacks.minus(&lacks.of_origins(&[&candidate.uuid])),
+        false => GtidSet::empty(),
+    }
+}
+
+fn login_fault(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    candidate: &ServerName,
+    (replica, facts): (&ServerDefinition, &ServerFacts),
+) -> Option<LoginFault> {
+    let here = accounts(seen, candidate, replica)?;
+    let on_primary =
+        cluster.primary().and_then(|primary| accounts(seen, primary, replica)).unwrap_or_default();
+    // The managers do not know under which address a server sees the replica. Where the primary has an entry
+    // that fits the replica's defined host, that is taken to be the one.
+    let fits = |account: &&Account| is_like(&replica.host, &account.host);
+    let here: Vec<&Account> = match on_primary.iter().any(fits) {
+        true => here.into_iter().filter(fits).collect(),
+        false => here,
+    };
+    let is_right_on_primary = on_primary.iter().any(|account| account.password == Password::Right);
+    let has_tls = facts.replica.as_ref().is_none_or(|link| link.options.tls);
+    let is_locked_by_us =
+        cluster.locks.get(candidate).is_some_and(|locked| locked.contains(&replica.name));
+    let fault = |account: &&Account| {
+        let faults = [
+            (!account.may_replicate, LoginFault::NoPrivilege),
+            (account.is_locked && !is_locked_by_us, LoginFault::Locked),
+            (account.is_expired, LoginFault::Expired),
+            (account.needs_tls && !has_tls, LoginFault::NeedsTls),
+            (account.password == Password::Wrong && is_right_on_primary, LoginFault::OtherPassword),
+        ];
+        faults.into_iter().find_map(|(is_so, fault)| is_so.then_some(fault))
+    };
+    let faults: Option<Vec<LoginFault>> = here.iter().map(fault).collect();
+    faults.map(|faults| faults.first().copied().unwrap_or(LoginFault::NoAccount))
+}
+
+/// The entries on `server` of the replica's replication account; `None` if they are not known.
+fn accounts<'a>(
+    seen: &'a ClusterView,
+    server: &ServerName,
+    replica: &ServerDefinition,
+) -> Option<Vec<&'a Account>> {
+    let (_, setup) = seen.audits.get(server)?.setup.as_ref()?;
+    Some(
+        setup
+            .accounts
+            .as_ref()?
+            .iter()
+            .filter(|it| it.user == replica.replication_account)
+            .collect(),
+    )
+}
+
+/// SQL's `LIKE`, without regard to case.
+fn is_like(text: &str, pattern: &str) -> bool {
+    let rest = |text: &str| text.chars().skip(1).collect::<String>();
+    match (text.chars().next(), pattern.chars().next()) {
+        (found, None) => found.is_none(),
+        (found, Some('%')) => {
+            is_like(text, &rest(pattern)) || found.is_some() && is_like(&rest(text), pattern)
+        }
+        (None, Some(_)) => false,
+        (Some(found), Some(wanted)) => {
+            (wanted == '_' || wanted.eq_ignore_ascii_case(&found))
+                && is_like(&rest(text), &rest(pattern))
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Replaces a candidate whose promotion is stuck, by an attempt in the next epoch.
+//!
+//! The candidate runs, so it is not killed. The new attempt takes its lock, reads it back as read-only, and
+//! goes on with it as a replica (SAFETY invariant 9). Without GTIDs the positions of the logs are tied to the
+//! first candidate, so it is not replaced.
+
+use super::{
+    gate::{self, Fault},
+    prospect, stage, stuck,
+};
+use crate::{
+    decide::{
+        case::Case,
+        view::{ClusterView, View, Wish},
+    },
+    model::{Actor, Attempt, Cause, Micros, Nonce, Opening, Receiver, Refusal, Stage, Tally},
+    state::{ClusterState, Command, GroupState},
+};
+
+/// The command that replaces the candidate, for the group or for an operator's `wish`; or the reasons against it.
+/// `None` if no attempt is stuck in a way that another candidate could end.
+pub fn decide(case: Case<'_>, wish: Option<&Wish>) -> Option<Result<Command, Vec<Refusal>>> {
+    let Case { view, cluster, seen } = case;
+    let attempt = cluster.attempt.as_ref().filter(|attempt| is_replaceable(view, attempt))?;
+    let candidate = attempt.replaceable_candidate()?;
+    // One that does not answer is a matter for the ballots.
+    let facts = case.facts(candidate)?;
+    // `read_only` alone does not stop a privileged client that has found the candidate open.
+    let may_be_open = cluster.regime().is_some_and(|it| it.primary == *candidate && it.may_be_open);
+    if may_be_open && !facts.has_super_read_only() {
+        return None;
+    }
+    let stuck = stuck::find(view, seen, attempt)?;
+    let was_asked_for = attempt.opening.wanted.is_some() && attempt.stage.entry_nine().is_none();
+    let is_automatic = !was_asked_for
+        && !cluster.was_replaced(candidate)
+        && stuck::has_had_its_chance(view, seen, stuck.step, cluster.members.keys())
+        && !is_held_by_a_person(cluster, seen, attempt);
+    if !wish.map_or(is_automatic, |wish| wish.switchover.is_none()) {
+        return None;
+    }
+    let why = format!("{} on {}: {}", stuck.step.goal.code(), stuck.step.target, stuck.why);
+    let cause =
+        Cause::CandidateReplaced { superseded: attempt.id.clone(), server: candidate.clone(), why };
+    let opening = opening(case, (attempt, cause), wish);
+    // The rules for a failover are asked about the state as it would be.
+    let mut next = cluster.clone();
+    next.open(cluster.epoch, opening.clone(), Vec::new(), view.group.clock_ms, view.term?).ok()?;
+    let after = Case { cluster: &next, ..case };
+    let asked = Wish {
+        actor: opening.actor.clone(),
+        wanted: opening.wanted.clone(),
+        asserted_dead: opening.asserted_dead,
+        interval_waived: true,
+        leaves_read_only: opening.leaves_read_only,
+        switchover: None,
+    };
+    let mut refusals = gate::own_doubts(view);
+    refusals.extend(gate::feasible(after, Fault::Present, Some(&asked)));
+    let field = prospect::field(after, asked.wanted.as_ref());
+    if let Some(best) = &field.best {
+        if best == candidate || wish.is_none() && next.was_replaced(best) {
+            let why =
+                format!("its promotion is stuck ({}); choose another server with --to", stuck.why);
+            refusals.push(Refusal::CandidateRefused { server: best.clone(), why });
+        }
+        refusals.extend(prospect::not_ready(after, &field).filter(|_| wish.is_none()));
+    }
+    Some(match refusals.is_empty() {
+        false => Err(refusals),
+        true => Ok(Command::OpenAttempt {
+            cluster: cluster.definition.name.clone(),
+            expected: cluster.epoch,
+            opening: Box::new(opening),
+            steps: stage::freeze(&next),
+        }),
+    })
+}
+
+/// A person has started a stopped receiver of a revoked primary. That keeps any candidate closed, and the
+/// managers do not work against the person.
+fn is_held_by_a_person(cluster: &ClusterState, seen: &ClusterView, attempt: &Attempt) -> bool {
+    let revoked = attempt.revokes.iter().filter_map(|it| cluster.definition.server(&it.primary));
+    let revoked: Vec<(&str, u16)> = revoked.map(|server| (&*server.host, server.port)).collect();
+    let frozen = attempt.frozen().into_keys();
+    let mut links = frozen.filter_map(|name| seen.last_facts(&name)?.replica.as_ref());
+    attempt.stage.entry_nine().is_some()
+        && links.any(|link| {
+            link.receiver != Receiver::Off
+                && revoked.contains(&(&*link.source_host, link.source_port))
+        })
+}
+
+fn is_replaceable(view: &View, attempt: &Attempt) -> bool {
+    let election = match &attempt.stage {
+        Stage::Recover { election } => election,
+        Stage::Promote { entry } => &entry.election,
+        Stage::Freeze | Stage::Repoint { .. } | Stage::Undo { .. } => return false,
+    };
+    view.group.format >= GroupState::AUDITS
+        && !election.target.is_of_places()
+        && !election.levels_all
+}
+
+fn opening(case: Case<'_>, (attempt, cause): (&Attempt, Cause), wish: Option<&Wish>) -> Opening {
+    let Case { view, cluster, .. } = case;
+    let primary = cluster.primary().unwrap_or(&attempt.old_primary);
+    let no_ballots = || Tally {
+        primary: primary.clone(),
+        epoch: cluster.epoch,
+        nonce: Nonce(0),
+        voters: view.voters.clone(),
+        ballots: Default::default(),
+    };
+    Opening {
+        cause,
+        actor: wish.map_or(Actor::Group, |wish| wish.actor.clone()),
+        tally: case
+            .seen
+            .tally
+            .clone()
+            .filter(|tally| tally.primary == *primary)
+            .unwrap_or_else(no_ballots),
+        wanted: wish.and_then(|wish| wish.wanted.clone()),
+        // The operator spoke of the first primary, and not of a candidate that has become one.
+        asserted_dead: attempt.opening.asserted_dead && attempt.stage.entry_nine().is_none(),
+        interval_waived: attempt.opening.interval_waived,
+        leaves_read_only: attempt.opening.leaves_read_only,
+        detected_us: Micros(0),
+        verdict_us: Micros(0),
+        at_ms: view.group.clock_ms,
+        wall_ms: view.wall_ms,
+    }
+}

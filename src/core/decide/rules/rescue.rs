@@ -1,0 +1,255 @@
+//! What only the disk of a dead primary holds: when is its log read, what is to be brought to the
+//! candidate, and may the attempt go on without?
+
+use std::collections::BTreeMap;
+
+use super::filter;
+use crate::{
+    decide::view::ClusterView,
+    model::{
+        Attempt, DiskLog, GtidSet, Mode, Obstacle, Outcome, Policy, Regime, Rescue, Retry,
+        ServerName, StepKind, StepRecord,
+    },
+    state::{ClusterState, Planned},
+};
+
+/// What became of an earlier attempt counts for so long, in replicated milliseconds.
+const RECENT_MS: u64 = 600_000;
+
+/// The logs that may have to be read: of every server that is or was primary and is reached over
+/// SSH. One that an earlier attempt has revoked may hold what its successor was given. Copies of the primary's
+/// log come last.
+pub fn reads(cluster: &ClusterState) -> impl Iterator<Item = Planned> {
+    let primaries = cluster.regimes.iter().map(|regime| &regime.primary);
+    let is_there = |name: &&ServerName| {
+        cluster.definition.server(name).is_some_and(|server| server.ssh.is_some())
+    };
+    let copies = cluster.definition.binlog_servers.iter().map(|host| &host.name);
+    let reads = primaries.filter(is_there).chain(copies);
+    reads.map(|name| Planned { target: name.clone(), goal: StepKind::ReadLog })
+}
+
+/// Its mysqld was seen dead, in this attempt or in one that has revoked it for good (reading makes sure
+/// itself that none runs); or there is none.
+pub fn is_readable(cluster: &ClusterState, attempt: &Attempt, server: &ServerName) -> bool {
+    let is_closed = |regime: &Regime| regime.primary == *server && regime.closed_with.is_some();
+    attempt.is_fenced(server)
+        || attempt.revokes.iter().any(is_closed)
+        || cluster.definition.binlog_server(server).is_some()
+}
+
+/// All that is held by somebody who is reached: received by the stopped servers, or on a disk.
+pub fn held(received: &GtidSet, logs: &BTreeMap<&ServerName, &DiskLog>) -> GtidSet {
+    logs.values().fold(received.clone(), |sum, log| sum.union(&log.only_here))
+}
+
+/// Whether a dead primary's own log stands in for its ackers: all that it ever acknowledged was in
+/// it first, it was read to its end, and mysqld was killed (SAFETY section 1, "Covered by the
+/// disk").
+pub fn is_covered_by_log(
+    attempt: &Attempt,
+    regime: &Regime,
+    logs: &BTreeMap<&ServerName, &DiskLog>,
+    held: &GtidSet,
+) -> bool {
+    let is_held = match &regime.closed_with {
+        // Its log was read by an earlier attempt, or was not needed.
+        Some(closed_with) => closed_with.is_subset(held),
+        None => {
+            let log = logs.get(&regime.primary);
+            log.is_some_and(|log| log.purged.is_subset(held)) && regime.base.is_subset(held)
+        }
+    };
+    is_held && attempt.is_fenced(&regime.primary)
+}
+
+/// What the candidate is to be given beside `target`, from the newest primary's disk on. `is_needed`:
+/// the stopped servers alone would not do.
+pub fn plan(
+    cluster: &ClusterState,
+    attempt: &Attempt,
+    target: &GtidSet,
+    is_needed: bool,
+) -> Vec<Rescue> {
+    let logs = attempt.logs();
+    let received = attempt.received();
+    let mut known = target.clone();
+    let mut out = Vec::new();
+    let primaries = attempt.revokes.iter().rev().map(|regime| &regime.primary);
+    let copies = cluster.definition.binlog_servers.iter().map(|host| &host.name);
+    for from in primaries.chain(copies) {
+        let Some(log) = logs.get(from) else { continue };
+        let gtids = log.only_here.minus(&known);
+        if gtids.is_empty() {
+            continue;
+        }
+        known = known.union(&gtids);
+        let from = from.clone();
+        let pieces = log.pieces.clone();
+        // What a living replica has is never given up.
+        let is_needed = is_needed || received.values().any(|has| !has.common(&gtids).is_empty());
+        out.push(Rescue { from, gtids, pieces, is_needed });
+    }
+    let policy = &cluster.definition.policy;
+    if attempt.mode != Mode::Quorum && exceeds(policy, &out) {
+        out.iter_mut().for_each(|rescue| rescue.is_needed = true);
+    }
+    out
+}
+
+/// Lost altogether, it would be more than the policy allows.
+fn exceeds(policy: &Policy, rescues: &[Rescue]) -> bool {
+    let transactions: u64 = rescues.iter().map(|rescue| rescue.gtids.count()).sum();
+    let bytes: u64 = rescues.iter().map(Rescue::bytes).sum();
+    policy.max_loss_transactions.is_some_and(|most| transactions > most)
+        || policy.max_loss_bytes.is_some_and(|most| bytes > most)
+}
+
+/// The last attempt was undone for that, a short while before this replicated time.
+pub fn is_to_be_repeated(cluster: &ClusterState, now_ms: u64) -> bool {
+    cluster.last_closed().is_some_and(|last| {
+        matches!(&last.outcome, Some(Outcome::Aborted { why, .. }) if Retry::of(why).is_some())
+            && now_ms.saturating_sub(last.opening.at_ms) <= RECENT_MS
+    })
+}
+
+/// The open attempt, and those that were undone in the last minutes before it.
+pub fn recent(cluster: &ClusterState) -> impl Iterator<Item = &Attempt> {
+    cluster.attempt.iter().flat_map(|open| {
+        let mut next_ms = open.opening.at_ms;
+        let is_of_this = move |it: &&Attempt| {
+            let age_ms = next_ms.saturating_sub(it.opening.at_ms);
+            next_ms = it.opening.at_ms;
+            matches!(it.outcome, Some(Outcome::Aborted { .. })) && age_ms <= RECENT_MS
+        };
+        cluster.closed().rev().take_while(is_of_this).chain([open])
+    })
+}
+
+/// In how many of these a server could not get what it lacked, where another one might: it could not execute what was
+/// rescued, or got nothing from the relay logs of a replica that has more.
+pub fn failures_on(cluster: &ClusterState, server: &ServerName) -> usize {
+    let has_failed = |step: &StepRecord| {
+        let is_rescue = matches!(step.goal, StepKind::Rescue { .. });
+        let is_by_place =
+            matches!(&step.goal, StepKind::CatchUp { target, .. } if target.is_of_places());
+        step.target == *server
+            && (is_rescue && step.obstacle().is_some_and(Obstacle::is_its_own)
+                || is_by_place && step.has_failed()
+                || step.obstacle() == Some(Obstacle::Purged))
+    };
+    recent(cluster).filter(|attempt| attempt.steps.iter().any(has_failed)).count()
+}
+
+/// The primaries whose logs could not be read to the end, each with the reason: nobody knows what is
+/// lost with them.
+pub fn unknown(attempt: &Attempt) -> Vec<(&ServerName, String)> {
+    let logs = attempt.logs();
+    let open = attempt.revokes.iter().filter(|regime| regime.closed_with.is_none());
+    let open =
+        open.filter(|it| attempt.shut(&it.primary).or(attempt.stood_down(&it.primary)).is_none());
+    let lacking = open.map(|regime| &regime.primary).filter_map(|name| {
+        let why = match logs.get(name) {
+            Some(log) if log.purged.is_empty() => return None,
+            Some(log) => format!("its binary log does not hold {} any more", log.purged),
+            None => unread(attempt, name),
+        };
+        Some((name, why))
+    });
+    lacking.collect()
+}
+
+/// Why a dead primary's disk does not help, for the end of a sentence.
+pub fn why_not_read(attempt: &Attempt) -> String {
+    let whys = unknown(attempt).into_iter();
+    whys.map(|(server, why)| format!(", and the log of {server} was not read: {why}")).collect()
+}
+
+fn unread(attempt: &Attempt, server: &ServerName) -> String {
+    let mut reads = attempt.steps.iter().filter(|step| step.goal == StepKind::ReadLog);
+    let Some(step) = reads.find(|step| step.target == *server) else {
+        return "the definition names no ssh login for its host".into();
+    };
+    match step.runs.iter().rev().find_map(|run| run.outcome.as_ref()) {
+        Some(outcome) => outcome.why().unwrap_or_default().to_owned(),
+        None if attempt.is_fenced(server) => "no time was left".into(),
+        None => "its mysqld was not seen dead over ssh".into(),
+    }
+}
+
+/// What an old primary that was closed over SQL had executed, and no stopped server that `counts` has received.
+fn left(attempt: &Attempt, counts: impl Fn(&ServerName) -> bool) -> Option<(&ServerName, GtidSet)> {
+    let old = &attempt.old_primary;
+    let received = attempt.received().into_iter().filter(|(name, _)| counts(name));
+    let received = received.fold(GtidSet::empty(), |sum, (_, set)| sum.union(&set));
+    let left = attempt.shut(old)?.minus(&received);
+    (!left.is_empty()).then_some((old, left))
+}
+
+/// Why the policy forbids to go on although nobody knows what is lost.
+pub fn refused(cluster: &ClusterState, seen: &ClusterView, attempt: &Attempt) -> Option<String> {
+    let policy = &cluster.definition.policy;
+    let has_limit = policy.max_loss_transactions.is_some() || policy.max_loss_bytes.is_some();
+    if attempt.mode == Mode::Quorum || !has_limit {
+        return None;
+    }
+    let gives = |name: &ServerName| !filter::keeps_to_itself(cluster, seen, name);
+    if let Some((server, left)) = left(attempt, gives)
+        && (policy.max_loss_bytes.is_some()
+            || policy.max_loss_transactions.is_some_and(|most| left.count() > most))
+    {
+        return Some(format!(
+            "{server} alone has {} transaction(s), and policy max_loss is set: {left}",
+            left.counted()
+        ));
+    }
+    let (server, why) = unknown(attempt).into_iter().next()?;
+    Some(format!(
+        "what would be lost with {server} is not known, and policy max_loss is set: {why}"
+    ))
+}
+
+/// What is or may be lost although the attempt goes on, and its candidate gets `target` and what is on disks; empty:
+/// nothing.
+pub fn loss(cluster: &ClusterState, attempt: &Attempt, target: &GtidSet) -> String {
+    if attempt.opening.cause.switchover().is_some() {
+        return String::new();
+    }
+    if attempt.mode == Mode::Quorum {
+        return "nothing that was acknowledged: the stopped servers hold it all".into();
+    }
+    let logs = attempt.logs();
+    let held = held(target, &logs);
+    let is_copy =
+        |name: &&ServerName| attempt.revokes.iter().all(|regime| regime.primary != **name);
+    let copies: String = logs.into_keys().filter(is_copy).map(|it| format!(" or {it}")).collect();
+    let beyond =
+        if held.is_empty() { String::new() } else { format!("; that is all beyond {held}") };
+    let unknown = unknown(attempt).into_iter().map(|(server, why)| {
+        format!(
+            "what {server} committed and no stopped server{copies} received is lost or still \
+             on its disk: {why}{beyond}"
+        )
+    });
+    let left = left(attempt, |_| true).map(|(server, left)| {
+        format!(
+            "{} transaction(s) stay on {server}, which was closed and runs on: {left}",
+            left.counted()
+        )
+    });
+    let drained = attempt.received().into_iter().filter_map(|(server, has)| {
+        cluster.members.get(&server)?.left_out.as_ref()?;
+        let left = Some(has.beyond(&held)).filter(|it| !it.is_empty() && !it.is_of_places())?;
+        Some(format!(
+            "{} transaction(s) stay on {server}, which is drained: {left}",
+            left.counted()
+        ))
+    });
+    // What the first primary took with it stays lost under another candidate.
+    let is_replacement =
+        matches!(attempt.opening.cause, crate::model::Cause::CandidateReplaced { .. });
+    let before =
+        cluster.last_closed().filter(|_| is_replacement).and_then(|it| it.stage.entry_nine());
+    let before = before.map(|entry| entry.election.loss.clone()).filter(|loss| !loss.is_empty());
+    before.into_iter().chain(unknown).chain(left).chain(drained).collect::<Vec<_>>().join("; ")
+}

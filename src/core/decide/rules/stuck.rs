@@ -1,0 +1,164 @@
+//! Finds the step that keeps an open attempt from making a server writable.
+//!
+//! A first failure may pass, and the step is run again. A step is stuck once it has failed twice in a row, or
+//! has run for two seconds without progress; longer with distant servers. Applying transactions is progress, however long it takes.
+
+use super::{order::failures, readiness};
+use crate::{
+    decide::view::{ClusterView, View},
+    model::{
+        Applier, Attempt, Blockage, Election, Micros, Mono, Receiver, ServerName, Stage, StepKind,
+        StepRecord,
+    },
+};
+
+/// Failures in a row after which a step is stuck.
+const FAILURES: usize = 2;
+/// A running step without progress for this long is stuck.
+const STANDSTILL: Micros = Micros(2_000_000);
+
+/// A failure tells of the present for this long.
+const RECENT: Micros = Micros(300_000);
+/// The round trips that a step may need between two signs of progress.
+const ROUND_TRIPS: u64 = 10;
+
+/// A step that clients wait for, and that gets nowhere.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stuck<'a> {
+    /// The step.
+    pub step: &'a StepRecord,
+    /// The server's own error where there is one, for people.
+    pub why: String,
+}
+
+/// The stuck step of an attempt, if it has one.
+pub fn find<'a>(view: &View, seen: &ClusterView, attempt: &'a Attempt) -> Option<Stuck<'a>> {
+    let search = Search { view, seen };
+    let mut open = attempt.steps.iter().filter(|step| step.met().is_none());
+    let step = match &attempt.stage {
+        Stage::Freeze if attempt.opening.cause.switchover().is_none() => {
+            let is_idle = view.now.since(seen.progress_at) >= search.patience();
+            open.find(|step| {
+                let is_refused = is_idle && failures(step) >= FAILURES;
+                step.goal == StepKind::StopReceiver && (is_refused || search.stands_still(step))
+            })
+        }
+        Stage::Recover { election } if attempt.replaceable_candidate().is_some() => open
+            .find(|step| step.target == election.candidate)
+            .filter(|step| search.cannot_recover(step)),
+        Stage::Promote { entry } if attempt.replaceable_candidate().is_some() => open
+            .find(|step| is_awaited(attempt, &entry.election, step) && search.cannot_promote(step)),
+        Stage::Freeze
+        | Stage::Recover { .. }
+        | Stage::Promote { .. }
+        | Stage::Repoint { .. }
+        | Stage::Undo { .. } => None,
+    }?;
+    Some(Stuck { step, why: search.why(step) })
+}
+
+/// Whether a stuck step has had its chance while all of `servers` answered. The cause of an older failure may have
+/// ended, so that step is run again first.
+pub fn has_had_its_chance<'a>(
+    view: &View,
+    seen: &ClusterView,
+    step: &StepRecord,
+    servers: impl Iterator<Item = &'a ServerName>,
+) -> bool {
+    let contacts = servers.filter_map(|server| seen.contacts.get(server));
+    let since = contacts.map(|contact| contact.since).max().unwrap_or(view.now);
+    let patience = Search { view, seen }.patience();
+    let has_waited = |began: &Mono| view.now.since(*began) >= patience;
+    seen.contacts.contains_key(&step.target)
+        && has_waited(&since)
+        && (seen
+            .ended
+            .get(&step.id)
+            .is_some_and(|ended| *ended > since && view.now.since(*ended) < RECENT)
+            || seen.running.get(&step.id).is_some_and(has_waited))
+}
+
+/// Whether the candidate's opening waits for this step.
+fn is_awaited(attempt: &Attempt, election: &Election, step: &StepRecord) -> bool {
+    let acknowledges = |step: &StepRecord| {
+        matches!(step.goal, StepKind::Follow { .. }) && election.ackers.contains(&step.target)
+    };
+    let connected = attempt.steps.iter().filter(|step| acknowledges(step) && step.met().is_some());
+    let is_own = matches!(
+        step.goal,
+        StepKind::Detach | StepKind::MakeReady { .. } | StepKind::OpenForWrites { .. }
+    );
+    is_own || acknowledges(step) && connected.count() < election.acks as usize
+}
+
+struct Search<'a> {
+    view: &'a View,
+    seen: &'a ClusterView,
+}
+
+impl Search<'_> {
+    /// The time for which a step may show no progress.
+    fn patience(&self) -> Micros {
+        let slowest = self.seen.contacts.values().map(|contact| contact.took.0).max();
+        Micros(STANDSTILL.0 + ROUND_TRIPS * slowest.unwrap_or(0))
+    }
+
+    /// One transaction may take any time, so standing still is not enough: something must be seen in the way.
+    /// A rescue has its own rules for failures.
+    fn cannot_recover(&self, step: &StepRecord) -> bool {
+        let link = self.seen.last_facts(&step.target).and_then(|facts| facts.replica.as_ref());
+        let is_carrying = self.seen.amounts.contains_key(&step.id);
+        let is_idle = match step.goal {
+            StepKind::Apply { .. } => link.is_some_and(|link| link.applier != Applier::On),
+            StepKind::CatchUp { .. } => {
+                let is_level =
+                    |facts: &crate::model::ServerFacts| facts.received() == facts.executed;
+                !is_carrying
+                    && link.is_none_or(|link| link.receiver != Receiver::On)
+                    && self.seen.last_facts(&step.target).is_some_and(is_level)
+            }
+            _ => return self.blockage(step).is_some() && self.stands_still(step),
+        };
+        failures(step) >= FAILURES
+            || (is_idle || self.blockage(step).is_some()) && self.stands_still(step)
+    }
+
+    /// A candidate that refuses to forget its source is opened without that.
+    fn cannot_promote(&self, step: &StepRecord) -> bool {
+        step.goal != StepKind::Detach && failures(step) >= FAILURES || self.stands_still(step)
+    }
+
+    /// Time that a step has spent in earlier runs counts too.
+    fn stands_still(&self, step: &StepRecord) -> bool {
+        let Some(began) = self.seen.running.get(&step.id) else { return false };
+        let since = if failures(step) > 0 {
+            self.seen.progress_at
+        } else {
+            self.seen.progress_at.max(*began)
+        };
+        let since = self.view.stalled.map_or(since, |(at, _)| since.max(at));
+        self.view.now.since(since) >= self.patience()
+    }
+
+    fn blockage(&self, step: &StepRecord) -> Option<&Blockage> {
+        let mut blockages = readiness::blockages(self.seen, &step.target, self.view.now);
+        blockages.find(|it| it.stops_commits() || matches!(it, Blockage::Applier { .. }))
+    }
+
+    fn why(&self, step: &StepRecord) -> String {
+        let link = self.seen.last_facts(&step.target).and_then(|facts| facts.replica.as_ref());
+        let connects = matches!(step.goal, StepKind::Follow { .. } | StepKind::CatchUp { .. });
+        let refused = link.and_then(|link| link.receiver_error.as_ref()).filter(|_| connects);
+        let refused =
+            refused.map(|(code, text)| format!("its receiver reports error {code} ({text})"));
+        let failed = || {
+            step.runs.iter().rev().find_map(|run| run.outcome.as_ref()?.why()).map(str::to_owned)
+        };
+        let blocked =
+            self.blockage(step).filter(|_| !connects || refused.is_none()).map(Blockage::sentence);
+        let why = blocked.or(refused).or_else(failed);
+        why.unwrap_or_else(|| {
+            "the server does not finish the statement; SHOW PROCESSLIST shows its state".into()
+        })
+    }
+}

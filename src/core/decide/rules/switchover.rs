@@ -1,0 +1,278 @@
+//! May a live primary be replaced, as an operator wishes? Every reason against it at once, before
+//! anything is touched.
+
+use std::collections::BTreeSet;
+
+use super::{candidate, coverage, gate, member, places, prospect, requirement, stage, verdict};
+use crate::{
+    decide::{
+        case::Case,
+        view::{ClusterView, FRESH, Move, View, Wish, place},
+    },
+    model::{Applier, Busy, Micros, Mode, Receiver, Refusal, ServerName, Switchover, Work},
+    state::{ClusterState, Planned},
+};
+
+/// The same by the applier's own clock, in seconds.
+const LAG_SECONDS: u64 = 5;
+
+/// An answer about busy sessions is good for so long.
+const SURVEY: Micros = Micros(1_000_000);
+
+/// Pause between two such questions.
+const SURVEY_PAUSE: Micros = Micros(500_000);
+
+/// Who would be the new primary: the server asked for, or the best.
+pub fn candidate(case: Case<'_>, wish: &Wish) -> Option<ServerName> {
+    field(case, wish).1.best.filter(|best| wish.wanted.as_ref().is_none_or(|wanted| wanted == best))
+}
+
+fn field(case: Case<'_>, wish: &Wish) -> (BTreeSet<ServerName>, candidate::Field) {
+    let Case { cluster, .. } = case;
+    let mut reached = case.reached();
+    reached.retain(|name| {
+        let facts = case.facts(name);
+        !cluster.is_primary(name)
+            && facts.is_some_and(|facts| member::is_itself(cluster, name, facts))
+    });
+    let received = reached
+        .iter()
+        .filter_map(|name| Some((name.clone(), case.facts(name)?.received())))
+        .collect();
+    let field = candidate::rank(case, &received, wish.wanted.as_ref());
+    (reached, field)
+}
+
+/// Asks who is busy on the primary, while somebody waits for the answer.
+pub fn survey(case: Case<'_>) -> Option<Move> {
+    let Case { cluster, seen, .. } = case;
+    let is_wished = seen.wish.as_ref().is_some_and(|wish| wish.switchover.is_some());
+    let is_due = seen.last_survey.is_none_or(|at| case.view.now.since(at) >= SURVEY_PAUSE);
+    if !(is_wished || seen.is_survey_wanted) || !is_due || cluster.attempt.is_some() {
+        return None;
+    }
+    Some(Move::Survey { place: Box::new(place(cluster, cluster.primary()?)?) })
+}
+
+/// Whether the answer about busy sessions that decides is there.
+pub fn is_surveyed(view: &View, seen: &ClusterView) -> bool {
+    seen.survey.as_ref().is_some_and(|(at, _)| view.now.since(*at) <= SURVEY)
+}
+
+/// Reasons against it.
+pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> {
+    let Case { view, cluster, seen } = case;
+    let mut out = gate::own_doubts(view);
+    let Some(primary) = cluster.primary() else {
+        out.push(Refusal::NoPrimary { why: "none was adopted yet".into() });
+        return out;
+    };
+    if let Some(open) = &cluster.attempt {
+        out.push(Refusal::AttemptOpen { epoch: open.epoch() });
+        return out;
+    }
+    out.extend(seen.rival.as_ref().map(|who| Refusal::OtherManager { who: who.clone() }));
+    out.extend(unwell(case, primary));
+    out.extend(mixed(case));
+    let (reached, field) = field(case, wish);
+    let refused = gate::choice(cluster, &reached, &field, wish.wanted.as_ref(), |left| {
+        left + usize::from(!plan.leaves_old)
+    });
+    out.extend(refused);
+    if wish.wanted.as_ref() == Some(primary) {
+        out.retain(|refusal| !matches!(refusal, Refusal::CandidateRefused { .. }));
+        let why = "it is the primary already".into();
+        out.push(Refusal::CandidateRefused { server: primary.clone(), why });
+        return out;
+    }
+    out.extend(uncovered(cluster, &reached));
+    // Who is asked for and unfit is looked at to the end; where nobody is fit, each may be the one.
+    let asked = wish.wanted.clone().filter(|name| cluster.definition.server(name).is_some());
+    let candidate = candidate(case, wish).or(asked);
+    let concerned = match &candidate {
+        Some(candidate) => {
+            let ackers = gate::ackers_for(cluster, candidate, &reached, &field);
+            ackers.into_iter().chain([candidate.clone()]).collect()
+        }
+        None => reached,
+    };
+    if let Some(candidate) = &candidate {
+        out.extend(behind(case, primary, (candidate, &field)));
+    }
+    out.extend(prospect::not_ready(case, &field));
+    out.extend(filters(case));
+    out.extend(unmet(case, &concerned));
+    let followed = candidate.filter(|_| !plan.leaves_old);
+    out.extend(followed.and_then(|candidate| older(view, seen, primary, &candidate)));
+    out.extend(busy(view, seen, primary, plan));
+    if cluster.definition.lets_filters_differ() {
+        out.retain(|refusal| !matches!(refusal, Refusal::Filters { .. }));
+    }
+    out
+}
+
+/// The primary has to be up for a majority, and open.
+fn unwell(case: Case<'_>, primary: &ServerName) -> Option<Refusal> {
+    let Case { cluster, .. } = case;
+    let refuse = |why: String| Some(Refusal::PrimaryNotWell { server: primary.clone(), why });
+    let tally = case.seen.tally.as_ref().filter(|tally| tally.primary == *primary);
+    let verdict =
+        tally.map(|tally| verdict::count(tally, cluster.epoch, &cluster.definition.policy));
+    let up = verdict.as_ref().map_or(0, |verdict| verdict.up);
+    let needed = case.view.voters.len() / 2 + 1;
+    if up < needed {
+        return refuse(format!("is up for {up} managers, {needed} are needed"));
+    }
+    match case.facts(primary) {
+        None => refuse("does not answer the leader".into()),
+        Some(facts) if !member::is_itself(cluster, primary, facts) => {
+            refuse("is not the server that was here before".into())
+        }
+        Some(facts) if !facts.is_writable() => refuse("takes no writes".into()),
+        Some(facts) if facts.replica_is_running() => refuse("replicates itself".into()),
+        Some(_) => None,
+    }
+}
+
+/// All of them can be compared.
+fn mixed(case: Case<'_>) -> Option<Refusal> {
+    let mut servers = case.cluster.definition.servers.iter().map(|server| &server.name);
+    let is_odd = |name: &&ServerName| {
+        let facts = case.facts(name);
+        facts.is_some_and(|facts| places::is_odd(case, facts))
+    };
+    let server = servers.find(is_odd)?.clone();
+    Some(Refusal::Unsupported { server, what: places::MIXED.into() })
+}
+
+/// Enough of the primary's ackers can be kept from acknowledging.
+fn uncovered(cluster: &ClusterState, reached: &BTreeSet<ServerName>) -> Option<Refusal> {
+    let regime = cluster.regime().filter(|_| cluster.definition.mode == Mode::Quorum)?;
+    (!coverage::is_revoked(regime, reached)).then(|| Refusal::NoCoverage {
+        reached: regime.ackers.intersection(reached).cloned().collect(),
+        restarted: Vec::new(),
+        ackers: regime.ackers.len(),
+        acks: regime.acks,
+    })
+}
+
+/// The candidate replicates from the primary, and is close behind. What the choice holds against it
+/// is not said again.
+fn behind(
+    case: Case<'_>,
+    primary: &ServerName,
+    (candidate, field): (&ServerName, &candidate::Field),
+) -> Vec<Refusal> {
+    let mut out = Vec::new();
+    let facts = |name| case.facts(name);
+    let Some((theirs, facts)) = facts(primary).zip(facts(candidate)) else { return out };
+    let refuse = |why: String| Refusal::CandidateRefused { server: candidate.clone(), why };
+    let source = case.cluster.definition.server(primary);
+    let link = facts.replica.as_ref().filter(|replica| {
+        source
+            .is_some_and(|it| (&*it.host, it.port) == (&*replica.source_host, replica.source_port))
+    });
+    match link {
+        None => out.push(refuse(format!("it does not replicate from {primary}"))),
+        Some(link) if matches!(link.applier, Applier::Broken { .. }) => {}
+        Some(link) if link.receiver != Receiver::On || link.applier != Applier::On => {
+            out.push(refuse("its replication does not run".into()));
+        }
+        Some(link) => {
+            let transactions = theirs.executed.minus(&facts.executed).about();
+            let is_late = link.lag_seconds.is_none_or(|seconds| seconds > LAG_SECONDS);
+            if transactions > candidate::LAG || is_late && transactions > 0 {
+                let (server, seconds) = (candidate.clone(), link.lag_seconds);
+                out.push(Refusal::Lagging { server, transactions, seconds });
+            }
+        }
+    }
+    let own = theirs.executed.of_origins(&[&theirs.uuid]);
+    let errant = member::errant(theirs, facts);
+    if !errant.is_empty() && !own.is_empty() && !field.errant.contains_key(candidate) {
+        out.push(refuse(format!("it has transactions that {primary} lacks: {errant}")));
+    }
+    out
+}
+
+/// Every server has all that the primary writes.
+fn filters(case: Case<'_>) -> Vec<Refusal> {
+    let servers = case.cluster.definition.servers.iter().map(|server| &server.name);
+    let filters = servers.filter_map(|server| {
+        let what = &case.facts(server)?.replica.as_ref()?.filters;
+        let refusal = || Refusal::Filters { server: server.clone(), what: what.clone() };
+        (!what.is_empty()).then(refusal)
+    });
+    filters.collect()
+}
+
+/// What `quorum` mode asks of the new primary and of those who will acknowledge to it; and every reached
+/// server has to obey.
+fn unmet(case: Case<'_>, concerned: &BTreeSet<ServerName>) -> Vec<Refusal> {
+    let Case { cluster, .. } = case;
+    let needs = cluster.definition.servers.iter().flat_map(|server| {
+        let needs = requirement::of(case, server).into_iter();
+        let needs = needs.filter(|need| need.is_certain && concerned.contains(&server.name));
+        let facts = case.facts(&server.name);
+        let needs = needs.chain(facts.and_then(|it| requirement::of_managers(cluster, server, it)));
+        needs.map(|need| (server.name.clone(), need.what))
+    });
+    needs.map(|(server, what)| Refusal::Requirement { server, what }).collect()
+}
+
+/// The old primary is to follow, and nobody replicates from a newer server. The choice looks at the
+/// replicas.
+/// **Source:** MySQL manual, "Replication Compatibility Between MySQL Versions".
+fn older(
+    view: &View,
+    seen: &ClusterView,
+    primary: &ServerName,
+    candidate: &ServerName,
+) -> Option<Refusal> {
+    let facts = |name| seen.facts(name, view.now, FRESH);
+    let (old, new) = facts(primary).zip(facts(candidate))?;
+    (old.release() < new.release()).then(|| Refusal::OlderVersion {
+        server: primary.clone(),
+        version: old.version.clone(),
+        candidate: new.version.clone(),
+    })
+}
+
+/// Sessions that would lose what they have been at for long; and whoever holds tables locked.
+fn busy(view: &View, seen: &ClusterView, primary: &ServerName, plan: &Switchover) -> Vec<Refusal> {
+    let survey = match &seen.survey {
+        Some((at, Ok(survey))) if view.now.since(*at) <= SURVEY => survey,
+        Some((_, Err(why))) => {
+            let (server, why) = (primary.clone(), why.clone());
+            return vec![Refusal::NotSurveyed { server, why }];
+        }
+        Some((_, Ok(_))) | None => {
+            let (server, why) = (primary.clone(), "it has not answered yet".into());
+            return vec![Refusal::NotSurveyed { server, why }];
+        }
+    };
+    let mut out = Vec::new();
+    if !survey.binlog_filters.is_empty() {
+        let what = survey.binlog_filters.clone();
+        out.push(Refusal::Filters { server: primary.clone(), what });
+    }
+    if !survey.hidden.is_empty() && !plan.cuts {
+        out.push(Refusal::NotSurveyed { server: primary.clone(), why: survey.hidden.clone() });
+    }
+    let long_s = plan.long_s.unwrap_or(Switchover::LONG_SECONDS);
+    let is_in_the_way = |busy: &&Busy| busy.what == Work::Locks || busy.seconds >= long_s;
+    let mut busy: Vec<&Busy> = survey.busy.iter().filter(is_in_the_way).collect();
+    busy.sort_by_key(|busy| busy.rank());
+    let sessions: Vec<String> = busy.into_iter().map(Busy::to_string).collect();
+    if !sessions.is_empty() && !plan.cuts {
+        out.push(Refusal::SessionsInTheWay { server: primary.clone(), sessions });
+    }
+    out
+}
+
+/// The steps of the freeze, if anybody can be promoted.
+pub fn steps(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Planned> {
+    let Case { seen, .. } = case;
+    let candidate = candidate(case, wish);
+    candidate.map(|it| stage::switch(case.cluster, seen, &it, plan)).unwrap_or_default()
+}

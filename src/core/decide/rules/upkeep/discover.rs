@@ -1,0 +1,215 @@
+//! Finds the primary of a cluster that has none on record, and the identity of each server.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    decide::{
+        case::Case,
+        rules::{member, places, requirement},
+        view::{ClusterView, FRESH, Move, View},
+    },
+    model::{Family, GtidSet, Mode, ServerDefinition, ServerFacts, ServerName},
+    state::Command,
+};
+
+/// Exactly one server takes writes and every other one that is reached follows it.
+pub fn discover(case: Case<'_>) -> Result<ServerName, String> {
+    let Case { cluster, .. } = case;
+    if let Some(who) = &case.seen.rival {
+        return Err(format!("another manager looks after it: {who}"));
+    }
+    if let Some(dead) = dead_primary(case) {
+        return Ok(dead.clone());
+    }
+    let mut writable = Vec::new();
+    for server in &cluster.definition.servers {
+        match case.facts(&server.name) {
+            None => return Err(format!("{} was not reached yet", server.name)),
+            Some(facts) if facts.is_writable() && is_head(case, (server, facts)) => {
+                writable.push(server);
+            }
+            Some(_) => {}
+        }
+    }
+    let known = |name| Some((name, &case.facts(name)?.uuid));
+    let names = || cluster.definition.servers.iter().map(|server| &server.name);
+    let known: Vec<_> = names().filter_map(known).collect();
+    for (at, (name, uuid)) in known.iter().enumerate() {
+        if let Some((other, _)) = known[..at].iter().find(|(_, other)| other == uuid) {
+            return Err(format!("{other} and {name} are one and the same server: {uuid}"));
+        }
+    }
+    of_one_family(case)?;
+    let is_odd = |facts: &ServerFacts| places::is_odd(case, facts);
+    let without = names().find(|name| case.facts(name).is_some_and(is_odd));
+    if let Some(name) = without {
+        return Err(match places::are_all(case) {
+            true => places::NO_QUORUM.into(),
+            false => format!("{name} runs without gtid_mode = ON: nobody could tell what it has"),
+        });
+    }
+    let primary = match &writable[..] {
+        [one] => *one,
+        [] => return Err(closed(case)),
+        many => {
+            let names: Vec<&str> = many.iter().map(|server| server.name.as_str()).collect();
+            return Err(format!("several servers take writes: {}", names.join(", ")));
+        }
+    };
+    for server in cluster.definition.servers.iter().filter(|s| s.name != primary.name) {
+        let facts = case.facts(&server.name);
+        let source = facts.and_then(|facts| facts.replica.as_ref());
+        let source = source.map(|replica| (replica.source_host.as_str(), replica.source_port));
+        if source != Some((&*primary.host, primary.port)) {
+            let found = source.map_or("nobody".into(), |(host, port)| format!("{host}:{port}"));
+            return Err(format!(
+                "{} takes writes, but {} follows {found} instead of {}:{}",
+                primary.name, server.name, primary.host, primary.port
+            ));
+        }
+    }
+    Ok(primary.name.clone())
+}
+
+/// In `best_effort` mode a dead server is the primary, too: it does not answer, nobody takes writes, and
+/// all others name it as their source. So MHA finds a master that died before its manager began.
+fn dead_primary<'c>(case: Case<'c>) -> Option<&'c ServerName> {
+    let Case { cluster, seen, .. } = case;
+    let facts = |server: &ServerDefinition| case.facts(&server.name);
+    let servers = &cluster.definition.servers;
+    let mut silent = servers.iter().filter(|server| facts(server).is_none());
+    let (Some(dead), None) = (silent.next(), silent.next()) else { return None };
+    // A look that has not ended says nothing.
+    let is_tried = seen.observations.get(&dead.name).is_some_and(|look| look.seen.is_err());
+    let follows = |server: &ServerDefinition| {
+        let link = facts(server).and_then(|facts| facts.replica.as_ref());
+        link.is_some_and(|link| link.follows(dead))
+    };
+    // Without GTIDs all that others have is told by places in its log: whose it is has to be known.
+    let is_comparable = servers.iter().filter_map(facts).all(|facts| !facts.has_no_gtids())
+        || source_of_all(case.view, seen).is_some();
+    let is_followed = servers.iter().filter(|server| server.name != dead.name).all(follows);
+    let is_allowed = cluster.definition.mode == Mode::BestEffort;
+    (is_allowed && is_tried && is_followed && is_comparable).then_some(&dead.name)
+}
+
+/// The identity of the one server that all others follow without GTIDs, by their own word.
+fn source_of_all(view: &View, seen: &ClusterView) -> Option<String> {
+    let reached = seen.observations.keys().filter_map(|name| seen.facts(name, view.now, FRESH));
+    let mut sources = reached.map(|facts| {
+        let link = facts.replica.as_ref().filter(|_| facts.goes_by_place());
+        link.map(|link| link.source_uuid.as_str()).unwrap_or_default()
+    });
+    let first = sources.next().filter(|uuid| !uuid.is_empty())?;
+    sources.all(|uuid| uuid == first).then(|| first.to_owned())
+}
+
+/// It has no source, or one that is closed and follows it in turn: of a pair of primaries it is the one that is
+/// used.
+fn is_head(case: Case<'_>, (server, facts): (&ServerDefinition, &ServerFacts)) -> bool {
+    let Some(link) = &facts.replica else { return true };
+    let other = case.cluster.definition.server_at(&link.source_host, link.source_port);
+    let theirs = other.and_then(|other| case.facts(&other.name));
+    let follows = |theirs: &ServerFacts| {
+        let link = theirs.replica.as_ref();
+        link.is_some_and(|it| it.follows(server))
+    };
+    theirs.is_some_and(|it| !it.is_writable() && follows(it))
+}
+
+/// No server takes writes, or has no source: which one is followed by the others?
+fn closed(case: Case<'_>) -> String {
+    let servers = &case.cluster.definition.servers;
+    let open = servers.iter().find_map(|server| {
+        let facts = case.facts(&server.name).filter(|it| it.is_writable())?;
+        Some((&server.name, facts.replica.as_ref()?))
+    });
+    if let Some((name, link)) = open {
+        return format!(
+            "{name} takes writes and replicates from {}:{}: wanted a primary without a source. If it needs \
+             none, say STOP REPLICA; RESET REPLICA ALL there (STOP SLAVE; RESET SLAVE ALL)",
+            link.source_host, link.source_port
+        );
+    }
+    let links = servers.iter().filter_map(|server| {
+        let facts = case.facts(&server.name)?;
+        Some((server, facts.replica.as_ref()))
+    });
+    let mut heads = links.clone().filter(|(_, link)| link.is_none()).map(|(server, _)| server);
+    let follows = |head: &ServerDefinition| {
+        let sources = links.clone().filter_map(|(_, link)| link);
+        sources.into_iter().all(|link| link.follows(head))
+    };
+    match (heads.next(), heads.next()) {
+        (Some(head), None) if follows(head) => format!(
+            "no server takes writes: the others follow {name}, which is read-only. If it is to be the \
+             primary, say SET GLOBAL read_only = OFF there",
+            name = head.name
+        ),
+        (_, _) => "no server takes writes".into(),
+    }
+}
+
+/// All servers that are reached are of one family, and of one that the mode is for.
+fn of_one_family(case: Case<'_>) -> Result<(), String> {
+    let Case { cluster, .. } = case;
+    let servers = cluster.definition.servers.iter().map(|server| &server.name);
+    let mut known = servers.filter_map(|name| Some((name, case.facts(name)?)));
+    let Some((first, facts)) = known.next() else { return Ok(()) };
+    let family = facts.family();
+    if let Some((other, theirs)) = known.find(|(_, theirs)| theirs.family() != family) {
+        let (ours, theirs) = (facts.product(), theirs.product());
+        return Err(format!(
+            "{first} runs {ours} and {other} {theirs}: servers of one cluster are of one family"
+        ));
+    }
+    match (cluster.definition.mode, family) {
+        (Mode::Quorum, Family::MariaDb) => Err(requirement::NO_QUORUM.into()),
+        (Mode::Quorum | Mode::Fenced | Mode::BestEffort, _) => Ok(()),
+    }
+}
+
+pub(super) fn adopt(case: Case<'_>) -> Option<Move> {
+    adoption(case).ok().map(Move::propose)
+}
+
+/// The command that makes the primary that is found the agreed one.
+///
+/// # Errors
+/// As [`discover`].
+pub fn adoption(case: Case<'_>) -> Result<Command, String> {
+    let Case { cluster, seen, .. } = case;
+    let primary = discover(case)?;
+    let uuids = seen
+        .observations
+        .iter()
+        .filter_map(|(name, look)| Some((name.clone(), look.seen.as_ref().ok()?.uuid.clone())));
+    // What a dead one had nobody knows; it is read from its disk, if that can be.
+    let executed = case.facts(&primary).map(|facts| {
+        // Without GTIDs one of a pair tells its place in the other's log, which it is about to forget.
+        let own = facts.log_end.as_ref().filter(|_| facts.replica.is_some());
+        own.and_then(|end| GtidSet::before(&facts.uuid, end))
+            .unwrap_or_else(|| facts.executed.clone())
+    });
+    let mut uuids: BTreeMap<_, _> = uuids.collect();
+    if let Some(source) = source_of_all(case.view, seen).filter(|_| executed.is_none()) {
+        uuids.insert(primary.clone(), source);
+    }
+    let cluster = cluster.definition.name.clone();
+    Ok(Command::Adopt { cluster, primary, executed: executed.unwrap_or_default(), uuids })
+}
+
+pub(super) fn identify(case: Case<'_>) -> Option<Move> {
+    let Case { cluster, .. } = case;
+    let unknown = cluster.members.iter().filter(|(_, member)| member.uuid.is_none());
+    // One at a time: of two that are the same server the first is taken for itself.
+    let uuids: BTreeMap<_, _> = unknown
+        .filter_map(|(name, _)| Some((name, case.facts(name)?)))
+        .filter(|(name, facts)| member::is_itself(cluster, name, facts))
+        .map(|(name, facts)| (name.clone(), facts.uuid.clone()))
+        .take(1)
+        .collect();
+    (!uuids.is_empty()).then(|| {
+        Move::propose(Command::Identify { cluster: cluster.definition.name.clone(), uuids })
+    })
+}

@@ -1,0 +1,173 @@
+//! What is put right outside attempts: returning servers, a restarted primary, misplaced
+//! addresses. One chore per server at a time, each a step in the record like any other.
+
+mod discover;
+mod primary;
+mod replica;
+mod returning;
+
+pub use self::{
+    discover::{adoption, discover},
+    replica::has_no_place,
+};
+
+use self::{
+    discover::{adopt, identify},
+    primary::primary_goal,
+    replica::{Wanted, drain, repair},
+    returning::{former, quarantined, rebuild, start},
+};
+use crate::{
+    decide::{
+        case::Case,
+        rules::{ackers, harden, lease, member, order, publish},
+        view::{ClusterView, Move},
+    },
+    model::{ClusterName, Micros, ServerName, StepKind, StepRecord, Term},
+    state::{ClusterState, Command, Planned, Standing},
+};
+
+/// Pause before a failed chore is tried again.
+const RETRY: Micros = Micros(3_000_000);
+
+/// Moves for a cluster without an open attempt.
+pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
+    let Case { cluster, .. } = case;
+    let mut moves = Vec::new();
+    match cluster.primary() {
+        None => moves.extend(adopt(case)),
+        // What looks astray may be the others' work.
+        Some(_) if case.seen.rival.is_some() => {}
+        Some(primary) => {
+            moves.extend(identify(case));
+            moves.extend(lease::withdraw(case));
+            for server in cluster.definition.servers.iter().map(|server| &server.name) {
+                moves.extend(chore(case, primary, server, term));
+            }
+        }
+    }
+    moves
+}
+
+/// The chore that one server needs, planned or run.
+fn chore(case: Case<'_>, primary: &ServerName, server: &ServerName, term: Term) -> Option<Move> {
+    let Case { cluster, seen, .. } = case;
+    let present = cluster.chores.get(server);
+    let Some(wanted) = wanted(case, primary, server) else {
+        if let Some(step) = present.filter(|step| is_left_over(case, step)) {
+            return Some(Move::propose(Command::DropChore {
+                cluster: name(cluster),
+                step: step.id,
+            }));
+        }
+        // What a person asked for comes last, and is not tried for ever.
+        let asked = present.filter(|step| harden::is_asked_for(&step.goal));
+        let asked = asked.filter(|step| step.runs.len() < harden::RUNS);
+        let asked = asked.filter(|step| harden::is_next(cluster, seen, step));
+        return asked.and_then(|step| order::due(case, step, term, RETRY));
+    };
+    match (present, wanted) {
+        (_, Wanted::Quarantine(errant)) => Some(Move::propose(Command::Quarantine {
+            cluster: name(cluster),
+            epoch: cluster.epoch,
+            server: server.clone(),
+            errant,
+        })),
+        (Some(step), Wanted::Step(goal)) if step.goal == goal => {
+            let again = order::due(case, step, term, RETRY);
+            let is_overtaken = again.is_some() && is_overtaken(cluster, step);
+            if is_overtaken { Some(plan(cluster, server, goal)) } else { again }
+        }
+        (Some(step), Wanted::Step(_)) if seen.running.contains_key(&step.id) => None,
+        (_, Wanted::Step(goal)) => Some(plan(cluster, server, goal)),
+    }
+}
+
+fn plan(cluster: &ClusterState, server: &ServerName, goal: StepKind) -> Move {
+    let planned = Planned { target: server.clone(), goal };
+    Move::propose(Command::PlanChore { cluster: name(cluster), epoch: cluster.epoch, planned })
+}
+
+/// It failed, and steps were numbered after it, one of which may have come by at its host, to drop an
+/// address there: what has a lower number is refused from then on (SAFETY invariant 6).
+fn is_overtaken(cluster: &ClusterState, step: &StepRecord) -> bool {
+    step.goal.is_remote() && step.has_failed() && cluster.next_seq > step.id.seq + 1
+}
+
+/// A chore that nobody needs: its leader was lost in it, or an address that could not be taken stands
+/// elsewhere by now. On record it would look as if it ran, and keep away what a person asks for.
+fn is_left_over(case: Case<'_>, step: &StepRecord) -> bool {
+    let Case { cluster, seen, .. } = case;
+    let is_open = step.runs.last().is_none_or(|run| run.outcome.is_none());
+    let is_over = match &step.goal {
+        StepKind::TakeVip { vip } => seen.vips.contains_key(&vip.address),
+        // Why another one failed is of use to whoever looks.
+        goal => is_open && !harden::is_asked_for(goal),
+    };
+    let member = cluster.members.get(&step.target);
+    let is_calm = seen.doubt.is_none() && cluster.pause.is_none();
+    let is_reached = case.facts(&step.target).is_some();
+    is_over
+        && is_calm
+        && member.is_some_and(|member| member.standing == Standing::Member)
+        && (is_reached && is_seen_as_it_is(cluster, seen, &step.target))
+        && !seen.running.contains_key(&step.id)
+}
+
+/// No step has changed a server since it was looked at.
+fn is_seen_as_it_is(cluster: &ClusterState, seen: &ClusterView, server: &ServerName) -> bool {
+    let is_ending = seen.running.keys().any(|step| cluster.step(*step).is_none());
+    let look = seen.observations.get(server);
+    !is_ending && look.is_some_and(|look| seen.ended.values().all(|ended| look.at >= *ended))
+}
+
+fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<Wanted> {
+    let Case { cluster, seen, .. } = case;
+    let Some(facts) = case.facts(server) else {
+        return start(cluster, server);
+    };
+    if !is_seen_as_it_is(cluster, seen, server) {
+        return None;
+    }
+    let member = cluster.members.get(server)?;
+    if !member::is_itself(cluster, server, facts) {
+        return None; // another server behind this address: a person must look
+    }
+    if server == primary {
+        let goal = primary_goal(case, facts);
+        let goal = goal.or_else(|| publish::reader_goal(case, server));
+        return goal.map(Wanted::Step);
+    }
+    // Begun and not ended, its server may be cut off from its clients: it is ended first.
+    let is_half_harmless = cluster.chores.get(server).is_some_and(|chore| {
+        chore.goal == StepKind::MakeReadOnly && !chore.runs.is_empty() && facts.offline
+    });
+    if facts.is_writable() || is_half_harmless {
+        return Some(Wanted::Step(StepKind::MakeReadOnly));
+    }
+    if member.left_out.is_some() {
+        return drain(case, primary, (server, facts)).map(Wanted::Step);
+    }
+    match &member.standing {
+        Standing::Member => {
+            let astray = repair(case, primary, (server, facts));
+            let goal = || {
+                let locked = ackers::let_in(case, server, facts);
+                locked.or_else(|| publish::reader_goal(case, server)).map(Wanted::Step)
+            };
+            astray.or_else(goal)
+        }
+        Standing::Quarantined { errant, findings, saved } => {
+            let may = former(case, primary, (server, facts), true)?;
+            let copy = saved.as_ref();
+            let rebuild = || rebuild(case, server);
+            quarantined(cluster, server, (errant, findings.as_ref(), copy), may)
+                .or_else(|| rebuild().map(Wanted::Step))
+        }
+        Standing::Former { vips_dropped } => former(case, primary, (server, facts), *vips_dropped),
+    }
+}
+
+fn name(cluster: &ClusterState) -> ClusterName {
+    cluster.definition.name.clone()
+}

@@ -1,0 +1,281 @@
+//! The leader's loop for all clusters: when to ask for votes, when to start an attempt, and what to do next.
+
+use super::{
+    rules::{
+        gate, handover, learn, mail, member, progress, replace, request, stage, switchover, upkeep,
+    },
+    view,
+};
+use crate::{
+    decide::{
+        case::Case,
+        view::{ClusterView, Move, View},
+    },
+    model::{
+        Actor, Answer, Cause, ClusterName, LastAckerPolicy, Micros, Opening, Refusal,
+        RestartPolicy, ServerFacts, ServerName, Tally, Term,
+    },
+    state::{ClusterState, Command},
+};
+
+/// Pause between two rounds of asking when nothing is wrong: ballots are shown in status.
+const CALM_ASK: Micros = Micros(2_000_000);
+
+/// Group time is advanced this often while a last-failover interval runs.
+const TIME_STEP: Micros = Micros(60_000_000);
+
+/// The whole loop: what to do now. Only a leader does anything.
+pub fn tick(view: &View) -> Vec<Move> {
+    let Some(term) = view.term else { return Vec::new() };
+    let mut moves: Vec<Move> = upgrade(view).into_iter().chain(advance_time(view)).collect();
+    for name in view.group.clusters.keys() {
+        if let Some(case) = Case::of(view, name) {
+            moves.extend(tick_cluster(case, term));
+        }
+    }
+    moves.extend(handover::next(view));
+    moves.retain(|each| match each {
+        Move::Propose { command } => view.group.is_known_to_all(command),
+        Move::ProposeInTurn { commands } => {
+            commands.iter().all(|command| view.group.is_known_to_all(command))
+        }
+        Move::Ask { .. }
+        | Move::Run { .. }
+        | Move::Survey { .. }
+        | Move::Say { .. }
+        | Move::HandOver { .. } => true,
+    });
+    moves
+}
+
+/// Managers are replaced by a newer version one after the other: what is new is used once all know it.
+fn upgrade(view: &View) -> Option<Move> {
+    let format = view.format;
+    let command = || Box::new(Command::Upgrade { format });
+    (format > view.group.format).then(|| Move::Propose { command: command() })
+}
+
+fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
+    let Case { cluster, seen, .. } = case;
+    let name = &cluster.definition.name;
+    let mut moves = Vec::new();
+    if let Some(primary) = cluster.primary() {
+        moves.extend(ask(case, primary));
+        match open(case, primary) {
+            Opened::Yes(opening) => return vec![*opening],
+            Opened::Refused(refusals) => moves.extend(say_why_not(name, cluster, seen, &refusals)),
+            Opened::NoCause => {}
+        }
+    }
+    if let Some(Ok(command)) = replace::decide(case, seen.wish.as_ref()) {
+        return vec![Move::Propose { command: Box::new(command) }];
+    }
+    moves.extend(switchover::survey(case));
+    moves.extend(answer_wish(case));
+    match &cluster.attempt {
+        Some(attempt) => moves.extend(progress::next(case, attempt, term)),
+        None => {
+            moves.extend(upkeep::next(case, term));
+            moves.extend(mail::next(case, term));
+            moves.extend(learn::next(case));
+        }
+    }
+    moves
+}
+
+/// Ask for ballots: often while in doubt, now and then while all is well.
+fn ask(case: Case<'_>, primary: &ServerName) -> Option<Move> {
+    let Case { view, cluster, seen } = case;
+    let name = &cluster.definition.name;
+    // Also by who rehearses a switchover: old ballots would count as none.
+    let is_wished = (seen.wish.is_some() || seen.is_survey_wanted) && cluster.attempt.is_none();
+    let may_supersede = cluster.attempt.as_ref().is_none_or(|attempt| {
+        attempt.stage.entry_nine().is_some() || attempt.opening.cause.switchover().is_some()
+    });
+    let is_wanted = cluster.attempt.as_ref().is_some_and(progress::wants_ballots);
+    let pause = match is_wanted || (seen.doubt.is_some() || is_wished) && may_supersede {
+        true => cluster.definition.policy.doubt_interval_ms.into(),
+        false => CALM_ASK,
+    };
+    let is_due = seen.last_ask.is_none_or(|at| view.now.since(at) >= pause);
+    is_due.then(|| Move::Ask { cluster: name.clone(), primary: primary.clone() })
+}
+
+/// Whether an attempt is opened.
+enum Opened {
+    Yes(Box<Move>),
+    Refused(Vec<Refusal>),
+    NoCause,
+}
+
+/// Open an attempt, if both keys are turned and nothing refuses.
+fn open(case: Case<'_>, primary: &ServerName) -> Opened {
+    let Case { view, cluster, seen } = case;
+    let name = &cluster.definition.name;
+    let tally = seen.tally.clone().filter(|tally| tally.primary == *primary);
+    let Some(tally) = tally else { return Opened::NoCause };
+    let (cause, wish) = match &cluster.attempt {
+        Some(open) if open.stage.entry_nine().is_none() => match open.opening.cause.switchover() {
+            Some(_) => (Cause::PrimaryDown, None),
+            None => return Opened::NoCause,
+        },
+        Some(open) => (Cause::CandidateLost { superseded: open.id.clone() }, None),
+        None if seen.wish.is_some() => {
+            let wish = seen.wish.as_ref();
+            let plan = wish.and_then(|wish| wish.switchover.clone());
+            let is_deserted = gate::is_deserted(case, gate::DESERTED);
+            let is_asserted = wish.is_some_and(|wish| wish.asserted_dead);
+            let asked = if is_deserted && !is_asserted { Cause::AckersLost } else { Cause::Manual };
+            (plan.map_or(asked, |plan| Cause::Switchover { plan }), wish)
+        }
+        None if is_to_be_replaced(case, &tally) => (Cause::PrimaryRestarted, None),
+        None if is_to_be_left(case) => (Cause::AckersLost, None),
+        None if is_stalled(cluster, &tally) => (Cause::PrimaryStalled, None),
+        None => (Cause::PrimaryDown, None),
+    };
+    let refusals = match &cause {
+        Cause::CandidateLost { .. } => gate::superseding(case),
+        Cause::CandidateReplaced { .. } => return Opened::NoCause,
+        Cause::PrimaryRestarted | Cause::PrimaryStalled => gate::without_keys(case),
+        Cause::AckersLost if wish.is_none() => gate::without_keys(case),
+        Cause::PrimaryDown if cluster.attempt.is_some() => gate::taking_over(case),
+        Cause::Manual | Cause::PrimaryDown | Cause::AckersLost | Cause::Switchover { .. } => {
+            request::refusals(view, name, wish)
+        }
+    };
+    if !refusals.is_empty() {
+        return Opened::Refused(refusals);
+    }
+    let (wanted, steps) = match wish.zip(cause.switchover()) {
+        Some((wish, plan)) => {
+            (switchover::candidate(case, wish), switchover::steps(case, wish, plan))
+        }
+        None => (wish.and_then(|wish| wish.wanted.clone()), stage::freeze(cluster)),
+    };
+    let leaves_read_only = match (&cause, &cluster.attempt) {
+        (Cause::Switchover { .. }, _) => false,
+        (Cause::CandidateLost { .. }, Some(open)) => open.opening.leaves_read_only,
+        (_, _) => stage::leaves_read_only(cluster, wish),
+    };
+    let is_recent = cluster.interval_left_ms(view.group.clock_ms) > 0;
+    let group = || Actor::Group;
+    let opening = Opening {
+        interval_waived: wish.is_some_and(|wish| wish.interval_waived)
+            || cause.switchover().is_some() && is_recent,
+        cause,
+        leaves_read_only,
+        actor: wish.map_or_else(group, |wish| wish.actor.clone()),
+        tally,
+        wanted,
+        asserted_dead: wish.is_some_and(|wish| wish.asserted_dead),
+        detected_us: seen.doubt.unwrap_or_default(),
+        verdict_us: seen.asked_at.map_or(Micros(0), |at| view.now.since(at)),
+        at_ms: view.group.clock_ms,
+        wall_ms: view.wall_ms,
+    };
+    let command = Command::OpenAttempt {
+        cluster: name.clone(),
+        expected: cluster.epoch,
+        opening: Box::new(opening),
+        steps,
+    };
+    Opened::Yes(Box::new(Move::Propose { command: Box::new(command) }))
+}
+
+/// While the primary is in doubt, every change of the reasons not to act is told.
+fn say_why_not(
+    name: &ClusterName,
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    refusals: &[Refusal],
+) -> Option<Move> {
+    let is_told = seen.doubt.is_some() && seen.wish.is_none() && cluster.attempt.is_none();
+    let sentences: Vec<String> =
+        refusals.iter().map(|r| format!("{}: {}", r.code(), r.sentence())).collect();
+    let sentence = format!("primary in doubt, no failover: {}", sentences.join("; "));
+    is_told.then(|| Move::Say { cluster: name.clone(), sentence, answers_wish: false })
+}
+
+/// The primary runs, read-only since a restart, a majority says so, and the policy is to replace
+/// it; or it has lost transactions. What ballots say may be as old as the looks behind them: a
+/// primary that was opened again a moment ago is left alone.
+fn is_to_be_replaced(case: Case<'_>, tally: &Tally) -> bool {
+    let Case { view, cluster, .. } = case;
+    let is_settled = case.seen.ended.values().all(|ended| view.now.since(*ended) >= view::FRESH);
+    let facts = case.facts(&tally.primary);
+    let is_closed = |facts: &&ServerFacts| !facts.is_writable();
+    let is_lossy = facts.filter(is_closed).is_some_and(|facts| member::has_lost(case, facts));
+    let policy = &cluster.definition.policy;
+    let limit = Micros::from(policy.ballot_age_ms);
+    let says_so = tally.ballots.iter().filter(|(id, counted)| {
+        let is_up = counted.ballot.answer == Answer::Up;
+        tally.voters.contains(id) && counted.age <= limit && is_up && counted.ballot.is_restarted
+    });
+    (policy.primary_restarted == RestartPolicy::Failover || is_lossy)
+        && is_settled
+        && tally.epoch == cluster.epoch
+        && says_so.count() > tally.voters.len() / 2
+}
+
+/// A majority of all voters says that the primary answers and cannot commit. A manager says so only where the
+/// policy replaces such a primary.
+fn is_stalled(cluster: &ClusterState, tally: &Tally) -> bool {
+    let limit = Micros::from(cluster.definition.policy.ballot_age_ms);
+    let says_so = tally.ballots.iter().filter(|(id, counted)| {
+        tally.voters.contains(id) && counted.age <= limit && counted.ballot.cannot_commit
+    });
+    tally.epoch == cluster.epoch && says_so.count() > tally.voters.len() / 2
+}
+
+/// Nobody has acknowledged the primary's commits for long, as only its links to its ackers are cut, and
+/// the policy is to replace it then.
+fn is_to_be_left(case: Case<'_>) -> bool {
+    let policy = &case.cluster.definition.policy;
+    policy.last_acker == LastAckerPolicy::Failover
+        && gate::is_deserted(case, policy.last_acker_ms.into())
+}
+
+/// An operator waits for an answer: the attempt starts, or every reason against it is given.
+fn answer_wish(case: Case<'_>) -> Option<Move> {
+    let refusals = refused_wish(case)?;
+    let sentences: Vec<String> =
+        refusals.iter().map(|r| format!("{}: {}", r.code(), r.sentence())).collect();
+    let sentence = format!("refused: {}", sentences.join("; "));
+    Some(Move::Say { cluster: case.cluster.definition.name.clone(), sentence, answers_wish: true })
+}
+
+/// The refusals behind a [`Move::Say`] that answers an operator's request in this view.
+pub fn refusals_of_wish(view: &View, cluster: &ClusterName) -> Vec<Refusal> {
+    Case::of(view, cluster).and_then(refused_wish).unwrap_or_default()
+}
+
+/// `None`: there is no request, it is granted, or the evidence for it is still awaited.
+fn refused_wish(case: Case<'_>) -> Option<Vec<Refusal>> {
+    let Case { view, cluster, seen } = case;
+    let wish = seen.wish.as_ref()?;
+    let refusals = request::refusals(view, &cluster.definition.name, Some(wish));
+    let asked_for = seen.asked_at.map_or(Micros(0), |at| view.now.since(at));
+    let all_voted = seen.tally.as_ref().is_some_and(|t| t.ballots.len() >= t.voters.len());
+    let is_surveyed = wish.switchover.is_none() || switchover::is_surveyed(view, seen);
+    // No vote can change these two.
+    let is_busy = cluster.attempt.is_some() || cluster.primary().is_none();
+    let is_final = is_busy || (all_voted && is_surveyed) || asked_for >= gate::PATIENCE;
+    (is_final && !refusals.is_empty()).then_some(refusals)
+}
+
+/// Replicated time moves only while somebody counts on it, so an idle group writes nothing.
+fn advance_time(view: &View) -> Option<Move> {
+    let clock_ms = view.group.clock_ms;
+    let shortest = view
+        .group
+        .clusters
+        .values()
+        .map(|cluster| cluster.interval_left_ms(clock_ms))
+        .filter(|left| *left > 0)
+        .min()?;
+    let passed = view.now.since(view.advanced_at);
+    let due = TIME_STEP.0.min(shortest.saturating_mul(1000)).max(1_000_000);
+    (passed.0 >= due).then(|| Move::Propose {
+        command: Box::new(Command::AdvanceTime { from_ms: clock_ms, by_ms: passed.0 / 1000 }),
+    })
+}

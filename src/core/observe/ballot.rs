@@ -1,0 +1,138 @@
+//! Votes on the primary's health: the leader's question, a manager's answer, and the count.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Observer;
+use crate::{
+    decide::{readiness, upkeep},
+    model::{
+        Answer, Ballot, ClusterName, Epoch, Evidence, ManagerId, Micros, Mono, Nonce, ServerName,
+        Tally,
+    },
+    state::ClusterState,
+};
+
+/// The oldest probe on which a manager says that the primary has restarted.
+const RESTART_PROBE: Micros = Micros(1_000_000);
+
+/// A question to send, made by [`Observer::question`].
+#[derive(Clone, Debug)]
+pub struct Question {
+    /// The cluster.
+    pub cluster: ClusterName,
+    /// The primary asked about.
+    pub primary: ServerName,
+    /// The cluster's epoch.
+    pub epoch: Epoch,
+    /// The nonce.
+    pub nonce: Nonce,
+    /// When it is sent: ages count from here.
+    pub sent: Mono,
+    /// The primary is in doubt: each manager that is asked probes it again at once.
+    pub is_urgent: bool,
+}
+
+impl Observer {
+    /// This manager's vote. `state` is `None` if this manager does not know the cluster.
+    pub fn ballot(
+        &mut self,
+        state: Option<&ClusterState>,
+        cluster: &ClusterName,
+        primary: &ServerName,
+        nonce: Nonce,
+        now: Mono,
+    ) -> Ballot {
+        self.beat(now);
+        let abstention = Ballot {
+            manager: self.me,
+            nonce,
+            answer: Answer::Unknown,
+            evidence: Evidence::NotProbed,
+            hearing: BTreeMap::new(),
+            vouched: BTreeSet::new(),
+            is_restarted: false,
+            cannot_commit: false,
+            is_unarmed: false,
+            lacks: BTreeSet::new(),
+            routes: BTreeSet::new(),
+        };
+        let (Some(state), Some(watch)) = (state, self.clusters.get(cluster)) else {
+            return abstention;
+        };
+        let (seen, policy) = (&watch.view, &state.definition.policy);
+        let abstention = Ballot { lacks: seen.lacks.clone(), ..abstention };
+        if self.stalled.is_some_and(|(at, _)| now.since(at) < Micros::from(policy.stall_ms)) {
+            return Ballot { evidence: Evidence::Stalled, ..abstention };
+        }
+        let pings = watch.pings.as_ref().filter(|(name, _)| name == primary);
+        let (answer, evidence) = match pings.map(|(_, pings)| pings.judge(policy, now)) {
+            Some((Answer::Down, _)) if !watch.is_confirmed(state) => {
+                (Answer::Unknown, Evidence::NotConfirmed)
+            }
+            Some(judged) => judged,
+            None => (Answer::Unknown, Evidence::NotProbed),
+        };
+        let facts = seen.facts(primary, now, RESTART_PROBE);
+        Ballot {
+            answer,
+            evidence,
+            hearing: watch.hearing(&state.definition, primary, now),
+            vouched: seen.vouched.clone(),
+            is_restarted: facts.is_some_and(|it| upkeep::is_restarted(it, seen.seen_writable, now)),
+            cannot_commit: readiness::votes_to_replace(state, seen, primary, now),
+            is_unarmed: seen.unarmed.is_some(),
+            routes: seen.routes(now),
+            ..abstention
+        }
+    }
+
+    /// A new question for all voters. Votes about another primary or epoch are discarded.
+    pub fn question(
+        &mut self,
+        state: &ClusterState,
+        primary: &ServerName,
+        voters: &BTreeSet<ManagerId>,
+        now: Mono,
+    ) -> Question {
+        self.nonce += 1;
+        let (nonce, epoch) = (Nonce(self.nonce), state.epoch);
+        let cluster = state.definition.name.clone();
+        let watch = self.watch(&cluster, now);
+        if !watch.tally.as_ref().is_some_and(|it| it.primary == *primary && it.epoch == epoch) {
+            watch.counted.clear();
+        }
+        let (voters, ballots) = (voters.clone(), BTreeMap::new());
+        watch.tally = Some(Tally { primary: primary.clone(), epoch, nonce, voters, ballots });
+        watch.view.last_ask = Some(now);
+        let is_urgent = watch.trouble(now).is_some();
+        if is_urgent || watch.view.wish.is_some() {
+            watch.view.asked_at.get_or_insert(now);
+        }
+        Question { cluster, primary: primary.clone(), epoch, nonce, sent: now, is_urgent }
+    }
+
+    /// Counts the answer to a question. `false`: the answer is out of date, and was ignored.
+    pub fn counted(&mut self, question: &Question, ballot: Ballot, now: Mono) -> bool {
+        self.beat(now);
+        let Some(watch) = self.clusters.get_mut(&question.cluster) else { return false };
+        let is_current =
+            |tally: &Tally| tally.primary == question.primary && tally.epoch == question.epoch;
+        let is_newest =
+            watch.counted.get(&ballot.manager).is_none_or(|(_, sent)| *sent <= question.sent);
+        let counts = watch.tally.as_ref().is_some_and(is_current)
+            && ballot.nonce == question.nonce
+            && is_newest;
+        if counts {
+            watch.counted.insert(ballot.manager, (ballot, question.sent));
+        }
+        counts
+    }
+
+    /// Every voter has answered a question that was sent at `since` or later.
+    pub fn have_all_voted(&self, cluster: &ClusterName, since: Mono) -> bool {
+        self.clusters.get(cluster).is_some_and(|watch| {
+            let fresh = watch.counted.values().filter(|(_, sent)| *sent >= since).count();
+            watch.tally.as_ref().is_some_and(|tally| fresh >= tally.voters.len())
+        })
+    }
+}

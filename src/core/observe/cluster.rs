@@ -1,0 +1,174 @@
+//! One manager's observations of one cluster.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    decide::{
+        ClusterView, ackers::Attendance, hear::Tracker, suspect::PingHistory, vouch::Vouches,
+    },
+    model::{
+        Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId, Hearing, ManagerId,
+        MhaScript, Micros, Mono, Observation, Outcome, ServerDefinition, ServerName, Tally,
+    },
+    state::ClusterState,
+};
+
+/// How long another manager's suspicion keeps the leader asking for votes.
+const NUDGE: Micros = Micros(500_000);
+
+#[derive(Default)]
+pub(super) struct Watch {
+    pub(super) view: ClusterView,
+    /// The pings of the primary of that name.
+    pub(super) pings: Option<(ServerName, PingHistory)>,
+    trackers: BTreeMap<ServerName, Tracker>,
+    pub(super) vouches: Vouches,
+    attendance: Attendance,
+    /// The leader's newest question, without the answers.
+    pub(super) tally: Option<Tally>,
+    /// Each manager's newest vote, and when it was asked for.
+    pub(super) counted: BTreeMap<ManagerId, (Ballot, Mono)>,
+    /// When another manager reported its suspicion, and when that suspicion began.
+    pub(super) nudged: Option<(Mono, Mono)>,
+    /// When the last secondary check began, and whether it confirmed the outage.
+    pub(super) checked: Option<(Mono, bool)>,
+    record: Option<Record>,
+}
+
+/// The replicated record of attempts, as far as a change of it counts as progress.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Record {
+    epoch: u64,
+    progress: usize,
+    is_open: bool,
+}
+
+impl Watch {
+    pub(super) fn new(now: Mono) -> Self {
+        Self { view: ClusterView { progress_at: now, ..ClusterView::default() }, ..Self::default() }
+    }
+
+    pub(super) fn discard_evidence(&mut self, now: Mono) {
+        if let Some((_, pings)) = &mut self.pings {
+            pings.stall(now);
+        }
+        self.nudged = None;
+        self.discard_votes();
+    }
+
+    pub(super) fn discard_votes(&mut self) {
+        self.tally = None;
+        self.counted.clear();
+    }
+
+    pub(super) fn own_trouble(&self) -> Option<Mono> {
+        self.pings.as_ref()?.1.trouble()
+    }
+
+    /// When the present suspicion began, by this manager's pings or by another's recent report.
+    pub(super) fn trouble(&self, now: Mono) -> Option<Mono> {
+        let told = self.nudged.filter(|(at, _)| now.since(*at) < NUDGE).map(|(_, since)| since);
+        self.own_trouble().into_iter().chain(told).min()
+    }
+
+    /// The cluster has no secondary check, or one that began during this outage has confirmed it.
+    pub(super) fn is_confirmed(&self, state: &ClusterState) -> bool {
+        let mut hooks = state.definition.hooks.iter().filter_map(|hook| hook.mha);
+        let is_asked = hooks.any(|mha| mha.script == MhaScript::SecondaryCheck);
+        let since = self.own_trouble().unwrap_or_default();
+        !is_asked || self.checked.is_some_and(|(began, confirmed)| confirmed && began >= since)
+    }
+
+    /// Records a probe, unless a newer one of that server has ended first.
+    pub(super) fn record(&mut self, state: &ClusterState, look: Observation, now: Mono) {
+        if self.view.observations.get(&look.server).is_some_and(|old| look.at < old.at) {
+            return;
+        }
+        self.trackers.entry(look.server.clone()).or_default().record(&look);
+        if let Ok(facts) = &look.seen {
+            if state.primary() == Some(&look.server) && facts.is_writable() {
+                self.view.seen_writable = Some(look.at);
+            }
+            match facts.boot {
+                Boot::Open => self.view.start_open.insert(look.server.clone()),
+                Boot::ReadOnly | Boot::Unknown => self.view.start_open.remove(&look.server),
+            };
+        }
+        if let Some(regime) = state.regime() {
+            self.vouches.record(regime, &look);
+            if let Some(primary) = state.definition.server(&regime.primary) {
+                self.attendance.record(regime, (&primary.host, primary.port), &look);
+                self.view.absent = self.attendance.absent();
+                self.view.stuck = self.attendance.stuck();
+            }
+        }
+        self.view.observe(look, now);
+        self.view.vouched = self.vouches.standing(self.view.observations.values());
+        self.view.unarmed = self.vouches.unarmed();
+    }
+
+    /// Whether each other server still receives from the primary.
+    pub(super) fn hearing(
+        &self,
+        definition: &ClusterDefinition,
+        primary: &ServerName,
+        now: Mono,
+    ) -> BTreeMap<ServerName, Hearing> {
+        let Some(source) = definition.server(primary) else { return BTreeMap::new() };
+        let judge = |server: &ServerDefinition| {
+            let look = self.view.observations.get(&server.name);
+            let tracker = self.trackers.get(&server.name);
+            let heard = tracker.map(|tracker| tracker.judge(look, source, &definition.policy, now));
+            (server.name.clone(), heard.unwrap_or(Hearing::Unknown))
+        };
+        definition.servers.iter().filter(|server| server.name != *primary).map(judge).collect()
+    }
+
+    /// Notes when an attempt starts, makes progress, or is undone. Returns an attempt that has just started.
+    pub(super) fn follow_record(
+        &mut self,
+        cluster: &ClusterState,
+        now: Mono,
+    ) -> Option<FailoverId> {
+        let open = cluster.attempt.as_ref();
+        let progress = open.map_or(cluster.history.len(), Attempt::progress);
+        let record = Record { epoch: cluster.epoch.0, progress, is_open: open.is_some() };
+        let before = self.record.replace(record).filter(|before| *before != record)?;
+        self.view.progress_at = now;
+        self.view.vips.clear();
+        if before.is_open && !record.is_open {
+            self.view.opened_at = None;
+            let last = cluster.last_closed().and_then(|attempt| attempt.outcome.as_ref());
+            if matches!(last, Some(Outcome::Aborted { .. })) {
+                self.view.aborted_at = Some(now);
+            }
+        }
+        let started = open.filter(|_| before.epoch < record.epoch)?;
+        self.view.opened_at = Some(now);
+        self.view.running.clear();
+        self.view.ended.clear();
+        self.view.wish = None;
+        Some(started.id.clone())
+    }
+
+    pub(super) fn snapshot(&mut self, cluster: &ClusterState, now: Mono) -> ClusterView {
+        let doubt = self.trouble(now).map(|since| now.since(since));
+        if doubt.is_none() && self.view.wish.is_none() {
+            self.view.asked_at = None;
+        }
+        let aged = |(id, (ballot, sent)): (&ManagerId, &(Ballot, Mono))| {
+            (*id, CountedBallot { ballot: ballot.clone(), age: now.since(*sent) })
+        };
+        let mut view = self.view.clone();
+        view.join(&cluster.logs());
+        view.doubt = doubt;
+        view.tally = self
+            .tally
+            .clone()
+            .map(|tally| Tally { ballots: self.counted.iter().map(aged).collect(), ..tally });
+        if let Some(primary) = cluster.primary() {
+            view.hearing = self.hearing(&cluster.definition, primary, now);
+        }
+        view
+    }
+}

@@ -1,0 +1,293 @@
+//! One manager's observations: pings, probes, votes and running steps. The manager and the simulator both feed an
+//! [`Observer`], and take their votes and their [`View`] from it.
+
+mod ballot;
+mod cluster;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+pub use self::ballot::Question;
+use self::cluster::Watch;
+use crate::{
+    decide::{
+        ClusterView, StepOrder, View, Wish,
+        suspect::{Ping, PingHistory},
+    },
+    model::{
+        ClusterName, FailoverId, ManagerId, Micros, Millis, Mono, Observation, Policy, ServerName,
+        StepId, StepOutcome, Term,
+    },
+    state::{ClusterState, GroupState},
+};
+
+/// How often a manager calls [`Observer::beat`]. A longer gap means that its process did not run.
+pub const PULSE: Micros = Micros(25_000);
+
+/// The stall that discards observations while no cluster is defined. Otherwise the lowest `stall_ms` counts.
+const STALL: Micros = Micros(250_000);
+
+/// How many ended steps are remembered for each cluster.
+const ENDED: usize = 256;
+
+/// What a view needs that this manager does not see by itself.
+pub struct Frame {
+    /// The term in which it leads, confirmed.
+    pub term: Option<Term>,
+    /// All Raft voters.
+    pub voters: BTreeSet<ManagerId>,
+    /// The newest format of the log that all managers are known to read.
+    pub format: u32,
+    /// The agreed state.
+    pub group: Arc<GroupState>,
+    /// Now.
+    pub now: Mono,
+    /// When group time moved last, or leading began.
+    pub advanced_at: Mono,
+    /// When leading began.
+    pub leads_since: Mono,
+    /// When this manager last handed leadership over, or tried to.
+    pub handed_at: Option<Mono>,
+    /// For people.
+    pub wall_ms: u64,
+}
+
+/// What a ping has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pinged {
+    /// This manager suspected the primary before the ping.
+    pub was_suspect: bool,
+    /// It suspects the primary now.
+    pub is_suspect: bool,
+    /// The pause before the next ping, if it is shorter than usual.
+    pub again: Option<Millis>,
+}
+
+/// Everything that one manager has observed.
+pub struct Observer {
+    me: ManagerId,
+    beat: Mono,
+    stalled: Option<(Mono, Micros)>,
+    patience: Micros,
+    nonce: u64,
+    clusters: BTreeMap<ClusterName, Watch>,
+}
+
+impl Observer {
+    /// A manager that has just started.
+    pub fn new(me: ManagerId, now: Mono) -> Self {
+        Self { me, beat: now, stalled: None, patience: STALL, nonce: 0, clusters: BTreeMap::new() }
+    }
+
+    /// Notes that the process runs. After a stall it discards all pings and votes, and returns the stall's length.
+    /// Every method that records or judges evidence calls this first.
+    pub fn beat(&mut self, now: Mono) -> Option<Micros> {
+        let gap = now.since(self.beat);
+        self.beat = self.beat.max(now);
+        if gap <= Micros(PULSE.0 + self.patience.0) {
+            return None;
+        }
+        self.stalled = Some((now, gap));
+        self.clusters.values_mut().for_each(|watch| watch.discard_evidence(now));
+        Some(gap)
+    }
+
+    /// The process has stalled since that time.
+    pub fn has_stalled_since(&mut self, since: Mono, now: Mono) -> bool {
+        self.beat(now);
+        self.stalled.is_some_and(|(at, _)| at >= since)
+    }
+
+    /// The plain notes about a cluster; `None`: it has not been observed yet.
+    pub fn seen(&self, cluster: &ClusterName) -> Option<&ClusterView> {
+        self.clusters.get(cluster).map(|watch| &watch.view)
+    }
+
+    /// The same notes, to add one that no rule of the observer depends on.
+    pub fn seen_mut(&mut self, cluster: &ClusterName) -> Option<&mut ClusterView> {
+        self.clusters.get_mut(cluster).map(|watch| &mut watch.view)
+    }
+
+    /// The same, for a note that must be kept before the cluster's definition has arrived.
+    pub fn notes(&mut self, cluster: &ClusterName, now: Mono) -> &mut ClusterView {
+        &mut self.watch(cluster, now).view
+    }
+
+    /// Records a ping of the primary that began at `began`.
+    pub fn pinged(
+        &mut self,
+        cluster: &ClusterName,
+        server: &ServerName,
+        began: Mono,
+        (ping, policy): (Ping, &Policy),
+        now: Mono,
+    ) -> Pinged {
+        let watch = self.watch(cluster, now);
+        watch.pings.take_if(|(name, _)| name != server);
+        let (_, pings) =
+            watch.pings.get_or_insert_with(|| (server.clone(), PingHistory::new(began)));
+        let was_suspect = pings.trouble().is_some();
+        pings.record(began, ping);
+        Pinged {
+            was_suspect,
+            is_suspect: pings.trouble().is_some(),
+            again: pings.again(policy, now),
+        }
+    }
+
+    /// For how long this manager or another has suspected the primary.
+    pub fn trouble(&mut self, cluster: &ClusterName, now: Mono) -> Option<Micros> {
+        self.beat(now);
+        self.clusters.get(cluster)?.trouble(now).map(|since| now.since(since))
+    }
+
+    /// For how long this manager's own pings have failed.
+    pub fn own_trouble(&mut self, cluster: &ClusterName, now: Mono) -> Option<Micros> {
+        self.beat(now);
+        self.clusters.get(cluster)?.own_trouble().map(|since| now.since(since))
+    }
+
+    /// Another manager has suspected the primary for `span`.
+    pub fn nudged(&mut self, cluster: &ClusterName, span: Micros, now: Mono) {
+        self.watch(cluster, now).nudged = Some((now, now.minus(span)));
+    }
+
+    /// Records a probe of a server.
+    pub fn looked(&mut self, state: &ClusterState, look: Observation, now: Mono) {
+        self.watch(&state.definition.name, now).record(state, look, now);
+    }
+
+    /// An acker's relay log is about to be known as intact. Until then a failover would be refused.
+    pub fn awaits_vouching(&self, state: &ClusterState) -> bool {
+        let watch = self.clusters.get(&state.definition.name);
+        watch.zip(state.regime()).is_some_and(|(watch, regime)| {
+            watch.vouches.is_awaited(regime, watch.view.observations.values())
+        })
+    }
+
+    /// Records a secondary check that began at `began`.
+    pub fn checked(&mut self, cluster: &ClusterName, began: Mono, is_confirmed: bool) {
+        if let Some(watch) = self.clusters.get_mut(cluster) {
+            watch.checked = Some((began, is_confirmed));
+        }
+    }
+
+    /// A secondary check that began within `span` has confirmed the outage.
+    pub fn has_confirmed(&self, cluster: &ClusterName, span: Micros, now: Mono) -> bool {
+        let checked = self.clusters.get(cluster).and_then(|watch| watch.checked);
+        checked.is_some_and(|(began, is_confirmed)| is_confirmed && now.since(began) <= span)
+    }
+
+    /// Records the server that answered at an address. The answer is ignored if a step may have moved the address
+    /// since the probe began.
+    pub fn saw_vip(
+        &mut self,
+        cluster: &ClusterName,
+        address: &str,
+        began: Mono,
+        holder: Result<String, String>,
+    ) {
+        let Some(seen) = self.seen_mut(cluster) else { return };
+        let is_quiet = seen.running.is_empty() && seen.progress_at < began;
+        if is_quiet && seen.ended.values().all(|ended| *ended < began) {
+            seen.vips.insert(address.to_owned(), holder);
+        }
+    }
+
+    /// The end of a step that this leader began at `began` is committed.
+    pub fn step_recorded(
+        &mut self,
+        order: &StepOrder,
+        outcome: &StepOutcome,
+        began: Mono,
+        now: Mono,
+    ) {
+        if let Some(watch) = self.clusters.get_mut(&order.place.cluster) {
+            watch.vouches.followed(order, outcome, began, now);
+        }
+    }
+
+    /// A step has ended on this leader.
+    pub fn step_ended(&mut self, cluster: &ClusterName, step: StepId, now: Mono) {
+        let Some(seen) = self.seen_mut(cluster) else { return };
+        seen.running.remove(&step);
+        seen.amounts.remove(&step);
+        seen.ended.insert(step, now);
+        while seen.ended.len() > ENDED {
+            seen.ended.pop_first();
+        }
+        // The step may have moved an address.
+        seen.vips.clear();
+    }
+
+    /// Takes an operator's request. Only votes that are asked for from now on count for it.
+    pub fn wish(&mut self, cluster: &ClusterName, wish: Wish, now: Mono) {
+        let watch = self.watch(cluster, now);
+        watch.view.wish = Some(wish);
+        (watch.view.survey, watch.view.last_survey, watch.view.asked_at) = (None, None, None);
+        watch.discard_votes();
+    }
+
+    /// The operator's request has been refused or withdrawn.
+    pub fn end_wish(&mut self, cluster: &ClusterName) {
+        if let Some(seen) = self.seen_mut(cluster) {
+            (seen.wish, seen.asked_at) = (None, None);
+        }
+    }
+
+    /// Takes a new replicated state, and returns the attempts that have started since the last one.
+    pub fn agreed(&mut self, group: &GroupState, now: Mono) -> Vec<FailoverId> {
+        self.beat(now);
+        self.clusters.retain(|name, _| group.clusters.contains_key(name));
+        let stalls = group.iter().map(|(_, it)| Micros::from(it.definition.policy.stall_ms));
+        self.patience = stalls.min().unwrap_or(STALL);
+        group
+            .iter()
+            .filter_map(|(name, cluster)| self.watch(name, now).follow_record(cluster, now))
+            .collect()
+    }
+
+    /// A copy of all observations, for one decision.
+    pub fn view(&mut self, frame: Frame) -> View {
+        let Frame {
+            term,
+            voters,
+            format,
+            group,
+            now,
+            advanced_at,
+            leads_since,
+            handed_at,
+            wall_ms,
+        } = frame;
+        self.beat(now);
+        let clusters = group
+            .iter()
+            .map(|(name, cluster)| (name.clone(), self.watch(name, now).snapshot(cluster, now)));
+        let clusters = clusters.collect();
+        let (me, stalled) = (self.me, self.stalled);
+        View {
+            me,
+            term,
+            voters,
+            format,
+            group,
+            now,
+            stalled,
+            advanced_at,
+            leads_since,
+            handed_at,
+            wall_ms,
+            clusters,
+        }
+    }
+
+    fn watch(&mut self, cluster: &ClusterName, now: Mono) -> &mut Watch {
+        self.beat(now);
+        self.clusters.entry(cluster.clone()).or_insert_with(|| Watch::new(now))
+    }
+}

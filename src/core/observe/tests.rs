@@ -1,0 +1,145 @@
+use super::*;
+use crate::{
+    fixture::{Group, look, name, primary_facts, run},
+    model::{Answer, Ballot, Evidence, HookDefinition, MhaHook, MhaScript, Nonce},
+};
+
+/// A manager whose process runs without a pause, unless a test says otherwise.
+struct Manager {
+    observer: Observer,
+    group: Group,
+    now: Mono,
+}
+
+impl Manager {
+    fn new() -> Self {
+        let (group, now) = (Group::adopted(), Mono(10_000_000));
+        let mut observer = Observer::new(ManagerId(1), now);
+        observer.agreed(&group.state, now);
+        Self { observer, group, now }
+    }
+
+    fn pass(&mut self, ms: u64) {
+        for _ in 0..ms {
+            self.now = self.now.plus(Micros(1_000));
+            assert_eq!(self.observer.beat(self.now), None);
+        }
+    }
+
+    fn stall(&mut self) {
+        self.now = self.now.plus(Micros(1_000_000));
+    }
+
+    fn ping_until_down(&mut self) {
+        for _ in 0..10 {
+            self.pass(30);
+            let definition = &self.group.cluster().definition;
+            let ping = (Ping::Refused, &definition.policy);
+            self.observer.pinged(&definition.name, &name(1), self.now, ping, self.now);
+        }
+    }
+
+    fn vote(&mut self, about: u64, nonce: Nonce) -> Ballot {
+        let cluster = self.group.cluster();
+        self.observer.ballot(Some(cluster), &cluster.definition.name, &name(about), nonce, self.now)
+    }
+
+    fn answer(&mut self) -> (Answer, Evidence) {
+        let ballot = self.vote(1, Nonce(1));
+        (ballot.answer, ballot.evidence)
+    }
+
+    fn ask(&mut self, about: u64) -> Question {
+        self.observer.question(self.group.cluster(), &name(about), &[ManagerId(1)].into(), self.now)
+    }
+
+    fn cluster(&self) -> ClusterName {
+        self.group.cluster().definition.name.clone()
+    }
+}
+
+#[test]
+fn pings_of_one_server_are_no_vote_on_another() {
+    let mut manager = Manager::new();
+    manager.ping_until_down();
+    assert_eq!(manager.answer().0, Answer::Down);
+    assert_eq!(manager.vote(2, Nonce(1)).answer, Answer::Unknown);
+}
+
+#[test]
+fn manager_abstains_after_a_stall_until_it_has_pinged_again() {
+    let mut manager = Manager::new();
+    manager.ping_until_down();
+    manager.stall();
+    assert_eq!(manager.answer(), (Answer::Unknown, Evidence::Stalled));
+    manager.pass(300);
+    assert_eq!(manager.answer().0, Answer::Unknown);
+    manager.ping_until_down();
+    assert_eq!(manager.answer().0, Answer::Down);
+}
+
+#[test]
+fn secondary_check_counts_only_if_it_began_during_the_outage() {
+    let mut manager = Manager::new();
+    let mha =
+        MhaHook { script: MhaScript::SecondaryCheck, is_trusted: false, hides_passwords: false };
+    let hook = HookDefinition {
+        name: "check".into(),
+        on: Vec::new(),
+        deadline_ms: Millis(1_000),
+        required: false,
+        mha: Some(mha),
+    };
+    manager.group.cluster_mut().definition.hooks.push(hook);
+    manager.observer.checked(&manager.cluster(), manager.now, true);
+    manager.ping_until_down();
+    assert_eq!(manager.answer(), (Answer::Unknown, Evidence::NotConfirmed));
+    manager.observer.checked(&manager.cluster(), manager.now, true);
+    assert_eq!(manager.answer().0, Answer::Down);
+}
+
+#[test]
+fn leader_ignores_votes_that_are_out_of_date() {
+    let mut manager = Manager::new();
+    let first = manager.ask(1);
+    manager.pass(10);
+    let second = manager.ask(1);
+    let (early, late) = (manager.vote(1, first.nonce), manager.vote(1, second.nonce));
+    assert!(!manager.observer.counted(&second, early.clone(), manager.now), "another nonce");
+    assert!(manager.observer.counted(&second, late.clone(), manager.now));
+    assert!(!manager.observer.counted(&first, early, manager.now), "overtaken");
+    manager.ask(2);
+    assert!(!manager.observer.counted(&second, late, manager.now), "another primary");
+}
+
+#[test]
+fn stall_of_the_leader_discards_its_votes() {
+    let mut manager = Manager::new();
+    let question = manager.ask(1);
+    let ballot = manager.vote(1, question.nonce);
+    manager.observer.counted(&question, ballot.clone(), manager.now);
+    assert!(manager.observer.have_all_voted(&manager.cluster(), question.sent));
+    manager.stall();
+    assert!(!manager.observer.counted(&question, ballot, manager.now));
+    assert!(!manager.observer.have_all_voted(&manager.cluster(), question.sent));
+}
+
+#[test]
+fn slow_probe_does_not_replace_a_newer_one() {
+    let mut manager = Manager::new();
+    let probe = |last, at| Observation { at, ..look(1, primary_facts(1, run(1, last))) };
+    let now = manager.now;
+    manager.observer.looked(manager.group.cluster(), probe(9, now), now);
+    manager.observer.looked(manager.group.cluster(), probe(5, now.minus(Micros(1))), now);
+    let seen = manager.observer.seen(&manager.cluster()).unwrap();
+    assert_eq!(seen.last_facts(&name(1)).unwrap().executed, run(1, 9));
+}
+
+#[test]
+fn new_attempt_is_reported_once() {
+    let mut manager = Manager::new();
+    manager.group.open();
+    let id = manager.group.attempt().id.clone();
+    assert_eq!(manager.observer.agreed(&manager.group.state, manager.now), [id]);
+    assert_eq!(manager.observer.agreed(&manager.group.state, manager.now), []);
+}

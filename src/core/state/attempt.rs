@@ -1,0 +1,350 @@
+//! The commands that start an attempt, take it through its stages, and end it.
+
+use std::collections::BTreeSet;
+
+use super::{
+    ClusterState, LastFailover, Pause, Planned, Reply, Standing,
+    apply::{Applied, wrong_stage},
+};
+use crate::model::{
+    Actor, Attempt, Cause, Election, EntryNine, Epoch, FailoverId, GtidSet, Mark, Micros, Opening,
+    Outcome, Refusal, Regime, Rejection, Rescue, ServerName, Stage, StepId, StepKind, StepRecord,
+    Term,
+};
+
+impl ClusterState {
+    pub(crate) fn open(
+        &mut self,
+        expected: Epoch,
+        opening: Opening,
+        steps: Vec<Planned>,
+        clock_ms: u64,
+        term: Term,
+    ) -> Applied {
+        self.same_epoch(expected)?;
+        let refused = |refusal| Err(Rejection::Refused { refusal });
+        let Some(regime) = self.regimes.last() else {
+            return refused(Refusal::NoPrimary { why: "none was adopted yet".into() });
+        };
+        let old_primary = regime.primary.clone();
+        let is_superseding =
+            matches!(opening.cause, Cause::CandidateLost { .. } | Cause::CandidateReplaced { .. });
+        match &self.attempt {
+            Some(open) if !may_go_on_with(open, &opening.cause) => {
+                return refused(Refusal::AttemptOpen { epoch: open.epoch() });
+            }
+            Some(_) | None => {}
+        }
+        if self.attempt.is_none() && is_superseding {
+            return Err(Rejection::WrongStage { why: "no attempt is open to supersede".into() });
+        }
+        // One past entry 9 is finished, paused or not: its candidate is the only primary.
+        if let (Some(pause), Actor::Group, false) = (&self.pause, &opening.actor, is_superseding) {
+            return refused(Refusal::Paused { by: pause.by() });
+        }
+        let left_ms = self.interval_left_ms(clock_ms);
+        if left_ms > 0 && !opening.interval_waived && !is_superseding {
+            let minutes = self.definition.policy.last_failover_minutes;
+            let left_s = left_ms.div_ceil(1000);
+            return refused(Refusal::LastFailoverInterval { left_s, minutes });
+        }
+        let revokes = self.to_revoke();
+        self.epoch = self.next_epoch()?;
+        if let Some(mut open) = self.attempt.take() {
+            open.outcome = Some(Outcome::Superseded { by: self.epoch });
+            self.remember(open);
+        }
+        let id = FailoverId { cluster: self.definition.name.clone(), epoch: self.epoch };
+        self.chores.clear();
+        self.attempt = Some(Attempt {
+            id: id.clone(),
+            mode: self.definition.mode,
+            opening,
+            old_primary,
+            revokes,
+            stage: Stage::Freeze,
+            steps: Vec::new(),
+            lapsed: BTreeSet::new(),
+            marks: vec![Mark { what: "opened".into(), at_us: Some(Micros(0)), term }],
+            outcome: None,
+        });
+        self.plan(steps)?;
+        Ok(Reply::Opened { id })
+    }
+
+    pub(super) fn elect(
+        &mut self,
+        epoch: Epoch,
+        election: Election,
+        steps: Vec<Planned>,
+        at_us: Option<Micros>,
+        term: Term,
+    ) -> Applied {
+        if self.members.get(&election.candidate).is_some_and(|it| it.left_out.is_some()) {
+            let why = format!("{} was left out meanwhile", election.candidate);
+            return Err(Rejection::NotNow { why });
+        }
+        let attempt = self.open_attempt(epoch)?;
+        if attempt.stage != Stage::Freeze {
+            return Err(wrong_stage(attempt, "an election follows the freeze"));
+        }
+        let frozen = attempt.frozen();
+        if let Some(other) = election.recruits.iter().find(|name| !frozen.contains_key(*name)) {
+            let why = format!("the receiver of {other} was not read back as stopped");
+            return Err(Rejection::WrongStage { why });
+        }
+        attempt.enter(Stage::Recover { election }, at_us, term);
+        self.plan(steps)
+    }
+
+    pub(super) fn pass(
+        &mut self,
+        epoch: Epoch,
+        executed: GtidSet,
+        steps: Vec<Planned>,
+        clock_ms: u64,
+        (at_us, term): (Option<Micros>, Term),
+    ) -> Applied {
+        let attempt = self.open_attempt(epoch)?;
+        let Stage::Recover { election } = &attempt.stage else {
+            return Err(wrong_stage(attempt, "entry 9 follows the recovery"));
+        };
+        if !election.target.is_subset(&executed) {
+            let why = format!(
+                "{} has not executed {}",
+                election.candidate,
+                election.target.minus(&executed)
+            );
+            return Err(Rejection::WrongStage { why });
+        }
+        let lacks = |rescue: &&Rescue| !rescue.gtids.is_subset(&executed);
+        let may_lack = |rescue: &Rescue| {
+            let step = attempt.rescue_of(rescue);
+            !rescue.is_needed && step.is_some_and(StepRecord::has_failed)
+        };
+        if let Some(rescue) = election.rescues.iter().filter(lacks).find(|it| !may_lack(it)) {
+            let why = format!(
+                "{} has not executed what only the disk of {} held: {}",
+                election.candidate,
+                rescue.from,
+                rescue.gtids.minus(&executed)
+            );
+            return Err(Rejection::WrongStage { why });
+        }
+        let entry = EntryNine { election: election.clone(), executed };
+        let new = Regime {
+            primary: entry.election.candidate.clone(),
+            epoch,
+            ackers: entry.election.ackers.clone(),
+            acks: entry.election.acks,
+            base: entry.executed.clone(),
+            // Whoever is to open it does so without a step.
+            may_be_open: attempt.opening.leaves_read_only,
+            is_open: false,
+            recruited: BTreeSet::new(),
+            closed_with: None,
+        };
+        let covered = entry.executed.clone();
+        let recruits = entry.election.recruits.clone();
+        // A planned change says nothing of the primary's health: the next failure is not held up.
+        let is_planned = attempt.opening.cause.switchover().is_some();
+        attempt.enter(Stage::Promote { entry }, at_us, term);
+        for regime in &mut self.regimes {
+            regime.recruited.extend(recruits.intersection(&regime.ackers).cloned());
+            regime.closed_with.get_or_insert_with(|| covered.clone());
+        }
+        self.regimes.push(new);
+        if !is_planned {
+            self.last_failover = Some(LastFailover { epoch, at_ms: clock_ms });
+        }
+        self.plan(steps)
+    }
+
+    pub(super) fn enter_repoint(
+        &mut self,
+        epoch: Epoch,
+        steps: Vec<Planned>,
+        at_us: Option<Micros>,
+        term: Term,
+    ) -> Applied {
+        let attempt = self.open_attempt(epoch)?;
+        let Stage::Promote { entry } = &attempt.stage else {
+            return Err(wrong_stage(attempt, "repointing follows the promotion"));
+        };
+        let open = |step: &&StepRecord| matches!(step.goal, StepKind::OpenForWrites { .. });
+        let is_open = attempt.steps.iter().filter(open).any(|step| step.met().is_some());
+        if !is_open && !attempt.opening.leaves_read_only {
+            return Err(wrong_stage(attempt, "the candidate was not read back as writable"));
+        }
+        let entry = entry.clone();
+        attempt.enter(Stage::Repoint { entry }, at_us, term);
+        self.plan(steps)
+    }
+
+    pub(super) fn undo(
+        &mut self,
+        epoch: Epoch,
+        why: String,
+        steps: Vec<Planned>,
+        at_us: Option<Micros>,
+        term: Term,
+    ) -> Applied {
+        let attempt = self.open_attempt(epoch)?;
+        match attempt.stage {
+            Stage::Freeze | Stage::Recover { .. } => {}
+            Stage::Promote { .. } | Stage::Repoint { .. } => {
+                return Err(wrong_stage(attempt, "past entry 9 it can only go forward"));
+            }
+            Stage::Undo { .. } => return Err(wrong_stage(attempt, "it is being undone already")),
+        }
+        // A stop that began after this was proposed would never be put back.
+        let mut begun = attempt.steps.iter().filter(|step| step.may_have_acted());
+        if let Some(step) = begun.find(|step| !is_put_back(attempt, step, &steps)) {
+            let (code, target) = (step.goal.code(), &step.target);
+            let why = format!("{code} may have been done on {target} and is not put back");
+            return Err(Rejection::WrongStage { why });
+        }
+        attempt.enter(Stage::Undo { why }, at_us, term);
+        self.plan(steps)
+    }
+
+    pub(super) fn close(
+        &mut self,
+        epoch: Epoch,
+        outcome: Outcome,
+        at_us: Option<Micros>,
+        term: Term,
+    ) -> Applied {
+        let attempt = self.open_attempt(epoch)?;
+        let what = match (&attempt.stage, &outcome) {
+            (Stage::Repoint { .. }, Outcome::Promoted { .. }) => "finished",
+            (Stage::Undo { .. }, Outcome::Aborted { .. }) => "undone",
+            (
+                Stage::Freeze
+                | Stage::Recover { .. }
+                | Stage::Promote { .. }
+                | Stage::Repoint { .. }
+                | Stage::Undo { .. },
+                Outcome::Promoted { .. } | Outcome::Aborted { .. } | Outcome::Superseded { .. },
+            ) => return Err(wrong_stage(attempt, "it cannot end this way from here")),
+        };
+        attempt.marks.push(Mark { what: what.into(), at_us, term });
+        attempt.outcome = Some(outcome.clone());
+        match &outcome {
+            Outcome::Promoted { left_behind } => {
+                if attempt.opening.leaves_read_only {
+                    let reason = "the new primary was left read-only for its operators".into();
+                    let actor = attempt.opening.actor.clone();
+                    self.pause.get_or_insert(Pause { actor, reason });
+                }
+                self.establish(left_behind);
+            }
+            Outcome::Aborted { .. } | Outcome::Superseded { .. } => {
+                if self.regimes.len() > 1 {
+                    // The failover that this attempt was to supersede was not completed.
+                    self.last_failover = None;
+                }
+                self.establish(&BTreeSet::new());
+            }
+        }
+        if let Some(closed) = self.attempt.take() {
+            self.remember(closed);
+        }
+        Ok(Reply::Ok)
+    }
+
+    /// Only the newest regime is left: the older ones are revoked for good. Whoever is not behind
+    /// it waits for readmission.
+    fn establish(&mut self, left_behind: &BTreeSet<ServerName>) {
+        let Some(new) = self.regimes.pop() else { return };
+        let replaced = self.regimes.drain(..).map(|regime| regime.primary);
+        let replaced: BTreeSet<_> = replaced.filter(|name| *name != new.primary).collect();
+        let followed = self.attempt.iter().flat_map(|attempt| &attempt.steps);
+        let is_behind = |step: &&StepRecord| matches!(&step.goal, StepKind::Follow { source, .. } if *source == new.primary);
+        let followed = followed.filter(is_behind).filter(|step| step.met().is_some());
+        let followed: BTreeSet<_> = followed.map(|step| step.target.clone()).collect();
+        let opening = self.attempt.as_ref().map(|attempt| &attempt.opening);
+        let left_out = opening.filter(|it| it.cause.switchover().is_some_and(|it| it.leaves_old));
+        let left_out = left_out.map(|opening| opening.actor.clone());
+        for name in replaced.union(left_behind) {
+            let steps = self.attempt.iter().flat_map(|attempt| &attempt.steps);
+            let mut fences = steps
+                .filter(|step| matches!(step.goal, StepKind::Fence { .. }) && step.target == *name);
+            let vips_dropped = fences.any(|step| step.met().is_some());
+            let Some(member) = self.members.get_mut(name) else { continue };
+            if followed.contains(name) && !left_behind.contains(name) {
+                continue;
+            }
+            member.left_out = left_out.clone().filter(|_| replaced.contains(name));
+            if replaced.contains(name) || member.standing == Standing::Member {
+                member.standing = Standing::Former { vips_dropped };
+            }
+        }
+        self.regimes.push(new);
+    }
+
+    /// Numbers steps and adds them to the open attempt.
+    fn plan(&mut self, steps: Vec<Planned>) -> Applied {
+        let epoch = self.epoch;
+        let Some(attempt) = &mut self.attempt else {
+            return Err(Rejection::WrongStage { why: "no attempt is open".into() });
+        };
+        let reply = Reply::Opened { id: attempt.id.clone() };
+        for Planned { target, goal } in steps.into_iter().take(Self::STEPS) {
+            let id = StepId { epoch, seq: self.next_seq };
+            self.next_seq += 1;
+            attempt.steps.push(StepRecord { id, target, goal, runs: Vec::new() });
+        }
+        Ok(reply)
+    }
+
+    /// Puts a closed attempt on record.
+    pub(crate) fn remember(&mut self, attempt: Attempt) {
+        self.history.push_back(attempt.into());
+        while self.history.len() > Self::HISTORY {
+            let oldest = self.history.front().map(|attempt| attempt.epoch());
+            let stays = oldest == self.regimes.last().map(|regime| regime.epoch)
+                && self.election().is_some_and(|election| election.link.is_some());
+            self.history.remove(usize::from(stays));
+        }
+    }
+}
+
+impl Attempt {
+    fn enter(&mut self, stage: Stage, at_us: Option<Micros>, term: Term) {
+        self.marks.push(Mark { what: stage.code().into(), at_us, term });
+        self.stage = stage;
+    }
+}
+
+/// Whether an attempt may be opened for that cause although this one is open: past entry 9, if its
+/// candidate was lost; before it only one that finds the primary of a switchover dead; and one that replaces
+/// a candidate that has not been opened.
+fn may_go_on_with(open: &Attempt, cause: &Cause) -> bool {
+    match cause {
+        Cause::CandidateLost { .. } => open.stage.entry_nine().is_some(),
+        Cause::PrimaryDown => {
+            open.stage.entry_nine().is_none() && open.opening.cause.switchover().is_some()
+        }
+        Cause::CandidateReplaced { server, .. } => open.replaceable_candidate() == Some(server),
+        Cause::PrimaryRestarted
+        | Cause::PrimaryStalled
+        | Cause::AckersLost
+        | Cause::Manual
+        | Cause::Switchover { .. } => false,
+    }
+}
+
+/// What a step of the freeze did is undone by one of these.
+fn is_put_back(attempt: &Attempt, step: &StepRecord, undo: &[Planned]) -> bool {
+    let is_there = |is_it: &dyn Fn(&StepKind) -> bool| {
+        undo.iter().any(|planned| planned.target == step.target && is_it(&planned.goal))
+    };
+    let is_back = |goal: &StepKind| matches!(goal, StepKind::Follow { source, .. } if *source == attempt.old_primary);
+    let goal = &step.goal;
+    let is_stopped = *goal == StepKind::StopReceiver;
+    let is_closed = matches!(goal, StepKind::CloseForWrites { .. } | StepKind::MakeReadOnly);
+    (!is_stopped || is_there(&|goal| *goal == StepKind::ResumeReceiver || is_back(goal)))
+        && (!is_closed || is_there(&|goal| matches!(goal, StepKind::Reopen { .. })))
+        && (!attempt.moves_ahead(goal) || is_there(&is_back))
+}

@@ -1,0 +1,254 @@
+//! The commands that change a cluster's definition, its members, and their repair tasks.
+
+use std::collections::BTreeSet;
+
+use super::{ClusterState, GroupState, Member, Planned, Reply, Standing, apply::Applied};
+use crate::model::{
+    Actor, ClusterDefinition, Discard, Epoch, Findings, GtidSet, Mode, Regime, Rejection, Rejoin,
+    ServerName, Stage, StepId, StepRecord,
+};
+
+impl ClusterState {
+    /// A new definition of a running cluster changes who may do what; it never changes by itself
+    /// who is primary, and it never takes away what a safe failover rests on.
+    pub(super) fn redefine(&mut self, new: ClusterDefinition, replaces: Option<u64>) -> Applied {
+        if new == self.definition {
+            // Said again, as by somebody who never heard the answer.
+            return Ok(Reply::Version { version: self.version });
+        }
+        if let Some(expected) = replaces.filter(|version| *version != self.version) {
+            let why = format!(
+                "made to replace version {expected}, but version {} is in force",
+                self.version
+            );
+            return Err(Rejection::NotNow { why });
+        }
+        self.no_attempt("changing the definition")?;
+        for regime in &self.regimes {
+            let held = regime.ackers.iter().chain([&regime.primary]);
+            if let Some(gone) = held.into_iter().find(|name| new.server(name).is_none()) {
+                let role = if *gone == regime.primary { "primary" } else { "an acker" };
+                let why = format!("server {gone} is {role} and cannot be left out");
+                return Err(Rejection::NotNow { why });
+            }
+        }
+        let weakens = |regime: &Regime| new.mode == Mode::Quorum && regime.acks == 0;
+        if let Some(regime) = self.regimes.iter_mut().next_back().filter(|regime| weakens(regime)) {
+            // From asynchronous to quorum: every defined acker may acknowledge from now on. For how
+            // many commits wait is agreed when it was set (SAFETY section 3).
+            regime.ackers.extend(new.ackers_of(&regime.primary));
+        }
+        self.members.retain(|name, _| new.server(name).is_some());
+        self.locks.retain(|name, _| new.server(name).is_some());
+        for locked in self.locks.values_mut() {
+            locked.retain(|name| new.server(name).is_some());
+        }
+        for server in &new.servers {
+            let member = self.members.entry(server.name.clone()).or_insert_with(Member::unseen);
+            // A corrected entry counts until the files are learnt again.
+            let is_same_place = self.definition.server(&server.name).is_some_and(|old| {
+                (&old.host, old.port, &old.ssh) == (&server.host, server.port, &server.ssh)
+                    && (&old.data_dir, &old.log_bin) == (&server.data_dir, &server.log_bin)
+            });
+            if !is_same_place {
+                member.files = None;
+            }
+        }
+        self.chores.clear();
+        // Its server may stand on another host by now; it makes itself known again.
+        self.members.values_mut().for_each(|member| member.guard = None);
+        self.definition = new;
+        self.version += 1;
+        Ok(Reply::Version { version: self.version })
+    }
+
+    pub(super) fn adopt(
+        &mut self,
+        primary: ServerName,
+        base: GtidSet,
+        uuids: std::collections::BTreeMap<ServerName, String>,
+    ) -> Applied {
+        if let Some(known) = self.primary() {
+            let why = format!("{known} is the primary already");
+            return Err(Rejection::NotNow { why });
+        }
+        if self.definition.server(&primary).is_none() {
+            let why = format!("server {primary} is not defined");
+            return Err(Rejection::NotNow { why });
+        }
+        self.identify(uuids)?;
+        let (ackers, acks) = match self.definition.mode {
+            Mode::Quorum => (self.definition.ackers_of(&primary), self.definition.acks),
+            Mode::Fenced | Mode::BestEffort => (BTreeSet::new(), 0),
+        };
+        self.regimes = vec![Regime {
+            primary,
+            epoch: self.epoch,
+            ackers,
+            acks,
+            base,
+            may_be_open: true,
+            is_open: true,
+            recruited: BTreeSet::new(),
+            closed_with: None,
+        }];
+        Ok(Reply::Ok)
+    }
+
+    pub(super) fn identify(
+        &mut self,
+        uuids: std::collections::BTreeMap<ServerName, String>,
+    ) -> Applied {
+        for (name, uuid) in &uuids {
+            let taken = |(other, member): (&ServerName, &Member)| {
+                other != name && member.uuid.as_ref() == Some(uuid)
+            };
+            let known = self.members.iter().find(|pair| taken(*pair)).map(|(other, _)| other);
+            let told = uuids.iter().find(|(other, of)| *other < name && *of == uuid);
+            if let Some(other) = known.or(told.map(|(other, _)| other)) {
+                let why = format!("servers {other} and {name} are the same one: {uuid}");
+                return Err(Rejection::NotNow { why });
+            }
+        }
+        for (name, uuid) in uuids {
+            if let Some(member) = self.members.get_mut(&name) {
+                member.uuid.get_or_insert(uuid);
+            }
+        }
+        Ok(Reply::Ok)
+    }
+
+    pub(super) fn plan_chore(&mut self, epoch: Epoch, planned: Planned) -> Applied {
+        self.same_epoch(epoch)?;
+        self.no_attempt("a chore")?;
+        if !self.members.contains_key(&planned.target) {
+            let why = format!("server {} is not defined", planned.target);
+            return Err(Rejection::NotNow { why });
+        }
+        let id = StepId { epoch, seq: self.next_seq };
+        self.next_seq += 1;
+        let Planned { target, goal } = planned;
+        // Numbered anew because its host refused the old number, it goes on resting between runs.
+        let former = self.chores.get(&target);
+        let former = former.filter(|former| former.goal == goal && goal.is_remote());
+        let runs = former.map_or_else(Vec::new, |former| former.runs.clone());
+        let chore = StepRecord { id, target: target.clone(), goal, runs };
+        self.chores.insert(target, chore);
+        Ok(Reply::Ok)
+    }
+
+    /// Whoever still has it in hand finds its end refused.
+    pub(super) fn drop_chore(&mut self, step: StepId) -> Applied {
+        self.same_epoch(step.epoch)?;
+        let before = self.chores.len();
+        self.chores.retain(|_, chore| chore.id != step);
+        match self.chores.len() < before {
+            true => Ok(Reply::Ok),
+            false => Err(Rejection::WrongStep { step: step.to_string(), why: "no chore".into() }),
+        }
+    }
+
+    pub(super) fn quarantine(
+        &mut self,
+        epoch: Epoch,
+        server: &ServerName,
+        errant: GtidSet,
+    ) -> Applied {
+        self.same_epoch(epoch)?;
+        self.no_attempt("a quarantine")?;
+        match self.members.get_mut(server) {
+            Some(member) => {
+                member.standing = Standing::Quarantined { errant, findings: None, saved: None };
+                member.rejoin = None;
+            }
+
+            None => {
+                let why = format!("server {server} is not defined");
+                return Err(Rejection::NotNow { why });
+            }
+        }
+        self.chores.remove(server);
+        Ok(Reply::Ok)
+    }
+
+    /// What is discarded must be what the operator saw, judged and on record as saved.
+    pub(super) fn rejoin(&mut self, epoch: Epoch, server: &ServerName, rejoin: Rejoin) -> Applied {
+        self.same_epoch(epoch)?;
+        self.no_attempt("a rejoin")?;
+        let refused = |why: String| Err(Rejection::NotNow { why });
+        let Some(member) = self.members.get_mut(server) else {
+            return refused(format!("server {server} is not defined"));
+        };
+        match &member.standing {
+            Standing::Member => return refused(format!("server {server} is a member already")),
+            Standing::Former { .. } if !rejoin.extra.is_empty() => {
+                return refused(format!("{server} is not known to have anything to discard"));
+            }
+            Standing::Former { .. } => {}
+            Standing::Quarantined { errant, findings, saved } => {
+                let proved = findings.as_ref().is_some_and(Findings::is_all_proved);
+                let may = match rejoin.discard {
+                    Discard::Nothing => false,
+                    Discard::Proved => proved,
+                    Discard::All => true,
+                };
+                if !may || *errant != rejoin.extra || saved.is_none() {
+                    let why = format!("what {server} has extra is another than was agreed to");
+                    return refused(why);
+                }
+            }
+        }
+        member.rejoin = Some(rejoin);
+        Ok(Reply::Ok)
+    }
+
+    /// A failover that is refused for a replica's sake is tried again and again: no operator would find a moment in
+    /// between. Where nobody acknowledges, nothing rests on a replica that was not elected.
+    fn fails_over_without(&self, server: &ServerName) -> bool {
+        self.attempt.as_ref().is_some_and(|attempt| {
+            let is_aside = match &attempt.stage {
+                Stage::Freeze | Stage::Undo { .. } => true,
+                Stage::Recover { election } => election.candidate != *server,
+                Stage::Promote { .. } | Stage::Repoint { .. } => false,
+            };
+            is_aside && attempt.mode != Mode::Quorum && attempt.opening.cause.switchover().is_none()
+        })
+    }
+
+    pub(super) fn leave_out(
+        &mut self,
+        server: &ServerName,
+        by: Option<Actor>,
+        format: u32,
+    ) -> Applied {
+        let is_known = format >= GroupState::LEAVES_NOBODY_BEHIND;
+        if !(is_known && by.is_some() && self.fails_over_without(server)) {
+            self.no_attempt("leaving a server out, or having it back,")?;
+        }
+        let refused = |why: String| Err(Rejection::NotNow { why });
+        if by.is_some() && self.primary() == Some(server) {
+            return refused(format!(
+                "{server} is the primary: conclave switchover --leave-old replaces it first"
+            ));
+        }
+        let is_in = |name: &&ServerName| {
+            *name != server && self.members.get(*name).is_some_and(|it| it.left_out.is_none())
+        };
+        if let Some(regime) = self.regime().filter(|_| by.is_some())
+            && regime.ackers.contains(server)
+            && regime.ackers.iter().filter(is_in).count() < regime.acks as usize
+        {
+            let acks = regime.acks;
+            return refused(format!(
+                "{server} is needed: commits wait for {acks} acknowledgement(s), and too few \
+                 servers would be left that give them"
+            ));
+        }
+        match self.members.get_mut(server) {
+            Some(member) => member.left_out = by,
+            None => return refused(format!("server {server} is not defined")),
+        }
+        self.chores.remove(server);
+        Ok(Reply::Ok)
+    }
+}

@@ -1,0 +1,204 @@
+//! Goals that give a server the transactions it lacks: from a replica, from a binary log, or by clone.
+
+use super::{
+    channel::{applying, on_its_channel},
+    next::{Next, Run},
+    replication::{aim, unrescue},
+};
+use crate::{
+    decide::StepOrder,
+    model::{
+        Applier, Family, GtidSet, Receiver, ReplicaFacts, Rescue, ServerFacts, ServerName,
+        StepOutcome,
+    },
+    ports::SqlAction,
+};
+
+/// Seconds that a donor may need before its relay logs are read instead.
+const SOON: u64 = 2;
+
+/// A donor that replicates hands on what it has executed. What it will have executed only later, or leaves
+/// out, is taken from its relay logs, as MHA does; if that failed once, a late one is waited for.
+/// **Source:** MHA `apply_diff_relay_logs`.
+pub(super) fn catch_up(
+    order: &StepOrder,
+    facts: &ServerFacts,
+    (donor, theirs): (&ServerName, Option<&ServerFacts>),
+    target: &GtidSet,
+    run: &Run,
+) -> Next {
+    let lacks = target.beyond(&facts.received());
+    let has_failed = order.record.runs.iter().any(|run| {
+        matches!(run.outcome, Some(StepOutcome::Failed { .. } | StepOutcome::Unknown { .. }))
+    });
+    let has_ssh = order.others.get(donor).is_some_and(|place| place.server.ssh.is_some());
+    let filters = |facts: &ServerFacts| facts.replica.as_ref().map(|it| it.filters.clone());
+    let omitted = theirs.and_then(filters).filter(|its| !its.is_empty());
+    let omitted = omitted.filter(|its| filters(facts).as_ref() != Some(its));
+    let unlogged = || theirs.and_then(ServerFacts::not_logging).map(str::to_owned);
+    let omitted = omitted.or_else(unlogged).or_else(|| order.donor_filters.clone());
+    let is_sooner =
+        has_channels(facts) && !has_failed && theirs.is_some_and(|it| holds_back(it, &lacks));
+    let is_refused = run.has_started && has_channels(facts) && is_refused_by(order, facts, donor);
+    let is_only_way =
+        theirs.is_some() && (omitted.is_some() || is_refused) && !facts.has_one_channel();
+    let is_carried = facts.rescue.is_some() || has_ssh && (is_only_way || is_sooner);
+    if !facts.is_receiver_off() && (lacks.is_empty() || is_carried) {
+        return Next::Act(SqlAction::StopReceiver);
+    }
+    if !lacks.is_empty() && is_carried {
+        let (from, pieces) = (donor.clone(), Vec::new());
+        let wanted = Rescue { from, gtids: lacks, pieces, is_needed: true };
+        return rescue(facts, &wanted, run);
+    }
+    if let Some(next) = unrescue(facts, run) {
+        return next;
+    }
+    if lacks.is_empty() {
+        return Next::Met;
+    }
+    // Nobody knows yet whether it leaves something out.
+    if theirs.is_none() && order.others.contains_key(donor) {
+        return Next::Wait;
+    }
+    if let Some(filters) = omitted {
+        return Next::Impossible(format!(
+            "{donor} alone has {lacks}, hands it on without what it leaves out ({filters}), and its relay \
+             logs were not read"
+        ));
+    }
+    match aim(order, facts, donor, None, run) {
+        Some(next) => next,
+        None => match facts.replica.as_ref().map(|replica| &replica.receiver) {
+            Some(Receiver::On | Receiver::Connecting) => Next::Wait,
+            Some(Receiver::Off) | None => Next::Act(SqlAction::StartReplica),
+        },
+    }
+}
+
+/// The server has tried to replicate from `donor`, and could not log in or was not sent the binary log.
+fn is_refused_by(order: &StepOrder, facts: &ServerFacts, donor: &ServerName) -> bool {
+    let donor = order.others.get(donor).map(|place| (&*place.server.host, place.server.port));
+    facts.replica.as_ref().is_some_and(|link| {
+        donor == Some((&*link.source_host, link.source_port))
+            && link.receiver != Receiver::On
+            && link.receiver_error.is_some()
+    })
+}
+
+/// Whether a replica has received what is wanted, and it may take long until it has executed it.
+fn holds_back(theirs: &ServerFacts, wanted: &GtidSet) -> bool {
+    let is_late = |link: &ReplicaFacts| {
+        link.delay_seconds > 0 || link.lag_seconds.is_none_or(|seconds| seconds >= SOON)
+    };
+    !wanted.is_subset(&theirs.executed)
+        && wanted.is_subset(&theirs.received())
+        && theirs.replica.as_ref().is_some_and(is_late)
+}
+
+/// Whether what is brought to a server can be executed beside its own relay log.
+fn has_channels(facts: &ServerFacts) -> bool {
+    facts.family() == Family::Mysql && facts.release() >= (5, 7)
+}
+
+pub(super) fn apply(facts: &ServerFacts, target: &GtidSet) -> Next {
+    if target.is_subset(&facts.executed) {
+        return Next::Met;
+    }
+    match &facts.replica {
+        Some(replica) => applying(replica),
+        None => Next::Impossible(format!("it has no relay log to get {target} from")),
+    }
+}
+
+/// On a channel of its own the server passes over what it has executed already, so that doing it
+/// twice is harmless. A long log comes in parts, each on a new channel. Where a leader was lost while one is
+/// applied, it goes on by itself; what was left of anything else is thrown away and done anew.
+pub(super) fn rescue(facts: &ServerFacts, wanted: &Rescue, run: &Run) -> Next {
+    let is_there = wanted.gtids.is_subset(&facts.executed);
+    if let Some(next) = on_its_channel(facts, run).filter(|_| !is_there) {
+        return next;
+    }
+    if may_have_doubled(facts) {
+        return Next::Impossible("its server was restarted while it executed what was rescued, and gtid_strict_mode is off: \
+             the last transaction before that may have been executed twice".into());
+    }
+    // A restart has started it again, and nobody could tell whether the applier is through.
+    if !is_there && !facts.is_receiver_off() {
+        return Next::Act(SqlAction::StopReceiver);
+    }
+    let is_through = run.brought.as_ref().map(|part| part.is_subset(&facts.executed));
+    match (&facts.rescue, is_there) {
+        (None, true) => Next::Met,
+        (Some(_), true) => Next::Act(SqlAction::DropRescued),
+        (Some(_), false) if is_through == Some(true) => Next::Act(SqlAction::DropRescued),
+        (Some(Applier::On), false) => Next::Wait,
+        (Some(Applier::Off), false) if is_through == Some(false) => Next::Wait,
+        (Some(Applier::Broken { code, text }), false) if run.acts > 0 => {
+            Next::Impossible(format!("{} {code}: {text}", Applier::STOPPED))
+        }
+        (Some(Applier::Off | Applier::Broken { .. }), false) => Next::Act(SqlAction::DropRescued),
+        (None, false) => match &facts.replica {
+            // With half a transaction it would hold that one's number, and the whole one that is
+            // brought would wait for it for ever.
+            Some(replica) if replica.applier == Applier::On => {
+                match replica.is_applied(&facts.executed) {
+                    true => Next::Act(SqlAction::StopApplier),
+                    false => Next::Wait,
+                }
+            }
+            Some(_) | None => Next::Carry(Box::new(wanted.clone().beyond(&facts.executed))),
+        },
+    }
+}
+
+/// MariaDB commits its place in a log behind the transaction, and a server that was killed in between executes
+/// that again. In strict mode it ends with an error then. We switch that on before a rescue, but a restart
+/// forgets it.
+fn may_have_doubled(facts: &ServerFacts) -> bool {
+    let has_run = matches!(facts.rescue, Some(Applier::On | Applier::Broken { .. }));
+    facts.family() == Family::MariaDb && !facts.gtid_mode && has_run
+}
+
+/// Clients are cut and `read_only` stays on all the time. The server's own stop ends the run that
+/// cloned; the next run finds the copy, which brings its donor's source along.
+pub(super) fn rebuild(
+    order: &StepOrder,
+    facts: &ServerFacts,
+    donor: &ServerName,
+    extra: &GtidSet,
+) -> Next {
+    if facts.executed.common(extra).is_empty() {
+        return match (facts.super_read_only, facts.offline, &facts.replica) {
+            (false, _, _) => Next::Act(SqlAction::SetReadOnly),
+            (true, true, _) => Next::Act(SqlAction::SetOffline { on: false }),
+            (true, false, Some(replica)) if is_stopped(replica) => {
+                Next::Act(SqlAction::ForgetSource)
+            }
+            (true, false, Some(_)) => Next::Act(SqlAction::StopReplica),
+            (true, false, None) => Next::Met,
+        };
+    }
+    let Some(place) = order.others.get(donor) else {
+        return Next::Impossible(format!("server {donor} is not defined"));
+    };
+    if !facts.read_only {
+        return Next::Impossible("it takes writes".into());
+    }
+    if facts.replica_is_running() {
+        return Next::Act(SqlAction::StopReplica);
+    }
+    match (facts.offline, facts.super_read_only) {
+        (false, _) => Next::Act(SqlAction::SetOffline { on: true }),
+        (true, true) => Next::Act(SqlAction::AllowRebuild),
+        (true, false) => Next::Act(SqlAction::Clone {
+            host: place.server.host.clone(),
+            port: place.server.port,
+            account: order.place.admin_account.clone(),
+        }),
+    }
+}
+
+fn is_stopped(replica: &ReplicaFacts) -> bool {
+    replica.receiver == Receiver::Off && replica.applier != Applier::On
+}

@@ -1,0 +1,216 @@
+//! Runs the steps that act outside a MySQL server: on its host, on a published address, or in a hook.
+
+use super::journal::{End, begin, bounded, end, is_void, stalled};
+use crate::{
+    decide::StepOrder,
+    model::{
+        HookCall, HookEvent, HostFault, Micros, Mono, Publication, ServerName, StepEvidence,
+        StepKind, StepOutcome, Vip, gtid,
+    },
+    ports::{
+        Certainty, Clock, HookOrder, Hooks, Place, PortError, Ports, Publisher, Remote,
+        RemoteCommand,
+    },
+};
+
+/// Longest time for committing the beginning of a step on a host, where no lock tells whether a newer
+/// leader has come by meanwhile.
+const COMMIT: Micros = Micros(2_000_000);
+
+/// Longest wait for a host that is to let go of an address.
+const RELEASE: Micros = Micros(1_000_000);
+
+/// Longest time for copying what a server has extra: its files may hold gigabytes.
+const SAVE: Micros = Micros(600_000_000);
+
+pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> End {
+    if let Err(error) = begin(ports, order).await {
+        return End::NotBegun(error);
+    }
+    if is_void(ports, order, began) {
+        return end(ports, order, began, stalled()).await;
+    }
+    // It would kill another server, or find none and call that a proof.
+    if order.is_on_other_host && matches!(order.record.goal, StepKind::Fence { .. }) {
+        return end(ports, order, began, StepOutcome::failed(HostFault::OtherHost.sentence()))
+            .await;
+    }
+    let others = order.others.values().filter(|place| order.is_chore && place.server.ssh.is_some());
+    let (mut text, holding) = release(ports, order, others, RELEASE).await;
+    let limit = match matches!(order.record.goal, StepKind::SaveExtra { .. }) {
+        true => SAVE,
+        false => order.deadline,
+    };
+    let deadline = ports.clock().now().plus(limit);
+    let mut outcome = None;
+    let took = ports.clock().now().since(began);
+    if took > COMMIT {
+        let why = format!("agreeing on it took {took}: its time was over");
+        outcome = Some(StepOutcome::failed(why));
+    }
+    if outcome.is_none() {
+        outcome =
+            perform(ports, order, deadline, &mut text).await.err().map(|error| outcome_of(&error));
+    }
+    if outcome.is_none() && !holding.is_empty() {
+        // Nobody waits for the address any more, so they may take their time.
+        let (more, _) = release(ports, order, holding.into_iter(), order.deadline).await;
+        text.push_str(&more);
+    }
+    let done = || StepOutcome::Done { evidence: StepEvidence::Host { text: bounded(&text) } };
+    end(ports, order, began, outcome.unwrap_or_else(done)).await
+}
+
+/// Scripts act by their own means, and no lock stops them: a repeated call tells itself by its key.
+pub(super) async fn run_hook<P: Ports>(
+    ports: &P,
+    order: &StepOrder,
+    call: &HookCall,
+    began: Mono,
+) -> End {
+    if let Err(error) = begin(ports, order).await {
+        return End::NotBegun(error);
+    }
+    let place = |name: &ServerName| match *name == order.place.server.name {
+        true => Some(order.place.clone()),
+        false => order.others.get(name).cloned(),
+    };
+    let told = HookOrder {
+        cluster: order.place.cluster.clone(),
+        call: call.clone(),
+        step: order.record.id,
+        repeats: order.record.runs.len(),
+        token: order.token,
+        old: place(&call.old),
+        new: call.new.as_ref().and_then(place),
+    };
+    // What puts a primary out of service rests on what managers saw a moment ago, as a fence does.
+    if call.mha.is_some() && call.event == HookEvent::Opened && ports.has_stalled_since(began) {
+        return end(ports, order, began, stalled()).await;
+    }
+    let deadline = ports.clock().now().plus(order.deadline);
+    let outcome = match ports.hooks().call(&told, deadline).await {
+        Ok(said) => {
+            let evidence = StepEvidence::Hook { text: bounded(&said.text), status: said.status };
+            StepOutcome::Done { evidence }
+        }
+        Err(error) => outcome_of(&error),
+    };
+    end(ports, order, began, outcome).await
+}
+
+/// Outside attempts, every other host lets go of an address before it is taken: a host whose
+/// mysqld is dead goes on answering for it. Those that did not say so are returned, too.
+async fn release<'o, P: Ports>(
+    ports: &P,
+    order: &StepOrder,
+    others: impl Iterator<Item = &'o Place>,
+    patience: Micros,
+) -> (String, Vec<&'o Place>) {
+    let (mut text, mut holding) = (String::new(), Vec::new());
+    let Some(Publication::Publish(endpoint)) = order.record.goal.publication() else {
+        return (text, holding);
+    };
+    for place in others {
+        let soon = ports.clock().now().plus(patience);
+        let said = match ports.publisher().withdraw(endpoint, place, order.token, soon).await {
+            Ok(said) => said,
+            Err(error) => {
+                holding.push(place);
+                error.to_string()
+            }
+        };
+        text.push_str(&format!("{}: {}\n", place.server.name, said.trim()));
+    }
+    (text, holding)
+}
+
+fn fence(order: &StepOrder, vips: Vec<Vip>) -> RemoteCommand {
+    let server = &order.place.server;
+    let (data_dir, service) = (server.data_dir.clone(), server.service.clone());
+    match order.uuid.clone().filter(|identity| gtid::is_server_uuid(identity)) {
+        Some(uuid) => RemoteCommand::FenceServer { uuid, data_dir, service, vips },
+        None => RemoteCommand::Fence { data_dir, service, vips },
+    }
+}
+
+fn remote_commands(order: &StepOrder) -> Vec<RemoteCommand> {
+    let service = order.place.server.service.iter().cloned();
+    match &order.record.goal {
+        StepKind::Fence { vips } => vec![fence(order, vips.clone())],
+        StepKind::StartServer => {
+            service.map(|service| RemoteCommand::StartService { service }).collect()
+        }
+        StepKind::Unfence => {
+            service.map(|service| RemoteCommand::ReleaseService { service }).collect()
+        }
+        StepKind::SaveExtra { extra, files } => vec![RemoteCommand::Save {
+            data_dir: order.place.server.data_dir.clone(),
+            name: order.record.id.to_string(),
+            files: files.clone(),
+            extra: extra.clone(),
+        }],
+        StepKind::TakeVip { .. }
+        | StepKind::DropVips { .. }
+        | StepKind::Level { .. }
+        | StepKind::CloseForWrites { .. }
+        | StepKind::CutClients
+        | StepKind::Reopen { .. }
+        | StepKind::StopReceiver
+        | StepKind::CatchUp { .. }
+        | StepKind::Apply { .. }
+        | StepKind::ReadLog
+        | StepKind::Rescue { .. }
+        | StepKind::Detach
+        | StepKind::Follow { .. }
+        | StepKind::OpenForWrites { .. }
+        | StepKind::MakeReady { .. }
+        | StepKind::ResumeReceiver
+        | StepKind::Wake
+        | StepKind::TakeDuties { .. }
+        | StepKind::MakeReadOnly
+        | StepKind::Examine { .. }
+        | StepKind::Rebuild { .. }
+        | StepKind::Arm { .. }
+        | StepKind::LockOut { .. }
+        | StepKind::LetIn { .. }
+        | StepKind::Harden { .. }
+        | StepKind::Relink { .. }
+        | StepKind::MakeAccount { .. }
+        | StepKind::Hook { .. } => Vec::new(),
+    }
+}
+
+/// Makes the step's changes one after the other, and adds their output to `text`.
+async fn perform<P: Ports>(
+    ports: &P,
+    order: &StepOrder,
+    deadline: Mono,
+    text: &mut String,
+) -> Result<(), PortError> {
+    let (publisher, place, token) = (ports.publisher(), &order.place, order.token);
+    match order.record.goal.publication() {
+        Some(Publication::Publish(endpoint)) => {
+            *text +=
+                &publisher.publish(endpoint, place, token, order.is_handover, deadline).await?;
+        }
+        Some(Publication::Withdraw(endpoints)) => {
+            for endpoint in endpoints {
+                *text += &publisher.withdraw(endpoint, place, token, deadline).await?;
+            }
+        }
+        None => {
+            for command in remote_commands(order) {
+                *text += &ports.remote().run(place, token, &command, deadline).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn outcome_of(error: &PortError) -> StepOutcome {
+    match error.certainty {
+        Certainty::NotDone | Certainty::Done => StepOutcome::failed(error.to_string()),
+        Certainty::Unknown => StepOutcome::Unknown { why: error.to_string() },
+    }
+}

@@ -1,0 +1,96 @@
+//! Commits the beginning and the end of a step, and words its failures.
+
+use crate::{
+    decide::StepOrder,
+    model::{Mono, Obstacle, ServerFacts, StepKind, StepOutcome},
+    ports::{Certainty, Clock, Consensus, PortError, Ports, ProposeError, SqlAction},
+    state::Command,
+};
+
+/// What became of an order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum End {
+    /// The step's end is in the log.
+    Recorded(StepOutcome),
+    /// The log did not take the beginning; nothing was done.
+    NotBegun(ProposeError),
+    /// The log did not take the end; the next leader looks again.
+    NotRecorded(StepOutcome, ProposeError),
+}
+
+pub(super) async fn begin<P: Ports>(ports: &P, order: &StepOrder) -> Result<(), ProposeError> {
+    let command =
+        Command::BeginStep { cluster: order.place.cluster.clone(), step: order.record.id };
+    ports.consensus().propose(command).await.map(drop)
+}
+
+pub(super) async fn end<P: Ports>(
+    ports: &P,
+    order: &StepOrder,
+    began: Mono,
+    outcome: StepOutcome,
+) -> End {
+    let now = ports.clock().now();
+    let command = Command::EndStep {
+        cluster: order.place.cluster.clone(),
+        step: order.record.id,
+        begun_in: order.token.term,
+        outcome: outcome.clone(),
+        took_us: now.since(began),
+        at_us: order.opened_at.map(|opened| now.since(opened)),
+    };
+    match ports.consensus().propose(command).await {
+        Ok(_) => End::Recorded(outcome),
+        Err(error) => End::NotRecorded(outcome, error),
+    }
+}
+
+/// Obstacles are on record for steps that get transactions.
+pub(super) fn failed_at(order: &StepOrder, obstacle: Obstacle, why: String) -> StepOutcome {
+    let gets = matches!(order.record.goal, StepKind::Rescue { .. } | StepKind::CatchUp { .. });
+    StepOutcome::Failed { why, obstacle: gets.then_some(obstacle) }
+}
+
+/// What the first steps of a failover rest on is what managers saw a moment ago, and a stall voids
+/// it: whoever decided on them looks again (SAFETY invariant 3).
+pub(super) fn is_void<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> bool {
+    let is_first = matches!(order.record.goal, StepKind::StopReceiver | StepKind::Fence { .. })
+        || order.record.goal.shuts() && !order.is_chore;
+    is_first && ports.has_stalled_since(began)
+}
+
+pub(super) fn stalled() -> StepOutcome {
+    let why = "this manager stalled before it could act: what it saw is void".into();
+    StepOutcome::failed(why)
+}
+
+/// The look failed: what was acted before may or may not have had its effect.
+pub(super) fn broken(acts: usize, error: &PortError) -> StepOutcome {
+    match acts {
+        0 => StepOutcome::failed(error.to_string()),
+        1.. => StepOutcome::Unknown { why: format!("acted, then could not read back: {error}") },
+    }
+}
+
+/// A changed address, a name that resolves elsewhere: nothing is done to another server.
+pub(super) fn wrong_identity(order: &StepOrder, facts: &ServerFacts) -> Option<String> {
+    let wanted = order.uuid.as_ref().filter(|uuid| **uuid != facts.uuid)?;
+    let (name, found) = (&order.place.server.name, &facts.uuid);
+    Some(format!("wanted {name}, {wanted}, at its address, found {found}"))
+}
+
+/// The record keeps the last kilobyte of what a host printed.
+pub(super) fn bounded(text: &str) -> String {
+    let text = text.trim();
+    let from = text.len().saturating_sub(1024);
+    let from = (from..=text.len()).find(|at| text.is_char_boundary(*at)).unwrap_or(text.len());
+    text[from..].to_owned()
+}
+
+pub(super) fn broken_act(action: &SqlAction, error: &PortError) -> StepOutcome {
+    let why = format!("{action:?}: {error}");
+    match error.certainty {
+        Certainty::NotDone | Certainty::Done => StepOutcome::failed(why),
+        Certainty::Unknown => StepOutcome::Unknown { why },
+    }
+}

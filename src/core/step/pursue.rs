@@ -1,0 +1,339 @@
+//! Brings a MySQL server to the goal of a step. Each round probes the server, asks [`goal::next`], and acts or
+//! waits. The rounds end when the goal is met, cannot be met, or nothing has moved until the deadline.
+
+use std::{
+    collections::BTreeMap,
+    ops::ControlFlow::{self, Break, Continue},
+};
+
+use super::{
+    goal::{self, Next},
+    join::either,
+    journal::{broken, broken_act, failed_at, is_void, stalled, wrong_identity},
+    look::{LOOK, Looks, YOUNG, looks, witnesses},
+    rescue,
+};
+use crate::{
+    decide::StepOrder,
+    model::{
+        Applied, Closing, Micros, Mono, Obstacle, ReplicaFacts, Rescue, ServerFacts, ServerName,
+        StepEvidence, StepKind, StepOutcome,
+    },
+    ports::{Clock, Mysql, Ports, Session, SqlAction},
+};
+
+/// Shortest and longest pause between two looks; in between, the eighth part of the time waited so
+/// far, so that an end is noticed soon for what it took.
+const POLL: (u64, u64) = (2_000, 50_000);
+
+/// Longest pause where clients are kept waiting.
+const URGENT: u64 = 4_000;
+
+/// Pause between two looks at a server that waits for the end of writes on another: it is woken by that.
+const IDLE: Micros = Micros(100_000);
+
+/// Acts in one run after which something is wrong with our own rules.
+const ACTS: usize = 20;
+
+/// Longest time for a copy of a whole server. Whoever leads next ends it and begins again.
+const CLONE: Micros = Micros(86_400_000_000);
+
+/// `Break`: the step has ended.
+type Round = ControlFlow<StepOutcome>;
+
+/// One run of a step over a session that holds the server's lock.
+struct Pursuit<'a, P: Ports> {
+    ports: &'a P,
+    order: &'a StepOrder,
+    session: <P::Mysql as Mysql>::Session,
+    began: Mono,
+    /// Moves on whenever the server receives or executes transactions.
+    deadline: Mono,
+    /// The part of this run's history that the goal's rule reads.
+    run: goal::Run,
+    /// When the last statement ended, or the run began.
+    waits_since: Mono,
+    /// How many transactions the server had at the last probe, and when that number last grew.
+    amount: Option<u64>,
+    moved_at: Mono,
+    /// The server's state as a statement reported it. For a short time it replaces a probe.
+    reported: Option<(Mono, ServerFacts)>,
+    /// When this run learnt the last transactions of the old primary.
+    closed_since: Option<Mono>,
+    /// The logs that this run has copied to the server's host.
+    carried: Option<rescue::Carried<P>>,
+    notes: Notes,
+}
+
+/// Evidence that the last probe of a run no longer shows.
+#[derive(Default)]
+struct Notes {
+    /// The acknowledgements that commits waited for at the first probe.
+    waited_for: Option<u32>,
+    /// When the run began to block writes, and the sessions that it has disconnected.
+    closing: Option<(Mono, Vec<String>)>,
+    /// The position in the source's binary log at which the server forgot that source.
+    left: Option<Applied>,
+}
+
+/// The result of one round's probes.
+struct Probe {
+    /// When the round began.
+    now: Mono,
+    /// When the probe began. The first probe of a run is older than its round.
+    began: Mono,
+    facts: ServerFacts,
+    witnesses: BTreeMap<ServerName, ServerFacts>,
+}
+
+/// `first` is a probe that was taken while the step's beginning was committed.
+pub(super) async fn pursue<P: Ports>(
+    ports: &P,
+    order: &StepOrder,
+    session: <P::Mysql as Mysql>::Session,
+    (began, mut first): (Mono, Option<(Mono, Looks)>),
+) -> StepOutcome {
+    let now = ports.clock().now();
+    let mut pursuit = Pursuit {
+        ports,
+        order,
+        session,
+        began,
+        deadline: now.plus(order.deadline),
+        run: goal::Run::default(),
+        waits_since: now,
+        amount: None,
+        moved_at: began,
+        reported: None,
+        closed_since: None,
+        carried: None,
+        notes: Notes::default(),
+    };
+    loop {
+        if let Break(outcome) = pursuit.round(first.take()).await {
+            return outcome;
+        }
+    }
+}
+
+impl<P: Ports> Pursuit<'_, P> {
+    async fn round(&mut self, first: Option<(Mono, Looks)>) -> Round {
+        let probe = self.probe(first).await?;
+        self.note_progress(&probe.facts);
+        self.share_last_writes(&probe.facts);
+        self.run.waited = self.now().since(self.waits_since);
+        self.run.brought = self.carried.as_ref().and_then(rescue::Carried::gtids);
+        let most = ACTS + self.carried.as_ref().map_or(0, rescue::Carried::acts);
+        match goal::next(self.order, &probe.facts, &probe.witnesses, &self.run) {
+            Next::Met => Break(self.finish(probe.facts).await),
+            Next::Impossible(why) => {
+                Break(failed_at(self.order, Obstacle::Applier, why + &self.hint()))
+            }
+            Next::Act(_) if is_void(self.ports, self.order, self.began) => Break(stalled()),
+            // The probe is from before a stall of this manager, so the next round takes a new one.
+            Next::Act(_) if self.ports.has_stalled_since(probe.began) => Continue(()),
+            Next::Act(action) if self.run.acts < most => self.act(action, &probe).await,
+            Next::Carry(missing) if self.run.acts < most => self.carry(*missing, &probe).await,
+            Next::Carry(_) => {
+                Break(StepOutcome::failed(format!("the goal is not met after {most} acts")))
+            }
+            Next::Act(action) => {
+                let why =
+                    format!("the goal is not met after {most} acts; next would be {action:?}");
+                Break(StepOutcome::failed(why))
+            }
+            wait @ (Next::Wait | Next::Settle) => self.wait(&wait, &probe).await,
+        }
+    }
+
+    async fn probe(&mut self, first: Option<(Mono, Looks)>) -> ControlFlow<StepOutcome, Probe> {
+        let (ports, order, deadline) = (self.ports, self.order, self.deadline);
+        let now = self.now();
+        let first = first.filter(|(at, _)| now.since(*at) < YOUNG);
+        let reported = self.reported.as_ref().filter(|(at, _)| now.since(*at) < YOUNG);
+        let (began, found) = match (first, reported) {
+            (Some(first), _) => first,
+            (None, Some((_, facts))) => {
+                (now, Ok((facts.clone(), witnesses(ports, order, deadline).await)))
+            }
+            (None, None) => {
+                // A probe at the deadline still gets its time, so that the failure names the unmet goal.
+                let limits = (deadline.max(now.plus(LOOK)), deadline);
+                (now, looks(ports, order, &mut self.session, limits).await)
+            }
+        };
+        let (facts, witnesses) = match found {
+            Ok(found) => found,
+            Err(error) => return Break(broken(self.run.acts, &error)),
+        };
+        match wrong_identity(order, &facts) {
+            Some(why) => Break(StepOutcome::failed(why)),
+            None => Continue(Probe { now, began, facts, witnesses }),
+        }
+    }
+
+    /// A server that receives or executes transactions gets a new deadline.
+    fn note_progress(&mut self, facts: &ServerFacts) {
+        let (ports, order) = (self.ports, self.order);
+        let amount = facts.executed.count() + facts.received().count();
+        let Some(before) = self.amount.replace(amount) else {
+            self.notes.waited_for = acks_waited_for(facts);
+            self.run.is_applier_held = goal::is_applier_held(order, facts);
+            return;
+        };
+        if amount > before {
+            self.moved_at = self.now();
+            self.deadline = self.moved_at.plus(order.deadline);
+            ports.progressed(&order.place.cluster);
+            if let StepKind::Rescue { rescue } = &order.record.goal {
+                ports.moved(&order.place.cluster, order.record.id, rescue.done(&facts.executed));
+            }
+        }
+    }
+
+    /// In a switchover, the step on the old primary tells the steps on the replicas its last transactions.
+    fn share_last_writes(&mut self, facts: &ServerFacts) {
+        let (ports, order) = (self.ports, self.order);
+        let cluster = &order.place.cluster;
+        let closes = matches!(order.record.goal, StepKind::CloseForWrites { .. });
+        if closes && goal::has_ended_writes(facts, self.run.acts) {
+            ports.closed(cluster, order.record.id, &facts.executed);
+        }
+        let now = self.now();
+        let last = order.last_writes.and_then(|last| ports.closed_with(cluster, last.closing));
+        self.run.closed_with =
+            last.map(|all| (all, now.since(*self.closed_since.get_or_insert(now))));
+    }
+
+    /// Executes a statement, and any statement that may follow it without a probe.
+    async fn act(&mut self, action: SqlAction, probe: &Probe) -> Round {
+        let is_long = matches!(action, SqlAction::Clone { .. });
+        let limit = if is_long { self.now().plus(CLONE) } else { self.deadline };
+        if matches!(action, SqlAction::CloseForWrites { .. } | SqlAction::CutClients) {
+            let now = self.now();
+            self.notes.closing.get_or_insert((now, Vec::new()));
+        }
+        if action == SqlAction::ForgetSource && probe.facts.goes_by_place() {
+            self.notes.left = probe.facts.replica.clone().and_then(applied);
+        }
+        let mut next = Some(action);
+        while let Some(action) = next {
+            self.execute(&action, limit, &probe.facts).await?;
+            let is_fresh = self.now().since(probe.began) < YOUNG;
+            next = goal::then(self.order, &probe.facts, &action).filter(|_| is_fresh);
+            self.run.last = Some(action);
+        }
+        self.waits_since = self.now();
+        Continue(())
+    }
+
+    async fn execute(&mut self, action: &SqlAction, limit: Mono, facts: &ServerFacts) -> Round {
+        let (ports, order) = (self.ports, self.order);
+        let done = match self.session.act(action, limit).await {
+            Ok(done) => done,
+            Err(error) => return Break(broken_act(action, &error)),
+        };
+        if let Some((_, cut)) = &mut self.notes.closing {
+            cut.extend(done.cut);
+        }
+        // Other steps wait for these transactions, and clients wait for those steps.
+        if let Some(executed) = done.closed_with {
+            ports.closed(&order.place.cluster, order.record.id, &executed);
+            let closed =
+                ServerFacts { read_only: true, super_read_only: true, executed, ..facts.clone() };
+            self.reported = Some((self.now(), closed));
+        }
+        self.run.acts += 1;
+        self.run.has_started |=
+            matches!(action, SqlAction::StartReplica | SqlAction::StartReceiver);
+        if goal::is_of_promotion(order) {
+            ports.progressed(&order.place.cluster);
+        }
+        Continue(())
+    }
+
+    /// Copies missing transactions from another host, and starts applying them.
+    async fn carry(&mut self, missing: Rescue, probe: &Probe) -> Round {
+        let giver = probe.witnesses.get(&missing.from);
+        let (session, before) = (&mut self.session, self.carried.take());
+        match rescue::carry(self.ports, self.order, session, &probe.facts, (missing, giver), before)
+            .await
+        {
+            Ok(carried) => self.carried = carried,
+            Err(outcome) => return Break(outcome),
+        }
+        self.run.acts += 1;
+        self.run.last = Some(SqlAction::ApplyRescued { relay_log: probe.facts.relay_log.clone() });
+        self.waits_since = self.now();
+        self.deadline = self.waits_since.plus(self.order.deadline);
+        Continue(())
+    }
+
+    async fn wait(&mut self, wait: &Next, probe: &Probe) -> Round {
+        let (ports, order) = (self.ports, self.order);
+        let still_for = probe.now.since(self.moved_at.max(self.waits_since));
+        if rescue::is_busy(order, &probe.facts, &self.run, still_for) {
+            self.deadline = probe.now.plus(order.deadline);
+            ports.progressed(&order.place.cluster);
+        }
+        let settled = self.waits_since.plus(order.deadline);
+        let limit = if *wait == Next::Settle { self.deadline.min(settled) } else { self.deadline };
+        if self.now() >= limit {
+            let why = format!("not met {} after the last movement{}", order.deadline, self.hint());
+            return Break(StepOutcome::failed(why));
+        }
+        if let Some(last) = order.last_writes.filter(|_| self.run.closed_with.is_none()) {
+            either(
+                ports.until_closed(&order.place.cluster, last.closing),
+                ports.clock().sleep(IDLE),
+            )
+            .await;
+            self.waits_since = self.now();
+            return Continue(());
+        }
+        // Clients wait while a replica takes in the old primary's last writes.
+        let longest = if order.last_writes.is_some() { URGENT } else { POLL.1 };
+        ports.clock().sleep(Micros((self.run.waited.0 / 8).clamp(POLL.0, longest))).await;
+        Continue(())
+    }
+
+    async fn finish(&mut self, facts: ServerFacts) -> StepOutcome {
+        if let Some(carried) = &self.carried {
+            carried.discard(self.ports).await;
+        }
+        let Notes { waited_for, closing, left } = std::mem::take(&mut self.notes);
+        let evidence = StepEvidence::Server {
+            received: facts.received(),
+            executed: facts.executed,
+            read_only: facts.read_only,
+            uptime_seconds: Some(facts.uptime_seconds),
+            waited_for,
+            closing: closing.map(|(since, cut)| Closing { cut, took_us: self.now().since(since) }),
+            applied: facts.replica.and_then(applied).or(left),
+        };
+        match self.run.acts {
+            0 => StepOutcome::FoundDone { evidence },
+            1.. => StepOutcome::Done { evidence },
+        }
+    }
+
+    fn hint(&self) -> String {
+        self.carried.as_ref().map_or_else(String::new, rescue::Carried::hint)
+    }
+
+    fn now(&self) -> Mono {
+        self.ports.clock().now()
+    }
+}
+
+/// Acknowledgements that a server's commits wait for, if it takes writes at all.
+fn acks_waited_for(facts: &ServerFacts) -> Option<u32> {
+    let semi_sync = facts.semi_sync.as_ref().filter(|_| facts.is_writable())?;
+    semi_sync.is_armed(1).then_some(semi_sync.acks)
+}
+
+/// Unknown before the first connection to a source.
+fn applied(replica: ReplicaFacts) -> Option<Applied> {
+    let is_known = !replica.source_uuid.is_empty() && !replica.applied_to.file.is_empty();
+    is_known.then_some(Applied { source: replica.source_uuid, to: replica.applied_to })
+}

@@ -1,0 +1,142 @@
+//! The modules import each other in one direction only.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+};
+
+/// Each module, with the modules of its own folder that it names.
+type Graph = BTreeMap<String, BTreeSet<String>>;
+
+fn sources(path: &Path, found: &mut Vec<PathBuf>) {
+    let name = path.file_name().unwrap().to_string_lossy();
+    if name.contains("tests") || ["scene.rs", "fixture.rs", "golden.rs"].contains(&&*name) {
+        return;
+    }
+    if path.is_dir() {
+        fs::read_dir(path).unwrap().for_each(|entry| sources(&entry.unwrap().path(), found));
+    } else if name.ends_with(".rs") {
+        found.push(path.to_owned());
+    }
+}
+
+/// The first names in the paths that follow `prefix`, for example `a` and `c` in `prefix{a::b, c}`.
+fn named_after(code: &str, prefix: &str) -> Vec<String> {
+    let word = |text: &str| {
+        text.trim_start()
+            .chars()
+            .take_while(|c| c.is_alphanumeric() || *c == '_')
+            .collect::<String>()
+    };
+    let mut names = Vec::new();
+    for rest in code.split(prefix).skip(1) {
+        names.push(word(rest));
+        let mut depth = 0;
+        for (at, letter) in rest.char_indices() {
+            depth += i32::from(letter == '{') - i32::from(letter == '}');
+            match (depth, letter) {
+                (0, _) => break,
+                (1, '{' | ',') => names.push(word(&rest[at + 1..])),
+                _ => {}
+            }
+        }
+    }
+    names
+}
+
+/// `path` is the folder's own module path, such as `crate::decide::rules::`.
+fn graph(folder: &str, path: &str) -> Graph {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
+    let mut graph = Graph::new();
+    let mut files = Vec::new();
+    sources(&folder, &mut files);
+    for file in files {
+        let inner = file.strip_prefix(&folder).unwrap();
+        let top = Path::new(inner.iter().next().unwrap());
+        if folder.join(top).join("Cargo.toml").exists() {
+            continue;
+        }
+        let text = fs::read_to_string(&file).unwrap();
+        let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        let code: String = text.lines().filter(|line| !line.trim().starts_with("//")).collect();
+        let is_top = inner.iter().count() == 1 + usize::from(inner.ends_with("mod.rs"));
+        let mut names = named_after(&code, path);
+        if is_top {
+            names.extend(named_after(&code, "super::"));
+        }
+        graph.entry(top.file_stem().unwrap().to_string_lossy().into()).or_default().extend(names);
+    }
+    let modules: BTreeSet<String> = graph.keys().cloned().collect();
+    for (module, names) in &mut graph {
+        names.retain(|name| name != module && modules.contains(name));
+    }
+    graph
+}
+
+/// The modules that are in a cycle or lead to one.
+fn cycles(mut graph: Graph) -> Graph {
+    while let Some(leaf) =
+        graph.iter().find(|(_, names)| names.is_empty()).map(|(it, _)| it.clone())
+    {
+        graph.remove(&leaf);
+        graph.values_mut().for_each(|names| _ = names.remove(&leaf));
+    }
+    graph
+}
+
+#[test]
+fn modules_of_the_program_form_no_cycle_and_only_main_uses_the_command_line() {
+    let graph = graph("src", "crate::");
+    assert!(graph["run"].contains("api"), "the imports were not found: {graph:?}");
+    assert_eq!(graph.iter().find(|(_, names)| names.contains("cli")), None);
+    assert_eq!(cycles(graph), Graph::new());
+}
+
+#[test]
+fn modules_of_the_core_form_no_cycle() {
+    let mut graph = graph("src/core", "crate::");
+    assert!(graph["step"].contains("decide"), "the imports were not found: {graph:?}");
+    graph.remove("lib");
+    assert_eq!(cycles(graph), Graph::new());
+}
+
+#[test]
+fn rules_form_no_cycle() {
+    let graph = graph("src/core/decide/rules", "decide::rules::");
+    assert!(graph["progress"].contains("stage"), "the imports were not found: {graph:?}");
+    assert_eq!(cycles(graph), Graph::new());
+}
+
+#[test]
+fn dialects_form_no_cycle_and_take_nothing_from_their_parent() {
+    let folder = "src/adapters/mysql/dialect";
+    let graph = graph(folder, "dialect::");
+    assert!(graph["older"].contains("terms"), "the imports were not found: {graph:?}");
+    for module in graph.keys().filter(|it| *it != "mod") {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join(format!("{module}.rs"));
+        let text = fs::read_to_string(file).unwrap();
+        let mut names = named_after(text.split("#[cfg(test)]").next().unwrap(), "use super::");
+        names.retain(|name| !name.is_empty() && name != "super" && !graph.contains_key(name));
+        assert_eq!(names, [""; 0], "in {module}");
+    }
+    assert_eq!(cycles(graph), Graph::new());
+}
+
+#[test]
+fn service_names_no_transport() {
+    let mut files = Vec::new();
+    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/api/service"), &mut files);
+    assert!(!files.is_empty());
+    files.retain(|file| {
+        ["tonic::", "axum::"].iter().any(|name| fs::read_to_string(file).unwrap().contains(name))
+    });
+    assert_eq!(files, [Path::new(""); 0]);
+}
+
+#[test]
+fn two_modules_that_import_each_other_are_a_cycle() {
+    let edge = |from: &str, to: &str| (from.to_owned(), BTreeSet::from([to.to_owned()]));
+    let graph = Graph::from([edge("a", "b"), edge("b", "a")]);
+    assert_eq!(cycles(graph.clone()), graph);
+}
