@@ -1,5 +1,5 @@
-//! What goes wrong? Each nemesis is a row of the scenario table in SAFETY.md, section 5, or a mix
-//! of faults by chance.
+//! The faults of a chaos run. Each nemesis is a row of `docs/internals/scenarios.md`, or a mix
+//! of random faults.
 //!
 //! A nemesis plays round after round until its time is over. A round breaks something, lets it
 //! have its effect, repairs it, makes new what was quarantined, as an operator does, and waits
@@ -281,7 +281,7 @@ mod tests {
     use super::*;
 
     const README: &str = include_str!("../../README.md");
-    const SAFETY: &str = include_str!("../../../SAFETY.md");
+    const SCENARIOS: &str = include_str!("../../../docs/internals/scenarios.md");
 
     fn names() -> BTreeSet<String> {
         let values = Nemesis::value_variants().iter().filter_map(ValueEnum::to_possible_value);
@@ -319,7 +319,7 @@ mod tests {
 
     #[test]
     fn scenario_table_is_followed_by_the_names_of_all_nemeses_but_the_plainest() {
-        let told = SAFETY.split("Nemeses of the chaos runs").nth(1).expect("a paragraph");
+        let told = SCENARIOS.split("## Chaos runs\n\n").nth(1).expect("a paragraph");
         let told: BTreeSet<String> = quoted(told.split("\n\n").next().expect("its text")).collect();
         let mut names = names();
         assert!(names.remove("mix") && names.remove("kill"));

@@ -1,4 +1,5 @@
-//! SAFETY.md names the test beside each invariant and each scenario: those names must exist.
+//! `invariants.md` and `scenarios.md` in `docs/internals` name the tests of each invariant and each
+//! scenario. Those tests must exist.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -30,29 +31,34 @@ fn expanded(name: &str) -> Vec<String> {
     inner.split(',').map(|each| format!("{head}{each}{tail}")).collect()
 }
 
-/// The names of tests in SAFETY.md: after **Seen**, and in the last column of the scenarios.
-fn named(safety: &str) -> BTreeSet<String> {
-    let (_, rest) = safety.split_once("## 2. ").unwrap();
-    let (invariants, rest) = rest.split_once("## 3. ").unwrap();
-    let (_, rest) = rest.split_once("## 5. ").unwrap();
-    let (scenarios, _) = rest.split_once("## 6. ").unwrap();
-    let mut names = BTreeSet::new();
-    for seen in invariants.split("**Seen**").skip(1) {
-        // Up to the next invariant.
-        let seen = seen.split(".\n").next().unwrap_or_default();
-        names.extend(quoted(seen).map(ToOwned::to_owned));
-    }
-    for row in scenarios.lines().filter(|line| line.starts_with("| ")).skip(2) {
-        let seen = row.trim_end_matches(" |").rsplit(" | ").next().unwrap_or_default();
-        names.extend(quoted(seen).map(ToOwned::to_owned));
-    }
-    names
+fn page(name: &str) -> String {
+    fs::read_to_string(root().join("docs/internals").join(name)).unwrap()
+}
+
+/// The text after **Tests:** in the section of one invariant.
+fn tests_of(section: &str) -> &str {
+    section.split_once("**Tests:**").map_or("", |(_, tests)| tests)
+}
+
+/// The rows of the table of scenarios, without its head.
+fn rows(scenarios: &str) -> impl Iterator<Item = &str> {
+    scenarios.lines().filter(|line| line.starts_with("| ")).skip(2)
+}
+
+fn last_column(row: &str) -> &str {
+    row.trim_end_matches(" |").rsplit(" | ").next().unwrap_or_default()
+}
+
+/// The names of the tests of all invariants and all scenarios.
+fn named() -> BTreeSet<String> {
+    let (invariants, scenarios) = (page("invariants.md"), page("scenarios.md"));
+    let lists = invariants.split("\n## ").map(tests_of).chain(rows(&scenarios).map(last_column));
+    lists.flat_map(quoted).map(ToOwned::to_owned).collect()
 }
 
 #[test]
 fn every_test_that_safety_names_exists() {
     let root = root();
-    let safety = fs::read_to_string(root.join("SAFETY.md")).unwrap();
     let (mut paths, mut text) = (Vec::new(), String::new());
     ["src", "tests"].iter().for_each(|part| sources(&root.join(part), &mut paths, &mut text));
     let exists = |name: &String| {
@@ -65,43 +71,36 @@ fn every_test_that_safety_names_exists() {
         };
         is_test || text.contains(&format!("Fault::{name},")) || paths.iter().any(is_file)
     };
-    let names: Vec<String> = named(&safety).iter().flat_map(|name| expanded(name)).collect();
+    let names: Vec<String> = named().iter().flat_map(|name| expanded(name)).collect();
     let missing: Vec<&String> = names.iter().filter(|name| !exists(name)).collect();
-    assert!(missing.is_empty(), "SAFETY.md names what is not there: {missing:?}");
+    assert!(missing.is_empty(), "the manual names tests that do not exist: {missing:?}");
     assert!(names.len() > 60, "only {} names were found", names.len());
 }
 
 /// Invariant 15 is a limit.
 #[test]
 fn every_invariant_and_every_scenario_names_what_has_seen_it() {
-    let safety = fs::read_to_string(root().join("SAFETY.md")).unwrap();
-    let (_, rest) = safety.split_once("## 2. ").unwrap();
-    let (invariants, rest) = rest.split_once("## 3. ").unwrap();
-    let (_, rest) = rest.split_once("## 5. ").unwrap();
-    let (scenarios, _) = rest.split_once("## 6. ").unwrap();
+    let (invariants, scenarios) = (page("invariants.md"), page("scenarios.md"));
     for number in 1..=14 {
-        let (_, text) = invariants.split_once(&format!("\n{number}. **")).unwrap();
-        let text = text.split(&format!("\n{}. **", number + 1)).next().unwrap_or_default();
-        let seen = text.split_once("**Seen**").map_or("", |(_, seen)| seen);
-        assert!(quoted(seen).count() > 0, "nothing has seen invariant {number}");
+        let (_, text) = invariants.split_once(&format!("\n## {number}. ")).unwrap();
+        let section = text.split("\n## ").next().unwrap_or_default();
+        assert!(quoted(tests_of(section)).count() > 0, "invariant {number} names no test");
     }
-    let rows: Vec<&str> = scenarios.lines().filter(|line| line.starts_with("| ")).skip(2).collect();
-    assert!(rows.len() > 40, "only {} rows were found", rows.len());
-    for row in rows {
-        let seen = row.trim_end_matches(" |").rsplit(" | ").next().unwrap_or_default();
-        assert!(quoted(seen).count() > 0, "nothing has seen: {row}");
+    let count = rows(&scenarios).count();
+    assert!(count > 40, "only {count} rows were found");
+    for row in rows(&scenarios) {
+        assert!(quoted(last_column(row)).count() > 0, "this scenario names no test: {row}");
     }
 }
 
 #[test]
 fn every_checker_is_named_in_safety() {
     let root = root();
-    let safety = fs::read_to_string(root.join("SAFETY.md")).unwrap();
-    let named = named(&safety);
+    let named = named();
     for entry in fs::read_dir(root.join("tests/sim/src/invariant")).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
-        assert!(name == "mod" || named.contains(&name), "SAFETY.md does not name {name}");
+        assert!(name == "mod" || named.contains(&name), "the manual does not name {name}");
     }
 }
 
