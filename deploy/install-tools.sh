@@ -22,7 +22,8 @@ needs=(
 )
 case ${1:-} in
 --build) needs+=(cc:gcc cc:libc6-dev) ;;
---tests) needs+=(shellcheck:shellcheck openssl:openssl sysbench:sysbench sudo:sudo) ;;
+--tests) needs+=(shellcheck:shellcheck openssl:openssl sysbench:sysbench sudo:sudo curl:curl prometheus:prometheus
+    promtool:prometheus chromium:chromium chromedriver:chromium-driver) ;;
 esac
 export PATH="$PATH:/usr/sbin:/sbin"
 

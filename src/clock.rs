@@ -57,6 +57,18 @@ fn boot_time() -> Duration {
     now.expect("Linux has this clock since 2.6.39").into()
 }
 
+/// Milliseconds since 1970. No failover decision reads this clock.
+#[allow(clippy::disallowed_methods)]
+pub(crate) fn wall_ms() -> u64 {
+    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
+    since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0))
+}
+
+/// Seconds since 1970.
+pub(crate) fn wall_s() -> u64 {
+    wall_ms() / 1000
+}
+
 /// Milliseconds since 1970 as date and time in UTC.
 pub(crate) fn utc(wall_ms: u64) -> String {
     let time = i64::try_from(wall_ms).ok().and_then(chrono::DateTime::from_timestamp_millis);

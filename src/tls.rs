@@ -1,4 +1,4 @@
-//! Who may talk to whom? Mutual TLS under a private authority that `conclave tls init` makes.
+//! Mutual TLS under a private authority that `conclave tls init` makes.
 //!
 //! ```text
 //!   DIR/ca.pem  ca.key            the authority; the key is needed only to add certificates
@@ -8,6 +8,13 @@
 // Certificates are made for the time on the wall.
 #![allow(clippy::disallowed_methods)]
 
+mod identity;
+mod keyring;
+
+pub use self::{
+    identity::{Holder, Rights, sha256},
+    keyring::{Keyring, Listener},
+};
 use std::{
     fs::{self, File},
     io::{self, Write},
@@ -163,9 +170,36 @@ impl std::fmt::Debug for Tls {
 /// # Errors
 /// Any of the files exists already, or cannot be written.
 pub fn init(dir: &Path, names: &[Name]) -> Result<(), TlsError> {
+    init_for(dir, &unlimited(names))
+}
+
+/// A certificate to be made.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Subject {
+    /// The holder's name, and the name of its files.
+    pub name: String,
+    /// The addresses and DNS names of a manager; empty for any other holder.
+    pub addresses: Vec<String>,
+    /// `None`: all rights.
+    pub rights: Option<Rights>,
+}
+
+fn unlimited(names: &[Name]) -> Vec<Subject> {
+    names
+        .iter()
+        .cloned()
+        .map(|(name, addresses)| Subject { name, addresses, rights: None })
+        .collect()
+}
+
+/// [`init`] for certificates that may have limited rights.
+///
+/// # Errors
+/// As [`init`].
+pub fn init_for(dir: &Path, names: &[Subject]) -> Result<(), TlsError> {
     fs::create_dir_all(dir).map_err(|e| TlsError::io("create", dir, e))?;
-    let admin = (ADMIN.to_owned(), vec![]);
-    let all: Vec<&Name> = names.iter().chain([&admin]).collect();
+    let admin = Subject { name: ADMIN.to_owned(), addresses: Vec::new(), rights: None };
+    let all: Vec<&Subject> = names.iter().chain([&admin]).collect();
     let own = [dir.join("ca.pem"), dir.join("ca.key")];
     check_free(dir, &all, own.to_vec())?;
     let year = this_year();
@@ -186,29 +220,72 @@ pub fn init(dir: &Path, names: &[Name]) -> Result<(), TlsError> {
 /// The authority's key is not there or not that of `ca.pem`; a file exists already. Nothing is
 /// overwritten.
 pub fn add(dir: &Path, names: &[Name]) -> Result<(), TlsError> {
-    use_ring();
-    let all: Vec<&Name> = names.iter().collect();
+    add_for(dir, &unlimited(names))
+}
+
+/// [`add`] for certificates that may have limited rights.
+///
+/// # Errors
+/// As [`add`].
+pub fn add_for(dir: &Path, names: &[Subject]) -> Result<(), TlsError> {
+    let all: Vec<&Subject> = names.iter().collect();
     check_free(dir, &all, Vec::new())?;
+    let (issuer, root) = issuer_in(dir)?;
+    issue(dir, &all, &issuer, &root)
+}
+
+/// Replaces the certificate and the key of `name` by new ones with the same name, addresses and rights. The old
+/// certificate is kept as `NAME.pem.old`, so that it can be revoked.
+///
+/// # Errors
+/// The old certificate or the authority's key cannot be read, or the new files cannot be written.
+pub fn renew(dir: &Path, name: &str) -> Result<(), TlsError> {
+    let files = TlsFiles::of(dir, name);
+    let Holder { name: holder, addresses, rights, .. } = Holder::of_file(&files.cert)?;
+    if name == "ca" || holder != name {
+        return Err(TlsError::Name { name: name.to_owned() });
+    }
+    let (issuer, root) = issuer_in(dir)?;
+    // Both files are complete before either replaces an old one.
+    let staging = dir.join(format!(".renew-{}", std::process::id()));
+    fs::create_dir(&staging).map_err(|e| TlsError::io("create", &staging, e))?;
+    let (made, old) = (TlsFiles::of(&staging, name), dir.join(format!("{name}.pem.old")));
+    let subject = Subject { name: holder, addresses, rights: Some(rights) };
+    let renewed = issue(&staging, &[&subject], &issuer, &root).and_then(|()| {
+        let replace = || {
+            fs::copy(&files.cert, &old)?;
+            fs::rename(&made.key, &files.key)?;
+            fs::rename(&made.cert, &files.cert)
+        };
+        replace().map_err(|e| TlsError::io("replace", &files.cert, e))
+    });
+    renewed.and(fs::remove_dir_all(&staging).map_err(|e| TlsError::io("remove", &staging, e)))
+}
+
+/// The authority in a directory, and its certificate.
+fn issuer_in(dir: &Path) -> Result<(Issuer<'static, KeyPair>, Vec<u8>), TlsError> {
+    use_ring();
     let (root, path) = (read(&dir.join("ca.pem"))?, dir.join("ca.key"));
     let key = String::from_utf8_lossy(&read_key(&path)?).into_owned();
     let key = KeyPair::from_pem(&key).map_err(|e| {
         let (path, what) = (path.clone(), "private key");
         TlsError::NotPem { path, what, cause: e.to_string() }
     })?;
-    issue(dir, &all, &Issuer::new(authority(this_year()), key), &root)
+    Ok((Issuer::new(authority(this_year()), key), root))
 }
 
 /// Makes the pairs and writes them, if the authority's certificate takes them.
 fn issue(
     dir: &Path,
-    names: &[&Name],
+    names: &[&Subject],
     issuer: &Issuer<'_, KeyPair>,
     root: &[u8],
 ) -> Result<(), TlsError> {
     let mut made = Vec::new();
-    for (name, addresses) in names {
+    for subject in names {
+        let name = &subject.name;
         let failed = |cause| TlsError::Make { name: name.clone(), cause };
-        let (cert, key) = pair(name, addresses, this_year(), issuer).map_err(failed)?;
+        let (cert, key) = pair(subject, this_year(), issuer).map_err(failed)?;
         let files = TlsFiles::of(dir, name);
         let (cert, key) = (cert.pem(), key.serialize_pem());
         files.check(root, cert.as_bytes(), key.as_bytes())?;
@@ -220,9 +297,9 @@ fn issue(
     })
 }
 
-fn check_free(dir: &Path, names: &[&Name], mut paths: Vec<PathBuf>) -> Result<(), TlsError> {
+fn check_free(dir: &Path, names: &[&Subject], mut paths: Vec<PathBuf>) -> Result<(), TlsError> {
     let is_fine = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    for (name, _) in names {
+    for Subject { name, .. } in names {
         if name.is_empty() || name == "ca" || !name.chars().all(is_fine) {
             return Err(TlsError::Name { name: name.clone() });
         }
@@ -249,12 +326,14 @@ fn authority(year: i32) -> CertificateParams {
 }
 
 fn pair(
-    name: &str,
-    addresses: &[String],
+    Subject { name, addresses, rights }: &Subject,
     year: i32,
     issuer: &Issuer<'_, KeyPair>,
 ) -> Result<(Certificate, KeyPair), rcgen::Error> {
-    let mut params = CertificateParams::new(addresses)?;
+    let mut params = CertificateParams::new(addresses.clone())?;
+    if let Some(unit) = rights.as_ref().and_then(Rights::unit) {
+        params.distinguished_name.push(DnType::OrganizationalUnitName, unit);
+    }
     params.distinguished_name.push(DnType::CommonName, name);
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];

@@ -131,7 +131,7 @@ fn service_names_no_transport() {
     files.retain(|file| {
         ["tonic::", "axum::"].iter().any(|name| fs::read_to_string(file).unwrap().contains(name))
     });
-    assert_eq!(files, [Path::new(""); 0]);
+    assert_eq!(files, Vec::<PathBuf>::new());
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod cases {
     mod field;
     mod guard;
     mod hooks;
+    mod http;
     mod leader;
     mod local;
     mod mariadb;
@@ -28,6 +29,7 @@ mod cases {
     mod mistakes;
     mod modes;
     mod mysql5;
+    mod mysql_tls;
     mod names;
     mod operator;
     mod places;
@@ -43,4 +45,5 @@ mod cases {
     mod table;
     mod turnstile;
     mod upgrade;
+    mod watching;
 }

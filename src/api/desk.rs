@@ -34,6 +34,16 @@ pub trait Desk: Send + Sync + 'static {
     /// What this manager knows now. Must not wait.
     fn snapshot(&self) -> Snapshot;
 
+    /// The Raft group alone, which costs less than a snapshot. Must not wait.
+    fn raft(&self) -> raft::Status {
+        self.snapshot().raft
+    }
+
+    /// This manager's certificate, and on the leader those of the others. Must not wait.
+    fn certificates(&self) -> BTreeMap<u64, ManagerCertificate> {
+        BTreeMap::new()
+    }
+
     /// Who leads, as far as it knows. Must not wait.
     fn leader(&self) -> Option<raft::Leader>;
 
@@ -135,6 +145,15 @@ pub trait Desk: Send + Sync + 'static {
         &self,
         change: raft::Change,
     ) -> impl Future<Output = Result<BTreeMap<u64, raft::MemberNode>, raft::FormError>> + Send;
+}
+
+/// The certificate that a manager uses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ManagerCertificate {
+    /// When it or its authority expires, in seconds since 1970.
+    pub expires_s: u64,
+    /// Its fingerprint.
+    pub sha256: String,
 }
 
 /// What came of taking a cluster over.

@@ -1,15 +1,19 @@
-//! The documents that managers answer with: JSON over gRPC now, over HTTP later. Each carries
+//! The documents that managers answer with: JSON over gRPC and HTTP. Each carries
 //! `format`; fields are added, never changed, within one format. Times are lengths of time in
 //! microseconds (`_us`) or seconds (`_s`) unless they say otherwise.
 
+mod access;
+
+pub use self::access::{AccessDocument, AuditDocument, AuditLine, RevokedLine, TokenLine};
 use conclave_core::model::GtidSet;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Version of all documents in this file, and of the requests that ask for them.
 pub const FORMAT: u32 = 1;
 
 /// What the servers of a cluster lack for mode `quorum`. `conclave cluster harden`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct HardenDocument {
     /// [`FORMAT`].
     pub format: u32,
@@ -45,7 +49,7 @@ impl HardenDocument {
 }
 
 /// One server of it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct HardenServer {
     /// Its name.
     pub name: String,
@@ -68,7 +72,7 @@ pub struct HardenServer {
 }
 
 /// Something missing.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct NeedDocument {
     /// What is wanted.
     pub what: String,
@@ -81,7 +85,9 @@ pub struct NeedDocument {
 }
 
 /// How well something is, as monitoring counts it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum Health {
     /// All is well.
@@ -107,7 +113,7 @@ impl Health {
 }
 
 /// The group, its clusters, and what would happen now. `conclave status`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct StatusDocument {
     /// [`FORMAT`].
     pub format: u32,
@@ -130,7 +136,7 @@ pub struct StatusDocument {
 }
 
 /// The group of managers.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupDocument {
     /// Its id; empty: this manager is in no group yet.
     pub id: String,
@@ -155,7 +161,7 @@ pub struct GroupDocument {
 }
 
 /// One manager.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ManagerDocument {
     /// Its id.
     pub id: u64,
@@ -172,10 +178,13 @@ pub struct ManagerDocument {
     pub last_log: Option<u64>,
     /// How long ago the leader heard it; missing: not heard, not known, or the leader itself.
     pub heard_us: Option<u64>,
+    /// When its certificate or the authority expires, in seconds since 1970; missing: not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate_expires_s: Option<u64>,
 }
 
 /// A code with its sentence and what to do about it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ReasonDocument {
     /// Stable code; `conclave explain CODE` tells more.
     pub code: String,
@@ -186,7 +195,7 @@ pub struct ReasonDocument {
 }
 
 /// What is wrong with a cluster.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ProblemDocument {
     /// Needs a person or a failover now.
     pub is_critical: bool,
@@ -196,10 +205,13 @@ pub struct ProblemDocument {
 }
 
 /// What would happen now if a fault came.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ForecastDocument {
     /// The fault, as the second half of "if ...".
     pub fault: String,
+    /// The fault as a code: `process`, `process_and_leader` or `host`.
+    #[serde(default)]
+    pub code: String,
     /// The server that would be promoted; missing: none.
     pub to: Option<String>,
     /// Why not; empty: it would be done.
@@ -207,7 +219,7 @@ pub struct ForecastDocument {
 }
 
 /// One database cluster.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterDocument {
     /// Its name.
     pub name: String,
@@ -251,7 +263,7 @@ pub struct ClusterDocument {
 }
 
 /// One database server.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ServerDocument {
     /// Its name.
     pub name: String,
@@ -305,7 +317,7 @@ pub struct ServerDocument {
 }
 
 /// What a quarantined server has that the primary lacks.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ExtraDocument {
     /// The server.
     pub server: String,
@@ -322,7 +334,7 @@ pub struct ExtraDocument {
 }
 
 /// A copy of a server's extra transactions.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SavedDocument {
     /// Directory on the server's own host.
     pub path: String,
@@ -331,7 +343,7 @@ pub struct SavedDocument {
 }
 
 /// Transactions that may have been acknowledged.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct DoubtDocument {
     /// Which.
     #[serde(flatten)]
@@ -341,7 +353,7 @@ pub struct DoubtDocument {
 }
 
 /// How a server would be, or is, had back. `conclave rejoin`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RejoinDocument {
     /// [`FORMAT`].
     pub format: u32,
@@ -358,7 +370,7 @@ pub struct RejoinDocument {
 }
 
 /// A set of transactions.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GtidDocument {
     /// How many.
     pub count: u64,
@@ -393,7 +405,7 @@ impl GtidDocument {
 }
 
 /// One floating address.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct VipDocument {
     /// The address.
     pub address: String,
@@ -406,7 +418,7 @@ pub struct VipDocument {
 }
 
 /// One manager's answer about the primary.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BallotDocument {
     /// The manager.
     pub manager: u64,
@@ -419,12 +431,15 @@ pub struct BallotDocument {
     /// How many connections in a row the primary refused; missing: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused_connections: Option<u32>,
+    /// The servers that answer this manager over SQL.
+    #[serde(default)]
+    pub reaches: Vec<String>,
     /// What it knows of the replicas' links to the primary.
     pub hearing: Vec<String>,
 }
 
 /// The open attempt.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AttemptDocument {
     /// Its id.
     pub id: String,
@@ -441,7 +456,7 @@ pub struct AttemptDocument {
 }
 
 /// A closed attempt in one line.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LastAttemptDocument {
     /// Its id, for `conclave report ID`.
     pub id: String,
@@ -452,7 +467,7 @@ pub struct LastAttemptDocument {
 }
 
 /// One step.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct StepDocument {
     /// Its idempotency key.
     pub id: String,
@@ -462,6 +477,7 @@ pub struct StepDocument {
     pub goal: String,
     /// The event on which a required hook is called; missing: the step is no required hook.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
     pub required_on: Option<conclave_core::model::HookEvent>,
     /// The goal as a sentence.
     pub sentence: String,
@@ -475,7 +491,7 @@ pub struct StepDocument {
 }
 
 /// How far a step is.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ProgressDocument {
     /// `bytes_read`, `bytes_brought`, `transactions` or, without GTIDs, `bytes_executed`.
     pub unit: String,
@@ -488,7 +504,7 @@ pub struct ProgressDocument {
 }
 
 /// One run of a step.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RunDocument {
     /// Term of the leader that ran it.
     pub term: u64,
@@ -505,7 +521,7 @@ pub struct RunDocument {
 }
 
 /// A server's place in the ranking of candidates.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RankDocument {
     /// The server.
     pub server: String,
@@ -518,7 +534,7 @@ pub struct RankDocument {
 }
 
 /// Why a cluster would or would not be failed over, and to whom. `conclave explain CLUSTER`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ExplainDocument {
     /// [`FORMAT`].
     pub format: u32,
@@ -549,7 +565,7 @@ pub struct ExplainDocument {
 }
 
 /// What a failover would do. `conclave failover CLUSTER --dry-run`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlanDocument {
     /// [`FORMAT`].
     pub format: u32,
@@ -566,7 +582,7 @@ pub struct PlanDocument {
 }
 
 /// The steps of one stage that was not run.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedStage {
     /// Name of the stage.
     pub stage: String,
@@ -575,7 +591,7 @@ pub struct PlannedStage {
 }
 
 /// What would keep a failover from working. `conclave check`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CheckDocument {
     /// [`FORMAT`].
     pub format: u32,
@@ -592,7 +608,7 @@ pub struct CheckDocument {
 }
 
 /// A login to a host that was tried.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LoginDocument {
     /// The server on that host.
     pub server: String,
@@ -609,7 +625,7 @@ pub struct LoginDocument {
 }
 
 /// Something that was found before it mattered.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FindingDocument {
     /// The server; missing: it is about more than one.
     pub server: Option<String>,
@@ -624,7 +640,7 @@ pub struct FindingDocument {
 }
 
 /// The clusters in one line each. `conclave cluster list`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterListDocument {
     /// [`FORMAT`].
     pub format: u32,
@@ -633,7 +649,7 @@ pub struct ClusterListDocument {
 }
 
 /// One cluster in one line.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterLine {
     /// Its name.
     pub name: String,
@@ -652,18 +668,19 @@ pub struct ClusterLine {
 }
 
 /// A definition in force. `conclave cluster show`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterShowDocument {
     /// [`FORMAT`].
     pub format: u32,
     /// Its version.
     pub version: u64,
     /// The definition.
+    #[schemars(with = "serde_json::Map<String, serde_json::Value>")]
     pub definition: conclave_core::model::ClusterDefinition,
 }
 
 /// All that is known of one attempt, from its record alone. `conclave report`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ReportDocument {
     /// [`FORMAT`].
     pub format: u32,
@@ -737,7 +754,7 @@ pub struct ReportDocument {
 }
 
 /// A subject and a text.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct MailDocument {
     /// One line.
     pub subject: String,
@@ -746,7 +763,7 @@ pub struct MailDocument {
 }
 
 /// The choice of a new primary.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ElectionDocument {
     /// The server chosen.
     pub candidate: String,
@@ -765,7 +782,7 @@ pub struct ElectionDocument {
 }
 
 /// One line of a time line.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Moment {
     /// Since the opening, negative before it; missing: the leader that saw it had not seen the
     /// opening.
@@ -777,7 +794,7 @@ pub struct Moment {
 }
 
 /// How writes were stopped in a planned switchover.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WriteBlockDocument {
     /// From the statement that ended writes on the old primary until they were possible and
     /// published again, microseconds; `None`: they are not, or nobody knows.

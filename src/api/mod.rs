@@ -1,4 +1,4 @@
-//! What managers answer to operators: gRPC now, the same documents over HTTP later.
+//! What managers answer to operators: one service, over gRPC and HTTP.
 //!
 //! ```text
 //!   View + Raft facts --build--> document --grpc--> JSON --cli--> table
@@ -17,6 +17,7 @@ pub mod document;
 pub mod export;
 pub mod follow;
 pub mod grpc;
+pub mod http;
 pub mod kind;
 pub mod mha;
 pub mod operator;

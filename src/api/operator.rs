@@ -1,9 +1,9 @@
-//! Who asks? The common name of a client certificate, and whether it is a manager's.
-//!
-//! A certificate is DER: nested (tag, length, content). Only the way to the two fields is walked;
-//! that the certificate is genuine, TLS has checked before.
+//! The owner of the client certificate of a gRPC call. TLS has verified the certificate.
 
+use conclave_core::state::GroupState;
 use tonic::{Request, Status};
+
+use crate::tls::{Holder, Rights, sha256};
 
 /// What a certificate says of its owner.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,17 +13,6 @@ pub struct Owner {
     /// It may serve, not only call: a manager's certificate.
     pub is_manager: bool,
 }
-
-const SEQUENCE: u8 = 0x30;
-const SET: u8 = 0x31;
-const OID: u8 = 0x06;
-const VERSION: u8 = 0xa0;
-const EXTENSIONS: u8 = 0xa3;
-const OCTETS: u8 = 0x04;
-
-const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
-const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x25];
-const SERVER_AUTH: &[u8] = &[0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x01];
 
 /// Lets managers through and nobody else: what is said between managers decides who leads and which
 /// primary is dead, and an operator's certificate is no manager's.
@@ -42,75 +31,28 @@ pub fn only_managers(request: Request<()>) -> Result<Request<()>, Status> {
     }
 }
 
-/// Reads a certificate; `None`: it names nobody.
-///
-/// **Source:** RFC 5280, section 4.1.
+/// Reads a certificate; `None`: it has no common name.
 pub fn owner(der: &[u8]) -> Option<Owner> {
-    let (certificate, _) = expect(SEQUENCE, der)?;
-    let (body, _) = expect(SEQUENCE, certificate)?;
-    let mut fields = Items(body).filter(|(tag, _)| *tag != VERSION);
-    // serial number, signature algorithm, issuer, validity, subject
-    let (_, subject) = fields.nth(4).filter(|(tag, _)| *tag == SEQUENCE)?;
-    let extensions = fields.find(|(tag, _)| *tag == EXTENSIONS).map(|(_, content)| content);
-    Some(Owner {
-        name: common_name(subject)?,
-        is_manager: extensions.is_some_and(|content| may_serve(content).unwrap_or(false)),
-    })
+    Holder::of(der).map(|it| Owner { name: it.name, is_manager: it.rights == Rights::Manager })
 }
 
-fn common_name(subject: &[u8]) -> Option<String> {
-    Items(subject).filter(|(tag, _)| *tag == SET).find_map(|(_, set)| {
-        let (pair, _) = expect(SEQUENCE, set)?;
-        let (oid, rest) = expect(OID, pair)?;
-        let (_, text) = Items(rest).next()?;
-        let text = std::str::from_utf8(text).ok()?;
-        (oid == COMMON_NAME && !text.is_empty()).then(|| text.to_owned())
-    })
+/// The holder of the call's client certificate.
+pub fn holder<T>(request: &Request<T>) -> Option<Holder> {
+    Holder::of(request.peer_certs()?.first()?)
 }
 
-fn may_serve(extensions: &[u8]) -> Option<bool> {
-    let (list, _) = expect(SEQUENCE, extensions)?;
-    let usage = Items(list).find_map(|(_, extension)| {
-        let (oid, rest) = expect(OID, extension)?;
-        let (_, value) = Items(rest).find(|(tag, _)| *tag == OCTETS)?;
-        (oid == EXTENDED_KEY_USAGE).then_some(value)
-    })?;
-    let (purposes, _) = expect(SEQUENCE, usage)?;
-    Some(Items(purposes).any(|(tag, oid)| tag == OID && oid == SERVER_AUTH))
-}
-
-/// The content of an item with that tag, and what follows it.
-fn expect(tag: u8, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (found, content, rest) = item(bytes)?;
-    (found == tag).then_some((content, rest))
-}
-
-/// One item: tag, content, and what follows it.
-fn item(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (tag, rest) = bytes.split_first()?;
-    let (first, rest) = rest.split_first()?;
-    let (length, rest) = match *first {
-        short @ 0..0x80 => (usize::from(short), rest),
-        long @ 0x81..=0x84 => {
-            let (digits, rest) = rest.split_at_checked(usize::from(long & 0x7f))?;
-            (digits.iter().fold(0, |sum, digit| sum << 8 | usize::from(*digit)), rest)
+/// Refuses a client certificate that the group has revoked.
+///
+/// # Errors
+/// The certificate is revoked.
+pub fn unless_revoked(request: Request<()>, group: &GroupState) -> Result<Request<()>, Status> {
+    let revoked = &group.access.revoked;
+    let chain = request.peer_certs().filter(|_| !revoked.is_empty());
+    match chain.and_then(|chain| revoked.get(&sha256(chain.first()?))) {
+        Some(name) => {
+            Err(Status::unauthenticated(format!("this certificate of {name} is revoked")))
         }
-        0x80 | 0x85.. => return None,
-    };
-    let (content, rest) = rest.split_at_checked(length)?;
-    Some((*tag, content, rest))
-}
-
-/// The items of a content, one after the other; ends at the first that is malformed.
-struct Items<'a>(&'a [u8]);
-
-impl<'a> Iterator for Items<'a> {
-    type Item = (u8, &'a [u8]);
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let (tag, content, rest) = item(self.0)?;
-        self.0 = rest;
-        Some((tag, content))
+        None => Ok(request),
     }
 }
 

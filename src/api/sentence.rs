@@ -101,6 +101,7 @@ pub fn ballots(tally: &Tally) -> Vec<BallotDocument> {
         Some(counted) => BallotDocument {
             manager: voter.0,
             answer: answer(counted.ballot.answer).into(),
+            reaches: counted.ballot.reached().map(ToString::to_string).collect(),
             age_us: Some(counted.age.0),
             evidence: evidence(&counted.ballot.evidence),
             refused_connections: if let Evidence::Refused { times, .. } = counted.ballot.evidence {
@@ -118,6 +119,7 @@ pub fn ballots(tally: &Tally) -> Vec<BallotDocument> {
         None => BallotDocument {
             manager: voter.0,
             answer: "silent".into(),
+            reaches: Vec::new(),
             age_us: None,
             evidence: "no ballot; counts against".into(),
             refused_connections: None,

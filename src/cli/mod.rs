@@ -27,6 +27,7 @@ mod status;
 mod switchover;
 mod takeover;
 mod tls;
+mod token;
 mod turnstile;
 
 use std::{fmt, future::Future, pin::Pin, process::ExitCode};
@@ -93,6 +94,10 @@ enum Command {
     /// Make certificates
     #[command(subcommand)]
     Tls(tls::Command),
+    /// Make, renew and revoke tokens for the HTTP API and the web page
+    #[command(subcommand)]
+    Token(token::Command),
+    Audit(token::AuditArgs),
     Grants(grants::Args),
     Manager(manager::Args),
     Guard(guard::Args),
@@ -196,7 +201,9 @@ fn run(cli: Cli, start: Start) -> Done {
             Command::Cluster(command) => cluster::run(&reach, command).await,
             Command::Group(command) => group::run(&reach, command).await,
             Command::Grants(args) => grants::run(&args),
-            Command::Tls(command) => tls::run(command),
+            Command::Tls(command) => tls::run(&reach, command).await,
+            Command::Token(command) => token::run(&reach, command).await,
+            Command::Audit(args) => token::audit(&reach, args).await,
             Command::Manager(args) => manager::run(args, start).await,
             Command::Guard(args) => guard::run(&reach, args).await,
             Command::Node(command) => node::run(command).await,

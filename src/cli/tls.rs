@@ -1,18 +1,18 @@
-//! `conclave tls init | add`.
+//! `conclave tls init | add | renew | revoke`.
 
 use std::{path::PathBuf, str::FromStr};
 
 use clap::{Args, Subcommand};
+use conclave_core::state::{AccessChange, Role};
 
-use super::{Done, Failure};
-use crate::tls;
+use super::{Done, Failure, reach::Reach};
+use crate::tls::{self, Holder, Rights, Subject};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Make a private authority, and certificates for managers and operators
     ///
-    /// Nothing that is there is overwritten. A certificate named admin for the command line is
-    /// made in any case.
+    /// No file is overwritten. The command always makes a certificate named admin.
     #[command(
         verbatim_doc_comment,
         after_help = "\
@@ -21,14 +21,13 @@ Example:
                     --manager m3=192.0.2.13 --operator alice
 
 makes in tls/: ca.pem, ca.key, and NAME.pem, NAME.key for m1, m2, m3, alice and admin.
-Copy to each manager ca.pem and its own pair. Keep ca.key away from all of them: who has it can
-make certificates, which is needed again only to add some (conclave tls add)."
+Copy to each manager ca.pem and its own pair. Keep ca.key off the managers: it can sign certificates
+with any role. Only conclave tls add and conclave tls renew need it."
     )]
     Init(Wanted),
     /// Make certificates for more managers and operators
     ///
-    /// Under the authority that init made; its ca.key must be in the directory. Nothing that is there
-    /// is overwritten.
+    /// The directory must hold the ca.key that conclave tls init made. No file is overwritten.
     #[command(
         verbatim_doc_comment,
         after_help = "\
@@ -36,6 +35,23 @@ Example:
   conclave tls add --dir tls --manager m4=192.0.2.14 --operator bob"
     )]
     Add(Wanted),
+    /// Replace certificates by new ones with the same names, addresses and roles
+    ///
+    /// Copy the new files to their holder. A running manager reads them on SIGHUP. The old
+    /// certificate stays valid, and is kept as NAME.pem.old for conclave tls revoke.
+    Renew {
+        /// Directory with ca.key and the certificates
+        #[arg(long, default_value = "tls")]
+        dir: PathBuf,
+        /// The names of the certificates
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+    },
+    /// Make all managers refuse a certificate from now on
+    Revoke {
+        /// The certificate's PEM file
+        file: PathBuf,
+    },
 }
 
 /// Whose certificates.
@@ -46,11 +62,17 @@ pub struct Wanted {
     dir: PathBuf,
     /// A manager, with every address and name that it is called by
     #[arg(long = "manager", value_name = "NAME=ADDRESS,...")]
-    #[arg(required_unless_present = "operators")]
+    #[arg(required_unless_present_any = ["operators", "guards"])]
     named: Vec<Manager>,
-    /// An operator; the name is recorded with what they ask for
+    /// An operator. The audit log records this name
     #[arg(long = "operator", value_name = "NAME")]
     operators: Vec<String>,
+    /// The role of the operators' certificates [default: admin]
+    #[arg(long, requires = "operators", value_parser = super::token::role())]
+    role: Option<Role>,
+    /// The guard of a server. Its certificate can only ask for that server's lease
+    #[arg(long = "guard", value_name = "CLUSTER/SERVER", value_parser = guard)]
+    guards: Vec<Subject>,
 }
 
 /// A manager on the command line.
@@ -74,27 +96,64 @@ impl FromStr for Manager {
     }
 }
 
-pub(super) fn run(command: Command) -> Done {
-    let (is_new, Wanted { dir, named, operators }) = match command {
-        Command::Init(wanted) => (true, wanted),
-        Command::Add(wanted) => (false, wanted),
-    };
+fn guard(text: &str) -> Result<Subject, String> {
+    let names =
+        text.split_once('/').filter(|(cluster, server)| !cluster.is_empty() && !server.is_empty());
+    let (cluster, server) = names.ok_or("write the cluster and the server, such as app1/db1")?;
+    let rights = Some(Rights::Guard { cluster: cluster.into(), server: server.into() });
+    Ok(Subject { name: format!("guard-{cluster}-{server}"), addresses: Vec::new(), rights })
+}
+
+pub(super) async fn run(reach: &Reach, command: Command) -> Done {
+    match command {
+        Command::Init(wanted) => make(true, wanted),
+        Command::Add(wanted) => make(false, wanted),
+        Command::Renew { dir, names } => {
+            for name in names {
+                tls::renew(&dir, &name).map_err(Failure::refused)?;
+                println!("{}: new certificate and key", dir.join(format!("{name}.pem")).display());
+            }
+            println!("Copy the files to their holders, and send each manager among them SIGHUP.");
+            Ok(0)
+        }
+        Command::Revoke { file } => {
+            let Holder { name, sha256, .. } = Holder::of_file(&file).map_err(Failure::usage)?;
+            super::token::change(reach, Some(AccessChange::RevokeCertificate { name, sha256 }))
+                .await?;
+            println!("{}: all managers refuse this certificate from now on", file.display());
+            Ok(0)
+        }
+    }
+}
+
+fn make(is_new: bool, Wanted { dir, named, operators, role, guards }: Wanted) -> Done {
     if is_new && named.is_empty() {
         return Err(Failure::usage("wanted at least one --manager NAME=ADDRESS,..."));
     }
-    let managers = named.into_iter().map(|manager| (manager.name, manager.addresses));
-    let operators = operators.into_iter().map(|name| (name, Vec::new()));
-    let names: Vec<tls::Name> = managers.chain(operators).collect();
-    let mut made: Vec<&str> = names.iter().map(|(name, _)| name.as_str()).collect();
+    let managers = named.into_iter().map(|Manager { name, addresses }| Subject {
+        name,
+        addresses,
+        rights: None,
+    });
+    let operators = operators.into_iter().map(|name| Subject {
+        name,
+        addresses: Vec::new(),
+        rights: role.map(Rights::Role),
+    });
+    let names: Vec<Subject> = managers.chain(operators).chain(guards).collect();
+    let mut made: Vec<&str> = names.iter().map(|it| it.name.as_str()).collect();
     let dir_shown = dir.display();
     if is_new {
-        tls::init(&dir, &names).map_err(Failure::refused)?;
+        tls::init_for(&dir, &names).map_err(Failure::refused)?;
         made.push(tls::ADMIN);
         println!("{dir_shown}: an authority, and certificates for {}", made.join(", "));
     } else {
-        tls::add(&dir, &names).map_err(Failure::refused)?;
+        tls::add_for(&dir, &names).map_err(Failure::refused)?;
         println!("{dir_shown}: certificates for {}", made.join(", "));
     }
-    println!("keep {} apart: who has it can make certificates", dir.join("ca.key").display());
+    println!(
+        "Keep {} off the managers: it can sign certificates with any role.",
+        dir.join("ca.key").display()
+    );
     Ok(0)
 }

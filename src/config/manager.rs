@@ -2,18 +2,25 @@
 //! change a decision; what can is agreed, and in the cluster's definition.
 
 use std::{
-    net::SocketAddr,
+    collections::BTreeMap,
+    net::{SocketAddr, ToSocketAddrs},
     path::{Path, PathBuf},
     time::Duration,
 };
 
-use conclave_core::model::ManagerId;
+use conclave_core::{
+    model::{ClusterName, ManagerId},
+    state::Role,
+};
 
 use super::{
     ConfigError, Security, is_host_port, read,
     reader::{self, Section},
 };
-use crate::{adapters::mysql::MysqlTls, raft::store::engine::Kind};
+use crate::{
+    adapters::mysql::{ClusterTls, MysqlTls, SslMode, TlsSettings},
+    raft::store::engine::Kind,
+};
 
 /// How the log is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,6 +41,17 @@ pub struct RaftTimings {
     pub election_min: Duration,
     /// See `election_min`.
     pub election_max: Duration,
+}
+
+/// The section `[http]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HttpConfig {
+    /// Address to listen on.
+    pub listen: SocketAddr,
+    /// Plain HTTP instead of TLS.
+    pub is_insecure: bool,
+    /// The role of a request without a token or a certificate; `None`: it is refused.
+    pub anonymous: Option<Role>,
 }
 
 /// A checked `manager.toml`.
@@ -61,6 +79,10 @@ pub struct ManagerConfig {
     pub security: Security,
     /// How connections to MySQL servers are secured.
     pub mysql_tls: MysqlTls,
+    /// TLS to the MySQL servers of single clusters.
+    pub mysql_clusters: BTreeMap<ClusterName, ClusterTls>,
+    /// The HTTP API; `None`: it is off.
+    pub http: Option<HttpConfig>,
     /// The pace of the Raft group.
     pub raft: RaftTimings,
     /// How the log is written.
@@ -76,6 +98,11 @@ impl ManagerConfig {
     /// All mistakes at once.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
         Self::parse(&file.display().to_string(), &read(file)?)
+    }
+
+    /// The TLS settings for connections to MySQL servers.
+    pub fn mysql(&self) -> TlsSettings {
+        TlsSettings { usual: self.mysql_tls.clone(), clusters: self.mysql_clusters.clone() }
     }
 
     /// Checks a text; `file` is its name in errors.
@@ -108,6 +135,8 @@ fn manager(top: &Section<'_, '_>) -> ManagerConfig {
         top.blame("advertise", text);
     }
     let (log_format, log_level) = log(top);
+    let (mysql_tls, mysql_clusters) = mysql(top);
+    let security = top.security();
     ManagerConfig {
         id: ManagerId(top.need("id", top.number("id", 1, u64::MAX))),
         rack: top.need("rack", top.text("rack")),
@@ -118,8 +147,10 @@ fn manager(top: &Section<'_, '_>) -> ManagerConfig {
         secrets: top.need("secrets", top.text("secrets")).into(),
         is_part: false,
         hooks_dir: top.text("hooks_dir").unwrap_or_else(|| HOOKS_DIR.into()).into(),
-        security: top.security(),
-        mysql_tls: mysql_tls(top),
+        http: http(top, &security, address),
+        security,
+        mysql_tls,
+        mysql_clusters,
         raft: raft(top),
         log_format,
         log_level,
@@ -135,8 +166,74 @@ fn directory(top: &Section<'_, '_>) -> Option<PathBuf> {
     Some(path)
 }
 
-fn mysql_tls(top: &Section<'_, '_>) -> MysqlTls {
-    let Some(mysql) = top.section("mysql") else { return MysqlTls::default() };
+fn http(
+    top: &Section<'_, '_>,
+    security: &Security,
+    grpc: Option<SocketAddr>,
+) -> Option<HttpConfig> {
+    let http = top.section("http")?;
+    let text = http.need("listen", http.text("listen"));
+    let listen =
+        text.to_socket_addrs().ok().and_then(|mut found| found.next()).filter(|it| it.port() != 0);
+    if !text.is_empty() && listen.is_none() {
+        http.blame("listen", format!("listen must be an address of this host and a port, such as 0.0.0.0:7380; found {text:?}"));
+    }
+    if listen.is_some() && listen == grpc {
+        http.blame(
+            "listen",
+            "the manager already listens there for gRPC; give [http] another port",
+        );
+    }
+    let has_certificate = *security != Security::Insecure;
+    let is_insecure = http.flag("insecure").unwrap_or(!has_certificate);
+    if !is_insecure && !has_certificate {
+        http.blame(
+            "insecure",
+            "HTTPS needs the manager's certificate; add a [tls] section, or remove this line",
+        );
+    }
+    let roles =
+        [("none", None), ("viewer", Some(Role::Viewer)), ("operator", Some(Role::Operator))];
+    // Without [tls], gRPC already lets every client do everything.
+    let anonymous =
+        http.choice("anonymous", &roles).unwrap_or((!has_certificate).then_some(Role::Operator));
+    http.finish();
+    Some(HttpConfig { listen: listen?, is_insecure, anonymous })
+}
+
+fn cluster_tls(section: &Section<'_, '_>) -> ClusterTls {
+    let modes = [
+        ("disabled", SslMode::Disabled),
+        ("preferred", SslMode::Preferred),
+        ("required", SslMode::Required),
+        ("verify_ca", SslMode::VerifyCa),
+        ("verify_identity", SslMode::VerifyIdentity),
+    ];
+    let ca = section.text("ssl_ca").map(PathBuf::from);
+    // As with the mysql client, a CA file implies verify_ca.
+    let usual = if ca.is_some() { SslMode::VerifyCa } else { SslMode::Preferred };
+    let mode = section.choice("ssl_mode", &modes).unwrap_or(usual);
+    match (mode >= SslMode::VerifyCa, &ca) {
+        (true, None) => section.blame("ssl_mode", "this ssl_mode verifies the server's certificate; add ssl_ca with the file of its authority"),
+        (false, Some(_)) => section.blame("ssl_ca", "ssl_ca has no effect with this ssl_mode; use verify_ca or verify_identity, or remove ssl_ca"),
+        (true, Some(_)) | (false, None) => {}
+    }
+    let (cert, key) = (section.text("ssl_cert"), section.text("ssl_key"));
+    if cert.is_some() != key.is_some() {
+        section.blame(
+            if cert.is_some() { "ssl_cert" } else { "ssl_key" },
+            "a client certificate needs both ssl_cert and ssl_key",
+        );
+    }
+    section.finish();
+    ClusterTls { mode, ca, identity: cert.map(Into::into).zip(key.map(Into::into)) }
+}
+
+fn mysql(top: &Section<'_, '_>) -> (MysqlTls, BTreeMap<ClusterName, ClusterTls>) {
+    let Some(mysql) = top.section("mysql") else { return Default::default() };
+    let clusters = mysql.named_sections("clusters").into_iter();
+    let clusters =
+        clusters.map(|(name, section)| (ClusterName(name), cluster_tls(&section))).collect();
     let ca = mysql.text("ca");
     let words = ["preferred", "required", "verified", "off"].map(|word| (word, word));
     let word = mysql.choice("tls", &words);
@@ -150,7 +247,7 @@ fn mysql_tls(top: &Section<'_, '_>) -> MysqlTls {
         Some(_) | None => MysqlTls::Preferred,
     };
     mysql.finish();
-    tls
+    (tls, clusters)
 }
 
 /// A heartbeat must be answered before the next one is due, so the default allows for 150 ms of round trip.

@@ -17,7 +17,7 @@ mod tests;
 use std::{fmt, io, path::Path};
 
 pub use client::ClientConfig;
-pub use manager::ManagerConfig;
+pub use manager::{HttpConfig, ManagerConfig};
 pub use reader::Mistake;
 
 use crate::tls::TlsFiles;

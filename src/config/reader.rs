@@ -198,6 +198,20 @@ impl<'a, 't> Section<'a, 't> {
         Some(Section::new(self.notes, table?, &self.path(key), self.line_of(key)))
     }
 
+    /// The tables `[KEY.NAME]` inside this one, with their names.
+    pub(super) fn named_sections(&self, key: &'static str) -> Vec<(String, Section<'a, 't>)> {
+        let Some(all) = self.section(key) else { return Vec::new() };
+        let named = all.table.iter().filter_map(|(name, value)| {
+            let (line, name) = (self.notes.line(name.span().start), name.get_ref().to_string());
+            let path = all.path(&name);
+            if value.get_ref().as_table().is_none() {
+                self.notes.add(Some(line), format!("{name} must be a section [{path}]"));
+            }
+            Some((name, Section::new(self.notes, value.get_ref().as_table()?, &path, line)))
+        });
+        named.collect()
+    }
+
     /// A list of tables inside this one.
     pub(super) fn sections(&self, key: &'static str) -> Vec<Section<'a, 't>> {
         let Some(value) = self.get(key) else { return Vec::new() };

@@ -98,7 +98,7 @@ pub fn over_tcp() -> Wire {
 pub struct Peers {
     me: u64,
     group: Arc<OnceLock<GroupId>>,
-    tls: Option<ClientTlsConfig>,
+    tls: Arc<Mutex<Option<ClientTlsConfig>>>,
     wire: Wire,
     table: Arc<Mutex<BTreeMap<u64, Arc<Peer>>>>,
 }
@@ -111,7 +111,20 @@ impl Peers {
         tls: Option<ClientTlsConfig>,
         wire: Wire,
     ) -> Self {
-        Self { me, group, tls, wire, table: Arc::default() }
+        Self { me, group, tls: Arc::new(Mutex::new(tls)), wire, table: Arc::default() }
+    }
+
+    /// Closes the connections to all managers, and makes the next ones with these settings.
+    pub fn renew_tls(&self, tls: ClientTlsConfig) {
+        *self.tls() = Some(tls);
+        for peer in self.table.lock().expect("no panic while held").values() {
+            peer.link().client = None;
+        }
+    }
+
+    /// The settings that new connections are made with.
+    pub fn tls(&self) -> MutexGuard<'_, Option<ClientTlsConfig>> {
+        self.tls.lock().expect("no panic while held")
     }
 
     /// The one connection to a peer; made anew if its address changed.
@@ -170,6 +183,8 @@ pub struct Peer {
     pub addr: String,
     group: Arc<OnceLock<GroupId>>,
     endpoint: Result<Endpoint, DialError>,
+    /// The manager's certificate may have been renewed since `endpoint` was made.
+    tls: Arc<Mutex<Option<ClientTlsConfig>>>,
     wire: Wire,
     link: Mutex<Link>,
 }
@@ -193,13 +208,13 @@ struct Acked {
 
 impl Peer {
     fn new(peers: &Peers, id: u64, addr: &str) -> Self {
-        let endpoint = endpoint(addr, peers.tls.as_ref());
+        let endpoint = endpoint(addr, peers.tls().as_ref());
         let client = endpoint.as_ref().ok().map(|endpoint| connect(&peers.wire, endpoint));
         let link =
             Link { client, failing: None, refusal: None, acked: Acked::default(), format: None };
         let (me, group, addr) = (peers.me, peers.group.clone(), addr.to_owned());
         let wire = peers.wire.clone();
-        Self { me, id, addr, group, endpoint, wire, link: Mutex::new(link) }
+        Self { me, id, addr, group, endpoint, tls: peers.tls.clone(), wire, link: Mutex::new(link) }
     }
 
     fn link(&self) -> MutexGuard<'_, Link> {
@@ -221,7 +236,12 @@ impl Peer {
             link.client = None;
             link.failing = None;
         }
-        Ok(link.client.get_or_insert_with(|| connect(&self.wire, endpoint)).clone())
+        let reconnect = || {
+            let tls = self.tls.lock().expect("no panic while held");
+            let renewed = self::endpoint(&self.addr, tls.as_ref());
+            connect(&self.wire, renewed.as_ref().unwrap_or(endpoint))
+        };
+        Ok(link.client.get_or_insert_with(reconnect).clone())
     }
 
     fn packet(&self, payload: Vec<u8>) -> Packet {

@@ -299,6 +299,17 @@ impl Node {
         Service { me: *id, raft, log, forming, fatal, heard, format, refused }.into_server()
     }
 
+    /// The TLS settings for new connections to other managers.
+    #[must_use]
+    pub fn tls(&self) -> Option<ClientTlsConfig> {
+        self.inner.peers.tls().clone()
+    }
+
+    /// Makes new connections with a renewed certificate.
+    pub fn renew_tls(&self, tls: ClientTlsConfig) {
+        self.inner.peers.renew_tls(tls);
+    }
+
     /// This manager's id.
     #[must_use]
     pub fn id(&self) -> u64 {

@@ -1,6 +1,12 @@
 //! Questions about primaries between managers: asked by the leader, answered by everyone at once
 //! from what they believe; and nudges, which make the leader ask.
 
+/// Generated from `proto/ballot.proto`.
+#[allow(clippy::all, missing_docs)]
+pub mod pb {
+    tonic::include_proto!("conclave.ballot.v1");
+}
+
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
@@ -12,6 +18,11 @@ use conclave_core::{
     ports::Clock,
 };
 use futures::future::try_join_all;
+use pb::{
+    BallotAnswer, BallotAnswers, Question as Asked, Questions, Trouble, TroubleTaken, Troubles,
+    ballots_client::BallotsClient,
+    ballots_server::{Ballots, BallotsServer},
+};
 use tokio::time::timeout;
 use tonic::{
     Code, Request, Response, Status,
@@ -22,18 +33,7 @@ use super::live::{Live, Question};
 use crate::{
     adapters::clock::SystemClock,
     raft::{self, Node},
-};
-
-/// Generated from `proto/ballot.proto`.
-#[allow(clippy::all, missing_docs)]
-pub mod pb {
-    tonic::include_proto!("conclave.ballot.v1");
-}
-
-use pb::{
-    BallotAnswer, BallotAnswers, Question as Asked, Questions, Trouble, TroubleTaken, Troubles,
-    ballots_client::BallotsClient,
-    ballots_server::{Ballots, BallotsServer},
+    tls::Keyring,
 };
 
 /// How long one answer is waited for. The next question is not kept waiting.
@@ -41,6 +41,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 
 /// The service that other managers call.
 pub struct Booth {
+    keyring: Option<Keyring>,
     node: Node,
     live: Live,
 }
@@ -48,7 +49,15 @@ pub struct Booth {
 impl Booth {
     /// The service, ready to be served.
     pub fn service(node: Node, live: Live) -> BallotsServer<Self> {
-        BallotsServer::new(Self { node, live })
+        Self::with_keyring(node, live, None)
+    }
+
+    pub(super) fn with_keyring(
+        node: Node,
+        live: Live,
+        keyring: Option<Keyring>,
+    ) -> BallotsServer<Self> {
+        BallotsServer::new(Self { keyring, node, live })
     }
 
     fn check(&self, group: &[u8], target: u64) -> Result<(), Status> {
@@ -92,6 +101,16 @@ impl Booth {
 
 #[tonic::async_trait]
 impl Ballots for Booth {
+    async fn certificate(
+        &self,
+        _: Request<pb::CertificateRequest>,
+    ) -> Result<Response<pb::CertificateReply>, Status> {
+        let own = self.keyring.as_ref().map(Keyring::holder);
+        let reply =
+            own.map(|it| pb::CertificateReply { expires_s: it.expires_s, sha256: it.sha256 });
+        Ok(Response::new(reply.unwrap_or_default()))
+    }
+
     async fn ask(&self, request: Request<Asked>) -> Result<Response<BallotAnswer>, Status> {
         let asked = request.into_inner();
         self.check(&asked.group, asked.target)?;
@@ -149,10 +168,23 @@ impl Booths {
         if let Some(client) = clients.get(addr) {
             return Some(client.clone());
         }
-        let endpoint = raft::endpoint(addr, self.tls.as_ref()).ok()?;
+        let endpoint =
+            raft::endpoint(addr, self.node.tls().or_else(|| self.tls.clone()).as_ref()).ok()?;
         let client = BallotsClient::new(endpoint.connect_lazy());
         clients.insert(addr.to_owned(), client.clone());
         Some(client)
+    }
+
+    /// Asks another manager about its certificate.
+    pub(super) async fn certificate(&self, addr: &str) -> Option<pb::CertificateReply> {
+        let mut client = self.client(addr)?;
+        let answer = timeout(PATIENCE, client.certificate(pb::CertificateRequest {})).await;
+        Some(answer.ok()?.ok()?.into_inner())
+    }
+
+    /// Closes all connections, so that the next ones show a renewed certificate.
+    pub(super) fn forget_all(&self) {
+        self.clients.lock().expect("no panic while held").clear();
     }
 
     /// A connection that brought no answer is made anew: after a partition TCP would wait long.

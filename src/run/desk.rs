@@ -1,6 +1,6 @@
 //! What the admin services ask of the running manager.
 
-use std::{collections::BTreeMap, sync::Arc, time::SystemTime};
+use std::{collections::BTreeMap, sync::Arc};
 
 use conclave_core::{
     decide::{Wish, harden::Admission, view::place},
@@ -12,6 +12,7 @@ use futures::{future::join_all, join};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 use super::{
+    certificates::Certificates,
     live::{Frame, Live},
     ports,
     takeover::Takeover,
@@ -20,8 +21,9 @@ use crate::{
     adapters::{clock::SystemClock, hook::HookPort, mysql::MysqlPort, ssh::SshPort},
     api::{
         admission::{self, Entries},
-        desk::{Desk, Snapshot, Told, Tried},
+        desk::{Desk, ManagerCertificate, Snapshot, Told, Tried},
     },
+    clock::wall_ms,
     raft::{Change, FormError, Leader, MemberNode, Node},
 };
 
@@ -44,6 +46,7 @@ pub struct Office {
     mysql: Arc<MysqlPort>,
     remote: Arc<SshPort>,
     hooks: HookPort,
+    certificates: Certificates,
     /// When the last round of confirmations began that ended well.
     confirmed: Mutex<Option<Mono>>,
 }
@@ -57,7 +60,19 @@ impl Office {
         remote: Arc<SshPort>,
         hooks: HookPort,
     ) -> Self {
-        Self { node, live, mysql, remote, hooks, confirmed: Mutex::default() }
+        Self {
+            node,
+            live,
+            mysql,
+            remote,
+            hooks,
+            certificates: Certificates::default(),
+            confirmed: Mutex::default(),
+        }
+    }
+
+    pub(super) fn with_certificates(self, certificates: Certificates) -> Self {
+        Self { certificates, ..self }
     }
 
     /// A majority has confirmed this leader since then. Whoever asks while a round goes on shares the next.
@@ -90,6 +105,14 @@ impl Desk for Office {
             wall_ms: wall_ms(),
         });
         Snapshot { view, raft }
+    }
+
+    fn raft(&self) -> crate::raft::Status {
+        self.node.status()
+    }
+
+    fn certificates(&self) -> BTreeMap<u64, ManagerCertificate> {
+        self.certificates.all(self.node.id())
     }
 
     fn leader(&self) -> Option<Leader> {
@@ -234,10 +257,4 @@ impl Desk for Office {
     async fn change_group(&self, change: Change) -> Result<BTreeMap<u64, MemberNode>, FormError> {
         self.node.change_group(change).await
     }
-}
-
-/// Milliseconds since 1970, for people only; zero if the clock says less.
-pub(super) fn wall_ms() -> u64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0))
 }

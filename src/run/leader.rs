@@ -23,12 +23,12 @@ use tokio::{
 
 use super::{
     ballot::Booths,
-    desk::wall_ms,
     live::{Frame, Live, Question},
     ports::{self, World},
 };
 use crate::{
     adapters::{clock::SystemClock, ssh::turnstile::Wait},
+    clock::wall_ms,
     raft::{Leadership, Node},
 };
 

@@ -12,6 +12,7 @@
 
 mod audit;
 pub mod ballot;
+mod certificates;
 pub mod desk;
 pub mod leader;
 pub mod live;
@@ -19,6 +20,8 @@ pub mod mail;
 pub mod pace;
 pub mod ports;
 pub mod probe;
+mod reload;
+mod serve;
 pub mod stock;
 pub mod takeover;
 
@@ -34,20 +37,19 @@ use tokio::{
     sync::watch,
     task::JoinSet,
 };
-use tonic::{Request, service::interceptor::InterceptedService};
 
 use crate::{
     adapters::{
         clock::SystemClock,
         hook::HookPort,
-        mysql::{MysqlPort, MysqlPortOptions},
+        mysql::MysqlPort,
         secrets::Secrets,
         ssh::{SshPort, SshPortOptions},
     },
-    api,
+    api::{self, service::Service},
     config::{ManagerConfig, Security},
     raft::{self, Node, NodeOptions, Timings},
-    tls::Tls,
+    tls::Keyring,
 };
 
 /// How long opening a session to a host may take.
@@ -59,11 +61,15 @@ const WARM: Micros = Micros(3_000_000);
 /// It could not start, or its storage failed: one sentence with what to do.
 pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let secrets = Arc::new(Secrets::load(Some(&config.secrets))?);
-    let tls = match &config.security {
+    let keyring = match &config.security {
         Security::Insecure => None,
-        Security::Tls(files) => Some(files.load()?),
+        Security::Tls(files) => Some(Keyring::open(files)?),
     };
     let listener = raft::listen(config.listen)?;
+    let http = config.http.as_ref().map(api::http::listen).transpose()?;
+    // A manager inside another command leaves the signals to that command.
+    let hangups = (!config.is_part).then(|| signal(SignalKind::hangup()));
+    let hangups = hangups.transpose().context("listen for SIGHUP")?;
     let node = Node::start(NodeOptions {
         id: config.id.0,
         dir: config.data_dir.clone(),
@@ -75,19 +81,18 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
             ..Timings::default()
         },
         compaction: raft::Compaction::default(),
-        tls: tls.as_ref().map(|tls: &Tls| tls.client.clone()),
+        tls: keyring.as_ref().map(Keyring::client),
     })
     .await?;
-    let options = MysqlPortOptions { tls: config.mysql_tls };
-    let mysql = Arc::new(MysqlPort::new(secrets.clone(), &options)?);
+    let mysql_tls = config.mysql();
+    let mysql = Arc::new(MysqlPort::with_tls(secrets.clone(), &mysql_tls)?);
     let remote = Arc::new(SshPort::new(secrets.clone(), &SshPortOptions::default()));
     let state = node.state();
     let reporter = Arc::new(move |order: &HookOrder| mail::write(&state.borrow(), order));
     let hooks = HookPort::new(config.hooks_dir, secrets.clone(), reporter);
     let hooks = if config.is_part { hooks.with_environment() } else { hooks };
     let live = live::Live::new(ManagerId(node.id()), SystemClock.now());
-    let booths =
-        ballot::Booths::new(node.clone(), tls.as_ref().map(|tls: &Tls| tls.client.clone()));
+    let booths = ballot::Booths::new(node.clone(), node.tls());
     let world =
         ports::World::new(mysql.clone(), remote.clone(), hooks.clone(), node.clone(), live.clone());
 
@@ -100,7 +105,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
         live: live.clone(),
         mysql: mysql.clone(),
         remote: remote.clone(),
-        booths,
+        booths: booths.clone(),
         me,
         hooks: hooks.clone(),
         node: node.clone(),
@@ -113,27 +118,24 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let pulse = tokio::spawn(pulse(live.clone(), stop.clone()));
     let identity = tokio::spawn(guard_identity(node.clone(), stop.clone()));
 
-    let desk = Arc::new(desk::Office::new(node.clone(), live.clone(), mysql, remote, hooks));
-    let admin = api::grpc::service(desk, tls.as_ref().map(|tls: &Tls| tls.client.clone()));
-    let mut server = raft::server(tls.as_ref().map(|tls| tls.server.clone()))?;
-    // Managers among themselves; operators have certificates of the same authority.
-    let is_checked = tls.is_some();
-    let only_managers = move |request: Request<()>| match is_checked {
-        true => api::operator::only_managers(request),
-        false => Ok(request),
-    };
-    let booth = ballot::Booth::service(node.clone(), live);
-    let router = server
-        .add_service(InterceptedService::new(node.service(), only_managers))
-        .add_service(InterceptedService::new(booth, only_managers))
-        .add_service(admin);
+    let certificates = certificates::Certificates::new(keyring.clone());
+    // These tasks end when the set is dropped.
+    let mut background = JoinSet::new();
+    background.spawn(certificates.clone().collect(node.clone(), booths.clone()));
+    if let Some(hangups) = hangups {
+        let (keyring, node, mysql) = (keyring.clone(), node.clone(), mysql.clone());
+        background.spawn(reload::Reloader { keyring, node, booths, mysql, mysql_tls }.run(hangups));
+    }
+
+    let desk = desk::Office::new(node.clone(), live.clone(), mysql, remote, hooks);
+    let caller = node.clone();
+    let peers = Arc::new(api::grpc::GrpcPeers::new(move || caller.tls()));
+    let service = Service::new(Arc::new(desk.with_certificates(certificates)), peers);
+    if let Some(http) = http {
+        http.serve(service.clone(), keyring.clone(), stop.clone())?;
+    }
+    let serving = tokio::spawn(serve::grpc(listener, keyring, (node.clone(), live), service, stop));
     tracing::info!(manager = node.id(), rack = %config.rack, listen = %config.listen, "running");
-    let mut stopped = stop.clone();
-    let serving = router.serve_with_incoming_shutdown(listener, async move {
-        // The sender going away means the same.
-        let _ = stopped.changed().await;
-    });
-    let serving = tokio::spawn(serving);
 
     let end = until_told(&node, config.is_part).await;
     tracing::info!("stopping");

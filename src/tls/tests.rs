@@ -74,7 +74,9 @@ fn an_expired_certificate_is_refused() {
     let root = params.self_signed(&key).expect("a root");
     let issuer = Issuer::new(params, key);
     let year = this_year() - YEARS - 2;
-    let (cert, key) = pair("m1", &["localhost".to_owned()], year, &issuer).expect("a pair");
+    let (cert, key) =
+        pair(&unlimited(&[("m1".into(), vec!["localhost".into()])])[0], year, &issuer)
+            .expect("a pair");
     let files = TlsFiles::of(dir.path(), "m1");
     write(&files.ca, &root.pem(), 0o644).expect("written");
     write(&files.cert, &cert.pem(), 0o644).expect("written");

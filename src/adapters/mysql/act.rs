@@ -59,7 +59,9 @@ impl MysqlSession {
             SqlAction::Clone { host, port, account } => {
                 // The copy brings the donor's accounts: this one has to be among them.
                 let password = self.shared.admin_password(&self.place)?;
-                self.shared.try_account((host, *port), account, &password, deadline).await?;
+                self.shared
+                    .try_account(&self.place.cluster, (host, *port), account, &password, deadline)
+                    .await?;
             }
             SqlAction::Persist { setting: Setting::Plugins } => {
                 return self.install_plugins(deadline).await;
@@ -375,7 +377,7 @@ impl MysqlSession {
         deadline: Mono,
     ) -> Result<(), PortError> {
         let password = self.shared.password(&self.place.cluster, account)?;
-        self.shared.try_account(address, account, &password, deadline).await
+        self.shared.try_account(&self.place.cluster, address, account, &password, deadline).await
     }
 
     async fn set_super(&mut self, on: bool, what: &str, deadline: Mono) -> Result<(), PortError> {

@@ -27,8 +27,17 @@ mod read;
 mod reply;
 mod sentry;
 mod session;
+mod tls;
 mod trail;
 mod wire;
+
+pub use admission::Entry;
+pub use audit::Whereabouts;
+pub use claim::Claim;
+pub use home::Home;
+pub use ping::{PingOutcome, Pinger};
+pub use sentry::{MhaLock, Sentry};
+pub use session::MysqlSession;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -47,19 +56,12 @@ use conclave_core::{
 };
 use secrecy::{ExposeSecret, SecretString};
 
-pub use admission::Entry;
-pub use audit::Whereabouts;
-pub use claim::Claim;
-pub use home::Home;
-pub use ping::{PingOutcome, Pinger};
-pub use sentry::{MhaLock, Sentry};
-pub use session::MysqlSession;
-
 use self::{
     channels::Sources,
     dialect::Dialect,
     fault::Fault,
     read::{Eye, Sight},
+    tls::TlsTable,
     wire::{Target, Wire},
 };
 use super::{clock::SystemClock, secrets::Secrets};
@@ -85,6 +87,8 @@ pub enum MysqlTls {
     },
 }
 
+pub use self::tls::{ClusterTls, SslMode, TlsSettings};
+
 /// Why a password from the secrets file is of no use to a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PasswordFault {
@@ -106,15 +110,6 @@ pub struct MysqlPortOptions {
     pub tls: MysqlTls,
 }
 
-/// [`MysqlTls`] with its file read.
-#[derive(Clone)]
-enum Tls {
-    Off,
-    Unverified,
-    Required,
-    Verified { ca_pem: Vec<u8> },
-}
-
 /// [`Mysql`] for real servers.
 #[derive(Clone)]
 pub struct MysqlPort {
@@ -129,7 +124,7 @@ type Hash = (ClusterName, String, Vec<u8>);
 
 struct Shared {
     secrets: Arc<Secrets>,
-    tls: Tls,
+    tls: Mutex<TlsTable>,
     /// One per server that was ever named; bounded by the definitions.
     targets: Mutex<BTreeMap<Key, Arc<Target>>>,
     /// The servers of each cluster.
@@ -174,25 +169,36 @@ const HELD_LIMIT: Duration = Duration::from_millis(100);
 const STANDING_LIMIT: Duration = Duration::from_millis(300);
 
 impl MysqlPort {
+    /// Reads the TLS files again, and makes new connections with them and with the present passwords.
+    ///
+    /// # Errors
+    /// A file cannot be used. The previous files then stay in use.
+    pub fn reload(&self, settings: &TlsSettings) -> Result<(), PortError> {
+        let loaded = TlsTable::load(settings)
+            .map(|table| *self.shared.tls.lock().expect("no panic under this lock") = table);
+        self.shared.targets.lock().expect("no panic under this lock").clear();
+        loaded
+    }
+
     /// Prepares for connections; opens none.
     ///
     /// # Errors
     /// `Local`: the file of the certificate authority cannot be read.
     pub fn new(secrets: Arc<Secrets>, options: &MysqlPortOptions) -> Result<Self, PortError> {
+        Self::with_tls(
+            secrets,
+            &TlsSettings { usual: options.tls.clone(), clusters: BTreeMap::new() },
+        )
+    }
+
+    /// [`MysqlPort::new`], with TLS settings for single clusters.
+    ///
+    /// # Errors
+    /// `Local`: a TLS file cannot be used.
+    pub fn with_tls(secrets: Arc<Secrets>, settings: &TlsSettings) -> Result<Self, PortError> {
         // Only ring is compiled in; said once here, so that nobody has to guess it.
         rustls::crypto::ring::default_provider().install_default().ok();
-        let tls = match &options.tls {
-            MysqlTls::Off => Tls::Off,
-            MysqlTls::Preferred => Tls::Unverified,
-            MysqlTls::Required => Tls::Required,
-            MysqlTls::Verified { ca_file } => {
-                let failed = |cause| {
-                    let why = format!("read certificate authority {}: {cause}", ca_file.display());
-                    PortError::not_done(Trouble::Local, why)
-                };
-                Tls::Verified { ca_pem: std::fs::read(ca_file).map_err(failed)? }
-            }
-        };
+        let tls = Mutex::new(TlsTable::load(settings)?);
         let shared = Shared {
             secrets,
             tls,
@@ -286,7 +292,7 @@ impl MysqlPort {
             );
             return Err(PortError::not_done(Trouble::Local, why));
         }
-        self.shared.try_account(address, account, &password, deadline).await
+        self.shared.try_account(&place.cluster, address, account, &password, deadline).await
     }
 
     /// Looks out for other managers on a server, in the name of a group.
@@ -321,10 +327,14 @@ impl Shared {
         let password = self.admin_password(place)?;
         let label = format!("{} ({}:{})", server.name, server.host, server.port);
         let (host, port) = (&server.host, server.port);
-        let made = Target::new(label, host, port, account, &password, &self.tls);
+        let made = Target::new(label, host, port, account, &password, &self.tls(&place.cluster));
         let made = Arc::new(made.among(self.sources(&place.cluster)));
         self.targets.lock().expect("no panic under this lock").insert(key, made.clone());
         Ok(made)
+    }
+
+    fn tls(&self, cluster: &ClusterName) -> tls::Tls {
+        self.tls.lock().expect("no panic under this lock").of(cluster)
     }
 
     fn sources(&self, cluster: &ClusterName) -> Sources {
@@ -372,13 +382,14 @@ impl Shared {
     /// Logs in with an account and out again.
     async fn try_account(
         &self,
+        cluster: &ClusterName,
         (host, port): (&str, u16),
         account: &str,
         password: &SecretString,
         deadline: Mono,
     ) -> Result<(), PortError> {
         let label = format!("{host}:{port}");
-        let target = Target::new(label.clone(), host, port, account, password, &self.tls);
+        let target = Target::new(label.clone(), host, port, account, password, &self.tls(cluster));
         let opened = Wire::open(&Arc::new(target), deadline).await;
         let what = || format!("log in to {label} as {account} with this manager's password");
         opened.map_err(|fault| fault.not_done(&what()))?.close(deadline).await;

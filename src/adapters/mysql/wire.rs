@@ -13,16 +13,16 @@ use conclave_core::{
     model::{Micros, Mono},
     ports::Clock,
 };
-use mysql_async::{Conn, DriverError, Error, OptsBuilder, Row, SslOpts, prelude::Queryable};
+use mysql_async::{Conn, DriverError, Error, OptsBuilder, Row, prelude::Queryable};
 use secrecy::{ExposeSecret, SecretString};
 use tokio::{net::lookup_host, time::timeout};
 
 use super::{
-    Tls,
     channels::Sources,
     dial::Dialer,
     dialect::Dialect,
     fault::{self, Fault},
+    tls::Tls,
 };
 use crate::adapters::clock::SystemClock;
 
@@ -129,19 +129,8 @@ impl Target {
             .max_allowed_packet(Some(MAX_PACKET))
             .wait_timeout(Some(IDLE_SECONDS))
             .connect_attribute("program_name", "conclave");
-        let options = match tls {
-            Tls::Off => None,
-            Tls::Unverified | Tls::Required => {
-                Some(SslOpts::default().with_danger_accept_invalid_certs(true))
-            }
-            Tls::Verified { ca_pem } => Some(
-                SslOpts::default()
-                    .with_disable_built_in_roots(true)
-                    .with_root_certs(vec![ca_pem.clone().into()]),
-            ),
-        };
-        let secured = options.map(|options| plain.clone().ssl_opts(options));
-        let is_tls_optional = matches!(tls, Tls::Unverified);
+        let secured = tls.options.clone().map(|options| plain.clone().ssl_opts(options));
+        let is_tls_optional = tls.is_optional;
         let (host, account) = (host.to_owned(), account.to_owned());
         Self {
             label,
@@ -427,8 +416,14 @@ mod tests {
         }));
         let open = async |port| {
             let password = "x".to_owned().into();
-            let target =
-                Target::new("db".into(), "127.0.0.1", port, "a", &password, &Tls::Unverified);
+            let target = Target::new(
+                "db".into(),
+                "127.0.0.1",
+                port,
+                "a",
+                &password,
+                &Tls::load(&Default::default()).unwrap(),
+            );
             let deadline = SystemClock.after(Duration::from_millis(300));
             Wire::open(&Arc::new(target), deadline).await.err().unwrap()
         };

@@ -69,6 +69,7 @@ fn manager(raft: &Status, id: u64, node: &MemberNode, is_voter: bool) -> Manager
             true => raft.last_log,
             false => follower.and_then(|follower| follower.matched),
         },
+        certificate_expires_s: None,
         heard_us: heard.map(micros),
     }
 }

@@ -146,6 +146,7 @@ pub(super) fn ranking(ranked: &[Ranked]) -> Vec<RankDocument> {
 fn forecast(forecast: &Forecast) -> ForecastDocument {
     ForecastDocument {
         fault: forecast.fault.clone(),
+        code: forecast.code.clone(),
         to: forecast.to.as_ref().map(ToString::to_string),
         refusals: forecast.refusals.iter().map(sentence::refusal).collect(),
     }

@@ -1,17 +1,20 @@
 //! Identifies the operator behind a gRPC call.
 
+use conclave_core::state::Role;
 use tonic::{Request, Status};
 
-use crate::api::{
-    document::FORMAT,
-    operator,
-    service::{Asker, Call, asker},
+use crate::{
+    api::{
+        document::FORMAT,
+        operator,
+        service::{Asker, Call, asker},
+    },
+    tls::Rights,
 };
 
 /// The operator and the call. A client of another interface version is refused.
 pub(super) fn identify(request: Request<Call>, has_tls: bool) -> Result<(Asker, Call), Status> {
-    let owner =
-        request.peer_certs().and_then(|chain| chain.first().and_then(|leaf| operator::owner(leaf)));
+    let holder = operator::holder(&request);
     let mut call = request.into_inner();
     let caller = call.caller().take().unwrap_or_default();
     if caller.format != FORMAT {
@@ -22,17 +25,21 @@ pub(super) fn identify(request: Request<Call>, has_tls: bool) -> Result<(Asker, 
             caller.format
         )));
     }
-    let asker = match (has_tls, owner) {
-        (false, _) if caller.forwarded => asker(&caller.on_behalf_of, true),
-        (false, _) => asker(&caller.login, false),
+    let asker = match (has_tls, holder) {
+        (false, _) if caller.forwarded => asker(&caller.on_behalf_of, true, Rights::Manager),
+        (false, _) => asker(&caller.login, false, Rights::Role(Role::Admin)),
         (true, None) => {
-            let text = "wanted a client certificate with a common name, found none";
-            return Err(Status::unauthenticated(text));
+            return Err(Status::unauthenticated(
+                "wanted a client certificate with a common name, found none",
+            ));
         }
-        (true, Some(owner)) if caller.forwarded && owner.is_manager => {
-            asker(&caller.on_behalf_of, true)
+        (true, Some(holder)) => {
+            // The manager that passes a call on has checked the operator's role.
+            let is_passed_on = caller.forwarded && holder.rights == Rights::Manager;
+            let name = if is_passed_on { &caller.on_behalf_of } else { &holder.name };
+            let named = asker(name, caller.forwarded, holder.rights.clone());
+            Asker { certificate: Some(holder), ..named }
         }
-        (true, Some(owner)) => asker(&owner.name, caller.forwarded),
     };
     Ok((asker, call))
 }

@@ -44,7 +44,12 @@ impl<D> Clone for Admin<D> {
 /// operators without a certificate are turned away.
 pub fn service<D: Desk>(desk: Arc<D>, tls: Option<ClientTlsConfig>) -> AdminServer<Admin<D>> {
     let has_tls = tls.is_some();
-    AdminServer::new(Admin { service: Service::new(desk, Arc::new(GrpcPeers::new(tls))), has_tls })
+    serve(Service::new(desk, Arc::new(GrpcPeers::new(move || tls.clone()))), has_tls)
+}
+
+/// gRPC over a service that other transports share.
+pub fn serve<D: Desk>(service: Service<D>, has_tls: bool) -> AdminServer<Admin<D>> {
+    AdminServer::new(Admin { service, has_tls })
 }
 
 impl<D: Desk> Admin<D> {
@@ -120,6 +125,8 @@ handlers! {
     try_account(TryAccountRequest) TryAccount => Tried(TryAccountReply);
     cluster_remove(ClusterRequest) ClusterRemove => Done(Done);
     cluster_take_over(TakeOverRequest) ClusterTakeOver => TakenOver(TakeOverReply);
+    access(AccessRequest) Access => Document(Document);
+    audit(AuditRequest) Audit => Document(Document);
     pause(PauseRequest) Pause => Done(Done);
     resume(ClusterRequest) Resume => Done(Done);
     failover_plan(FailoverRequest) FailoverPlan => Document(Document);

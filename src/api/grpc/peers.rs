@@ -14,13 +14,13 @@ use crate::api::{
 
 /// The other managers, over gRPC.
 pub struct GrpcPeers {
-    tls: Option<ClientTlsConfig>,
+    tls: Box<dyn Fn() -> Option<ClientTlsConfig> + Send + Sync>,
 }
 
 impl GrpcPeers {
-    /// `None`: the managers talk in plain text.
-    pub fn new(tls: Option<ClientTlsConfig>) -> Self {
-        Self { tls }
+    /// `tls` gives the settings for each new connection; `None`: the managers talk in plain text.
+    pub fn new(tls: impl Fn() -> Option<ClientTlsConfig> + Send + Sync + 'static) -> Self {
+        Self { tls: Box::new(tls) }
     }
 }
 
@@ -31,7 +31,7 @@ impl Peers for GrpcPeers {
         call: Call,
     ) -> BoxFuture<'a, Result<Answer, PeerError>> {
         Box::pin(async move {
-            let there = client::connect(address, self.tls.as_ref()).await;
+            let there = client::connect(address, (self.tls)().as_ref()).await;
             let there = there.map_err(|error| PeerError::Unreachable(error.why))?;
             send(there, call).await.map_err(|status| match client::is_lost(&status) {
                 true => PeerError::Lost,
@@ -68,6 +68,8 @@ async fn send(mut there: AdminClient<Channel>, call: Call) -> Result<Answer, Sta
         Call::GroupInit(ask) => Answer::Formed(there.group_init(ask).await?.into_inner()),
         Call::GroupChange(ask) => Answer::Changed(there.group_change(ask).await?.into_inner()),
         Call::GroupExport(ask) => Answer::Document(there.group_export(ask).await?.into_inner()),
+        Call::Access(ask) => Answer::Document(there.access(ask).await?.into_inner()),
+        Call::Audit(ask) => Answer::Document(there.audit(ask).await?.into_inner()),
         Call::Failover(ask) => progress(there.failover(ask).await?.into_inner()),
         Call::Switchover(ask) => progress(there.switchover(ask).await?.into_inner()),
     })

@@ -4,16 +4,19 @@ use conclave_core::model::Actor;
 use futures::stream::BoxStream;
 
 use super::error::ApiError;
-use crate::api::{
-    document::FORMAT,
-    pb::{
-        Caller, CheckRequest, CheckWhat, ClusterApplyReply, ClusterApplyRequest,
-        ClusterListRequest, ClusterRequest, Document, Done, DrainRequest, FailoverRequest,
-        GroupChangeReply, GroupChangeRequest, GroupExportRequest, GroupInitReply, GroupInitRequest,
-        HardenRequest, LeaseReply, LeaseRequest, PauseRequest, Progress, RejoinRequest,
-        ReportRequest, StatusRequest, SwitchoverRequest, TakeOverReply, TakeOverRequest,
-        TryAccountReply, TryAccountRequest,
+use crate::{
+    api::{
+        document::FORMAT,
+        pb::{
+            AccessRequest, AuditRequest, Caller, CheckRequest, CheckWhat, ClusterApplyReply,
+            ClusterApplyRequest, ClusterListRequest, ClusterRequest, Document, Done, DrainRequest,
+            FailoverRequest, GroupChangeReply, GroupChangeRequest, GroupExportRequest,
+            GroupInitReply, GroupInitRequest, HardenRequest, LeaseReply, LeaseRequest,
+            PauseRequest, Progress, RejoinRequest, ReportRequest, StatusRequest, SwitchoverRequest,
+            TakeOverReply, TakeOverRequest, TryAccountReply, TryAccountRequest,
+        },
     },
+    tls::{Holder, Rights},
 };
 
 /// One call.
@@ -40,6 +43,8 @@ pub enum Call {
     GroupInit(GroupInitRequest),
     GroupChange(GroupChangeRequest),
     GroupExport(GroupExportRequest),
+    Access(AccessRequest),
+    Audit(AuditRequest),
     Failover(FailoverRequest),
     Switchover(SwitchoverRequest),
 }
@@ -83,6 +88,7 @@ impl Call {
             Self::Report(_)
             | Self::ClusterList(_)
             | Self::ClusterShow(_)
+            | Self::Audit(_)
             | Self::GroupExport(_) => Route::LeaderOrOwnState,
             Self::Check(_)
             | Self::ClusterApply(_)
@@ -97,6 +103,7 @@ impl Call {
             | Self::Rejoin(_)
             | Self::Lease(_)
             | Self::GroupChange(_)
+            | Self::Access(_)
             | Self::Failover(_)
             | Self::Switchover(_) => Route::Leader,
         }
@@ -105,6 +112,8 @@ impl Call {
     /// The field that names the operator.
     pub fn caller(&mut self) -> &mut Option<Caller> {
         match self {
+            Self::Access(ask) => &mut ask.caller,
+            Self::Audit(ask) => &mut ask.caller,
             Self::Status(ask) => &mut ask.caller,
             Self::Explain(ask)
             | Self::ClusterShow(ask)
@@ -137,6 +146,10 @@ pub struct Asker {
     pub name: String,
     /// Another manager passed it on; it is not passed on again.
     pub is_forwarded: bool,
+    /// What they may do.
+    pub rights: Rights,
+    /// The certificate that they showed.
+    pub certificate: Option<Holder>,
 }
 
 impl Asker {
@@ -153,10 +166,10 @@ impl Asker {
 }
 
 /// Names end up in the record: bounded, and without control characters.
-pub(crate) fn asker(name: &str, is_forwarded: bool) -> Asker {
+pub(crate) fn asker(name: &str, is_forwarded: bool, rights: Rights) -> Asker {
     let clean: String = name.chars().filter(|c| !c.is_control()).take(64).collect();
     let name = if clean.is_empty() { "unknown".to_owned() } else { clean };
-    Asker { name, is_forwarded }
+    Asker { name, is_forwarded, rights, certificate: None }
 }
 
 impl Answer {

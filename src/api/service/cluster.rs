@@ -9,17 +9,44 @@ use conclave_core::{
     state::{Command, Reply},
 };
 
-use super::{Service, call::Asker, document, error::ApiError};
+use super::{
+    Service,
+    call::{Asker, Call},
+    document,
+    error::ApiError,
+};
 use crate::api::{
     advice, build,
     desk::{Desk, Told},
     pb::{
         ClusterApplyReply, ClusterApplyRequest, ClusterRequest, Document, Done, DrainRequest,
-        PauseRequest, RejoinRequest, TakeOverReply, TakeOverRequest,
+        PauseRequest, RejoinRequest, StatusRequest, TakeOverReply, TakeOverRequest,
     },
 };
 
 impl<D: Desk> Service<D> {
+    /// Checks a pause, a resume or a drain against this manager's copy of the replicated state, and changes nothing.
+    ///
+    /// # Errors
+    /// The error that the call would get.
+    pub fn dry_run(&self, asker: &Asker, call: &Call) -> Result<(), ApiError> {
+        self.authorize(asker, &Call::Status(StatusRequest::default()))?;
+        let command = match call {
+            Call::Pause(PauseRequest { cluster, .. })
+            | Call::Resume(ClusterRequest { cluster, .. }) => {
+                return self.known(&cluster.as_str().into());
+            }
+            Call::Drain(ask) => self.drain_command(asker, ask)?,
+            _ => return Err(ApiError::mismatch()),
+        };
+        match (*self.desk.group()).clone().apply(0, 0, command) {
+            Reply::Rejected { rejection } => {
+                Err(ApiError::failed_precondition(advice::rejection(&rejection)))
+            }
+            Reply::Ok | Reply::Version { .. } | Reply::Opened { .. } => Ok(()),
+        }
+    }
+
     pub(super) async fn cluster_apply(
         &self,
         asker: &Asker,
@@ -67,13 +94,17 @@ impl<D: Desk> Service<D> {
     }
 
     pub(super) async fn drain(&self, asker: &Asker, ask: DrainRequest) -> Result<Done, ApiError> {
+        self.propose(self.drain_command(asker, &ask)?).await?;
+        Ok(Done {})
+    }
+
+    fn drain_command(&self, asker: &Asker, ask: &DrainRequest) -> Result<Command, ApiError> {
         let (cluster, server) = self.wanted(&ask.cluster, &ask.server)?;
         let Some(server) = server else {
             return Err(ApiError::invalid_argument("wanted the name of a server, found none"));
         };
         let by = (!ask.is_over).then(|| asker.actor());
-        self.propose(Command::LeaveOut { cluster, server, by }).await?;
-        Ok(Done {})
+        Ok(Command::LeaveOut { cluster, server, by })
     }
 
     pub(super) async fn rejoin(

@@ -1,8 +1,7 @@
 //! The errors of the service. Each transport maps their kinds to its own status codes.
 
 /// Why a call failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
     /// The request is malformed.
     InvalidArgument,

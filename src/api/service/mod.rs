@@ -1,6 +1,8 @@
 //! The managers' service, free of any transport. Any manager takes a [`Call`]. It passes the call on to the leader
 //! where that is needed, once, in the name of the operator.
 
+mod access;
+mod audit;
 mod call;
 mod cluster;
 mod error;
@@ -10,6 +12,7 @@ mod harden;
 mod lease;
 mod read;
 mod request;
+mod rights;
 mod route;
 
 use std::sync::Arc;
@@ -34,6 +37,7 @@ pub(crate) use self::call::asker;
 pub use self::{
     call::{Answer, Asker, Call, Updates},
     error::{ApiError, ErrorKind},
+    rights::Denials,
     route::{PeerError, Peers},
 };
 
@@ -41,18 +45,24 @@ pub use self::{
 pub struct Service<D> {
     desk: Arc<D>,
     peers: Arc<dyn Peers>,
+    denials: Arc<Denials>,
 }
 
 impl<D> Clone for Service<D> {
     fn clone(&self) -> Self {
-        Self { desk: self.desk.clone(), peers: self.peers.clone() }
+        Self { desk: self.desk.clone(), peers: self.peers.clone(), denials: self.denials.clone() }
     }
 }
 
 impl<D: Desk> Service<D> {
     /// The service of the manager behind `desk`.
     pub fn new(desk: Arc<D>, peers: Arc<dyn Peers>) -> Self {
-        Self { desk, peers }
+        Self { desk, peers, denials: Arc::default() }
+    }
+
+    /// The manager behind the service.
+    pub fn desk(&self) -> &D {
+        &self.desk
     }
 
     /// Answers a call.
@@ -60,21 +70,20 @@ impl<D: Desk> Service<D> {
     /// # Errors
     /// Nothing was changed, unless the kind is [`ErrorKind::Unknown`].
     pub async fn call(&self, asker: &Asker, mut call: Call) -> Result<Answer, ApiError> {
+        self.authorize(asker, &call)?;
         *call.caller() = Some(asker.passed_on());
-        match self.route(asker, &call).await? {
-            Routed::Answered(answer) => Ok(answer),
-            Routed::Here { notice } => self.answer(asker, call, &notice).await,
-        }
+        let is_status = matches!(call, Call::Status(_));
+        let answer = match self.route(asker, &call).await? {
+            Routed::Answered(answer) => answer,
+            Routed::Here { notice } => self.answer_audited(asker, call, &notice).await?,
+        };
+        if is_status { access::add_own_expiry(asker, answer) } else { Ok(answer) }
     }
 
     /// The manager's id and version. It is the one call that needs no caller.
     pub fn hello(&self) -> HelloReply {
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        HelloReply {
-            manager: self.desk.me(),
-            version,
-            has_group: self.desk.snapshot().raft.group.is_some(),
-        }
+        HelloReply { manager: self.desk.me(), version, has_group: self.desk.raft().group.is_some() }
     }
 
     /// `notice` says why this manager answers instead of the leader.
@@ -105,6 +114,8 @@ impl<D: Desk> Service<D> {
             Call::GroupInit(ask) => self.group_init(ask).await.map(Answer::Formed),
             Call::GroupChange(ask) => self.group_change(asker, ask).await.map(Answer::Changed),
             Call::GroupExport(_) => self.group_export().map(Answer::Document),
+            Call::Access(ask) => self.access(ask).await.map(Answer::Document),
+            Call::Audit(_) => self.audit().map(Answer::Document),
             Call::Failover(ask) => Follow::wish(self.desk.clone(), self.wish(asker, &ask)?),
             Call::Switchover(ask) => Follow::wish(self.desk.clone(), self.switch(asker, &ask)?),
         }

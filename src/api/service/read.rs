@@ -27,7 +27,8 @@ impl<D: Desk> Service<D> {
         let names = names.filter(|name| wanted.as_ref().is_none_or(|wanted| wanted == *name));
         let findings: BTreeMap<ClusterName, Findings> =
             names.map(|name| (name.clone(), Findings::of(&snapshot.view, name))).collect();
-        let status = build::status(&snapshot, &findings, notice);
+        let mut status = build::status(&snapshot, &findings, notice);
+        self.add_expiries(&mut status);
         document(&status, status.exit_code)
     }
 

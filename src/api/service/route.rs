@@ -11,9 +11,12 @@ use super::{
     error::ApiError,
     follow::Follow,
 };
-use crate::api::{
-    desk::Desk,
-    pb::{FailoverRequest, LeaseReply, SwitchoverRequest},
+use crate::{
+    api::{
+        desk::Desk,
+        pb::{FailoverRequest, LeaseReply, SwitchoverRequest},
+    },
+    raft,
 };
 
 /// How long a call waits for a leader with a majority behind it.
@@ -110,7 +113,7 @@ impl<D: Desk> Service<D> {
                 Some(_) | None => {}
             }
             // A manager that is in no group finds no leader by waiting.
-            if Instant::now() >= deadline || self.desk.snapshot().raft.group.is_none() {
+            if Instant::now() >= deadline || self.desk.raft().group.is_none() {
                 return Err(NoAnswer::NoLeader(ApiError::unavailable(self.no_leader(unreachable))));
             }
             tokio::time::sleep(PAUSE).await;
@@ -129,14 +132,22 @@ impl<D: Desk> Service<D> {
         })
     }
 
+    /// This manager follows a leader, or leads and hears a majority.
+    pub fn has_leader(&self) -> bool {
+        let follows = self.desk.raft().role != raft::Role::Candidate;
+        self.desk
+            .leader()
+            .is_some_and(|it| if it.id == self.desk.me() { self.hears_quorum() } else { follows })
+    }
+
     /// A leader that a majority has not answered for long may not lead any more.
     fn hears_quorum(&self) -> bool {
-        let status = self.desk.snapshot().raft;
+        let status = self.desk.raft();
         status.voters.len() < 2 || status.quorum_ack.is_some_and(|age| age < PATIENCE)
     }
 
     fn no_leader(&self, unreachable: Option<(u64, String)>) -> String {
-        let status = self.desk.snapshot().raft;
+        let status = self.desk.raft();
         if status.group.is_none() {
             return format!(
                 "manager {} is in no group yet: conclave group init makes one",

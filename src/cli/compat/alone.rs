@@ -150,6 +150,8 @@ impl House {
             hooks_dir: self.dir.join("hooks"),
             security: Security::Tls(self.files(ME)),
             mysql_tls: Default::default(),
+            mysql_clusters: Default::default(),
+            http: None,
             raft: RaftTimings {
                 heartbeat: Duration::from_millis(50),
                 election_min: Duration::from_millis(150),

@@ -128,6 +128,16 @@ pub struct CountedBallot {
     pub age: Micros,
 }
 
+impl Ballot {
+    /// The servers that answer the manager over SQL.
+    pub fn reached(&self) -> impl Iterator<Item = &ServerName> {
+        self.routes.iter().filter_map(|route| match route {
+            Route::Server(name) => Some(name),
+            Route::Host(_) => None,
+        })
+    }
+}
+
 impl Tally {
     /// Ackers that a ballot no older than `limit` vouches for; nobody, if a manager saw the primary
     /// unarmed. An acker may have restarted since an older one.

@@ -78,6 +78,7 @@ impl GroupState {
                 let format = self.format;
                 self.cluster_mut(&cluster)?.leave_out(&server, by, format)
             }
+            Command::Access { change } => self.access.apply(change),
             Command::Upgrade { format } if format <= self.format => {
                 let why = format!("the group uses format {} already", self.format);
                 Err(Rejection::NotNow { why })

@@ -262,6 +262,11 @@ pub enum Command {
         /// Who works on it; `None`: it comes back.
         by: Option<Actor>,
     },
+    /// Changes the tokens, the revoked certificates or the audit log.
+    Access {
+        /// The change.
+        change: super::AccessChange,
+    },
     /// All managers know this format of the log: what came with it may be used.
     Upgrade {
         /// [`GroupState::format`] from now on.
@@ -329,7 +334,7 @@ impl Command {
             | Command::Quarantine { cluster, .. }
             | Command::Rejoin { cluster, .. }
             | Command::LeaveOut { cluster, .. } => Some(cluster),
-            Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
+            Command::Access { .. } | Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
         }
     }
 
@@ -372,6 +377,7 @@ impl Command {
             {
                 GroupState::MAKES_READY
             }
+            Command::Access { .. } => GroupState::HAS_ACCESS,
             // It says itself that all know it.
             Command::Upgrade { .. } => GroupState::OLDEST,
             Command::ApplyDefinition { .. }
@@ -426,6 +432,7 @@ impl Command {
             Command::Quarantine { .. } => "quarantine",
             Command::Rejoin { .. } => "rejoin",
             Command::LeaveOut { .. } => "leave_out",
+            Command::Access { .. } => "access",
             Command::Upgrade { .. } => "upgrade",
             Command::AdvanceTime { .. } => "advance_time",
         }

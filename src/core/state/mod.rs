@@ -3,6 +3,7 @@
 //! `apply` is pure and re-checks its own guard: every command is a compare-and-set that may be
 //! answered with a [`Rejection`]. It touches no server, hook, clock or random number.
 
+mod access;
 mod apply;
 mod attempt;
 mod cluster;
@@ -22,6 +23,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+pub use access::{Access, AccessChange, ApiToken, AuditEntry, Role};
 pub use cluster::{ClusterState, LastFailover, Member, Pause, Standing};
 pub use command::{Command, Planned, Reply};
 pub use learn::HeldDuties;
@@ -47,6 +49,9 @@ pub struct GroupState {
     /// epochs: a cluster that gets the name again goes on from there.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub retired: BTreeMap<ClusterName, Retired>,
+    /// Tokens, revoked certificates and the audit log.
+    #[serde(default = "no_access", skip_serializing_if = "is_no_access")]
+    pub access: Shared<Access>,
 }
 
 /// What is remembered of a cluster that was removed.
@@ -58,6 +63,14 @@ pub struct Retired {
     pub next_seq: u64,
 }
 
+fn no_access() -> Shared<Access> {
+    Access::default().into()
+}
+
+fn is_no_access(access: &Shared<Access>) -> bool {
+    access.is_empty()
+}
+
 impl Default for GroupState {
     fn default() -> Self {
         Self {
@@ -65,6 +78,7 @@ impl Default for GroupState {
             clock_ms: 0,
             clusters: BTreeMap::new(),
             retired: BTreeMap::new(),
+            access: no_access(),
         }
     }
 }
@@ -75,7 +89,7 @@ impl GroupState {
     /// [`crate::model::StepKind::MakeReady`], 5 accounts of the managers that differ between servers,
     /// and joints of logs that are remembered late, 6 [`crate::model::BinlogServer`], 7
     /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`], 9 [`Self::AUDITS`].
-    pub const FORMAT: u32 = 9;
+    pub const FORMAT: u32 = 11;
 
     /// The format that came with failovers that leave the new primary read-only.
     pub const LEAVES_READ_ONLY: u32 = 3;
@@ -102,6 +116,9 @@ impl GroupState {
     /// The format that came with what managers learn from running servers, with the replacement of a stuck
     /// candidate, and with the failover of a primary that cannot commit.
     pub const AUDITS: u32 = 9;
+
+    /// The format that came with [`Access`].
+    pub const HAS_ACCESS: u32 = 11;
 
     /// The format that every group begins with.
     pub const OLDEST: u32 = 1;

@@ -527,6 +527,7 @@ fn told(command: &Command) -> String {
         | Command::PassPointOfNoReturn { .. }
         | Command::EnterRepoint { .. }
         | Command::LeaveOut { .. }
+        | Command::Access { .. }
         | Command::Upgrade { .. }
         | Command::AdvanceTime { .. } => String::new(),
     };

@@ -22,6 +22,9 @@ use crate::{
 pub struct Forecast {
     /// The fault, for a sentence: "the process of db1 dies".
     pub fault: String,
+    /// The fault as a code: `process`, `process_and_leader` or `host`.
+    #[serde(default)]
+    pub code: String,
     /// Who would be promoted, if anybody.
     pub to: Option<ServerName>,
     /// Why nobody would.
@@ -46,11 +49,16 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
     let Some(primary) = cluster.primary() else { return Vec::new() };
     let field = prospect::field(case, None);
     let (to, not_ready) = (&field.best, prospect::not_ready(case, &field));
-    let outlook = |fault: String, against: Vec<Refusal>| {
+    let outlook = |code: &str, fault: String, against: Vec<Refusal>| {
         let mut refusals = gate::standing(case);
         refusals.extend(against);
         refusals.extend(not_ready.clone());
-        Forecast { fault, to: to.clone().filter(|_| refusals.is_empty()), refusals }
+        Forecast {
+            code: code.into(),
+            fault,
+            to: to.clone().filter(|_| refusals.is_empty()),
+            refusals,
+        }
     };
     let feasible = |fault| gate::feasible(case, fault, None);
     let process = feasible(Fault::Process);
@@ -63,9 +71,13 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
         false => process.clone(),
     };
     vec![
-        outlook(format!("the process of {primary} dies"), process),
-        outlook(format!("the process of {primary} and the leader die"), leader),
-        outlook(format!("the host of {primary} is lost"), feasible(Fault::Host)),
+        outlook("process", format!("the process of {primary} dies"), process),
+        outlook(
+            "process_and_leader",
+            format!("the process of {primary} and the leader die"),
+            leader,
+        ),
+        outlook("host", format!("the host of {primary} is lost"), feasible(Fault::Host)),
     ]
 }
 

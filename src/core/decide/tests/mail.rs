@@ -103,15 +103,15 @@ fn undo_for(group: &mut Group, why: &str) {
 #[test]
 fn attempts_that_are_undone_for_one_reason_are_mailed_once_until_an_hour_has_passed() {
     let mut group = group();
-    undo_for(&mut group, "nobody is eligible");
+    undo_without_candidate(&mut group, "no server is eligible");
     let [mail] = mails(&group)[..] else { panic!("one mail") };
     group.open();
-    undo_for(&mut group, "nobody is eligible");
+    undo_without_candidate(&mut group, "no server is eligible");
     assert_eq!(mails(&group).len(), 1, "the first one was not sent yet");
     assert_eq!(group.begin(mails(&group)[0]), Reply::Ok);
     assert_eq!(group.end(mails(&group)[0], sent()), Reply::Ok);
     group.open();
-    undo_for(&mut group, "nobody is eligible");
+    undo_without_candidate(&mut group, "the same cause in other words");
     assert_eq!(mails(&group), []);
     group.open();
     undo_for(&mut group, "no fence could be proved");
@@ -120,9 +120,15 @@ fn attempts_that_are_undone_for_one_reason_are_mailed_once_until_an_hour_has_pas
         attempt.opening.wall_ms -= 3_600_000;
     }
     group.open();
-    undo_for(&mut group, "nobody is eligible");
+    undo_without_candidate(&mut group, "no server is eligible");
     assert_eq!(mails(&group).len(), 1);
     assert!(group.cluster().step(mail).is_some(), "older ones stay on record");
+}
+
+/// The fence has worked, so the attempt stops at another step than one whose fence has not.
+fn undo_without_candidate(group: &mut Group, why: &str) {
+    group.meet("fence", &run(1, 9));
+    undo_for(group, why);
 }
 
 #[test]

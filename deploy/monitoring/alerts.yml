@@ -1,0 +1,68 @@
+# Alert rules for Prometheus. Scrape /metrics on every manager, in a job named "conclave".
+# Every manager reports the leader's view of a cluster, so the rules take one value for each cluster.
+groups:
+  - name: conclave
+    rules:
+      - alert: ConclaveClusterNotProtected
+        expr: max by (cluster) (conclave_failover_ready{fault="process"}) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No failover would follow if the primary of {{ $labels.cluster }} died. Run: conclave status {{ $labels.cluster }}"
+      - alert: ConclaveHostLossNotSurvived
+        expr: max by (cluster) (conclave_failover_ready{fault="host"}) == 0 and max by (cluster) (conclave_failover_ready{fault="process"}) == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No failover would follow if the primary of {{ $labels.cluster }} lost its host. Run: conclave status {{ $labels.cluster }}"
+      - alert: ConclaveCriticalProblem
+        expr: max by (cluster, code) (conclave_problem{severity="critical"})
+        for: 15s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.cluster }} has {{ $labels.code }}. Run: conclave status {{ $labels.cluster }}"
+      - alert: ConclaveProblem
+        expr: max by (cluster, code) (conclave_problem{severity="warning"})
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }} has {{ $labels.code }}. Run: conclave status {{ $labels.cluster }}"
+      - alert: ConclaveFailedOver
+        expr: max by (cluster, outcome) (increase(conclave_attempts_total{kind="failover"}[10m])) > 0
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: "A failover of {{ $labels.cluster }} has ended as {{ $labels.outcome }}. Run: conclave report {{ $labels.cluster }}"
+      - alert: ConclaveNoLeader
+        expr: max(conclave_raft_has_leader) == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The managers have no leader, so no cluster can be failed over. Run: conclave status"
+      - alert: ConclaveManagerDown
+        expr: up{job="conclave"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus cannot scrape the manager {{ $labels.instance }}."
+      - alert: ConclaveNotScraped
+        expr: absent(conclave_build_info)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Prometheus gets no metrics from any manager."
+      - alert: ConclaveCertificateExpires
+        expr: max by (manager) (conclave_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate of manager {{ $labels.manager }} expires within 30 days. Run: conclave tls renew"

@@ -1,0 +1,135 @@
+//! TLS to MySQL servers, with the modes of the `mysql` client's `--ssl-mode`.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use conclave_core::{
+    model::ClusterName,
+    ports::{PortError, Trouble},
+};
+use mysql_async::{ClientIdentity, SslOpts};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
+
+use super::MysqlTls;
+
+/// mysql_async skips the host name check only if the text of the error contains this word. rustls words that error
+/// differently now, and quotes the expected name in it. The chain is verified before the name.
+const ANY_NAME: &str = "NotValidForName";
+
+/// **Source:** MySQL manual, "Command Options for Connecting to the Server", `--ssl-mode`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SslMode {
+    /// No TLS.
+    Disabled,
+    /// TLS if the server offers it. The certificate is not verified.
+    #[default]
+    Preferred,
+    /// TLS or no connection. The certificate is not verified.
+    Required,
+    /// The certificate must be signed by the given authority.
+    VerifyCa,
+    /// It must also name the host that the manager connects to.
+    VerifyIdentity,
+}
+
+/// The TLS settings for the servers of one cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClusterTls {
+    /// How strict they are.
+    pub mode: SslMode,
+    /// The authorities, for the modes that verify.
+    pub ca: Option<PathBuf>,
+    /// The manager's client certificate and its key.
+    pub identity: Option<(PathBuf, PathBuf)>,
+}
+
+/// The TLS settings for all servers of a manager.
+#[derive(Clone, Debug)]
+pub struct TlsSettings {
+    /// For the clusters that have no settings of their own.
+    pub usual: MysqlTls,
+    /// By cluster.
+    pub clusters: BTreeMap<ClusterName, ClusterTls>,
+}
+
+/// [`ClusterTls`] with its files read.
+#[derive(Clone)]
+pub(super) struct Tls {
+    /// `None`: no TLS.
+    pub(super) options: Option<SslOpts>,
+    /// A server without usable TLS is talked to in plain text.
+    pub(super) is_optional: bool,
+}
+
+/// The settings of all clusters.
+pub(super) struct TlsTable {
+    usual: Tls,
+    clusters: BTreeMap<ClusterName, Tls>,
+}
+
+impl TlsTable {
+    pub(super) fn load(settings: &TlsSettings) -> Result<Self, PortError> {
+        let (mode, ca) = match &settings.usual {
+            MysqlTls::Off => (SslMode::Disabled, None),
+            MysqlTls::Preferred => (SslMode::Preferred, None),
+            MysqlTls::Required => (SslMode::Required, None),
+            MysqlTls::Verified { ca_file } => (SslMode::VerifyIdentity, Some(ca_file.clone())),
+        };
+        let clusters =
+            settings.clusters.iter().map(|(name, tls)| Ok((name.clone(), Tls::load(tls)?)));
+        Ok(Self {
+            usual: Tls::load(&ClusterTls { mode, ca, identity: None })?,
+            clusters: clusters.collect::<Result<_, PortError>>()?,
+        })
+    }
+
+    pub(super) fn of(&self, cluster: &ClusterName) -> Tls {
+        self.clusters.get(cluster).unwrap_or(&self.usual).clone()
+    }
+}
+
+impl Tls {
+    pub(super) fn load(tls: &ClusterTls) -> Result<Self, PortError> {
+        let identity = |(cert, key): &(PathBuf, PathBuf)| {
+            let (cert, key) = (
+                pem::<CertificateDer>(cert, "certificate")?,
+                pem::<PrivateKeyDer>(key, "private key")?,
+            );
+            Ok::<_, PortError>(ClientIdentity::new(cert.into(), key.into()))
+        };
+        let options = SslOpts::default()
+            .with_client_identity(tls.identity.as_ref().map(identity).transpose()?);
+        let authorities =
+            tls.ca.iter().map(|ca| pem::<CertificateDer>(ca, "certificate").map(Into::into));
+        let verifying = options
+            .clone()
+            .with_disable_built_in_roots(true)
+            .with_root_certs(authorities.collect::<Result<_, _>>()?);
+        let options = match tls.mode {
+            SslMode::Disabled => None,
+            SslMode::Preferred | SslMode::Required => {
+                Some(options.with_danger_accept_invalid_certs(true))
+            }
+            SslMode::VerifyCa => Some(
+                verifying
+                    .with_danger_skip_domain_validation(true)
+                    .with_danger_tls_hostname_override(Some(ANY_NAME)),
+            ),
+            SslMode::VerifyIdentity => Some(verifying),
+        };
+        Ok(Self { options, is_optional: tls.mode == SslMode::Preferred })
+    }
+}
+
+/// The bytes of a file that holds a `T` in PEM form.
+fn pem<T: PemObject>(path: &Path, what: &str) -> Result<Vec<u8>, PortError> {
+    let failed = |cause: String| {
+        PortError::not_done(Trouble::Local, format!("TLS to MySQL: {}: {cause}", path.display()))
+    };
+    let bytes = std::fs::read(path).map_err(|cause| failed(cause.to_string()))?;
+    T::from_pem_slice(&bytes)
+        .map_err(|_| failed(format!("the file holds no {what} in PEM form")))?;
+    Ok(bytes)
+}

@@ -1,0 +1,341 @@
+//! `/metrics`. Labels hold only codes and the names of clusters, servers and managers.
+//!
+//! The metrics of a cluster are the leader's view, whichever manager is scraped. The metrics of probes, of Raft
+//! and of HTTP are the scraped manager's own.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use axum::{http::header, response::IntoResponse};
+use conclave_core::{
+    model::{Attempt, ClusterName, Epoch},
+    state::GroupState,
+};
+use prometheus_client::{
+    encoding::text::encode,
+    metrics::{
+        counter::Counter,
+        family::Family,
+        gauge::Gauge,
+        histogram::{Histogram, exponential_buckets},
+    },
+    registry::Registry,
+};
+
+use super::{Shared, Site, auth::Caller, error::HttpError};
+use crate::{
+    api::{
+        desk::{Desk, Snapshot},
+        document::{ClusterDocument, StatusDocument},
+        kind::Role,
+        sentence,
+        service::ApiError,
+    },
+    raft,
+};
+
+type Labels = Vec<(&'static str, String)>;
+
+const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+fn labels(pairs: &[(&'static str, &str)]) -> Labels {
+    pairs.iter().map(|(name, value)| (*name, (*value).to_owned())).collect()
+}
+
+/// The attempts that have ended, counted from the replicated history.
+pub(super) struct Attempts {
+    counted: Mutex<BTreeMap<ClusterName, Epoch>>,
+    total: Family<Labels, Counter>,
+    stages: Family<Labels, Histogram>,
+}
+
+impl Default for Attempts {
+    fn default() -> Self {
+        let stages = Family::new_with_constructor(
+            (|| Histogram::new(exponential_buckets(0.01, 2.0, 16))) as fn() -> Histogram,
+        );
+        Self { counted: Mutex::default(), total: Family::default(), stages }
+    }
+}
+
+impl Attempts {
+    fn count_new(&self, group: &GroupState) {
+        let mut counted = self.counted.lock().expect("no panic while held");
+        for (name, cluster) in group.iter() {
+            // A counter that starts at zero lets increase() see the first attempt.
+            for kind in ["failover", "switchover"] {
+                for outcome in ["promoted", "aborted"] {
+                    drop(self.total.get_or_create(&labels(&[
+                        ("cluster", name.as_str()),
+                        ("kind", kind),
+                        ("outcome", outcome),
+                    ])));
+                }
+            }
+            let last = counted.entry(name.clone()).or_default();
+            for attempt in cluster.closed() {
+                if attempt.epoch() > *last {
+                    *last = attempt.epoch();
+                    self.count(attempt);
+                }
+            }
+        }
+    }
+
+    fn count(&self, attempt: &Attempt) {
+        let is_switchover = attempt.opening.cause.switchover().is_some();
+        let kind = ("kind", if is_switchover { "switchover" } else { "failover" });
+        let outcome = ("outcome", sentence::outcome(attempt).0);
+        self.total
+            .get_or_create(&labels(&[("cluster", attempt.cluster().as_str()), kind, outcome]))
+            .inc();
+        let observe = |stage, us: u64| {
+            self.stages.get_or_create(&labels(&[kind, ("stage", stage)])).observe(us as f64 / 1e6)
+        };
+        if !is_switchover {
+            observe("detect", attempt.opening.detected_us.0);
+        }
+        // The first mark is the opening, with which the freeze begins.
+        let stages = attempt
+            .marks
+            .iter()
+            .enumerate()
+            .map(|(at, mark)| (if at == 0 { "freeze" } else { &mark.what }, mark.at_us));
+        let stages: Vec<_> = stages.filter(|(stage, _)| STAGES.contains(stage)).collect();
+        let ends =
+            stages.iter().skip(1).map(|(_, at)| *at).chain(attempt.marks.last().map(|it| it.at_us));
+        for ((stage, began), ended) in stages.iter().zip(ends) {
+            if let Some((began, ended)) = began.zip(ended) {
+                observe(stage, ended.0.saturating_sub(began.0));
+            }
+        }
+    }
+}
+
+const STAGES: [&str; 5] = ["freeze", "recover", "promote", "repoint", "undo"];
+
+/// The samples of one scrape.
+struct Sheet {
+    registry: Registry,
+    gauges: BTreeMap<&'static str, Family<Labels, Gauge<f64, AtomicU64>>>,
+}
+
+impl Sheet {
+    fn set(
+        &mut self,
+        name: &'static str,
+        help: &str,
+        pairs: &[(&'static str, &str)],
+        value: impl Into<f64>,
+    ) {
+        let family = self.gauges.entry(name).or_insert_with(|| {
+            let family = Family::default();
+            self.registry.register(name, help, family.clone());
+            family
+        });
+        family.get_or_create(&labels(pairs)).set(value.into());
+    }
+
+    fn forecasts(&mut self, status: &StatusDocument, cluster: &ClusterDocument) {
+        for fault in ["process", "process_and_leader", "host"] {
+            let forecast = cluster.forecasts.iter().find(|it| it.code == fault);
+            let at = [("cluster", &*cluster.name), ("fault", fault)];
+            // Without a leader no failover happens.
+            let is_ready = status.is_complete && forecast.is_some_and(|it| it.to.is_some());
+            self.set(
+                "failover_ready",
+                "1 if the cluster would be failed over after this fault",
+                &at,
+                is_ready,
+            );
+            for refusal in forecast.iter().flat_map(|it| &it.refusals) {
+                self.set(
+                    "failover_refusal",
+                    "1 for each reason against a failover",
+                    &[at[0], at[1], ("code", &refusal.code)],
+                    1,
+                );
+            }
+        }
+    }
+
+    fn cluster(&mut self, cluster: &ClusterDocument) {
+        let name = ("cluster", &*cluster.name);
+        self.set(
+            "cluster_health",
+            "0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN",
+            &[name],
+            cluster.health.exit_code(),
+        );
+        self.set(
+            "cluster_paused",
+            "1 while automatic failover is paused",
+            &[name],
+            cluster.paused.is_some(),
+        );
+        self.set(
+            "attempt_open",
+            "1 while a failover or switchover runs",
+            &[name],
+            cluster.attempt.is_some(),
+        );
+        self.set(
+            "semi_sync_required_acks",
+            "Acknowledgements that a commit waits for",
+            &[name],
+            cluster.acks,
+        );
+        for problem in &cluster.problems {
+            let severity = ("severity", if problem.is_critical { "critical" } else { "warning" });
+            self.set(
+                "problem",
+                "1 for each problem",
+                &[name, ("code", &problem.reason.code), severity],
+                1,
+            );
+        }
+        for vote in &cluster.ballots {
+            let at = [name, ("manager", &vote.manager.to_string()), ("answer", &vote.answer)];
+            self.set("primary_vote", "1 for each manager's present vote on the primary", &at, 1);
+        }
+        for server in &cluster.servers {
+            let at = [name, ("server", &server.name)];
+            self.set("server_up", "1 if the server answers the leader", &at, server.is_reached);
+            self.set("server_primary", "1 for the primary", &at, server.is(Role::Primary));
+            if let Some(lag) = server.lag_s {
+                self.set("replica_lag_seconds", "Seconds_Behind_Source", &at, lag as f64);
+            }
+            if let Some(state) = &server.semi_sync {
+                self.set(
+                    "server_semi_sync",
+                    "1 for the server's semi-sync state",
+                    &[at[0], at[1], ("state", state)],
+                    1,
+                );
+            }
+            if let Some(waiting) = server.waiting_sessions.filter(|_| server.is(Role::Primary)) {
+                self.set(
+                    "semi_sync_waiting_sessions",
+                    "Sessions that wait for an acknowledgement",
+                    &[name],
+                    waiting,
+                );
+            }
+        }
+    }
+
+    fn manager(&mut self, Snapshot { view, raft }: &Snapshot, has_leader: bool) {
+        let me = raft.id.to_string();
+        for (cluster, seen) in &view.clusters {
+            for (server, contact) in &seen.contacts {
+                let at =
+                    [("cluster", cluster.as_str()), ("server", server.as_str()), ("manager", &me)];
+                self.set(
+                    "probe_duration_seconds",
+                    "Duration of this manager's last probe",
+                    &at,
+                    contact.took.0 as f64 / 1e6,
+                );
+            }
+        }
+        self.set(
+            "raft_has_leader",
+            "1 if this manager knows a leader with a majority",
+            &[],
+            has_leader,
+        );
+        self.set("raft_is_leader", "1 on the leader", &[], raft.role == raft::Role::Leader);
+        self.set("raft_term", "The Raft term", &[], raft.term as f64);
+        self.set("raft_voters", "Managers with a vote", &[], raft.voters.len() as f64);
+        self.set(
+            "raft_committed_index",
+            "The last committed log entry",
+            &[],
+            raft.committed.unwrap_or(0) as f64,
+        );
+        self.set(
+            "raft_applied_index",
+            "The last applied log entry",
+            &[],
+            raft.applied.unwrap_or(0) as f64,
+        );
+        self.set("build_info", "1, with the version", &[("version", env!("CARGO_PKG_VERSION"))], 1);
+        for (name, token) in &view.group.access.tokens {
+            self.set(
+                "token_expiry_timestamp_seconds",
+                "When an API token expires",
+                &[("token", name)],
+                token.expires_s as f64,
+            );
+        }
+    }
+
+    fn group(&mut self, status: &StatusDocument) {
+        self.set(
+            "group_health",
+            "0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN",
+            &[],
+            status.group.health.exit_code(),
+        );
+        for (id, expires_s) in
+            status.group.managers.iter().filter_map(|it| Some((it.id, it.certificate_expires_s?)))
+        {
+            self.set(
+                "certificate_expiry_timestamp_seconds",
+                "When a manager's certificate or its authority expires",
+                &[("manager", &id.to_string())],
+                expires_s as f64,
+            );
+        }
+    }
+
+    fn counters<D: Desk>(&mut self, site: &Site<D>) {
+        let (attempts, denials) = (&site.attempts, site.service.denials());
+        self.registry.register(
+            "attempts",
+            "Failovers and switchovers that have ended",
+            attempts.total.clone(),
+        );
+        self.registry.register(
+            "attempt_stage_duration_seconds",
+            "Duration of each stage",
+            attempts.stages.clone(),
+        );
+        let denied = Family::<Labels, Counter>::default();
+        for (reason, count) in [
+            ("unauthenticated", &denials.unauthenticated),
+            ("forbidden", &denials.forbidden),
+            ("limit", &site.limits.exceeded),
+        ] {
+            denied
+                .get_or_create(&labels(&[("reason", reason)]))
+                .inc_by(count.load(Ordering::Relaxed));
+        }
+        self.registry.register("api_denied", "Calls that this manager has turned away", denied);
+    }
+}
+
+pub(super) async fn metrics<D: Desk>(
+    site: Shared<D>,
+    caller: Caller,
+) -> Result<impl IntoResponse, HttpError> {
+    let recent = site.status(&caller.asker).await?;
+    let (status, snapshot) = (&recent.document, site.service.desk().snapshot());
+    site.attempts.count_new(&snapshot.view.group);
+    let mut sheet = Sheet { registry: Registry::with_prefix("conclave"), gauges: BTreeMap::new() };
+    for cluster in &status.clusters {
+        sheet.forecasts(status, cluster);
+        sheet.cluster(cluster);
+    }
+    sheet.group(status);
+    sheet.manager(&snapshot, site.service.has_leader());
+    sheet.counters(&site);
+    let mut text = String::new();
+    encode(&mut text, &sheet.registry).map_err(|error| ApiError::internal(error.to_string()))?;
+    Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text))
+}

@@ -1,0 +1,37 @@
+//! The HTTP API, the metrics and the web page. `docs/operating/monitoring.md` describes them.
+//!
+//! The server has a thread of its own, so that its clients cannot hold up the manager's probes and decisions.
+
+// Limits on clients are measured in real time.
+#![allow(clippy::disallowed_methods)]
+
+mod act;
+mod auth;
+mod error;
+mod events;
+mod limit;
+mod metrics;
+mod openapi;
+mod page;
+mod read;
+mod routes;
+mod server;
+mod status;
+
+use std::sync::Arc;
+
+use conclave_core::state::Role;
+
+pub use self::server::{Http, listen};
+use super::service::Service;
+
+/// What all handlers share.
+struct Site<D> {
+    service: Service<D>,
+    anonymous: Option<Role>,
+    limits: limit::Limits,
+    status: status::Cache,
+    attempts: metrics::Attempts,
+}
+
+type Shared<D> = axum::extract::State<Arc<Site<D>>>;

@@ -1,0 +1,88 @@
+// Chooses the view by the URL's fragment, and keeps it fed with the status.
+
+import { api, ApiError, el, listen, note, show } from "./base.js";
+import { clusterView } from "./cluster.js";
+import { overview } from "./overview.js";
+
+const main = document.querySelector("main");
+const connection = document.querySelector("#connection");
+const signIn = document.querySelector("#sign-in");
+const session = { role: "viewer" };
+let running;
+
+function showGroup({ managers, leader }) {
+  const silent = managers.filter((manager) => manager.role === "silent").length;
+  const count = `${managers.length} managers${silent ? `, ${silent} silent` : ""}`;
+  show(document.querySelector("#managers"), leader ? `${count}, manager ${leader} leads` : `${count}, no leader`);
+}
+
+function setConnected(isConnected) {
+  connection.hidden = isConnected;
+  connection.textContent = isConnected ? "" : "This manager does not answer, so the page is out of date. Trying again.";
+  main.classList.toggle("stale", !isConnected);
+}
+
+function askForToken() {
+  running.abort();
+  setConnected(true);
+  const wasRefused = sessionStorage.getItem("token") !== null;
+  sessionStorage.removeItem("token");
+  const input = el("input", { type: "password", name: "token", autocomplete: "off", pattern: " *[!-~]+ *" });
+  const onsubmit = (event) => {
+    event.preventDefault();
+    if (input.value.trim()) sessionStorage.setItem("token", input.value.trim());
+    start();
+  };
+  main.replaceChildren(
+    el("section", {}, el("h1", {}, "Sign in"),
+      wasRefused && el("p", { role: "alert" }, note("critical", "The token is unknown, revoked or expired.")),
+      el("p", { class: "muted" }, "An admin makes a token with: conclave token create NAME --role viewer"),
+      el("form", { onsubmit }, el("label", {}, "Token", input), el("button", { class: "main" }, "Sign in"))),
+  );
+  input.focus();
+}
+
+async function identify() {
+  const { name, role } = await api("v1/identity");
+  session.role = role;
+  show(document.querySelector("#identity"), `${name} (${role})`);
+  signIn.textContent = sessionStorage.getItem("token") ? "Sign out" : "Sign in";
+  signIn.hidden = false;
+}
+
+async function start() {
+  running?.abort();
+  const { signal } = (running = new AbortController());
+  const name = new URLSearchParams(location.hash.slice(2)).get("cluster");
+  const view = name ? clusterView(name, session) : overview();
+  document.title = name ? `${name} · Conclave` : "Conclave";
+  main.replaceChildren(view.element);
+  while (!signal.aborted) {
+    try {
+      const feed = listen(`v1/events?${new URLSearchParams(name ? { cluster: name } : { summary: true })}`, signal, (status) => {
+        setConnected(true);
+        showGroup(status.group);
+        view.update(status);
+      });
+      await Promise.all([identify().then(() => view.redraw?.(), () => {}), feed]);
+    } catch (error) {
+      if (signal.aborted) return;
+      if (error.status === 401) return askForToken();
+      if (error instanceof ApiError && error.status < 429) return main.replaceChildren(note("critical", error.message));
+      setConnected(false);
+    }
+    await new Promise((resume) => setTimeout(resume, 1000));
+  }
+}
+
+signIn.addEventListener("click", () => {
+  sessionStorage.removeItem("token");
+  show(document.querySelector("#identity"));
+  signIn.hidden = true;
+  askForToken();
+});
+addEventListener("hashchange", () => {
+  start();
+  main.focus();
+});
+start();

@@ -1,0 +1,46 @@
+// All clusters, worst first.
+
+import { badge, el, FAULTS, note, show } from "./base.js";
+
+const ORDER = ["critical", "unknown", "warning", "ok"];
+
+// Protected: a failover would follow if the primary's mysqld died now.
+export const isProtected = (cluster, status) => !status.notice && cluster.forecasts.some((it) => it.code === "process" && it.to);
+
+export const groupNotes = (status) => [status.notice && note("critical", status.notice), status.group.warnings.map((it) => note("warning", it))];
+
+function row(cluster, status) {
+  const outcome = (code) => {
+    const to = !status.notice && cluster.forecasts.find((it) => it.code === code)?.to;
+    return el("td", { class: code === "process" ? false : "wide" }, to ? badge("ok", `→ ${to}`) : badge("critical", "no failover"));
+  };
+  const link = el("a", { href: `#/${new URLSearchParams({ cluster: cluster.name })}`, "data-key": cluster.name }, cluster.name);
+  return el("tr", {},
+    el("th", { scope: "row" }, link),
+    el("td", {}, badge(cluster.health, cluster.health.toUpperCase())),
+    el("td", { class: "wide" }, cluster.primary ?? "none"),
+    Object.keys(FAULTS).map(outcome),
+    el("td", { class: "wide muted" }, cluster.stage ? `The primary is being changed: ${cluster.stage}` : cluster.reason));
+}
+
+export function overview() {
+  const [title, notes, rows] = [el("h1"), el("div"), el("tbody")];
+  const filter = el("input", { type: "search", placeholder: "Filter by name", "aria-label": "Filter by name", oninput: () => update(last) });
+  const head = el("tr", {}, el("th", {}, "Cluster"), el("th", {}, "Health"), el("th", { class: "wide" }, "Primary"),
+    Object.entries(FAULTS).map(([code, fault]) => el("th", { class: code === "process" ? false : "wide" }, `If ${fault}`)),
+    el("th", { class: "wide" }, "Reason"));
+  let last;
+  function update(status) {
+    if (!(last = status)) return;
+    const rank = (it) => ORDER.indexOf(it.health) * 2 + Number(isProtected(it, status));
+    const all = [...status.clusters].sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name, "en", { numeric: true }));
+    const open = all.filter((it) => !isProtected(it, status)).length;
+    if (all.length === 0) show(title, "No cluster is defined");
+    else if (all.length === 1) show(title, `${all[0].name} is ${open ? "not " : ""}protected`);
+    else show(title, open ? `${open} of ${all.length} clusters ${open === 1 ? "is" : "are"} not protected` : `All ${all.length} clusters are protected`);
+    show(notes, groupNotes(status), all.length === 0 && note("unknown", "Add a cluster with: conclave cluster apply FILE"));
+    show(rows, all.filter((it) => it.name.toLowerCase().includes(filter.value.trim().toLowerCase())).map((it) => row(it, status)));
+  }
+  const table = el("section", { class: "scroll" }, el("table", {}, el("thead", {}, head), rows));
+  return { element: el("div", {}, el("div", { class: "title" }, title, filter), notes, table), update };
+}

@@ -1,0 +1,131 @@
+//! API tokens and revoked certificates, and the warnings before a certificate or a token expires.
+
+use conclave_core::state::{AccessChange, Command};
+
+use super::{
+    Service,
+    call::{Answer, Asker},
+    document,
+    error::ApiError,
+};
+use crate::{
+    api::{
+        desk::Desk,
+        document::{AccessDocument, FORMAT, Health, RevokedLine, StatusDocument, TokenLine},
+        pb::{AccessRequest, Document},
+    },
+    clock::{utc, wall_s},
+};
+
+/// Status warns this long before an expiry.
+const WARNING_S: u64 = 30 * 86_400;
+
+fn is_soon(expires_s: u64) -> bool {
+    expires_s <= wall_s() + WARNING_S
+}
+
+fn warn(status: &mut StatusDocument, warning: String) {
+    status.group.warnings.push(warning);
+    status.group.health = status.group.health.max(Health::Warning);
+    status.health = status.health.max(Health::Warning);
+    status.exit_code = status.health.exit_code();
+}
+
+impl<D: Desk> Service<D> {
+    pub(super) async fn access(&self, ask: AccessRequest) -> Result<Document, ApiError> {
+        if !ask.change.is_empty() {
+            let change = serde_json::from_str(&ask.change).map_err(|error| {
+                ApiError::invalid_argument(format!(
+                    "this manager does not know the change: {error}"
+                ))
+            })?;
+            self.check_change(&change)?;
+            self.propose(Command::Access { change }).await?;
+        }
+        let access = &self.desk.group().access;
+        let tokens = access.tokens.iter().map(|(name, token)| TokenLine {
+            name: name.clone(),
+            role: token.role.as_str().into(),
+            expires_s: token.expires_s,
+        });
+        let revoked = access
+            .revoked
+            .iter()
+            .map(|(sha256, name)| RevokedLine { name: name.clone(), sha256: sha256.clone() });
+        document(
+            &AccessDocument {
+                format: FORMAT,
+                tokens: tokens.collect(),
+                revoked: revoked.collect(),
+            },
+            0,
+        )
+    }
+
+    fn check_change(&self, change: &AccessChange) -> Result<(), ApiError> {
+        match change {
+            AccessChange::Record { .. } | AccessChange::RecordFailure { .. } => {
+                Err(ApiError::invalid_argument("only the managers write the audit log"))
+            }
+            AccessChange::RevokeCertificate { sha256, .. } => {
+                match self.desk.certificates().into_iter().find(|(_, it)| it.sha256 == *sha256) {
+                    Some((id, _)) => Err(ApiError::failed_precondition(format!(
+                        "manager {id} uses this certificate; give it a new one and send it SIGHUP, or remove the manager first"
+                    ))),
+                    None => Ok(()),
+                }
+            }
+            AccessChange::CreateToken { .. }
+            | AccessChange::RenewToken { .. }
+            | AccessChange::RevokeToken { .. } => Ok(()),
+        }
+    }
+
+    /// Adds the expiry of the managers' certificates and of the tokens.
+    pub(super) fn add_expiries(&self, status: &mut StatusDocument) {
+        let certificates = self.desk.certificates();
+        for manager in &mut status.group.managers {
+            manager.certificate_expires_s = certificates.get(&manager.id).map(|it| it.expires_s);
+        }
+        for (id, certificate) in certificates.iter().filter(|(_, it)| is_soon(it.expires_s)) {
+            let date = utc(certificate.expires_s * 1000);
+            warn(
+                status,
+                format!(
+                    "the certificate of manager {id}, or its authority, expires on {date}; replace it (conclave tls renew) and send the manager SIGHUP"
+                ),
+            );
+        }
+        for (name, token) in &self.desk.group().access.tokens {
+            // A token that was made for a short time is meant to expire.
+            let is_lasting = token.expires_s.saturating_sub(token.issued_s) > WARNING_S;
+            if is_lasting && is_soon(token.expires_s) {
+                let date = utc(token.expires_s * 1000);
+                warn(
+                    status,
+                    format!(
+                        "token {name} expires on {date}; run conclave token renew {name}, or conclave token revoke {name}"
+                    ),
+                );
+            }
+        }
+    }
+}
+
+/// Adds the expiry of the caller's own certificate to a status. Only the manager that was called has seen it.
+pub(super) fn add_own_expiry(asker: &Asker, answer: Answer) -> Result<Answer, ApiError> {
+    let own = asker.certificate.as_ref().filter(|it| !asker.is_forwarded && is_soon(it.expires_s));
+    let Some(own) = own else { return Ok(answer) };
+    let status = serde_json::from_str(&answer.document()?.json);
+    let mut status: StatusDocument =
+        status.map_err(|error| ApiError::internal(error.to_string()))?;
+    warn(
+        &mut status,
+        format!(
+            "your certificate expires on {}; an admin replaces it with: conclave tls renew {}",
+            utc(own.expires_s * 1000),
+            own.name
+        ),
+    );
+    document(&status, status.exit_code).map(Answer::Document)
+}

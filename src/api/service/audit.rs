@@ -1,0 +1,179 @@
+//! Records each change in the replicated audit log before the change is made.
+
+use conclave_core::state::{AccessChange, AuditEntry, Command, GroupState, Reply};
+
+use super::{
+    Service,
+    call::{Answer, Asker, Call},
+    document,
+    error::ApiError,
+};
+use crate::{
+    api::{
+        desk::Desk,
+        document::{AuditDocument, AuditLine, FORMAT},
+        pb::{Document, GroupMember},
+    },
+    clock::wall_ms,
+};
+
+/// Joins the arguments that are set.
+fn details<const N: usize>(parts: [(bool, String); N]) -> String {
+    parts
+        .into_iter()
+        .filter_map(|(is_set, part)| is_set.then_some(part))
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
+fn managers(verb: &str, members: &[GroupMember]) -> (bool, String) {
+    let named: Vec<String> = members.iter().map(|it| format!("{}={}", it.id, it.address)).collect();
+    (!named.is_empty(), format!("{verb} {}", named.join(" ")))
+}
+
+impl Call {
+    /// The action, the cluster and the arguments of a call that changes something.
+    fn change(&self) -> Option<(&'static str, String, String)> {
+        let to = |server: &str| (!server.is_empty(), format!("to {server}"));
+        Some(match self {
+            Self::Failover(ask) => (
+                "failover",
+                ask.cluster.clone(),
+                details([
+                    to(&ask.to),
+                    (ask.old_primary_is_dead, "old primary declared dead".into()),
+                    (ask.ignore_last_failover, "last-failover interval ignored".into()),
+                    (ask.leave_read_only, "left read-only".into()),
+                ]),
+            ),
+            Self::Switchover(ask) => (
+                "switchover",
+                ask.cluster.clone(),
+                details([
+                    to(&ask.to),
+                    (ask.cut, "long sessions killed".into()),
+                    (ask.leave_old, "old primary left out".into()),
+                ]),
+            ),
+            Self::Pause(ask) => ("pause", ask.cluster.clone(), ask.reason.clone()),
+            Self::Resume(ask) => ("resume", ask.cluster.clone(), String::new()),
+            Self::Drain(ask) => (
+                if ask.is_over { "undrain" } else { "drain" },
+                ask.cluster.clone(),
+                ask.server.clone(),
+            ),
+            Self::Rejoin(ask) if !ask.dry_run => (
+                "rejoin",
+                ask.cluster.clone(),
+                details([
+                    (true, ask.server.clone()),
+                    (!ask.extra.is_empty(), format!("discard {}", ask.extra)),
+                ]),
+            ),
+            Self::ClusterApply(ask) => {
+                let definition: serde_json::Value =
+                    serde_json::from_str(&ask.definition).unwrap_or_default();
+                let text = |key: &str| definition[key].as_str().unwrap_or_default().to_owned();
+                ("cluster_apply", text("name"), format!("mode {}", text("mode")))
+            }
+            Self::ClusterHarden(ask) if ask.apply => {
+                ("cluster_harden", ask.cluster.clone(), String::new())
+            }
+            Self::ClusterRemove(ask) => ("cluster_remove", ask.cluster.clone(), String::new()),
+            Self::ClusterTakeOver(ask) => ("cluster_take_over", ask.cluster.clone(), String::new()),
+            Self::GroupChange(ask) => {
+                let removed: Vec<String> = ask.removed.iter().map(u64::to_string).collect();
+                (
+                    "group_change",
+                    String::new(),
+                    details([
+                        managers("add", &ask.added),
+                        managers("move", &ask.moved),
+                        (!removed.is_empty(), format!("remove {}", removed.join(" "))),
+                    ]),
+                )
+            }
+            Self::Access(ask) => {
+                let (action, details) = match serde_json::from_str(&ask.change).ok()? {
+                    AccessChange::CreateToken { name, token } => {
+                        ("token_create", format!("{name}, {}", token.role.as_str()))
+                    }
+                    AccessChange::RenewToken { name, token } => {
+                        ("token_renew", format!("{name}, {}", token.role.as_str()))
+                    }
+                    AccessChange::RevokeToken { name } => ("token_revoke", name),
+                    AccessChange::RevokeCertificate { name, sha256 } => {
+                        ("certificate_revoke", format!("{name}, {sha256}"))
+                    }
+                    AccessChange::Record { .. } | AccessChange::RecordFailure { .. } => {
+                        return None;
+                    }
+                };
+                (action, String::new(), details)
+            }
+            // There is no log before the group exists, and a guard is no operator.
+            Self::GroupInit(_) | Self::Lease(_) => return None,
+            Self::Status(_)
+            | Self::Explain(_)
+            | Self::Report(_)
+            | Self::Check(_)
+            | Self::ClusterList(_)
+            | Self::ClusterShow(_)
+            | Self::ClusterHarden(_)
+            | Self::TryAccount(_)
+            | Self::FailoverPlan(_)
+            | Self::SwitchoverPlan(_)
+            | Self::Rejoin(_)
+            | Self::GroupExport(_)
+            | Self::Audit(_) => return None,
+        })
+    }
+}
+
+impl<D: Desk> Service<D> {
+    /// Answers a call on this manager. A change whose audit entry cannot be committed is not made.
+    pub(super) async fn answer_audited(
+        &self,
+        asker: &Asker,
+        call: Call,
+        notice: &str,
+    ) -> Result<Answer, ApiError> {
+        let Some((action, cluster, details)) = call.change() else {
+            return self.answer(asker, call, notice).await;
+        };
+        tracing::info!(by = ?asker.name, action, ?cluster, ?details, "an operator asks for a change");
+        // A new leader agrees on the format a moment after its election. While an older manager is in the group,
+        // the line in the leader's log is the only record.
+        if self.desk.group().format.max(self.desk.raft().common_format()) < GroupState::HAS_ACCESS {
+            return self.answer(asker, call, notice).await;
+        }
+        let entry = AuditEntry {
+            wall_ms: wall_ms(),
+            by: asker.name.clone(),
+            action: action.into(),
+            cluster,
+            details,
+            error: None,
+        };
+        let recorded =
+            self.propose(Command::Access { change: AccessChange::Record { entry } }).await?;
+        let answer = self.answer(asker, call, notice).await;
+        let error = answer.as_ref().err().map(|error| error.message.clone());
+        if let (Some(error), Reply::Version { version: number }) = (error, recorded) {
+            let change = AccessChange::RecordFailure { number, error };
+            if let Err(cause) = self.desk.propose(Command::Access { change }).await {
+                tracing::warn!(number, %cause, "the audit log lacks the failure of this call");
+            }
+        }
+        answer
+    }
+
+    pub(super) fn audit(&self) -> Result<Document, ApiError> {
+        let line = |(number, entry): &(u64, AuditEntry)| {
+            let AuditEntry { wall_ms, by, action, cluster, details, error } = entry.clone();
+            AuditLine { number: *number, wall_ms, by, action, cluster, details, error }
+        };
+        let entries = self.desk.group().access.audit.iter().map(line).collect();
+        document(&AuditDocument { format: FORMAT, entries }, 0)
+    }
+}

@@ -1,0 +1,150 @@
+//! The role that each call needs. The manager that takes a call checks it, whatever the transport.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use conclave_core::state::Role;
+
+use super::{
+    Service,
+    call::{Asker, Call, asker},
+    error::{ApiError, ErrorKind},
+};
+use crate::{
+    api::{desk::Desk, pb::CheckWhat},
+    clock::wall_s,
+    tls::{Holder, Rights, sha256},
+};
+
+/// How many calls this manager has refused.
+#[derive(Debug, Default)]
+pub struct Denials {
+    /// The caller showed no valid token or certificate.
+    pub unauthenticated: AtomicU64,
+    /// The caller's role was too low.
+    pub forbidden: AtomicU64,
+}
+
+impl Call {
+    fn needs(&self) -> Role {
+        match self {
+            // It logs in to the hosts and runs the hooks' own checks.
+            Self::Check(ask) if ask.what() == CheckWhat::Hosts => Role::Operator,
+            Self::Rejoin(ask) if ask.dry_run => Role::Viewer,
+            Self::ClusterHarden(ask) if !ask.apply => Role::Operator,
+            Self::Status(_)
+            | Self::Explain(_)
+            | Self::Report(_)
+            | Self::Check(_)
+            | Self::ClusterList(_)
+            | Self::ClusterShow(_)
+            | Self::FailoverPlan(_)
+            | Self::SwitchoverPlan(_)
+            | Self::Audit(_) => Role::Viewer,
+            Self::Failover(_)
+            | Self::Switchover(_)
+            | Self::Pause(_)
+            | Self::Resume(_)
+            | Self::Drain(_)
+            | Self::Rejoin(_) => Role::Operator,
+            Self::ClusterApply(_)
+            | Self::ClusterHarden(_)
+            | Self::TryAccount(_)
+            | Self::ClusterRemove(_)
+            | Self::ClusterTakeOver(_)
+            | Self::Lease(_)
+            | Self::GroupInit(_)
+            | Self::GroupChange(_)
+            | Self::GroupExport(_)
+            | Self::Access(_) => Role::Admin,
+        }
+    }
+
+    fn is_allowed_with(&self, rights: &Rights) -> bool {
+        match (rights, self) {
+            (Rights::Manager, _) => true,
+            (Rights::Role(role), _) => *role >= self.needs(),
+            (Rights::Guard { cluster, server }, Self::Lease(ask)) => {
+                ask.cluster == *cluster && ask.server == *server
+            }
+            (Rights::Guard { .. } | Rights::Unknown, _) => false,
+        }
+    }
+}
+
+impl<D: Desk> Service<D> {
+    /// The holder of an API token.
+    ///
+    /// # Errors
+    /// The token is unknown, revoked or expired.
+    pub fn token_holder(&self, token: &str) -> Result<Asker, ApiError> {
+        match self.desk.group().access.token(&sha256(token.as_bytes()), wall_s()) {
+            Some((name, role)) => Ok(asker(&format!("token:{name}"), false, Rights::Role(role))),
+            None => Err(self.unauthenticated("the token is unknown, revoked or expired; an admin makes one with: conclave token create NAME --role viewer")),
+        }
+    }
+
+    /// Counts a caller without a valid token or certificate, and returns the error for them.
+    pub fn unauthenticated(&self, message: &str) -> ApiError {
+        self.denials.unauthenticated.fetch_add(1, Ordering::Relaxed);
+        ApiError::new(ErrorKind::Unauthenticated, message)
+    }
+
+    /// The calls that this manager has refused.
+    pub fn denials(&self) -> &Denials {
+        &self.denials
+    }
+
+    /// Checks that the caller may make the call.
+    ///
+    /// # Errors
+    /// The caller's certificate is revoked, or their role is too low.
+    pub fn authorize(&self, asker: &Asker, call: &Call) -> Result<(), ApiError> {
+        let is_revoked = |it: &Holder| self.desk.group().access.revoked.contains_key(&it.sha256);
+        if asker.certificate.as_ref().is_some_and(is_revoked) {
+            return Err(self.unauthenticated(
+                "this certificate is revoked; an admin makes a new one with conclave tls renew",
+            ));
+        }
+        if call.is_allowed_with(&asker.rights) {
+            return Ok(());
+        }
+        self.denials.forbidden.fetch_add(1, Ordering::Relaxed);
+        let message = format!(
+            "{} has {}, and this call needs the role {}; nothing was done",
+            asker.name,
+            asker.rights,
+            call.needs().as_str()
+        );
+        Err(ApiError::new(ErrorKind::PermissionDenied, message))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::pb::{LeaseRequest, StatusRequest};
+
+    #[test]
+    fn guard_may_ask_for_its_own_lease_and_nothing_else() {
+        let guard = Rights::Guard { cluster: "app1".into(), server: "db1".into() };
+        let lease = |cluster: &str, server: &str| {
+            Call::Lease(LeaseRequest {
+                cluster: cluster.into(),
+                server: server.into(),
+                ..Default::default()
+            })
+        };
+        let calls = [
+            lease("app1", "db1"),
+            lease("app1", "db2"),
+            lease("app2", "db1"),
+            Call::Status(StatusRequest::default()),
+        ];
+        assert_eq!(
+            calls.each_ref().map(|call| call.is_allowed_with(&guard)),
+            [true, false, false, false]
+        );
+        assert!(!calls[0].is_allowed_with(&Rights::Role(Role::Operator)));
+        assert!(!calls[3].is_allowed_with(&Rights::Unknown));
+    }
+}
