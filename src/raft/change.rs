@@ -54,7 +54,7 @@ impl Change {
         }
         if !(1..=MOST).contains(&after.len()) {
             let found = after.len();
-            wrong.push(format!("{found} managers would be left: wanted 1 to {MOST}"));
+            wrong.push(format!("{found} managers would be left, but a group needs 1 to {MOST}"));
         }
         wrong.extend(same_address(&after));
         let answers = |id: &&u64| {
@@ -63,8 +63,8 @@ impl Change {
         let silent: Vec<u64> = after.keys().filter(|id| !answers(id)).copied().collect();
         if silent.len() * 2 >= after.len().max(1) {
             wrong.push(format!(
-                "of the {} managers afterwards, {} would not answer ({}): that is no majority, and \
-                 nothing could be decided any more; remove those, too, or start them",
+                "the group would have no majority: of its {} managers, {} would not answer ({}); \
+                 start them or remove them too",
                 after.len(),
                 silent.len(),
                 list(&silent)
@@ -77,10 +77,13 @@ impl Change {
         let known = list(voters.keys());
         let gone = self.removed.iter().chain(self.moved.keys());
         let unknown = gone.filter(|id| !voters.contains_key(id));
-        let unknown = unknown.map(|id| format!("there is no manager {id} (the group: {known})"));
+        let unknown = unknown.map(|id| format!("there is no manager {id} (the group has {known})"));
         let there = self.added.keys().filter(|id| voters.contains_key(id));
         let there = there.map(|id| {
-            format!("manager {id} is there already: a new one needs an id that was never used")
+            format!(
+                "manager {id} is already in the group; a new manager needs an ID that was never \
+                 used"
+            )
         });
         let both = self.moved.keys().filter(|id| self.removed.contains(id));
         let both = both.map(|id| format!("manager {id} cannot be both removed and moved"));
@@ -97,7 +100,7 @@ fn same_address(members: &BTreeMap<u64, MemberNode>) -> Vec<String> {
     twice.collect()
 }
 
-fn list<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
+pub(crate) fn list<'a>(ids: impl IntoIterator<Item = &'a u64>) -> String {
     ids.into_iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
 }
 
@@ -141,7 +144,9 @@ mod tests {
         let one_gone = Change { removed: [3].into(), ..Change::default() };
         let refused = after(&one_gone, &[1, 2, 3], &[1, 3]).unwrap_err();
         assert_eq!(refused.len(), 1, "{refused:?}");
-        assert!(refused[0].starts_with("of the 2 managers afterwards, 1 would not answer (2)"));
+        assert!(refused[0].starts_with(
+            "the group would have no majority: of its 2 managers, 1 would not answer (2)"
+        ));
         assert_eq!(after(&one_gone, &[1, 2, 3], &[1, 2]), Ok(vec![1, 2]));
     }
 
@@ -165,8 +170,8 @@ mod tests {
         assert_eq!(
             after(&wrong, &[1, 2, 3], &[1, 2, 3]).unwrap_err(),
             [
-                "there is no manager 9 (the group: 1, 2, 3)",
-                "manager 2 is there already: a new one needs an id that was never used",
+                "there is no manager 9 (the group has 1, 2, 3)",
+                "manager 2 is already in the group; a new manager needs an ID that was never used",
                 "managers 1 and 4 would have the same address 192.0.2.1:7300",
             ]
         );
@@ -174,6 +179,6 @@ mod tests {
         assert_eq!(nothing, ["nothing would change"]);
         let all = Change { removed: [1].into(), ..Change::default() };
         let refused = after(&all, &[1], &[1]).unwrap_err();
-        assert_eq!(refused[0], "0 managers would be left: wanted 1 to 7");
+        assert_eq!(refused[0], "0 managers would be left, but a group needs 1 to 7");
     }
 }

@@ -50,23 +50,25 @@ pub enum FormError {
     #[error("{0}")]
     Members(String),
     /// It was done before.
-    #[error("manager {me} is already part of the running group {group}: a group is formed once")]
+    #[error(
+        "manager {me} is already part of the running group {group}, and cannot form another one"
+    )]
     AlreadyFormed { me: u64, group: GroupId },
     /// Another manager was told to form a group with this one.
     #[error(
-        "manager {minter} began to form group {group} with manager {me}: say it there again, or \
-         empty the data directory of manager {me}"
+        "manager {minter} began to form group {group} with manager {me}; repeat that `conclave \
+         group init`, or empty the data directory of manager {me}"
     )]
     BegunElsewhere { me: u64, minter: u64, group: GroupId },
     /// Some peers cannot be reached or refuse.
-    #[error("nothing was done: {}; correct this and say it again", .0.join("; "))]
+    #[error("nothing was done: {}; fix this and run the command again", .0.join("; "))]
     Peers(Vec<String>),
     /// A change was begun; saying it again goes on with it.
-    #[error("the change of the group was begun and is not finished: {0}; say it again")]
+    #[error("the membership change started but did not finish: {0}; run the command again")]
     Unfinished(String),
     /// Nothing was done: this manager is to be removed, and one of these, who stay and answer, is to do that. Nobody
     /// talks to a manager that was removed: it might never learn whether its last entry was agreed on.
-    #[error("the leader is to be removed, and leaves that to the next one; say it again")]
+    #[error("the leader must hand over leadership before it is removed; run the command again")]
     LeaderLeaves { heirs: Vec<u64> },
     /// This manager cannot write.
     #[error("no group was formed: {0}")]
@@ -152,7 +154,7 @@ impl Forming {
         let _turn = self.turn.lock().await;
         let me = self.me;
         if target != me {
-            let what = format!("the configuration here says id {me}, not {target}");
+            let what = format!("its manager.toml has id {me}, not {target}");
             return Err(FormError::Members(what));
         }
         match self.log.group() {
@@ -168,8 +170,8 @@ impl Forming {
         }
         match call {
             Call::Recognise => Err(FormError::Members(format!(
-                "it is empty: a manager that moves takes its data directory along; add it as a new \
-                 one instead, and remove manager {me}"
+                "its data directory is empty, but a moved manager must keep its data; add it with \
+                 a new ID instead, and remove manager {me}"
             ))),
             Call::Ask => Ok(()),
             Call::Give => self.join(group, from).await,
@@ -276,7 +278,9 @@ impl Forming {
         match timeout(CATCH_UP, steps).await {
             Ok(Ok(_)) => Ok(after),
             Ok(Err(e)) => Err(FormError::Unfinished(e.to_string())),
-            Err(_) => Err(FormError::Unfinished(format!("not done within {CATCH_UP:?}"))),
+            Err(_) => {
+                Err(FormError::Unfinished(format!("timed out after {} s", CATCH_UP.as_secs_f64())))
+            }
         }
     }
 
@@ -294,7 +298,7 @@ impl Forming {
         let mut client = peer.client().map_err(|e| format!("{who}: {e}"))?;
         let request = call.request(group, id, self.me);
         match timeout(PATIENCE, client.adopt(request)).await {
-            Err(_) => Err(format!("{who} gives no answer within {PATIENCE:?}")),
+            Err(_) => Err(format!("{who} did not answer within {} s", PATIENCE.as_secs_f64())),
             Ok(Err(status)) => Err(format!("{who}: {}", explain(&status))),
             Ok(Ok(_)) => Ok(()),
         }
@@ -333,11 +337,16 @@ fn check_members(me: u64, members: &BTreeMap<u64, MemberNode>) -> Result<(), For
     let wrong = |what: String| Err(FormError::Members(what));
     if ![1, 3, 5].contains(&members.len()) {
         let found = members.len();
-        return wrong(format!("wanted 3 or 5 managers (1 in a lab), found {found}"));
+        return wrong(format!(
+            "a group needs 3 or 5 managers (or 1 for tests), but {found} were given"
+        ));
     }
     if !members.contains_key(&me) {
-        let ids: Vec<_> = members.keys().collect();
-        return wrong(format!("this is manager {me}, which is not among the members {ids:?}"));
+        let ids: Vec<_> = members.keys().map(u64::to_string).collect();
+        return wrong(format!(
+            "this is manager {me}, which is not among the members {}",
+            ids.join(", ")
+        ));
     }
     let addresses: BTreeSet<_> = members.values().map(|node| &node.addr).collect();
     if addresses.len() != members.len() {

@@ -11,7 +11,7 @@ pub struct GroupId([u8; 16]);
 
 /// A text or byte string that is no group id.
 #[derive(Debug, thiserror::Error)]
-#[error("wanted a group id of 32 hexadecimal digits, found {found:?}")]
+#[error("expected a group ID of 32 hexadecimal digits, found \"{found}\"")]
 pub struct NotAGroupId {
     found: String,
 }
@@ -39,7 +39,8 @@ impl GroupId {
     /// Not 16 bytes.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, NotAGroupId> {
         let sixteen = bytes.try_into();
-        sixteen.map(Self).map_err(|_| NotAGroupId { found: format!("{bytes:02x?}") })
+        let hex = || bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        sixteen.map(Self).map_err(|_| NotAGroupId { found: hex() })
     }
 }
 

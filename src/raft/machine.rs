@@ -85,8 +85,8 @@ enum Unread {
 fn newer(found: u32) -> String {
     let known = State::FORMAT;
     format!(
-        "the group uses format {found} of the log, and this program knows up to {known}: run the version \
-         of conclave that the other managers run"
+        "the group uses log format {found}, but this program supports only up to {known}; run the \
+         version of conclave that the other managers run"
     )
 }
 
@@ -167,7 +167,7 @@ impl Machine {
         }
         self.inner.shelf.put(snapshot).map_err(|e| {
             let path = self.inner.shelf.place();
-            let reason = format!("write snapshot {}: {}", path.display(), disk(&e));
+            let reason = format!("cannot write snapshot {}: {}", path.display(), disk(&e));
             self.inner.fatal.raise(&reason);
             io::Error::new(e.kind(), reason)
         })?;
@@ -244,8 +244,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
         data: SnapshotData,
     ) -> io::Result<()> {
         let state = read(&data).map_err(|e| {
-            let upto = meta.last_log_id;
-            let reason = format!("read the snapshot up to {upto:?} sent by the leader: {e}");
+            let upto = meta.last_log_id.map_or(0, |id| id.index);
+            let reason = format!("cannot read the leader's snapshot up to log entry {upto}: {e}");
             self.inner.fatal.raise(&reason);
             io::Error::new(io::ErrorKind::InvalidData, reason)
         })?;

@@ -57,7 +57,7 @@ const PIECE: usize = 256 << 10;
 
 /// An address that nobody can be called at.
 #[derive(Debug, thiserror::Error)]
-#[error("wanted an address host:port to connect to, found {addr:?}: {cause}")]
+#[error("expected an address as host:port, found \"{addr}\": {cause}")]
 pub struct DialError {
     addr: String,
     cause: tonic::transport::Error,
@@ -268,9 +268,18 @@ impl Peer {
             return;
         }
         match &refusal {
-            Some(why) => tracing::warn!(peer = self.id, addr = self.addr, why, "refused by a peer"),
+            Some(why) => tracing::warn!(
+                peer = self.id,
+                addr = self.addr,
+                why,
+                "another manager rejects this manager's requests"
+            ),
             None => {
-                tracing::info!(peer = self.id, addr = self.addr, "a peer takes our calls again")
+                tracing::info!(
+                    peer = self.id,
+                    addr = self.addr,
+                    "another manager accepts this manager's requests again"
+                )
             }
         }
         link.refusal = refusal;

@@ -120,10 +120,15 @@ pub enum StartError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The timings do not fit each other.
-    #[error("the timings {timings:?} do not fit: {cause}")]
+    #[error(
+        "heartbeat interval {} ms and election timeout {} to {} ms do not fit together: {cause}",
+        .timings.heartbeat.as_millis(),
+        .timings.election_min.as_millis(),
+        .timings.election_max.as_millis()
+    )]
     Timings { timings: Timings, cause: String },
     /// openraft did not accept what is stored.
-    #[error("start the Raft group member: {0}")]
+    #[error("cannot start Raft: {0}")]
     Core(String),
 }
 
@@ -155,13 +160,13 @@ pub struct Leadership {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Not done: another manager leads.
-    #[error("this manager does not lead{}", whom(.leader))]
+    #[error("this manager is not the leader{}", whom(.leader))]
     NotLeader { leader: Option<Leader> },
     /// Not done: this manager leads, but hears no majority.
-    #[error("no majority of the managers can be reached: nothing can be decided")]
+    #[error("a majority of the managers is unreachable, so no failover or change is possible")]
     NoQuorum,
     /// Not done: too large.
-    #[error("the command has {bytes} bytes, more than {}", COMMAND_MAX)]
+    #[error("the request has {bytes} bytes, and the limit is {}", COMMAND_MAX)]
     TooLarge { bytes: usize },
     /// It may have been done, or may still be: read the state before saying it again.
     #[error("the outcome is unknown: {why}")]
@@ -174,9 +179,9 @@ pub enum ProposeError {
 /// Why leadership was not confirmed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfirmError {
-    #[error("this manager does not lead{}", whom(.leader))]
+    #[error("this manager is not the leader{}", whom(.leader))]
     NotLeader { leader: Option<Leader> },
-    #[error("no majority of the managers confirmed it within {within:?}")]
+    #[error("no majority of the managers confirmed this leader within {} ms", .within.as_millis())]
     NoQuorum { within: Duration },
     #[error("this manager has stopped: {why}")]
     Fatal { why: String },
@@ -185,11 +190,15 @@ pub enum ConfirmError {
 /// Why leadership was not handed over.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    #[error("this manager does not lead{}", whom(.leader))]
+    #[error("this manager is not the leader{}", whom(.leader))]
     NotLeader { leader: Option<Leader> },
-    #[error("manager {to} is no voter of the group (voters: {voters:?})")]
+    #[error("manager {to} is not a voting member of the group (voters: {})", crate::change::list(.voters))]
     NotAVoter { to: u64, voters: Vec<u64> },
-    #[error("manager {to} did not take over within {within:?}; leader now: {}", now(.leader))]
+    #[error(
+        "manager {to} did not become the leader within {} ms; current leader: {}",
+        .within.as_millis(),
+        now(.leader)
+    )]
     NotTaken { to: u64, within: Duration, leader: Option<Leader> },
     #[error("this manager has stopped: {why}")]
     Fatal { why: String },
@@ -197,7 +206,7 @@ pub enum TransferError {
 
 fn whom(leader: &Option<Leader>) -> String {
     match leader {
-        Some(Leader { id, addr }) => format!("; manager {id} at {addr} does"),
+        Some(Leader { id, addr }) => format!("; the leader is manager {id} at {addr}"),
         None => "; no leader is known".to_owned(),
     }
 }
@@ -382,7 +391,9 @@ impl Node {
         let within = self.inner.timings.propose;
         let write = timeout(within, self.inner.raft.client_write(command)).await;
         let unknown = |why: String| ProposeError::Unknown { why };
-        let result = write.map_err(|_| unknown(format!("not decided within {within:?}")))?;
+        let result = write.map_err(|_| {
+            unknown(format!("no majority confirmed the request within {} ms", within.as_millis()))
+        })?;
         let forward = |to: &ForwardToLeader<TypeConfig>| match to.reason {
             ForwardReason::NotLeader | ForwardReason::LeadershipTransfer => {
                 ProposeError::NotLeader { leader: leader(to) }
@@ -442,10 +453,10 @@ impl Node {
             if let Some(addr) = self.double().await {
                 let id = self.inner.id;
                 self.inner.fatal.raise(&format!(
-                    "manager {id} runs twice: the group calls it at {addr}, and another process answers \
-                     there in its name; this one is a copy of its disk or of its machine, and must not \
-                     vote: give this host an id that was never used and an empty data directory, and add \
-                     it (conclave group add)"
+                    "manager {id} runs twice: another process answers with this ID at {addr}. \
+                     This process runs on a copy of that manager's disk or machine, and must not \
+                     vote. Give it an unused ID and an empty data directory, then run `conclave \
+                     group add`"
                 ));
             }
             tokio::time::sleep(DOUBLES).await;
@@ -521,8 +532,8 @@ impl Node {
         let followers = self.status().followers;
         let heard = |id: &&u64| followers.get(id).is_some_and(|seen| seen.last_ack.is_some());
         if let Some(to) = { others }.find(heard) {
-            let left = self.transfer_leadership(*to).await;
-            tracing::info!(to, ?left, "this manager leaves the group, and hands leadership over");
+            let error = self.transfer_leadership(*to).await.err().map(|error| error.to_string());
+            tracing::info!(to, error, "this manager leaves the group, and hands leadership over");
         }
     }
 
@@ -536,7 +547,7 @@ impl Node {
             let _ = watcher.await;
         }
         if let Err(e) = self.inner.raft.shutdown().await {
-            tracing::warn!(error = %e, "the Raft core did not end in order");
+            tracing::warn!(error = %e, "Raft did not shut down cleanly");
         }
     }
 
@@ -590,7 +601,7 @@ async fn watch_core(raft: Raft, fatal: Fatal, told: watch::Sender<Leadership>) {
         match &seen.running_state {
             Ok(()) | Err(CoreFatal::Stopped) => {}
             Err(e @ (CoreFatal::StorageError(_) | CoreFatal::Panicked)) => {
-                fatal.raise(&format!("the Raft core stopped: {e}"));
+                fatal.raise(&format!("Raft stopped: {e}"));
             }
         }
         let leader = if seen.running_state.is_ok() { Leader::of(&seen) } else { None };
@@ -603,7 +614,7 @@ async fn watch_core(raft: Raft, fatal: Fatal, told: watch::Sender<Leadership>) {
         });
         tokio::select! {
             changed = changes.changed() => if changed.is_err() {
-                fatal.raise("the Raft core ended without giving a reason");
+                fatal.raise("Raft stopped without an error message");
                 break;
             },
             _ = fatal.raised() => break,
@@ -614,7 +625,7 @@ async fn watch_core(raft: Raft, fatal: Fatal, told: watch::Sender<Leadership>) {
     // core, openraft panics in whoever waits next.
     let ending = tokio::spawn(async move { raft.shutdown().await });
     if let Ok(Err(e)) = ending.await {
-        tracing::warn!(error = %e, "the Raft core did not end in order");
+        tracing::warn!(error = %e, "Raft did not shut down cleanly");
     }
 }
 

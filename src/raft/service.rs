@@ -36,7 +36,7 @@ const SNAPSHOT_MAX: usize = 1 << 30;
 
 /// The address cannot be listened at.
 #[derive(Debug, thiserror::Error)]
-#[error("listen at {addr}: {cause}; is another process using the port? (`ss -ltnp` shows it)")]
+#[error("cannot listen on {addr}: {cause}; `ss -ltnp` shows whether another process uses the port")]
 pub struct ListenError {
     addr: SocketAddr,
     cause: std::io::Error,
@@ -93,13 +93,13 @@ impl Service {
         let mut refused = self.refused.lock().expect("no panic while held");
         let Err(status) = verdict else {
             if refused.remove(&packet.from).is_some() {
-                tracing::info!(peer = packet.from, "the calls of a peer are taken again");
+                tracing::info!(peer = packet.from, "accepting another manager's requests again");
             }
             return Ok(());
         };
         let why = status.message().to_owned();
         if refused.get(&packet.from) != Some(&why) {
-            tracing::warn!(peer = packet.from, why, "refused a peer's call");
+            tracing::warn!(peer = packet.from, why, "rejected another manager's request");
             refused.insert(packet.from, why);
         }
         Err(status)
@@ -118,14 +118,14 @@ impl Service {
         let theirs = GroupId::from_bytes(&packet.group).map_err(refuse)?;
         let Some((ours, _)) = self.log.group() else {
             return Err(refuse(format!(
-                "manager {me} is empty and not part of group {theirs} of manager {from}; if it \
-                 was: {REMEDY}"
+                "manager {me} has an empty data directory and is not part of group {theirs} of \
+                 manager {from}; if it was a member before: {REMEDY}"
             )));
         };
         if ours != theirs {
             return Err(refuse(format!(
-                "manager {me} is part of group {ours}, manager {from} of group {theirs}: one of \
-                 them is configured with the address of a foreign group's manager"
+                "manager {me} is part of group {ours}, manager {from} of group {theirs}: one \
+                 group has the address of a manager of the other group"
             )));
         }
         self.remembers(packet)
@@ -143,8 +143,9 @@ impl Service {
             return Ok(());
         }
         let reason = format!(
-            "manager {} acknowledged entry {index} in term {term} to manager {}, but holds only \
-             entry {last} and voted last in term {voted}: its data was rolled back; {REMEDY}",
+            "manager {} acknowledged log entry {index} in term {term} to manager {}, but its log \
+             now ends at entry {last} and its last vote was in term {voted}: its data was rolled \
+             back; {REMEDY}",
             self.me, packet.from
         );
         self.fatal.raise(&reason);
@@ -163,7 +164,7 @@ impl Service {
     fn open<T: DeserializeOwned>(&self, packet: &Packet) -> Result<T, Status> {
         self.admit(packet)?;
         serde_json::from_slice(&packet.payload).map_err(|e| {
-            let what = format!("read the message of manager {}: {e}", packet.from);
+            let what = format!("cannot read the message from manager {}: {e}", packet.from);
             refuse(format!("{what}; do all managers run the same version?"))
         })
     }

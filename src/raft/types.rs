@@ -21,7 +21,7 @@ pub struct MemberNode {
 
 impl fmt::Display for MemberNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (rack {:?})", self.addr, self.rack)
+        write!(f, "{} (rack \"{}\")", self.addr, self.rack)
     }
 }
 

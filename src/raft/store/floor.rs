@@ -176,7 +176,10 @@ fn newest(file: &File, path: &Path) -> Result<Floor, StoreError> {
     let newest = slots.iter().flatten().max_by_key(|floor| floor.seq);
     newest.cloned().ok_or_else(|| StoreError::Damaged {
         path: path.to_owned(),
-        flaw: record::Flaw::new("the floor", "neither of its two records checks out"),
+        flaw: record::Flaw::new(
+            "the high-water mark file",
+            "both of its records fail their checksum",
+        ),
     })
 }
 

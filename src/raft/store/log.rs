@@ -92,7 +92,10 @@ impl LogStore {
             (Some(floor), false) => return Err(below(dir, &floor.floor, "no log at all")),
             (None, false) => FloorFile::create(dir, manager)?,
             (None, true) => {
-                let flaw = Flaw::new("the floor", "the file is missing, but there is a log");
+                let flaw = Flaw::new(
+                    "the high-water mark file",
+                    "the file is missing, although a Raft log exists",
+                );
                 return Err(StoreError::Damaged { path: super::floor::path(dir), flaw });
             }
         };
@@ -143,7 +146,7 @@ impl LogStore {
 
     fn submit(&self, effect: Effect, done: Done) {
         if let Err(mpsc::SendError(job)) = self.inner.jobs.send(Job { effect, done }) {
-            let reason = "the thread that makes writes durable is gone";
+            let reason = "the thread that syncs the Raft log has stopped";
             self.inner.fatal.raise(reason);
             (job.done)(Err(io::Error::other(reason)));
         }
@@ -221,7 +224,7 @@ impl Ledger for LogStore {
     fn join(&self, group: GroupId, minter: u64) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
             if self.group().is_some_and(|(held, _)| held != group) {
-                return Err(io::Error::other("this manager is part of another group already"));
+                return Err(io::Error::other("this manager is already part of another group"));
             }
             let identity = Identity { manager: self.inner.manager, group: Some((group, minter)) };
             self.insert(IDENTITY, &identity)?;
@@ -425,7 +428,7 @@ fn scan(
         let Some(entry) = assembler.push(&key, &value).map_err(damaged)? else { continue };
         let wanted = last.map_or(0, |last| last.index + 1);
         if entry.log_id.index != wanted {
-            let what = format!("wanted entry {wanted} here: there is a gap");
+            let what = format!("the log has a gap: expected entry {wanted}");
             return Err(damaged(Flaw::new(format!("log entry {}", entry.log_id.index), what)));
         }
         last = Some(entry.log_id);
@@ -442,27 +445,42 @@ fn compare(
 ) -> Result<(), StoreError> {
     let group = identity.group.map(|(group, _)| group);
     if floor.group.is_some() && floor.group != group {
-        return Err(below(dir, floor, &format!("group {group:?}")));
+        return Err(below(dir, floor, &group_text(group)));
     }
     let vote = points.vote.map(Ballot::from);
     let is_same_vote = vote == floor.vote;
     let is_later_vote =
         vote.map(|v| (v.term, v.committed)) > floor.vote.map(|v| (v.term, v.committed));
     if !is_same_vote && !is_later_vote {
-        return Err(below(dir, floor, &format!("vote {vote:?}")));
+        return Err(below(dir, floor, &vote_text(vote)));
     }
     let last = points.last.map(Point::from);
     let index = |point: Option<Point>| point.map(|p| p.index);
     if last < floor.last || index(last) < index(floor.last) {
-        return Err(below(dir, floor, &format!("last entry {last:?}")));
+        return Err(below(dir, floor, &last_text(last)));
     }
     Ok(())
 }
 
 fn below(dir: &Path, floor: &Floor, found: &str) -> StoreError {
     let Floor { group, vote, last, .. } = floor;
-    let wanted = format!("group {group:?}, vote {vote:?}, last entry {last:?}");
+    let wanted = [group_text(*group), vote_text(*vote), last_text(*last)].join(", ");
     StoreError::BelowFloor { dir: dir.to_owned(), wanted, found: found.to_owned() }
+}
+
+fn group_text(group: Option<GroupId>) -> String {
+    group.map_or_else(|| "no group".into(), |group| format!("group {group}"))
+}
+
+fn vote_text(vote: Option<Ballot>) -> String {
+    let Some(Ballot { term, committed, manager }) = vote else { return "no vote".into() };
+    let state = if committed { "confirmed" } else { "unconfirmed" };
+    format!("{state} vote for manager {manager} in term {term}")
+}
+
+fn last_text(last: Option<Point>) -> String {
+    let Some(Point { term, index }) = last else { return "an empty log".into() };
+    format!("log entry {index} of term {term}")
 }
 
 /// sled panics on some damage, and redb might: say what that means, whether panics unwind or abort.
@@ -497,6 +515,6 @@ fn guard<T>(
     result.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-        Err(damaged(text.unwrap_or("it gave no reason").to_owned()))
+        Err(damaged(text.unwrap_or("no error message").to_owned()))
     })
 }

@@ -48,8 +48,8 @@ const LOCK_PATIENCE: Duration = Duration::from_secs(2);
 pub enum StoreError {
     /// Another process works on it.
     #[error(
-        "data directory {} is in use by another process: stop that manager, or give this one a \
-         directory of its own", dir.display()
+        "data directory {} is in use by another process; stop that manager, or set another \
+         data_dir", dir.display()
     )]
     Locked { dir: PathBuf },
     /// The system refused something.
@@ -57,25 +57,25 @@ pub enum StoreError {
     Io { what: &'static str, path: PathBuf, cause: io::Error },
     /// Written by another version of Conclave.
     #[error(
-        "{} has format version {found}, this program knows version {known}: run the version of \
-         conclave that wrote it", path.display()
+        "{} has format version {found}, but this program supports version {known}; run the \
+         version of conclave that wrote it", path.display()
     )]
     Version { path: PathBuf, found: u32, known: u32 },
     /// It is as it was written, by a version that knows more.
     #[error(
-        "{} has been written by a newer version of conclave ({flaw}): run that one", path.display()
+        "{} was written by a newer version of conclave ({flaw}); run that version", path.display()
     )]
     Newer { path: PathBuf, flaw: Flaw },
     /// The directory belongs to another manager.
     #[error(
-        "data directory {} belongs to manager {stored}, but the configuration says id {wanted}: \
+        "data directory {} belongs to manager {stored}, but the configuration has id {wanted}; \
          correct `id`, or give this manager an empty directory", dir.display()
     )]
     WrongManager { dir: PathBuf, stored: u64, wanted: u64 },
     /// It is kept by the other library.
     #[error(
-        "data directory {} is kept by {found}, but the configuration says {wanted}: say data_engine = \
-         \"{found}\" there, or give this manager a new id and an empty directory", dir.display()
+        "data directory {} uses the {found} engine, but the configuration has {wanted}; set \
+         data_engine = \"{found}\", or give this manager a new id and an empty directory", dir.display()
     )]
     OtherEngine { dir: PathBuf, found: Kind, wanted: Kind },
     /// A record does not check out.
@@ -83,14 +83,14 @@ pub enum StoreError {
     Damaged { path: PathBuf, flaw: Flaw },
     /// Something acknowledged is gone, although every record checks out.
     #[error(
-        "data directory {} has lost what this manager had acknowledged: wanted at least {wanted}, \
-         found {found}; {}", dir.display(), REMEDY
+        "data directory {} has lost data that this manager had acknowledged: expected at least \
+         {wanted}, found {found}; {}", dir.display(), REMEDY
     )]
     BelowFloor { dir: PathBuf, wanted: String, found: String },
     /// The directory was copied or restored.
     #[error(
-        "data directory {} is a copy: it was written elsewhere, and the original may have \
-         acknowledged more since; {}", dir.display(), REMEDY
+        "data directory {} is a copy, and the original may have acknowledged more since it was \
+         made; {}", dir.display(), REMEDY
     )]
     Copied { dir: PathBuf },
 }
@@ -107,20 +107,20 @@ impl StoreError {
 }
 
 /// What to do about a manager that lost its memory.
-pub const REMEDY: &str = "this manager may have forgotten a vote or an entry, so it must not vote \
-     again under its id; keep the directory for analysis, take this id out of the group and add \
-     the host again with a new id and an empty directory";
+pub const REMEDY: &str = "this manager may have lost a vote or a log entry, so it must not vote \
+     again under its ID. Keep the directory for analysis. Start the manager with a new id and an \
+     empty directory, then run `conclave group replace`";
 
 /// What the system said of a file, with the remedy where there is one.
 pub fn disk(cause: &io::Error) -> String {
     let remedy = match cause.kind() {
         io::ErrorKind::StorageFull => {
-            return "no space is left on the disk: make room there and start this manager again"
+            return "no space is left on the disk; free some space and start this manager again"
                 .into();
         }
         io::ErrorKind::QuotaExceeded => "raise the quota",
-        io::ErrorKind::ReadOnlyFilesystem => "see in the kernel's log why it became so",
-        io::ErrorKind::PermissionDenied => "give it to the user that this manager runs as",
+        io::ErrorKind::ReadOnlyFilesystem => "check the kernel log for the cause",
+        io::ErrorKind::PermissionDenied => "make the manager's user the owner of the file",
         _ => return cause.to_string(),
     };
     format!("{cause}; {remedy}, and start this manager again")

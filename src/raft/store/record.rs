@@ -63,17 +63,21 @@ fn place(key: &[u8]) -> Result<(u64, u16), Flaw> {
     let index = key.get(1..9).and_then(|b| b.try_into().ok()).map(u64::from_be_bytes);
     let part = key.get(9..).and_then(|b| b.try_into().ok()).map(u16::from_be_bytes);
     let both = index.zip(part);
-    both.ok_or_else(|| Flaw::new(describe(key), "wanted a log key of 11 bytes"))
+    both.ok_or_else(|| Flaw::new(describe(key), "expected a log key of 11 bytes"))
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ")
 }
 
 fn describe(key: &[u8]) -> String {
     match key.split_first() {
-        Some((0, name)) => format!("record {:?}", String::from_utf8_lossy(name)),
+        Some((0, name)) => format!("record \"{}\"", String::from_utf8_lossy(name)),
         Some((1, rest)) if rest.len() == LOG_KEY - 1 => {
             let index = rest[..8].iter().fold(0u64, |n, b| n << 8 | u64::from(*b));
             format!("log entry {index}, part {}", u16::from(rest[8]) << 8 | u16::from(rest[9]))
         }
-        Some(_) | None => format!("record with the unknown key {key:02x?}"),
+        Some(_) | None => format!("record with the unknown key {}", hex(key)),
     }
 }
 
@@ -90,12 +94,12 @@ pub fn seal(key: &[u8], body: &[u8]) -> Vec<u8> {
 /// The checksum does not match.
 pub fn unseal<'a>(key: &[u8], record: &'a [u8]) -> Result<&'a [u8], Flaw> {
     let Some((head, body)) = record.split_at_checked(CRC) else {
-        let what = format!("wanted at least {CRC} bytes, found {}", record.len());
+        let what = format!("expected at least {CRC} bytes, found {}", record.len());
         return Err(Flaw::new(describe(key), what));
     };
     let wanted = crc32c::crc32c_append(crc32c::crc32c(key), body).to_le_bytes();
     if wanted != head {
-        let what = format!("checksum: computed {wanted:02x?}, stored {head:02x?}");
+        let what = format!("checksum mismatch: computed {}, stored {}", hex(&wanted), hex(head));
         return Err(Flaw::new(describe(key), what));
     }
     Ok(body)
@@ -162,11 +166,11 @@ impl Assembler {
         let (index, part) = place(key)?;
         let body = unseal(key, record)?;
         let Some((total, piece)) = body.split_first_chunk::<2>() else {
-            return Err(Flaw::new(describe(key), "wanted a count of parts, found nothing"));
+            return Err(Flaw::new(describe(key), "the number of parts is missing"));
         };
         let total = u16::from_be_bytes(*total);
         if part != self.parts || part >= total || (part > 0 && total != self.total) {
-            let what = format!("wanted part {} of {}", self.parts, self.total);
+            let what = format!("expected part {} of {}", self.parts, self.total);
             return Err(Flaw::new(describe(key), format!("{what}, found {part} of {total}")));
         }
         self.body.extend_from_slice(piece);
@@ -197,13 +201,16 @@ impl Assembler {
     fn follows(&self, index: u64, entry: &Entry) -> Result<(), Flaw> {
         let record = format!("log entry {index}");
         if entry.log_id.index != index {
-            let what = format!("it says that it is entry {}", entry.log_id.index);
+            let what = format!("it is numbered as entry {}", entry.log_id.index);
             return Err(Flaw::new(record, what));
         }
         let Some(previous) = self.previous else { return Ok(()) };
         if previous.index + 1 != index || previous.leader_id.term > entry.log_id.leader_id.term {
             let found = format!("entry {} follows entry {previous}", entry.log_id);
-            return Err(Flaw::new(record, format!("wanted no gap and no falling term, {found}")));
+            return Err(Flaw::new(
+                record,
+                format!("the log has a gap or a decreasing term: {found}"),
+            ));
         }
         Ok(())
     }

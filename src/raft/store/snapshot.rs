@@ -59,15 +59,15 @@ pub fn read(path: &Path) -> Result<Option<Snapshot>, StoreError> {
         return Err(damaged("the checksum does not match"));
     }
     let (format, body) = word(body).ok_or_else(|| damaged("it has no format version"))?;
-    let found = format.parse().map_err(|_| damaged("its format version is no number"))?;
+    let found = format.parse().map_err(|_| damaged("its format version is not a number"))?;
     if found != record::FORMAT {
         let path = path.to_owned();
         return Err(StoreError::Version { path, found, known: record::FORMAT });
     }
-    let (length, body) = word(body).ok_or_else(|| damaged("it has no head"))?;
-    let length = length.parse().map_err(|_| damaged("the length of its head is no number"))?;
+    let (length, body) = word(body).ok_or_else(|| damaged("it has no header"))?;
+    let length = length.parse().map_err(|_| damaged("the length of its header is not a number"))?;
     let split = body.split_at_checked(length);
-    let (head, state) = split.ok_or_else(|| damaged("it is shorter than its head"))?;
+    let (head, state) = split.ok_or_else(|| damaged("it is shorter than its header"))?;
     let meta = serde_json::from_slice(head).map_err(|e| damaged(&e.to_string()))?;
     Ok(Some(Snapshot { meta, snapshot: state.to_vec() }))
 }

@@ -140,7 +140,7 @@ impl Syncer {
         }
         if let Err(e) = self.floor.write() {
             let (path, why) = (self.path.display(), disk(&e));
-            self.fatal.raise(&format!("write the floor beside {path}: {why}"));
+            self.fatal.raise(&format!("write the high-water mark file beside {path}: {why}"));
         }
     }
 }

@@ -206,7 +206,10 @@ async fn a_port_in_use_is_named() {
     let addr = held.local_addr().expect("an address");
     let Err(refused) = listen(addr) else { panic!("{addr} was taken twice") };
     let refused = refused.to_string();
-    assert!(refused.starts_with(&format!("listen at {addr}: Address already in use")), "{refused}");
+    assert!(
+        refused.starts_with(&format!("cannot listen on {addr}: Address already in use")),
+        "{refused}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -338,9 +341,9 @@ async fn a_foreign_group_s_manager_is_refused_on_both_sides() {
     theirs.node(3).init_group([(3, theirs.members()[&3].clone())].into()).await.expect("formed");
     let node = theirs.node(3);
     let refused = node.dial(&ours.members()[&1].addr, 1).await;
-    assert!(refused.contains("foreign group"), "{refused}");
+    assert!(refused.contains("a manager of the other group"), "{refused}");
     let refusals = node.status().refusals;
-    assert!(refusals[&1].contains("foreign group"), "{refusals:?}");
+    assert!(refusals[&1].contains("a manager of the other group"), "{refusals:?}");
     assert_eq!(ours.leader().await.status().voters.len(), 3);
 }
 
@@ -359,7 +362,10 @@ async fn an_emptied_manager_does_not_vote_under_its_old_id() {
     assert_eq!(node.status().last_log, None);
     assert_eq!(node.group(), None);
     let refusals = hosts.leader().await.status().refusals;
-    assert!(refusals[&emptied].contains("is empty and not part of group"), "{refusals:?}");
+    assert!(
+        refusals[&emptied].contains("has an empty data directory and is not part of group"),
+        "{refusals:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -497,7 +503,7 @@ async fn a_manager_moves_to_another_address_with_its_data_and_not_without() {
     let empty = start(moving, &hosts.data(9), addr, hosts.tls(moving), State::FORMAT);
     let refused = leader.change_group(change.clone()).await;
     let Err(FormError::Peers(reasons)) = refused else { panic!("{refused:?}") };
-    assert!(reasons[0].contains("it is empty"), "{reasons:?}");
+    assert!(reasons[0].contains("its data directory is empty"), "{reasons:?}");
     empty.kill();
     hosts.addrs.insert(moving, addr);
     hosts.start(moving);

@@ -183,7 +183,7 @@ async fn an_older_log_under_the_same_floor_is_refused() {
             log.blocking_append([entry(3, 5)]).await.expect("appended");
         };
         let found = rolled_back(kind, append).await;
-        assert!(found.contains("index: 4"), "{found}");
+        assert!(found.contains("log entry 4 of"), "{found}");
     }
 }
 
