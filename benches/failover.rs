@@ -263,7 +263,8 @@ fn readmit(group: &Group<'_>, host: &Host, donor: &Host, name: &str) -> anyhow::
 fn parts(report: &Value, wall: u64, total_ms: f64, from: String, to: String) -> Run {
     let at = |what: &str| {
         let marks = report["timeline"].as_array().into_iter().flatten();
-        let mut of = marks.filter(|mark| mark["what"].as_str().is_some_and(|w| w.contains(what)));
+        let mut of =
+            marks.filter(|mark| mark["what"].as_str().is_some_and(|w| w.starts_with(what)));
         of.next().and_then(|mark| mark["at_us"].as_f64()).map(|us| us / 1e3)
     };
     let verdict_ms = report["verdict_us"].as_f64().unwrap_or(0.0) / 1e3;
@@ -275,9 +276,9 @@ fn parts(report: &Value, wall: u64, total_ms: f64, from: String, to: String) -> 
         total_ms,
         detect_ms: (opened - verdict_ms).max(0.0),
         verdict_ms,
-        freeze_ms: at("recover"),
-        recover_ms: between(at("recover"), at("promote")),
-        promote_ms: between(at("promote"), writable),
+        freeze_ms: at("recover: "),
+        recover_ms: between(at("recover: "), at("promote: ")),
+        promote_ms: between(at("promote: "), writable),
         publish_ms: between(writable, published),
         from,
         to,

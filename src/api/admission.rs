@@ -67,27 +67,28 @@ pub fn findings(
             out.push(finding(
                 name,
                 Health::Warning,
-                format!("{name} does not tell who may replicate from it: {why}"),
-                "GRANT SELECT ON mysql.user to the managers' account".into(),
+                format!("the managers cannot read the replication accounts on {name}: {why}"),
+                "Grant SELECT on mysql.user to the managers' MySQL account.".into(),
             ));
         }
         out.extend(other_passwords(name, entries));
         for (account, found) in lacks(server) {
             let what = match found.is_empty() {
                 true => format!(
-                    "{name} has no account {account}, by which others would replicate from it"
+                    "{name} has no account {account}, which a replica needs if {name} becomes the \
+                     primary"
                 ),
-                false => format!(
-                    "account {account} may not replicate from {name}: it lacks REPLICATION SLAVE"
-                ),
+                false => format!("account {account} lacks REPLICATION SLAVE on {name}"),
             };
             let mend = mend(account, &found);
             let remedy = match primary {
                 // All others get it from there.
-                Some(primary) if of_primary.contains(account) => format!("on {primary}: {mend}"),
+                Some(primary) if of_primary.contains(account) => {
+                    format!("Run on {primary}: {mend}")
+                }
                 Some(_) | None => format!(
-                    "on {name} alone: SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; {mend}; \
-                     SET GLOBAL super_read_only = ON"
+                    "Run on {name} only: SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; \
+                     {mend}; SET GLOBAL super_read_only = ON"
                 ),
             };
             out.push(finding(name, Health::Critical, what, remedy));
@@ -105,7 +106,8 @@ fn other_passwords(server: &ServerName, entries: &Entries) -> Vec<FindingDocumen
     let told = |account| {
         let what =
             format!("account {account} has another password on {server} than the configured one");
-        let remedy = "correct it in the managers' secrets file, or repl_password in MHA's file";
+        let remedy = "Correct the password in the managers' secrets file, or repl_password in the MHA \
+             configuration file.";
         finding(server, Health::Critical, what, remedy.into())
     };
     accounts.into_iter().map(told).collect()
@@ -174,10 +176,9 @@ mod tests {
         assert_eq!(
             told(&definition, &entries),
             [[
-                "account repl_db3 may not replicate from db2: it lacks REPLICATION SLAVE"
-                    .to_owned(),
+                "account repl_db3 lacks REPLICATION SLAVE on db2".to_owned(),
                 format!(
-                    "on db2 alone: SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; {grant}; SET \
+                    "Run on db2 only: SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; {grant}; SET \
                      GLOBAL super_read_only = ON"
                 )
             ]]
@@ -185,7 +186,7 @@ mod tests {
         strip(&mut entries, "db1", "repl_db3");
         let remedies: Vec<String> =
             told(&definition, &entries).into_iter().map(|[_, remedy]| remedy).collect();
-        assert_eq!(remedies, [format!("on db1: {grant}"), format!("on db1: {grant}")]);
+        assert_eq!(remedies, [format!("Run on db1: {grant}"), format!("Run on db1: {grant}")]);
     }
 
     #[test]
@@ -199,9 +200,9 @@ mod tests {
         assert_eq!(
             whats,
             [
-                "db2 does not tell who may replicate from it: access denied",
-                "db3 has no account repl_db1, by which others would replicate from it",
-                "db3 has no account repl_db2, by which others would replicate from it",
+                "the managers cannot read the replication accounts on db2: access denied",
+                "db3 has no account repl_db1, which a replica needs if db3 becomes the primary",
+                "db3 has no account repl_db2, which a replica needs if db3 becomes the primary",
             ]
         );
         // Who is never promoted is never replicated from.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use conclave_core::model::{ClusterDefinition, Mode, Refusal, Rejection};
+use conclave_core::model::{ClusterDefinition, ClusterName, Mode, Refusal, Rejection};
 
 use super::{catalogue, desk::crowded_rack};
 use crate::raft::MemberNode;
@@ -11,7 +11,9 @@ use crate::raft::MemberNode;
 pub fn rejection(rejection: &Rejection) -> String {
     match rejection {
         Rejection::Refused { refusal: found } => refusal(found),
-        Rejection::NoSuchCluster { .. } => format!("{rejection}; conclave cluster list shows all"),
+        Rejection::NoSuchCluster { .. } => {
+            format!("{rejection}; `conclave cluster list` shows the clusters")
+        }
         Rejection::WrongEpoch { .. }
         | Rejection::WrongStage { .. }
         | Rejection::WrongStep { .. }
@@ -19,6 +21,20 @@ pub fn rejection(rejection: &Rejection) -> String {
         | Rejection::BadDefinition { .. }
         | Rejection::NotNow { .. } => format!("nothing was changed: {rejection}"),
     }
+}
+
+/// As [`rejection`], with the cluster's name in the remedy.
+pub fn rejection_in(cluster: &ClusterName, found: &Rejection) -> String {
+    if let Rejection::Refused { refusal } = found {
+        return refusal_in(cluster, refusal);
+    }
+    rejection(found)
+}
+
+/// As [`refusal`], with the cluster's name in the remedy.
+pub fn refusal_in(cluster: &ClusterName, refusal: &Refusal) -> String {
+    let (code, sentence) = (refusal.code(), refusal.sentence());
+    format!("{code}: {sentence}; remedy: {}", catalogue::remedy::of_refusal(cluster, refusal))
 }
 
 /// A refusal with its remedy.
@@ -39,25 +55,34 @@ pub fn on_definition(definition: &ClusterDefinition) -> Vec<String> {
     let names = without_ssh.join(", ");
     match definition.mode {
         Mode::BestEffort => out.push(
-            "mode best_effort goes on although the old primary may still take writes: two \
-             primaries are possible"
+            "best_effort mode fails over even if the old primary cannot be fenced, so two servers \
+             may accept writes"
                 .into(),
         ),
         Mode::Fenced if !without_ssh.is_empty() => out.push(format!(
-            "mode fenced needs ssh to prove that an old primary is dead; without it: {names}"
+            "fenced mode uses SSH to stop a failed primary, but these servers have no ssh \
+             setting: {names}"
         )),
         Mode::Fenced | Mode::Quorum => {}
     }
     if !(without_ssh.is_empty() || definition.writer.is_none() && definition.readers.is_empty()) {
-        out.push(format!("addresses (vip) are moved over ssh; without it: {names}"));
+        out.push(format!(
+            "VIPs are moved over SSH, but these servers have no ssh setting: {names}"
+        ));
     }
     let racks = definition.servers.iter().map(|server| server.rack.as_str());
     let racks: std::collections::BTreeSet<&str> = racks.collect();
     if racks.len() == 1 {
-        out.push("all servers stand in one rack and are lost together with it".into());
+        out.push(
+            "all servers are in one rack, so a failure of that rack stops the whole cluster".into(),
+        );
     }
     if !definition.policy.automatic {
-        out.push("automatic = false: the group watches and reports, and people fail over".into());
+        out.push(
+            "automatic = false: the managers only monitor and report, and an operator must start \
+             each failover"
+                .into(),
+        );
     }
     out
 }
@@ -66,10 +91,10 @@ pub fn on_definition(definition: &ClusterDefinition) -> Vec<String> {
 pub fn on_managers(members: &BTreeMap<u64, MemberNode>) -> Vec<String> {
     let count = members.len();
     let bears = match count.saturating_sub(1) / 2 {
-        0 => "the loss of none".to_owned(),
-        some => format!("the loss of {some}, as {} would", count - 1),
+        0 => "no failure".to_owned(),
+        some => format!("only {some} failure(s), the same as {} managers", count - 1),
     };
     let even = count.is_multiple_of(2) && count > 0;
-    let even = even.then(|| format!("{count} managers bear {bears}: make them an odd number"));
+    let even = even.then(|| format!("{count} managers tolerate {bears}; use an odd number"));
     even.into_iter().chain(crowded_rack(members.values().map(|node| node.rack.as_str()))).collect()
 }

@@ -1,7 +1,12 @@
-//! What does this code mean, how does it come about, and what is to be done? Every code that an
-//! operator may see: `conclave explain CODE`.
+//! Every code that an operator can see, with its message, cause and remedy: the source of
+//! `conclave explain CODE` and of docs/reference/codes.md.
+
+mod page;
+pub mod remedy;
 
 use conclave_core::model::{Blockage, Epoch, Hindrance, Lock, LockKind, Micros, Problem, Refusal};
+
+pub use self::page::page;
 
 /// One code explained.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,265 +52,252 @@ pub fn find(code: &str) -> Option<Entry> {
 /// What to do about a refusal; where waiting is the remedy, it says so.
 pub fn refusal_remedy(refusal: &Refusal) -> &'static str {
     match refusal.remedy() {
-        "" => match refusal {
-            Refusal::PrimaryAlive { .. }
-            | Refusal::PrimaryNotWell { .. }
-            | Refusal::Lagging { .. }
-            | Refusal::SessionsInTheWay { .. }
-            | Refusal::Filters { .. }
-            | Refusal::OlderVersion { .. }
-            | Refusal::NotSurveyed { .. }
-            | Refusal::OtherManager { .. }
-            | Refusal::Unsupported { .. }
-            | Refusal::NotReady { .. }
-            | Refusal::Paused { .. }
-            | Refusal::NotAutomatic
-            | Refusal::AttemptOpen { .. }
-            | Refusal::LastFailoverInterval { .. }
-            | Refusal::RetryPause { .. }
-            | Refusal::NotDown { .. }
-            | Refusal::NoMajority { .. }
-            | Refusal::StillHeard { .. }
-            | Refusal::NoReplicaReached
-            | Refusal::NoCoverage { .. }
-            | Refusal::NoFence { .. }
-            | Refusal::NoCandidate { .. }
-            | Refusal::TooFewAckers { .. }
-            | Refusal::ReplicaNeeded { .. }
-            | Refusal::CandidateRefused { .. }
-            | Refusal::LeaderStalled { .. }
-            | Refusal::NoPrimary { .. }
-            | Refusal::Requirement { .. } => "wait: it goes away by itself",
-        },
+        "" => "Wait. This clears within seconds.",
         remedy => remedy,
     }
 }
 
-const OTHER_MANAGER: &str = "somebody holds the lock MHA_Master_High_Availability_Monitor on the \
-    primary, or MHA_Master_High_Availability_Failover on another server: a masterha_manager or \
-    masterha_master_switch of MHA's own, or managers of another group; or another group has taken the \
-    cluster over (conclave group rebuild); two that know nothing of each other would promote two servers";
+const OTHER_MANAGER: &str = "Another process holds the lock MHA_Master_High_Availability_Monitor \
+     on the primary, or MHA_Master_High_Availability_Failover on another server. It is MHA's \
+     masterha_manager or masterha_master_switch, or a manager of another Conclave group. The code \
+     also appears after another group has taken the cluster over with `conclave group rebuild`. \
+     Two independent managers could promote two different servers.";
 
 fn refusal_cause(refusal: &Refusal) -> &'static str {
     match refusal {
         Refusal::NotReady { .. } => {
-            "The managers audit each server for locks, accounts and binary logs. With this finding a failover would begin, \
-             and then wait until the cause has ended. A switchover is refused."
+            "The managers check each server for locks, accounts and binary logs. With this \
+             finding, a failover would start and then wait until the cause is removed. A \
+             switchover is refused."
         }
         Refusal::Paused { .. } => {
-            "somebody said conclave pause: the group goes on watching, and neither fails over nor \
-             opens a restarted primary by itself"
+            "An operator ran `conclave pause`. The managers keep monitoring the cluster. They do \
+             not fail over, and they do not make a restarted primary writable."
         }
         Refusal::NotAutomatic => {
-            "the definition leaves the decision to people: the group watches and reports only"
+            "The cluster configuration leaves failovers to operators. The managers only monitor \
+             and report."
         }
-        Refusal::AttemptOpen { .. } => {
-            "one attempt per cluster at a time: the epoch rises only when the last one is over"
-        }
+        Refusal::AttemptOpen { .. } => "A cluster runs one failover or switchover at a time.",
         Refusal::LastFailoverInterval { .. } => {
-            "two failovers in short order mean a fault that another failover does not cure; \
-             policy last_failover_minutes is counted in time that the group was led"
+            "A second failure soon after a failover often has a cause that another failover does \
+             not fix. last_failover_minutes in [policy] sets the interval. Only time during which \
+             the managers have a leader counts."
         }
         Refusal::RetryPause { .. } => {
-            "the attempt before was undone, and whatever stopped it gets a moment to pass"
+            "After a failover is undone, the managers wait for retry_pause_ms so that a \
+             short-lived fault can clear."
         }
         Refusal::NotDown { .. } => {
-            "a majority of all managers has to say down, each from its own route; silent ones, \
-             stopped ones and those in doubt count against"
+            "Each manager pings the primary and votes. A failover needs a majority of all \
+             managers to vote down. A manager that is stopped, silent or unsure counts against \
+             the failover."
         }
         Refusal::StillHeard { .. } => {
-            "a replica still gets heartbeats or transactions from the primary, so it lives and \
-             only the managers' way to it is cut"
+            "A replica still receives heartbeats or transactions from the primary. The primary is \
+             therefore running, and only the managers have lost their connection to it."
         }
         Refusal::NoMajority { .. } => {
-            "a majority of all managers decides; with one more lost there is none, and no failover \
-             whatever happens"
+            "Every failover needs a majority of all managers. If one more manager fails, no \
+             majority is left."
         }
         Refusal::NoReplicaReached => {
-            "without one replica's word, a dead primary and a cut-off managers' side look the same"
+            "At least one replica must confirm the outage. Otherwise the managers cannot tell a \
+             dead primary from a failure of their own network."
         }
         Refusal::NoCoverage { .. } => {
-            "an acknowledged write may be only on the servers that are missing; promoting another \
-             one would lose it"
+            "A committed write may exist only on the servers that are missing. Promoting another \
+             server would lose it."
         }
         Refusal::NoFence { .. } => {
-            "mode fenced promotes only once it is proved that the old primary takes no writes, in one \
-             of these ways: a trusted shutdown script cuts its power; its mysqld is killed over SSH; it \
-             still answers a manager, and is closed over SQL, also for its next start (MySQL 8.0 and \
-             newer); the lease of a guard on its host has run out (conclave guard); an operator vouches \
-             for it"
+            "In fenced mode, a replica is promoted only after the old primary is proved to accept \
+             no writes. There are five proofs. A trusted shutdown hook cuts its power. A manager \
+             kills its mysqld over SSH. A manager that can still connect makes it read-only, also \
+             for its next start (MySQL 8.0 and newer). The lease of `conclave guard` on its host \
+             expires. An operator asserts that it is down."
         }
         Refusal::NoCandidate { .. } => {
-            "each server has a reason against it: promotion rule, unreachable, errant \
-             transactions, a stopped applier, settings"
+            "Every replica is ruled out. Typical reasons are promotion = \"never\", no \
+             connection, errant transactions, a stopped applier or a wrong setting."
         }
         Refusal::TooFewAckers { .. } => {
-            "in mode quorum each commit waits for acknowledgements; with too few servers left \
-             that acknowledge, the new primary would hang at its first write"
+            "In quorum mode, each commit waits for acknowledgements from semi-sync replicas \
+             (ackers). With too few of them, the first write on the new primary would hang."
         }
         Refusal::ReplicaNeeded { .. } => {
-            "as with MHA, a replica that is down or whose applier is broken stops a failover; one with \
-             may_be_left_behind = true does not, and none does with needs_all_replicas = false"
+            "As in MHA, a replica that is down or has a broken applier blocks a failover. \
+             may_be_left_behind = true exempts one replica. needs_all_replicas = false exempts \
+             all of them."
         }
-        Refusal::CandidateRefused { .. } => "the server named with --to has a reason against it",
+        Refusal::CandidateRefused { .. } => {
+            "The server given with --to is not eligible for promotion."
+        }
         Refusal::LeaderStalled { .. } => {
-            "the leading manager's process did not run for a while (load, SIGSTOP, a paused \
-             virtual machine), so what it believes to see may be old"
+            "The process of the leading manager did not run for a while, for example because of \
+             load, SIGSTOP or a paused virtual machine."
         }
         Refusal::NoPrimary { .. } => {
-            "the group adopts a primary when it finds exactly one writable server that the \
-             others replicate from; it was not found yet"
+            "The managers accept a server as the primary when it is the only writable one and the \
+             others replicate from it. They have not found such a server yet."
         }
         Refusal::PrimaryAlive { .. } => {
-            "a failover replaces a dead primary; this one answers, so acknowledged writes and \
-             clients are still on it"
+            "The primary answers the managers, so clients may still be writing to it."
         }
         Refusal::Requirement { .. } => {
-            "the promise of mode quorum rests on settings of the servers, and one of them is not \
-             as it has to be"
+            "Quorum mode prevents the loss of committed writes only if the servers have certain \
+             settings. One of them is wrong."
         }
         Refusal::PrimaryNotWell { .. } => {
-            "a planned switchover brings the last transactions over from a primary that runs, \
-             takes writes and is up for a majority of the managers"
+            "A switchover takes the last transactions from the running primary. That primary must \
+             be writable, and a majority of the managers must reach it."
         }
         Refusal::Lagging { .. } => {
-            "writes would have to wait until the new primary has applied what it lacks"
+            "Writes would be blocked until the new primary has applied its missing transactions."
         }
         Refusal::SessionsInTheWay { .. } => {
-            "writes end for a moment: whoever has locked tables or has been in a transaction or a \
-             statement for long would lose it"
+            "A switchover blocks writes briefly and kills client connections. A session that \
+             holds table locks, or runs a long transaction or statement, would lose its work."
         }
         Refusal::Filters { .. } => {
-            "a server with replication or binary log filters has, or hands on, only a part of the \
-             data"
+            "A server with replication or binlog filters stores, or passes on, only part of the \
+             data."
         }
         Refusal::OlderVersion { .. } => {
-            "MySQL replicates from an older server to a newer one, not the other way round"
+            "MySQL supports replication from an older version to a newer one, but not the reverse."
         }
         Refusal::Unsupported { .. } => {
-            "not every server has what a promise or a way rests on: MariaDB keeps no evidence for mode \
-             quorum, which needs GTIDs, and servers with and without them cannot be compared"
+            "Quorum mode needs MySQL with GTIDs, and does not work with MariaDB. Servers with \
+             GTIDs cannot be compared with servers without them."
         }
         Refusal::OtherManager { .. } => OTHER_MANAGER,
         Refusal::NotSurveyed { .. } => {
-            "who is busy on the primary is asked right before; it did not answer, or the managers' \
-             account may not look"
+            "Before a switchover, the managers list the sessions on the primary. The primary did \
+             not answer, or the managers' MySQL account lacks a privilege."
         }
     }
 }
 
-/// What to do about a problem.
+/// What to do about a problem, with `CLUSTER` and `SERVER` for the names. [`remedy`] fills them in.
 pub fn problem_remedy(problem: &Problem) -> &'static str {
     match problem {
         Problem::NotReady { hindrance, .. } => hindrance.remedy(),
         Problem::CannotCommit { blockage, .. } => blockage.remedy(),
         Problem::AttemptStuck { .. } => {
-            "remove the cause on that server, and the failover goes on by itself; or choose another server: \
-             conclave failover CLUSTER --to SERVER"
+            "Remove the cause on SERVER, and the failover continues. To promote another replica \
+             instead, run `conclave failover CLUSTER` with --to and its name."
         }
         Problem::OutsideChannel { .. } => {
-            "after a failover or switchover, set that channel up on the new primary"
+            "After a failover or switchover, set up that channel on the new primary."
         }
         Problem::EventsNotMoved { .. } => {
-            "remove the cause, and the managers try again; or run ALTER EVENT ... ENABLE there"
+            "Remove the cause, and the managers try again. You can also run `ALTER EVENT ... \
+             ENABLE` on SERVER."
         }
         Problem::NoPrimary { .. } => {
-            "make one server writable and let the others replicate from it; it is then adopted"
+            "Make one server writable and the others its replicas. The managers then accept it as \
+             the primary."
         }
         Problem::PrimaryDown { .. } => {
-            "none, if a failover follows; conclave explain CLUSTER says what stands against it"
+            "If no failover starts, run `conclave explain CLUSTER` to see the reason."
         }
-        Problem::PrimaryUnreachable { .. } => "repair the managers' route to the primary",
+        Problem::PrimaryUnreachable { .. } => "Repair the network between the managers and SERVER.",
         Problem::PrimaryDoubtful { .. } => {
-            "look at the route of the managers that do not reach it; their ballots name them"
+            "Check the network between SERVER and the managers that do not vote up in `conclave \
+             status CLUSTER`."
         }
         Problem::PrimaryRestarted { .. } => {
-            "none: policy primary_restarted reopens it or fails over; if neither happens, \
-             conclave explain CLUSTER says why"
+            "The managers make SERVER writable or fail over, as primary_restarted in [policy] \
+             says. If neither happens, run `conclave explain CLUSTER`."
         }
         Problem::PrimaryReadOnly { .. } => {
-            "SET GLOBAL read_only = OFF on it if that was a mistake, or conclave failover CLUSTER"
+            "If this is a mistake, run `SET GLOBAL read_only = OFF` on SERVER."
         }
         Problem::GuardCutOff { .. } => {
-            "let conclave guard on its host reach the managers: its log says what is in the way (their \
-             port, its certificate); the primary is opened again once it is heard"
+            "Read the log of `conclave guard` on the host of SERVER, and check the firewall and \
+             the guard's certificate. SERVER becomes writable again when the guard reaches the \
+             managers."
         }
         Problem::TwoWritable { .. } => {
-            "none, if it was just found: it is made read-only on sight; else do so by hand, and \
-             compare its transactions"
+            "The managers make SERVER read-only. If they do not, run `SET GLOBAL read_only = ON` \
+             on it. Then check it for errant transactions."
         }
         Problem::LastAckerLost { .. } => {
-            "bring a server with acker = true back; sessions go on by themselves then. If they run and \
-             only their links to the primary are cut: conclave failover CLUSTER replaces it. With \
-             policy last_acker = \"failover\" that is done after last_acker_ms; with \"lower\" writes go \
-             on without them, and without the promise"
+            "Start or repair a replica that has acker = true, and the commits continue. If the \
+             replicas run but cannot reach SERVER, run `conclave failover CLUSTER`."
         }
         Problem::AcksLost { .. } => {
-            "none: a transaction of the managers' own releases them in a moment"
+            "No action is needed. The managers commit a transaction of their own, which releases \
+             the sessions."
         }
         Problem::AcksLowered { .. } => {
-            "bring the servers that acknowledge back; the number is raised by itself then"
+            "Start or repair the semi-sync replicas. The managers then raise the number again."
         }
         Problem::AckerDropped { .. } => {
-            "start it, or rebuild it: it is let in by itself when it asks to replicate, or leave it \
-             out of the definition"
+            "Start or rebuild SERVER. The managers unlock its account when it tries to replicate. \
+             If it is gone permanently, remove it from the cluster configuration."
         }
-        Problem::ReplicaBroken { .. } => "repair replication on it; its error log says more",
+        Problem::ReplicaBroken { .. } => {
+            "Repair replication on SERVER. Its replication status and its error log have the \
+             details."
+        }
         Problem::ServerUnreachable { .. } => {
-            "start it, or repair the route, the account or the password"
+            "Start mysqld on SERVER, or check the network and the managers' MySQL account and \
+             password."
         }
         Problem::HostUnreachable { .. } => {
-            "do what the sentence says: the key and the known_hosts file are those of [ssh] in the \
-             secrets file of each manager"
+            "Check sshd on the host of SERVER. Check key_file and known_hosts under [ssh] in each \
+             manager's secrets file. Test with `conclave check ssh CLUSTER`."
         }
         Problem::Former { .. } => {
-            "conclave rejoin CLUSTER SERVER starts it, if it does not run and its service is defined; \
-             started, it rejoins by itself if it is clean and policy rejoin = true; else rebuild it"
+            "Run `conclave rejoin CLUSTER SERVER`. If its mysqld is stopped and it has no service \
+             setting, start mysqld first."
         }
         Problem::Errant { .. } => {
-            "decide what the extra transactions are worth, then rebuild the server from the primary"
+            "Save any of these transactions that you need, then rebuild SERVER from the primary. \
+             `conclave rejoin CLUSTER SERVER --dry-run` shows whether Conclave can do it."
         }
         Problem::WrongIdentity { .. } => {
-            "correct the address, or, if the server was rebuilt, leave it out of the definition, \
-             apply, and put it in again"
+            "Correct the address of SERVER. If SERVER was rebuilt, apply the cluster \
+             configuration once without it, then again with it."
         }
         Problem::SameServer { .. } => {
-            "correct the address; or, if its data directory was copied from the other, stop it, \
-             remove auto.cnf there and start it"
+            "Correct the address of SERVER. If its data directory is a copy, stop mysqld, delete \
+             auto.cnf in that directory and start mysqld again."
         }
         Problem::Requirement { .. } => {
-            "conclave cluster harden CLUSTER shows the statements, and with --apply sets what can be \
-             set over SQL; keep it in the configuration file, too"
+            "Run `conclave cluster harden CLUSTER` to see the statements and the my.cnf lines for \
+             SERVER. With --apply, it executes the statements."
         }
         Problem::OtherManager { .. } => {
-            "stop it there (masterha_stop for one of MHA's); then all goes on by itself. If another group \
-             has taken the cluster over, conclave cluster remove CLUSTER here; or conclave cluster \
-             take-over CLUSTER, if that one is lost"
+            "Stop the other manager (for MHA, run masterha_stop). If another group has taken the \
+             cluster over, run `conclave cluster remove CLUSTER` in this group. If that group no \
+             longer exists, run `conclave cluster take-over CLUSTER`."
         }
         Problem::ManagerLacks { .. } => {
-            "put it there: passwords into secrets.toml or secrets.d, scripts into hooks_dir; nothing has \
-             to be restarted"
+            "On that manager, add passwords to the secrets file or to secrets.d, and scripts to \
+             hooks_dir. No restart is needed."
         }
         Problem::NoRescue { .. } => {
-            "do what the sentence says: log_bin in the server's definition names the binary logs (the \
-             server's @@log_bin_basename), the login of its ssh entry must be root or may sudo without a \
-             password, and the disk of its data needs room for the largest binary log"
+            "Check that log_bin for SERVER in the cluster configuration matches its \
+             @@log_bin_basename. Its SSH user must be root or have passwordless sudo. Its data \
+             disk needs room for the largest binary log."
         }
         Problem::NoGtids { .. } => {
-            "switch them on while all is running (MySQL 5.7.6 and newer), each statement on every \
-             server before the next one: SET GLOBAL enforce_gtid_consistency = WARN; then, once the \
-             error logs have had no warning of it for as long as your jobs take, SET GLOBAL \
-             enforce_gtid_consistency = ON; SET GLOBAL gtid_mode = OFF_PERMISSIVE; SET GLOBAL gtid_mode \
-             = ON_PERMISSIVE; wait until SHOW STATUS LIKE 'ongoing_anonymous_transaction_count' is 0 on \
-             every server and all replicas have applied what was written before; SET GLOBAL gtid_mode = \
-             ON. On each replica: STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1; \
-             START REPLICA (before 8.0.23: STOP SLAVE; CHANGE MASTER TO MASTER_AUTO_POSITION = 1; START \
-             SLAVE). Keep gtid_mode = ON and enforce_gtid_consistency = ON in every configuration file. \
-             MySQL 5.6 needs both there, log_bin and log_slave_updates, and a restart of all servers \
-             at once"
+            "Enable GTIDs online (MySQL 5.7.6 and newer). Finish each step on all servers before \
+             the next. (1) `SET GLOBAL enforce_gtid_consistency = WARN`, then run your usual \
+             workload until the error logs show no GTID warnings. (2) `SET GLOBAL \
+             enforce_gtid_consistency = ON`. (3) `SET GLOBAL gtid_mode = OFF_PERMISSIVE`. (4) \
+             `SET GLOBAL gtid_mode = ON_PERMISSIVE`. (5) Wait until `SHOW STATUS LIKE \
+             'ongoing_anonymous_transaction_count'` shows 0 and the replicas have applied all \
+             earlier transactions. (6) `SET GLOBAL gtid_mode = ON`. (7) On each replica: `STOP \
+             REPLICA;` `CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1;` `START REPLICA` \
+             (before 8.0.23: `STOP SLAVE; CHANGE MASTER TO MASTER_AUTO_POSITION = 1; START \
+             SLAVE`). (8) Add gtid_mode = ON and enforce_gtid_consistency = ON to my.cnf. On \
+             MySQL 5.6, add both settings, log_bin and log_slave_updates to my.cnf, and restart \
+             all servers together."
         }
         Problem::VipMisplaced { .. } => {
-            "none, if it was just found: it is moved; else look at SSH to the host it should be on"
+            "The managers move the VIP. If they do not, run `conclave check ssh CLUSTER`."
         }
     }
 }
@@ -313,104 +305,122 @@ pub fn problem_remedy(problem: &Problem) -> &'static str {
 fn problem_cause(problem: &Problem) -> &'static str {
     match problem {
         Problem::NotReady { .. } => {
-            "The managers audit each server for locks, accounts, privileges and binary logs, and each host for the needs \
-             of a fence and a VIP move. A server with a finding is promoted last."
+            "The managers check each server for locks, accounts, privileges and binary logs. They \
+             also check that fencing and a VIP move would work on each host. A server with a \
+             finding is promoted last."
         }
         Problem::CannotCommit { .. } => {
-            "Three audits in a row found a commit that hangs, the global read lock, or no free connection. With policy \
-             stalled_primary = \"failover\" the managers replace such a primary, unless the lock is the cause."
+            "Three checks in a row found a hanging commit, the global read lock, or no free \
+             connection. With stalled_primary = \"failover\" in [policy], the managers replace \
+             such a primary, unless the lock is the cause."
         }
         Problem::AttemptStuck { .. } => {
-            "A step that clients wait for has failed twice, or has made no progress for two seconds. The managers promote \
-             another server if one can take writes safely, and otherwise keep trying this step."
+            "A step that clients wait for has failed twice, or has made no progress for two \
+             seconds. The managers promote another server if one can take writes safely, and \
+             otherwise keep trying this step."
         }
         Problem::OutsideChannel { .. } => {
-            "The primary replicates from a server outside the cluster. The managers never change such a channel."
+            "The primary replicates from a server outside the cluster. The managers never change \
+             such a channel."
         }
         Problem::EventsNotMoved { .. } => {
-            "Replication disables scheduled events on replicas. The managers enable the primary's events on its \
-             successor, and that step has not succeeded yet."
+            "Replication disables scheduled events on replicas. The managers enable the primary's \
+             events on its successor, and that step has not succeeded yet."
         }
         Problem::NoPrimary { .. } => {
-            "no server is writable with the others behind it, or more than one is"
+            "No server is writable with the others replicating from it, or more than one server \
+             is."
         }
-        Problem::PrimaryDown { .. } => "its process or its host is gone",
+        Problem::PrimaryDown { .. } => "The primary's mysqld or its host has failed.",
         Problem::PrimaryUnreachable { .. } => {
-            "the network between managers and primary is cut, not the one among the servers"
+            "The network between the managers and the primary has failed. The network between the \
+             servers still works."
         }
         Problem::PrimaryDoubtful { .. } => {
-            "pings fail or are late for some managers, but not for a majority long enough"
+            "Pings from some managers fail or time out. They have not failed for a majority of \
+             the managers for long enough to start a failover."
         }
         Problem::PrimaryRestarted { .. } => {
-            "mysqld crashed or was restarted, and it boots read-only as it should"
+            "mysqld crashed or was restarted, and it started read-only as configured."
         }
-        Problem::PrimaryReadOnly { .. } => "somebody, or a tool, set read_only on it",
+        Problem::PrimaryReadOnly { .. } => "An operator or a tool set read_only on the primary.",
         Problem::GuardCutOff { .. } => {
-            "the route from its host to the managers is cut, and theirs to it is not: a firewall that \
-             lets only one side connect, or a certificate that has run out"
+            "The managers reach the primary, but the guard on its host cannot reach the managers. \
+             Typical causes are a one-way firewall rule or an expired certificate."
         }
         Problem::TwoWritable { .. } => {
-            "a former primary came back writable, or somebody made a replica writable"
+            "A former primary started writable, or an operator or a tool made a replica writable."
         }
         Problem::LastAckerLost { .. } => {
-            "no server that acknowledges is connected, so commits wait while pings go on well"
+            "The primary answers pings, but too few semi-sync replicas (ackers) are connected, so \
+             commits wait. last_acker in [policy] sets the reaction after last_acker_ms. \
+             \"failover\" replaces the primary. \"lower\" lets commits continue without these \
+             replicas, and a failover can then lose writes."
         }
         Problem::AcksLost { .. } => {
-            "a receiver was restarted between receiving a transaction and acknowledging it: it is \
-             not sent again, and with all clients waiting no further one comes that would release \
-             them. There is no policy for it: enough servers acknowledge, the transaction that releases \
-             them waits for as many as any other, and so nothing that was promised is given up"
+            "A replica's receiver restarted after it received a transaction and before it \
+             acknowledged it. MySQL does not send that transaction again. The next commit would \
+             release the waiting sessions, but all clients are waiting. The managers' own \
+             transaction waits for the usual acknowledgements, so no guarantee is weakened."
         }
         Problem::AcksLowered { .. } => {
-            "the definition asks for more than can be had now, or policy last_acker = \"lower\" let \
-             writes go on after too few had acknowledged for last_acker_ms"
+            "Fewer semi-sync replicas are available than the cluster configuration requires. Or \
+             last_acker = \"lower\" in [policy] let commits continue after they had waited for \
+             last_acker_ms."
         }
         Problem::AckerDropped { .. } => {
-            "policy dead_acker = \"drop\": as long as a dead acker is in the agreed set, what it \
-             alone may hold stands against a failover; its replication account is locked on the \
-             primary, so that it cannot acknowledge unnoticed"
+            "A semi-sync replica that is down may hold the only copy of a write, which blocks a \
+             failover. With dead_acker = \"drop\" in [policy], the managers stop counting it \
+             after dead_acker_ms. They lock its replication account so that it cannot acknowledge \
+             commits unnoticed."
         }
         Problem::ReplicaBroken { .. } => {
-            "its receiver or applier is stopped, in error, or it reads from the wrong source"
+            "The replica's receiver (I/O thread) or applier (SQL thread) is stopped or has an \
+             error, or the replica uses the wrong source."
         }
         Problem::ServerUnreachable { .. } => {
-            "mysqld does not run there, the network is cut, or the login is refused"
+            "mysqld is not running, the network has failed, or the server refuses the managers' \
+             login."
         }
         Problem::HostUnreachable { .. } => {
-            "the leading manager has no SSH session to the host: sshd does not answer, the host's \
-             key is not known, or the login is refused"
+            "The leading manager has no SSH session to the host. sshd does not answer, the host \
+             key is unknown, or the login is refused."
         }
         Problem::Former { .. } => {
-            "it was replaced, and is read-only and no acker until its transactions are known to \
-             be all in the new primary"
+            "A failover replaced this server. It stays out of replication until the managers have \
+             verified that the new primary has all its transactions. With rejoin = true in \
+             [policy], it then rejoins automatically."
         }
         Problem::Errant { .. } => {
-            "something was written on it that the primary never had, or an old primary had \
-             writes that were not received by the new one"
+            "A client wrote directly to this server. Or it is a former primary with transactions \
+             that did not reach the new primary."
         }
         Problem::WrongIdentity { .. } => {
-            "the server was rebuilt with a new uuid, or the address now leads elsewhere"
+            "The server was rebuilt and has a new server_uuid, or its address now leads to \
+             another server."
         }
         Problem::SameServer { .. } => {
-            "two names lead to one server, or a data directory was copied together with its auto.cnf"
+            "Two names in the cluster configuration lead to one server, or a data directory was \
+             copied together with its auto.cnf."
         }
-        Problem::Requirement { .. } => "a setting was changed, or never set",
+        Problem::Requirement { .. } => {
+            "A server setting that failover depends on was changed or was never set."
+        }
         Problem::OtherManager { .. } => OTHER_MANAGER,
         Problem::ManagerLacks { .. } => {
-            "the definition names an account or a script that this manager was not given, or a script that \
-             says itself that it would not work (--command=status)"
+            "The cluster configuration names an account or a hook script that this manager does \
+             not have. Or a script failed its self-test (--command=status)."
         }
         Problem::NoRescue { .. } => {
-            "every ten minutes each manager looks on each host for what a rescue needs: the binary \
-             logs, the right to read them, tools and room"
+            "Binlog recovery copies the transactions that no replica received from the dead \
+             primary's disk. Every ten minutes, each manager checks each host for the binary \
+             logs, read access, the required tools and free space."
         }
         Problem::NoGtids { .. } => {
-            "replication by file and position, in a mode or among servers that go by GTIDs: mode quorum \
-             cannot do without, and servers with and without them cannot be compared"
+            "The server replicates by file and position, but the mode or the other servers use \
+             GTIDs. Quorum mode requires GTIDs."
         }
-        Problem::VipMisplaced { .. } => {
-            "the address answers from another server than it should, or from none"
-        }
+        Problem::VipMisplaced { .. } => "The VIP answers from the wrong server, or from no server.",
     }
 }
 
@@ -427,16 +437,16 @@ fn refusals() -> Vec<Refusal> {
         Refusal::StillHeard { by: vec!["db2".into()] },
         Refusal::NoReplicaReached,
         Refusal::NoCoverage { reached: vec!["db2".into()], restarted: vec![], ackers: 2, acks: 1 },
-        Refusal::NoFence { server: "db1".into(), why: "over ssh: no answer in time".into() },
+        Refusal::NoFence { server: "db1".into(), why: "SSH timed out".into() },
         Refusal::NoCandidate { against: vec!["db2: promotion = never".into()] },
         Refusal::TooFewAckers { candidate: "db2".into(), left: 0, acks: 1 },
         Refusal::ReplicaNeeded { server: "db3".into(), why: "connection refused".into() },
         Refusal::CandidateRefused { server: "db3".into(), why: "promotion = never".into() },
         Refusal::LeaderStalled { span: Micros(900_000) },
-        Refusal::NoPrimary { why: "none was adopted yet".into() },
+        Refusal::NoPrimary { why: "none has been found yet".into() },
         Refusal::PrimaryAlive { server: "db1".into() },
         Refusal::Requirement { server: "db1".into(), what: "sync_binlog = 0".into() },
-        Refusal::PrimaryNotWell { server: "db1".into(), why: "takes no writes".into() },
+        Refusal::PrimaryNotWell { server: "db1".into(), why: "is read-only".into() },
         Refusal::Lagging { server: "db2".into(), transactions: 51_000, seconds: Some(90) },
         Refusal::SessionsInTheWay {
             server: "db1".into(),
@@ -492,7 +502,10 @@ fn problems() -> Vec<Problem> {
         Problem::ManagerLacks { manager: 2, what: "the password of account \"repl\"".into() },
         Problem::NoRescue { server: "db2".into(), why: "no index file in /data".into() },
         Problem::NoGtids { server: "db2".into() },
-        Problem::VipMisplaced { vip: "198.51.100.100".into(), why: "nobody answers there".into() },
+        Problem::VipMisplaced {
+            vip: "198.51.100.100".into(),
+            why: "no server answers there".into(),
+        },
         Problem::OtherManager {
             primary: primary(),
             who: "mha@10.0.0.5:41022, connection 17".into(),

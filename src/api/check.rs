@@ -23,7 +23,8 @@ pub fn replication(
     entries: &Entries,
 ) -> CheckDocument {
     let problems = problem::list(view, name);
-    let mut findings: Vec<FindingDocument> = problems.iter().map(of_problem).collect();
+    let mut findings: Vec<FindingDocument> =
+        problems.iter().map(|found| of_problem(view, name, found)).collect();
     findings.extend(preflight::list(view, name, lag_s).into_iter().map(|found| FindingDocument {
         code: None,
         what: format!("{} {}", found.server, found.what),
@@ -41,7 +42,7 @@ pub fn replication(
             if told.contains(&refusal) {
                 continue;
             }
-            let reason = sentence::refusal(&refusal);
+            let reason = sentence::refusal_in(name, &refusal);
             findings.push(FindingDocument {
                 server: None,
                 code: Some(reason.code),
@@ -76,14 +77,17 @@ pub fn hosts(name: &ClusterName, me: u64, tried: &Tried) -> CheckDocument {
         let said = format!("hook {hook} ");
         let why = found.as_ref().err().map(|why| why.strip_prefix(&said).unwrap_or(why));
         let remedy = match me {
-            0 => "see its line in the application's file",
-            _ => "put it there on every manager: whoever leads calls it",
+            0 => "Correct the script's line in the MHA configuration file.",
+            _ => {
+                "Install the script in hooks_dir on every manager, because any of them can become \
+                 the leader."
+            }
         };
         findings.extend(why.map(|why| FindingDocument {
             server: None,
             code: None,
             health: Health::Critical,
-            what: format!("{} cannot call hook {hook}: {why}", called(me)),
+            what: format!("{} cannot run hook {hook}: {why}", called(me)),
             remedy: remedy.into(),
         }));
     }
@@ -94,8 +98,11 @@ pub fn hosts(name: &ClusterName, me: u64, tried: &Tried) -> CheckDocument {
             health: Health::Warning,
             what: format!("{} cannot mail the report of a failover: {why}", called(me)),
             remedy: match me {
-                0 => "see mail_server and what follows it in the application's file",
-                _ => "see [mail] in the definition, and [smtp] in that manager's secrets",
+                0 => "Check mail_server and the other mail settings in the MHA configuration file.",
+                _ => {
+                    "Check [mail] in the cluster configuration, and [smtp] in that manager's \
+                     secrets file."
+                }
             }
             .into(),
         }
@@ -110,7 +117,7 @@ pub fn audited_hosts(view: &View, name: &ClusterName, tried: &Tried) -> CheckDoc
     for (server, audit) in audits {
         findings.extend(audit.host.iter().flat_map(|host| &host.faults).map(|fault| {
             let hindrance = Hindrance::Host { fault: fault.clone() };
-            of_problem(&Problem::NotReady { server: server.clone(), hindrance })
+            of_problem(view, name, &Problem::NotReady { server: server.clone(), hindrance })
         }));
     }
     put_together(name, view.me.0, logins, findings)
@@ -129,25 +136,26 @@ fn no_login(me: u64, server: &ServerName, why: &str) -> FindingDocument {
         server: Some(server.to_string()),
         code: None,
         health: Health::Critical,
-        what: format!("{} is not let in to the host of {server}: {why}", called(me)),
+        what: format!("{} cannot log in to the host of {server}: {why}", called(me)),
         remedy: format!(
-            "without a login it can neither fence the server nor rescue what only its disk holds: see {}, \
-             and authorized_keys on the host",
+            "Check {}, and authorized_keys on the host of {server}. Fencing and binlog recovery \
+             need this login.",
             match me {
-                0 => "ssh_user and ssh_options=-i KEY in the application's file",
-                _ => "[ssh] in that manager's secrets",
+                0 => "ssh_user and ssh_options=-i KEY in the MHA configuration file",
+                _ => "[ssh] in that manager's secrets file",
             }
         ),
     }
 }
 
-fn of_problem(found: &Problem) -> FindingDocument {
+fn of_problem(view: &View, name: &ClusterName, found: &Problem) -> FindingDocument {
+    let definition = view.group.get(name).map(|cluster| &cluster.definition);
     FindingDocument {
         server: found.server().map(ToString::to_string),
         code: Some(found.code().into()),
         health: if found.is_critical() { Health::Critical } else { Health::Warning },
         what: found.sentence(),
-        remedy: catalogue::problem_remedy(found).into(),
+        remedy: catalogue::remedy::of_problem(name, definition, found),
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::{error::Error, io, time::Duration};
 
+use rustls::{AlertDescription, CertificateError};
 use tonic::{
     Code, Status,
     transport::{Channel, ClientTlsConfig},
@@ -54,13 +55,15 @@ pub async fn greet(
         match client.hello(HelloRequest {}).await {
             Ok(reply) => Ok((client, reply.into_inner())),
             Err(status) if is_lost(&status) => Err(reason(&status, tls.is_some())),
-            Err(status) => Err(format!("it is no manager of this version: {}", status.message())),
+            Err(status) => {
+                Err(format!("this is not a compatible Conclave manager: {}", status.message()))
+            }
         }
     };
     match tokio::time::timeout(HELLO, greet).await {
         Ok(result) => result.map_err(unreachable),
         Err(_) => Err(unreachable(format!(
-            "no answer within {} s: is the host up, the route open and the process not stopped?",
+            "no answer within {} s; check the host, the firewall and the manager process",
             HELLO.as_secs()
         ))),
     }
@@ -89,11 +92,14 @@ fn reason(error: &(dyn Error + 'static), is_tls: bool) -> String {
     }
     match is_tls {
         true => format!(
-            "{deepest}; if it runs in plain text (insecure = true), say --insecure, and else see \
-             that its authority made your certificate, too"
+            "{deepest}; if the manager runs with insecure = true, use --insecure; otherwise check \
+             that the group's CA signed your certificate"
         ),
         false => {
-            format!("{deepest}; if it wants TLS, give --ca, --cert and --key instead of --insecure")
+            format!(
+                "{deepest}; if the manager uses TLS, give --ca, --cert and --key instead of \
+                 --insecure"
+            )
         }
     }
 }
@@ -103,30 +109,69 @@ fn io_reason(error: &io::Error) -> Option<String> {
         return Some(tls_reason(tls));
     }
     match error.kind() {
-        io::ErrorKind::ConnectionRefused => {
-            Some("nothing listens there: is the manager running, and is this its port?".into())
+        io::ErrorKind::ConnectionRefused => Some(
+            "connection refused; check that the manager is running and listens on this port".into(),
+        ),
+        io::ErrorKind::TimedOut => {
+            Some("connection timed out; check the host and the firewall".into())
         }
-        io::ErrorKind::TimedOut => Some("no answer: is the host up, and the route open?".into()),
         io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => {
-            Some("there is no route to it".into())
+            Some("no route to the host".into())
         }
-        _ => error.to_string().contains("lookup").then(|| "its name is not known".into()),
+        _ => {
+            error.to_string().contains("lookup").then(|| "the host name cannot be resolved".into())
+        }
     }
 }
 
 fn tls_reason(error: &rustls::Error) -> String {
     match error {
         rustls::Error::AlertReceived(alert) => format!(
-            "it refuses your certificate ({alert:?}): use one of the authority that conclave tls \
-             init made for this group"
+            "the manager rejected your certificate ({}); use a certificate signed by this group's \
+             CA",
+            alert_reason(*alert)
         ),
         rustls::Error::InvalidCertificate(why) => format!(
-            "its certificate is not accepted ({why:?}): is --ca the authority of this group, and \
-             is this address among those the certificate was made for?"
+            "the manager's certificate is not accepted ({}); check that --ca is this group's CA and \
+             that the certificate names this address",
+            certificate_reason(why)
         ),
         rustls::Error::InvalidMessage(_) => {
-            "it does not speak TLS: if it runs with insecure = true, say --insecure".into()
+            "the manager does not use TLS; if it runs with insecure = true, use --insecure".into()
         }
         other => format!("TLS failed: {other}"),
+    }
+}
+
+fn alert_reason(alert: AlertDescription) -> String {
+    match alert {
+        AlertDescription::UnknownCA => "unknown CA".into(),
+        AlertDescription::CertificateExpired => "it has expired".into(),
+        AlertDescription::CertificateRequired => "none was sent".into(),
+        AlertDescription::DecryptError => "its signature is invalid".into(),
+        other => format!("TLS alert {}", u8::from(other)),
+    }
+}
+
+/// rustls displays most of these errors by their Rust names.
+fn certificate_reason(error: &CertificateError) -> String {
+    match error {
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            "another CA signed it".into()
+        }
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+            "it has expired".into()
+        }
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+            "it is not valid yet".into()
+        }
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+            "it was issued for another address".into()
+        }
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+            "it is not a server certificate".into()
+        }
+        CertificateError::Revoked => "it was revoked".into(),
+        _ => "it is malformed or uses an unsupported feature".into(),
     }
 }

@@ -45,14 +45,17 @@ impl Export {
         struct Version {
             format: u32,
         }
-        let odd = |error: serde_json::Error| format!("it is no export of a group: {error}");
+        let odd = |error: serde_json::Error| {
+            format!("this is not a file from `conclave group export`: {error}")
+        };
         let found: Versions = serde_json::from_str(text).map_err(odd)?;
         let (found, known) =
             ((found.format, found.state.format), (Self::FORMAT, GroupState::FORMAT));
         if found.0 != known.0 || found.1 > known.1 {
             return Err(format!(
-                "it has formats {found:?}, and this program reads up to {known:?}: use the version of \
-                 conclave that wrote it"
+                "the file has format {}.{}, but this program reads only up to {}.{}; use the \
+                 version of conclave that wrote it",
+                found.0, found.1, known.0, known.1
             ));
         }
         serde_json::from_str(text).map_err(odd)
@@ -86,11 +89,15 @@ mod tests {
     #[test]
     fn other_files_and_other_versions_are_refused_by_name() {
         let no_export = Export::parse("{}").unwrap_err();
-        assert!(no_export.starts_with("it is no export of a group: "), "{no_export}");
+        assert!(
+            no_export.starts_with("this is not a file from `conclave group export`: "),
+            "{no_export}"
+        );
         let text = serde_json::to_string(&Export { format: 9, ..export() }).unwrap();
         let newer = Export::parse(&text).unwrap_err();
-        let ours = (Export::FORMAT, GroupState::FORMAT);
-        let why = format!("it has formats (9, 1), and this program reads up to {ours:?}");
+        let (file, state) = (Export::FORMAT, GroupState::FORMAT);
+        let why =
+            format!("the file has format 9.1, but this program reads only up to {file}.{state}");
         assert!(newer.starts_with(&why), "{newer}");
     }
 }

@@ -27,13 +27,15 @@ pub fn news(before: Option<&Attempt>, after: &Attempt) -> Vec<News> {
     for mark in after.marks.iter().skip(seen_marks) {
         let sentence = match mark.what.as_str() {
             "opened" => format!(
-                "attempt {} opened by {}: {}",
+                "attempt {} started by {}: {}",
                 after.id,
                 sentence::actor(&after.opening.actor),
                 sentence::cause(&after.opening.cause)
             ),
             what => match sentence::candidate(&after.stage).filter(|_| what == "recover") {
-                Some(candidate) => format!("{candidate} is chosen; {}", sentence::stage(what)),
+                Some(candidate) => {
+                    format!("{candidate} is the candidate; {}", sentence::stage(what))
+                }
                 None => sentence::stage(what).to_owned(),
             },
         };
@@ -54,7 +56,7 @@ fn step_news(seen: Option<&StepRecord>, step: &StepRecord) -> Vec<News> {
             Some(outcome) if !ended_before => out.push(News {
                 sentence: match outcome {
                     StepOutcome::Done { .. } => format!("{}: done in {}", what(), run.took_us),
-                    StepOutcome::FoundDone { .. } => format!("{}: was so already", what()),
+                    StepOutcome::FoundDone { .. } => format!("{}: no change needed", what()),
                     StepOutcome::Failed { .. } | StepOutcome::Unknown { .. } => {
                         format!("{}: {}", what(), sentence::outcome_text(outcome))
                     }

@@ -27,14 +27,17 @@ pub fn find<'g>(group: &'g GroupState, what: &str) -> Result<&'g Attempt, String
     if what.is_empty() {
         let all = group.iter().map(|(_, cluster)| cluster).filter_map(newest);
         let last = all.max_by_key(|attempt| attempt.opening.wall_ms);
-        return last.ok_or_else(|| "no attempt was ever made".into());
+        return last.ok_or_else(|| "no failover or switchover is on record".into());
     }
     if let Some(cluster) = group.clusters.get(&ClusterName::from(what)) {
-        return newest(cluster).ok_or_else(|| format!("no attempt was ever made for {what}"));
+        return newest(cluster)
+            .ok_or_else(|| format!("no failover or switchover of {what} is on record"));
     }
     let id = what.rsplit_once('-').and_then(|(name, epoch)| Some((name, epoch.parse().ok()?)));
     let Some((name, epoch)) = id else {
-        return Err(format!("there is no cluster {what}, and an attempt's id reads like app1-7"));
+        return Err(format!(
+            "there is no cluster {what}; give a cluster name, or a report ID such as app1-7"
+        ));
     };
     let cluster = group.clusters.get(&ClusterName::from(name));
     let cluster = cluster.ok_or_else(|| format!("there is no cluster {name}"))?;
@@ -42,8 +45,8 @@ pub fn find<'g>(group: &'g GroupState, what: &str) -> Result<&'g Attempt, String
         let kept = cluster.closed().chain(&cluster.attempt);
         let kept: Vec<String> = kept.map(|attempt| attempt.id.to_string()).collect();
         match kept.is_empty() {
-            true => format!("no attempt was ever made for {name}"),
-            false => format!("there is no attempt {what}; on record: {}", kept.join(", ")),
+            true => format!("no failover or switchover of {name} is on record"),
+            false => format!("there is no report {what}; on record: {}", kept.join(", ")),
         }
     })
 }
@@ -188,16 +191,16 @@ fn assertions(attempt: &Attempt) -> Vec<String> {
     let by = sentence::actor(&opening.actor);
     let mut out = Vec::new();
     if opening.asserted_dead {
-        out.push(format!("{by} vouched that {} is dead", attempt.old_primary));
+        out.push(format!("{by} asserted that {} is down", attempt.old_primary));
     }
     if opening.interval_waived {
         out.push(match opening.cause.switchover() {
-            None => format!("{by} waived the last-failover interval"),
-            Some(_) => "it was opened within the last-failover interval".into(),
+            None => format!("{by} overrode the last-failover interval"),
+            Some(_) => "the switchover started within the last-failover interval".into(),
         });
     }
     if let Some(wanted) = opening.wanted.as_ref().filter(|_| opening.cause.switchover().is_none()) {
-        out.push(format!("{by} asked for {wanted}"));
+        out.push(format!("{by} chose {wanted} as the new primary"));
     }
     out
 }
@@ -255,12 +258,17 @@ fn told_ok(rescue: &Rescue, away: &[String], acks: u32) -> String {
     match (away.len() < acks as usize, rescue.is_needed) {
         // An orderly stop answers whoever waits.
         (true, false) => {
-            format!("; no client was told OK for it, unless {} was stopped in order", rescue.from)
+            format!(
+                "; no client saw these as committed, unless {} was shut down cleanly",
+                rescue.from
+            )
         }
         (true, true) => {
-            "; clients may have been told OK for it: nobody vouches for the ackers".into()
+            "; clients may have seen these as committed, because the semi-sync replicas are not \
+             known to be intact"
+                .into()
         }
-        (false, _) => format!("; {} may have acknowledged it", away.join(", ")),
+        (false, _) => format!("; {} may have acknowledged these", away.join(", ")),
     }
 }
 
@@ -295,15 +303,18 @@ fn loss(attempt: &Attempt) -> String {
     match (election(attempt), &attempt.outcome) {
         (Some(election), _) if !election.loss.is_empty() => election.loss.clone(),
         (_, Some(Outcome::Aborted { .. })) => {
-            "nothing: it was undone before another server could take writes".into()
+            "nothing: the attempt was undone before another server became writable".into()
         }
         (Some(_), Some(Outcome::Promoted { .. } | Outcome::Superseded { .. }) | None) => {
             match attempt.mode {
-                Mode::Quorum => "nothing that was acknowledged: the servers whose receivers were \
-                                 stopped had received all of it"
-                    .into(),
+                Mode::Quorum => {
+                    "no acknowledged write: the replicas had received every commit that a client \
+                     saw succeed"
+                        .into()
+                }
                 Mode::Fenced | Mode::BestEffort if attempt.closed().is_some() => {
-                    "nothing: the new primary had executed the last write of the old one".into()
+                    "nothing: the new primary applied the last transaction of the old primary"
+                        .into()
                 }
                 Mode::Fenced | Mode::BestEffort => {
                     "nothing: the old primary's binary log was read \
@@ -331,8 +342,8 @@ fn timeline(attempt: &Attempt) -> Vec<Moment> {
             rows.push(((Some(at), 0, 0), moment));
         }
     };
-    before(opening.detected_us.0, "first ping without an answer");
-    before(opening.verdict_us.0, "the leader asked all managers");
+    before(opening.detected_us.0, "first unanswered ping");
+    before(opening.verdict_us.0, "the leader asked the managers to vote");
     for mark in &attempt.marks {
         let at = mark.at_us.and_then(|at| i64::try_from(at.0).ok());
         let what = sentence::stage(&mark.what).to_owned();
@@ -365,12 +376,12 @@ type Key = (Option<i64>, u8, u64);
 
 fn ending(run: &StepRun) -> String {
     match &run.outcome {
-        None => "begun; its end was not recorded".into(),
+        None => "started, but its end was not recorded".into(),
         Some(outcome) => {
             let text = sentence::outcome_text(outcome);
             match outcome {
                 StepOutcome::Done { .. } => format!("done in {}", run.took_us),
-                StepOutcome::FoundDone { .. } => "was so already".into(),
+                StepOutcome::FoundDone { .. } => "no change needed".into(),
                 StepOutcome::Failed { .. } | StepOutcome::Unknown { .. } => text,
             }
         }
@@ -438,8 +449,8 @@ mod tests {
             let (from, gtids, pieces) = ("db1".into(), Default::default(), Vec::new());
             told_ok(&Rescue { from, gtids, pieces, is_needed }, away, 1)
         };
-        assert!(told(&[], false).starts_with("; no client was told OK"));
-        assert!(told(&[], true).starts_with("; clients may have been told OK"));
-        assert_eq!(told(&["db4".into()], true), "; db4 may have acknowledged it");
+        assert!(told(&[], false).starts_with("; no client saw these as committed"));
+        assert!(told(&[], true).starts_with("; clients may have seen these as committed"));
+        assert_eq!(told(&["db4".into()], true), "; db4 may have acknowledged these");
     }
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use conclave_core::{
     decide::ClusterView,
     model::{
-        Actor, Amount, Answer, Attempt, Cause, DiskLog, Doubt, Evidence, Findings, GtidSet,
-        Hearing, LogPiece, Mono, Outcome, Progress, Refusal, Regime, Retry, ServerName, Stage,
-        StepEvidence, StepKind, StepOutcome, StepRecord, Tally, Unit, Vip,
+        Actor, Amount, Answer, Attempt, Cause, ClusterName, DiskLog, Doubt, Evidence, Findings,
+        GtidSet, Hearing, LogPiece, Mono, Outcome, Progress, Refusal, Regime, Retry, ServerName,
+        Stage, StepEvidence, StepKind, StepOutcome, StepRecord, Tally, Unit, Vip,
     },
     state::Planned,
 };
@@ -31,32 +31,42 @@ pub fn actor(actor: &Actor) -> String {
 /// Why an attempt was opened.
 pub fn cause(cause: &Cause) -> String {
     match cause {
-        Cause::PrimaryDown => "a majority said down, and no replica heard the primary".into(),
-        Cause::PrimaryRestarted => {
-            "the primary was restarted, and the policy says to fail over".into()
-        }
-        Cause::AckersLost => {
-            "the primary was reached, and nobody that could acknowledge its writes reached it"
+        Cause::PrimaryDown => {
+            "a majority of the managers reported the primary as down, and no replica was \
+             receiving from it"
                 .into()
         }
+        Cause::PrimaryRestarted => {
+            "the primary restarted, and primary_restarted in [policy] requires a failover".into()
+        }
+        Cause::AckersLost => {
+            "the primary was running, but its semi-sync replicas could not reach it".into()
+        }
         Cause::PrimaryStalled => {
-            "a majority said that the primary answered and could not commit".into()
+            "a majority of the managers reported that the primary was running but could not commit"
+                .into()
         }
         Cause::CandidateReplaced { superseded, server, why } => {
             format!("the promotion of {server} in {superseded} was stuck in step {why}")
         }
         Cause::CandidateLost { superseded } => {
-            format!("the new primary of {superseded} was lost")
+            format!("the new primary of {superseded} failed")
         }
-        Cause::Manual => "asked for".into(),
+        Cause::Manual => "a manual failover".into(),
         Cause::Switchover { plan } => {
-            let old = if plan.leaves_old { "; the old primary is left out" } else { "" };
+            let old =
+                if plan.leaves_old { "; the old primary stays out of replication" } else { "" };
             format!("a planned switchover with a deadline of {} ms{old}", plan.deadline_ms.0)
         }
     }
 }
 
-/// The reasons of a refusal, for documents.
+/// A refusal for documents, with the real names in its remedy.
+pub fn refusal_in(cluster: &ClusterName, found: &Refusal) -> ReasonDocument {
+    ReasonDocument { remedy: catalogue::remedy::of_refusal(cluster, found), ..refusal(found) }
+}
+
+/// A refusal for documents, where the cluster is not known.
 pub fn refusal(refusal: &Refusal) -> ReasonDocument {
     ReasonDocument {
         code: refusal.code().into(),
@@ -68,30 +78,32 @@ pub fn refusal(refusal: &Refusal) -> ReasonDocument {
 /// What a ballot rests on.
 pub fn evidence(evidence: &Evidence) -> String {
     match evidence {
-        Evidence::Answered { age } => format!("it answered {age} ago"),
+        Evidence::Answered { age } => format!("the primary answered {age} ago"),
         Evidence::Refused { times, span } => {
-            format!("refused or reset {times} times; no answer for {span}")
+            format!("connection refused or reset {times} times, no answer for {span}")
         }
-        Evidence::Silent { span } => format!("silent for {span}"),
+        Evidence::Silent { span } => format!("no answer for {span}"),
         Evidence::Doubtful { refusals, span } => {
-            format!("in doubt: {refusals} refusals, no answer for {span}")
+            format!("not sure yet: {refusals} refused connection(s), no answer for {span}")
         }
         Evidence::NotConfirmed => {
-            "it does not reach it, but its secondary check does not say that nobody does".into()
+            "this manager cannot reach the primary, but its secondary check has not confirmed the \
+             outage"
+                .into()
         }
-        Evidence::Stalled => "this manager itself stalled; what it saw is void".into(),
-        Evidence::NotProbed => "it has not looked yet".into(),
+        Evidence::Stalled => "this manager stalled, so its result was discarded".into(),
+        Evidence::NotProbed => "this manager has not pinged the primary yet".into(),
     }
 }
 
 /// Whether a replica hears the primary.
 pub fn hearing(hearing: &Hearing) -> String {
     match hearing {
-        Hearing::Hears { age } => format!("hears it ({age} ago)"),
-        Hearing::Silent { age } => format!("heard nothing for {age}"),
-        Hearing::Disconnected => "is disconnected from it".into(),
-        Hearing::NotListening => "does not listen to it".into(),
-        Hearing::Unknown => "could not be asked".into(),
+        Hearing::Hears { age } => format!("received from the primary {age} ago"),
+        Hearing::Silent { age } => format!("received nothing from the primary for {age}"),
+        Hearing::Disconnected => "is disconnected from the primary".into(),
+        Hearing::NotListening => "is not replicating from the primary".into(),
+        Hearing::Unknown => "could not be checked".into(),
     }
 }
 
@@ -121,7 +133,7 @@ pub fn ballots(tally: &Tally) -> Vec<BallotDocument> {
             answer: "silent".into(),
             reaches: Vec::new(),
             age_us: None,
-            evidence: "no ballot; counts against".into(),
+            evidence: "did not vote, which counts against a failover".into(),
             refused_connections: None,
             hearing: Vec::new(),
         },
@@ -141,110 +153,123 @@ fn answer(answer: Answer) -> &'static str {
 pub fn goal(target: &ServerName, goal: &StepKind) -> String {
     match goal {
         StepKind::Level { source } => {
-            format!("{target} comes level with {source} while that takes writes")
+            format!("let {target} catch up with {source} while {source} is still writable")
         }
         StepKind::CloseForWrites { candidate, acks: 0, .. } => {
-            format!("end writes on {target}; {candidate} executes the last of them")
+            format!(
+                "block writes on {target}; wait until {candidate} has applied the last transaction"
+            )
         }
         StepKind::CloseForWrites { candidate, ackers, acks } => format!(
-            "end writes on {target}; the last of them are executed on {candidate} and received by {}",
+            "block writes on {target}; wait until {candidate} has applied the last transaction \
+             and {} received it",
             some(*acks, ackers)
         ),
-        StepKind::CutClients => format!("cut the applications' connections to {target}"),
-        StepKind::Reopen { acks: _ } => format!("open {target} for writes again"),
-        StepKind::StopReceiver => format!("stop the receiver of {target} and read it back"),
+        StepKind::CutClients => format!("kill the application connections on {target}"),
+        StepKind::Reopen { acks: _ } => format!("make {target} writable again"),
+        StepKind::StopReceiver => format!("stop the receiver (I/O thread) on {target}"),
         StepKind::Fence { vips } => match vips[..] {
-            [] => format!("fence {target} over SSH: mysqld killed"),
+            [] => format!("fence {target} over SSH (kill mysqld)"),
             [..] => {
-                format!("fence {target} over SSH: mysqld killed, {} dropped", list(vips))
+                format!("fence {target} over SSH (kill mysqld, remove VIP {})", list(vips))
             }
         },
         StepKind::CatchUp { donor, target: set } => {
-            format!("{target} receives what it lacks from {donor}, up to {}", short(set))
+            format!("copy the missing transactions from {donor} to {target}, up to {}", short(set))
         }
-        StepKind::Apply { target: set } => format!("{target} executes {}", short(set)),
+        StepKind::Apply { target: set } => {
+            format!("wait until {target} has applied {}", short(set))
+        }
         StepKind::ReadLog => {
-            format!("read from the disk of {target} what no stopped server has received")
+            format!("search the binary logs of {target} for transactions that no replica received")
         }
         StepKind::Rescue { rescue } => format!(
-            "{target} executes what only the disk of {} holds: {}, {}",
+            "apply on {target} the transactions found only on the disk of {}: {}, {}",
             rescue.from,
             rescue.amount(),
             short(&rescue.gtids)
         ),
-        StepKind::Detach => format!("{target} forgets its source"),
+        StepKind::Detach => format!("reset replication on {target}"),
         StepKind::Follow { source, acker, options: _ } => match acker {
-            true => format!("{target} replicates from {source} and acknowledges"),
-            false => format!("{target} replicates from {source}"),
+            true => format!("make {target} a semi-sync replica of {source}"),
+            false => format!("make {target} a replica of {source}"),
         },
         StepKind::OpenForWrites { acks: 0, ackers: _, recruits: _ } => {
-            format!("open {target} for writes, without semi-synchronous replication")
+            format!("make {target} writable, without semi-sync")
         }
         StepKind::OpenForWrites { acks, ackers, recruits: _ } => {
-            format!(
-                "open {target} for writes; each commit is acknowledged by {}",
-                some(*acks, ackers)
-            )
+            format!("make {target} writable; each commit waits for {}", some(*acks, ackers))
         }
         StepKind::MakeReady { acks, ackers, recruits: _ } => format!(
-            "make {target} ready for writes: each commit will be acknowledged by {}",
+            "prepare {target} for writes; each commit will wait for {}",
             some(*acks, ackers)
         ),
-        StepKind::TakeVip { vip } => format!("{target} takes the address {}", vip.address),
-        StepKind::DropVips { vips } => format!("{target} drops the addresses {}", list(vips)),
-        StepKind::ResumeReceiver => format!("start the receiver of {target} again"),
+        StepKind::TakeVip { vip } => format!("add VIP {} on {target}", vip.address),
+        StepKind::DropVips { vips } => format!("remove VIP {} from {target}", list(vips)),
+        StepKind::ResumeReceiver => format!("restart the receiver (I/O thread) on {target}"),
         StepKind::TakeDuties { duties } => take_duties(target, duties),
-        StepKind::Wake => format!("release the sessions on {target} that wait in vain"),
-        StepKind::MakeReadOnly => format!("make {target} read-only, its clients cut first"),
-        StepKind::Rebuild { donor, extra } => format!(
-            "replace the data of {target} by a copy of {donor}'s, and with it discard {}",
-            extra.amount()
-        ),
+        StepKind::Wake => {
+            format!("release the sessions on {target} that wait for a semi-sync acknowledgement")
+        }
+        StepKind::MakeReadOnly => {
+            format!("kill the client connections on {target} and make it read-only")
+        }
+        StepKind::Rebuild { donor, extra } => {
+            format!("rebuild {target} as a clone of {donor}, which discards {}", extra.amount())
+        }
         StepKind::StartServer => format!("start the service of {target}"),
-        StepKind::Unfence => format!("let the service of {target} be started again"),
+        StepKind::Unfence => format!("allow the service of {target} to start again"),
         StepKind::SaveExtra { extra, .. } => format!(
-            "copy {} transaction(s) that the primary lacks from the binary logs of {target} to files",
+            "save {} errant transaction(s) from the binary logs of {target} to files",
             extra.counted()
         ),
         StepKind::Examine { extra, .. } => format!(
-            "find out from the logs of {target} whether {} transaction(s) that the primary lacks can \
-             have been acknowledged",
+            "check in the logs of {target} whether clients saw {} errant transaction(s) as \
+             committed",
             extra.counted()
         ),
         StepKind::Arm { acks: 0, .. } => {
-            format!("commits on {target} wait for no acknowledgement any more")
+            format!("stop waiting for semi-sync acknowledgements on {target}")
         }
         StepKind::Arm { acks, ackers, by: _ } => {
-            format!("commits on {target} wait for {acks} acknowledgement(s) of {}", names(ackers))
+            format!(
+                "make commits on {target} wait for {acks} semi-sync acknowledgement(s) from {}",
+                names(ackers)
+            )
         }
         StepKind::LockOut { server, account } => {
-            format!("lock {server} out on {target} (account {account}): it is dead for long")
+            format!(
+                "lock replication account {account} on {target}, because {server} has been down \
+                 for too long"
+            )
         }
         StepKind::LetIn { server, account } => {
-            format!("let {server} in on {target} again (account {account})")
+            format!("unlock replication account {account} of {server} on {target}")
         }
         StepKind::Harden { settings, by: _ } => {
             let names = settings.iter().flat_map(|setting| setting.variables());
             let names: Vec<&str> = names.map(|(name, _)| *name).collect();
             match names[..] {
                 [] => format!("install the semi-sync plugins on {target}"),
-                [..] => format!("set {} on {target} for good", names.join(", ")),
+                [..] => format!("persist {} on {target}", names.join(", ")),
             }
         }
         StepKind::Relink { account: Some(account), .. } => {
-            format!("{target} replicates with account {account}, its own")
+            format!("switch {target} to its own replication account {account}")
         }
         StepKind::Relink { account: None, heartbeat_ms, .. } => {
-            format!("{target} hears heartbeats every {heartbeat_ms}")
+            format!("set the replication heartbeat period of {target} to {heartbeat_ms}")
         }
         StepKind::MakeAccount { account, .. } => {
-            format!("make replication account {account} on {target}, and so on all servers")
+            format!(
+                "create replication account {account} on {target}; it replicates to all servers"
+            )
         }
         StepKind::Hook { call } => match &call.mail {
             Some(mail) => format!("mail the report to {}", mail.to.join(", ")),
             None => {
                 let need = if call.required { ", required" } else { "" };
-                format!("call hook {} on {}{need}", call.name, call.event.as_str())
+                format!("run hook {} on event {}{need}", call.name, call.event.as_str())
             }
         },
     }
@@ -259,11 +284,11 @@ fn list(vips: &[Vip]) -> String {
     vips.iter().map(|vip| vip.address.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-/// `a, b and c`; `nobody` if empty.
+/// `a, b and c`; `no server` if empty.
 pub fn names<'a>(servers: impl IntoIterator<Item = &'a ServerName>) -> String {
     let all: Vec<&str> = servers.into_iter().map(ServerName::as_str).collect();
     match &all[..] {
-        [] => "nobody".into(),
+        [] => "no server".into(),
         [one] => (*one).to_owned(),
         [front @ .., last] => format!("{} and {last}", front.join(", ")),
     }
@@ -342,10 +367,10 @@ pub fn outcome_text(outcome: &StepOutcome) -> String {
     match outcome {
         StepOutcome::Done { evidence } => step_evidence(evidence),
         StepOutcome::FoundDone { evidence } => {
-            format!("nothing to do: {}", step_evidence(evidence))
+            format!("no change needed: {}", step_evidence(evidence))
         }
         StepOutcome::Failed { why, .. } => format!("failed: {why}"),
-        StepOutcome::Unknown { why } => format!("not known whether it worked: {why}"),
+        StepOutcome::Unknown { why } => format!("result unknown: {why}"),
     }
 }
 
@@ -354,7 +379,7 @@ fn step_evidence(evidence: &StepEvidence) -> String {
         StepEvidence::Server { executed, received, read_only, closing, .. } => {
             let cut = match closing.as_ref().map(|closing| &closing.cut[..]) {
                 None | Some([]) => String::new(),
-                Some(cut) => format!("; cut: {}", cut.join("; ")),
+                Some(cut) => format!("; killed: {}", cut.join("; ")),
             };
             let access = if *read_only { "read-only" } else { "writable" };
             let more = received.minus(executed);
@@ -363,18 +388,18 @@ fn step_evidence(evidence: &StepEvidence) -> String {
                 true => format!("{access}, executed {executed}{cut}"),
                 false => {
                     let more = more.counted();
-                    format!("{access}, executed {executed}, {more} more received{cut}")
+                    format!("{access}, executed {executed}, {more} more in the relay log{cut}")
                 }
             }
         }
         StepEvidence::Hook { status: status @ 1.., text } => {
             let said = step_evidence(&StepEvidence::Host { text: text.clone() });
-            format!("exit status {status}, go on without it; {said}")
+            format!("exit status {status}, continuing without this hook; {said}")
         }
         StepEvidence::Host { text } | StepEvidence::Hook { text, .. } => {
             let lines: Vec<&str> = text.lines().map(str::trim).filter(|l| !l.is_empty()).collect();
             match lines.is_empty() {
-                true => "it printed nothing".into(),
+                true => "no output".into(),
                 false => lines.join("; "),
             }
         }
@@ -386,15 +411,15 @@ fn step_evidence(evidence: &StepEvidence) -> String {
 fn disk_log(log: &DiskLog) -> String {
     let bytes: u64 = log.pieces.iter().map(LogPiece::bytes).sum();
     let mut parts = vec![match log.only_here.count() {
-        0 => "it holds nothing more".to_owned(),
+        0 => "no further transactions".to_owned(),
         _ if log.only_here.is_of_places() => format!("{bytes} bytes: {}", short(&log.only_here)),
         count => format!("{count} transaction(s), {bytes} bytes: {}", short(&log.only_here)),
     }];
     if log.torn > 0 {
-        parts.push(format!("half a transaction at its end was left out, {} bytes", log.torn));
+        parts.push(format!("an incomplete last transaction was skipped ({} bytes)", log.torn));
     }
     if !log.purged.is_empty() {
-        parts.push(format!("{} is in it no more", short(&log.purged)));
+        parts.push(format!("{} has been purged", short(&log.purged)));
     }
     parts.join("; ")
 }
@@ -404,10 +429,13 @@ pub fn extra(findings: &Findings) -> String {
     let mut parts = Vec::new();
     if !findings.proved.is_empty() {
         let (count, set) = (findings.proved.counted(), &findings.proved);
-        parts.push(format!("{count} proved never acknowledged: {set}"));
+        parts.push(format!("{count} proved never acknowledged to a client: {set}"));
     }
     for Doubt { set, why } in &findings.doubts {
-        parts.push(format!("{} that may have been acknowledged ({why}): {set}", set.counted()));
+        parts.push(format!(
+            "{} that may have been acknowledged to a client ({why}): {set}",
+            set.counted()
+        ));
     }
     parts.join("; ")
 }
@@ -415,16 +443,19 @@ pub fn extra(findings: &Findings) -> String {
 /// How an attempt stands or ended: a stable word and a sentence.
 pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
     match &attempt.outcome {
-        None => (Ending::Open.code(), format!("still open, in stage {}", attempt.stage.code())),
+        None => (Ending::Open.code(), format!("still running, in stage {}", attempt.stage.code())),
         Some(Outcome::Promoted { left_behind }) => {
             let new = attempt.stage.entry_nine().map(|entry| &entry.election.candidate);
             let mut text = format!("{} is the primary", names(new));
             if attempt.opening.leaves_read_only {
                 let cluster = attempt.cluster();
-                text += &format!(", read-only as asked for: conclave resume {cluster} opens it");
+                text += &format!(
+                    ", and is read-only as requested: `conclave resume {cluster}` makes it \
+                     writable"
+                );
             }
             if !left_behind.is_empty() {
-                text += &format!("; left behind for now: {}", names(left_behind));
+                text += &format!("; not repointed yet: {}", names(left_behind));
             }
             (Ending::Promoted.code(), text)
         }
@@ -433,7 +464,7 @@ pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
             false => (
                 Ending::Aborted.code(),
                 format!(
-                    "undone: {}; could not be put back: {}",
+                    "undone: {}; these changes could not be reverted: {}",
                     Retry::describe(why),
                     unfinished.join("; ")
                 ),
@@ -441,13 +472,13 @@ pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
         },
         Some(Outcome::Superseded { by }) => {
             let lost = match attempt.stage.entry_nine() {
-                Some(_) => "the new primary was lost or stuck on the way",
+                Some(_) => "the new primary failed or was stuck",
                 None if attempt.opening.cause.switchover().is_none() => "the candidate was stuck",
-                None => "the old primary was found dead on the way",
+                None => "the old primary died during the switchover",
             };
             (
                 Ending::Superseded.code(),
-                format!("{lost}; attempt {}-{by} went on", attempt.id.cluster),
+                format!("{lost}; failover {}-{by} took over", attempt.id.cluster),
             )
         }
     }
@@ -459,9 +490,9 @@ pub fn regime(regime: &Regime) -> String {
         0 => format!("{}, asynchronous", regime.primary),
         acks => {
             format!(
-                "{}, {acks} of {} acknowledged each commit",
+                "{}, semi-sync: each commit waited for {}",
                 regime.primary,
-                names(&regime.ackers)
+                some(acks, &regime.ackers)
             )
         }
     }
@@ -470,12 +501,12 @@ pub fn regime(regime: &Regime) -> String {
 /// A stage as a sentence.
 pub fn stage(code: &str) -> &str {
     match code {
-        "opened" => "attempt opened",
-        "freeze" => "freeze: revoke the old primary",
-        "recover" => "recover: bring the candidate level",
-        "promote" => "promote: the point of no return is passed",
-        "repoint" => "repoint: the new primary takes writes",
-        "undo" => "undo: put everything back",
+        "opened" => "attempt started",
+        "freeze" => "freeze: stop writes on the old primary",
+        "recover" => "recover: bring the candidate up to date",
+        "promote" => "promote: point of no return, the candidate becomes the primary",
+        "repoint" => "repoint: the new primary is in place, the remaining replicas follow",
+        "undo" => "undo: revert all changes",
         "finished" => "finished",
         "undone" => "undone",
         other => other,

@@ -82,6 +82,75 @@ fn healthy_cluster_with_one_silent_manager() {
     assert_eq!(serde_json::from_str::<StatusDocument>(&json).unwrap(), status);
 }
 
+fn first_line(status: &StatusDocument) -> String {
+    print::status(status, Paint::Plain).lines().next().unwrap().to_owned()
+}
+
+#[test]
+fn first_line_says_whether_a_failover_would_work() {
+    let mut status = status(&Story::adopted().seen(healthy()));
+    assert!(first_line(&status).starts_with("app1 is protected: "));
+    assert!(first_line(&status).ends_with("WARNING (managers)"));
+    status.clusters[0].forecasts[2].to = None;
+    assert!(first_line(&status).starts_with("app1 is partly protected: no failover if the host"));
+    status.is_complete = false;
+    assert!(first_line(&status).starts_with("app1 is in an unknown state: "));
+    // A manager without a leader still computes forecasts, but no failover can be decided.
+    status.group.leader = None;
+    assert!(first_line(&status).starts_with("app1 is NOT protected: "));
+}
+
+#[test]
+fn several_clusters_get_one_line_each_and_the_worst_comes_first() {
+    let mut all = status(&Story::adopted().seen(healthy()));
+    let mut story = Story::adopted();
+    story.tell(Command::Pause { cluster: app1(), actor: alice(), reason: String::new() });
+    let mut dead = healthy();
+    dead.observations.extend(looks(vec![("db1", Err("connection refused".into()))]).observations);
+    dead.tally = Some(tally(Answer::Down));
+    for (name, seen) in [("billing", healthy()), ("shop", dead)] {
+        let mut other = status(&story.seen(seen));
+        other.clusters[0].name = name.into();
+        all.health = all.health.max(other.health);
+        all.clusters.append(&mut other.clusters);
+    }
+    table("status_several.txt", &all);
+}
+
+#[test]
+fn finding_that_is_both_a_problem_and_a_refusal_is_printed_once() {
+    let mut seen = healthy();
+    seen.rival = Some("mha@10.0.0.5:41022".into());
+    let text = print::status(&status(&Story::adopted().seen(seen)), Paint::Plain);
+    for part in ["mha@10.0.0.5", "gate.other_manager", "masterha_stop"] {
+        assert_eq!(text.matches(part).count(), 1, "{part}: {text}");
+    }
+}
+
+#[test]
+fn control_characters_in_a_document_do_not_reach_the_terminal() {
+    const ODD: &str = "x\x1b[2J\u{9b}\r\nMADE-UP";
+    let mut story = succeeded();
+    story.tell(Command::Pause { cluster: app1(), actor: alice(), reason: ODD.into() });
+    let snapshot = story.seen(looks(vec![("db3", Err(ODD.into()))]));
+    let mut seen = status(&snapshot);
+    seen.clusters[0].servers[0].rack = ODD.into();
+    seen.group.managers[0].rack = ODD.into();
+    let explained = build::explain(&snapshot, &app1(), &Findings::of(&snapshot.view, &app1()), ODD);
+    let mut told = report::document(&story.group.clusters[&app1()], closed(&story));
+    told.steps[0].runs[0].evidence = ODD.into();
+    for text in [
+        print::status(&seen, Paint::Plain),
+        print::explain(&explained.unwrap(), Paint::Plain),
+        print::report(&told, Paint::Plain),
+        print::progress(ODD, None, super::pb::End::Refused, Paint::Plain),
+    ] {
+        assert!(text.contains(r"x\u001b[2J\u009b\r\nMADE-UP"), "{text}");
+        assert!(text.chars().all(|c| c == '\n' || !c.is_control()), "{text:?}");
+        assert!(!text.contains("\nMADE-UP"), "{text}");
+    }
+}
+
 #[test]
 fn manager_of_an_older_version_is_named() {
     let mut snapshot = Story::adopted().seen(healthy());
@@ -212,8 +281,8 @@ fn write_block_of_a_lost_leader_is_told_as_the_most_that_it_can_have_been() {
     assert_eq!((block.us, block.is_over, block.is_bound), (Some(1_540_000), true, true));
     let text = print::report(&document, Paint::Plain);
     let told = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let wanted = "writes blocked for 1540 ms at most; cut: 3 idle session(s) of app; the leader that \
-                  ended them was lost, and whom it cut is not known";
+    let wanted = "writes blocked for 1540 ms at most; killed: 3 idle session(s) of app; the leader failed \
+                  after it blocked writes, so the list of killed sessions may be incomplete";
     assert!(told.contains(wanted), "{told}");
 }
 
@@ -287,14 +356,14 @@ fn an_attempt_is_found_by_id_by_cluster_and_as_the_newest() {
     }
     let sentences = ["app1-9", "app9", "app9-1"].map(|what| report::find(&story.group, what).err());
     let wanted = [
-        "there is no attempt app1-9; on record: app1-1",
-        "there is no cluster app9, and an attempt's id reads like app1-7",
+        "there is no report app1-9; on record: app1-1",
+        "there is no cluster app9; give a cluster name, or a report ID such as app1-7",
         "there is no cluster app9",
     ];
     assert_eq!(sentences, wanted.map(|text| Some(text.to_owned())));
     assert_eq!(
         report::find(&Story::adopted().group, "app1").err(),
-        Some("no attempt was ever made for app1".to_owned())
+        Some("no failover or switchover of app1 is on record".to_owned())
     );
 }
 

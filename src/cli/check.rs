@@ -10,17 +10,18 @@ use super::{
 use crate::api::{
     document::{CheckDocument, FORMAT, FindingDocument, Health, StatusDocument},
     pb::{CheckRequest, CheckWhat, StatusRequest},
+    text::safe_lines,
 };
 
-/// A replica may lag so many seconds, if nothing else is said.
+/// Default for `--lag`, in seconds.
 const LAG: u32 = 30;
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Log in from every manager to every server's host
+    /// Test the SSH login from every manager to every server's host
     ///
-    /// All at once, and anew: which user, key and port, and which key the host shows. Scripts that
-    /// the definition names are looked for on each manager, and the way to its mail server is tried.
+    /// Each manager opens new connections, and shows the user, port, key file and host key.
+    /// It also checks the cluster's hook scripts and its connection to the mail server.
     #[command(
         verbatim_doc_comment,
         after_help = "\
@@ -28,20 +29,20 @@ Examples:
   conclave check ssh app1
   conclave check ssh app1 -o json | jq .findings
 
-Exit codes, for monitoring: 0 ok, 1 warning, 2 critical, 3 no manager could be asked."
+Exit codes, for monitoring: 0 ok, 1 warning, 2 critical, 3 no manager answered."
     )]
     Ssh {
-        /// The cluster
+        /// Cluster name
         cluster: String,
-        /// How to print it
+        /// Output format
         #[arg(short, long, value_enum, default_value_t)]
         output: Output,
     },
-    /// Look whether a failover would work, and what would be in its way
+    /// Check whether a failover would work
     ///
-    /// Everything that is wrong now, and what would matter only then: settings, filters, lag, who could
-    /// be promoted, who may replicate from it, what the mode needs. Each with the server, the reason and
-    /// the remedy.
+    /// Lists current problems, and everything that would block a failover: server settings, filters,
+    /// lag, candidates, replication accounts and the requirements of the cluster's mode. Each finding
+    /// has a remedy.
     #[command(
         verbatim_doc_comment,
         after_help = "\
@@ -49,15 +50,15 @@ Examples:
   conclave check replication app1
   conclave check replication app1 --lag 5 -o json
 
-Exit codes, for monitoring: 0 ok, 1 warning, 2 critical, 3 no manager could be asked."
+Exit codes, for monitoring: 0 ok, 1 warning, 2 critical, 3 no manager answered."
     )]
     Replication {
-        /// The cluster
+        /// Cluster name
         cluster: String,
-        /// A replica may lag so many seconds
+        /// Report replicas that lag by more than this
         #[arg(long, value_name = "SECONDS", default_value_t = LAG)]
         lag: u32,
-        /// How to print it
+        /// Output format
         #[arg(short, long, value_enum, default_value_t)]
         output: Output,
     },
@@ -78,7 +79,7 @@ pub(super) async fn run(reach: &Reach, command: Command) -> Done {
     match output {
         Output::Json => {
             let text = serde_json::to_string_pretty(&found).map_err(Failure::refused)?;
-            println!("{text}");
+            println!("{}", safe_lines(&text));
         }
         Output::Table => print!("{}", print::check(&found, Paint::of_stdout())),
     }
@@ -145,8 +146,8 @@ fn silent(cluster: &str, manager: u64, why: String) -> CheckDocument {
         server: None,
         code: None,
         health: Health::Critical,
-        what: format!("manager m{manager} could not be asked: {why}"),
-        remedy: "conclave status shows which managers are missing".into(),
+        what: format!("manager m{manager} did not answer: {why}"),
+        remedy: format!("Start manager m{manager}, or repair the network to it."),
     };
     CheckDocument {
         format: FORMAT,

@@ -110,7 +110,7 @@ async fn apply(reach: &Reach, file: PathBuf, check: bool, replaces: Option<u64>)
     let name = &definition.name;
     if check {
         for warning in advice::on_definition(&definition) {
-            println!("note: {warning}");
+            println!("note: {}", crate::api::text::safe(&warning));
         }
         println!("{} is a good definition of cluster {name}; nothing was sent", file.display());
         return Ok(0);
@@ -128,7 +128,7 @@ pub(super) async fn send(
     let ask = ClusterApplyRequest { caller: caller(), definition: json, replaces };
     let reply = ensure(&reach.managers()?, ask, AdminClient::cluster_apply).await?;
     for warning in reply.warnings {
-        println!("note: {warning}");
+        println!("note: {}", crate::api::text::safe(&warning));
     }
     println!("cluster {name}: version {} is in force", reply.version);
     Ok(0)
@@ -165,7 +165,10 @@ async fn show(reach: &Reach, cluster: String, output: Output) -> Done {
         Output::Table => {
             let shown: ClusterShowDocument = read(&document)?;
             println!("# version {}", shown.version);
-            print!("{}", config::cluster::to_toml(&shown.definition));
+            print!(
+                "{}",
+                crate::api::text::safe_lines(&config::cluster::to_toml(&shown.definition))
+            );
         }
     }
     Ok(0)

@@ -6,41 +6,41 @@ use super::{
 };
 use crate::api::pb::{DrainRequest, admin_client::AdminClient};
 
-/// Leave a server out of the cluster, to work on it
+/// Take a replica out of service for maintenance
 ///
-/// It acknowledges no more commits, readers are sent elsewhere, and it is neither promoted nor
-/// repaired until conclave undrain. Its replication goes on as long as you let it. The primary
-/// itself is drained by conclave switchover --leave-old; conclave switchover --rolling does all of
-/// them.
+/// The replica stops acknowledging semi-sync commits, and its reader VIP moves to another server.
+/// The managers do not promote or repair it until you run conclave undrain. It keeps replicating.
+/// To drain the primary, use conclave switchover --leave-old. To drain every server in turn, use
+/// conclave switchover --rolling.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
     after_help = "\
 Example:
-  conclave drain app1 db3        then conclave status app1 shows it as drained
-  conclave undrain app1 db3      once its mysqld runs again"
+  conclave drain app1 db3        wait until conclave status app1 shows db3 as drained
+  conclave undrain app1 db3      after the maintenance, when mysqld is running"
 )]
 pub struct DrainArgs {
-    /// The cluster
+    /// Cluster name
     cluster: String,
-    /// The server
+    /// Server name
     server: String,
 }
 
-/// Have a server back that was left out
+/// Return a drained server to service
 #[derive(Debug, clap::Args)]
 pub struct UndrainArgs {
-    /// The cluster
+    /// Cluster name
     cluster: String,
-    /// The server
+    /// Server name
     server: String,
 }
 
 pub(super) async fn drain(reach: &Reach, args: DrainArgs) -> Done {
     ask(reach, &args.cluster, &args.server, false).await?;
     println!(
-        "{} is left out of {}: readers and acknowledgements move elsewhere; conclave status shows \
-         when that is done",
+        "draining {0}: reader VIPs and semi-sync move to other replicas; wait until `conclave \
+         status {1}` shows {0} as drained",
         args.server, args.cluster
     );
     Ok(0)
@@ -48,7 +48,11 @@ pub(super) async fn drain(reach: &Reach, args: DrainArgs) -> Done {
 
 pub(super) async fn undrain(reach: &Reach, args: UndrainArgs) -> Done {
     ask(reach, &args.cluster, &args.server, true).await?;
-    println!("{} comes back: it is put behind the primary once it answers", args.server);
+    println!(
+        "{} returns to service: the managers make it a replica of the primary as soon as it \
+         answers",
+        args.server
+    );
     Ok(0)
 }
 

@@ -7,11 +7,11 @@ use super::{
 };
 use crate::api::{catalogue, document::ExplainDocument, pb::ClusterRequest};
 
-/// Explain a cluster's candidates and refusals, or a code
+/// Explain a cluster's failover candidates, or a code
 ///
-/// A cluster: all servers as candidates, best first, each with the reasons for its place or
-/// against it, and everything that stands against a failover now. A code such as
-/// gate.no_coverage: what it says, how it comes about, and what to do. Nothing: all codes.
+/// With a cluster name: ranks the replicas as candidates, and lists everything that blocks a
+/// failover now. With a code such as gate.no_coverage: shows its message, cause and remedy.
+/// With no argument: lists all codes.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -19,13 +19,13 @@ use crate::api::{catalogue, document::ExplainDocument, pb::ClusterRequest};
 Examples:
   conclave explain app1
   conclave explain gate.no_coverage
-  conclave explain                  every code with its sentence"
+  conclave explain                  list all codes"
 )]
 pub struct Args {
-    /// A cluster, or a code (with a dot in it)
+    /// A cluster name, or a code (codes contain a dot)
     #[arg(value_name = "CLUSTER|CODE")]
     what: Option<String>,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_enum, default_value_t)]
     output: Output,
 }
@@ -38,7 +38,7 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     };
     if what.contains('.') {
         let entry = catalogue::find(&what).ok_or_else(|| {
-            Failure::usage(format!("there is no code {what}; conclave explain lists all"))
+            Failure::usage(format!("there is no code {what}; `conclave explain` lists all codes"))
         })?;
         print!("{}", print::code(&entry, paint));
         return Ok(0);

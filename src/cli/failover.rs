@@ -17,42 +17,42 @@ use crate::api::{
 
 /// Replace a dead primary now
 ///
-/// The same states and rules as for the group's own failovers: a majority has to find the primary
-/// dead, and every reason to refuse counts. For a live primary this is refused.
+/// The rules of an automatic failover apply: a majority of the managers must report the primary as
+/// down, and all safety checks must pass. To replace a running primary, use conclave switchover.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
     after_help = "\
 Examples:
-  conclave failover app1 --dry-run          the steps, and every refusal; nothing is done
-  conclave failover app1                    asks before it begins
+  conclave failover app1 --dry-run          show the steps and any reasons to refuse
+  conclave failover app1                    ask for confirmation, then fail over
   conclave failover app1 --to db3 --yes
   conclave failover app1 --old-primary-is-dead --yes
-        where no fence can be proved, and you know that the old primary takes no writes: its
-        power is off, for example. You are recorded as the one who vouched for it.
+        use this if the managers cannot fence the old primary and you know that it is down, for
+        example because it is powered off. The report records your name.
 
-Progress is printed as it happens. If the connection is lost the failover goes on; conclave status
-and conclave report show it."
+The command prints each step. If it loses its connection, the failover continues. Follow it with
+conclave status and conclave report."
 )]
 pub struct Args {
-    /// The cluster
+    /// Cluster name
     cluster: String,
-    /// Promote this server rather than the best
+    /// Promote this replica instead of the best candidate
     #[arg(long, value_name = "SERVER")]
     to: Option<String>,
-    /// Print what would be done and what stands against it, and do nothing
+    /// Show the planned steps and any reasons to refuse; change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Vouch that the old primary takes no writes any more
+    /// Assert that the old primary is down and cannot accept writes
     #[arg(long)]
     old_primary_is_dead: bool,
-    /// Do it although the last failover was a short time ago
+    /// Fail over even within last_failover_minutes of the last failover
     #[arg(long)]
     ignore_last_failover: bool,
-    /// Leave the new primary read-only, and the cluster paused: conclave resume opens it
+    /// Keep the new primary read-only and the cluster paused until conclave resume
     #[arg(long)]
     leave_read_only: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
 }
@@ -88,12 +88,13 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
 
 fn confirm(args: &Args) -> Result<(), Failure> {
     if !stdin().is_terminal() {
-        let text = "wanted --yes, since nobody can be asked here; --dry-run shows what it would do";
+        let text = "standard input is not a terminal, so confirm with --yes; --dry-run shows the planned \
+             steps";
         return Err(Failure::usage(text));
     }
     if args.old_primary_is_dead {
-        println!("You vouch that the old primary of {} takes no writes any more.", args.cluster);
-        println!("If it does, there will be two primaries. Your name is recorded.");
+        println!("You assert that the old primary of {} cannot accept writes.", args.cluster);
+        println!("If it can, the cluster will have two primaries. The report records your name.");
     }
     ask_for_name(&args.cluster, "fail over")
 }
@@ -103,10 +104,10 @@ pub(super) fn ask_for_name(cluster: &str, what: &str) -> Result<(), Failure> {
     print!("To {what} {cluster}, type its name: ");
     let mut line = String::new();
     let asked = stdout().flush().and_then(|()| stdin().read_line(&mut line));
-    asked.map_err(|error| Failure::refused(format!("read the answer: {error}")))?;
+    asked.map_err(|error| Failure::refused(format!("cannot read your answer: {error}")))?;
     match line.trim() == cluster {
         true => Ok(()),
-        false => Err(Failure::refused("nothing was done: another name was typed")),
+        false => Err(Failure::refused("nothing was done: the name does not match")),
     }
 }
 
@@ -131,7 +132,7 @@ pub(super) async fn follow(mut progress: Streaming<Progress>, cluster: &str) -> 
             End::Refused | End::Aborted | End::Superseded => 1,
         };
         if !failover.is_empty() {
-            println!("conclave report {failover} tells all of it");
+            println!("For details, run `conclave report {failover}`.");
         }
         return Ok(exit_code);
     }
@@ -141,8 +142,8 @@ fn lost(status: Option<&Status>, cluster: &str) -> Failure {
     match status {
         Some(status) if !is_lost(status) => refusal(status),
         Some(_) | None => Failure::refused(format!(
-            "the connection was lost, and it may go on: conclave status {cluster} and \
-             conclave report {cluster} show it"
+            "the connection to the manager was lost, but the operation may still be running; \
+             check `conclave status {cluster}` and `conclave report {cluster}`"
         )),
     }
 }

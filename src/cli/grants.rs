@@ -7,8 +7,8 @@ use crate::adapters::mysql::privilege::{self, Purpose, Release};
 
 /// Print the GRANT statements that the managers' MySQL account needs
 ///
-/// Run them on the primary after CREATE USER. conclave status names each of these privileges that the
-/// account lacks. This command contacts no manager and no server.
+/// Run them on the primary after CREATE USER. If the account lacks one of these privileges,
+/// conclave status reports it. This command does not connect to a manager or a server.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -24,7 +24,7 @@ pub struct Args {
     /// The account's host pattern
     #[arg(long, default_value = "%")]
     host: String,
-    /// The release of the servers
+    /// The version of the servers
     #[arg(long, value_enum, default_value = "8.4")]
     server: Server,
     /// Add the privileges for harden --apply, for rebuilding a server, and for dead_acker = "drop"

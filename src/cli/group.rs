@@ -9,33 +9,35 @@ use super::{
     reach::{Reach, caller, see_through, tell},
     rebuild,
 };
-use crate::api::pb::{
-    GroupChangeRequest, GroupInitRequest, GroupMember, admin_client::AdminClient,
+use crate::api::{
+    pb::{GroupChangeRequest, GroupInitRequest, GroupMember, admin_client::AdminClient},
+    text::safe,
 };
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Say, once, that these managers are a group
+    /// Create a group from new managers
     ///
-    /// The managers must run and be empty. The first one named is asked, and gives the others the
-    /// group's new id. If it fails half-way, say it again in the same words.
+    /// The managers must be running with empty data directories. The first one in the list creates the
+    /// group and contacts the others. If the command fails midway, run it again with the same arguments.
     #[command(
         verbatim_doc_comment,
         after_help = "\
 Example:
   conclave group init --members 1=192.0.2.11:7300,r1 2=192.0.2.12:7300,r2 3=192.0.2.13:7300,r3
 
-Ids and addresses are those of the manager.toml files (id, advertise). Three managers bear the
-loss of one, five of two. They should stand in different racks, with none holding a majority."
+Use id and advertise from each manager.toml. Three managers tolerate one failure, and five tolerate
+two. Spread them so that no rack holds a majority."
     )]
     Init {
         /// Every manager of the group
         #[arg(long, required = true, num_args = 1.., value_name = "ID=HOST:PORT,RACK")]
         members: Vec<Member>,
     },
-    /// Take more managers into the running group
+    /// Add managers to the group
     ///
-    /// They must run, be empty, and have ids that were never used in this group.
+    /// The new managers must be running with empty data directories. Their IDs must never have been
+    /// used in this group.
     #[command(
         verbatim_doc_comment,
         after_help = "\
@@ -47,19 +49,20 @@ Example, from three managers to five:
         #[arg(required = true, value_name = "ID=HOST:PORT,RACK")]
         members: Vec<Member>,
     },
-    /// Go on without some managers
+    /// Remove managers from the group
     ///
-    /// Refused if too few of the others answer. Stop them afterwards, and delete their data.
+    /// The command is refused if too few of the remaining managers answer. Afterwards, stop the removed
+    /// managers and delete their data directories.
     #[command(verbatim_doc_comment)]
     Remove {
-        /// Their ids
+        /// IDs of the managers to remove
         #[arg(required = true, value_name = "ID")]
         ids: Vec<u64>,
     },
-    /// Put an empty manager in the place of a lost one
+    /// Replace a lost manager with a new one
     ///
-    /// For a host that died, or a manager whose data was lost, damaged or restored from a copy: empty
-    /// its data directory, give it a new id in its manager.toml, and start it.
+    /// Use this if a manager's host has died, or its data was lost, damaged or restored from a backup.
+    /// First empty its data directory, set a new id in its manager.toml, and start it.
     #[command(
         verbatim_doc_comment,
         after_help = "\
@@ -67,15 +70,15 @@ Example:
   conclave group replace 3 6=192.0.2.13:7300,r3"
     )]
     Replace {
-        /// Id of the lost one; it is not used again
+        /// ID of the lost manager; it cannot be used again
         lost: u64,
-        /// The new one
+        /// The new manager
         #[arg(value_name = "ID=HOST:PORT,RACK")]
         by: Member,
     },
-    /// Say where managers are reached from now on, or in which rack they stand
+    /// Change the address or rack of managers
     ///
-    /// Each keeps its id and its data directory, and runs at the new address already.
+    /// Each manager keeps its ID and its data directory. It must already be running at the new address.
     #[command(
         verbatim_doc_comment,
         after_help = "\
@@ -87,11 +90,11 @@ Example:
         #[arg(required = true, value_name = "ID=HOST:PORT,RACK")]
         members: Vec<Member>,
     },
-    /// Write all that the group has agreed on into a file
+    /// Back up the group's state to a file
     ///
-    /// Definitions, epochs and the records of failovers, for conclave group rebuild and for conclave
-    /// report --from. There are no passwords or keys in it. Any manager can write it, also one that is
-    /// left alone. An old copy does no harm.
+    /// The file holds the cluster configurations, the epochs and the failover records, but no passwords
+    /// or keys. conclave group rebuild and conclave report --from read it. Any manager can write it,
+    /// even without a quorum. It is safe to rebuild from an old export.
     #[command(
         verbatim_doc_comment,
         after_help = "\
@@ -99,13 +102,14 @@ Example, from cron:
   conclave group export /var/backups/conclave.json"
     )]
     Export {
-        /// The file; it is replaced as a whole
+        /// The file to write; an existing file is replaced
         file: PathBuf,
     },
-    /// Begin anew when all managers are lost, while the clusters run on
+    /// Create a new group after all managers were lost
     ///
-    /// The new managers must run and be empty. They become a group, which takes every cluster in the files
-    /// over from its former managers: see conclave cluster take-over --help. Said again, it goes on.
+    /// The new managers must be running with empty data directories. They form a group and take over
+    /// every cluster in the files (see conclave cluster take-over --help). The MySQL servers keep
+    /// running. If the command fails midway, run it again.
     #[command(
         verbatim_doc_comment,
         after_help = "\
@@ -114,8 +118,8 @@ Examples:
       --members 1=192.0.2.11:7300,r1 2=192.0.2.12:7300,r2 3=192.0.2.13:7300,r3
   conclave group rebuild app1.toml app2.toml --members ...
 
-A cluster that cannot be taken over, since a server or a host of it cannot be asked, is named; the
-others are."
+A cluster with an unreachable server or host is reported and skipped. The other clusters are taken
+over."
     )]
     Rebuild(rebuild::Args),
 }
@@ -132,8 +136,12 @@ impl FromStr for Member {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong =
-            || format!("wanted ID=HOST:PORT,RACK such as 1=192.0.2.11:7300,r1, found {text:?}");
+        let wrong = || {
+            format!(
+                "expected ID=HOST:PORT,RACK such as 1=192.0.2.11:7300,r1, found \"{}\"",
+                safe(text)
+            )
+        };
         let (id, rest) = text.split_once('=').ok_or_else(wrong)?;
         let (address, rack) = rest.split_once(',').ok_or_else(wrong)?;
         let id = id.trim().parse().ok().filter(|id| *id > 0).ok_or_else(wrong)?;
@@ -168,15 +176,18 @@ pub(super) async fn run(reach: &Reach, command: Command) -> Done {
     let resume = |ask: &mut GroupChangeRequest| ask.resumed = true;
     let reply = see_through(&reach.managers()?, ask, resume, AdminClient::group_change).await?;
     for warning in reply.warnings {
-        println!("note: {warning}");
+        println!("note: {}", safe(&warning));
     }
     let count = reply.members.len();
     println!("the group has {count} manager{} now:", if count == 1 { "" } else { "s" });
     for GroupMember { id, address, rack } in reply.members {
-        println!("  {id}  {address}  rack {rack}");
+        println!("  {id}  {}  rack {}", safe(&address), safe(&rack));
     }
     for id in removed {
-        println!("stop manager {id}, if it runs, and delete its data; its id is not used again");
+        println!(
+            "stop manager {id} if it is running, and delete its data directory; its ID cannot be \
+             used again"
+        );
     }
     Ok(0)
 }
@@ -190,7 +201,7 @@ pub(super) async fn init(reach: &Reach, members: Vec<Member>) -> Done {
         tell(there, GroupInitRequest { caller: caller(), members }, AdminClient::group_init)
             .await?;
     for warning in reply.warnings {
-        println!("note: {warning}");
+        println!("note: {}", safe(&warning));
     }
     println!("{count} managers are now the group {}", reply.group);
     Ok(0)

@@ -14,12 +14,14 @@ use crate::{
     guard::{self, Group, Settings},
 };
 
-/// Guard a server on its own host: close it when the managers are out of reach
+/// Run on a database host, and fence its server if the managers become unreachable
 ///
-/// For clusters in mode fenced whose hosts have no power switch: it holds a lease that the managers renew.
-/// When that runs out it makes the server read-only, cuts its clients and drops the cluster's addresses, or
-/// kills mysqld. With a watchdog, which resets the host if the guard itself stops, that is a proof, and
-/// the managers fail over once the lease has run out although nobody reaches the host.
+/// Use this in fenced mode on hosts without remote power control. The guard holds a lease that the
+/// managers renew. If the lease expires, the guard makes the server read-only, kills its client
+/// connections and removes the cluster's VIPs, or else kills mysqld.
+///
+/// With --watchdog, the kernel resets the host if the guard itself stops. The managers can then rely
+/// on the expired lease, and fail over even if they cannot reach the host.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -27,25 +29,25 @@ use crate::{
 Example, as root on the host of db1:
   conclave guard app1 db1 --watchdog /dev/watchdog --secrets /etc/conclave/secrets.toml
 
-Runs until it is told to stop (SIGTERM); then the managers rely on it no more. Killed, it has to be
-started again within a fifth of its lease, or the watchdog resets the host.
-deploy/samples/conclave-guard.service is a unit for it."
+Stop the guard with SIGTERM; the managers then stop relying on it. If it is killed, it must restart
+within a fifth of its lease, or the watchdog resets the host. The systemd unit
+conclave-guard.service restarts it."
 )]
 pub struct Args {
-    /// The cluster
+    /// Cluster name
     cluster: String,
-    /// The server on this host
+    /// Name of the server on this host
     server: String,
-    /// How long it may take writes without a word from the managers, in seconds: 5 to 120
+    /// Seconds that the server may accept writes without contact to the managers: 5 to 120
     #[arg(long, value_name = "SECONDS", default_value_t = 15, value_parser = seconds)]
     lease: u64,
-    /// The kernel's watchdog; without one the guard is a help, and no proof
+    /// Watchdog device; without one, the managers do not count an expired lease as a fence
     #[arg(long, value_name = "DEVICE")]
     watchdog: Option<PathBuf>,
-    /// File with this host's password for the managers' account, as managers have it
+    /// Secrets file with the password of the managers' MySQL account
     #[arg(long, value_name = "FILE")]
     secrets: Option<PathBuf>,
-    /// Where it keeps its lease over a restart of its own
+    /// Directory that keeps the lease across a restart of the guard
     #[arg(long, value_name = "DIR", default_value = "/run/conclave")]
     state_dir: PathBuf,
 }
@@ -53,7 +55,7 @@ pub struct Args {
 fn seconds(text: &str) -> Result<u64, String> {
     let found = text.parse().ok().filter(|found| Lease::SECONDS.contains(found));
     let (least, most) = (Lease::SECONDS.start(), Lease::SECONDS.end());
-    found.ok_or_else(|| format!("wanted {least} to {most} seconds"))
+    found.ok_or_else(|| format!("expected {least} to {most} seconds"))
 }
 
 pub(super) async fn run(reach: &Reach, args: Args) -> Done {

@@ -10,6 +10,7 @@ use super::{
 use crate::api::{
     document::HardenDocument,
     pb::{Document, HardenRequest, admin_client::AdminClient},
+    text::safe,
 };
 
 /// Pause between two looks at the steps.
@@ -25,40 +26,39 @@ const ANSWER: Duration = Duration::from_secs(20);
 /// looked at them yet.
 const FIRST_ROUNDS: usize = 10;
 
-/// Show what the servers lack for mode quorum, and set it
+/// Check and apply the server settings that quorum mode requires
 ///
-/// The promise of mode quorum rests on settings of the servers; the managers look at them all the
-/// time, and what is missing is a problem.requirement in conclave status. This shows, server by
-/// server, each thing that is missing and the statements that cure it, then what to keep in each
-/// server's my.cnf and service unit, ready to be pasted: no manager writes there.
+/// Lists the missing settings of each server, with the statements that set them. conclave status
+/// reports the same findings as problem.requirement. The command also prints the lines for each
+/// server's my.cnf and systemd unit. Conclave never edits those files.
 ///
-/// With --apply, what can be set over SQL is set, for good: settings, the semi-sync plugins,
-/// heartbeat periods, and a replication account of its own for each replica that shares one. It is
-/// done by the leading manager, as steps in its record, under the lock that failovers use, each read
-/// back. Nothing is restarted and no client is cut. A replica's receiver stops for a moment where its
-/// link has to change: one after the other, and only while enough others acknowledge.
+/// With --apply, the leading manager persists everything that SQL can set: variables, the semi-sync
+/// plugins, heartbeat periods, and a separate replication account for each replica. It records and
+/// verifies each change, and holds the same lock as a failover. It restarts no server and kills no
+/// client. To change a replication channel, it stops the receiver briefly: on one replica at a time,
+/// and only while enough other replicas acknowledge commits.
 ///
-/// The password of a new account is each manager's own secret: this says what to put into whose
-/// secrets file, and makes the account once all of them have it.
+/// A new account needs its password in every manager's secrets file. The command shows what to add,
+/// and creates the account once all managers have the password.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
     after_help = "\
 Examples:
-  conclave cluster harden app1             show what is missing; changes nothing
-  conclave cluster harden app1 --apply     set what is marked with *
-  conclave cluster harden app1 -o json     for programs: \"missing\" counts what is left
+  conclave cluster harden app1             list the missing settings; change nothing
+  conclave cluster harden app1 --apply     apply the settings marked with *
+  conclave cluster harden app1 -o json     for scripts: \"missing\" counts the missing settings
 
-Exit code 0: nothing is missing. 1: something is, or a server was not reached, so that nobody can tell.
-3: no manager could be asked."
+Exit codes: 0 nothing is missing, 1 a setting is missing or a server is unreachable,
+            3 no manager answered."
 )]
 pub struct Args {
-    /// The cluster
+    /// Cluster name
     cluster: String,
-    /// Set what can be set over SQL
+    /// Apply the settings that SQL can change
     #[arg(long)]
     apply: bool,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_enum, default_value_t)]
     output: Output,
 }
@@ -82,7 +82,7 @@ async fn settled(reach: &Reach, args: &Args) -> Result<(Document, HardenDocument
         let answer = answer?;
         let found: HardenDocument = read(&answer)?;
         if matches!(args.output, Output::Table) {
-            found.planned.iter().for_each(|sentence| println!("planned: {sentence}"));
+            found.planned.iter().for_each(|sentence| println!("planned: {}", safe(sentence)));
         }
         let is_unknown = round < FIRST_ROUNDS && found.unreached().next().is_some();
         let is_under_way = found.servers.iter().any(|server| server.is_under_way);
@@ -93,7 +93,10 @@ async fn settled(reach: &Reach, args: &Args) -> Result<(Document, HardenDocument
         tokio::time::sleep(PAUSE).await;
         apply = args.apply && !is_under_way;
     }
-    Err(Failure::refused("the steps have not ended in time; conclave status shows them"))
+    Err(Failure::refused(format!(
+        "the changes did not finish in time; `conclave status {}` shows their progress",
+        args.cluster
+    )))
 }
 
 /// Something applicable is left on a server whose last step has not failed for good.

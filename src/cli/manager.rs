@@ -49,7 +49,7 @@ pub(super) fn log(level: &str, format: LogFormat) -> Result<(), Failure> {
     let filter = EnvFilter::try_new(level).map_err(Failure::refused)?;
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(std::io::stderr)
+        .with_writer(|| crate::api::text::SafeLog(std::io::stderr()))
         .with_ansi(false);
     let started = match format {
         LogFormat::Text => log.with_ansi(false).try_init(),

@@ -170,7 +170,7 @@ pub fn main(start: Start) -> ExitCode {
     match run(cli, start) {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
-            eprintln!("conclave: {}", failure.text);
+            eprintln!("conclave: {}", crate::api::text::safe_lines(&failure.text));
             ExitCode::from(failure.exit_code)
         }
     }

@@ -6,11 +6,11 @@ use super::{
 };
 use crate::api::pb::{ClusterRequest, PauseRequest, admin_client::AdminClient};
 
-/// Stop automatic failover of a cluster until resumed
+/// Pause automatic failover of a cluster
 ///
-/// The managers go on watching and reporting; conclave failover still works. Meanwhile they do not
-/// open a restarted primary for writes or put a stray replica right either. Who paused it and why
-/// is shown by conclave status.
+/// The managers keep monitoring, and conclave failover still works. Until you run conclave resume,
+/// they do not make a restarted primary writable and do not repoint misconfigured replicas.
+/// conclave status shows your name and the reason.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -19,17 +19,17 @@ Example:
   conclave pause app1 --reason \"kernel upgrade on db1\""
 )]
 pub struct PauseArgs {
-    /// The cluster
+    /// Cluster name
     cluster: String,
-    /// Shown to everybody who looks at the status
+    /// Reason to show in conclave status
     #[arg(long, default_value = "")]
     reason: String,
 }
 
-/// Let a paused cluster fail over by itself again
+/// Resume automatic failover of a paused cluster
 #[derive(Debug, clap::Args)]
 pub struct ResumeArgs {
-    /// The cluster
+    /// Cluster name
     cluster: String,
 }
 
@@ -37,13 +37,16 @@ pub(super) async fn pause(reach: &Reach, args: PauseArgs) -> Done {
     let cluster = args.cluster.clone();
     let ask = PauseRequest { caller: caller(), cluster, reason: args.reason };
     ensure(&reach.managers()?, ask, AdminClient::pause).await?;
-    println!("{} is paused: no automatic failover until conclave resume", args.cluster);
+    println!(
+        "{0} is paused: no automatic failover until you run `conclave resume {0}`",
+        args.cluster
+    );
     Ok(0)
 }
 
 pub(super) async fn resume(reach: &Reach, args: ResumeArgs) -> Done {
     let ask = ClusterRequest { caller: caller(), cluster: args.cluster.clone() };
     ensure(&reach.managers()?, ask, AdminClient::resume).await?;
-    println!("{} is resumed: the group fails over by itself as its policy says", args.cluster);
+    println!("{0} is resumed; `conclave status {0}` shows whether it is protected", args.cluster);
     Ok(0)
 }

@@ -22,6 +22,7 @@ use crate::{
         client::{self, is_lost},
         document::FORMAT,
         pb::{Caller, Document, admin_client::AdminClient},
+        text::{safe, safe_lines},
     },
     config::{
         ClientConfig, Security,
@@ -332,8 +333,8 @@ async fn told<T>(asked: impl Future<Output = Result<Response<T>, Status>>) -> Re
 /// A manager's own "no".
 pub(super) fn refusal(status: &Status) -> Failure {
     match status.code() {
-        Code::InvalidArgument => Failure::usage(status.message()),
-        _ => Failure::refused(status.message()),
+        Code::InvalidArgument => Failure::usage(safe(status.message())),
+        _ => Failure::refused(safe(status.message())),
     }
 }
 
@@ -382,7 +383,7 @@ pub(super) fn read<T: DeserializeOwned>(document: &Document) -> Result<T, Failur
 pub(super) fn print_json(document: &Document) {
     let value: Result<serde_json::Value, _> = serde_json::from_str(&document.json);
     match value {
-        Ok(value) => println!("{value:#}"),
-        Err(_) => println!("{}", document.json),
+        Ok(value) => println!("{}", safe_lines(&format!("{value:#}"))),
+        Err(_) => println!("{}", safe_lines(&document.json)),
     }
 }

@@ -22,19 +22,20 @@ use crate::{
         document::StatusDocument,
         export::Export,
         pb::{GroupExportRequest, PauseRequest, StatusRequest, admin_client::AdminClient},
+        text::safe,
     },
     config,
 };
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// What conclave group export wrote, or definitions of clusters
+    /// Files from conclave group export, or cluster configuration files (.toml)
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Every manager of the new group
     #[arg(long, required = true, num_args = 1.., value_name = "ID=HOST:PORT,RACK")]
     members: Vec<Member>,
-    /// Also take over where a server or a host cannot be asked
+    /// Take a cluster over even if one of its servers or hosts is unreachable
     #[arg(long)]
     anyway: bool,
 }
@@ -55,10 +56,10 @@ pub(super) async fn export(reach: &Reach, file: PathBuf) -> Done {
         })
         .await?;
     let export = Export::parse(&document.json).map_err(Failure::refused)?;
-    let wrong = |error| Failure::refused(format!("write {}: {error}", file.display()));
+    let wrong = |error| Failure::refused(format!("cannot write {}: {error}", file.display()));
     replace(&file, &document.json).map_err(wrong)?;
     let count = export.state.clusters.len();
-    println!("{}: {count} cluster(s), as manager {} knows them", file.display(), export.manager);
+    println!("{}: exported {count} cluster(s) from manager {}", file.display(), export.manager);
     Ok(0)
 }
 
@@ -84,20 +85,20 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     if is_empty(reach).await? {
         group::init(reach, members).await?;
     } else {
-        println!("note: these managers are a group already, and go on from there");
+        println!("note: these managers already form a group; continuing with the clusters");
     }
     let mut left = Vec::new();
     for one in &lost {
         if let Err(failure) = bring_back(reach, one, anyway).await {
             let name = &one.definition.name;
-            println!("cluster {name} is NOT taken over: {}", failure.text());
+            println!("cluster {name} is NOT taken over: {}", safe(failure.text()));
             left.push(name.as_str());
         }
     }
     match left.is_empty() {
         true => Ok(0),
         false => Err(Failure::refused(format!(
-            "not taken over: {}; correct what is said above, and say it again",
+            "not taken over: {}; fix the errors above and run the command again",
             left.join(", ")
         ))),
     }
@@ -133,7 +134,7 @@ async fn bring_back(reach: &Reach, lost: &Lost, anyway: bool) -> Result<(), Fail
     let cluster = lost.definition.name.to_string();
     cluster::send(reach, &lost.definition, None).await?;
     if let Some(pause) = &lost.pause {
-        let reason = format!("as before, by {}", pause.by());
+        let reason = format!("restored from the export; paused by {}", pause.by());
         let ask = PauseRequest { caller: caller(), cluster: cluster.clone(), reason };
         ensure(&reach.managers()?, ask, AdminClient::pause).await?;
     }
@@ -163,6 +164,10 @@ mod tests {
         assert_eq!(found.iter().map(|lost| lost.epoch).collect::<Vec<_>>(), [7]);
         fs::write(&file, "{}").unwrap();
         let failure = clusters(&file).unwrap_err();
-        assert!(failure.text().contains("it is no export of a group"), "{}", failure.text());
+        assert!(
+            failure.text().contains("not a file from `conclave group export`"),
+            "{}",
+            failure.text()
+        );
     }
 }

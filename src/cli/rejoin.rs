@@ -17,42 +17,43 @@ use crate::api::{
     document::{RejoinDocument, StatusDocument},
     kind::Role,
     pb::{RejoinRequest, StatusRequest, admin_client::AdminClient},
+    text::safe,
 };
 
 /// Pause between two looks at how it goes.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Have a server back that was replaced or quarantined
+/// Return a former primary or a quarantined server to the cluster
 ///
-/// A server without transactions of its own is put behind the primary. One with transactions that
-/// the primary lacks is rebuilt with a copy of a healthy server's data (clone plugin), and what it
-/// had extra is discarded: it was saved to files of its own host before. A server whose mysqld is
-/// not supervised has to be started by hand when the copy is complete.
+/// A server without errant transactions becomes a replica of the primary. A server with errant
+/// transactions is rebuilt from a healthy server with the clone plugin. That discards the errant
+/// transactions, so the managers first save them to files on the server's host. If no supervisor
+/// such as systemd restarts mysqld, start it by hand when the clone is complete.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
     after_help = "\
 Examples:
-  conclave rejoin app1 db1 --dry-run             what it has, what would be done, what stands against it
-  conclave rejoin app1 db1                       a server that has nothing extra
-  conclave rejoin app1 db1 --discard-proved      all it has extra is proved never acknowledged
-  conclave rejoin app1 db1 --discard-all         somebody may have been told OK; your name is recorded"
+  conclave rejoin app1 db1 --dry-run             show the errant transactions and the steps
+  conclave rejoin app1 db1                       db1 has no errant transactions
+  conclave rejoin app1 db1 --discard-proved      no client saw them as committed
+  conclave rejoin app1 db1 --discard-all         clients may have; your name is recorded"
 )]
 pub struct Args {
-    /// The cluster
+    /// Cluster name
     cluster: String,
-    /// The server
+    /// Server name
     server: String,
-    /// Discard what it has extra, if all of it is proved never acknowledged
+    /// Discard the errant transactions only if no client saw any of them as committed
     #[arg(long, conflicts_with = "discard_all")]
     discard_proved: bool,
-    /// Discard what it has extra, also what may have been acknowledged
+    /// Discard the errant transactions even if clients may have seen them as committed
     #[arg(long)]
     discard_all: bool,
-    /// Only show what it would do
+    /// Show the errant transactions and the planned steps; change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask back
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -80,10 +81,10 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     let is_discarding = plan.extra.is_some();
     if is_discarding && !args.yes {
         if !stdin().is_terminal() {
-            let text = "wanted --yes, since nobody can be asked here; nothing was done";
+            let text = "standard input is not a terminal, so confirm with --yes; nothing was done";
             return Err(Failure::usage(text));
         }
-        ask_for_name(&args.server, "discard what the primary lacks and rebuild")?;
+        ask_for_name(&args.server, "discard the errant transactions and rebuild")?;
     }
     ask.dry_run = false;
     ask.extra = plan.extra.map(|extra| extra.gtids.set).unwrap_or_default();
@@ -93,7 +94,7 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
         print!("{}", print::rejoin(&done, Paint::of_stdout()));
         return Ok(1);
     }
-    println!("agreed; the group goes on with it, also if this command is ended");
+    println!("the rejoin has started; it continues even if you stop this command");
     follow(&managers, &args).await
 }
 
@@ -111,14 +112,22 @@ async fn follow(managers: &Managers, args: &Args) -> Done {
         let servers = cluster.map(|cluster| &cluster.servers[..]).unwrap_or_default();
         let server = servers.iter().find(|server| server.name == args.server);
         let Some((cluster, server)) = cluster.zip(server) else {
-            return Err(Failure::refused(format!("{} is not defined any more", args.server)));
+            return Err(Failure::refused(format!(
+                "{} is no longer in the cluster configuration",
+                args.server
+            )));
         };
         let steps = cluster.chores.iter().filter(|step| step.target == args.server);
         let steps: Vec<String> = steps.map(print::step).collect();
-        let now =
-            format!("{} is {}, {}: {}", server.name, server.role, server.state, steps.join("; "));
+        let now = format!(
+            "{} (role {}, {}): {}",
+            server.name,
+            server.role,
+            server.state,
+            steps.join("; ")
+        );
         if now != told {
-            println!("{}", now.trim_end_matches([':', ' ']));
+            println!("{}", safe(now.trim_end_matches([':', ' '])));
             told = now;
         }
         if server.is(Role::Replica) {

@@ -17,30 +17,29 @@ use crate::api::{
     report,
 };
 
-/// Tell what happened in a failover, and why
+/// Show the report of a failover or switchover
 ///
-/// Who answered what and how old it was, each step with its duration and evidence, what was or
-/// may have been lost, and a time line. It is told from the replicated record alone: any manager
-/// can, also long after, with the leader of that time gone.
+/// The report has the managers' votes, each step with its duration and result, any data loss, and a
+/// timeline. All managers store the record, so any of them can show it later.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
     after_help = "\
 Examples:
-  conclave report                   the newest of all
-  conclave report app1              the newest of a cluster
-  conclave report app1-7            that one; conclave status names it
+  conclave report                   the latest report of any cluster
+  conclave report app1              the latest report of app1
+  conclave report app1-7            one report; conclave status shows the latest ID
   conclave report app1-7 -o json
-  conclave report app1-7 --from conclave.json    what conclave group export wrote"
+  conclave report app1-7 --from conclave.json"
 )]
 pub struct Args {
-    /// An attempt, or a cluster
+    /// A report ID such as app1-7, or a cluster name
     #[arg(value_name = "ID|CLUSTER")]
     what: Option<String>,
-    /// Read the records from this file; asks no manager
+    /// Read a file from conclave group export instead of asking a manager
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_enum, default_value_t)]
     output: Output,
 }

@@ -18,6 +18,7 @@ use crate::api::{
     document::{ClusterDocument, ServerDocument, StatusDocument},
     kind::Role,
     pb::{StatusRequest, SwitchoverRequest},
+    text::safe,
 };
 
 /// Pause between two looks.
@@ -34,15 +35,15 @@ pub(super) async fn run(reach: &Reach, args: &Args) -> Done {
     };
     let mut names: Vec<String> = first.servers.iter().map(|server| server.name.clone()).collect();
     names.retain(|name| *name != primary);
-    println!("{cluster}: {} in this order, then the primary {primary}", names.join(", "));
+    println!("{cluster}: maintenance order is {}, then the primary {primary}", names.join(", "));
     for name in names.iter().chain([&primary]) {
         match is_primary(reach, cluster, name).await? {
             true => {
-                println!("\n{name} is the primary: another server takes over");
+                println!("\n{name} is the primary: switching over to another server");
                 let exit_code = carry_out(reach, switch(args)).await?;
                 if exit_code != 0 {
                     return Err(Failure::refused(format!(
-                        "stopped before {name}: it is as it was"
+                        "the switchover failed, so {name} was not drained"
                     )));
                 }
             }
@@ -54,16 +55,16 @@ pub(super) async fn run(reach: &Reach, args: &Args) -> Done {
         wait(reach, cluster, name, Some(DRAINED), |server| server.is(Role::Drained)).await?;
         if !hand_over(name)? {
             return Err(Failure::refused(format!(
-                "stopped at {name}, which stays drained: conclave undrain {cluster} {name} has it \
-                 back"
+                "stopped at {name}, which stays drained; `conclave undrain {cluster} {name}` \
+                 returns it to service"
             )));
         }
         drain::ask(reach, cluster, name, true).await?;
         println!("{name}: waiting until it replicates again");
         wait(reach, cluster, name, None, is_back).await?;
-        println!("{name}: back");
+        println!("{name}: back in service");
     }
-    println!("\n{cluster}: every server was handed over and is back");
+    println!("\n{cluster}: maintenance is complete on all servers");
     Ok(0)
 }
 
@@ -92,10 +93,14 @@ async fn is_primary(reach: &Reach, cluster: &str, name: &str) -> Result<bool, Fa
 
 /// True: go on.
 fn hand_over(name: &str) -> Result<bool, Failure> {
-    print!("{name} is drained, and yours. Enter when its mysqld runs again, q to stop here: ");
+    print!(
+        "{name} is drained. Do your maintenance, then press Enter when mysqld is running (q stops \
+         here): "
+    );
     let mut line = String::new();
     let asked = stdout().flush().and_then(|()| stdin().read_line(&mut line));
-    let read = asked.map_err(|error| Failure::refused(format!("read the answer: {error}")))?;
+    let read =
+        asked.map_err(|error| Failure::refused(format!("cannot read your answer: {error}")))?;
     Ok(read > 0 && !line.trim().eq_ignore_ascii_case("q"))
 }
 
@@ -117,14 +122,15 @@ async fn wait(
         if is_so(server) {
             return Ok(());
         }
-        let state = format!("{name} is {}, {}", server.role, server.state);
+        let state = format!("{name}: role {}, {}", server.role, server.state);
         if limit.is_some_and(|limit| began.elapsed() >= limit) {
             return Err(Failure::refused(format!(
-                "{state}; conclave status {cluster} shows what stands against it"
+                "{state}; it was not drained in time, and `conclave status {cluster}` shows the \
+                 reason"
             )));
         }
         if state != told {
-            println!("  {state}");
+            println!("  {}", safe(&state));
             told = state;
         }
         tokio::time::sleep(LOOK).await;

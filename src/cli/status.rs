@@ -12,32 +12,34 @@ use super::{
 use crate::api::{
     document::{Health, StatusDocument},
     pb::{Document, StatusRequest, admin_client::AdminClient},
+    text::safe_lines,
 };
 
-/// Show the managers, the clusters, and what would happen now
+/// Show whether the clusters are protected
 ///
-/// For each cluster: its servers as a tree, who says what of the primary, what is wrong, and for
-/// each fault whether it would be failed over, to whom, or why not and what to do about it.
+/// The first line says whether a failover would work now. The details follow: problems with their
+/// remedies, the replication tree, the result of each kind of failure, and the managers.
+/// With several clusters, each gets one line. Name a cluster to see its details.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
     after_help = "\
 Examples:
-  conclave status                   everything
+  conclave status                   all clusters
   conclave status app1              one cluster
-  conclave status --watch           again every 2 seconds
+  conclave status --watch           refresh every 2 seconds
   conclave status -o json | jq .clusters[].problems
   conclave status app1 >/dev/null; echo $?      for monitoring
 
-Exit codes: 0 ok, 1 warning, 2 critical, 3 no manager could be asked."
+Exit codes: 0 ok, 1 warning, 2 critical, 3 no manager answered."
 )]
 pub struct Args {
-    /// Only this cluster
+    /// Show the details of this cluster
     cluster: Option<String>,
-    /// How to print it
+    /// Output format
     #[arg(short, long, value_enum, default_value_t)]
     output: Output,
-    /// Again and again, with so many seconds between
+    /// Refresh at this interval
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "2")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=3600))]
     watch: Option<u32>,
@@ -61,7 +63,7 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
             Ok(document) => {
                 show(&document, args.output)?;
             }
-            Err(failure) => println!("{}", failure.text),
+            Err(failure) => println!("{}", safe_lines(&failure.text)),
         }
         tokio::select! {
             () = tokio::time::sleep(pause) => {}

@@ -12,61 +12,62 @@ use super::{
 use crate::api::{
     document::PlanDocument,
     pb::{SwitchoverRequest, admin_client::AdminClient},
+    text::safe,
 };
 
-/// Replace a live primary, without a write lost and almost without a pause
+/// Replace a running primary, with no data loss and a short pause in writes
 ///
-/// Everything that could go wrong is looked at first, and listed together; nothing is touched while
-/// one check fails. Then the new primary comes level while writes go on, writes end on the old one,
-/// and begin on the new one. Whatever fails, hangs or takes longer than the deadline before the new
-/// primary is decided undoes it all: the old primary takes writes again.
+/// All checks run first. If any fails, the command lists the failures and changes nothing. The
+/// candidate then catches up, the old primary becomes read-only, and the candidate becomes writable.
+/// If a step fails or the deadline passes before the promotion, the switchover is undone and the old
+/// primary becomes writable again.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
     after_help = "\
 Examples:
-  conclave switchover app1 --dry-run        the steps, and every reason against it
-  conclave switchover app1                  asks before it begins
+  conclave switchover app1 --dry-run        show the steps and any reasons to refuse
+  conclave switchover app1                  ask for confirmation, then switch over
   conclave switchover app1 --to db3 --yes
   conclave switchover app1 --leave-old --yes
-        the old primary stays read-only and out of the cluster, so that you can work on it;
-        conclave undrain app1 db1 has it back
+        the old primary stays read-only and drained for maintenance;
+        conclave undrain app1 db1 returns it to service
   conclave switchover app1 --rolling
-        one server after the other is drained and handed to you, and taken back when you say so;
+        drain one server at a time and wait for you to finish its maintenance;
         the primary comes last
 
-Progress is printed as it happens. If the connection is lost the switchover goes on; conclave status
-and conclave report show it."
+The command prints each step. If it loses its connection, the switchover continues. Follow it with
+conclave status and conclave report."
 )]
 pub struct Args {
-    /// The cluster
+    /// Cluster name
     pub(super) cluster: String,
-    /// Promote this server rather than the best
+    /// Promote this replica instead of the best candidate
     #[arg(long, value_name = "SERVER", conflicts_with = "rolling")]
     to: Option<String>,
-    /// Print what would be done and what stands against it, and do nothing
+    /// Show the planned steps and any reasons to refuse; change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Undo it if the new primary is not decided by then: 500ms to 600s
+    /// Undo the switchover if the promotion has not started by then: 500ms to 600s
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = millis)]
     pub(super) deadline: u64,
-    /// Leave the old primary read-only and out of the cluster
+    /// Keep the old primary read-only and drained
     #[arg(long, conflicts_with = "rolling")]
     leave_old: bool,
-    /// Cut long transactions, long statements and LOCK TABLES rather than refuse
+    /// Kill long transactions, long statements and LOCK TABLES sessions instead of refusing
     #[arg(long)]
     pub(super) cut: bool,
-    /// Hand every server over for maintenance, one at a time
+    /// Drain each server in turn for maintenance, the primary last
     #[arg(long, conflicts_with = "dry_run")]
     rolling: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
 }
 
 /// `5s`, `1500ms` or `1.5s`.
 fn millis(text: &str) -> Result<u64, String> {
-    let wrong = || format!("wanted a time such as 5s or 1500ms, found {text:?}");
+    let wrong = || format!("expected a time such as 5s or 1500ms, found \"{}\"", safe(text));
     let millis = match (text.strip_suffix("ms"), text.strip_suffix('s')) {
         (Some(number), _) => number.parse::<f64>().map_err(|_| wrong())?,
         (None, Some(number)) => number.parse::<f64>().map_err(|_| wrong())? * 1000.0,
@@ -74,7 +75,7 @@ fn millis(text: &str) -> Result<u64, String> {
     };
     match (500.0..=600_000.0).contains(&millis) {
         true => Ok(millis.round() as u64),
-        false => Err(format!("wanted a deadline of 500ms to 600s, found {text}")),
+        false => Err(format!("expected a deadline of 500ms to 600s, found {text}")),
     }
 }
 
@@ -96,8 +97,8 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     }
     if !args.yes {
         if !stdin().is_terminal() {
-            let text =
-                "wanted --yes, since nobody can be asked here; --dry-run shows what it would do";
+            let text = "standard input is not a terminal, so confirm with --yes; --dry-run shows the \
+                 planned steps";
             return Err(Failure::usage(text));
         }
         ask_for_name(&args.cluster, "switch over")?;

@@ -58,7 +58,7 @@ pub(super) async fn take_over(
     let ask = TakeOverRequest { caller: caller(), cluster: cluster.to_owned(), above, anyway };
     let reply = tell(there, ask, AdminClient::cluster_take_over).await?;
     for missed in reply.missed {
-        println!("note: {missed}");
+        println!("note: {}", crate::api::text::safe(&missed));
     }
     println!("cluster {cluster} is taken over: it goes on in epoch {}", reply.epoch);
     Ok(())

@@ -90,8 +90,8 @@ fn unreachable_managers_are_exit_code_3() {
     let (code, text) = exit("conclave pause app1 --insecure --managers 127.0.0.1:1,127.0.0.1:2");
     let line = |port| {
         format!(
-            "\n  manager at 127.0.0.1:{port}: nothing listens there: is the manager running, and \
-             is this its port?"
+            "\n  manager at 127.0.0.1:{port}: connection refused; check that the manager is \
+             running and listens on this port"
         )
     };
     assert_eq!((code, text), (3, format!("no manager could be asked:{}{}", line(1), line(2))));
@@ -109,7 +109,7 @@ fn other_commands_end_with_2_for_wrong_settings_and_1_for_wrong_files() {
     let (code, text) = exit("conclave cluster apply no-such.toml --insecure --managers h:1");
     assert_eq!((code, text.as_str()), (1, "no-such.toml: there is no such file"));
     let (code, text) = exit("conclave explain gate.nothing");
-    let wanted = "there is no code gate.nothing; conclave explain lists all";
+    let wanted = "there is no code gate.nothing; `conclave explain` lists all codes";
     assert_eq!((code, text.as_str()), (2, wanted));
     let (code, text) = exit("conclave status --client-config no-such.toml");
     assert_eq!((code, text.as_str()), (3, "no-such.toml: there is no such file"));

@@ -165,7 +165,7 @@ fn a_group_takes_an_application_over_changes_it_and_replaces_its_dead_masters() 
         "masterha_master_switch",
         &switch,
         1,
-        "the last failover is younger than 480 minutes",
+        "the last failover was less than 480 minutes ago",
     );
     let ignored = [&switch[..], &["--ignore_last_failover"]].concat();
     let done = "done, but recovery on slave partially failed.";

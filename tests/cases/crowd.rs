@@ -284,8 +284,12 @@ fn all_of_it(crowd: &Crowd) {
         (mail.is_secure, &*mail.login, &mail.to[..]),
         (true, LOGIN, &["dba@example.com".into()][..])
     );
-    for part in ["MySQL Master failover", "is down!", "completed successfully", "Who answered what"]
-    {
+    for part in [
+        "MySQL Master failover",
+        "is down!",
+        "completed successfully",
+        "Health votes of the managers",
+    ] {
         assert!(mail.text.contains(part), "{part} is not in {}", mail.text);
     }
     assert!(

@@ -23,7 +23,9 @@ fn manager_whose_host_was_made_anew_has_no_voice_until_it_is_replaced_under_a_ne
     group.start("m1").unwrap();
     stand::wait("a warning", || {
         let status = group.status().unwrap_or_default();
-        status["group"]["warnings"].to_string().contains("is empty and not part of group")
+        status["group"]["warnings"]
+            .to_string()
+            .contains("has an empty data directory and is not part of group")
     });
     replaced(&lab, &group);
 

@@ -94,8 +94,8 @@ fn cluster_with_a_wrong_file_is_refused_before_any_manager_is_asked() {
     let right = local.file("app1.toml", &good);
     let said = conclave(&["cluster", "apply", &right, "--insecure", "--managers", &at]);
     let stderr = format!(
-        "conclave: no manager could be asked; manager at {at}: nothing listens there: is the \
-         manager running, and is this its port?\n"
+        "conclave: no manager could be asked; manager at {at}: connection refused; check that the \
+         manager is running and listens on this port\n"
     );
     assert_eq!(said, Said { code: Some(3), stdout: String::new(), stderr });
 }
@@ -109,8 +109,8 @@ fn manager_at_a_used_port_or_a_used_directory_does_not_start() {
     let text = local.manager_toml(2, &local.data_dir(2));
     let config = local.file("m2.toml", &text);
     let complaint = format!(
-        "listen at {at}: Address already in use (os error 98); is another process using the \
-         port? (`ss -ltnp` shows it)"
+        "cannot listen on {at}: Address already in use (os error 98); `ss -ltnp` shows whether \
+         another process uses the port"
     );
     refuses(&["manager", "--config", &config], &complaint);
     assert!(!local.data_dir(2).exists());
@@ -118,14 +118,13 @@ fn manager_at_a_used_port_or_a_used_directory_does_not_start() {
     let text = local.manager_toml(3, &data);
     let config = local.file("m3.toml", &text);
     let complaint = format!(
-        "data directory {} is in use by another process: stop that manager, or give this \
-         one a directory of its own",
+        "data directory {} is in use by another process; stop that manager, or set another data_dir",
         data.display()
     );
     refuses(&["manager", "--config", &config], &complaint);
     local.kill(1);
     let complaint = format!(
-        "data directory {} belongs to manager 1, but the configuration says id 3: correct `id`, \
+        "data directory {} belongs to manager 1, but the configuration has id 3; correct `id`, \
          or give this manager an empty directory",
         data.display()
     );
@@ -166,7 +165,7 @@ fn group_is_formed_once_and_takes_no_manager_of_another_group() {
     assert_eq!((again.code, again.stdout.as_str()), (Some(1), ""), "{again:?}");
     let group = ours.status()["group"]["id"].as_str().unwrap().to_owned();
     let formed = format!(
-        "conclave: manager 1 is already part of the running group {group}: a group is formed once\n"
+        "conclave: manager 1 is already part of the running group {group}, and cannot form another one\n"
     );
     assert_eq!(again.stderr, formed);
     // A new group may not take one of ours.
@@ -177,7 +176,7 @@ fn group_is_formed_once_and_takes_no_manager_of_another_group() {
     let stolen = ours.init([4, 5, 3]);
     let stderr = format!(
         "conclave: nothing was done: manager 3 at {address}: manager 3 is already part of the \
-         running group {group}: a group is formed once; correct this and say it again\n"
+         running group {group}, and cannot form another one; fix this and run the command again\n"
     );
     assert_eq!(stolen, Said { code: Some(1), stdout: String::new(), stderr });
     // Nothing was half done: without ours, the same two managers become a group.
@@ -210,7 +209,7 @@ fn group_in_which_two_managers_have_one_id_is_refused_and_formed_once_that_is_ri
     assert_eq!((refused.code, refused.stdout.as_str()), (Some(1), ""), "{refused:?}");
     let begins = format!("conclave: nothing was done: manager 3 at {twin}: ");
     assert!(refused.stderr.starts_with(&begins), "{refused:?}");
-    assert!(refused.stderr.contains("the configuration here says id 2, not 3"), "{refused:?}");
+    assert!(refused.stderr.contains("its manager.toml has id 2, not 3"), "{refused:?}");
     let formed = init(named([1, 2, 3], &addresses));
     assert_eq!(formed.code, Some(0), "{formed:?}");
     local.wait_leader();
@@ -391,7 +390,7 @@ fn manager_whose_disk_is_full_stops_and_rejoins_once_there_is_room() {
     });
     assert_eq!(local.wait_end(3), Some(1));
     let remedy =
-        "no space is left on the disk: make room there and start this manager again".to_owned();
+        "no space is left on the disk; free some space and start this manager again".to_owned();
     let last_words = local.log(3).lines().last().unwrap_or_default().to_owned();
     let data = local.path("disk").join("data").display().to_string();
     let is_clear = last_words.starts_with(&format!("conclave: write {data}/log"))

@@ -28,7 +28,8 @@ fn last_failover_interval_outlives_a_restart_of_all_managers() {
     // Eight hours less what the group was led since.
     let left_s = down["interval_left_s"].as_u64().unwrap();
     assert!((25_200..=28_800).contains(&left_s), "{left_s}");
-    assert!(explained.contains("next automatic failover possible in "), "{explained}");
+    let words = explained.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.contains("the next automatic failover is allowed in "), "{explained}");
     let at = stand::now();
     let waived = ["failover", "app1", "--ignore-last-failover", "--yes"];
     let output = stand::say(&group, "m3", &waived);
@@ -92,7 +93,7 @@ fn new_primary_that_is_to_be_left_read_only_is_opened_when_its_cluster_is_resume
     stand::wait_problem(&group, "problem.primary_down");
     let ask = ["failover", "app1", "--leave-read-only", "--yes"];
     let said = group.expect("m1", &ask).unwrap();
-    assert!(said.contains("conclave resume app1 opens it"), "{said}");
+    assert!(said.contains("`conclave resume app1` makes it writable"), "{said}");
     let primary = stand::new_primary(&group, "db1");
     let host = lab.host(&primary).unwrap();
     let read_only = || host.sql_value("SELECT @@GLOBAL.read_only").unwrap();

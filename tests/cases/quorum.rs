@@ -296,6 +296,6 @@ fn primary_cut_off_from_its_replicas_only_is_replaced_where_the_policy_says_so()
     stand::nothing_lost(&lab, writer, &primary);
     let report = group.expect("m1", &["report", "app1-1"]).unwrap();
     let words: Vec<&str> = report.split_whitespace().collect();
-    let why = "nobody that could acknowledge its writes reached it";
+    let why = "its semi-sync replicas could not reach it";
     assert!(words.join(" ").contains(why), "{report}");
 }

@@ -135,7 +135,7 @@ fn primary_of_four_whose_acker_is_lost_with_it_is_replaced_by_what_its_own_disk_
     stand::writes_again(&mut writer, at);
     let said = report(&group);
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    for part in ["from the disk of db1", "db4 may have acknowledged it"] {
+    for part in ["from the disk of db1", "db4 may have acknowledged these"] {
         assert!(said.contains(part), "{part} is not in {said}");
     }
     stand::nothing_lost(&lab, writer, &primary);

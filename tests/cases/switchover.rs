@@ -106,7 +106,7 @@ fn switchover_back_and_forth_under_writes_loses_nothing_and_leaves_equal_servers
     for round in 1..=rounds {
         group.wait_healthy(SOON).unwrap();
         let told = switched(&group, &[]);
-        for part in ["end writes on", "is the primary", "conclave report app1-"] {
+        for part in ["block writes on", "is the primary", "conclave report app1-"] {
             assert!(told.contains(part), "{part}: {told}");
         }
         stand::writes_again(&mut writer, stand::now());
@@ -140,7 +140,7 @@ fn switchover_that_is_asked_for_wrongly_is_refused_and_changes_nothing() {
     let quick = group.cli("client", &["switchover", "app1", "--deadline", "10ms"]).unwrap();
     assert_eq!(quick.status.code(), Some(2), "{}", text(&quick));
     let unasked = group.cli("client", &["switchover", "app1"]).unwrap();
-    assert!(text(&unasked).contains("wanted --yes"), "{}", text(&unasked));
+    assert!(text(&unasked).contains("confirm with --yes"), "{}", text(&unasked));
     // One whose applier is stopped; then one that filters. Paused, it is left as it is.
     group.expect("client", &["pause", "app1"]).unwrap();
     lab.host("db2").unwrap().sql("STOP REPLICA SQL_THREAD").unwrap();
@@ -455,11 +455,11 @@ fn primary_that_dies_in_the_middle_of_a_switchover_is_failed_over_at_once() {
     });
     stand::writes_again(&mut writer, at);
     let primary = stand::new_primary(&group, "db1");
-    assert!(text(&told).contains("found dead"), "{}", text(&told));
+    assert!(text(&told).contains("died during the switchover"), "{}", text(&told));
     // Without a gap: it was never undone, and what followed it was the failover.
     let (first, second) = (report(&group, 1), report(&group, 2));
     assert_eq!(first["outcome"], "superseded");
-    let went_on = "the old primary was found dead on the way; attempt app1-2 went on";
+    let went_on = "the old primary died during the switchover; failover app1-2 took over";
     assert_eq!(first["outcome_sentence"], went_on);
     assert!(!first["timeline"].to_string().contains("undo"), "{first}");
     assert_eq!((&second["outcome"], &second["by"]), (&"promoted".into(), &"the group".into()));
@@ -709,7 +709,7 @@ fn every_server_is_handed_over_in_turn_and_comes_back() {
     });
     let told = text(&output);
     assert!(output.status.success(), "{told}");
-    for part in ["db2: back", "db3: back", "db1: back", "every server was handed over"] {
+    for part in ["db2: back", "db3: back", "db1: back", "maintenance is complete on all servers"] {
         assert!(told.contains(part), "{part}: {told}");
     }
     stand::writes_again(&mut writer, stand::now());
@@ -721,7 +721,7 @@ fn every_server_is_handed_over_in_turn_and_comes_back() {
     let output = group.cli_saying("client", &["switchover", "app1", "--rolling"], b"q\n").unwrap();
     assert_eq!(output.status.code(), Some(1));
     let told = text(&output);
-    assert!(told.contains("stays drained: conclave undrain app1 db"), "{told}");
+    assert!(told.contains("stays drained; `conclave undrain app1 db"), "{told}");
     let drained = ["db1", "db2", "db3"]
         .into_iter()
         .find(|name| stand::role(&group.cluster().unwrap(), name) == "drained");

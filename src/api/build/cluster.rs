@@ -47,12 +47,12 @@ pub(super) fn document(
             Some(tally) if is_current(tally, cluster) => sentence::ballots(tally),
             Some(_) | None => Vec::new(),
         },
-        problems: findings.problems.iter().map(problem).collect(),
+        problems: findings.problems.iter().map(|found| problem(cluster, found)).collect(),
         attempt: cluster.attempt.as_ref().map(|open| attempt(open, seen, view.now)),
         last_attempt: cluster.last_closed().map(last_attempt),
         interval_left_s: left_ms.div_ceil(1000),
         chores: cluster.chores.values().map(step).collect(),
-        forecasts: findings.forecasts.iter().map(forecast).collect(),
+        forecasts: findings.forecasts.iter().map(|found| forecast(name, found)).collect(),
     })
 }
 
@@ -73,13 +73,14 @@ fn health(cluster: &ClusterState, findings: &Findings) -> Health {
     if is_odd { Health::Warning } else { Health::Ok }
 }
 
-pub(super) fn problem(problem: &Problem) -> ProblemDocument {
+fn problem(cluster: &ClusterState, problem: &Problem) -> ProblemDocument {
+    let definition = &cluster.definition;
     ProblemDocument {
         is_critical: problem.is_critical(),
         reason: ReasonDocument {
             code: problem.code().into(),
             sentence: problem.sentence(),
-            remedy: catalogue::problem_remedy(problem).into(),
+            remedy: catalogue::remedy::of_problem(&definition.name, Some(definition), problem),
         },
     }
 }
@@ -117,7 +118,9 @@ fn vips(cluster: &ClusterState, seen: &ClusterView) -> Vec<VipDocument> {
                 let owner = cluster.members.iter().find(|(_, member)| known(member));
                 match owner {
                     Some((name, _)) => (Some(name.to_string()), String::new()),
-                    None => (None, format!("a server that is not defined answers: uuid {uuid}")),
+                    None => {
+                        (None, format!("on a server outside this cluster (server_uuid {uuid})"))
+                    }
                 }
             }
             Some(Err(why)) => (None, why.clone()),

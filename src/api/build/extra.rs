@@ -20,7 +20,9 @@ pub(super) fn of_server(cluster: &ClusterState, server: &ServerName) -> Option<E
     let mut found = findings.clone().unwrap_or_default();
     if errant.is_of_places() {
         let why =
-            "without GTIDs nobody can tell which transactions these are, if there are any".into();
+            "without GTIDs, Conclave cannot tell which transactions this binlog range holds, if \
+             any"
+            .into();
         found.doubts = vec![Doubt { set: errant.clone(), why }];
     }
     let doubts = found.doubts.iter();

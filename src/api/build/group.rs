@@ -91,7 +91,7 @@ fn warnings(
     quorum: usize,
 ) -> (Vec<String>, Vec<String>) {
     if raft.group.is_none() {
-        let text = "this manager is in no group yet: conclave group init makes one";
+        let text = "this manager is not in a group yet; create one with `conclave group init`";
         return (vec![text.into()], Vec::new());
     }
     let voters = || managers.iter().filter(|manager| manager.is_voter);
@@ -100,26 +100,30 @@ fn warnings(
     let mut critical: Vec<String> = raft.fatal.clone().into_iter().collect();
     if raft.leader.is_none() {
         critical.push(format!(
-            "no quorum: manager {} hears no leader; {quorum} of {} managers have to be up and \
-             reach each other, and until then nothing can be decided or changed",
+            "no quorum: manager {} has no leader; {quorum} of {} managers have to be up and reach \
+             each other before any failover or change is possible",
             raft.id,
             voters().count()
         ));
     } else if heard < quorum {
         critical.push(format!(
-            "the leader hears too few managers: {heard} of {} with itself, {quorum} needed",
+            "the leader reaches only {heard} of {} managers, including itself, and needs {quorum}",
             voters().count()
         ));
     }
     let mut warnings: Vec<String> = silent
         .into_iter()
         .map(|manager| match manager.heard_us {
-            Some(us) => format!("manager {} was last heard {} ago", manager.id, Micros(us)),
-            None => format!("manager {} was not heard by this leader yet", manager.id),
+            Some(us) => {
+                format!("manager {} last answered the leader {} ago", manager.id, Micros(us))
+            }
+            None => format!("manager {} has not answered this leader yet", manager.id),
         })
         .collect();
     warnings.extend(crowded_rack(voters().map(|manager| manager.rack.as_str())));
-    let refused = |(id, why): (&u64, &String)| format!("manager {id} refuses our calls: {why}");
+    let refused = |(id, why): (&u64, &String)| {
+        format!("manager {id} rejects requests from this manager: {why}")
+    };
     warnings.extend(raft.refusals.iter().map(refused));
     warnings.extend(mixed_versions(raft));
     (critical, warnings)
@@ -135,8 +139,8 @@ fn mixed_versions(raft: &Status) -> Option<String> {
     let behind: Vec<String> = behind.map(|(id, _)| format!("manager {id}")).collect();
     (!behind.is_empty()).then(|| {
         format!(
-            "{} runs an older version of conclave than the others: what is new waits until all run the \
-             newest",
+            "{} runs an older version of conclave than the others; new features stay off until \
+             all managers are upgraded",
             behind.join(", ")
         )
     })

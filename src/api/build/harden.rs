@@ -24,7 +24,7 @@ const FILE: [&str; 7] = [
     "plugin_load_add = semisync_source.so",
     "plugin_load_add = semisync_replica.so",
     "plugin_load_add = mysql_clone.so     # for conclave rejoin",
-    "rpl_semi_sync_source_enabled = OFF   # the managers switch it on where it belongs",
+    "rpl_semi_sync_source_enabled = OFF   # the managers enable it on the primary",
 ];
 
 /// Lines for every server's service unit: an orderly stop answers OK to whoever waits for an
@@ -90,10 +90,11 @@ fn own(defined: Option<&ServerDefinition>, facts: Option<&ServerFacts>) -> Vec<S
         (Some(base), _) => format!("log_bin = {base}"),
         (None, Some(facts)) if !facts.log_bin => "log_bin = binlog".into(),
         (None, Some(_) | None) => {
-            "# log_bin: as it is; under another name it would begin anew".into()
+            "# log_bin: keep the current value; a new name would start a new binary log".into()
         }
     };
-    let id = id.unwrap_or_else(|| "# server_id: as it is; it was not reached".into());
+    let id = id
+        .unwrap_or_else(|| "# server_id: keep the current value; the server is unreachable".into());
     vec!["[mysqld]".into(), id, log]
 }
 

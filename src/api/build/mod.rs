@@ -13,7 +13,7 @@ use conclave_core::{
         View,
         forecast::{DryRun, Forecast},
     },
-    model::{ClusterName, Ranked},
+    model::{ClusterName, Ranked, Refusal},
     state::{ClusterState, GroupState},
 };
 
@@ -22,7 +22,8 @@ use super::{
     desk::{Findings, Snapshot},
     document::{
         ClusterDocument, ClusterLine, ClusterListDocument, ClusterShowDocument, ExplainDocument,
-        FORMAT, ForecastDocument, Health, PlanDocument, PlannedStage, RankDocument, StatusDocument,
+        FORMAT, ForecastDocument, Health, PlanDocument, PlannedStage, RankDocument, ReasonDocument,
+        StatusDocument,
     },
     sentence,
 };
@@ -68,7 +69,7 @@ pub fn explain(
         mode: found.mode,
         primary: found.primary,
         ranking: ranking(&findings.ranking),
-        refusals: findings.refusals.iter().map(sentence::refusal).collect(),
+        refusals: refusals(name, &findings.refusals),
         problems: found.problems,
         interval_left_s: found.interval_left_s,
         extra: extra::of_cluster(&snapshot.view.group.clusters[name]),
@@ -94,7 +95,7 @@ pub fn plan(cluster: &ClusterName, run: &DryRun) -> PlanDocument {
         format: FORMAT,
         cluster: cluster.to_string(),
         candidate: best.map(|ranked| ranked.server.to_string()),
-        refusals: run.refusals.iter().map(sentence::refusal).collect(),
+        refusals: refusals(cluster, &run.refusals),
         ranking: ranking(&run.ranking),
         stages,
     }
@@ -143,11 +144,15 @@ pub(super) fn ranking(ranked: &[Ranked]) -> Vec<RankDocument> {
     with_place.collect()
 }
 
-fn forecast(forecast: &Forecast) -> ForecastDocument {
+fn refusals(cluster: &ClusterName, found: &[Refusal]) -> Vec<ReasonDocument> {
+    found.iter().map(|refusal| sentence::refusal_in(cluster, refusal)).collect()
+}
+
+fn forecast(cluster: &ClusterName, forecast: &Forecast) -> ForecastDocument {
     ForecastDocument {
         fault: forecast.fault.clone(),
         code: forecast.code.clone(),
         to: forecast.to.as_ref().map(ToString::to_string),
-        refusals: forecast.refusals.iter().map(sentence::refusal).collect(),
+        refusals: refusals(cluster, &forecast.refusals),
     }
 }

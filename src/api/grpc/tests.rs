@@ -308,12 +308,12 @@ async fn in_plain_text_the_login_is_recorded_also_when_passed_on() {
 async fn strangers_and_plain_callers_are_told_why_they_are_refused() {
     let pair = Pair::start(true).await;
     let plain = client::connect(&pair.addresses[0], None).await.unwrap_err();
-    assert!(plain.why.contains("if it wants TLS, give --ca"), "{plain}");
+    assert!(plain.why.contains("if the manager uses TLS, give --ca"), "{plain}");
     let stranger = tempfile::tempdir().unwrap();
     tls::init(stranger.path(), &[]).unwrap();
     let tls = load(stranger.path(), tls::ADMIN);
     let refused = client::connect(&pair.addresses[0], Some(&tls.client)).await.unwrap_err();
-    assert!(refused.why.starts_with("its certificate is not accepted"), "{refused}");
+    assert!(refused.why.starts_with("the manager's certificate is not accepted"), "{refused}");
 }
 
 #[tokio::test]
@@ -321,7 +321,7 @@ async fn tls_to_a_plain_manager_is_explained() {
     let pair = Pair::start(false).await;
     let tls = load(pair.dir.path(), "alice");
     let refused = client::connect(&pair.addresses[0], Some(&tls.client)).await.unwrap_err();
-    assert!(refused.why.contains("say --insecure"), "{refused}");
+    assert!(refused.why.contains("use --insecure"), "{refused}");
 }
 
 #[tokio::test]
@@ -417,7 +417,7 @@ async fn a_failover_is_told_step_by_step_until_it_is_over() {
     }
     *pair.world.wisher.lock().unwrap() = None;
     let opened = progress.message().await.unwrap().unwrap();
-    assert_eq!(opened.sentence, "attempt app1-1 opened by operator unknown: asked for");
+    assert_eq!(opened.sentence, "attempt app1-1 started by operator unknown: a manual failover");
     {
         let mut story = pair.world.story.lock().unwrap();
         story.elected();

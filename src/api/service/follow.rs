@@ -152,7 +152,7 @@ impl<D: Desk> Follow<D> {
             return;
         }
         for refusal in refusals {
-            let remedy = catalogue::refusal_remedy(&refusal);
+            let remedy = catalogue::remedy::of_refusal(&self.cluster, &refusal);
             self.say(&format!("{}: {}", refusal.code(), refusal.sentence()));
             self.say(&format!("    remedy: {remedy}"));
         }

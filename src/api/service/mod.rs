@@ -150,7 +150,10 @@ impl<D: Desk> Service<D> {
         match answer {
             Ok(reply) => Ok(reply),
             Err(ProposeError::Rejected(rejection)) => {
-                Err(ApiError::failed_precondition(advice::rejection(&rejection)))
+                Err(ApiError::failed_precondition(match command.cluster() {
+                    Some(cluster) => advice::rejection_in(cluster, &rejection),
+                    None => advice::rejection(&rejection),
+                }))
             }
             Err(ProposeError::NotLeader) => {
                 Err(ApiError::aborted("leadership moved to another manager; say it again"))

@@ -104,9 +104,10 @@ impl<D: Desk> Service<D> {
         let group = self.desk.group();
         let cluster = group.clusters.get(&name);
         if cluster.is_some_and(|cluster| cluster.primary().is_none()) {
-            return Err(ApiError::failed_precondition(advice::refusal(&Refusal::NoPrimary {
-                why: "none was adopted yet".into(),
-            })));
+            return Err(ApiError::failed_precondition(advice::refusal_in(
+                &name,
+                &Refusal::NoPrimary { why: "none was adopted yet".into() },
+            )));
         }
         let definition = cluster.map(|cluster| &cluster.definition);
         if let (Some(wanted), Some(definition)) = (&wanted, definition)

@@ -1,18 +1,17 @@
 //! What was found before it mattered.
 
-use super::layout::{Paint, columns, ms, wrap};
+use super::{
+    layout::{Paint, columns, ms, wrap},
+    safe::safe_copy,
+};
 use crate::api::document::{CheckDocument, FindingDocument, Health, LoginDocument};
 
 /// What one manager sees, or what each of them tried out.
 pub fn check(all: &[CheckDocument], paint: Paint) -> String {
+    let all: Vec<CheckDocument> = all.iter().map(safe_copy).collect();
     let cluster = all.first().map(|found| found.cluster.as_str()).unwrap_or_default();
     let health = all.iter().map(|found| found.health).max().unwrap_or(Health::Unknown);
-    let health = match health {
-        Health::Ok => paint.good("OK"),
-        Health::Warning => paint.odd("WARNING"),
-        Health::Critical => paint.bad("CRITICAL"),
-        Health::Unknown => paint.bad("UNKNOWN"),
-    };
+    let health = super::status::health(health, paint);
     let mut out = format!("{}   {health}\n", paint.strong(cluster));
     let logins = all.iter().flat_map(|found| found.logins.iter().map(|it| (found.manager, it)));
     let rows: Vec<Vec<String>> = logins.map(|(manager, login)| row(manager, login)).collect();

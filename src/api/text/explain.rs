@@ -1,48 +1,55 @@
 //! Explanations: of a cluster, of a code, of what a failover would do.
 
 use super::{
-    layout::{Paint, reason, wrap},
-    status::{ballots, countdown, extras, forecasts, shown_problem},
+    extra::extras,
+    layout::{Paint, width_of, wrap},
+    protection::{self, forecasts},
+    safe::safe_copy,
+    status::{ballots, countdown, notice, problems},
 };
 use crate::api::{
     catalogue::Entry,
-    document::{ExplainDocument, PlanDocument, RankDocument, ReasonDocument},
+    document::{ExplainDocument, PlanDocument, ProblemDocument, RankDocument, ReasonDocument},
+    sentence,
 };
 
 /// Why a cluster would or would not be failed over, and to whom.
 pub fn explain(explained: &ExplainDocument, paint: Paint) -> String {
+    let explained = &safe_copy(explained);
     let primary = explained.primary.clone().unwrap_or_else(|| "none yet".into());
-    let mut out = String::new();
-    if !explained.notice.is_empty() {
-        out += &wrap(&paint.bad("NOT THE WHOLE VIEW: "), 4, &explained.notice);
-    }
+    let mut later = protection::refusals(&explained.forecasts);
+    later.retain(|refusal| !explained.refusals.contains(refusal));
+    let all: Vec<&ReasonDocument> =
+        explained.refusals.iter().chain(later.iter().copied()).collect();
+    let mut out = notice(&explained.notice, paint);
     out += &format!(
         "{}   mode {}   primary {primary}\n",
         paint.strong(&explained.cluster),
         explained.mode
     );
-    for problem in &explained.problems {
-        out += &shown_problem(problem, paint);
-    }
+    out += &problems(&explained.problems, paint);
     out += &extras(&explained.extra);
     out += &ballots(&explained.ballots, &primary);
-    out += &countdown(explained.interval_left_s);
+    out += &countdown(explained.interval_left_s, &all);
     out += "\n";
     out += &paint.strong("Candidates, best first");
     out += "\n";
     out += &ranking(&explained.ranking, paint);
     out += "\n";
-    out += &refusals("a failover right now", &explained.refusals, paint);
+    out += &refusals("a failover right now", &explained.refusals, &explained.problems, paint);
     out += "\n";
-    out += &paint.strong("What would happen");
+    out += &paint.strong("Forecast");
     out += "\n";
-    out + &forecasts(&explained.forecasts, paint)
+    out += &forecasts(&explained.forecasts, paint);
+    out.extend(later.iter().map(|it| protection::refusal(it, &explained.problems)));
+    out
 }
 
 /// What a failover would do.
 pub fn plan(plan: &PlanDocument, paint: Paint) -> String {
-    let mut out = format!("{}   dry run: nothing is done\n\n", paint.strong(&plan.cluster));
-    out += &refusals("it", &plan.refusals, paint);
+    let plan = &safe_copy(plan);
+    let mut out = format!("{}   dry run: nothing is changed\n\n", paint.strong(&plan.cluster));
+    out += &refusals("this operation", &plan.refusals, &[], paint);
     out += "\n";
     out += &paint.strong("Candidates, best first");
     out += "\n";
@@ -51,12 +58,12 @@ pub fn plan(plan: &PlanDocument, paint: Paint) -> String {
         out += "\nno steps can be planned\n";
         return out;
     }
-    let to = plan.candidate.as_ref().map_or_else(String::new, |to| format!(", to {to}"));
+    let to = plan.candidate.as_ref().map_or_else(String::new, |to| format!(" to promote {to}"));
     out += "\n";
-    out += &paint.strong(&format!("Steps, as far as they can be told beforehand{to}"));
+    out += &paint.strong(&format!("Planned steps{to}"));
     out += "\n";
     for stage in &plan.stages {
-        out += &format!("  {}\n", stage.stage);
+        out += &format!("  {}\n", sentence::stage(&stage.stage));
         for step in &stage.steps {
             out += &wrap("    ", 6, step);
         }
@@ -64,30 +71,35 @@ pub fn plan(plan: &PlanDocument, paint: Paint) -> String {
     out
 }
 
-fn refusals(what: &str, refusals: &[ReasonDocument], paint: Paint) -> String {
+fn refusals(
+    what: &str,
+    refusals: &[ReasonDocument],
+    problems: &[ProblemDocument],
+    paint: Paint,
+) -> String {
     if refusals.is_empty() {
-        return format!("{}\n", paint.good(&format!("Nothing stands against {what}")));
+        return format!("{}\n", paint.good(&format!("Nothing blocks {what}")));
     }
-    let mut out = format!("{}\n", paint.odd(&format!("What stands against {what}")));
+    let mut out = format!("{}\n", paint.odd(&format!("Reasons that block {what}")));
     for refusal in refusals {
-        out += &reason(2, "", refusal);
+        out += &protection::refusal(refusal, problems);
     }
     out
 }
 
 /// Servers with their reasons.
 pub(super) fn ranking(ranking: &[RankDocument], paint: Paint) -> String {
-    let widest = ranking.iter().map(|rank| rank.server.chars().count()).max().unwrap_or(0);
+    let widest = ranking.iter().map(|rank| width_of(&rank.server)).max().unwrap_or(0);
     let mut out = String::new();
     for rank in ranking {
-        let name = format!("{:<widest$}", rank.server);
+        let name = format!("{}{}", rank.server, " ".repeat(widest - width_of(&rank.server)));
         let (head, reasons) = match rank.place {
             Some(place) => (format!("  {place:>2}. {name}  "), rank.keys.join(", ")),
             None => {
                 (format!("   -  {name}  "), format!("not eligible: {}", rank.against.join("; ")))
             }
         };
-        let indent = head.chars().count();
+        let indent = width_of(&head);
         let text = wrap(&head, indent, &reasons);
         out += &match rank.place {
             Some(_) => text,
@@ -103,9 +115,9 @@ pub(super) fn ranking(ranking: &[RankDocument], paint: Paint) -> String {
 /// One code.
 pub fn code(entry: &Entry, paint: Paint) -> String {
     let mut out = format!("{}\n", paint.strong(entry.code));
-    out += &wrap("  it says:     ", 15, &entry.sentence);
-    out += &wrap("  comes about: ", 15, entry.cause);
-    out + &wrap("  remedy:      ", 15, entry.remedy)
+    out += &wrap("  example: ", 11, &entry.sentence);
+    out += &wrap("  cause:   ", 11, entry.cause);
+    out + &wrap("  remedy:  ", 11, entry.remedy)
 }
 
 /// All codes with their sentences.
@@ -117,5 +129,5 @@ pub fn codes(entries: &[Entry], paint: Paint) -> String {
         let head = format!("{}{gap}", paint.strong(entry.code));
         out += &wrap(&head, widest + 2, &entry.sentence);
     }
-    out + "\nconclave explain CODE says how it comes about and what to do\n"
+    out + "\nFor the cause and the remedy, run `conclave explain CODE`.\n"
 }

@@ -1,14 +1,17 @@
 //! What servers lack, and what cures it.
 
-use super::layout::{Paint, wrap};
+use super::{
+    layout::{Paint, wrap},
+    safe::safe_copy,
+};
 use crate::api::document::{HardenDocument, HardenServer, NeedDocument};
 
 /// Server by server, then what is to be kept in files.
 pub fn harden(found: &HardenDocument, was_applied: bool, paint: Paint) -> String {
+    let found = &safe_copy(found);
     let mut out = format!("{}   mode {}\n\n", paint.strong(&found.cluster), found.mode);
     if !found.is_quorum() && found.is_all_there() {
-        out +=
-            "only mode quorum rests on settings of the servers; nothing is missing for this one\n";
+        out += "This command checks only the settings of quorum mode, so there is nothing to do.\n";
         return out;
     }
     for server in &found.servers {
@@ -17,20 +20,25 @@ pub fn harden(found: &HardenDocument, was_applied: bool, paint: Paint) -> String
     let unreached: Vec<&str> = found.unreached().collect();
     out += &match (found.missing, found.applicable, was_applied) {
         (0, _, _) if !unreached.is_empty() => {
-            paint.odd(&format!("What {} may lack is not known: not reached", unreached.join(", ")))
+            paint.odd(&format!("Could not check {}: unreachable", unreached.join(", ")))
         }
-        (0, _, _) => paint.good("Nothing is missing, as far as the servers tell"),
-        (_, 0, _) => paint.odd("What is left is yours to do: the statements are above"),
-        (_, _, true) => paint.odd("Not all could be set: see above"),
+        (0, _, _) => paint.good("Nothing is missing from the running servers"),
+        (_, 0, _) => paint
+            .odd("--apply cannot make the remaining changes. Make them by hand as shown above."),
+        (_, _, true) => paint.odd("Some changes failed. See the errors above."),
         (_, _, false) => {
             let name = &found.cluster;
-            paint.odd(&format!("conclave cluster harden {name} --apply sets what is marked with *"))
+            paint.odd(&format!(
+                "To apply the changes marked with *, run `conclave cluster harden {name} --apply`."
+            ))
         }
     };
     out += "\n";
     if found.is_quorum() {
-        out += "\nTo be kept in files, which no manager writes: any server may become primary, and an orderly \
-                stop of\nan isolated one would answer OK to clients whose writes no replica has.\n";
+        out += "\nAdd these lines to the files on every server, because any of them can become the \
+             primary. Conclave\ndoes not edit these files. KillSignal=SIGKILL is required: on a \
+             clean shutdown, mysqld reports\nsuccess for waiting commits that no replica has \
+             received.\n";
         out.extend(found.servers.iter().map(files));
     }
     out
@@ -41,7 +49,7 @@ fn files(server: &HardenServer) -> String {
     let lines = |lines: &[String]| lines.iter().map(|line| format!("{line}\n")).collect::<String>();
     let HardenServer { name, my_cnf, unit, .. } = server;
     format!(
-        "\n# {name}: my.cnf\n{}\n# {name}: its service unit (systemctl edit)\n{}",
+        "\n# {name}: my.cnf\n{}\n# {name}: systemd unit (systemctl edit)\n{}",
         lines(my_cnf),
         lines(unit)
     )
@@ -51,7 +59,7 @@ fn one(server: &HardenServer, paint: Paint) -> String {
     let role = if server.is_primary { "primary" } else { "replica" };
     let mut out = format!("{}  {role}\n", paint.strong(&server.name));
     if !server.is_reached {
-        out += &format!("    {}\n", paint.bad("not reached: nobody can tell"));
+        out += &format!("    {}\n", paint.bad("unreachable, so its settings are unknown"));
     } else if server.missing.is_empty() {
         out += &format!("    {}\n", paint.good("nothing is missing"));
     }

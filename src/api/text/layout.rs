@@ -2,6 +2,9 @@
 
 use std::io::{IsTerminal, stdout};
 
+use unicode_width::UnicodeWidthStr;
+
+use super::safe::safe;
 use crate::api::{document::ReasonDocument, pb::End};
 
 /// Width that texts are wrapped to, in columns.
@@ -54,8 +57,9 @@ impl Paint {
 /// One line of progress.
 pub fn progress(sentence: &str, at_us: Option<u64>, end: End, paint: Paint) -> String {
     let at = at_us.map_or_else(String::new, |us| ms(i64::try_from(us).unwrap_or(i64::MAX)));
+    let sentence = &safe(sentence);
     let text = match end {
-        End::Unspecified => sentence.to_owned(),
+        End::Unspecified => sentence.clone(),
         End::Promoted => paint.good(sentence),
         End::Refused | End::Aborted | End::Superseded => paint.bad(sentence),
     };
@@ -85,8 +89,8 @@ pub(crate) fn wrap(first: &str, indent: usize, text: &str) -> String {
     let mut out = first.to_owned();
     let mut column = width_of(first);
     let mut is_begun = false;
-    for word in text.split_whitespace() {
-        let width = word.chars().count();
+    for word in &words(text) {
+        let width = width_of(word);
         if is_begun && column + 1 + width > WIDTH {
             out += "\n";
             out += &" ".repeat(indent);
@@ -101,6 +105,24 @@ pub(crate) fn wrap(first: &str, indent: usize, text: &str) -> String {
     }
     out.truncate(out.trim_end().len());
     out + "\n"
+}
+
+/// The words of a text. A command in backticks counts as one word, so that it can be copied whole.
+fn words(text: &str) -> Vec<String> {
+    /// A longer span is no command; it may come from a stray backtick.
+    const LONGEST: usize = 80;
+    let all: Vec<&str> = text.split_whitespace().collect();
+    let is_half = |word: &&str| word.matches('`').count() % 2 == 1;
+    let mut out = Vec::new();
+    let mut rest = &all[..];
+    while let [first, after @ ..] = rest {
+        let close = is_half(first).then(|| after.iter().position(is_half)).flatten();
+        let whole = close.map(|at| at + 2).filter(|n| width_of(&rest[..*n].join(" ")) <= LONGEST);
+        let (word, later) = rest.split_at(whole.unwrap_or(1));
+        out.push(word.join(" "));
+        rest = later;
+    }
+    out
 }
 
 /// A reason and its remedy, each on its own lines; `mark` stands in front.
@@ -118,14 +140,14 @@ pub(crate) fn reason(indent: usize, mark: &str, reason: &ReasonDocument) -> Stri
 pub(crate) fn columns(indent: usize, rows: &[Vec<String>]) -> Vec<String> {
     let count = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
-        rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max()
+        rows.iter().filter_map(|row| row.get(column)).map(|cell| width_of(cell)).max()
     };
     let widths: Vec<usize> = (0..count).map(|column| width(column).unwrap_or(0)).collect();
     let line = |row: &Vec<String>| {
         let mut out = " ".repeat(indent);
         for (cell, width) in row.iter().zip(&widths).filter(|(_, width)| **width > 0) {
             out += cell;
-            out += &" ".repeat(width - cell.chars().count() + 2);
+            out += &" ".repeat(width - width_of(cell) + 2);
         }
         let end = out.trim_end().len();
         out.truncate(end);
@@ -142,13 +164,15 @@ pub(crate) fn width_of(text: &str) -> usize {
         is_escape = *c == '\x1b' || (is_escape && *c != 'm');
         !(was_escape || is_escape)
     };
-    text.chars().filter(is_seen).count()
+    text.chars().filter(is_seen).collect::<String>().width()
 }
 
 /// Cuts a text to a number of columns.
 pub(crate) fn cut(text: &str, width: usize) -> String {
-    match text.chars().count() > width {
-        true => text.chars().take(width.saturating_sub(2)).chain("..".chars()).collect(),
-        false => text.to_owned(),
+    if text.width() <= width {
+        return text.to_owned();
     }
+    let starts = text.char_indices().map(|(end, _)| &text[..end]);
+    let kept = starts.take_while(|start| start.width() + 2 <= width).last();
+    format!("{}..", kept.unwrap_or_default())
 }

@@ -2,17 +2,25 @@
 
 mod check;
 mod explain;
+mod extra;
 mod harden;
 pub(crate) mod layout;
+mod protection;
 mod report;
+mod safe;
 mod status;
+mod step;
+mod tree;
 
 pub use check::check;
 pub use explain::{code, codes, explain, plan};
+pub use extra::rejoin;
 pub use harden::harden;
 pub use layout::{Paint, progress};
 pub use report::report;
-pub use status::{list, one_step as step, rejoin, status};
+pub use safe::{SafeLog, safe, safe_lines};
+pub use status::{list, status};
+pub use step::one_step as step;
 
 #[cfg(test)]
 mod tests;

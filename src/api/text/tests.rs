@@ -3,7 +3,7 @@
 use super::{
     harden,
     layout::{Paint, columns, ms, width_of, wrap},
-    status::one_step,
+    step::one_step,
 };
 use crate::{
     api::document::{FORMAT, HardenDocument, HardenServer, ProgressDocument, StepDocument},
@@ -32,6 +32,23 @@ fn colour_takes_no_column() {
     let plain = wrap("CRITICAL ", 4, &text);
     let coloured = wrap(&format!("{head} "), 4, &text);
     assert_eq!(coloured.replace("\x1b[1;31m", "").replace("\x1b[0m", ""), plain);
+}
+
+#[test]
+fn wide_characters_take_two_columns() {
+    let row = |cells: [&str; 2]| cells.map(str::to_owned).to_vec();
+    let lines = columns(0, &[row(["机房一", "x"]), row(["e\u{301}", "y"])]);
+    assert_eq!(lines, ["机房一  x", "e\u{301}       y"]);
+    assert_eq!(wrap("", 0, &"机房机房 ".repeat(12)).lines().count(), 2);
+    assert_eq!(super::layout::cut("机房机房", 7), "机房..");
+}
+
+#[test]
+fn command_is_not_broken_across_lines() {
+    let text = format!("{}`conclave rejoin app1 db1`. Then wait.", "word ".repeat(17));
+    assert!(wrap("", 2, &text).ends_with("word\n  `conclave rejoin app1 db1`. Then wait.\n"));
+    let unclosed = wrap("", 2, &format!("`{}", "word ".repeat(30)));
+    assert_eq!(unclosed.lines().count(), 2, "{unclosed}");
 }
 
 #[test]
@@ -64,11 +81,11 @@ fn step_that_takes_its_time_says_how_far_it_is() {
         })
     };
     let brought = shown("bytes_brought", 412 << 20, Some(1 << 30), Some(130));
-    let expected = "1-7 running: a goal (412 MB of 1024 MB are on its disk, about 3 min left)";
+    let expected = "1-7 running: a goal (412 MB of 1024 MB copied, about 3 min left)";
     assert_eq!(brought, expected);
     let executed = shown("transactions", 7, Some(7), Some(0));
-    assert_eq!(executed, "1-7 running: a goal (7 of 7 transactions are executed)");
-    assert_eq!(shown("bytes_read", 1, None, None), "1-7 running: a goal (1 MB were read)");
+    assert_eq!(executed, "1-7 running: a goal (7 of 7 transactions applied)");
+    assert_eq!(shown("bytes_read", 1, None, None), "1-7 running: a goal (1 MB read)");
 }
 
 #[test]
@@ -101,5 +118,5 @@ fn server_that_was_not_looked_at_is_not_said_to_lack_nothing() {
     assert!(is_all_there && said.contains("Nothing is missing"), "{said}");
     let (is_all_there, said) = shown(false);
     assert!(!is_all_there && !said.contains("Nothing is missing"), "{said}");
-    assert!(said.contains("What db2 may lack is not known"), "{said}");
+    assert!(said.contains("Could not check db2"), "{said}");
 }

@@ -76,6 +76,7 @@ impl Journal {
     /// Opened for each line, so that the file may be moved away at any time. What cannot be written
     /// there is said on the screen.
     fn write(&self, text: &str) {
+        let text = crate::api::text::safe_lines(text);
         let done = self.open().and_then(|mut to| to.write_all(text.as_bytes()));
         if done.is_err() && self.file.is_some() {
             eprint!("{text}");
@@ -112,7 +113,7 @@ impl<'a> MakeWriter<'a> for Journal {
     type Writer = Box<dyn Write>;
 
     fn make_writer(&'a self) -> Box<dyn Write> {
-        self.open().unwrap_or_else(|_| Box::new(io::stderr()))
+        Box::new(crate::api::text::SafeLog(self.open().unwrap_or_else(|_| Box::new(io::stderr()))))
     }
 }
 

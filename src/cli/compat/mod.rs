@@ -123,7 +123,7 @@ fn run(name: Name, args: &[String], start: Start) -> u8 {
     };
     ended.unwrap_or_else(|failure| {
         if !failure.text.is_empty() {
-            eprintln!("{}", failure.text);
+            eprintln!("{}", crate::api::text::safe_lines(&failure.text));
         }
         failure.exit_code
     })

@@ -109,7 +109,7 @@ impl Subject {
 pub(super) async fn run(given: &Given) -> Done {
     each(given, async |subject| {
         let health = subject.health(given.number("ping_limit", 10)).await?;
-        println!("{}", health.text(&subject.app));
+        println!("{}", crate::api::text::safe_lines(&health.text(&subject.app)));
         Ok(health.state.code())
     })
     .await
@@ -128,7 +128,7 @@ pub(super) async fn each(given: &Given, act: impl AsyncFn(&Subject) -> Done) -> 
             Err(failure) => Err(failure),
         };
         if let Err(failure) = &ended {
-            println!("{app}: {}", failure.text);
+            println!("{app}: {}", crate::api::text::safe_lines(&failure.text));
         }
         is_well &= matches!(ended, Ok(0));
     }

@@ -70,9 +70,9 @@ impl Hindrance {
                     LoginFault::Locked => "is locked",
                     LoginFault::Expired => "has an expired password",
                     LoginFault::NeedsTls => "requires TLS, and the channel has SOURCE_SSL = 0",
-                    LoginFault::OtherPassword => "has another password than on the primary",
+                    LoginFault::OtherPassword => "has another password there than on the primary",
                 };
-                format!("{replica} could not log in to it, as account {account} {why}")
+                format!("{replica} could not replicate from it, because account {account} {why}")
             }
             Hindrance::Purged { replica, gtids } => {
                 format!("it has purged binary logs that {replica} needs ({gtids})")
@@ -86,31 +86,38 @@ impl Hindrance {
         }
     }
 
-    /// What the operator can do.
+    /// What the operator can do. `CLUSTER` and `SERVER` stand for the names.
     pub fn remedy(&self) -> &'static str {
         match self {
             Hindrance::Blocked { by } => by.remedy(),
             Hindrance::Offline => {
-                "SET GLOBAL offline_mode = OFF there, or conclave drain CLUSTER SERVER"
+                "Run `SET GLOBAL offline_mode = OFF` on SERVER, or take it out of service with \
+                 `conclave drain CLUSTER SERVER`."
             }
             Hindrance::Login { .. } => {
-                "compare SHOW CREATE USER and SHOW GRANTS for that account there and on the primary"
+                "Compare SHOW CREATE USER and SHOW GRANTS for that account on SERVER and on the \
+                 primary."
             }
-            Hindrance::Purged { .. } => "let that replica catch up from the primary",
-            Hindrance::SameServerId { .. } => "give each server a server_id of its own",
-            Hindrance::Privileges { .. } => "conclave grants prints the GRANT statements",
+            Hindrance::Purged { .. } => "Let that replica catch up from the primary.",
+            Hindrance::SameServerId { .. } => "Give SERVER a unique server_id.",
+            Hindrance::Privileges { .. } => {
+                "Run `conclave grants` to print the GRANT statements, and execute them on the \
+                 primary."
+            }
             Hindrance::Host { fault } => match fault {
                 HostFault::OtherHost | HostFault::DataDirUnknown | HostFault::OtherUnit { .. } => {
-                    "correct the server's ssh, data_dir or service in the cluster's definition"
+                    "Correct ssh, data_dir or service for SERVER in the cluster configuration."
                 }
                 HostFault::NoProgram { .. } => {
-                    "install it; arping must be the one of iputils (iputils-arping)"
+                    "Install the program on the host of SERVER. arping must come from iputils \
+                     (package iputils-arping)."
                 }
                 HostFault::NoCapability { .. } => {
-                    "log in as root, or as a user with sudo without a password"
+                    "Set the SSH user of SERVER to root, or to a user with passwordless sudo."
                 }
                 HostFault::NoInterface { .. } => {
-                    "bring it up, or correct the VIP's interface in the definition"
+                    "Bring the interface up on the host of SERVER, or correct the VIP's interface \
+                     in the cluster configuration."
                 }
             },
         }
@@ -127,20 +134,21 @@ impl Blockage {
         }
     }
 
-    /// What the operator can do.
+    /// What the operator can do. `CLUSTER` and `SERVER` stand for the names.
     pub fn remedy(&self) -> &'static str {
         match self {
             Blockage::Locked { .. } => {
-                "wait for the backup to end, or KILL its connection; give a replica that is kept for backups \
-                 promotion = \"never\""
+                "Wait for the backup on SERVER to end, or KILL its connection. Set promotion = \
+                 \"never\" for a replica that is used for backups."
             }
             Blockage::Applier { .. } => {
-                "SHOW PROCESSLIST there shows the session in the way; or free disk space"
+                "Find the blocking session with SHOW PROCESSLIST on SERVER, and check its free \
+                 disk space."
             }
             Blockage::Commit { .. } => {
-                "free disk space there, and read its error log and the kernel's"
+                "Check the free disk space, the MySQL error log and the kernel log on SERVER."
             }
-            Blockage::Connections => "end idle connections, or raise max_connections",
+            Blockage::Connections => "Close idle connections on SERVER, or raise max_connections.",
         }
     }
 }

@@ -110,113 +110,168 @@ impl Refusal {
         }
     }
 
+    /// The server that it is about, if there is exactly one.
+    pub fn server(&self) -> Option<&ServerName> {
+        match self {
+            Refusal::TooFewAckers { candidate: server, .. }
+            | Refusal::NoFence { server, .. }
+            | Refusal::ReplicaNeeded { server, .. }
+            | Refusal::CandidateRefused { server, .. }
+            | Refusal::PrimaryAlive { server }
+            | Refusal::Requirement { server, .. }
+            | Refusal::PrimaryNotWell { server, .. }
+            | Refusal::Lagging { server, .. }
+            | Refusal::SessionsInTheWay { server, .. }
+            | Refusal::Filters { server, .. }
+            | Refusal::OlderVersion { server, .. }
+            | Refusal::NotSurveyed { server, .. }
+            | Refusal::Unsupported { server, .. }
+            | Refusal::NotReady { server, .. } => Some(server),
+            Refusal::Paused { .. }
+            | Refusal::NotAutomatic
+            | Refusal::AttemptOpen { .. }
+            | Refusal::LastFailoverInterval { .. }
+            | Refusal::RetryPause { .. }
+            | Refusal::NotDown { .. }
+            | Refusal::NoMajority { .. }
+            | Refusal::StillHeard { .. }
+            | Refusal::NoReplicaReached
+            | Refusal::NoCoverage { .. }
+            | Refusal::NoCandidate { .. }
+            | Refusal::LeaderStalled { .. }
+            | Refusal::NoPrimary { .. }
+            | Refusal::OtherManager { .. } => None,
+        }
+    }
+
     /// One sentence: what was wanted and what was found.
     pub fn sentence(&self) -> String {
         match self {
-            Refusal::Paused { by } => format!("failover is paused by {by}"),
-            Refusal::NotAutomatic => "the policy says automatic = false".into(),
-            Refusal::AttemptOpen { epoch } => format!("the attempt of epoch {epoch} is still open"),
+            Refusal::Paused { by } => format!("automatic failover was paused by {by}"),
+            Refusal::NotAutomatic => {
+                "automatic failover is switched off by automatic = false in [policy]".into()
+            }
+            Refusal::AttemptOpen { epoch } => {
+                format!("another failover or switchover is still running (epoch {epoch})")
+            }
             Refusal::LastFailoverInterval { left_s, minutes } => {
                 format!(
-                    "the last failover is younger than {minutes} minutes; {} are left",
+                    "the last failover was less than {minutes} minutes ago; the next automatic \
+                     failover is allowed in {}",
                     left(*left_s)
                 )
             }
             Refusal::RetryPause { left_ms } => {
                 // Told at every change, so not to the millisecond.
                 let left_s = left_ms.div_ceil(1000);
-                format!("the attempt before was undone; the next may open in {left_s} s")
+                format!("the previous failover was undone; the next one can start in {left_s} s")
             }
             Refusal::NotDown { down, needed, voters } => {
-                format!("{down} of {voters} managers say the primary is down, {needed} are needed")
+                format!(
+                    "{down} of {voters} managers report the primary as down, and a failover needs \
+                     {needed}"
+                )
             }
             Refusal::NoMajority { left, needed, voters } => {
-                format!("{left} of {voters} managers would be left, {needed} are needed to decide")
+                format!(
+                    "only {left} of {voters} managers would be left, and a failover needs {needed}"
+                )
             }
             Refusal::StillHeard { by } => format!(
-                "the primary is unreachable for us, but {} still {} it: not dead",
+                "the managers cannot reach the primary, but {} {} still receiving from it",
                 names(by),
-                verb(by, "hears", "hear")
+                verb(by, "is", "are")
             ),
             Refusal::NoReplicaReached => {
-                "no replica could be asked whether it hears the primary".into()
+                "the managers cannot reach any replica to confirm that the primary is down".into()
             }
             Refusal::NoCoverage { reached, restarted, ackers, acks } => {
                 let others = match &restarted[..] {
                     [] => String::new(),
                     some => format!(
-                        "; {} {} not seen to lack nothing since the last start, which may have \
-                         cost what was acknowledged before",
+                        "; {} {} not been seen caught up since a restart, and may have lost \
+                         acknowledged writes",
                         names(some),
-                        verb(some, "was", "were")
+                        verb(some, "has", "have")
                     ),
                 };
+                let intact = match &reached[..] {
+                    [] => "none is".to_owned(),
+                    some => format!("only {} {}", names(some), verb(some, "is", "are")),
+                };
                 format!(
-                    "{} of {ackers} ackers hold what they acknowledged ({}), and with {acks} \
-                     acknowledgement(s) per commit a write may be on the others only{others}",
-                    reached.len(),
-                    names(reached)
+                    "a failover could lose committed writes: each commit needs {acks} of {ackers} \
+                     semi-sync replicas, and {intact} known to be intact{others}"
                 )
             }
             Refusal::NoFence { server, why } => {
-                format!("no fence of {server} would be provable: {why}")
+                format!("{server} cannot be fenced (stopped from accepting writes): {why}")
             }
             Refusal::NoCandidate { against } => {
                 format!("no server can be promoted: {}", against.join("; "))
             }
             Refusal::TooFewAckers { candidate, left, acks } => format!(
-                "{candidate} would have {left} acker(s) and needs {acks}: its writes would hang"
+                "commits on {candidate} would hang after its promotion: it would have {left} \
+                 semi-sync replica(s) and needs {acks}"
             ),
             Refusal::ReplicaNeeded { server, why } => {
                 format!(
-                    "{server} would be left behind, and policy needs_all_replicas is set: {why}"
+                    "{server} would be left behind, which needs_all_replicas in [policy] forbids: \
+                     {why}"
                 )
             }
             Refusal::CandidateRefused { server, why } => {
                 format!("{server} cannot be promoted: {why}")
             }
             Refusal::LeaderStalled { span } => {
-                format!("the leader itself stalled for {span} a moment ago; its view is void")
+                format!(
+                    "the leading manager stalled for {span} a moment ago, so its view of the \
+                     servers may be out of date"
+                )
             }
             Refusal::NoPrimary { why } => format!("there is no primary to replace: {why}"),
             Refusal::PrimaryAlive { server } => {
-                format!("{server} answers: a live primary is replaced by a switchover")
+                format!(
+                    "primary {server} is running, and a failover replaces only a failed primary"
+                )
             }
             Refusal::Requirement { server, what } => {
-                format!("mode quorum is not kept by {server}: {what}")
+                format!("{server} does not meet a requirement of quorum mode: {what}")
             }
             Refusal::PrimaryNotWell { server, why } => {
-                format!("a switchover needs a primary that is well: {server} {why}")
+                format!("a switchover needs a healthy primary: {server} {why}")
             }
             Refusal::Lagging { server, transactions, seconds } => {
-                let behind =
-                    seconds.map_or_else(String::new, |seconds| format!(", {seconds} s behind"));
-                format!("{server} lacks {transactions} transaction(s) of the primary{behind}")
+                let behind = seconds.map_or_else(String::new, |seconds| format!(", {seconds} s"));
+                format!(
+                    "{server} lags too far behind the primary: {transactions} \
+                     transaction(s){behind}"
+                )
             }
             Refusal::SessionsInTheWay { server, sessions } => {
-                format!("on {server}, {}", sessions.join("; "))
+                format!("a switchover would interrupt work on {server}: {}", sessions.join("; "))
             }
             Refusal::Filters { server, what } => {
-                format!("{server} leaves transactions out: {what}")
+                format!("{server} has replication or binlog filters: {what}")
             }
             Refusal::OlderVersion { server, version, candidate } => format!(
-                "{server} (version {version}) would replicate from a newer server, version \
-                 {candidate}"
+                "{server} (version {version}) would have to replicate from a newer primary \
+                 (version {candidate})"
             ),
             Refusal::NotSurveyed { server, why } => {
-                format!("the sessions of {server} could not be listed: {why}")
+                format!("the managers could not list the sessions on {server}: {why}")
             }
             Refusal::Unsupported { server, what } => {
-                format!("servers of the kind of {server} cannot do that: {what}")
+                format!("this operation is not supported on {server}: {what}")
             }
             Refusal::NotReady { server, hindrance } => {
                 format!(
-                    "{server} is the best candidate and could not take writes: {}",
+                    "{server} is the best candidate, but is not ready to become the primary: {}",
                     hindrance.sentence()
                 )
             }
             Refusal::OtherManager { who } => {
-                format!("another manager watches the primary and may act on it: {who}")
+                format!("a manager outside this group also monitors the primary: {who}")
             }
         }
     }
@@ -255,62 +310,94 @@ impl Refusal {
         }
     }
 
-    /// What to do about it; empty where waiting is the remedy.
+    /// What to do about it; empty where waiting is the remedy. `CLUSTER` stands for the cluster's name,
+    /// and `SERVER` for [`Refusal::server`].
     pub fn remedy(&self) -> &'static str {
         match self {
             Refusal::NotReady { hindrance, .. } => hindrance.remedy(),
-            Refusal::Paused { .. } => "conclave resume CLUSTER",
-            Refusal::NotAutomatic => "conclave failover CLUSTER, or automatic = true",
-            Refusal::AttemptOpen { .. } => "conclave status shows its steps",
+            Refusal::Paused { .. } => "Run `conclave resume CLUSTER`.",
+            Refusal::NotAutomatic => {
+                "If the primary is down, run `conclave failover CLUSTER`. For automatic failover, \
+                 set automatic = true in [policy]."
+            }
+            Refusal::AttemptOpen { .. } => {
+                "Wait for it to end. `conclave status CLUSTER` shows its steps."
+            }
             Refusal::LastFailoverInterval { .. } => {
-                "wait, or conclave failover CLUSTER --ignore-last-failover"
+                "Wait. If the primary is down, run `conclave failover CLUSTER \
+                 --ignore-last-failover`."
             }
             Refusal::RetryPause { .. } | Refusal::LeaderStalled { .. } => "",
             Refusal::NotDown { .. } => {
-                "none while the primary is well; if it is not, see in conclave status who is silent"
+                "No action is needed if the primary is healthy. Otherwise check each manager's \
+                 vote in `conclave status CLUSTER`."
             }
             Refusal::NoMajority { .. } => {
-                "bring the missing managers back: conclave status names them"
+                "Start the missing managers. `conclave status` lists them."
             }
-            Refusal::StillHeard { .. } => "repair the managers' route to the primary",
-            Refusal::NoReplicaReached => "repair the managers' route to the replicas",
+            Refusal::StillHeard { .. } => {
+                "Repair the network between the managers and the primary."
+            }
+            Refusal::NoReplicaReached => {
+                "Start the replicas, or repair the network between them and the managers."
+            }
             Refusal::NoCoverage { .. } => {
-                "bring the missing acker or the primary's host back; then it goes on by itself"
+                "Bring back the missing semi-sync replica, or the primary's host if it is down. A \
+                 failover that is due then starts automatically."
             }
             Refusal::NoFence { .. } => {
-                "make sure that the old primary is dead, then conclave failover CLUSTER \
-                 --old-primary-is-dead"
+                "Make one of these fencing methods work for SERVER. If you are certain that \
+                 SERVER is down, run `conclave failover CLUSTER --old-primary-is-dead`."
             }
             Refusal::NoCandidate { .. } | Refusal::CandidateRefused { .. } => {
-                "conclave explain CLUSTER shows every server with its reasons"
+                "Repair a replica. `conclave explain CLUSTER` lists the reasons against each one."
             }
-            Refusal::TooFewAckers { .. } => "bring another replica back",
+            Refusal::TooFewAckers { .. } => {
+                "Start or repair another replica that has acker = true."
+            }
             Refusal::ReplicaNeeded { .. } => {
-                "repair it, or go on without it: conclave drain CLUSTER SERVER (in MHA's file: ignore_fail=1)"
+                "Repair SERVER, or continue without it: `conclave drain CLUSTER SERVER` (in an \
+                 MHA configuration file, set ignore_fail=1)."
             }
-            Refusal::NoPrimary { .. } => "conclave status shows what was found on each server",
-            Refusal::PrimaryAlive { .. } => "conclave switchover CLUSTER, if it is to be replaced",
-            Refusal::Requirement { .. } => "set it on the server and in its configuration file",
+            Refusal::NoPrimary { .. } => {
+                "Make one server writable and the others its replicas. `conclave status CLUSTER` \
+                 shows the state of each server."
+            }
+            Refusal::PrimaryAlive { .. } => {
+                "To replace a running primary, run `conclave switchover CLUSTER`."
+            }
+            Refusal::Requirement { .. } => {
+                "Run `conclave cluster harden CLUSTER` to see the statements and the my.cnf lines \
+                 for SERVER."
+            }
             Refusal::PrimaryNotWell { .. } => {
-                "conclave status shows what is wrong; a dead primary is a matter of conclave failover"
+                "Check SERVER with `conclave status CLUSTER`. If it is down, run `conclave \
+                 failover CLUSTER`."
             }
-            Refusal::Lagging { .. } => "wait until it has caught up, or choose another with --to",
+            Refusal::Lagging { .. } => {
+                "Wait until SERVER has caught up, or choose another replica with --to."
+            }
             Refusal::SessionsInTheWay { .. } => {
-                "wait, end them (KILL), or let the switchover cut them: --cut"
+                "Wait for these sessions to finish, or KILL them. With --cut, the switchover \
+                 kills them."
             }
-            Refusal::Filters { .. } => "take the filters out, or choose another server with --to",
+            Refusal::Filters { .. } => {
+                "Remove the filters from SERVER, or choose another replica with --to."
+            }
             Refusal::OlderVersion { .. } => {
-                "upgrade it first; the old primary itself may be left out: --leave-old"
+                "Upgrade SERVER first. If it is the current primary, --leave-old leaves it out of \
+                 replication instead."
             }
             Refusal::OtherManager { .. } => {
-                "stop it there (masterha_stop for one of MHA's); it is noticed within seconds"
+                "Stop the other manager (for MHA, run masterha_stop). Conclave notices this \
+                 within seconds."
             }
             Refusal::NotSurveyed { .. } => {
-                "GRANT SELECT ON performance_schema.* and PROCESS to the managers' account; or --cut, if \
-                 nobody's work is to be waited for"
+                "Grant PROCESS and SELECT on performance_schema.* to the managers' MySQL account. \
+                 With --cut, the switchover skips this check and kills the sessions."
             }
             Refusal::Unsupported { .. } => {
-                "choose another mode or way: README, \"Other servers\", says what works where"
+                "Choose a mode that these servers support. See docs/reference/compatibility.md."
             }
         }
     }
@@ -324,22 +411,22 @@ pub enum Rejection {
     #[error("there is no cluster {cluster}")]
     NoSuchCluster { cluster: String },
     /// The command was made for another epoch.
-    #[error("made for epoch {wanted}, but the cluster is in epoch {found}")]
+    #[error("the request was made for epoch {wanted}, but the cluster is now in epoch {found}")]
     WrongEpoch { wanted: Epoch, found: Epoch },
     /// The command needs an open attempt, or another stage of it.
-    #[error("the attempt is not in a stage for this: {why}")]
+    #[error("the failover or switchover is in the wrong stage for this request: {why}")]
     WrongStage { why: String },
     /// No such step, or it may not begin or end now.
     #[error("step {step}: {why}")]
     WrongStep { step: String, why: String },
     /// A newer leader has begun this step.
-    #[error("term {found} is older than term {newest} that acts already")]
+    #[error("a newer leader (term {newest}) has taken over from the leader of term {found}")]
     StaleTerm { found: u64, newest: u64 },
     /// The gate's rules that the state alone can check.
     #[error("{}", .refusal.sentence())]
     Refused { refusal: Refusal },
     /// The definition breaks rules.
-    #[error("the definition has mistakes: {}", .mistakes.join("; "))]
+    #[error("the cluster configuration has errors: {}", .mistakes.join("; "))]
     BadDefinition { mistakes: Vec<String> },
     /// The change would not be safe now.
     #[error("{why}")]
@@ -529,81 +616,91 @@ impl Problem {
         match self {
             Problem::NoPrimary { why } => format!("no primary is known: {why}"),
             Problem::PrimaryDown { primary } => {
-                format!("primary {primary} is down: a majority says so and no replica hears it")
+                format!(
+                    "primary {primary} is down: a majority of the managers cannot reach it, and \
+                     no replica is receiving from it"
+                )
             }
             Problem::PrimaryUnreachable { primary, by } => format!(
-                "primary {primary} is unreachable for a majority of managers, but {} {} it",
+                "a majority of the managers cannot reach primary {primary}, but {} {} still \
+                 receiving from it",
                 names(by),
-                verb(by, "hears", "hear")
+                verb(by, "is", "are")
             ),
             Problem::PrimaryDoubtful { primary, down, voters } => {
-                format!("{down} of {voters} managers do not reach primary {primary}")
+                format!("{down} of {voters} managers cannot reach primary {primary}")
             }
             Problem::PrimaryRestarted { primary } => {
-                format!("primary {primary} was restarted and waits read-only")
+                format!("primary {primary} has restarted and is still read-only")
             }
             Problem::PrimaryReadOnly { primary } => {
-                format!("primary {primary} is read-only, and not since a restart")
+                format!("primary {primary} was set to read-only while it was running")
             }
             Problem::GuardCutOff { primary } => format!(
-                "primary {primary} is read-only: its guard does not reach the managers, and closes it as \
-                 if the host were cut off"
+                "primary {primary} was made read-only by its guard, because the guard cannot \
+                 reach the managers"
             ),
             Problem::TwoWritable { primary, other } => {
-                format!("{other} takes writes although {primary} is the primary")
+                format!("{other} is writable, although {primary} is the primary")
             }
             Problem::LastAckerLost { primary, waiting } => format!(
-                "{waiting} session(s) on {primary} wait for acknowledgements and nobody gives any"
+                "commits on {primary} hang: {waiting} session(s) wait for a semi-sync \
+                 acknowledgement, and too few semi-sync replicas are connected"
             ),
             Problem::AcksLost { primary, waiting } => format!(
-                "{waiting} session(s) on {primary} wait for acknowledgements that were lost, and \
-                 nothing is committed although enough servers acknowledge"
+                "commits on {primary} hang: {waiting} session(s) wait for semi-sync \
+                 acknowledgements that were lost, although enough replicas are connected"
             ),
             Problem::AcksLowered { primary, acks, wanted } => format!(
-                "commits on {primary} wait for {acks} acknowledgement(s) instead of {wanted}{}",
-                if *acks == 0 { ": a failover could lose what it acknowledged" } else { "" }
+                "commits on {primary} wait for {acks} semi-sync acknowledgement(s) instead of \
+                 {wanted}{}",
+                if *acks == 0 { ", so a failover could lose committed writes" } else { "" }
             ),
             Problem::AckerDropped { server, primary } => format!(
-                "{server} is locked out on {primary}: it was dead for long and is no acker until \
-                 it is back"
+                "{server} was down for too long and no longer counts as a semi-sync replica; its \
+                 replication account is locked on {primary}"
             ),
             Problem::ReplicaBroken { server, why } => format!("replica {server}: {why}"),
             Problem::ServerUnreachable { server, why } => {
-                format!("server {server} cannot be watched: {why}")
+                format!("the managers cannot monitor {server}: {why}")
             }
             Problem::HostUnreachable { server, why } => {
-                format!("{server} could not be fenced, nor be given an address: {why}")
+                format!(
+                    "the managers cannot log in to the host of {server} to fence it or move a \
+                     VIP: {why}"
+                )
             }
             Problem::Former { server } => {
-                format!("former primary {server} is not part of the cluster yet")
+                format!("former primary {server} has not rejoined the cluster")
             }
             Problem::Errant { server, gtids } => {
-                format!("{server} has transactions that the primary lacks: {gtids}")
+                format!(
+                    "{server} has errant transactions, which the primary does not have: {gtids}"
+                )
             }
             Problem::WrongIdentity { server, wanted, found } => format!(
-                "the server at {server}'s address is another one: wanted {wanted}, found \
+                "a different server answers at the address of {server}: expected {wanted}, found \
                  {found}"
             ),
             Problem::SameServer { server, other, uuid } => {
                 format!("{server} and {other} are one and the same server: {uuid}")
             }
             Problem::Requirement { server, what } => {
-                format!("{server} does not keep what the mode needs: {what}")
+                format!("{server} does not meet a requirement for failover: {what}")
             }
-            Problem::NoRescue { server, why } => format!(
-                "what only a dead primary's disk holds could not be brought over from or to {server}: \
-                 {why}"
-            ),
+            Problem::NoRescue { server, why } => {
+                format!("binlog recovery from or to {server} would fail during a failover: {why}")
+            }
             Problem::NoGtids { server } => format!(
-                "{server} runs without gtid_mode = ON: it cannot be compared with others, nor follow them \
-                 by GTID"
+                "{server} runs without gtid_mode = ON, so the managers cannot compare it with the \
+                 other servers or repoint it by GTID"
             ),
             Problem::NotReady { server, hindrance } => {
                 format!("{server} is not ready for a failover: {}", hindrance.sentence())
             }
             Problem::CannotCommit { primary, blockage } => {
                 format!(
-                    "primary {primary} answers, but applications cannot write: {}",
+                    "primary {primary} is running, but applications cannot write: {}",
                     blockage.sentence()
                 )
             }
@@ -611,14 +708,18 @@ impl Problem {
                 format!("the failover is stuck in step {step} on {server}: {why}")
             }
             Problem::OutsideChannel { primary, channel } => format!(
-                "primary {primary} replicates over {channel}; a failover or switchover does not move that channel"
+                "primary {primary} replicates over {channel}; a failover or switchover does not \
+                 move that channel"
             ),
             Problem::EventsNotMoved { primary, why } => {
                 format!("the scheduled events of the former primary do not run on {primary}: {why}")
             }
-            Problem::VipMisplaced { vip, why } => format!("address {vip}: {why}"),
+            Problem::VipMisplaced { vip, why } => {
+                format!("VIP {vip} is not on the right server: {why}")
+            }
             Problem::OtherManager { primary, who } => format!(
-                "another manager watches {primary}, and nothing is done here as long as it does: {who}"
+                "a manager outside this group also monitors {primary}, so this group takes no \
+                 action: {who}"
             ),
             Problem::ManagerLacks { manager, what } => format!("manager {manager} lacks {what}"),
         }
@@ -646,7 +747,7 @@ fn verb<'a>(servers: &[ServerName], of_one: &'a str, of_many: &'a str) -> &'a st
 /// `a, b and c`.
 fn names(servers: &[ServerName]) -> String {
     match servers {
-        [] => "nobody".into(),
+        [] => "no server".into(),
         [one] => one.to_string(),
         [front @ .., last] => {
             let front: Vec<&str> = front.iter().map(ServerName::as_str).collect();

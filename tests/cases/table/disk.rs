@@ -149,7 +149,7 @@ pub fn torn_end_of_the_log_is_left_out_and_told(kind: Kind) {
     tear(&db1, 10);
     group.expect("m1", &["resume", "app1"]).unwrap();
     ends_with(&group, &before, &[&db2, &db3]);
-    says(&group, "app1", "half a transaction at its end was left out");
+    says(&group, "app1", "an incomplete last transaction was skipped");
 }
 
 pub fn rescue_that_runs_into_a_row_of_one_replica_is_executed_by_another_one(kind: Kind) {

@@ -118,8 +118,8 @@ fn refused_wish_is_answered_with_every_reason_once_all_have_voted_or_time_is_up(
     some.ballots.pop_last();
     seen(&mut view).tally = Some(some);
     assert_eq!(moves(&view), [""; 0]);
-    let refused = "say refused: gate.primary_alive: db1 answers: a live primary is replaced by a \
-                   switchover";
+    let refused = "say refused: gate.primary_alive: primary db1 is running, and a \
+                   failover replaces only a failed primary";
     seen(&mut view).asked_at = Some(NOW.minus(Millis(1500)));
     assert_eq!(moves(&view), [refused]);
     seen(&mut view).asked_at = Some(NOW);
@@ -134,7 +134,8 @@ fn wish_during_an_attempt_is_refused_at_once() {
     let mut view = bereft_view(&group);
     seen(&mut view).wish = Some(wish());
     let said = moves(&view).into_iter().find(|each| each.starts_with("say"));
-    let refused = "say refused: gate.attempt_open: the attempt of epoch 1 is still open";
+    let refused =
+        "say refused: gate.attempt_open: another failover or switchover is still running (epoch 1)";
     assert_eq!(said.as_deref(), Some(refused));
 }
 

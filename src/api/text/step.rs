@@ -1,0 +1,36 @@
+//! A step of a failover or a repair, on one line.
+
+use super::safe::safe;
+use crate::api::document::{ProgressDocument, StepDocument};
+
+/// A step in one line.
+pub fn one_step(step: &StepDocument) -> String {
+    let last = step.runs.last();
+    let more = match (step.state.as_str(), last) {
+        ("failed" | "unknown", Some(run)) => format!(" ({})", run.evidence),
+        _ => String::new(),
+    };
+    let progress = step.progress.as_ref().map_or_else(String::new, progress);
+    safe(&format!("{} {}: {}{progress}{more}", step.id, step.state, step.sentence))
+}
+
+/// ` (412 MB of 1024 MB copied, about 20 s left)`.
+fn progress(progress: &ProgressDocument) -> String {
+    let megabytes = |bytes: u64| format!("{} MB", bytes.div_ceil(1 << 20));
+    let of = |count: fn(u64) -> String| {
+        progress.of.map_or_else(String::new, |of| format!(" of {}", count(of)))
+    };
+    let done = match progress.unit.as_str() {
+        "transactions" => {
+            format!("{}{} transactions applied", progress.done, of(|count| count.to_string()))
+        }
+        "bytes_read" => format!("{} read", megabytes(progress.done)),
+        "bytes_executed" => format!("{}{} applied", megabytes(progress.done), of(megabytes)),
+        _ => format!("{}{} copied", megabytes(progress.done), of(megabytes)),
+    };
+    let left = progress.left_s.filter(|_| progress.of != Some(progress.done));
+    let left = left.map_or_else(String::new, |left_s| {
+        format!(", about {} left", conclave_core::model::reason::left(left_s))
+    });
+    format!(" ({done}{left})")
+}

@@ -1,0 +1,143 @@
+//! The servers of a cluster as a table, each replica below its source.
+
+use conclave_core::model::GtidSet;
+
+use super::{
+    extra::verdict,
+    layout::{Paint, columns, cut, wrap},
+};
+use crate::api::{
+    document::{ClusterDocument, ServerDocument},
+    kind::Role,
+};
+
+const HEAD: [&str; 8] =
+    ["SERVER", "ROLE", "STATE", "LAG", "SEMI-SYNC", "ADDRESS", "RACK", "TRANSACTIONS"];
+
+/// A longer rack name is cut.
+const RACK_WIDTH: usize = 24;
+
+/// The table. Details follow a server's row only if no problem of the cluster gives them.
+pub(super) fn tree(cluster: &ClusterDocument, paint: Paint) -> String {
+    let servers = &cluster.servers;
+    let mut rows = vec![HEAD.map(str::to_owned).to_vec()];
+    rows.extend(servers.iter().enumerate().map(|(at, server)| row(&branch(servers, at), server)));
+    let mut lines = columns(2, &rows).into_iter();
+    let mut out = paint.faint(&lines.next().unwrap_or_default()) + "\n";
+    for (line, server) in lines.zip(servers) {
+        out += &match server.is_reached {
+            false => paint.bad(&line),
+            true if server.is(Role::Quarantined) || server.is(Role::Alone) => paint.odd(&line),
+            true => line,
+        };
+        out += "\n";
+        let indent = 5 + server.depth * 3;
+        for text in details(cluster, server) {
+            out += &wrap(&" ".repeat(indent), indent + 2, &text);
+        }
+    }
+    out
+}
+
+fn details(cluster: &ClusterDocument, server: &ServerDocument) -> Vec<String> {
+    // A problem's sentence names its own server before any other.
+    let is_told = |code: &str| {
+        let mut found = cluster.problems.iter().filter(|problem| problem.reason.code == code);
+        found.any(|problem| {
+            let mut words = problem.reason.sentence.split([' ', ':', ',']);
+            let first = words.find(|word| cluster.servers.iter().any(|it| it.name == *word));
+            first == Some(&server.name)
+        })
+    };
+    let mut out = Vec::new();
+    let code =
+        if server.is_reached { "problem.replica_broken" } else { "problem.server_unreachable" };
+    if short_state(server) != server.state && !is_told(code) {
+        out.push(server.state.clone());
+    }
+    let errant = server.errant.as_ref().filter(|it| it.count > 0 && !is_told("problem.errant"));
+    out.extend(errant.map(|errant| format!("errant transactions: {}", errant.set)));
+    out.extend(verdict(server.extra.as_ref()));
+    out
+}
+
+/// The state without the text of an error.
+fn short_state(server: &ServerDocument) -> &str {
+    server.state.split([':', '(']).next().unwrap_or_default().trim_end()
+}
+
+/// The tree's lines in front of a name.
+fn branch(servers: &[ServerDocument], at: usize) -> String {
+    let depth = servers[at].depth;
+    if depth == 0 {
+        return String::new();
+    }
+    let follows = |level: usize| {
+        let after = servers[at + 1..].iter().find(|server| server.depth <= level);
+        after.is_some_and(|server| server.depth == level)
+    };
+    let trunk: String = (1..depth).map(|l| if follows(l) { "│  " } else { "   " }).collect();
+    trunk + if follows(depth) { "├─ " } else { "└─ " }
+}
+
+fn row(branch: &str, server: &ServerDocument) -> Vec<String> {
+    let is_primary = server.is(Role::Primary);
+    let acks = match (is_primary, server.is_acker, server.semi_sync.as_deref()) {
+        (true, _, Some("source")) => "source".into(),
+        (true, _, _) => String::new(),
+        (false, true, Some("replica")) => "acker".into(),
+        (false, true, Some(_)) if server.is(Role::Replica) => "not acking".into(),
+        (false, true, Some(_)) => String::new(),
+        (false, true, None) => String::new(),
+        (false, false, Some("replica")) => "unwanted acker".into(),
+        (false, false, _) => String::new(),
+    };
+    vec![
+        format!("{branch}{}", server.name),
+        server.role.clone(),
+        short_state(server).to_owned(),
+        server.lag_s.map_or_else(String::new, |lag| format!("{lag} s")),
+        acks,
+        server.address.clone(),
+        cut(&server.rack, RACK_WIDTH),
+        gtids(server),
+    ]
+}
+
+fn gtids(server: &ServerDocument) -> String {
+    let errant = server.errant.as_ref().filter(|errant| errant.count > 0);
+    match (&server.missing, errant) {
+        (_, Some(errant)) => format!("{} ERRANT", errant.counted()),
+        (Some(missing), None) if missing.count == 0 => "all received".into(),
+        (Some(missing), None) => format!("{} not received", missing.counted()),
+        (None, None) => match &server.executed_short {
+            Some(_) if place(server).is_some() => place(server).unwrap_or_default(),
+            Some(executed) => first_part(executed),
+            None => String::new(),
+        },
+    }
+}
+
+/// Where a server without GTIDs stands in its own log, or else in those of others.
+fn place(server: &ServerDocument) -> Option<String> {
+    let executed: GtidSet = server.executed.as_ref()?.parse().ok()?;
+    match executed.place_in(server.uuid.as_ref()?) {
+        Some(place) => Some(format!("at {}:{}", place.file, place.position)),
+        None => server
+            .executed_short
+            .as_deref()
+            .filter(|_| executed.is_of_places())
+            .map(|it| format!("has {}", first_part(it))),
+    }
+}
+
+/// The first of a set's parts, whole, and how many more there are: half a part misleads.
+fn first_part(set: &str) -> String {
+    let mut parts = set.split(' ');
+    let first = parts.next().unwrap_or_default();
+    // "no transaction" is no list of parts.
+    match parts.filter(|part| part.contains([':', '-'])).count() {
+        0 => set.to_owned(),
+        more => format!("{first} +{more} more"),
+    }
+}
