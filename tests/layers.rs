@@ -45,7 +45,7 @@ fn named_after(code: &str, prefix: &str) -> Vec<String> {
     names
 }
 
-/// `path` is the folder's own module path, such as `crate::decide::rules::`.
+/// `path` is the end of the folder's own module path, such as `rules::`.
 fn graph(folder: &str, path: &str) -> Graph {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let mut graph = Graph::new();
@@ -103,7 +103,7 @@ fn modules_of_the_core_form_no_cycle() {
 
 #[test]
 fn rules_form_no_cycle() {
-    let graph = graph("src/core/decide/rules", "decide::rules::");
+    let graph = graph("src/core/decide/rules", "rules::");
     assert!(graph["progress"].contains("stage"), "the imports were not found: {graph:?}");
     assert_eq!(cycles(graph), Graph::new());
 }

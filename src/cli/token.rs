@@ -14,7 +14,7 @@ use crate::{
     api::{
         document::{AccessDocument, AuditDocument},
         pb::{AccessRequest, AuditRequest, Document, admin_client::AdminClient},
-        text::layout::columns,
+        text::{layout::columns, safe},
     },
     clock::{utc, wall_s},
     tls::sha256,
@@ -166,8 +166,7 @@ fn generate(role: Role, life: &Life) -> Result<(String, ApiToken), Failure> {
 
 fn table(head: &[&str], rows: impl Iterator<Item = Vec<String>>) {
     let head = head.iter().map(ToString::to_string).collect();
-    let as_text =
-        |row: Vec<String>| row.iter().map(|cell| cell.escape_debug().to_string()).collect();
+    let as_text = |row: Vec<String>| row.iter().map(|cell| safe(cell)).collect();
     let rows: Vec<Vec<String>> = [head].into_iter().chain(rows.map(as_text)).collect();
     columns(0, &rows).iter().for_each(|line| println!("{line}"));
 }

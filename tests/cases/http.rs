@@ -288,6 +288,13 @@ fn certificates_are_renewed_and_revoked_without_a_restart_and_status_warns_of_an
     group.tls("renew otto");
     group.done("otto", "resume app1");
     assert!(group.ask("otto", "token list").stderr.contains("needs the role admin"));
+
+    let leader = group.json("status")["group"]["leader"].as_u64().unwrap();
+    let follower = leader % 3 + 1;
+    (1..=3).filter(|id| *id != follower).for_each(|id| group.local.kill(id));
+    wait("the last manager to be not ready", || {
+        group.curl(follower as usize - 1, "/readyz", &[]).0 == 503
+    });
 }
 
 #[test]

@@ -31,6 +31,12 @@ build_released() {
         --manifest-path "$target/released/source/Cargo.toml" --target-dir "$target/released"
 }
 
+play_openapi() {
+    python3 -m venv "$target/schemathesis"
+    "$target/schemathesis/bin/pip" install --quiet 'schemathesis==4.*'
+    as_root unshare --net tests/run/openapi.sh "$target/debug/conclave" "$target/schemathesis/bin/schemathesis"
+}
+
 # play_full I N: every Nth case, beginning with case I. The first shard has the tests without servers.
 play_full() {
     command -v micromamba >/dev/null \
@@ -41,6 +47,7 @@ play_full() {
         play_units
         record "100 seeds of the simulated Raft group" within src/raft/lib {} --ignored
         play_simulations
+        record "the HTTP API against its OpenAPI document" play_openapi
     fi
     full_cases | awk -v shard="$1" -v shards="$2" '(NR - shard) % shards == 0' >"$work/shard"
     if grep -q CONCLAVE_BEFORE "$work/shard"; then

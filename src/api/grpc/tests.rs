@@ -9,11 +9,14 @@ use std::{
 
 use conclave_core::{
     decide::{Wish, harden::Admission},
-    model::{Actor, Cause, ClusterName, Epoch, ServerName},
+    model::{Actor, Cause, ClusterName, Epoch, Refusal, ServerName},
     ports::ProposeError,
     state::{Command, GroupState, Reply, Word},
 };
-use tokio::{net::TcpListener, sync::mpsc};
+use tokio::{
+    net::TcpListener,
+    sync::{mpsc, oneshot},
+};
 use tonic::{
     Code, Status,
     service::interceptor::InterceptedService,
@@ -45,6 +48,8 @@ struct World {
     story: Mutex<Story>,
     leader: Mutex<Option<Leader>>,
     wisher: Mutex<Option<mpsc::UnboundedSender<String>>>,
+    /// The reasons for which the next request is refused.
+    refusals: Mutex<Vec<Refusal>>,
     /// What becomes of the next proposals, the last one first.
     troubles: Mutex<Vec<ProposeError>>,
 }
@@ -58,6 +63,8 @@ impl Desk for Fake {
     fn snapshot(&self) -> Snapshot {
         let mut snapshot = self.world.story.lock().unwrap().seen(looks(vec![]));
         snapshot.raft.id = self.me;
+        // No leader loop runs here that would agree on a newer format.
+        snapshot.raft.formats.values_mut().for_each(|format| *format = snapshot.view.group.format);
         snapshot
     }
 
@@ -95,6 +102,16 @@ impl Desk for Fake {
             None => Ok(answers),
             Some(_) => Err("another operator's request for app1 is being answered".into()),
         }
+    }
+
+    fn request(
+        &self,
+        cluster: &ClusterName,
+        wish: Wish,
+        refusals: oneshot::Sender<Vec<Refusal>>,
+    ) -> Result<mpsc::UnboundedReceiver<String>, String> {
+        refusals.send(std::mem::take(&mut self.world.refusals.lock().unwrap())).unwrap();
+        self.wish(cluster, wish)
     }
 
     async fn survey(&self, _cluster: &ClusterName) {}
@@ -163,6 +180,7 @@ impl Pair {
             story: Mutex::new(Story::adopted()),
             leader: Mutex::default(),
             wisher: Mutex::default(),
+            refusals: Mutex::default(),
             troubles: Mutex::default(),
         });
         let mut addresses = Vec::new();
@@ -440,9 +458,10 @@ async fn a_failover_is_told_step_by_step_until_it_is_over() {
 #[tokio::test]
 async fn a_refused_failover_says_so_and_ends() {
     let pair = Pair::start(false).await;
+    pair.world.refusals.lock().unwrap().push(Refusal::NotAutomatic);
     let mut progress = pair.call_plain(1).await.failover(failover()).await.unwrap().into_inner();
     let wisher = pair.world.wisher.lock().unwrap().take().unwrap();
-    wisher.send("refused: gate.not_down: nobody says so".into()).unwrap();
+    wisher.send("any words".into()).unwrap();
     drop(wisher);
     let mut told = Vec::new();
     while let Some(news) = progress.message().await.unwrap() {

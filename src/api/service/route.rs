@@ -11,12 +11,9 @@ use super::{
     error::ApiError,
     follow::Follow,
 };
-use crate::{
-    api::{
-        desk::Desk,
-        pb::{FailoverRequest, LeaseReply, SwitchoverRequest},
-    },
-    raft,
+use crate::api::{
+    desk::Desk,
+    pb::{FailoverRequest, LeaseReply, SwitchoverRequest},
 };
 
 /// How long a call waits for a leader with a majority behind it.
@@ -132,12 +129,9 @@ impl<D: Desk> Service<D> {
         })
     }
 
-    /// This manager follows a leader, or leads and hears a majority.
+    /// This manager has heard a leader lately, or leads and hears a majority.
     pub fn has_leader(&self) -> bool {
-        let follows = self.desk.raft().role != raft::Role::Candidate;
-        self.desk
-            .leader()
-            .is_some_and(|it| if it.id == self.desk.me() { self.hears_quorum() } else { follows })
+        self.desk.leader().is_some_and(|it| it.id != self.desk.me() || self.hears_quorum())
     }
 
     /// A leader that a majority has not answered for long may not lead any more.

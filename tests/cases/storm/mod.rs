@@ -13,7 +13,7 @@ use serde_json::Value;
 use self::mock::{Mocks, account};
 use super::local::{Local, wait};
 
-mod mock;
+pub mod mock;
 mod packet;
 mod statement;
 
@@ -97,23 +97,7 @@ impl Storm {
     /// Plays it. Panics if a cluster gets no new primary, or one gets one that had lost none.
     pub fn play(self) -> Seen {
         let mocks = Mocks::start(self.clusters, 3);
-        let mut local = Local::new();
-        local.more = self.managers;
-        let accounts = (0..3).map(account).chain(["conclave".into()]);
-        let secrets = accounts.map(|it| format!("[mysql.{it}]\npassword = \"hunter2\"\n"));
-        local.file("secrets.toml", &secrets.collect::<String>());
-        (1..=3).for_each(|id| local.start(id));
-        assert_eq!(local.init(1..=3).code, Some(0));
-        local.wait_leader();
-        for cluster in 0..self.clusters {
-            let text = definition(&mocks, cluster, self.policy);
-            let file = local.file(&format!("{}.toml", name(cluster)), &text);
-            let said = local.ask(&[1, 2, 3], &["cluster", "apply", &file]);
-            assert_eq!(said.code, Some(0), "{said:?}");
-        }
-        wait("all clusters to be well", || {
-            clusters(&local.status()).filter(|cluster| is_well(cluster)).count() == self.clusters
-        });
+        let mut local = self.managers(&mocks, |_| self.managers);
         let unpinged = || (self.losers..self.clusters).map(|it| mocks.take_unpinged(it)).max();
         let before = unpinged().unwrap_or_default();
         let opened = self.strike(&mocks);
@@ -129,6 +113,30 @@ impl Storm {
             stalls: local.log(id).matches("own loop stalled").count(),
         };
         Seen { opened, unpinged, managers: (1..=3).map(manager).collect() }
+    }
+
+    /// Three managers that find all clusters well. `more` gives more of each one's configuration.
+    pub fn managers(self, mocks: &Mocks, more: impl Fn(u64) -> &'static str) -> Local {
+        let mut local = Local::new();
+        let accounts = (0..3).map(account).chain(["conclave".into()]);
+        let secrets = accounts.map(|it| format!("[mysql.{it}]\npassword = \"hunter2\"\n"));
+        local.file("secrets.toml", &secrets.collect::<String>());
+        for id in 1..=3 {
+            local.more = more(id);
+            local.start(id);
+        }
+        assert_eq!(local.init(1..=3).code, Some(0));
+        local.wait_leader();
+        for cluster in 0..self.clusters {
+            let text = definition(mocks, cluster, self.policy);
+            let file = local.file(&format!("{}.toml", name(cluster)), &text);
+            let said = local.ask(&[1, 2, 3], &["cluster", "apply", &file]);
+            assert_eq!(said.code, Some(0), "{said:?}");
+        }
+        wait("all clusters to be well", || {
+            clusters(&local.status()).filter(|cluster| is_well(cluster)).count() == self.clusters
+        });
+        local
     }
 
     /// Kills the primaries and waits for new ones.

@@ -1,59 +1,60 @@
-//! Headless Chromium on a host of the lab, driven over WebDriver.
+//! Headless Chromium driven over WebDriver.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, time::Duration};
 
-use conclave_lab::{Host, Process};
 use serde_json::{Value, json};
 
-use crate::cases::stand;
-
-const DRIVER: &str = "http://127.0.0.1:9515";
+/// Runs a program with arguments and input on the browser's host, and returns its output.
+pub type Run<'a> = &'a dyn Fn(&str, &[&str], &[u8]) -> Vec<u8>;
 
 pub struct Browser<'a> {
-    host: &'a Host,
+    run: Run<'a>,
     session: String,
-    _driver: Process,
+}
+
+fn wait(what: &str, is_so: impl FnMut() -> bool) {
+    conclave_lab::wait(what, Duration::from_secs(60), Duration::from_millis(100), is_so);
+}
+
+impl Drop for Browser<'_> {
+    fn drop(&mut self) {
+        (self.run)("curl", &["-s", "--noproxy", "*", "-X", "DELETE", &self.session], &[]);
+    }
 }
 
 /// The body of an HTTP answer as JSON; null if there is none.
-pub fn curl(host: &Host, url: &str, body: Option<&Value>) -> Value {
+pub fn curl(run: Run<'_>, url: &str, body: Option<&Value>) -> Value {
     let post = ["-H", "Content-Type: application/json", "--data-binary", "@-"];
     let args =
         [&["-s", "--noproxy", "*", url][..], if body.is_some() { &post } else { &[] }].concat();
     let input = body.map(Value::to_string).unwrap_or_default();
-    let output = host.run_within(stand::SOON, "curl", &args, input.as_bytes()).unwrap();
-    serde_json::from_slice(&output.stdout).unwrap_or_default()
+    serde_json::from_slice(&run("curl", &args, input.as_bytes())).unwrap_or_default()
 }
 
 impl<'a> Browser<'a> {
-    pub fn start(host: &'a Host) -> Self {
-        let home = host.dir().display().to_string();
-        let driver = host
-            .spawn(
-                "chromedriver",
-                &["--port=9515"],
-                &[("HOME", &home)],
-                &host.dir().join("driver.log"),
-            )
-            .unwrap();
-        stand::wait("chromedriver", || {
-            curl(host, &format!("{DRIVER}/status"), None)["value"]["ready"] == true
+    /// Opens a window through the chromedriver that listens on this port.
+    pub fn start(run: Run<'a>, port: u16) -> Self {
+        let driver = format!("http://127.0.0.1:{port}");
+        wait("chromedriver", || {
+            curl(run, &format!("{driver}/status"), None)["value"]["ready"] == true
         });
-        // The lab runs as root, and Chromium's sandbox refuses root.
-        let args = "--headless --no-sandbox --disable-gpu --disable-quic --no-first-run --no-proxy-server --disable-background-networking --disable-component-update --disable-sync --disable-dev-shm-usage --window-size=1200,1000";
-        let options = json!({"goog:chromeOptions": {"args": args.split(' ').collect::<Vec<_>>()}, "acceptInsecureCerts": true});
+        let args = "--headless --disable-gpu --disable-quic --no-first-run --no-proxy-server --disable-background-networking --disable-component-update --disable-sync --disable-dev-shm-usage --window-size=1200,1000";
+        let mut args: Vec<&str> = args.split(' ').collect();
+        // Chromium's sandbox refuses root.
+        args.extend(nix::unistd::geteuid().is_root().then_some("--no-sandbox"));
+        let options = json!({"goog:chromeOptions": {"args": args}, "acceptInsecureCerts": true});
         let started = curl(
-            host,
-            &format!("{DRIVER}/session"),
+            run,
+            &format!("{driver}/session"),
             Some(&json!({"capabilities": {"alwaysMatch": options}})),
         );
         let id = started["value"]["sessionId"].as_str().unwrap_or_else(|| panic!("{started}"));
-        Self { host, session: format!("{DRIVER}/session/{id}"), _driver: driver }
+        Self { run, session: format!("{driver}/session/{id}") }
     }
 
     pub fn send(&self, command: &str, body: Value) -> Value {
         let value =
-            curl(self.host, &format!("{}/{command}", self.session), Some(&body))["value"].take();
+            curl(self.run, &format!("{}/{command}", self.session), Some(&body))["value"].take();
         assert!(value.get("error").is_none(), "{command} {body}: {value}");
         value
     }
@@ -65,7 +66,7 @@ impl<'a> Browser<'a> {
     pub fn wait_text(&self, wanted: &str) {
         let is_shown =
             || self.evaluate("document.body.innerText").as_str().unwrap().contains(wanted);
-        stand::wait(&format!("the page to show {wanted:?}"), is_shown);
+        wait(&format!("the page to show {wanted:?}"), is_shown);
     }
 
     pub fn type_keys(&self, keys: &str) {
@@ -106,8 +107,7 @@ impl<'a> Browser<'a> {
         let Some(folder) = std::env::var_os("SCREENSHOTS") else { return };
         let clip = self.evaluate("{x: 0, y: 0, width: innerWidth, height: document.documentElement.scrollHeight, scale: 1}");
         let shot = self.send("goog/cdp/execute", json!({"cmd": "Page.captureScreenshot", "params": {"captureBeyondViewport": true, "clip": clip}}));
-        let png =
-            self.host.run("base64", &["-d"], shot["data"].as_str().unwrap().as_bytes()).unwrap();
-        fs::write(Path::new(&folder).join(format!("{name}.png")), png.stdout).unwrap();
+        let png = (self.run)("base64", &["-d"], shot["data"].as_str().unwrap().as_bytes());
+        fs::write(Path::new(&folder).join(format!("{name}.png")), png).unwrap();
     }
 }

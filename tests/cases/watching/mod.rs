@@ -8,7 +8,10 @@ use conclave_lab::{Group, Host, Lab, Process};
 use serde_json::{Value, json};
 
 use self::browser::{Browser, curl};
-use super::stand::{self, SOON};
+use super::{
+    hooks,
+    stand::{self, SOON},
+};
 
 const PORT: u16 = 7380;
 
@@ -54,9 +57,13 @@ fn prometheus(lab: &Lab, group: &Group<'_>, client: &Host) -> Process {
     client.spawn("prometheus", &args, &[], &group.dir().join("prometheus.log")).unwrap()
 }
 
+fn on(host: &Host) -> impl Fn(&str, &[&str], &[u8]) -> Vec<u8> {
+    move |program, args, input| host.run_within(SOON, program, args, input).unwrap().stdout
+}
+
 fn query(client: &Host, expression: &str) -> Value {
     let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
-    curl(client, &format!("http://127.0.0.1:9090/api/v1/query?query={encoded}"), None)
+    curl(&on(client), &format!("http://127.0.0.1:9090/api/v1/query?query={encoded}"), None)
 }
 
 fn has_samples(client: &Host, expression: &str) -> bool {
@@ -68,8 +75,26 @@ fn page_and_prometheus_show_a_switchover_and_a_failover() {
     let lab = stand::lab();
     let group = group_with_http(&lab);
     let client = lab.host("client").unwrap();
+    // The hook holds each failover open until the page has shown it.
+    let seen = hooks::script(
+        &group,
+        "wait",
+        "for i in $(seq 300); do [ -e $TOLD ] && break; sleep 0.1; done",
+    );
+    hooks::hook(&group, "[[hook]]\nname = \"wait\"\non = [\"published\"]\ndeadline_ms = 40000\n");
+    fs::write(&seen, "").unwrap();
     let _prometheus = prometheus(&lab, &group, &client);
-    let browser = Browser::start(&client);
+    let home = client.dir().display().to_string();
+    let _driver = client
+        .spawn(
+            "chromedriver",
+            &["--port=9515"],
+            &[("HOME", &home)],
+            &group.dir().join("driver.log"),
+        )
+        .unwrap();
+    let run = on(&client);
+    let browser = Browser::start(&run, 9515);
     browser.emulate(1200, "light");
     browser
         .send("url", json!({"url": format!("https://{}:{PORT}/", lab.host("m2").unwrap().ip())}));
@@ -104,7 +129,12 @@ fn page_and_prometheus_show_a_switchover_and_a_failover() {
     };
     stand::wait("no alert", || !alert("ConclaveClusterNotProtected"));
     assert!(!alert("ConclaveFailedOver"));
+    fs::remove_file(&seen).unwrap();
     lab.host(&second).unwrap().kill_mysqld().unwrap();
+    browser.wait_text("app1-2 is running");
+    browser.wait_text("Stage: repoint");
+    browser.screenshot("running");
+    fs::write(&seen, "").unwrap();
     let third = stand::new_primary(&group, &second);
     browser.wait_text(&format!("{second} → {third}"));
     browser.wait_text("Not protected.");

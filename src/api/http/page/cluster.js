@@ -24,7 +24,7 @@ function racks(cluster) {
   const depths = [...new Set(cluster.servers.map((server) => server.depth))].sort((a, b) => a - b);
   const level = (rack, depth) => el("div", { class: "level", "data-depth": depth },
     cluster.servers.filter((it) => it.rack === rack && it.depth === depth).map((it) => serverCard(it, cluster)));
-  return names.map((rack) => el("div", { class: "rack" }, el("h3", {}, `Rack ${rack}`), depths.map((depth) => level(rack, depth))));
+  return names.map((rack) => el("div", { class: "rack" }, el("h3", {}, /^rack/i.test(rack) ? rack : `Rack ${rack}`), depths.map((depth) => level(rack, depth))));
 }
 
 // Lines the levels up across the racks, and draws an arrow from each source to its replica.
@@ -64,7 +64,7 @@ function routes(cluster, group) {
   const row = (manager) => {
     const vote = cluster.ballots.find((it) => it.manager === manager.id && it.answer !== "silent" && it.age_us < 6_000_000);
     const cell = (name) => (!vote ? badge("unknown", "?") : vote.reaches.includes(name) ? badge("ok", "yes") : badge("critical", "no"));
-    return el("tr", {}, el("th", { scope: "row" }, `Manager ${manager.id} `, el("span", { class: "muted" }, manager.rack)),
+    return el("tr", {}, el("th", { scope: "row" }, `Manager\u00a0${manager.id} `, el("span", { class: "muted" }, manager.rack)),
       servers.map((name) => el("td", {}, cell(name))),
       el("td", {}, badge({ up: "ok", down: "critical" }[vote?.answer] ?? "unknown", vote?.answer ?? "no vote")));
   };
@@ -75,7 +75,10 @@ function routes(cluster, group) {
 function verdict(cluster, status) {
   if (cluster.attempt) return note("warning", el("b", {}, "The primary is being changed."));
   if (!isProtected(cluster, status)) return note("critical", el("b", {}, "Not protected."), " No failover would follow if the primary died now.");
-  return note("ok", el("b", {}, "Protected."), ` If ${cluster.primary} dies now, ${cluster.forecasts[0].to} becomes the primary.`);
+  const outlook = ` If ${cluster.primary} dies now, ${cluster.forecasts[0].to} becomes the primary.`;
+  const unsurvived = cluster.forecasts.filter((it) => !it.to).map((it) => FAULTS[it.code] ?? it.fault);
+  if (unsurvived.length === 0) return note("ok", el("b", {}, "Protected."), outlook);
+  return note("warning", el("b", {}, "Partly protected."), outlook, ` No failover would follow if ${unsurvived.join(", or if ")}.`);
 }
 
 export function clusterView(name, session) {

@@ -63,6 +63,7 @@ async function start() {
         setConnected(true);
         showGroup(status.group);
         view.update(status);
+        if (performance.getEntriesByName("shown").length === 0) performance.mark("shown");
       });
       await Promise.all([identify().then(() => view.redraw?.(), () => {}), feed]);
     } catch (error) {

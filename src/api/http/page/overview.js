@@ -35,9 +35,12 @@ export function overview() {
     const rank = (it) => ORDER.indexOf(it.health) * 2 + Number(isProtected(it, status));
     const all = [...status.clusters].sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name, "en", { numeric: true }));
     const open = all.filter((it) => !isProtected(it, status)).length;
+    const count = open || all.filter((it) => it.forecasts.some((forecast) => !forecast.to)).length;
+    const degree = open ? "not " : count ? "partly " : "";
     if (all.length === 0) show(title, "No cluster is defined");
-    else if (all.length === 1) show(title, `${all[0].name} is ${open ? "not " : ""}protected`);
-    else show(title, open ? `${open} of ${all.length} clusters ${open === 1 ? "is" : "are"} not protected` : `All ${all.length} clusters are protected`);
+    else if (all.length === 1) show(title, `${all[0].name} is ${degree}protected`);
+    else if (degree) show(title, `${count} of ${all.length} clusters ${count === 1 ? "is" : "are"} ${degree}protected`);
+    else show(title, `All ${all.length} clusters are protected`);
     show(notes, groupNotes(status), all.length === 0 && note("unknown", "Add a cluster with: conclave cluster apply FILE"));
     show(rows, all.filter((it) => it.name.toLowerCase().includes(filter.value.trim().toLowerCase())).map((it) => row(it, status)));
   }

@@ -103,14 +103,12 @@ fn undo_for(group: &mut Group, why: &str) {
 #[test]
 fn attempts_that_are_undone_for_one_reason_are_mailed_once_until_an_hour_has_passed() {
     let mut group = group();
-    undo_without_candidate(&mut group, "no server is eligible");
+    undo_for(&mut group, "no server is eligible");
     let [mail] = mails(&group)[..] else { panic!("one mail") };
-    group.open();
     undo_without_candidate(&mut group, "no server is eligible");
     assert_eq!(mails(&group).len(), 1, "the first one was not sent yet");
     assert_eq!(group.begin(mails(&group)[0]), Reply::Ok);
     assert_eq!(group.end(mails(&group)[0], sent()), Reply::Ok);
-    group.open();
     undo_without_candidate(&mut group, "the same cause in other words");
     assert_eq!(mails(&group), []);
     group.open();
@@ -119,15 +117,16 @@ fn attempts_that_are_undone_for_one_reason_are_mailed_once_until_an_hour_has_pas
     for attempt in &mut group.cluster_mut().history {
         attempt.opening.wall_ms -= 3_600_000;
     }
-    group.open();
     undo_without_candidate(&mut group, "no server is eligible");
     assert_eq!(mails(&group).len(), 1);
     assert!(group.cluster().step(mail).is_some(), "older ones stay on record");
 }
 
-/// The fence has worked, so the attempt stops at another step than one whose fence has not.
+/// Opens an attempt whose freeze succeeds, and undoes it.
 fn undo_without_candidate(group: &mut Group, why: &str) {
-    group.meet("fence", &run(1, 9));
+    group.open();
+    group.meet("stop_receiver", &run(1, 9));
+    group.meet("fence", &GtidSet::empty());
     undo_for(group, why);
 }
 

@@ -149,7 +149,7 @@ impl World {
         let Some(cluster) = manager.view.group.clusters.get(&self.cluster) else {
             return 200_000;
         };
-        match is_busy || cluster.attempt.is_some() {
+        match is_busy || cluster.attempt.is_some() || manager.observer.awaits_vouching(cluster) {
             true => GLANCE,
             false => cluster.definition.policy.watch_interval_ms.0 * 1000,
         }

@@ -4,7 +4,7 @@
 //! the stuck step. The cluster recovers completely once the server completes the statement.
 
 use conclave_core::{
-    decide::problem,
+    decide::{forecast, problem},
     model::{Mode, Problem},
     ports::SqlAction,
 };
@@ -22,6 +22,11 @@ const LIMIT_MS: u64 = 5_000;
 fn crash(setup: &Setup, obstacle: Option<Obstacle>) -> (Run, u64) {
     let mut run = Run::new(setup);
     run.pass(1_000);
+    run.until(5_000, "status to promise a failover", |world| {
+        let leader = world.consensus.leader().map(|id| &world.managers[&id]);
+        let forecasts = leader.map(|it| forecast::list(&it.view, &world.cluster));
+        forecasts.is_some_and(|all| all.first().is_some_and(|it| it.to.is_some()))
+    });
     run.world(|world| {
         (world.obstacle, world.statements) = (obstacle, Some(Vec::new()));
         world.kill_server(0);

@@ -417,7 +417,7 @@ fn leader_killed_at_any_moment_of_any_step_is_followed_by_one_that_finishes() {
 
 /// The codes that the model gives to its kinds of steps.
 fn kinds() -> BTreeSet<String> {
-    let record = fs::read_to_string(root().join("src/core/model/record.rs")).expect("the model");
+    let record = fs::read_to_string(root().join("src/core/model/step.rs")).expect("the model");
     let (_, codes) = record.split_once("impl StepKind {").expect("their methods");
     let (_, codes) = codes.split_once("fn code(").expect("their codes");
     let (codes, _) = codes.split_once("fn is_remote(").expect("the next method");

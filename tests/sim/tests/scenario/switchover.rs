@@ -1,9 +1,13 @@
 //! A planned switchover, and whatever befalls it.
 
-use conclave_core::model::{Cause, Millis, Mode, Outcome, Refusal, Switchover};
+use conclave_core::{
+    model::{Cause, Millis, Mode, Outcome, Refusal, Switchover},
+    ports::SqlAction,
+};
 use conclave_sim::{
     ambush::{Ambush, Blow, Moment},
     network::Node,
+    obstacle::{Obstacle, Way},
     run::Run,
     setup::Setup,
 };
@@ -398,7 +402,10 @@ fn switchover_to_a_candidate_that_applies_slowly_waits_for_the_last_write() {
 #[test]
 fn replica_on_its_way_to_the_candidate_is_put_back_by_the_failover_that_took_over_and_was_undone() {
     let mut run = healthy(&Setup::new(Mode::Fenced, 4, 0).aged().traced());
-    run.world(|world| world.servers[2].apply_us = 400_000);
+    // The replica stays between its old source and its new one.
+    let statement =
+        SqlAction::RepointReceiver { host: String::new(), port: 0, account: String::new() };
+    run.world(|world| world.obstacle = Some(Obstacle { server: 2, statement, way: Way::Blocks }));
     run.pass(1_000);
     switch(&mut run, Some("db2"));
     run.until(5_000, "a receiver to be stopped", |world| {
@@ -412,7 +419,7 @@ fn replica_on_its_way_to_the_candidate_is_put_back_by_the_failover_that_took_ove
     run.until(20_000, "the failover", |world| world.epoch() == 2);
     run.world(|world| {
         world.power_on(0);
-        world.servers[2].apply_us = 300;
+        world.obstacle = None;
     });
     closed(&mut run, 40_000, 2);
     assert_eq!(outcomes(&run), ["superseded", "aborted"]);
