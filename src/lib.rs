@@ -8,6 +8,7 @@ pub mod config;
 #[cfg(test)]
 mod golden;
 pub mod guard;
+pub mod input;
 pub mod node;
 pub mod run;
 pub mod tls;

@@ -368,7 +368,8 @@ fn write(path: &Path, text: &str, mode: u32) -> Result<(), TlsError> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    fs::read(path).map_err(|e| TlsError::io("read", path, e))
+    let text = crate::input::read_plain(path, crate::input::Limit::Config);
+    text.map(String::into_bytes).map_err(|e| TlsError::io("read", path, e))
 }
 
 fn read_key(path: &Path) -> Result<Vec<u8>, TlsError> {

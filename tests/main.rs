@@ -20,8 +20,10 @@ mod cases {
     mod guard;
     mod hooks;
     mod http;
+    mod input;
     mod leader;
     mod local;
+    mod login;
     mod mariadb;
     mod members;
     mod mha;

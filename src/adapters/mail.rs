@@ -24,6 +24,7 @@ use secrecy::{ExposeSecret, SecretString};
 use tokio::time::timeout;
 
 use super::clock::SystemClock;
+use crate::input::{quoted, visible};
 
 /// Pause before a mail is tried again that was not taken for now.
 const AGAIN: Micros = Micros(1_000_000);
@@ -31,7 +32,7 @@ const AGAIN: Micros = Micros(1_000_000);
 /// One mail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Letter {
-    /// The same whenever it is sent again, so that nobody has to read it twice.
+    /// The same whenever it is sent again, so that mail programs drop the duplicate.
     pub id: String,
     /// One line.
     pub subject: String,
@@ -53,7 +54,7 @@ impl Post {
     ///
     /// # Errors
     /// `Local`: it cannot be written or sent from here; `Answered`: the server does not want it;
-    /// `Silent`: nobody took it in time.
+    /// `Silent`: the server did not take it in time.
     pub async fn send(
         &self,
         mail: &MailDefinition,
@@ -61,7 +62,8 @@ impl Post {
         letter: &Letter,
         deadline: Mono,
     ) -> Result<String, PortError> {
-        let label = format!("mail {} over {}:{}", mail.to.join(", "), mail.host, mail.port);
+        let label =
+            format!("send mail to {} through {}:{}", mail.to.join(", "), mail.host, mail.port);
         let local = |why: String| PortError::not_done(Trouble::Local, format!("{label}: {why}"));
         let message = compose(mail, letter).map_err(local)?;
         let transport = self.transport(mail, password).map_err(local)?;
@@ -70,8 +72,8 @@ impl Post {
             loop {
                 match transport.send(message.clone()).await {
                     Ok(answer) => return Ok(answer.message().collect::<Vec<_>>().join(" ")),
-                    Err(error) if is_final(&error) => return Err(told(&error)),
-                    Err(error) => last = told(&error),
+                    Err(error) if is_final(&error) => return Err(without(password, told(&error))),
+                    Err(error) => last = without(password, told(&error)),
                 }
                 SystemClock.sleep(AGAIN).await;
             }
@@ -80,8 +82,8 @@ impl Post {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(why)) => Err(PortError::not_done(Trouble::Answered, format!("{label}: {why}"))),
             Err(_) => {
-                let last = if last.is_empty() { "it says nothing".into() } else { last };
-                let why = format!("{label}: given up after {} ms: {last}", mail.deadline_ms.0);
+                let last = if last.is_empty() { "the server did not answer".into() } else { last };
+                let why = format!("{label}: gave up after {} ms: {last}", mail.deadline_ms.0);
                 Err(PortError::unknown(Trouble::Silent, why))
             }
         }
@@ -101,9 +103,9 @@ impl Post {
         let server = format!("{}:{}", mail.host, mail.port);
         match timeout(limit, transport.test_connection()).await {
             Ok(Ok(true)) => Ok(()),
-            Ok(Ok(false)) => Err(format!("{server} lets nobody send mail now")),
-            Ok(Err(error)) => Err(format!("{server}: {}", told(&error))),
-            Err(_) => Err(format!("{server} says nothing within {} ms", mail.deadline_ms.0)),
+            Ok(Ok(false)) => Err(format!("{server} does not accept mail now")),
+            Ok(Err(error)) => Err(format!("{server}: {}", without(password, told(&error)))),
+            Err(_) => Err(format!("{server} did not answer within {} ms", mail.deadline_ms.0)),
         }
     }
 
@@ -134,8 +136,9 @@ impl Post {
             }
             (Some(user), None) => {
                 return Err(format!(
-                    "no password for the user {user:?}: put [smtp.{user:?}] with a password into this \
-                     manager's secrets file"
+                    "there is no password for SMTP user {user}; add [smtp.{}] with a password to this \
+                     manager's secrets file",
+                    quoted(user)
                 ));
             }
             (None, _) => None,
@@ -154,10 +157,10 @@ fn compose(mail: &MailDefinition, letter: &Letter) -> Result<Message, String> {
     let domain = mail.from.rsplit('@').next().unwrap_or_default();
     let mut builder = Message::builder()
         .from(mailbox(&mail.from)?)
-        .subject(&letter.subject)
+        .subject(inert(&letter.subject, &[]))
         .message_id(Some(format!("<{}@{domain}>", letter.id)))
         .header(ContentType::TEXT_PLAIN)
-        // Nobody's holidays are answered to it.
+        // This suppresses out-of-office replies.
         .raw_header(HeaderValue::new(
             HeaderName::new_from_ascii_str("Auto-Submitted"),
             "auto-generated".into(),
@@ -165,11 +168,30 @@ fn compose(mail: &MailDefinition, letter: &Letter) -> Result<Message, String> {
     for to in &mail.to {
         builder = builder.to(mailbox(to)?);
     }
-    builder.body(letter.body.clone()).map_err(|error| format!("write it: {error}"))
+    builder
+        .body(inert(&letter.body, &['\n', '\t']))
+        .map_err(|error| format!("compose the mail: {error}"))
+}
+
+/// A mail may be read in a terminal, so its control characters are spelled out, except those in `kept`.
+fn inert(text: &str, kept: &[char]) -> String {
+    let spelled = |c: char| match c.is_control() && !kept.contains(&c) {
+        true => visible(&c.to_string()),
+        false => c.to_string(),
+    };
+    text.replace("\r\n", "\n").chars().map(spelled).collect()
+}
+
+/// A server may repeat the password in its refusal.
+fn without(password: Option<&SecretString>, answer: String) -> String {
+    let password = password.map(ExposeSecret::expose_secret).filter(|it| !it.is_empty());
+    password.map(|password| answer.replace(password, "***")).unwrap_or(answer)
 }
 
 fn mailbox(address: &str) -> Result<Mailbox, String> {
-    address.parse::<Mailbox>().map_err(|error| format!("no mail for {address}: {error}"))
+    address
+        .parse::<Mailbox>()
+        .map_err(|error| format!("{} is not a mail address: {error}", quoted(address)))
 }
 
 /// What lies behind an error, nearest first.

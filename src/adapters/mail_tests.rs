@@ -104,14 +104,30 @@ async fn server_that_says_nothing_is_given_up_at_the_deadline() {
     let mail = MailDefinition { deadline_ms: Millis(200), ..office.mail() };
     let error = office.send(&mail).await.unwrap_err();
     assert_eq!((error.trouble, error.certainty), (Trouble::Silent, Certainty::Unknown));
-    assert!(error.why.ends_with("given up after 200 ms: it says nothing"), "{}", error.why);
+    assert!(
+        error.why.ends_with("gave up after 200 ms: the server did not answer"),
+        "{}",
+        error.why
+    );
     let why = office.post.try_out(&mail, Some(&PASSWORD.to_owned().into())).await.unwrap_err();
-    assert!(why.ends_with("says nothing within 200 ms"), "{why}");
+    assert!(why.ends_with("did not answer within 200 ms"), "{why}");
 }
 
 #[tokio::test]
 async fn mail_without_its_password_is_not_tried() {
     let office = Office::new(Manner::Takes);
     let why = office.post.try_out(&office.mail(), None).await.unwrap_err();
-    assert!(why.contains("put [smtp.\"conclave\"] with a password"), "{why}");
+    assert!(why.contains("add [smtp.\"conclave\"] with a password"), "{why}");
+}
+
+#[test]
+fn escape_sequences_and_a_repeated_password_are_not_passed_on() {
+    let (subject, body) = ("a\nBcc: b".into(), "reason \u{1B}[2J\n\tend".into());
+    let letter = Letter { id: "1".into(), subject, body };
+    let mail = compose(&Office::new(Manner::Takes).mail(), &letter).unwrap().formatted();
+    let mail = String::from_utf8(mail).unwrap();
+    assert!(mail.contains("Subject: a<U+000A>Bcc: b\r\n"), "{mail}");
+    assert!(mail.ends_with("reason <U+001B>[2J\r\n\tend"), "{mail}");
+    let refusal = without(Some(&PASSWORD.to_owned().into()), format!("535 {PASSWORD} is wrong"));
+    assert_eq!(refusal, "535 *** is wrong");
 }

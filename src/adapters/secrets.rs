@@ -1,4 +1,4 @@
-//! Which password, which key? Each manager's own; never replicated, logged, or put in argv.
+//! A manager's own passwords and SSH settings. They are never replicated, logged, or put in argv.
 //!
 //! ```toml
 //! [mysql.conclave]                  # account
@@ -23,11 +23,14 @@
 //! of them an entry of the server goes before one of the cluster, and that before a general one. The directory is read whenever nothing
 //! else has a password, so that one can be put there without a restart.
 
+pub(crate) mod file;
+
 use std::{
     collections::BTreeMap,
     fmt, fs, io,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
+    sync::{Arc, RwLock},
 };
 
 use conclave_core::{
@@ -38,11 +41,14 @@ use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
 use thiserror::Error;
 
+use self::file::{Account, File};
+use crate::input::{self, Limit, Note};
+
 /// Why there are no secrets.
 #[derive(Debug, Error)]
 pub enum SecretsError {
     /// The file or a credential cannot be read.
-    #[error("secrets file {}: {}", path.display(), unread(cause))]
+    #[error("secrets file {}: {}", path.display(), input::reason(cause))]
     Read {
         /// Which.
         path: PathBuf,
@@ -51,7 +57,7 @@ pub enum SecretsError {
     },
     /// Others may read it.
     #[error(
-        "secrets file {} has mode {mode:04o}: wanted it readable by its owner only; run chmod 600 {}",
+        "other users have access to secrets file {} (mode {mode:04o}); run chmod 600 {}",
         path.display(), path.display()
     )]
     Open {
@@ -60,7 +66,7 @@ pub enum SecretsError {
         /// Its permission bits.
         mode: u32,
     },
-    /// It is no such file. The place only, as the text holds secrets.
+    /// The file has a mistake. The message does not quote the file.
     #[error("secrets file {}, line {line}: {why}", path.display())]
     Parse {
         /// Which.
@@ -72,50 +78,69 @@ pub enum SecretsError {
     },
 }
 
-/// Why a file was not read.
-fn unread(cause: &io::Error) -> String {
-    match cause.kind() {
-        io::ErrorKind::NotFound => "there is no such file".into(),
-        io::ErrorKind::PermissionDenied => "it may not be read by this user".into(),
-        _ => format!("it cannot be read: {cause}"),
-    }
-}
-
 /// How to log in to hosts.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SshSecrets {
-    /// Private key; `None`: this manager has no access to hosts.
+    /// The private key that is tried first.
     pub key_file: Option<PathBuf>,
     /// More keys, for hosts that refuse that one. One that cannot be read is passed over.
     #[serde(default)]
     pub more_key_files: Vec<PathBuf>,
     /// Passphrase of the keys.
     pub passphrase: Option<SecretString>,
-    /// Host keys that are accepted.
+    /// Host keys that are accepted; `None`: those that OpenSSH accepts.
     pub known_hosts: Option<PathBuf>,
     /// Accept whatever host key is shown, as MHA does. Whoever sits in between then gets our commands.
     #[serde(default)]
     pub accept_any_host_key: bool,
 }
 
-/// All secrets of this manager. `Debug` shows none of them.
+/// All secrets of this manager. `Debug` shows none of them. Clones follow each other's [`Self::reload`].
 #[derive(Clone, Default)]
 pub struct Secrets {
-    file: File,
-    environment: BTreeMap<String, SecretString>,
-    credentials: BTreeMap<String, SecretString>,
-    ssh: SshSecrets,
-    directory: Option<PathBuf>,
+    /// `None`: they were not read from files.
+    origin: Option<Origin>,
+    first_ssh: SshSecrets,
+    current: Arc<RwLock<Arc<Content>>>,
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct File {
-    mysql: BTreeMap<String, Account>,
-    smtp: BTreeMap<String, Account>,
-    cluster: BTreeMap<String, Cluster>,
-    ssh: SshSecrets,
+/// Where the secrets come from.
+#[derive(Clone)]
+struct Origin {
+    file: Option<PathBuf>,
+    environment: BTreeMap<String, SecretString>,
+    credentials: Option<PathBuf>,
+}
+
+/// The result of one reading.
+#[derive(Default)]
+struct Content {
+    file: File,
+    credentials: BTreeMap<String, SecretString>,
+    ssh: Arc<SshSecrets>,
+    notes: Vec<String>,
+}
+
+impl Origin {
+    fn directory(&self) -> Option<PathBuf> {
+        self.file.as_ref().map(|path| path.with_extension("d"))
+    }
+
+    fn read(&self) -> Result<Content, SecretsError> {
+        let mut notes = Vec::new();
+        let file = self.file.as_deref().map(|path| read_file(path, &mut notes));
+        let file = file.transpose()?.unwrap_or_default();
+        read_directory(self.directory().as_deref(), &mut notes)?;
+        let credentials = self.credentials.as_deref().map(|it| read_credentials(it, &mut notes));
+        let credentials = credentials.transpose()?.unwrap_or_default();
+        let passphrase = self.environment.get("CONCLAVE_SSH_PASSPHRASE");
+        let passphrase = passphrase.or(credentials.get("ssh.passphrase"));
+        let passphrase = passphrase.or(file.ssh.passphrase.as_ref()).cloned();
+        let ssh = Arc::new(SshSecrets { passphrase, ..file.ssh.clone() });
+        notes.iter().for_each(|note| tracing::warn!("{note}"));
+        Ok(Content { file, credentials, ssh, notes })
+    }
 }
 
 impl File {
@@ -133,20 +158,6 @@ impl File {
         };
         found.map(|account| &account.password)
     }
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct Cluster {
-    mysql: BTreeMap<String, Account>,
-    smtp: BTreeMap<String, Account>,
-    server: BTreeMap<String, Server>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct Server {
-    mysql: BTreeMap<String, Account>,
 }
 
 /// What a password is looked for.
@@ -185,12 +196,6 @@ impl Of {
     }
 }
 
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Account {
-    password: SecretString,
-}
-
 impl fmt::Debug for Secrets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secrets(***)")
@@ -213,7 +218,7 @@ impl Secrets {
     /// One password only, for a command that asks servers by itself.
     pub fn of_account(account: &str, password: SecretString) -> Self {
         let mysql = BTreeMap::from([(account.to_owned(), Account { password })]);
-        Self { file: File { mysql, ..File::default() }, ..Self::default() }
+        Self::of_file(File { mysql, ..File::default() })
     }
 
     /// From the text of a file that need not be there, and nothing else.
@@ -221,9 +226,18 @@ impl Secrets {
     /// # Errors
     /// It is no such text. What is wrong with it is not told, as it holds secrets.
     pub fn of_text(text: &SecretString) -> Result<Self, String> {
-        let file: File = toml::from_str(text.expose_secret())
-            .map_err(|_| "the passwords cannot be written into a file of secrets".to_owned())?;
-        Ok(Self { ssh: file.ssh.clone(), file, ..Self::default() })
+        let (file, _) = file::parse(text.expose_secret())
+            .map_err(|_| "these passwords cannot be stored in a secrets file".to_owned())?;
+        Ok(Self::of_file(file))
+    }
+
+    fn of_file(file: File) -> Self {
+        Self::new(None, Content { ssh: Arc::new(file.ssh.clone()), file, ..Content::default() })
+    }
+
+    fn new(origin: Option<Origin>, content: Content) -> Self {
+        let first_ssh = SshSecrets::clone(&content.ssh);
+        Self { origin, first_ssh, current: Arc::new(RwLock::new(Arc::new(content))) }
     }
 
     fn assemble(
@@ -231,20 +245,45 @@ impl Secrets {
         environment: impl Iterator<Item = (String, String)>,
         credentials: Option<&Path>,
     ) -> Result<Self, SecretsError> {
-        let file = path.map_or_else(|| Ok(File::default()), read_file)?;
-        let directory = path.map(|path| path.with_extension("d"));
-        read_directory(directory.as_deref())?;
-        let environment: BTreeMap<String, SecretString> =
-            environment.map(|(name, value)| (name, value.into())).collect();
-        let credentials = credentials.map_or_else(|| Ok(BTreeMap::new()), read_credentials)?;
-        let mut ssh = file.ssh.clone();
-        let passphrase = environment
-            .get("CONCLAVE_SSH_PASSPHRASE")
-            .or_else(|| credentials.get("ssh.passphrase"));
-        if let Some(passphrase) = passphrase {
-            ssh.passphrase = Some(passphrase.clone());
+        let origin = Origin {
+            file: path.map(input::expand_home),
+            environment: environment.map(|(name, value)| (name, value.into())).collect(),
+            credentials: credentials.map(Path::to_owned),
+        };
+        let content = origin.read()?;
+        Ok(Self::new(Some(origin), content))
+    }
+
+    /// Reads the file, its directory and the systemd credentials again. The next SSH login reads its key again.
+    ///
+    /// # Errors
+    /// As for [`Self::load`]. All previous secrets then stay in use.
+    pub fn reload(&self) -> Result<(), SecretsError> {
+        if let Some(origin) = &self.origin {
+            // A pipe is empty the second time, which would drop every password.
+            let is_special = |path: &PathBuf| fs::metadata(path).is_ok_and(|meta| !meta.is_file());
+            if let Some(path) = origin.file.clone().filter(is_special) {
+                let cause = io::Error::other("only a regular file can be read a second time");
+                return Err(SecretsError::Read { path, cause });
+            }
+            let content = Arc::new(origin.read()?);
+            *self.current.write().expect("no panic under this lock") = content;
         }
-        Ok(Self { file, environment, credentials, ssh, directory })
+        Ok(())
+    }
+
+    fn content(&self) -> Arc<Content> {
+        self.current.read().expect("no panic under this lock").clone()
+    }
+
+    /// Notes on values that a user should check, such as a password that ends in a no-break space.
+    pub fn notes(&self) -> Vec<String> {
+        self.content().notes.clone()
+    }
+
+    fn files_of_directory(&self) -> Result<Vec<File>, SecretsError> {
+        let directory = self.origin.as_ref().and_then(Origin::directory);
+        read_directory(directory.as_deref(), &mut Vec::new())
     }
 
     /// Password of a MySQL account in a cluster; `None`: this manager has none.
@@ -264,55 +303,55 @@ impl Secrets {
     }
 
     fn password(&self, whose: &Whose<'_>) -> Option<SecretString> {
-        let names = whose.names();
+        let (names, content) = (whose.names(), self.content());
         let variable = |name: &String| format!("CONCLAVE_{}_PASSWORD", shout(name));
         let from_environment =
-            || names.iter().find_map(|name| self.environment.get(&variable(name)));
-        let from_credentials = || names.iter().find_map(|name| self.credentials.get(name));
-        let from_file = || self.file.password(whose);
+            || names.iter().find_map(|name| self.origin.as_ref()?.environment.get(&variable(name)));
+        let from_credentials = || names.iter().find_map(|name| content.credentials.get(name));
+        let from_file = || content.file.password(whose);
         let found = from_environment().or_else(from_credentials).or_else(from_file);
         found.cloned().or_else(|| {
             // What is wrong with them is told by `trouble`.
-            let files = read_directory(self.directory.as_deref()).unwrap_or_default();
+            let files = self.files_of_directory().unwrap_or_default();
             files.iter().find_map(|file| file.password(whose)).cloned()
         })
     }
 
     /// Why the files of the directory say nothing; `None`: they can be read, or there are none.
     pub fn trouble(&self) -> Option<String> {
-        read_directory(self.directory.as_deref()).err().map(|error| error.to_string())
+        self.files_of_directory().err().map(|error| error.to_string())
     }
 
-    /// How to log in to hosts.
+    /// The SSH settings as they were first read. [`Self::current_ssh`] follows reloads.
     pub fn ssh(&self) -> &SshSecrets {
-        &self.ssh
+        &self.first_ssh
+    }
+
+    /// The SSH settings of the last successful reading.
+    pub fn current_ssh(&self) -> Arc<SshSecrets> {
+        self.content().ssh.clone()
     }
 }
 
-fn read_file(path: &Path) -> Result<File, SecretsError> {
+fn read_file(path: &Path, notes: &mut Vec<String>) -> Result<File, SecretsError> {
     let failed = |cause| SecretsError::Read { path: path.to_owned(), cause };
+    let text = input::read_text(path, Limit::Config).map_err(failed)?;
     let mode = fs::metadata(path).map_err(failed)?.permissions().mode() & 0o7777;
     if mode & 0o077 != 0 {
         return Err(SecretsError::Open { path: path.to_owned(), mode });
     }
-    let text = fs::read_to_string(path).map_err(failed)?;
-    // The parser's own message quotes the line, hence the password.
-    toml::from_str(&text).map_err(|error: toml::de::Error| {
-        let start = error.span().map_or(0, |span| span.start.min(text.len()));
-        let line = text.as_bytes()[..start].iter().filter(|byte| **byte == b'\n').count() + 1;
-        let why = match error.message() {
-            why if why.starts_with("unknown field") || why.starts_with("missing field") => why,
-            _ => {
-                "wanted [mysql.ACCOUNT] or [smtp.USER] with a password, the same behind cluster.NAME, \
-                 or [ssh]"
-            }
-        };
-        SecretsError::Parse { path: path.to_owned(), line, why: why.to_owned() }
-    })
+    let wrong =
+        |Note { line, text }| SecretsError::Parse { path: path.to_owned(), line, why: text };
+    let (file, found) = file::parse(&text).map_err(wrong)?;
+    notes.extend(input::show_notes(&path.display().to_string(), &found));
+    Ok(file)
 }
 
 /// The files of a directory in the order of their names; none if it is not there.
-fn read_directory(directory: Option<&Path>) -> Result<Vec<File>, SecretsError> {
+fn read_directory(
+    directory: Option<&Path>,
+    notes: &mut Vec<String>,
+) -> Result<Vec<File>, SecretsError> {
     let Some(directory) = directory else { return Ok(Vec::new()) };
     let failed = |cause| SecretsError::Read { path: directory.to_owned(), cause };
     let entries = match fs::read_dir(directory) {
@@ -323,10 +362,13 @@ fn read_directory(directory: Option<&Path>) -> Result<Vec<File>, SecretsError> {
     let mut paths = paths.map_err(failed)?;
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
     paths.sort();
-    paths.iter().map(|path| read_file(path)).collect()
+    paths.iter().map(|path| read_file(path, notes)).collect()
 }
 
-fn read_credentials(directory: &Path) -> Result<BTreeMap<String, SecretString>, SecretsError> {
+fn read_credentials(
+    directory: &Path,
+    notes: &mut Vec<String>,
+) -> Result<BTreeMap<String, SecretString>, SecretsError> {
     let failed = |cause| SecretsError::Read { path: directory.to_owned(), cause };
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory).map_err(failed)? {
@@ -336,9 +378,12 @@ fn read_credentials(directory: &Path) -> Result<BTreeMap<String, SecretString>, 
             ["mysql.", "smtp.", "cluster.", "ssh."].iter().any(|head| name.starts_with(head));
         if is_ours {
             let path = entry.path();
-            let text =
-                fs::read_to_string(&path).map_err(|cause| SecretsError::Read { path, cause })?;
-            found.insert(name, text.trim_end_matches(['\r', '\n']).to_owned().into());
+            let shown = path.display().to_string();
+            let password =
+                input::read_password(&path).map_err(|cause| SecretsError::Read { path, cause })?;
+            let remarks = input::value::clean("password", &password).notes.into_iter();
+            notes.extend(remarks.map(|text| Note { line: 1, text }.in_file(&shown)));
+            found.insert(name, password.into());
         }
     }
     Ok(found)

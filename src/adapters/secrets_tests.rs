@@ -105,7 +105,7 @@ fn an_unknown_key_is_refused_by_name() {
     let directory = tempfile::tempdir().unwrap();
     let path = write(directory.path(), "s", "[mysql.admin]\npasword = \"hush\"\n", 0o600);
     let error = Secrets::assemble(Some(&path), nothing(), None).unwrap_err();
-    assert!(error.to_string().contains("unknown field `pasword`"), "{error}");
+    assert!(error.to_string().contains("unknown key pasword; did you mean password?"), "{error}");
     assert!(!error.to_string().contains("hush"), "{error}");
 }
 
@@ -138,4 +138,75 @@ fn password_that_is_put_into_the_directory_later_is_found_and_an_open_file_is_to
     assert_eq!(password(&secrets, "app2", "repl"), None);
     assert!(secrets.trouble().unwrap().contains("chmod 600"));
     Secrets::assemble(Some(&path), nothing(), None).unwrap_err();
+}
+
+#[test]
+fn no_mistake_quotes_any_part_of_a_password() {
+    let cases = [
+        (
+            "[mysql.a]\npassword = \"x\"\nhush = \"\"",
+            3,
+            "unknown key; the valid keys here are password",
+        ),
+        ("[mysql.a]\npassword = \"hush\\hush\"", 2, "for a backslash"),
+        ("[mysql.a]\npassword = [\"hush\"]", 2, "password must be a string"),
+        ("[mysql.a]\npassword = “hush”", 2, "typographic quote"),
+        ("[mysql]\nhush = \"hush\"", 2, "must be a section"),
+        ("\n[mysql.a]", 2, "password is missing"),
+        ("[mysql.a.b]\npassword = \"hush\"", 1, "contains a dot needs quotes"),
+    ];
+    for (text, line, part) in cases {
+        let said = file::parse(text).unwrap_err();
+        assert!(said.line == line && said.text.contains(part), "{text}: {said:?}");
+        assert!(!said.text.contains("hush"), "{said:?}");
+    }
+}
+
+#[test]
+fn reload_takes_new_secrets_and_keeps_all_old_ones_after_a_mistake() {
+    let (home, credentials) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let path = write(home.path(), "s", FILE, 0o600);
+    let credential = write(credentials.path(), "mysql.repl", "first", 0o600);
+    let secrets = Secrets::assemble(Some(&path), nothing(), Some(credentials.path())).unwrap();
+    let clone = secrets.clone();
+    let in_use = || {
+        let key = clone.current_ssh().key_file.as_ref().map(|key| key.display().to_string());
+        [password(&clone, "app2", "admin"), password(&clone, "app2", "repl"), key]
+            .map(Option::unwrap)
+    };
+    fs::write(&path, FILE.replace("general", "new").replace("/k", "/k2")).unwrap();
+    fs::write(&credential, "second").unwrap();
+    assert_eq!(in_use(), ["general", "first", "/k"]);
+    secrets.reload().unwrap();
+    assert_eq!(in_use(), ["new", "second", "/k2"]);
+    fs::write(&path, FILE).unwrap();
+    fs::write(&credential, b"\xFF").unwrap();
+    secrets.reload().unwrap_err();
+    assert_eq!(in_use(), ["new", "second", "/k2"]);
+}
+
+#[test]
+fn file_from_windows_is_read_and_a_pasted_password_gets_a_note() {
+    let home = tempfile::tempdir().unwrap();
+    let path = write(home.path(), "s", "", 0o600);
+    let text = "\u{FEFF}[mysql.admin]\r\npassword\u{A0}= \"hush\u{200B}\"\r\n[ssh]\r\nkey_file = '~/k'\r\n";
+    fs::write(&path, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap();
+    let secrets = Secrets::assemble(Some(&path), nothing(), None).unwrap();
+    assert_eq!(password(&secrets, "app1", "admin").as_deref(), Some("hush\u{200B}"));
+    assert_eq!(secrets.ssh().key_file, input::home().map(|home| home.join("k")));
+    let [note] = &secrets.notes()[..] else { panic!("{:?}", secrets.notes()) };
+    assert!(
+        note.contains("line 2: the value of password ends in U+200B") && !note.contains("hush")
+    );
+}
+
+#[test]
+fn secrets_from_a_pipe_survive_a_reload() {
+    let (reader, mut writer) = io::pipe().unwrap();
+    writer.write_all(FILE.as_bytes()).unwrap();
+    drop(writer);
+    let path = format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&reader));
+    let secrets = Secrets::assemble(Some(Path::new(&path)), nothing(), None).unwrap();
+    secrets.reload().unwrap_err();
+    assert_eq!(password(&secrets, "app2", "admin").as_deref(), Some("general"));
 }

@@ -26,35 +26,35 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Put a definition in, or a new version of it
+    /// Add a cluster, or change its configuration
     ///
-    /// The file is checked whole before anything is sent, and every mistake is told at once. A new
-    /// version changes a running cluster safely: it never changes by itself who is primary, and
-    /// what would take away the ground under a failover is refused.
+    /// The command checks the whole file first, and lists all its mistakes. Applying a file never
+    /// changes the primary. The managers refuse a change that would make a failover unsafe, such as
+    /// removing the primary or a semi-sync replica that they rely on.
     #[command(
         verbatim_doc_comment,
         after_help = "\
 Examples:
   conclave cluster apply app1.toml
-  conclave cluster apply app1.toml --check       only check the file; asks no manager
-  conclave cluster apply app1.toml --replaces 3  only if version 3 is in force
+  conclave cluster apply app1.toml --check       check the file; contact no manager
+  conclave cluster apply app1.toml --replaces 3  apply only if the current version is 3
   conclave cluster apply --conf /etc/masterha/app1.cnf
-                                                 from MHA: what each mode would mean
+                                                 read MHA's file and compare the modes
   conclave cluster apply --conf /etc/masterha/app1.cnf --mode best_effort --check
 
-A file begins like this; deploy/samples/app1.toml shows every key:
+A file begins like this; the sample app1.toml shows every key:
   name = \"app1\"
-  mode = \"quorum\"            # or \"fenced\" or \"best_effort\"; leave it out to read what they mean
+  mode = \"quorum\"            # or \"fenced\" or \"best_effort\"; omit it for an explanation
   admin_account = \"conclave\""
     )]
     Apply {
-        /// The definition
+        /// The cluster's configuration file
         #[arg(required_unless_present = "conf")]
         file: Option<PathBuf>,
-        /// Only check the file
+        /// Check the file, and change nothing
         #[arg(long)]
         check: bool,
-        /// Refuse unless this version is in force
+        /// Refuse unless this is the current version of the configuration
         #[arg(long, value_name = "VERSION")]
         replaces: Option<u64>,
         #[command(flatten)]
@@ -62,25 +62,25 @@ A file begins like this; deploy/samples/app1.toml shows every key:
     },
     /// List the clusters
     List {
-        /// How to print it
+        /// Output format
         #[arg(short, long, value_enum, default_value_t)]
         output: Output,
     },
-    /// Show the definition in force, as a file that apply takes
+    /// Print a cluster's current configuration, in the format that apply reads
     Show {
         /// The cluster
         cluster: String,
-        /// How to print it
+        /// Output format
         #[arg(short, long, value_enum, default_value_t)]
         output: Output,
     },
     Harden(super::harden::Args),
     TakeOver(super::takeover::Args),
-    /// Look after a cluster no more; its servers are not touched
+    /// Stop managing a cluster; its servers are not changed
     Remove {
         /// The cluster
         cluster: String,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
     },
@@ -106,13 +106,18 @@ pub(super) async fn run(reach: &Reach, command: Command) -> Done {
 }
 
 async fn apply(reach: &Reach, file: PathBuf, check: bool, replaces: Option<u64>) -> Done {
-    let definition = config::cluster::load(&file).map_err(Failure::refused)?;
+    let loaded = config::load_with_notes(&file, config::cluster::parse);
+    let (definition, notes) = loaded.map_err(Failure::refused)?;
+    notes.iter().for_each(|note| println!("note: {note}"));
     let name = &definition.name;
     if check {
         for warning in advice::on_definition(&definition) {
             println!("note: {}", crate::api::text::safe(&warning));
         }
-        println!("{} is a good definition of cluster {name}; nothing was sent", file.display());
+        println!(
+            "{} is a valid configuration of cluster {name}; nothing was applied",
+            file.display()
+        );
         return Ok(0);
     }
     send(reach, &definition, replaces).await
@@ -124,6 +129,9 @@ pub(super) async fn send(
     replaces: Option<u64>,
 ) -> Done {
     let name = &definition.name;
+    if let Some(why) = config::cluster::oversize(definition) {
+        return Err(Failure::refused(format!("nothing was changed: {why}")));
+    }
     let json = serde_json::to_string(definition).map_err(Failure::refused)?;
     let ask = ClusterApplyRequest { caller: caller(), definition: json, replaces };
     let reply = ensure(&reach.managers()?, ask, AdminClient::cluster_apply).await?;
@@ -178,13 +186,15 @@ async fn remove(reach: &Reach, cluster: String, yes: bool) -> Done {
     let managers = reach.managers()?;
     if !yes {
         if !stdin().is_terminal() {
-            return Err(Failure::usage("wanted --yes, since nobody can be asked here"));
+            return Err(Failure::usage("there is no terminal to ask for confirmation; pass --yes"));
         }
-        ask_for_name(&cluster, "look no more after")?;
+        ask_for_name(&cluster, "stop managing")?;
     }
     let there = managers.any().await?;
     let ask = ClusterRequest { caller: caller(), cluster: cluster.clone() };
     tell(there, ask, AdminClient::cluster_remove).await?;
-    println!("{cluster} is removed: nobody looks after it any more; its servers run on");
+    println!(
+        "cluster {cluster} is removed. Its servers keep running, without monitoring or failover"
+    );
     Ok(0)
 }

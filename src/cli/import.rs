@@ -124,7 +124,8 @@ pub(super) async fn run(args: &Args, is_check: bool) -> Result<Option<Import>, F
     }
     print!("{}", print::import(&application, &made));
     print!("{}", print::outlooks(&mha::outlooks(&made.definition, &found), Some(mode)));
-    let mistakes = made.definition.mistakes();
+    let mut mistakes = made.definition.mistakes();
+    mistakes.extend(config::cluster::oversize(&made.definition));
     if !mistakes.is_empty() {
         return Err(Failure::refused(format!("nothing was sent: {}", mistakes.join("; "))));
     }

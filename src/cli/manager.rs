@@ -1,43 +1,63 @@
 //! `conclave manager`.
 
-use std::path::PathBuf;
+mod check;
+
+use std::path::{Path, PathBuf};
 
 use tracing_subscriber::EnvFilter;
 
 use super::{Done, Failure, Start};
-use crate::config::{ManagerConfig, manager::LogFormat};
+use crate::{
+    config::{self, ManagerConfig, manager::LogFormat},
+    input::visible,
+};
 
 /// Run a manager on this host
 ///
-/// One process per host. It logs to the standard error output and runs until it is told to stop
-/// (SIGTERM); killed at any moment, it loses nothing. An empty one waits for conclave group init.
+/// Run one manager on each manager host. It logs to standard error, stops on SIGTERM, and reads its
+/// secrets and certificates again on SIGHUP. Killing it loses no data. A new manager does nothing
+/// until you run conclave group init or add it to a group.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
     after_help = "\
-Example:
+Examples:
   conclave manager --config /etc/conclave/manager.toml
+  conclave manager --config /etc/conclave/manager.toml --check
 
-deploy/samples/manager.toml shows every key."
+The sample manager.toml shows every key."
 )]
 pub struct Args {
-    /// This manager's file
+    /// This manager's configuration file
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Only check the file
+    /// Check the configuration, secrets, certificates, ports and data directory; do not start
     #[arg(long)]
     check: bool,
 }
 
 pub(super) async fn run(args: Args, start: Start) -> Done {
-    let config = ManagerConfig::load(&args.config).map_err(Failure::refused)?;
+    let loaded = config::load_with_notes(&args.config, ManagerConfig::parse);
+    let (config, notes) = loaded.map_err(Failure::refused)?;
     if args.check {
-        println!("{} is a good configuration of manager {}", args.config.display(), config.id);
-        return Ok(0);
+        return report(&args.config, &config, &notes);
     }
     log(&config.log_level, config.log_format)?;
+    notes.iter().for_each(|note| tracing::warn!("{note}"));
     start(config).await.map_err(|error| Failure::refused(format!("{error:#}")))?;
     Ok(0)
+}
+
+fn report(file: &Path, config: &ManagerConfig, notes: &[String]) -> Done {
+    let found = check::run(config);
+    notes.iter().chain(&found.notes).for_each(|note| println!("note: {}", visible(note)));
+    let (id, file) = (config.id.0, file.display());
+    if found.faults.is_empty() {
+        println!("manager {id} can start with {file}");
+        return Ok(0);
+    }
+    let faults: String = found.faults.iter().map(|it| format!("\n  {}", visible(it))).collect();
+    Err(Failure::refused(format!("manager {id} cannot start with {file}:{faults}")))
 }
 
 /// Begins the log of a process that goes on until it is told to stop.

@@ -3,7 +3,6 @@
 use std::{
     collections::VecDeque,
     future::Future,
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -28,6 +27,7 @@ use crate::{
         ClientConfig, Security,
         client::{DEFAULT_FILE, Given},
     },
+    input,
     tls::TlsFiles,
 };
 
@@ -51,16 +51,16 @@ pub struct Reach {
     )]
     #[arg(value_delimiter = ',')]
     managers: Vec<String>,
-    /// Certificate of the group's authority
+    /// The CA certificate of the group
     #[arg(long, global = true, env = "CONCLAVE_CA", hide_env_values = true, value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// Your certificate; its common name is recorded with what you ask for
+    /// Your certificate; the managers record its common name with each request
     #[arg(long, global = true, env = "CONCLAVE_CERT", hide_env_values = true, value_name = "FILE")]
     cert: Option<PathBuf>,
     /// Your private key
     #[arg(long, global = true, env = "CONCLAVE_KEY", hide_env_values = true, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// Plain text, for managers that run with insecure = true
+    /// Connect without TLS, to managers that run with insecure = true
     #[arg(long, global = true, env = "CONCLAVE_INSECURE", hide_env_values = true)]
     #[arg(value_parser = FalseyValueParser::new())]
     insecure: bool,
@@ -71,7 +71,7 @@ pub struct Reach {
         hide_env_values = true,
         value_name = "FILE"
     )]
-    #[arg(help = format!("File that says all of this [default: {DEFAULT_FILE}]"))]
+    #[arg(help = format!("File with these settings [default: {DEFAULT_FILE}]"))]
     client_config: Option<PathBuf>,
 }
 
@@ -124,7 +124,7 @@ impl Reach {
 
     /// The same, for managers whose addresses are known otherwise.
     pub(super) fn managers_at(&self, addresses: Vec<String>) -> Result<Managers, Failure> {
-        let config = ClientConfig::resolve(Given {
+        let (config, notes) = ClientConfig::resolve_with_notes(Given {
             managers: addresses,
             ca: self.ca.clone(),
             cert: self.cert.clone(),
@@ -132,6 +132,7 @@ impl Reach {
             insecure: self.insecure,
             file: self.client_config.clone(),
         })?;
+        notes.iter().for_each(|note| eprintln!("note: {note}"));
         let tls = match &config.security {
             Security::Insecure => None,
             Security::Tls(files) => Some(files.load().map_err(Failure::usage)?.client),
@@ -204,7 +205,7 @@ impl Managers {
                     poor.get_or_insert(answer);
                 }
                 Ok(Err(status)) if is_lost(&status) => {
-                    troubles.push(format!("manager at {address}: it broke the connection off"));
+                    troubles.push(format!("manager at {address}: the connection was closed"));
                 }
                 Ok(Err(status)) => return Err(refusal(&status)),
                 Err(_) => troubles
@@ -309,13 +310,13 @@ impl Untold {
 async fn told<T>(asked: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Untold> {
     let unknown = |why: &str| {
         Err(Untold::Unknown(format!(
-            "{why}, so it may or may not have been done: look at conclave status before you say \
-             it again"
+            "{why}, so the change may or may not have been done. Check conclave status before you \
+             run the command again"
         )))
     };
     match timeout(ANSWER, asked).await {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
-        Ok(Err(status)) if is_lost(&status) => unknown("the manager broke the connection off"),
+        Ok(Err(status)) if is_lost(&status) => unknown("the manager closed the connection"),
         Ok(Err(status)) => Err(match status.code() {
             Code::Aborted => Untold::Undone(status.message().to_owned()),
             Code::Unknown => Untold::Unknown(status.message().to_owned()),
@@ -352,29 +353,20 @@ fn nobody(troubles: &[String]) -> Failure {
 pub(super) fn caller() -> Option<Caller> {
     let names = ["SUDO_USER", "USER", "LOGNAME"];
     let login = names.iter().find_map(|name| std::env::var(name).ok().filter(|n| !n.is_empty()));
-    let login = login.or_else(login_name).unwrap_or_default();
+    let login = login.unwrap_or_else(input::user_name);
     Some(Caller { login, format: FORMAT, ..Caller::default() })
-}
-
-/// The owner of this process, by the system's list of accounts.
-fn login_name() -> Option<String> {
-    let uid = std::fs::metadata("/proc/self").ok()?.uid().to_string();
-    let accounts = std::fs::read_to_string("/etc/passwd").ok()?;
-    let mut lines = accounts.lines().map(|line| line.split(':').collect::<Vec<_>>());
-    let mine = lines.find(|fields| fields.get(2) == Some(&uid.as_str()))?;
-    Some(mine.first()?.to_string())
 }
 
 /// Reads a document.
 pub(super) fn read<T: DeserializeOwned>(document: &Document) -> Result<T, Failure> {
     let wrong = |why: String| {
         Failure::refused(format!(
-            "the managers answer with another format than this program knows ({why}); use one of \
-             their version"
+            "this command cannot read the managers' answer ({why}). Use the same version of conclave \
+             as the managers"
         ))
     };
     if document.format != FORMAT {
-        return Err(wrong(format!("wanted format {FORMAT}, found {}", document.format)));
+        return Err(wrong(format!("it has format {}, not {FORMAT}", document.format)));
     }
     serde_json::from_str(&document.json).map_err(|error| wrong(error.to_string()))
 }

@@ -25,6 +25,7 @@ use crate::{
         text::safe,
     },
     config,
+    input::{self, Limit},
 };
 
 #[derive(Debug, clap::Args)]
@@ -111,7 +112,8 @@ fn clusters(file: &Path) -> Result<Vec<Lost>, Failure> {
         return Ok(vec![Lost { definition, pause: None, epoch: 0 }]);
     }
     let wrong = |why: String| Failure::refused(format!("{}: {why}", file.display()));
-    let text = fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
+    let text =
+        input::read_text(file, Limit::Export).map_err(|error| wrong(input::reason(&error)))?;
     let export = Export::parse(&text).map_err(wrong)?;
     let clusters = export.state.clusters.into_values().map(Shared::into_inner);
     let lost = clusters.map(|cluster| Lost {

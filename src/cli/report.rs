@@ -1,9 +1,6 @@
 //! `conclave report`.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use super::{
     Done, Failure, Output,
@@ -16,6 +13,7 @@ use crate::api::{
     pb::{Document, ReportRequest},
     report,
 };
+use crate::input::{self, Limit};
 
 /// Show the report of a failover or switchover
 ///
@@ -71,7 +69,8 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
 /// The same document as a manager sends, from an export.
 fn of_file(file: &Path, what: &str) -> Result<Document, Failure> {
     let wrong = |why: String| Failure::refused(format!("{}: {why}", file.display()));
-    let text = fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
+    let text =
+        input::read_text(file, Limit::Export).map_err(|error| wrong(input::reason(&error)))?;
     let group = Export::parse(&text).map_err(wrong)?.state;
     let attempt = report::find(&group, what).map_err(wrong)?;
     let cluster = group.cluster(attempt.cluster()).map_err(|error| wrong(error.to_string()))?;

@@ -9,11 +9,12 @@ use super::{
 };
 use crate::api::pb::{TakeOverRequest, admin_client::AdminClient};
 
-/// Go on with a cluster whose former managers are lost for good
+/// Take over a cluster whose former managers are permanently lost
 ///
-/// Servers and hosts refuse whoever acts in an older epoch than they have seen, and a new group counts
-/// from the beginning. This asks them for the newest, goes on above it, and tells them, so that the former
-/// managers are refused should they come back. conclave group rebuild does it for every cluster.
+/// Servers and hosts refuse managers with an older epoch than the last one they have seen, and a new
+/// group starts at epoch 0. This command reads the highest epoch from the servers and hosts, and
+/// stores a higher one there. They then refuse the former managers, should those come back.
+/// conclave group rebuild does this for every cluster.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -21,16 +22,16 @@ use crate::api::pb::{TakeOverRequest, admin_client::AdminClient};
 Example:
   conclave cluster take-over app1
 
-Who cannot be asked is named, and nothing is done. With --anyway it goes on without them: should the
-former managers come back as a majority, they could still act there until these have done so."
+If a server or host is unreachable, the command names it and changes nothing. --anyway skips it.
+A majority of the former managers could then still act on it, until the new managers have done so."
 )]
 pub struct Args {
     /// The cluster
     cluster: String,
-    /// Also if a server or a host cannot be asked
+    /// Go on even if a server or host is unreachable
     #[arg(long)]
     anyway: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
 }
@@ -39,7 +40,7 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     let Args { cluster, anyway, yes } = args;
     if !yes {
         if !stdin().is_terminal() {
-            return Err(Failure::usage("wanted --yes, since nobody can be asked here"));
+            return Err(Failure::usage("there is no terminal to ask for confirmation; pass --yes"));
         }
         ask_for_name(&cluster, "take over")?;
     }
@@ -60,6 +61,6 @@ pub(super) async fn take_over(
     for missed in reply.missed {
         println!("note: {}", crate::api::text::safe(&missed));
     }
-    println!("cluster {cluster} is taken over: it goes on in epoch {}", reply.epoch);
+    println!("cluster {cluster} is taken over; its epoch is now {}", reply.epoch);
     Ok(())
 }

@@ -1,13 +1,13 @@
-//! How does the command line reach the managers? Flags, then the environment, then
-//! `client.toml`; the first that says something wins, item by item.
+//! Finds the managers for the command line. Each setting comes from a flag, else from the environment, else
+//! from `client.toml`.
 
 use std::path::{Path, PathBuf};
 
 use super::{
-    ConfigError, Mistake, Security, is_host_port, read,
+    ConfigError, Mistake, Security, is_host_port, load_with_notes,
     reader::{self, Section},
 };
-use crate::tls::TlsFiles;
+use crate::{input::quoted, tls::TlsFiles};
 
 /// Where `client.toml` is looked for.
 pub const DEFAULT_FILE: &str = "/etc/conclave/client.toml";
@@ -44,15 +44,27 @@ impl ClientConfig {
     /// # Errors
     /// A wrong file, or something is missing.
     pub fn resolve(given: Given) -> Result<Self, ConfigError> {
+        Self::resolve_with_notes(given).map(|(config, _)| config)
+    }
+
+    /// As [`Self::resolve`], with the notes on the file's values.
+    ///
+    /// # Errors
+    /// As for [`Self::resolve`].
+    pub fn resolve_with_notes(given: Given) -> Result<(Self, Vec<String>), ConfigError> {
         let is_complete = !given.managers.is_empty() && given.security().is_some();
         let default = Path::new(DEFAULT_FILE);
-        let file = match &given.file {
-            Some(file) => Some(Self::load(file)?),
-            None if !is_complete && default.exists() => Some(Self::load(default)?),
+        let (file, notes) = match &given.file {
+            Some(file) => Some(load_with_notes(file, Self::parse)?),
+            None if !is_complete && default.exists() => {
+                Some(load_with_notes(default, Self::parse)?)
+            }
             None => None,
-        };
+        }
+        .unzip();
         if let Some(address) = given.managers.iter().find(|address| !is_host_port(address)) {
-            let text = format!("--managers: wanted host:port[,host:port...], found {address:?}");
+            let text =
+                format!("--managers must be HOST:PORT[,HOST:PORT...], not {}", quoted(address));
             return Err(complaint(text));
         }
         let mut managers = given.managers.clone();
@@ -61,23 +73,19 @@ impl ClientConfig {
         }
         if managers.is_empty() {
             let text = format!(
-                "no manager's address is known: give --managers host:port,..., set \
-                 CONCLAVE_MANAGERS, or write {DEFAULT_FILE}"
+                "the managers' addresses are not set. Pass --managers HOST:PORT,..., set \
+                 CONCLAVE_MANAGERS, or create {DEFAULT_FILE}"
             );
             return Err(complaint(text));
         }
         let security = given.security().or_else(|| file.map(|file| file.security));
         let security = security.ok_or_else(|| {
             complaint(format!(
-                "no certificates are named: give --ca, --cert and --key, write {DEFAULT_FILE}, or \
-                 say --insecure if the managers run in plain text"
+                "the client certificate is not set. Pass --ca, --cert and --key, or create {DEFAULT_FILE}. \
+                 If the managers run with insecure = true, pass --insecure"
             ))
         })?;
-        Ok(Self { managers, security })
-    }
-
-    fn load(file: &Path) -> Result<Self, ConfigError> {
-        Self::parse(&file.display().to_string(), &read(file)?)
+        Ok((Self { managers, security }, notes.unwrap_or_default()))
     }
 
     /// Checks a text; `file` is its name in errors.
@@ -103,7 +111,10 @@ impl Given {
 fn client(top: &Section<'_, '_>) -> ClientConfig {
     let managers = top.need("managers", top.texts("managers"));
     for address in managers.iter().filter(|address| !is_host_port(address)) {
-        top.blame("managers", format!("managers: wanted host:port, found {address:?}"));
+        top.blame(
+            "managers",
+            format!("each entry of managers must be HOST:PORT, not {}", quoted(address)),
+        );
     }
     ClientConfig { managers, security: top.security() }
 }

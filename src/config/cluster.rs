@@ -1,9 +1,9 @@
-//! What is this database cluster? `app1.toml` to a checked [`ClusterDefinition`].
+//! Turns a cluster file such as `app1.toml` into a checked [`ClusterDefinition`].
 //!
 //! Rules that the replicated state enforces as well are the core's
 //! ([`ClusterDefinition::mistakes`]); here they get their lines.
 
-use std::path::Path;
+use std::{collections::BTreeMap, path::Path};
 
 use conclave_core::model::{
     BinlogServer, ClusterDefinition, DeadAckerPolicy, HookDefinition, HookEvent, LastAckerPolicy,
@@ -15,23 +15,27 @@ use super::{
     ConfigError, read,
     reader::{self, Section},
 };
+use crate::{
+    input::{MAX_SERVERS, character::is_invisible, quoted},
+    raft::COMMAND_MAX,
+};
 
-/// What is said to somebody who did not choose a mode.
+/// Explains the modes to a user whose file names none.
 pub const MODES: &str = "\
-There is no default mode: it is the promise that the cluster is run under. Choose one:
+There is no default mode, because the mode decides what a failover guarantees. Choose one:
 
-  mode          promise                                   what it needs
-  \"quorum\"      no acknowledged write is lost, and        semi-synchronous replication: on the
-                never two primaries that can              primary wait_point=AFTER_SYNC, a timeout
-                acknowledge                               without end, wait_no_replica=ON; acks + 1
-                                                          servers or more with acker = true
-  \"fenced\"      never two primaries; what no replica      a confirmed fence of the old primary:
-                had received may be lost                  mysqld seen gone over SSH, or an operator
-                                                          who vouches for it
-  \"best_effort\" as MHA: try to fence the old primary,     nothing; two primaries are possible
-                go on regardless
+  \"quorum\"       A failover loses no acknowledged write, and two primaries can never both
+                 acknowledge writes. Needs semi-synchronous replication with AFTER_SYNC that never
+                 falls back to asynchronous, and at least acks + 1 servers with acker = true.
+  \"fenced\"       There are never two writable primaries. Writes that no replica has received may
+                 be lost. Needs proof that the old primary has stopped, usually over SSH.
+  \"best_effort\"  As in MHA: Conclave tries to stop the old primary, and fails over even if it
+                 cannot. Writes may be lost, and two writable primaries are possible.
 
-For example, as the second line of the file:  mode = \"quorum\"";
+For example, add this line after the cluster's name:  mode = \"quorum\"";
+
+/// The largest definition as JSON. One entry of the managers' log holds it together with its author's name.
+pub const MAX_DEFINITION_BYTES: usize = COMMAND_MAX - 1024;
 
 const MODE_WORDS: [(&str, Mode); 3] =
     [("quorum", Mode::Quorum), ("fenced", Mode::Fenced), ("best_effort", Mode::BestEffort)];
@@ -63,7 +67,7 @@ pub fn parse(file: &str, text: &str) -> Result<ClusterDefinition, ConfigError> {
     });
     parsed.map_err(|mut error| {
         if lacks_mode {
-            MODES.clone_into(&mut error.advice);
+            error.advice = format!("{}\n\n{MODES}", error.advice).trim_start().to_owned();
         }
         error
     })
@@ -98,20 +102,42 @@ fn definition(top: &Section<'_, '_>) -> ClusterDefinition {
         mail: mail(top, &mut subjects),
         policy: policy(top, &mut subjects),
     };
-    if mode.is_some() && !definition.name.as_str().is_empty() {
+    if let Some(mistake) = oversize(&definition) {
+        top.notes.add(None, mistake);
+    } else if mode.is_some() && !definition.name.as_str().is_empty() {
+        let lines: BTreeMap<String, usize> = subjects.into_iter().collect();
         for mistake in definition.mistakes() {
-            let line = subjects.iter().rfind(|(subject, _)| is_about(&mistake, subject));
-            top.notes.add(line.map(|(_, line)| *line), mistake);
+            top.notes.add(line_of_subject(&mistake, &lines), mistake);
         }
     }
     definition
 }
 
-/// Whether a sentence begins with that subject, as a whole word.
-fn is_about(sentence: &str, subject: &str) -> bool {
-    sentence
-        .strip_prefix(subject)
-        .is_some_and(|rest| rest.starts_with(|c: char| !c.is_ascii_alphanumeric() && c != '_'))
+/// Why the managers cannot store a definition; `None` if it is within the limits.
+pub fn oversize(definition: &ClusterDefinition) -> Option<String> {
+    too_many(definition.servers.len() + definition.binlog_servers.len()).or_else(|| {
+        let bytes = serde_json::to_vec(definition).map_or(0, |json| json.len());
+        (bytes > MAX_DEFINITION_BYTES).then(|| {
+            format!(
+                "the cluster's definition takes {} KiB as JSON; the limit is {} KiB. Remove servers or \
+                 hooks, or shorten long values",
+                bytes.div_ceil(1024),
+                MAX_DEFINITION_BYTES / 1024
+            )
+        })
+    })
+}
+
+fn too_many(servers: usize) -> Option<String> {
+    (servers > MAX_SERVERS)
+        .then(|| format!("the cluster has {servers} servers; the limit is {MAX_SERVERS}"))
+}
+
+/// The line of the longest subject that a sentence begins with, as whole words.
+fn line_of_subject(sentence: &str, lines: &BTreeMap<String, usize>) -> Option<usize> {
+    let start = sentence.char_indices().take(200);
+    let ends = start.filter(|(_, c)| !c.is_ascii_alphanumeric() && *c != '_');
+    ends.filter_map(|(end, _)| lines.get(&sentence[..end]).copied()).last()
 }
 
 /// What `[defaults]` says for all servers.
@@ -130,7 +156,7 @@ struct Defaults {
     ssh: Option<Ssh>,
 }
 
-/// What is said of a login; `user` empty: not said.
+/// The keys of an `ssh` table.
 #[derive(Clone, Default)]
 struct Ssh {
     host: Option<String>,
@@ -145,10 +171,10 @@ fn servers(
 ) -> Vec<ServerDefinition> {
     let sections = top.sections("server");
     if sections.is_empty() && !top.has("server") {
-        top.notes.add(None, "no server is defined: wanted two or more sections [[server]]");
+        top.notes.add(None, "no server is defined; add at least two [[server]] sections");
     }
     let mut out = Vec::new();
-    for section in sections {
+    for section in within_limit(sections) {
         let server = server(&section, defaults);
         subjects.push((format!("server {}", server.name), section.line));
         subjects.push((format!("server name {:?}", server.name.0), section.line));
@@ -156,6 +182,16 @@ fn servers(
         out.push(server);
     }
     out
+}
+
+/// Each server copies `[defaults]`, so the sections past the limit are not read.
+fn within_limit<'a, 't>(mut sections: Vec<Section<'a, 't>>) -> Vec<Section<'a, 't>> {
+    if let Some(mistake) = too_many(sections.len()) {
+        let first = &sections[MAX_SERVERS];
+        first.notes.add(Some(first.line), mistake);
+        sections.truncate(2);
+    }
+    sections
 }
 
 fn binlog_servers(
@@ -167,25 +203,15 @@ fn binlog_servers(
         let name = section.need("name", section.text("name"));
         let host = section.need("host", section.text("host"));
         subjects.push((format!("binlog_server {name}"), section.line));
-        let lacks = |key: &str| {
-            let text = format!("binlog_server {name}: {key} is missing here and in [defaults]");
-            section.notes.add(Some(section.line), text);
-            String::new()
-        };
-        let own = Some(login(&section).unwrap_or_default());
         let found = BinlogServer {
-            ssh: ssh(own, defaults.ssh.as_ref(), &host, &lacks).unwrap_or_else(|| SshTarget {
-                host: host.clone(),
-                port: 22,
-                user: String::new(),
-            }),
+            ssh: ssh(login(&section).unwrap_or_default(), defaults.ssh.as_ref(), &host),
             log_bin: section.need("log_bin", section.text("log_bin")),
             name: name.as_str().into(),
         };
         section.finish();
         found
     };
-    top.sections("binlog_server").into_iter().map(one).collect()
+    within_limit(top.sections("binlog_server")).into_iter().map(one).collect()
 }
 
 /// The keys that `[defaults]` and `[[server]]` share.
@@ -218,7 +244,7 @@ fn server(section: &Section<'_, '_>, defaults: &Defaults) -> ServerDefinition {
     let host = section.need("host", section.text("host"));
     let own = common(section);
     let lacks = |key: &str| {
-        let text = format!("server {name}: {key} is missing here and in [defaults]");
+        let text = format!("server {name}: {key} is missing; set it here or in [defaults]");
         section.notes.add(Some(section.line), text);
         String::new()
     };
@@ -226,7 +252,8 @@ fn server(section: &Section<'_, '_>, defaults: &Defaults) -> ServerDefinition {
     let or_default = |mine: Option<String>, common: &Option<String>| mine.or(common.clone());
     let rack = or_default(own.rack, &defaults.rack).unwrap_or_else(|| lacks("rack"));
     let account = or_default(own.replication_account, &defaults.replication_account);
-    let ssh = ssh(own.ssh, defaults.ssh.as_ref(), &host, &lacks);
+    let has_ssh = own.ssh.is_some() || defaults.ssh.is_some();
+    let ssh = has_ssh.then(|| ssh(own.ssh.unwrap_or_default(), defaults.ssh.as_ref(), &host));
     let data_dir = or_default(own.data_dir, &defaults.data_dir).unwrap_or_default();
     ServerDefinition {
         port: u16::try_from(port).unwrap_or(3306),
@@ -248,23 +275,15 @@ fn server(section: &Section<'_, '_>, defaults: &Defaults) -> ServerDefinition {
     }
 }
 
-fn ssh(
-    own: Option<Ssh>,
-    defaults: Option<&Ssh>,
-    server_host: &str,
-    lacks: &dyn Fn(&str) -> String,
-) -> Option<SshTarget> {
-    if own.is_none() && defaults.is_none() {
-        return None;
-    }
-    let own = own.unwrap_or_default();
+/// The user is empty if the file names none. Each manager then takes it from its `~/.ssh/config`.
+fn ssh(own: Ssh, defaults: Option<&Ssh>, server_host: &str) -> SshTarget {
     let common = defaults.cloned().unwrap_or_default();
     let port = own.port.or(common.port).unwrap_or(22);
-    Some(SshTarget {
+    SshTarget {
         host: own.host.or(common.host).unwrap_or_else(|| server_host.to_owned()),
         port: u16::try_from(port).unwrap_or(22),
-        user: own.user.or(common.user).unwrap_or_else(|| lacks("ssh.user")),
-    })
+        user: own.user.or(common.user).unwrap_or_default(),
+    }
 }
 
 fn vips(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> (Option<Vip>, Vec<Vip>) {
@@ -287,8 +306,10 @@ fn vip(section: &Section<'_, '_>) -> Vip {
     let (address, prefix) = written.split_once('/').unwrap_or((&written, ""));
     let prefix = prefix.parse::<u8>().ok();
     if prefix.is_none() && !written.is_empty() {
-        let text =
-            format!("address: wanted an address such as 198.51.100.100/24, found {written:?}");
+        let text = format!(
+            "address must include a prefix length, as in 198.51.100.100/24, but is {}",
+            quoted(&written)
+        );
         section.blame("address", text);
     }
     Vip {
@@ -312,7 +333,10 @@ fn hooks(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Vec<Hook
             let found = HookEvent::ALL.into_iter().find(|event| event.as_str() == word);
             if found.is_none() {
                 let all = HookEvent::ALL.map(HookEvent::as_str).join(", ");
-                section.blame("on", format!("on: wanted some of {all}, found {word:?}"));
+                section.blame(
+                    "on",
+                    format!("on: {} is not an event; the events are {all}", quoted(word)),
+                );
             }
             found
         };
@@ -336,7 +360,7 @@ fn mha_hook(section: &Section<'_, '_>) -> Option<MhaHook> {
     let is_trusted = section.flag("trusted").unwrap_or(false);
     let passwords = section.choice("password", &[("argument", false), ("environment", true)]);
     if !section.has("mha") && (section.has("trusted") || section.has("password")) {
-        section.blame("trusted", "trusted and password are for scripts with mha = ...");
+        section.blame("trusted", "trusted and password apply only to a hook that has the key mha");
     }
     Some(MhaHook { script: script?, is_trusted, hides_passwords: passwords.unwrap_or(false) })
 }
@@ -369,8 +393,12 @@ pub(super) fn mail_server(text: &str) -> Result<(String, u16), String> {
     let Some((host, port)) = text.rsplit_once(':') else {
         return Ok((text.to_owned(), MailDefinition::PORT));
     };
-    let wrong =
-        || format!("server: wanted a mail server such as smtp.example.com:587, found {text:?}");
+    let wrong = || {
+        format!(
+            "server must be HOST or HOST:PORT, as in smtp.example.com:587, not {}",
+            quoted(text)
+        )
+    };
     port.parse().map(|port| (host.to_owned(), port)).map_err(|_| wrong())
 }
 
@@ -446,9 +474,25 @@ fn policy(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Policy 
     policy
 }
 
+/// A TOML string on one line. Control characters and invisible ones are escapes, so that they reach no terminal
+/// and are read back unchanged.
+fn toml_string(text: &str) -> String {
+    let escaped = |c: char| match c {
+        '"' | '\\' => format!("\\{c}"),
+        c if c.is_control() || is_invisible(c) => format!("\\u{:04X}", u32::from(c)),
+        c => c.to_string(),
+    };
+    format!("\"{}\"", text.chars().map(escaped).collect::<String>())
+}
+
 /// A definition as a file that [`parse`] reads back to the same.
 pub fn to_toml(definition: &ClusterDefinition) -> String {
-    let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
+    let quoted = toml_string;
+    let login = |ssh: &SshTarget| {
+        let user = Some(&ssh.user).filter(|user| !user.is_empty());
+        let user = user.map(|user| format!(", user = {}", quoted(user))).unwrap_or_default();
+        format!("ssh = {{ host = {}, port = {}{user} }}\n", quoted(&ssh.host), ssh.port)
+    };
     let word = |words: &[(&'static str, PromotionRule)], rule| {
         words.iter().find(|(_, found)| *found == rule).map_or("allow", |(name, _)| name)
     };
@@ -496,18 +540,16 @@ pub fn to_toml(definition: &ClusterDefinition) -> String {
             out += &format!("pid_file = {}\n", quoted(file));
         }
         if let Some(ssh) = &server.ssh {
-            let (host, user) = (quoted(&ssh.host), quoted(&ssh.user));
-            out += &format!("ssh = {{ host = {host}, port = {}, user = {user} }}\n", ssh.port);
+            out += &login(ssh);
         }
     }
     for host in &definition.binlog_servers {
-        let (name, at, user) = (&host.name.0, quoted(&host.ssh.host), quoted(&host.ssh.user));
         out += &format!(
-            "\n[[binlog_server]]\nname = {}\nhost = {at}\nlog_bin = {}\n\
-             ssh = {{ host = {at}, port = {}, user = {user} }}\n",
-            quoted(name),
+            "\n[[binlog_server]]\nname = {}\nhost = {}\nlog_bin = {}\n{}",
+            quoted(&host.name.0),
+            quoted(&host.ssh.host),
             quoted(&host.log_bin),
-            host.ssh.port
+            login(&host.ssh)
         );
     }
     let writers = definition.writer.iter().map(|vip| ("[vip.writer]", vip));

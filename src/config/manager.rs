@@ -146,7 +146,7 @@ fn manager(top: &Section<'_, '_>) -> ManagerConfig {
         data_engine: top.choice("data_engine", &Kind::ALL.map(|kind| (kind.name(), kind))),
         secrets: top.need("secrets", top.text("secrets")).into(),
         is_part: false,
-        hooks_dir: top.text("hooks_dir").unwrap_or_else(|| HOOKS_DIR.into()).into(),
+        hooks_dir: top.local_path("hooks_dir").unwrap_or_else(|| HOOKS_DIR.into()),
         http: http(top, &security, address),
         security,
         mysql_tls,
@@ -209,7 +209,7 @@ fn cluster_tls(section: &Section<'_, '_>) -> ClusterTls {
         ("verify_ca", SslMode::VerifyCa),
         ("verify_identity", SslMode::VerifyIdentity),
     ];
-    let ca = section.text("ssl_ca").map(PathBuf::from);
+    let ca = section.local_path("ssl_ca");
     // As with the mysql client, a CA file implies verify_ca.
     let usual = if ca.is_some() { SslMode::VerifyCa } else { SslMode::Preferred };
     let mode = section.choice("ssl_mode", &modes).unwrap_or(usual);
@@ -218,7 +218,7 @@ fn cluster_tls(section: &Section<'_, '_>) -> ClusterTls {
         (false, Some(_)) => section.blame("ssl_ca", "ssl_ca has no effect with this ssl_mode; use verify_ca or verify_identity, or remove ssl_ca"),
         (true, Some(_)) | (false, None) => {}
     }
-    let (cert, key) = (section.text("ssl_cert"), section.text("ssl_key"));
+    let (cert, key) = (section.local_path("ssl_cert"), section.local_path("ssl_key"));
     if cert.is_some() != key.is_some() {
         section.blame(
             if cert.is_some() { "ssl_cert" } else { "ssl_key" },
@@ -226,7 +226,7 @@ fn cluster_tls(section: &Section<'_, '_>) -> ClusterTls {
         );
     }
     section.finish();
-    ClusterTls { mode, ca, identity: cert.map(Into::into).zip(key.map(Into::into)) }
+    ClusterTls { mode, ca, identity: cert.zip(key) }
 }
 
 fn mysql(top: &Section<'_, '_>) -> (MysqlTls, BTreeMap<ClusterName, ClusterTls>) {
@@ -234,7 +234,7 @@ fn mysql(top: &Section<'_, '_>) -> (MysqlTls, BTreeMap<ClusterName, ClusterTls>)
     let clusters = mysql.named_sections("clusters").into_iter();
     let clusters =
         clusters.map(|(name, section)| (ClusterName(name), cluster_tls(&section))).collect();
-    let ca = mysql.text("ca");
+    let ca = mysql.local_path("ca");
     let words = ["preferred", "required", "verified", "off"].map(|word| (word, word));
     let word = mysql.choice("tls", &words);
     if ca.is_some() && word != Some("verified") {
@@ -242,7 +242,7 @@ fn mysql(top: &Section<'_, '_>) -> (MysqlTls, BTreeMap<ClusterName, ClusterTls>)
     }
     let tls = match word {
         Some("required") => MysqlTls::Required,
-        Some("verified") => MysqlTls::Verified { ca_file: mysql.need("ca", ca).into() },
+        Some("verified") => MysqlTls::Verified { ca_file: mysql.need("ca", ca) },
         Some("off") => MysqlTls::Off,
         Some(_) | None => MysqlTls::Preferred,
     };

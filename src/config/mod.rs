@@ -12,6 +12,8 @@ pub mod manager;
 pub mod mha;
 mod reader;
 #[cfg(test)]
+mod reference_tests;
+#[cfg(test)]
 mod tests;
 
 use std::{fmt, io, path::Path};
@@ -20,7 +22,10 @@ pub use client::ClientConfig;
 pub use manager::{HttpConfig, ManagerConfig};
 pub use reader::Mistake;
 
-use crate::tls::TlsFiles;
+use crate::{
+    input::{self, Limit, MAX_SHOWN, character::shortened, visible},
+    tls::TlsFiles,
+};
 
 /// Why a file gives no value. Nothing was done with any part of it.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,22 +38,30 @@ pub struct ConfigError {
     pub advice: String,
 }
 
+/// A longer mistake is printed without its middle.
+const MISTAKE_CHARACTERS: usize = 800;
+
 impl std::error::Error for ConfigError {}
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let file = visible(&self.file);
+        let shown = |mistake: &Mistake| visible(&shortened(&mistake.text, MISTAKE_CHARACTERS));
         match &self.mistakes[..] {
             [one] => match one.line {
-                Some(line) => write!(f, "{} line {line}: {}", self.file, one.text)?,
-                None => write!(f, "{}: {}", self.file, one.text)?,
+                Some(line) => write!(f, "{file} line {line}: {}", shown(one))?,
+                None => write!(f, "{file}: {}", shown(one))?,
             },
             many => {
-                write!(f, "{} has {} mistakes:", self.file, many.len())?;
-                for Mistake { line, text } in many {
-                    match line {
-                        Some(line) => write!(f, "\n  line {line}: {text}")?,
-                        None => write!(f, "\n  {text}")?,
+                write!(f, "{file} has {} mistakes:", many.len())?;
+                for mistake in many.iter().take(MAX_SHOWN) {
+                    match mistake.line {
+                        Some(line) => write!(f, "\n  line {line}: {}", shown(mistake))?,
+                        None => write!(f, "\n  {}", shown(mistake))?,
                     }
+                }
+                if many.len() > MAX_SHOWN {
+                    write!(f, "\n  and {} more", many.len() - MAX_SHOWN)?;
                 }
             }
         }
@@ -62,11 +75,7 @@ impl fmt::Display for ConfigError {
 impl ConfigError {
     /// A file that cannot be read.
     pub fn unreadable(file: &Path, error: &io::Error) -> Self {
-        let text = match error.kind() {
-            io::ErrorKind::NotFound => "there is no such file".to_owned(),
-            io::ErrorKind::PermissionDenied => "it may not be read by this user".to_owned(),
-            _ => format!("it cannot be read: {error}"),
-        };
+        let text = input::reason(error);
         Self {
             file: file.display().to_string(),
             mistakes: vec![Mistake { line: None, text }],
@@ -80,13 +89,32 @@ impl ConfigError {
 pub enum Security {
     /// Mutual TLS.
     Tls(TlsFiles),
-    /// Plain text; somebody wrote `insecure = true`.
+    /// Plain text: the file says `insecure = true`.
     Insecure,
 }
 
-/// Reads a whole text file.
-fn read(file: &Path) -> Result<String, ConfigError> {
-    std::fs::read_to_string(file).map_err(|error| ConfigError::unreadable(file, &error))
+/// Reads a configuration file as text.
+///
+/// # Errors
+/// The file cannot be read, is too large, or is not text.
+pub fn read(file: &Path) -> Result<String, ConfigError> {
+    input::read_text(file, Limit::Config).map_err(|error| ConfigError::unreadable(file, &error))
+}
+
+/// Reads a TOML file and checks it with `parse`. Also returns the notes on values that a user should check.
+///
+/// # Errors
+/// As for [`read`], or the mistakes that `parse` finds.
+pub fn load_with_notes<T>(
+    file: &Path,
+    parse: impl FnOnce(&str, &str) -> Result<T, ConfigError>,
+) -> Result<(T, Vec<String>), ConfigError> {
+    let (name, text) = (file.display().to_string(), read(file)?);
+    if text.trim().is_empty() {
+        let empty = io::Error::new(io::ErrorKind::InvalidData, "the file is empty");
+        return Err(ConfigError::unreadable(file, &empty));
+    }
+    Ok((parse(&name, &text)?, input::show_notes(&name, &input::toml::clean(&text).notes)))
 }
 
 /// Whether a text is `host:port`.

@@ -1,7 +1,10 @@
-//! What is written where? A TOML text as sections that note every mistake with its line, and
-//! every key that nobody asked for.
+//! Presents a TOML text as sections. A section records each mistake with its line, and each unknown key.
 
-use std::{cell::RefCell, collections::BTreeSet};
+use std::{
+    cell::RefCell,
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
 use toml::{
     Spanned,
@@ -9,7 +12,10 @@ use toml::{
 };
 
 use super::{ConfigError, Security};
-use crate::tls::TlsFiles;
+use crate::{
+    input::{self, MAX_VALUE_BYTES, character::shortened, nearest, quoted, toml::Lines},
+    tls::TlsFiles,
+};
 
 /// One mistake in a file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,15 +26,15 @@ pub struct Mistake {
     pub text: String,
 }
 
-/// The text, and what was found wrong with it so far.
-pub(super) struct Notes<'t> {
-    text: &'t str,
+/// The mistakes found so far.
+pub(super) struct Notes {
+    lines: Lines,
     mistakes: RefCell<Vec<Mistake>>,
 }
 
-impl Notes<'_> {
+impl Notes {
     fn line(&self, offset: usize) -> usize {
-        self.text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1
+        self.lines.at(offset)
     }
 
     /// Notes a mistake.
@@ -44,15 +50,18 @@ pub(super) fn parse<T>(
     text: &str,
     read: impl FnOnce(&Section<'_, '_>) -> T,
 ) -> Result<T, ConfigError> {
-    let notes = Notes { text, mistakes: RefCell::default() };
-    let (root, errors) = DeTable::parse_recoverable(text);
+    let cleaned = input::toml::clean(text);
+    let notes = Notes { lines: Lines::of(&cleaned.text), mistakes: RefCell::default() };
+    let (root, errors) = DeTable::parse_recoverable(&cleaned.text);
     // What follows the first error of a parser is guesswork.
-    if let Some(error) = errors.first() {
+    if let Some(mistake) = &cleaned.mistake {
+        notes.add(Some(mistake.line), &mistake.text);
+    } else if let Some(error) = errors.first() {
         let line = error.span().map(|span| notes.line(span.start));
-        notes.add(line, format!("this is not TOML: {}", error.message()));
+        notes.add(line, format!("this is not valid TOML: {}", error.message()));
     }
     let root = Section::new(&notes, root.get_ref(), "", 1);
-    let value = errors.is_empty().then(|| read(&root));
+    let value = (errors.is_empty() && cleaned.mistake.is_none()).then(|| read(&root));
     root.finish();
     let mut mistakes = notes.mistakes.into_inner();
     mistakes.sort();
@@ -60,14 +69,17 @@ pub(super) fn parse<T>(
     match (value, mistakes.is_empty()) {
         (Some(value), true) => Ok(value),
         (Some(_) | None, _) => {
-            Err(ConfigError { file: file.into(), mistakes, advice: String::new() })
+            // A note may explain a mistake.
+            let notes = input::show_notes(file, &cleaned.notes);
+            let notes: Vec<String> = notes.iter().map(|note| format!("note: {note}")).collect();
+            Err(ConfigError { file: file.into(), mistakes, advice: notes.join("\n") })
         }
     }
 }
 
 /// One table of the file.
 pub(super) struct Section<'a, 't> {
-    pub(super) notes: &'a Notes<'t>,
+    pub(super) notes: &'a Notes,
     table: &'a DeTable<'t>,
     /// How the table is called in sentences; empty: the top of the file.
     name: String,
@@ -77,7 +89,7 @@ pub(super) struct Section<'a, 't> {
 }
 
 impl<'a, 't> Section<'a, 't> {
-    fn new(notes: &'a Notes<'t>, table: &'a DeTable<'t>, name: &str, line: usize) -> Self {
+    fn new(notes: &'a Notes, table: &'a DeTable<'t>, name: &str, line: usize) -> Self {
         Self { notes, table, name: name.into(), line, asked: RefCell::default() }
     }
 
@@ -89,7 +101,7 @@ impl<'a, 't> Section<'a, 't> {
 
     /// The line of a key; of the section if the key is not there.
     pub(super) fn line_of(&self, key: &str) -> usize {
-        let entry = self.table.iter().find(|(name, _)| name.get_ref() == key);
+        let entry = self.table.get_key_value(key);
         entry.map_or(self.line, |(name, _)| self.notes.line(name.span().start))
     }
 
@@ -104,14 +116,17 @@ impl<'a, 't> Section<'a, 't> {
     }
 
     fn wrong(&self, key: &str, wanted: &str, found: &DeValue<'_>) {
-        self.blame(key, format!("{key}: wanted {wanted}, found {}", shown(found)));
+        let is_quoted_number = found.as_str().is_some_and(|text| text.parse::<u64>().is_ok());
+        let remedy =
+            if is_quoted_number && wanted.contains("number") { "; remove the quotes" } else { "" };
+        self.blame(key, format!("{key} must be {wanted}, not {}{remedy}", shown(found)));
     }
 
     /// A text that is not empty.
     pub(super) fn text(&self, key: &'static str) -> Option<String> {
         let text = self.text_or_empty(key)?;
         if text.trim().is_empty() {
-            self.blame(key, format!("{key}: wanted a text, found an empty one"));
+            self.blame(key, format!("{key} must not be empty"));
             return None;
         }
         Some(text)
@@ -122,9 +137,27 @@ impl<'a, 't> Section<'a, 't> {
         let value = self.get(key)?.get_ref();
         let text = value.as_str().map(str::to_owned);
         if text.is_none() {
-            self.wrong(key, "a text in quotes", value);
+            self.wrong(key, "a string in quotes", value);
         }
-        text
+        text.filter(|text| self.is_usable(key, text))
+    }
+
+    /// Records a mistake for a text that is too long, or that no program could be given.
+    fn is_usable(&self, key: &str, text: &str) -> bool {
+        let mistake = if text.len() > MAX_VALUE_BYTES {
+            format!("{key} has {} bytes; the limit is {MAX_VALUE_BYTES}", text.len())
+        } else if text.contains('\0') {
+            format!("{key} must not contain U+0000 (NUL)")
+        } else {
+            return true;
+        };
+        self.blame(key, mistake);
+        false
+    }
+
+    /// A path on this host, with `~` expanded.
+    pub(super) fn local_path(&self, key: &'static str) -> Option<PathBuf> {
+        self.text(key).map(|path| input::expand_home(Path::new(&path)))
     }
 
     /// `true` or `false`.
@@ -142,7 +175,8 @@ impl<'a, 't> Section<'a, 't> {
         let number = whole(value).filter(|number| (least..=most).contains(number));
         if number.is_none() {
             let wanted = match most {
-                u64::MAX => format!("a whole number from {least} up"),
+                u64::MAX if least == 0 => "a whole number without a sign".to_owned(),
+                u64::MAX => format!("a whole number of at least {least}"),
                 most => format!("a whole number from {least} to {most}"),
             };
             self.wrong(key, &wanted, value);
@@ -171,9 +205,9 @@ impl<'a, 't> Section<'a, 't> {
             array.iter().map(|v| v.get_ref().as_str().map(str::to_owned)).collect()
         });
         if texts.is_none() {
-            self.wrong(key, "a list of texts such as [\"a\", \"b\"]", value);
+            self.wrong(key, "a list of strings such as [\"a\", \"b\"]", value);
         }
-        texts
+        texts.filter(|texts| texts.iter().all(|text| self.is_usable(key, text)))
     }
 
     /// One of a few words.
@@ -182,7 +216,7 @@ impl<'a, 't> Section<'a, 't> {
         let word = value.as_str();
         let hit = words.iter().find(|(name, _)| word == Some(name));
         if hit.is_none() {
-            let names: Vec<String> = words.iter().map(|(name, _)| format!("{name:?}")).collect();
+            let names: Vec<String> = words.iter().map(|(name, _)| quoted(name)).collect();
             self.wrong(key, &format!("one of {}", names.join(", ")), value);
         }
         hit.map(|(_, value)| *value)
@@ -255,16 +289,19 @@ impl<'a, 't> Section<'a, 't> {
             if written == Some(false) || !(self.has("insecure") || self.has("tls")) {
                 self.notes.add(
                     None,
-                    "wanted [tls] with ca, cert and key (conclave tls init makes them), or \
-                     insecure = true for plain text, found neither",
+                    "the section [tls] is missing. Add it with ca, cert and key (conclave tls init creates \
+                     these files), or set insecure = true for unencrypted connections",
                 );
             }
             return Security::Insecure;
         };
         if insecure {
-            self.blame("insecure", "wanted [tls] or insecure = true, found both");
+            self.blame(
+                "insecure",
+                "insecure = true contradicts the section [tls]; remove one of them",
+            );
         }
-        let file = |key| tls.need(key, tls.text(key)).into();
+        let file = |key| tls.need(key, tls.local_path(key));
         let files = TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key") };
         tls.finish();
         Security::Tls(files)
@@ -280,6 +317,8 @@ impl<'a, 't> Section<'a, 't> {
     /// Notes every key that nobody asked for. To be called once all keys were asked for.
     pub(super) fn finish(&self) {
         let asked = self.asked.borrow();
+        #[cfg(test)]
+        super::reference_tests::record(&self.name, &asked);
         if asked.is_empty() {
             return;
         }
@@ -296,8 +335,9 @@ impl<'a, 't> Section<'a, 't> {
             let known: Vec<&str> = asked.iter().copied().collect();
             let hint = match nearest(name, &known) {
                 Some(near) => format!("did you mean {near}?"),
-                None => format!("known here: {}", known.join(", ")),
+                None => format!("the valid keys are {}", known.join(", ")),
             };
+            let name = shortened(name, 80);
             self.notes.add(line, format!("unknown key {name} {place}; {hint}"));
         }
     }
@@ -312,7 +352,7 @@ fn whole(value: &DeValue<'_>) -> Option<u64> {
 /// A value as an error message shows it.
 fn shown(value: &DeValue<'_>) -> String {
     match value {
-        DeValue::String(text) => format!("{:?}", text.chars().take(60).collect::<String>()),
+        DeValue::String(text) => quoted(text),
         DeValue::Integer(number) => number.as_str().to_owned(),
         DeValue::Float(number) => number.as_str().to_owned(),
         DeValue::Boolean(flag) => flag.to_string(),
@@ -320,11 +360,4 @@ fn shown(value: &DeValue<'_>) -> String {
         DeValue::Array(_) => "a list".to_owned(),
         DeValue::Table(_) => "a section".to_owned(),
     }
-}
-
-/// The known word that a mistyped one was probably meant to be.
-fn nearest<'k>(word: &str, known: &[&'k str]) -> Option<&'k str> {
-    let scored = known.iter().map(|name| (strsim::jaro_winkler(word, name), *name));
-    let best = scored.max_by(|a, b| a.0.total_cmp(&b.0));
-    best.filter(|(score, _)| *score > 0.8).map(|(_, name)| name)
 }

@@ -2,10 +2,15 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use conclave_core::model::{HookDefinition, HookEvent, MailTls, Mode, Policy};
+use conclave_core::{
+    model::{HookDefinition, HookEvent, MailTls, Mode, Policy},
+    ports::Place,
+};
+use secrecy::ExposeSecret;
 
 use super::{
     ClientConfig, ConfigError, ManagerConfig, Security, client::Given, cluster, manager::LogFormat,
+    reference_tests::uncommented,
 };
 use crate::{adapters::secrets::Secrets, golden};
 
@@ -45,16 +50,21 @@ fn sample_cluster_is_right_and_shows_the_defaults_of_the_policy() {
 }
 
 #[test]
-fn sample_secrets_are_right() {
+fn password_that_a_user_edits_in_the_sample_is_used_on_every_server() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("secrets.toml");
-    std::fs::write(&file, include_str!("../../deploy/samples/secrets.toml")).unwrap();
+    let sample = include_str!("../../deploy/samples/secrets.toml");
+    std::fs::write(&file, sample.replacen("change me", "edited", 1)).unwrap();
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).unwrap();
     let secrets = Secrets::load(Some(&file)).unwrap();
     let has =
         |cluster: &str, account: &str| secrets.mysql_password(&cluster.into(), account).is_some();
     assert!(has("app1", "conclave") && has("app2", "conclave") && has("app1", "repl_db3"));
     assert!(!has("app1", "root"));
+    for server in cluster::parse("app1.toml", APP1).unwrap().servers {
+        let place = Place { cluster: "app1".into(), admin_account: "conclave".into(), server };
+        assert_eq!(secrets.admin_password(&place).unwrap().expose_secret(), "edited");
+    }
 }
 
 #[test]
@@ -141,17 +151,13 @@ levle = "debug"
 
 /// The sample with its commented hook and mail in force.
 fn hooked(change: &str) -> String {
-    let lines = APP1.lines().map(|line| match line.strip_prefix("# ") {
-        Some(line) if line.starts_with('[') || line.contains(" = ") => line,
-        Some(_) | None => line,
-    });
-    lines.collect::<Vec<_>>().join("\n").replace("name = \"notify\"", change)
+    uncommented(APP1).replace("name = \"notify\"", change)
 }
 
 #[test]
 fn hook_and_mail_of_the_sample_are_right_and_written_back_the_same() {
     let app1 = cluster::parse("app1.toml", &hooked("name = \"notify\"")).unwrap();
-    let [hook] = &app1.hooks[..] else { panic!("{:?}", app1.hooks) };
+    let [hook, _] = &app1.hooks[..] else { panic!("{:?}", app1.hooks) };
     assert_eq!((&*hook.name, &hook.on[..], hook.required), ("notify", &HookEvent::ALL[..], false));
     assert_eq!(hook.deadline_ms, HookDefinition::DEADLINE);
     let mail = app1.mail.as_ref().unwrap();
@@ -168,9 +174,10 @@ fn mistakes_in_a_hook_are_told_with_their_lines() {
     let text = hooked("name = \"../notify\"").replace("\"undone\"", "\"ended\"");
     let said = complaint(cluster::parse("app1.toml", &text));
     assert!(said.starts_with("app1.toml has 2 mistakes:\n"), "{said}");
-    for part in
-        ["  line 45: hook \"../notify\": wanted a file name", "  line 47: on: wanted some of"]
-    {
+    for part in [
+        "  line 51: hook \"../notify\": wanted a file name",
+        "  line 53: on: \"ended\" is not an event",
+    ] {
         assert!(said.contains(part), "{said}");
     }
 }
@@ -191,16 +198,19 @@ fn mail_that_would_go_nowhere_or_show_a_password_is_refused_with_its_line() {
 
 #[test]
 fn manager_with_tls_and_insecure_is_refused() {
-    let text = MANAGER.replacen("[tls]", "insecure = true\n[tls]", 1);
+    let text = MANAGER.replacen("# insecure = false", "insecure = true", 1);
     let said = complaint(ManagerConfig::parse("m.toml", &text));
-    assert_eq!(said, "m.toml line 13: wanted [tls] or insecure = true, found both\n");
+    assert_eq!(
+        said,
+        "m.toml line 12: insecure = true contradicts the section [tls]; remove one of them\n"
+    );
 }
 
 #[test]
 fn insecure_set_to_false_does_not_mean_plain_text() {
     let said = complaint(ClientConfig::parse("c.toml", "managers = []\ninsecure = false\n"));
-    let wanted = "c.toml: wanted [tls] with ca, cert and key (conclave tls init makes them), or \
-                  insecure = true for plain text, found neither\n";
+    let wanted = "c.toml: the section [tls] is missing. Add it with ca, cert and key (conclave tls init \
+                  creates these files), or set insecure = true for unencrypted connections\n";
     assert_eq!(said, wanted);
 }
 
@@ -216,6 +226,60 @@ fn what_the_client_is_told_comes_before_its_file() {
     let given = Given { managers: vec!["m9".into()], insecure: true, ..Given::default() };
     assert_eq!(
         complaint(ClientConfig::resolve(given)),
-        "command line: --managers: wanted host:port[,host:port...], found \"m9\"\n"
+        "command line: --managers must be HOST:PORT[,HOST:PORT...], not \"m9\"\n"
     );
+}
+
+fn with_servers(count: usize, defaults: &str) -> String {
+    let servers = (0..count).map(|n| format!("[[server]]\nname = 's{n}'\nhost = 'h{n}'\n"));
+    format!(
+        "name = 'a'\nmode = 'fenced'\nadmin_account = 'a'\n[defaults]\nrack = 'r'\n\
+         replication_account = 'r'\n{defaults}\n{}",
+        servers.collect::<String>()
+    )
+}
+
+#[test]
+fn cluster_at_the_limits_is_accepted_and_past_them_refused_in_one_line() {
+    cluster::parse("a", &with_servers(1000, "")).unwrap();
+    cluster::parse("a", &with_servers(2, &format!("service = '{}'", "s".repeat(4096)))).unwrap();
+    let cases = [
+        (1001, String::new(), "a line 3008: the cluster has 1001 servers; the limit is 1000"),
+        (2, "s".repeat(4097), "a line 7: service has 4097 bytes; the limit is 4096"),
+        (100, "s".repeat(4096), "a: the cluster's definition takes"),
+        (2, "\\u0000".to_owned(), "a line 7: service must not contain U+0000"),
+    ];
+    for (servers, service, wanted) in cases {
+        let text = with_servers(servers, &format!("service = \"{service}\""));
+        let said = complaint(cluster::parse("a", &text));
+        assert!(said.starts_with(wanted) && said.lines().count() == 1, "{said}");
+    }
+}
+
+#[test]
+fn odd_characters_and_a_login_without_a_user_are_written_back_the_same() {
+    let odd = r#"ssh = {}
+        data_dir = "/a\\b 'c' \"d\" $e\u00A0"
+        service = "x\u001B[2J\n\u009B\u200B""#;
+    let definition = cluster::parse("a", &with_servers(2, odd)).unwrap();
+    let written = cluster::to_toml(&definition);
+    assert!(written.chars().all(|c| c == '\n' || matches!(c, ' '..='~')), "{written}");
+    assert_eq!(cluster::parse("a", &written).unwrap(), definition);
+}
+
+#[test]
+fn mistakes_are_printed_without_control_characters_and_at_most_thirty() {
+    let keys: String = (0..100).map(|n| format!("\"\\u001B{n}\" = 1\n")).collect();
+    let said = complaint(cluster::parse("a", &with_servers(2, &keys)));
+    assert!(said.starts_with("a has 100 mistakes:\n  line 7: unknown key <U+001B>0 in"), "{said}");
+    assert!(said.ends_with("\n  and 70 more\n") && said.lines().count() == 32, "{said}");
+}
+
+#[test]
+fn empty_file_and_quoted_number_are_named_as_the_cause() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let said = complaint(super::load_with_notes(file.path(), cluster::parse));
+    assert!(said.ends_with(": the file is empty\n"), "{said}");
+    let said = complaint(cluster::parse("a", &with_servers(2, "port = '3306'")));
+    assert!(said.ends_with("not \"3306\"; remove the quotes\n"), "{said}");
 }

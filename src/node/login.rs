@@ -1,6 +1,6 @@
 //! How a node tool logs in to the server of its own host.
 
-use std::{fmt, fs, path::Path};
+use std::{fmt, path::Path};
 
 use mysql_async::OptsBuilder;
 use secrecy::{ExposeSecret, SecretString};
@@ -36,7 +36,8 @@ impl Login {
     /// It cannot be read.
     pub fn or_from(self, file: &Path) -> Result<Self, DiskError> {
         let doing = || format!("read {}", file.display());
-        let text = fs::read_to_string(file).map_err(|cause| io_error(doing(), cause))?;
+        let text = crate::input::read_text(file, crate::input::Limit::Config)
+            .map_err(|cause| io_error(doing(), cause))?;
         Ok(self.or(&Self::parse(&text)))
     }
 

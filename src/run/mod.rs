@@ -124,7 +124,9 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     background.spawn(certificates.clone().collect(node.clone(), booths.clone()));
     if let Some(hangups) = hangups {
         let (keyring, node, mysql) = (keyring.clone(), node.clone(), mysql.clone());
-        background.spawn(reload::Reloader { keyring, node, booths, mysql, mysql_tls }.run(hangups));
+        background.spawn(
+            reload::Reloader { secrets, keyring, node, booths, mysql, mysql_tls }.run(hangups),
+        );
     }
 
     let desk = desk::Office::new(node.clone(), live.clone(), mysql, remote, hooks);

@@ -44,11 +44,12 @@ pub async fn propose(node: &Node, command: Command) -> Result<Reply, ProposeErro
         Ok(reply) => Ok(reply),
         Err(raft::ProposeError::NotLeader { .. }) => Err(ProposeError::NotLeader),
         Err(raft::ProposeError::NoQuorum) => Err(ProposeError::NoQuorum),
-        Err(
-            error @ (raft::ProposeError::TooLarge { .. }
-            | raft::ProposeError::Unknown { .. }
-            | raft::ProposeError::Fatal { .. }),
-        ) => Err(ProposeError::Unknown(error.to_string())),
+        Err(error @ raft::ProposeError::TooLarge { .. }) => {
+            Err(Rejection::NotNow { why: error.to_string() }.into())
+        }
+        Err(error @ (raft::ProposeError::Unknown { .. } | raft::ProposeError::Fatal { .. })) => {
+            Err(ProposeError::Unknown(error.to_string()))
+        }
     }
 }
 

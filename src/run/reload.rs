@@ -6,12 +6,16 @@ use tokio::signal::unix::Signal;
 
 use super::ballot::Booths;
 use crate::{
-    adapters::mysql::{MysqlPort, TlsSettings},
+    adapters::{
+        mysql::{MysqlPort, TlsSettings},
+        secrets::Secrets,
+    },
     raft::Node,
     tls::Keyring,
 };
 
 pub(super) struct Reloader {
+    pub(super) secrets: Arc<Secrets>,
     pub(super) keyring: Option<Keyring>,
     pub(super) node: Node,
     pub(super) booths: Booths,
@@ -23,7 +27,9 @@ impl Reloader {
     /// Runs until it is dropped. A file that cannot be used leaves its previous content in use.
     pub(super) async fn run(self, mut hangups: Signal) {
         while hangups.recv().await.is_some() {
+            // The secrets come first: new connections to MySQL are made with their passwords.
             let results = [
+                self.secrets.reload().map_err(|it| it.to_string()),
                 self.certificate(),
                 self.mysql.reload(&self.mysql_tls).map_err(|it| it.to_string()),
             ];

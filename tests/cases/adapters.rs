@@ -32,7 +32,7 @@ use conclave_lab::{
     repl_user,
 };
 
-const SCENE: &str = "CONCLAVE_TEST_SCENE";
+pub const SCENE: &str = "CONCLAVE_TEST_SCENE";
 const SECRETS: &str = "CONCLAVE_TEST_SECRETS";
 const STEP_LIMIT: Duration = Duration::from_secs(10);
 
@@ -151,6 +151,9 @@ fn inside() {
     let scene = std::env::var(SCENE).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
+        if scene == super::login::NAME {
+            return super::login::play().await;
+        }
         let world = World::new();
         match scene.as_str() {
             "looks" => looks(&world).await,
@@ -625,7 +628,7 @@ async fn host_keys(world: &World) {
     stranger.server.ssh.as_mut().unwrap().host = format!("::ffff:{}", ip("db1"));
     let error = world.ssh.warm(&stranger, soon_enough()).await.unwrap_err();
     assert_eq!((error.trouble, error.certainty), (Trouble::Denied, Certainty::NotDone));
-    assert!(error.why.contains("knows no key of that host") && error.why.contains("ssh-keyscan"));
+    assert!(error.why.contains("has no key for that host") && error.why.contains("ssh-keyscan"));
     let any = SshPortOptions { accept_any_host_key: true };
     let any = SshPort::new(world.secrets.clone(), &any);
     any.warm(&stranger, soon_enough()).await.unwrap();
@@ -672,7 +675,7 @@ async fn fence(world: &World) {
     };
     let error = world.on_host("db1", token(3, 1, 1), fence("/srv", None)).await.unwrap_err();
     assert_eq!((error.trouble, error.certainty), (Trouble::Answered, Certainty::Unknown));
-    assert!(error.why.contains("/srv holds no data of mysqld"), "{error}");
+    assert!(error.why.contains("/srv is not a MySQL data directory"), "{error}");
     assert!(world.look("db1").await.uptime_seconds < 3600);
     let said = world.on_host("db1", token(3, 1, 2), fence("/srv/data", None)).await.unwrap();
     assert!(said.contains(" killed\n") && said.ends_with("fence: gone"), "{said}");

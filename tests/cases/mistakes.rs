@@ -27,7 +27,7 @@ fn manager_with_a_wrong_file_says_where_and_makes_nothing() {
     refuses(&["manager", "--config", &missing], &format!("{missing}: there is no such file"));
     let broken = local.file("broken.toml", "id = 1\nrack = r1\n");
     let complaint = format!(
-        "{broken} line 2: this is not TOML: string values must be quoted, expected literal string"
+        "{broken} line 2: this is not valid TOML: string values must be quoted, expected literal string"
     );
     refuses(&["manager", "--config", &broken], &complaint);
     let data = local.data_dir(1);
@@ -50,18 +50,16 @@ fn manager_with_wrong_secrets_says_where_and_shows_none() {
     let args = ["manager", "--config", &config];
     let secrets = local.file("secrets.toml", "[mysql.conclave]\npasword = \"hunter2\"\n");
     let complaint =
-        format!("secrets file {secrets}, line 2: unknown field `pasword`, expected `password`");
+        format!("secrets file {secrets}, line 2: unknown key pasword; did you mean password?");
     refuses(&args, &complaint);
     local.file("secrets.toml", "[mysql.conclave]\npassword = hunter2\n");
     let complaint = format!(
-        "secrets file {secrets}, line 2: wanted [mysql.ACCOUNT] or [smtp.USER] \
-         with a password, the same behind cluster.NAME, or [ssh]"
+        r#"secrets file {secrets}, line 2: this is not valid TOML. Write a password as password = "...", with \\ for a backslash and \" for a double quote, and write each section and key only once"#
     );
     refuses(&args, &complaint);
     fs::set_permissions(&secrets, fs::Permissions::from_mode(0o644)).unwrap();
     let complaint = format!(
-        "secrets file {secrets} has mode 0644: wanted it readable by its owner only; run chmod \
-         600 {secrets}"
+        "other users have access to secrets file {secrets} (mode 0644); run chmod 600 {secrets}"
     );
     refuses(&args, &complaint);
     fs::remove_file(&secrets).unwrap();
@@ -83,7 +81,7 @@ fn cluster_with_a_wrong_file_is_refused_before_any_manager_is_asked() {
     let good = cluster_toml("app1", [3306, 3307]);
     let broken = local.file("broken.toml", &good.replace("\"best_effort\"", "best_effort"));
     let complaint = format!(
-        "{broken} line 2: this is not TOML: string values must be quoted, expected literal string"
+        "{broken} line 2: this is not valid TOML: string values must be quoted, expected literal string"
     );
     apply(&broken, &complaint);
     let unknown = local.file("unknown.toml", &format!("{good}[policy]\nsilense_ms = 900\n"));

@@ -1,8 +1,9 @@
-//! The managers verify the certificates of real MySQL servers.
+//! How the managers log in to real MySQL servers: verified certificates, and passwords that change.
 
 use std::{fs, os::unix::fs::PermissionsExt};
 
-use conclave_lab::ADMIN_USER;
+use conclave_lab::{ADMIN_PASSWORD, ADMIN_USER};
+use nix::sys::signal::Signal;
 
 use super::stand::{self, SOON};
 
@@ -52,4 +53,27 @@ fn each_ssl_mode_accepts_the_servers_that_the_mysql_client_would_accept() {
         &format!("{verify_ca}ssl_cert = '{dir}/admin.pem'\nssl_key = '{dir}/admin.key'\n"),
         &all,
     );
+}
+
+#[test]
+fn managers_use_a_changed_password_after_sighup() {
+    let lab = stand::lab();
+    let mut group = stand::group(&lab, &["automatic = false"]);
+    let secrets = group.dir().join("secrets.toml");
+    fs::write(
+        &secrets,
+        fs::read_to_string(&secrets).unwrap().replace(ADMIN_PASSWORD, "changed-pw"),
+    )
+    .unwrap();
+    let primary = lab.host("db1").unwrap();
+    primary.sql(&format!("ALTER USER {ADMIN_USER} IDENTIFIED BY 'changed-pw'")).unwrap();
+    let sessions = primary
+        .sql(&format!("SELECT id FROM information_schema.processlist WHERE user = '{ADMIN_USER}'"));
+    // A session may have ended by itself.
+    sessions.unwrap().iter().for_each(|row| drop(primary.sql(&format!("KILL {}", row[0]))));
+    stand::wait_problem(&group, "problem.server_unreachable");
+    for name in group.names() {
+        group.manager(&name).unwrap().signal(Signal::SIGHUP).unwrap();
+    }
+    group.wait_healthy(SOON).unwrap();
 }

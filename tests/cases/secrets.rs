@@ -45,7 +45,7 @@ fn wrong_password_and_unknown_host_key_are_told_beforehand_without_the_password(
     stand::restart(&mut group);
     let is_told = |cluster: &Value| {
         let told = sentences(cluster, "problem.host_unreachable");
-        matches!(&told[..], [one] if one.contains("knows no key of that host"))
+        matches!(&told[..], [one] if one.contains("has no key for that host"))
             && cluster["forecasts"][0]["refusals"][0]["code"] == "gate.no_fence"
     };
     group.wait_cluster("waiting for the unknown host key", SOON, is_told).unwrap();

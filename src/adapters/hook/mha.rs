@@ -73,7 +73,9 @@ impl Party {
             port: server.port,
             pid_file: server.pid_file.clone(),
             ssh_port,
-            ssh_user: ssh.map_or_else(|| "root".to_owned(), |ssh| ssh.user.clone()),
+            ssh_user: ssh
+                .filter(|ssh| !ssh.user.is_empty())
+                .map_or_else(|| "root".to_owned(), |ssh| ssh.user.clone()),
             user: place.admin_account.clone(),
             password,
         }

@@ -13,6 +13,7 @@ use mysql_async::{ClientIdentity, SslOpts};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
 use super::MysqlTls;
+use crate::input::{self, Limit};
 
 /// mysql_async skips the host name check only if the text of the error contains this word. rustls words that error
 /// differently now, and quotes the expected name in it. The chain is verified before the name.
@@ -128,7 +129,9 @@ fn pem<T: PemObject>(path: &Path, what: &str) -> Result<Vec<u8>, PortError> {
     let failed = |cause: String| {
         PortError::not_done(Trouble::Local, format!("TLS to MySQL: {}: {cause}", path.display()))
     };
-    let bytes = std::fs::read(path).map_err(|cause| failed(cause.to_string()))?;
+    let bytes = input::read_plain(path, Limit::Config)
+        .map_err(|cause| failed(cause.to_string()))?
+        .into_bytes();
     T::from_pem_slice(&bytes)
         .map_err(|_| failed(format!("the file holds no {what} in PEM form")))?;
     Ok(bytes)

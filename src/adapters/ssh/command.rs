@@ -75,15 +75,15 @@ unproved=0
 scan
 if [ -z "$found" ]; then
   if [ -z "$data_dir" ]; then
-    echo "fence: not proved: the managers have not learnt this server's data directory; set data_dir"
+    echo "fence: not proved: this server's data directory is unknown; set data_dir in the cluster's configuration"
     unproved=1
   elif [ -n "${uuid:-}" ] && ! is_its_data "$data_dir"; then
-    echo "fence: not proved: $data_dir/auto.cnf does not name server $uuid; are ssh and data_dir right?"
+    echo "fence: not proved: $data_dir/auto.cnf does not name server $uuid; check this server's ssh and data_dir settings"
     unproved=1
   elif [ -e "$data_dir/mysql.ibd" ] || [ -e "$data_dir/ibdata1" ]; then
     echo "fence: no mysqld was running in $data_dir"
   else
-    echo "fence: not proved: $data_dir holds no data of mysqld; is data_dir right?"
+    echo "fence: not proved: $data_dir is not a MySQL data directory; check this server's data_dir setting"
     unproved=1
   fi
 fi
@@ -97,7 +97,7 @@ until wait_gone 20; do
   [ "$rounds" -ge 40 ] && break
 done
 if [ -n "$found" ]; then
-  echo "fence: not proved: mysqld pid$found does not go"
+  echo "fence: not proved: mysqld pid$found is still running after SIGKILL"
   unproved=1
 else
   echo "fence: gone"
@@ -143,7 +143,7 @@ announce() {
 }
 if command -v arping >/dev/null 2>&1; then has_arping=1; else has_arping=; fi
 if refused=$(ip addr add "$address/$prefix" dev "$device" 2>&1); then was_here=; else was_here=1; fi
-if [ -n "$has_arping" ]; then announce; else echo "vip $address: no arping here, not announced"; fi
+if [ -n "$has_arping" ]; then announce; else echo "vip $address: not announced, because arping is not installed"; fi
 [ -z "$was_here" ] && [ -n "$has_arping" ] || asks=
 if [ -n "$asks" ]; then
   answer=$(mktemp) || answer=/dev/null
@@ -161,7 +161,7 @@ done <<END
 $found
 END
 if [ -z "$is_here" ]; then
-  echo "vip $address is not on $device after the act: ${refused:-$found}"
+  echo "vip $address could not be added to $device: ${refused:-$found}"
   exit 1
 fi
 if [ -z "$(ip -o link show dev "$device" up)" ]; then
@@ -277,9 +277,27 @@ fn parameters(vip: &Vip) -> String {
     )
 }
 
-/// One word for sh, whatever it holds. The shell has no NUL: it is dropped.
+/// One word for sh, whatever it holds. The shell has no NUL: it is dropped, and no cluster file may contain one.
 pub(super) fn quote(text: &str) -> String {
     format!("'{}'", text.replace('\0', "").replace('\'', r"'\''"))
+}
+
+/// The `echo` of dash reads a backslash in a path as an escape. This one prints its arguments as they are.
+pub(super) const PLAIN_ECHO: &str = "echo() { printf '%s\\n' \"$*\"; }\n";
+
+/// A command line that makes sh run the script, whatever the user's login shell is.
+///
+/// Inside single quotes, csh still reads `!` and line ends, and fish reads `\\` and `\'`. Such characters travel as
+/// octal escapes of printf.
+pub(super) fn in_sh(script: &str) -> String {
+    let mut line = String::from("sh -c 'eval \"$(printf \"");
+    for byte in PLAIN_ECHO.bytes().chain(script.bytes()) {
+        match (byte.is_ascii_graphic() || byte == b' ') && !b"'\"\\$`!%".contains(&byte) {
+            true => line.push(char::from(byte)),
+            false => line += &format!("\\{byte:03o}"),
+        }
+    }
+    line + "\")\"'"
 }
 
 #[cfg(test)]

@@ -33,6 +33,20 @@ fn a_quoted_word_comes_out_of_the_shell_as_it_went_in() {
 }
 
 #[test]
+fn every_character_of_a_path_comes_back_from_a_script_and_its_input_stays_open() {
+    let all: String = (1..=127_u8).map(char::from).chain("é库\u{A0}\\c\\n%s\n".chars()).collect();
+    let line = in_sh(&format!("path={}\necho \"$path\"; cat; exit 7", quote(&all)));
+    let inside = line.strip_prefix("sh -c '").and_then(|it| it.strip_suffix('\'')).unwrap();
+    assert!(!inside.contains(['\n', '!', '\'']) && !inside.contains("\\\\"), "{inside}");
+    for login_shell in ["sh", "bash"] {
+        let piped = format!("printf input | {line}");
+        let ran = Command::new(login_shell).args(["-c", &piped]).output().unwrap();
+        assert_eq!(String::from_utf8(ran.stdout).unwrap(), format!("{all}\ninput"));
+        assert_eq!(ran.status.code(), Some(7));
+    }
+}
+
+#[test]
 fn every_script_is_one_that_sh_understands() {
     for command in all() {
         let mut sh = Command::new("sh");
@@ -129,7 +143,7 @@ fn a_unit_that_cannot_be_held_leaves_the_fence_unproved() {
     std::fs::write(directory.path().join("mysql.ibd"), "").unwrap();
     let (status, said) = fence(directory.path(), Some("mysql.service"));
     assert_eq!(status, Some(1), "{said}");
-    assert!(said.contains("no systemd here to keep mysql.service from starting"), "{said}");
+    assert!(said.contains("does not run systemd, so mysql.service cannot be kept"), "{said}");
 }
 
 #[test]

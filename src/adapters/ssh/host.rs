@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::{SshPort, command::quote, session};
 use crate::adapters::mysql::Whereabouts;
 
-/// Prints one finding per line, and `end` last.
+/// Prints one finding per line, and `end` last. It confirms paths by name, as a path may contain a line end.
 const CHECK: &str = r#"
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 found=
@@ -26,12 +26,12 @@ done
 if [ -z "$found" ]; then
   echo other_host
 elif [ "$found/cwd" -ef "$own_dir" ]; then
-  echo "data_dir $own_dir"
+  echo own_dir
   set -- "$log_bin".[0-9]*
-  [ -z "$log_bin" ] || [ ! -e "$1" ] || echo "log_bin $log_bin"
-  [ ! -e "$pid_file" ] || echo "pid_file $pid_file"
+  [ -z "$log_bin" ] || [ ! -e "$1" ] || echo log_bin
+  [ ! -e "$pid_file" ] || echo pid_file
 elif [ "$found/cwd" -ef "$defined_dir" ]; then
-  echo "data_dir $defined_dir"
+  echo defined_dir
 else
   echo no_data_dir
 fi
@@ -81,12 +81,13 @@ impl SshPort {
             .server
             .ssh
             .as_ref()
-            .ok_or_else(|| failed(Trouble::Local, "it has no ssh entry"))?;
+            .ok_or_else(|| failed(Trouble::Local, "the server has no ssh setting"))?;
         let mut channel = self.shared.start(target, &script(place, server, vips), patience).await?;
         let ended =
             timeout(patience.into(), session::read_to_end(&mut channel, OUTPUT_BYTES)).await;
         let printed = ended.map_err(|_| failed(Trouble::Silent, "no answer"))?.text;
-        read(&printed).ok_or_else(|| failed(Trouble::Answered, printed.trim()))
+        read(&printed, &server.files, &place.server.data_dir)
+            .ok_or_else(|| failed(Trouble::Answered, printed.trim()))
     }
 }
 
@@ -110,15 +111,16 @@ fn script(place: &Place, server: &Whereabouts, vips: &[Vip]) -> String {
 }
 
 /// `None` if the output does not end as [`CHECK`] ends it.
-fn read(printed: &str) -> Option<HostReport> {
+fn read(printed: &str, own: &Files, defined_dir: &str) -> Option<HostReport> {
     let (mut files, mut faults) = (Files::default(), Vec::new());
     for line in printed.trim_end().strip_suffix("end")?.lines() {
         let (word, value) = line.split_once(' ').unwrap_or((line, ""));
         let value = value.to_owned();
         match word {
-            "data_dir" => files.data_dir = value,
-            "log_bin" => files.log_bin = Some(value),
-            "pid_file" => files.pid_file = Some(value),
+            "own_dir" => files.data_dir.clone_from(&own.data_dir),
+            "defined_dir" => defined_dir.clone_into(&mut files.data_dir),
+            "log_bin" => files.log_bin.clone_from(&own.log_bin),
+            "pid_file" => files.pid_file.clone_from(&own.pid_file),
             "other_host" => faults.push(HostFault::OtherHost),
             "no_data_dir" => faults.push(HostFault::DataDirUnknown),
             "other_unit" => faults.push(HostFault::OtherUnit { unit: value }),

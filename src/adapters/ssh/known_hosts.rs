@@ -1,8 +1,10 @@
-//! Which host keys does the known_hosts file vouch for?
+//! Finds a host's accepted keys in `known_hosts`.
 //!
 //! **Source:** sshd(8), "SSH_KNOWN_HOSTS FILE FORMAT". Plain, hashed, wildcard and negated names,
 //! several keys per host, `@revoked`. Certificate authorities are not supported and their lines
-//! vouch for nothing.
+//! are ignored.
+
+use std::path::Path;
 
 use hmac::{Hmac, KeyInit, Mac};
 use russh::keys::{
@@ -10,6 +12,25 @@ use russh::keys::{
     ssh_key::known_hosts::{Entry, HostPatterns, Marker},
 };
 use sha1::Sha1;
+
+use super::user_config::{LocalUser, is_absent};
+use crate::input::{self, Limit};
+
+/// The file that OpenSSH reads beside the user's own.
+const OF_SYSTEM: &str = "/etc/ssh/ssh_known_hosts";
+
+/// The name of the file to add keys to, and the text of all files. Without a named file these are OpenSSH's.
+pub(super) fn load(named: Option<&Path>, local: &LocalUser) -> Result<(String, String), String> {
+    let read = |path: &Path| match input::read_plain(path, Limit::KnownHosts) {
+        Err(error) if named.is_none() && is_absent(error.kind()) => Ok(String::new()),
+        read => read.map_err(|error| {
+            format!("cannot read known_hosts file {}: {}", path.display(), input::reason(&error))
+        }),
+    };
+    let own = named.map_or_else(|| local.ssh_file("known_hosts"), Path::to_owned);
+    let of_system = if named.is_none() { read(Path::new(OF_SYSTEM))? } else { String::new() };
+    Ok((own.display().to_string(), read(&own)? + &of_system))
+}
 
 /// The keys that a file has for one host.
 #[derive(Debug, Default)]
@@ -30,7 +51,7 @@ pub(super) enum Verdict {
 }
 
 impl Known {
-    /// Reads the lines for a host. Lines that cannot be read vouch for nothing.
+    /// Reads the lines for a host. Lines that cannot be parsed are ignored.
     pub(super) fn read(text: &str, host: &str, port: u16) -> Self {
         let name = if port == 22 { host.to_owned() } else { format!("[{host}]:{port}") };
         let mut known = Self::default();
@@ -84,22 +105,25 @@ fn is_named(patterns: &HostPatterns, name: &str) -> bool {
             let Ok(mac) = Hmac::<Sha1>::new_from_slice(salt) else { return false };
             mac.chain_update(name).verify_slice(hash).is_ok()
         }
-        HostPatterns::Patterns(patterns) => {
-            let mut is_named = false;
-            for pattern in patterns {
-                match pattern.strip_prefix('!') {
-                    Some(pattern) if is_match(pattern, name) => return false,
-                    Some(_) => {}
-                    None => is_named |= is_match(pattern, name),
-                }
-            }
-            is_named
-        }
+        HostPatterns::Patterns(patterns) => is_listed(patterns, name),
     }
 }
 
+/// Whether a pattern matches the name, and no pattern with `!` in front does.
+pub(super) fn is_listed(patterns: &[String], name: &str) -> bool {
+    let mut is_listed = false;
+    for pattern in patterns {
+        match pattern.strip_prefix('!') {
+            Some(pattern) if is_match(pattern, name) => return false,
+            Some(_) => {}
+            None => is_listed |= is_match(pattern, name),
+        }
+    }
+    is_listed
+}
+
 /// `*` and `?`, without regard to case.
-fn is_match(pattern: &str, name: &str) -> bool {
+pub(super) fn is_match(pattern: &str, name: &str) -> bool {
     let (pattern, name) = (pattern.to_ascii_lowercase(), name.to_ascii_lowercase());
     let (pattern, name) = (pattern.as_bytes(), name.as_bytes());
     // Where the last star was, and how much of the name it has swallowed so far.
@@ -172,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn authorities_and_broken_lines_vouch_for_nothing() {
+    fn authorities_and_broken_lines_are_ignored() {
         let file = format!("@cert-authority db1 {ED}\ndb1 ssh-ed25519 AAAA\ndb1\n");
         assert_eq!(judge(&file, "db1", 22, ED), Verdict::Absent);
     }

@@ -193,7 +193,7 @@ impl Shared {
     ) -> Result<Channel, PortError> {
         let deadline = SystemClock.after(seconds(patience));
         let (login, _) = self.login(target, deadline).await?;
-        let begun = login.begin(&target.user, format!("sh -c {}", quote(script)));
+        let begun = login.begin(&target.user, command::in_sh(script));
         match timeout(SystemClock.left(deadline), begun).await {
             Ok(begun) => begun.inspect_err(|_| self.forget(target, &login)),
             Err(_) => {

@@ -10,6 +10,7 @@
 mod carry;
 pub(crate) mod command;
 mod host;
+mod identity;
 mod known_hosts;
 mod logs;
 mod node;
@@ -20,6 +21,7 @@ mod session;
 pub(crate) mod turnstile;
 mod unit;
 mod upload;
+mod user_config;
 
 use std::{
     collections::BTreeMap,
@@ -37,7 +39,10 @@ use tokio::time::timeout;
 pub(crate) use self::command::{is_down, script};
 use self::session::{Exit, KeyRing, Login};
 use super::{clock::SystemClock, secrets::Secrets};
-use crate::turnstile::{BUSY, HOMES, Request, SUPERSEDED, TIMED_OUT, UNUSABLE};
+use crate::{
+    input::quoted,
+    turnstile::{BUSY, HOMES, Request, SUPERSEDED, TIMED_OUT, UNUSABLE},
+};
 use turnstile::Wait;
 
 /// Settings of this manager's own for SSH.
@@ -52,7 +57,7 @@ pub struct SshPortOptions {
 pub struct Trial {
     /// `root@10.0.0.1:22`.
     pub login: String,
-    /// This manager's private key; `None`: it has none.
+    /// The key that the host accepted, `ssh-agent` for one of the agent; else the key that the secrets name.
     pub key_file: Option<PathBuf>,
     /// Kind and fingerprint of the host's key; `None`: it did not get so far, or did not like it.
     pub host_key: Option<String>,
@@ -69,7 +74,7 @@ pub struct SshPort {
 }
 
 struct Shared {
-    ring: KeyRing,
+    ring: Arc<KeyRing>,
     /// One per host that was ever named; bounded by the definitions.
     slots: Mutex<BTreeMap<Key, Slot>>,
 }
@@ -91,8 +96,7 @@ const STANDING_LIMIT: Duration = Duration::from_millis(500);
 impl SshPort {
     /// Prepares for sessions; opens none.
     pub fn new(secrets: Arc<Secrets>, options: &SshPortOptions) -> Self {
-        let accept_any = options.accept_any_host_key || secrets.ssh().accept_any_host_key;
-        let ring = KeyRing::new(secrets, accept_any);
+        let ring = KeyRing::new(secrets, options.accept_any_host_key);
         Self { shared: Arc::new(Shared { ring, slots: Mutex::default() }) }
     }
 
@@ -159,7 +163,7 @@ impl SshPort {
         let found = self.ask(place, &what, ask, deadline).await?;
         match found.is_empty() {
             true => {
-                let why = format!("{what} on {}: it printed nothing", place.server.name);
+                let why = format!("{what} on {}: the command printed nothing", place.server.name);
                 Err(PortError::not_done(Trouble::Answered, why))
             }
             false => Ok(found),
@@ -178,7 +182,7 @@ impl SshPort {
         let what = format!("{what} on {}", session::label(target));
         let asking = async {
             let (login, _) = self.shared.login(target, deadline).await?;
-            let mut channel = login.begin(&target.user, ask).await?;
+            let mut channel = login.begin(&target.user, command::in_sh(&ask)).await?;
             Ok(session::read_to_end(&mut channel, 256).await)
         };
         let exit = match timeout(SystemClock.left(deadline), asking).await {
@@ -190,7 +194,7 @@ impl SshPort {
         match (exit.status, exit.text.trim()) {
             (Some(0), found) => Ok(found.to_owned()),
             (_, found) => {
-                let found = if found.is_empty() { "it printed nothing" } else { found };
+                let found = if found.is_empty() { "the command printed nothing" } else { found };
                 Err(PortError::not_done(Trouble::Answered, format!("{what}: {found}")))
             }
         }
@@ -201,11 +205,14 @@ impl SshPort {
     /// # Errors
     /// The host could not be asked, or its files make no sense.
     pub async fn seen_epoch(&self, place: &Place, deadline: Mono) -> Result<Epoch, PortError> {
-        let what = "read the turnstile's files";
+        let what = "read the fencing token";
         let found = self.ask(place, what, turnstile::show(&place.cluster), deadline).await?;
         turnstile::highest(&found).map_err(|line| {
-            let why =
-                format!("{what} on {}: wanted three numbers, found {line:?}", place.server.name);
+            let why = format!(
+                "{what} on {}: the file must hold three numbers, not {}",
+                place.server.name,
+                quoted(&line)
+            );
             PortError::not_done(Trouble::Answered, why)
         })
     }
@@ -221,20 +228,23 @@ impl SshPort {
         token: Token,
         deadline: Mono,
     ) -> Result<(), PortError> {
-        self.pass(place, token, ("leave a newer token", ":"), deadline).await.map(drop)
+        self.pass(place, token, ("store a newer fencing token", ":"), deadline).await.map(drop)
     }
 
-    /// Logs in anew, over a session of its own that is closed again.
+    /// Logs in over a session of its own that is closed again.
     pub async fn try_login(&self, place: &Place, deadline: Mono) -> Trial {
         let began = SystemClock.now();
         let ring = &self.shared.ring;
         let (mut login, mut host_key) = (place.server.name.to_string(), None);
+        let mut key_file = ring.key_file();
         let trying = async {
             let target = target(place)?;
             login = session::label(target);
             match timeout(SystemClock.left(deadline), ring.log_in(target)).await {
                 Ok(session) => {
-                    host_key = Some(session?.host_key);
+                    let session = session?;
+                    (login, key_file) = (session.label, Some(session.key_file));
+                    host_key = Some(session.host_key);
                     Ok(())
                 }
                 Err(_) => {
@@ -244,14 +254,25 @@ impl SshPort {
             }
         };
         let ended = trying.await;
-        let key_file = ring.key_file().map(Into::into);
         Trial { login, key_file, host_key, took: SystemClock.now().since(began), ended }
     }
 }
 
+/// Why a file that the secrets name under `[ssh]` cannot be used, one sentence for each. It connects to no host.
+pub fn unusable_files(secrets: &Secrets) -> Vec<String> {
+    let (settings, local) = (secrets.current_ssh(), user_config::LocalUser::of_process());
+    let keys = settings.key_file.iter().chain(&settings.more_key_files);
+    let keys = keys.filter_map(|path| identity::load_key(path, &settings).err());
+    let named = settings.known_hosts.as_deref().filter(|_| !settings.accept_any_host_key);
+    keys.chain(named.and_then(|path| known_hosts::load(Some(path), &local).err())).collect()
+}
+
 fn target(place: &Place) -> Result<&SshTarget, PortError> {
     place.server.ssh.as_ref().ok_or_else(|| {
-        let why = format!("server {} has no ssh in its definition", place.server.name);
+        let why = format!(
+            "server {} has no ssh setting in the cluster's configuration",
+            place.server.name
+        );
         PortError::not_done(Trouble::Local, why)
     })
 }
@@ -368,7 +389,7 @@ impl SshPort {
             what: about.into(),
             limit: left,
             start_by_cs,
-            body: body.into(),
+            body: format!("{}{body}", command::PLAIN_ECHO),
         };
         match timeout(left, session::execute(shell, &turnstile::wrap(&request))).await {
             Ok(Ok(exit)) => judge(&what, exit),
@@ -378,7 +399,10 @@ impl SshPort {
             }
             Err(_) => {
                 self.shared.forget(target, &login);
-                Err(PortError::unknown(Trouble::Silent, format!("{what}: not done in time")))
+                Err(PortError::unknown(
+                    Trouble::Silent,
+                    format!("{what}: the command did not end in time"),
+                ))
             }
         }
     }
@@ -387,23 +411,28 @@ impl SshPort {
 /// What the exit status of the turnstile means.
 fn judge(what: &str, exit: Exit) -> Result<String, PortError> {
     let said = exit.text.trim_end();
-    let why = || format!("{what}: {}", if said.is_empty() { "it printed nothing" } else { said });
+    let why = || {
+        format!("{what}: {}", if said.is_empty() { "the command printed nothing" } else { said })
+    };
     let is_login_refused = said.starts_with("sudo:");
     match exit.status {
         Some(0) => Ok(said.to_owned()),
         Some(SUPERSEDED) => Err(PortError::not_done(Trouble::Superseded, why())),
         Some(BUSY | UNUSABLE) => Err(PortError::not_done(Trouble::Answered, why())),
         Some(TIMED_OUT) => {
-            let why = format!("{}; then its time was over", why());
+            let why = format!("{}; the command was stopped at its deadline", why());
             Err(PortError::unknown(Trouble::Answered, why))
         }
-        Some(_) if is_login_refused => Err(PortError::not_done(Trouble::Denied, why())),
+        Some(_) if is_login_refused => {
+            let why = format!("{}; allow the SSH user to run sudo without a password", why());
+            Err(PortError::not_done(Trouble::Denied, why))
+        }
         Some(status) => {
             Err(PortError::unknown(Trouble::Answered, format!("{} (exit status {status})", why())))
         }
         None => Err(PortError::unknown(
             Trouble::Refused,
-            format!("{}; the session broke before it ended", why()),
+            format!("{}; the SSH connection broke before the command ended", why()),
         )),
     }
 }

@@ -2,8 +2,7 @@
 
 use std::{
     ops::{Deref, DerefMut},
-    os::unix::fs::PermissionsExt,
-    path::Path,
+    path::PathBuf,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -15,15 +14,19 @@ use conclave_core::{
 use russh::{
     ChannelMsg, Preferred, cipher,
     client::{self, Handle},
-    keys::{HashAlg, PrivateKey, PrivateKeyWithHashAlg, PublicKeyOrCertificate, load_secret_key},
+    keys::{HashAlg, PublicKeyOrCertificate},
 };
-use secrecy::ExposeSecret;
 
 use super::{
-    known_hosts::{Known, Verdict},
+    identity::{Identities, KeyCache, NotIn},
+    known_hosts::{self, Known, Verdict},
     turnstile::{self, Wait},
+    user_config::{self, Destination, LocalUser},
 };
-use crate::adapters::{clock::SystemClock, secrets::Secrets, trouble_of_io};
+use crate::{
+    adapters::{clock::SystemClock, secrets::Secrets, trouble_of_io},
+    input::quoted,
+};
 
 /// The first takes least of both ends' time, which counts when gigabytes of a log travel.
 const CIPHERS: &[cipher::Name] = &[
@@ -72,9 +75,9 @@ impl Drop for Held {
         if let (Some(channel), Ok(runtime)) = (self.0.take(), tokio::runtime::Handle::try_current())
         {
             runtime.spawn(async move {
-                // Nobody reads what still comes.
+                // Later output is dropped.
                 let (_, channel) = channel.split();
-                // Whoever is gone has closed it.
+                // An error means that the session is closed already.
                 drop(channel.close().await);
             });
         }
@@ -93,7 +96,11 @@ pub(super) struct Exit {
 /// An open, authenticated session.
 pub(super) struct Login {
     handle: Handle<HostKeys>,
-    label: String,
+    /// The user, host and port after `~/.ssh/config` was applied.
+    pub(super) label: String,
+    user: String,
+    /// The key that the host accepted.
+    pub(super) key_file: PathBuf,
     /// Kind and fingerprint of the key that the host has shown.
     pub(super) host_key: String,
     clock: Mutex<HostClock>,
@@ -108,13 +115,14 @@ const STANDBY_AGE: Micros = Micros(5_000_000);
 pub(super) struct KeyRing {
     secrets: Arc<Secrets>,
     accept_any_host_key: bool,
-    /// Read once, as a passphrase costs much time; forgotten when a host refuses it.
-    keys: Mutex<Vec<Arc<PrivateKey>>>,
+    /// Cleared when a host refuses the keys.
+    cache: KeyCache,
 }
 
-/// `root@10.0.0.1:22`, for sentences.
+/// `root@10.0.0.1:22`, for sentences. A definition may leave the user to `~/.ssh/config`.
 pub(super) fn label(target: &SshTarget) -> String {
-    format!("{}@{}:{}", target.user, target.host, target.port)
+    let at = if target.user.is_empty() { "" } else { "@" };
+    format!("{}{at}{}:{}", target.user, target.host, target.port)
 }
 
 /// What a host's own clock said, and when: its uptime in hundredths of a second.
@@ -157,10 +165,11 @@ impl Login {
         self.begin(user, turnstile::waiting_shell(Wait::None)).await
     }
 
-    /// Begins a command as root.
+    /// Begins a command as root. `user` is the definition's, and may be empty.
     pub(super) async fn begin(&self, user: &str, shell: String) -> Result<Channel, PortError> {
         let failed = |error| failed(&format!("open a shell on {}", self.label), &error);
         let channel = self.handle.channel_open_session().await.map_err(failed)?;
+        let user = if user.is_empty() { &self.user } else { user };
         let command = if user == "root" { shell } else { format!("sudo -n {shell}") };
         channel.exec(false, command).await.map_err(failed)?;
         Ok(channel)
@@ -182,7 +191,7 @@ impl Login {
         Ok(())
     }
 
-    /// Closes a shell that nobody wanted.
+    /// Closes a waiting shell that was not used.
     pub(super) async fn stand_down(&self) {
         let is_old =
             |(since, _): &mut (Mono, Channel)| SystemClock.now().since(*since) >= STANDBY_AGE;
@@ -195,20 +204,24 @@ impl Login {
 }
 
 impl KeyRing {
-    /// The file with the key; `None`: there is none.
-    pub(super) fn key_file(&self) -> Option<&Path> {
-        self.secrets.ssh().key_file.as_deref()
+    /// The key that the secrets name.
+    pub(super) fn key_file(&self) -> Option<PathBuf> {
+        self.secrets.current_ssh().key_file.clone()
     }
 
-    pub(super) fn new(secrets: Arc<Secrets>, accept_any_host_key: bool) -> Self {
-        Self { secrets, accept_any_host_key, keys: Mutex::default() }
+    pub(super) fn new(secrets: Arc<Secrets>, accept_any_host_key: bool) -> Arc<Self> {
+        Arc::new(Self { secrets, accept_any_host_key, cache: KeyCache::default() })
     }
 
     /// Connects and logs in. Has no deadline of its own.
-    pub(super) async fn log_in(&self, target: &SshTarget) -> Result<Login, PortError> {
-        let label = label(target);
-        let keys = self.keys().await?;
-        let host_keys = self.host_keys(target)?;
+    pub(super) async fn log_in(self: &Arc<Self>, defined: &SshTarget) -> Result<Login, PortError> {
+        let (ring, defined) = (self.clone(), defined.clone());
+        let prepared = tokio::task::spawn_blocking(move || ring.prepare(&defined)).await;
+        let prepared = prepared.unwrap_or_else(|error| Err(format!("read the SSH key: {error}")));
+        let (destination, identities, host_keys) =
+            prepared.map_err(|why| PortError::not_done(Trouble::Local, why))?;
+        let Destination { target, wants_proxy, .. } = destination;
+        let label = label(&target);
         let default = Preferred { cipher: CIPHERS.into(), ..Preferred::default() };
         let preferred = match &host_keys.known {
             Some(known) => Preferred { key: known.preferred(&default.key).into(), ..default },
@@ -226,82 +239,43 @@ impl KeyRing {
         let shown = host_keys.shown.clone();
         let connected = client::connect(Arc::new(config), address, host_keys).await;
         let mut handle = connected.map_err(|error| match error {
+            HandshakeError::Ssh(error) if wants_proxy => {
+                let what =
+                    format!("connect to {label} without its unsupported ProxyJump or ProxyCommand");
+                failed(&what, &error)
+            }
             HandshakeError::Ssh(error) => failed(&format!("connect to {label}"), &error),
             HandshakeError::Key(why) => PortError::not_done(Trouble::Denied, why),
         })?;
-        let mut is_in = false;
-        for key in keys {
-            let hash = if key.algorithm().is_rsa() { rsa_hash(&handle).await } else { None };
-            let pair = PrivateKeyWithHashAlg::new(key, hash);
-            let answer = handle.authenticate_publickey(&target.user, pair).await;
-            let answer = answer.map_err(|error| failed(&format!("log in to {label}"), &error))?;
-            is_in = answer.success();
-            if is_in {
-                break;
+        let offered = identities.offer(&mut handle, &target.user).await;
+        let key_file = offered.map_err(|error| match error {
+            NotIn::Broken(error) => failed(&format!("log in to {label}"), &error),
+            NotIn::Refused(why) => {
+                self.cache.clear();
+                PortError::not_done(Trouble::Denied, format!("log in to {label}: {why}"))
             }
-        }
-        if !is_in {
-            self.keys.lock().expect("no panic under this lock").clear();
-            let why = format!(
-                "log in to {label}: the host refuses this manager's key; add its public key to \
-                 authorized_keys there"
-            );
-            return Err(PortError::not_done(Trouble::Denied, why));
-        }
+        })?;
         let clock = Mutex::new(read_clock(&handle, &label).await?);
         let host_key = shown.lock().expect("no panic under this lock").clone();
-        Ok(Login { handle, label, host_key, clock, standby: Mutex::default() })
+        let (user, standby) = (target.user, Mutex::default());
+        Ok(Login { handle, label, user, key_file, host_key, clock, standby })
     }
 
-    async fn keys(&self) -> Result<Vec<Arc<PrivateKey>>, PortError> {
-        let known = self.keys.lock().expect("no panic under this lock").clone();
-        if !known.is_empty() {
-            return Ok(known);
-        }
-        let local = |why: String| PortError::not_done(Trouble::Local, why);
-        let ssh = self.secrets.ssh().clone();
-        let Some(path) = ssh.key_file else {
-            return Err(local("no SSH key: put [ssh] key_file into this manager's secrets".into()));
-        };
-        // Taking a passphrase apart costs a good part of a second of computing.
-        let loading = tokio::task::spawn_blocking(move || {
-            let passphrase = ssh.passphrase.as_ref().map(|secret| secret.expose_secret());
-            let more = ssh.more_key_files.iter().filter_map(|path| load_key(path, passphrase).ok());
-            let more: Vec<_> = more.map(Arc::new).collect();
-            match load_key(&path, passphrase) {
-                Ok(first) => Ok([vec![Arc::new(first)], more].concat()),
-                Err(_) if !more.is_empty() => Ok(more),
-                Err(why) => Err(why),
+    /// Reads every file that a login needs. It blocks.
+    fn prepare(&self, defined: &SshTarget) -> Result<(Destination, Identities, HostKeys), String> {
+        let (settings, local) = (self.secrets.current_ssh(), LocalUser::of_process());
+        let destination = user_config::resolve(defined, &local)?;
+        let identities =
+            Identities::gather(&settings, &destination.identity_files, &local, &self.cache)?;
+        let (host, port) = (destination.target.host.clone(), destination.target.port);
+        let (file, known) = match self.accept_any_host_key || settings.accept_any_host_key {
+            true => (String::new(), None),
+            false => {
+                let (file, text) = known_hosts::load(settings.known_hosts.as_deref(), &local)?;
+                (file, Some(Known::read(&text, &host, port)))
             }
-        });
-        let keys = loading.await.map_err(|error| local(format!("read the SSH key: {error}")))?;
-        let keys = keys.map_err(local)?;
-        self.keys.lock().expect("no panic under this lock").clone_from(&keys);
-        Ok(keys)
-    }
-
-    fn host_keys(&self, target: &SshTarget) -> Result<HostKeys, PortError> {
-        let (host, port) = (target.host.clone(), target.port);
-        if self.accept_any_host_key {
-            return Ok(HostKeys {
-                host,
-                port,
-                file: String::new(),
-                known: None,
-                shown: Arc::default(),
-            });
-        }
-        let local = |why: String| PortError::not_done(Trouble::Local, why);
-        let Some(path) = &self.secrets.ssh().known_hosts else {
-            let why = "no known_hosts file: put [ssh] known_hosts into this manager's secrets, or \
-                       set accept_any_host_key";
-            return Err(local(why.into()));
         };
-        let file = path.display().to_string();
-        let text = std::fs::read_to_string(path)
-            .map_err(|error| local(format!("read known_hosts file {file}: {error}")))?;
-        let known = Some(Known::read(&text, &host, port));
-        Ok(HostKeys { host, port, file, known, shown: Arc::default() })
+        Ok((destination, identities, HostKeys { host, port, file, known, shown: Arc::default() }))
     }
 }
 
@@ -323,7 +297,11 @@ async fn read_clock(handle: &Handle<HostKeys>, label: &str) -> Result<HostClock,
     let read_at = SystemClock.now();
     let said = String::from_utf8_lossy(&said);
     let Some(uptime_cs) = hundredths(&said) else {
-        let why = format!("{what}: wanted the line of /proc/uptime, found {:?}", said.trim());
+        let why = format!(
+            "{what}: cat /proc/uptime printed {}. The SSH user needs a shell whose start-up files print \
+             nothing",
+            quoted(said.trim())
+        );
         return Err(PortError::not_done(Trouble::Answered, why));
     };
     Ok(HostClock { read_at, uptime_cs })
@@ -334,32 +312,6 @@ fn hundredths(line: &str) -> Option<u64> {
     let (seconds, rest) = line.split_whitespace().next()?.split_once('.')?;
     let digits = rest.parse::<u64>().ok().filter(|_| rest.len() == 2)?;
     seconds.parse::<u64>().ok()?.checked_mul(100)?.checked_add(digits)
-}
-
-fn load_key(path: &Path, passphrase: Option<&str>) -> Result<PrivateKey, String> {
-    let shown = path.display();
-    let metadata =
-        std::fs::metadata(path).map_err(|error| format!("read SSH key {shown}: {error}"))?;
-    let mode = metadata.permissions().mode() & 0o7777;
-    if mode & 0o077 != 0 {
-        return Err(format!(
-            "SSH key {shown} has mode {mode:04o}: wanted it readable by its owner only; run chmod \
-             600 {shown}"
-        ));
-    }
-    load_secret_key(path, passphrase).map_err(|error| {
-        let hint = if passphrase.is_none() { " (is a passphrase missing?)" } else { "" };
-        format!("read SSH key {shown}: {error}{hint}")
-    })
-}
-
-/// The best signature for an RSA key that the host takes.
-async fn rsa_hash(handle: &Handle<HostKeys>) -> Option<HashAlg> {
-    match handle.best_supported_rsa_hash().await {
-        Ok(Some(hash)) => hash,
-        // It does not say. All that are not very old take this one.
-        Ok(None) | Err(_) => Some(HashAlg::Sha512),
-    }
 }
 
 /// Judges the key that a host shows.
@@ -400,22 +352,25 @@ impl client::Handler for HostKeys {
         let Some(known) = &self.known else { return Ok(true) };
         let (host, port, file) = (&self.host, self.port, &self.file);
         let PublicKeyOrCertificate::PublicKey { key, .. } = shown else {
-            let why = format!("host {host} shows a certificate: only plain host keys are checked");
+            let why = format!(
+                "host {host} presents a host certificate; only plain host keys are supported"
+            );
             return Err(HandshakeError::Key(why));
         };
         let print = key.fingerprint(HashAlg::Sha256);
-        let shown = format!("host {host} port {port} shows {} key {print}", key.algorithm());
+        let shown = format!("host {host} port {port} presents the {} key {print}", key.algorithm());
         let remedy = format!(
-            "compare it on the host (ssh-keygen -lf), then: ssh-keyscan -p {port} {host} >> {file}"
+            "Verify the fingerprint on that host with ssh-keygen -lf, then run: ssh-keyscan -p {port} {host} >> {file}"
         );
         match known.judge(key) {
             Verdict::Accepted => Ok(true),
             Verdict::Absent => Err(HandshakeError::Key(format!(
-                "{shown}, but {file} knows no key of that host; {remedy}"
+                "{shown}, but {file} has no key for that host. {remedy}"
             ))),
             Verdict::Other => Err(HandshakeError::Key(format!(
-                "{shown}, but {file} knows another key of that host: it was reinstalled, or \
-                 somebody is in between; if it was reinstalled, ssh-keygen -R, {remedy}"
+                "{shown}, but {file} has a different key for that host. Either the host was reinstalled, or \
+                 the connection is intercepted. If it was reinstalled, delete its old key from that file. \
+                 {remedy}"
             ))),
             Verdict::Revoked => {
                 Err(HandshakeError::Key(format!("{shown}, which {file} marks as revoked")))

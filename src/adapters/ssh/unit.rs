@@ -24,28 +24,28 @@ pub(super) const HOLD: &str = r##"
 write_hold() (
   umask 022
   mkdir -p "${1%/*}" && printf '%s\n' \
-    "# Conclave fenced this server: another one is primary, or was about to be." \
-    "# mysqld is not started, at boot or by hand, as long as this file is here." \
-    "# To have the server back, as a replica:" \
+    "# Conclave fenced this server: another server is the primary, or was about to become it." \
+    "# systemd does not start mysqld, at boot or by hand, while this file exists." \
+    "# To start the server as a replica:" \
     "#   conclave rejoin CLUSTER SERVER" \
-    "# Or by hand, if it boots read-only:" \
+    "# To start it by hand, if it boots read-only:" \
     "#   rm '$1'; systemctl daemon-reload; systemctl start '$id'" \
     "[Unit]" "AssertPathExists=!${1%/*/*}/%n.d/$held_by" >"$1.new" &&
     sync "$1.new" && mv -f "$1.new" "$1" && sync "${1%/*}" "${1%/*/*}"
 )
 hold() {
   if [ ! -d /run/systemd/system ] || ! command -v systemctl >/dev/null 2>&1; then
-    echo "fence: not proved: no systemd here to keep $unit from starting"
+    echo "fence: not proved: this host does not run systemd, so $unit cannot be kept from starting"
     return 1
   fi
   if ! find_unit; then
-    echo "fence: not proved: systemd knows no unit $unit; is service right?"
+    echo "fence: not proved: systemd knows no unit $unit; check this server's service setting"
     return 1
   fi
   until_when="conclave rejoin removes it"
   file=/etc/systemd/system/$id.d/$held_by
   if ! write_hold "$file" 2>/dev/null; then
-    until_when="until the next boot only: /etc/systemd/system takes no writes"
+    until_when="only until the next boot, because /etc/systemd/system is not writable"
     file=/run/systemd/system/$id.d/$held_by
     write_hold "$file" 2>/dev/null
   fi
@@ -54,7 +54,7 @@ hold() {
     masked*) echo "fence: $id was masked already" ;;
     *[=\ ]"$file "*) echo "fence: $id is not started as long as $file is there ($until_when)" ;;
     *)
-      echo "fence: not proved: systemd does not heed $file"
+      echo "fence: not proved: systemd did not load $file"
       return 1 ;;
   esac
 }

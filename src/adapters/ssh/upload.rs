@@ -163,7 +163,9 @@ impl Sink for Upload<'_> {
         match timeout(patience, sending).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(self.fate().await),
-            Err(_) => Err(format!("the host took nothing for {patience:?}")),
+            Err(_) => {
+                Err(format!("the host took nothing of the upload for {} ms", patience.as_millis()))
+            }
         }
     }
 }
@@ -219,15 +221,15 @@ impl<'a> Upload<'a> {
     async fn fate(&mut self) -> String {
         self.hear_out(Duration::from_secs(1)).await;
         let said: Vec<&str> = self.said.lines().filter(|line| !is_sum(line)).collect();
-        if said.is_empty() { "the session broke".into() } else { said.join("; ") }
+        if said.is_empty() { "the SSH connection broke".into() } else { said.join("; ") }
     }
 
     /// All of it lies there as it was sent: how many bytes, and a checksum of them.
     pub(super) async fn finish(mut self) -> Result<(u64, String), String> {
         let sent = self.channel.eof().await;
-        sent.map_err(|error| format!("the session broke: {error}"))?;
+        sent.map_err(|error| format!("the SSH connection broke: {error}"))?;
         if !self.hear_out(self.patience).await {
-            return Err(format!("no answer for {:?}", self.patience));
+            return Err(format!("no answer for {} ms", self.patience.as_millis()));
         }
         if self.status != Some(0) {
             return Err(self.fate().await);
@@ -238,7 +240,7 @@ impl<'a> Upload<'a> {
         match wanted == found {
             true => Ok((bytes, hex(&Sha256::digest(wanted.join("\n").as_bytes())))),
             false => Err(format!(
-                "it is damaged on the disk: wanted pieces with cksum {}, found {}",
+                "the file was uploaded, but it is damaged on the disk: its cksum values should be {}, but are {}",
                 wanted.join(", "),
                 found.join(", ")
             )),

@@ -1,7 +1,7 @@
 //! `conclave node apply-diff-relay-logs`.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
@@ -170,7 +170,7 @@ fn named_in(info: &Path, datadir: Option<&Path>) -> Result<PathBuf, Failure> {
     let failed = |found: String| {
         Failure::refused(format!("wanted a relay log's name in {}, found {found}", info.display()))
     };
-    let text = fs::read_to_string(&info)
+    let text = crate::input::read_text(&info, crate::input::Limit::Config)
         .map_err(|error| failed(format!("that it cannot be read: {error}")))?;
     let named = text.lines().take(2).find(|line| log_name(line).is_some());
     let named = named.ok_or_else(|| failed("none: give --current-relay-log".into()))?;

@@ -38,8 +38,8 @@ pub(super) fn load(
     world: &World<'_>,
 ) -> Result<Application, ConfigError> {
     let mut remarks = Vec::new();
-    let common = match std::fs::read(global) {
-        Ok(text) => Some(String::from_utf8_lossy(&text).into_owned()),
+    let common = match crate::input::read_text(global, crate::input::Limit::Config) {
+        Ok(text) => Some(text),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let name = global.display();
             let text = format!("Global configuration file {name} not found. Skipping.");
@@ -206,6 +206,8 @@ impl Notes {
 
     /// What is wrong with a file beside its values.
     fn lines(&mut self, ini: &Ini) {
+        ini.notes.iter().for_each(|note| self.remark(note.line, note.text.clone()));
+        ini.excesses.iter().for_each(|note| self.add(Some(note.line), note.text.clone()));
         for line in &ini.unclear {
             let text = "wanted [block], key=value, or a comment that begins with # or ;";
             self.add(Some(*line), text.to_owned());
@@ -266,11 +268,6 @@ impl Notes {
                 false => "the quote at its front is part of the value",
             };
             self.remark(entry.line, format!("{key} has one quote only: {what}, as in MHA"));
-        }
-        if value.contains(" #") && !parameter.is_secret() {
-            let text =
-                format!("{key}: # and what follows is part of the value; ' ; ' begins a comment");
-            self.remark(entry.line, text);
         }
     }
 

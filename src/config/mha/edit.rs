@@ -12,6 +12,7 @@ use super::{
     ini::{self, Line},
 };
 use crate::config::{ConfigError, Mistake};
+use crate::input::{Limit, read_bytes};
 
 /// Name of a server's block: the given one, `server` in front of it if that lacks, or one made of
 /// the host's name.
@@ -48,7 +49,8 @@ pub fn with_block(
     block: &str,
     params: &[(String, String)],
 ) -> Result<Vec<u8>, ConfigError> {
-    let text = fs::read(conf).map_err(|error| ConfigError::unreadable(conf, &error))?;
+    let text =
+        read_bytes(conf, Limit::Config).map_err(|error| ConfigError::unreadable(conf, &error))?;
     let refuse = |line, text| Err(refusal(conf, line, text));
     if let Some(line) = lines(&text).position(|line| head(line).as_deref() == Some(block)) {
         return refuse(Some(line + 1), format!("[{block}] is there already"));
@@ -91,7 +93,8 @@ pub fn write(conf: &Path, text: &[u8]) -> Result<(), ConfigError> {
 /// # Errors
 /// The file cannot be read or replaced; nothing was changed.
 pub fn delete_block(conf: &Path, block: &str) -> Result<bool, ConfigError> {
-    let text = fs::read(conf).map_err(|error| ConfigError::unreadable(conf, &error))?;
+    let text =
+        read_bytes(conf, Limit::Config).map_err(|error| ConfigError::unreadable(conf, &error))?;
     let mut out: Vec<u8> = Vec::new();
     // Comments and blanks since the last entry of the block: they may be about the next one.
     let mut behind: Vec<u8> = Vec::new();

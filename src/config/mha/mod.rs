@@ -240,8 +240,7 @@ impl Application {
     /// # Errors
     /// All mistakes of a file at once.
     pub fn load(conf: &Path, global: Option<&Path>) -> Result<Self, ConfigError> {
-        let text = std::fs::read(conf).map_err(|error| ConfigError::unreadable(conf, &error))?;
-        Self::of_text(conf, &text, global)
+        Self::of_text(conf, super::read(conf)?.as_bytes(), global)
     }
 
     /// The same as if the file had this text.
