@@ -3,7 +3,7 @@
 use std::{path::PathBuf, str::FromStr};
 
 use clap::{Args, Subcommand};
-use conclave_core::state::{AccessChange, Role};
+use conclave_core::state::Role;
 
 use super::{Done, Failure, reach::Reach};
 use crate::tls::{self, Holder, Rights, Subject};
@@ -117,9 +117,7 @@ pub(super) async fn run(reach: &Reach, command: Command) -> Done {
             Ok(0)
         }
         Command::Revoke { file } => {
-            let Holder { name, sha256, .. } = Holder::of_file(&file).map_err(Failure::usage)?;
-            super::token::change(reach, Some(AccessChange::RevokeCertificate { name, sha256 }))
-                .await?;
+            super::token::revoke(reach, Holder::of_file(&file).map_err(Failure::usage)?).await?;
             println!("{}: all managers refuse this certificate from now on", file.display());
             Ok(0)
         }

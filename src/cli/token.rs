@@ -17,7 +17,7 @@ use crate::{
         text::{layout::columns, safe},
     },
     clock::{utc, wall_s},
-    tls::sha256,
+    tls::{Holder, Rights, sha256},
 };
 
 #[derive(Debug, Subcommand)]
@@ -142,9 +142,26 @@ pub(super) async fn change(
     reach: &Reach,
     change: Option<AccessChange>,
 ) -> Result<Document, Failure> {
+    send(reach, change, false).await
+}
+
+/// Makes all managers refuse the certificate.
+pub(super) async fn revoke(
+    reach: &Reach,
+    Holder { name, sha256, rights, .. }: Holder,
+) -> Result<Document, Failure> {
+    send(reach, Some(AccessChange::RevokeCertificate { name, sha256 }), rights == Rights::Manager)
+        .await
+}
+
+async fn send(
+    reach: &Reach,
+    change: Option<AccessChange>,
+    of_manager: bool,
+) -> Result<Document, Failure> {
     let change =
         change.as_ref().map(serde_json::to_string).transpose().map_err(Failure::refused)?;
-    let ask = AccessRequest { caller: caller(), change: change.unwrap_or_default() };
+    let ask = AccessRequest { caller: caller(), change: change.unwrap_or_default(), of_manager };
     tell(reach.managers()?.any().await?, ask, AdminClient::access).await
 }
 

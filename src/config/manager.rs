@@ -201,7 +201,8 @@ fn http(
     Some(HttpConfig { listen: listen?, is_insecure, anonymous })
 }
 
-fn cluster_tls(section: &Section<'_, '_>) -> ClusterTls {
+/// A section that names neither a mode nor an authority takes both from `[mysql]`.
+fn cluster_tls(section: &Section<'_, '_>, usual: &MysqlTls) -> ClusterTls {
     let modes = [
         ("disabled", SslMode::Disabled),
         ("preferred", SslMode::Preferred),
@@ -210,9 +211,15 @@ fn cluster_tls(section: &Section<'_, '_>) -> ClusterTls {
         ("verify_identity", SslMode::VerifyIdentity),
     ];
     let ca = section.local_path("ssl_ca");
-    // As with the mysql client, a CA file implies verify_ca.
-    let usual = if ca.is_some() { SslMode::VerifyCa } else { SslMode::Preferred };
-    let mode = section.choice("ssl_mode", &modes).unwrap_or(usual);
+    let (mode, ca) = match (section.choice("ssl_mode", &modes), ca) {
+        (Some(mode), ca) => (mode, ca),
+        // As with the mysql client, a CA file implies verify_ca.
+        (None, Some(ca)) => (ClusterTls::from(usual).mode.max(SslMode::VerifyCa), Some(ca)),
+        (None, None) => {
+            let ClusterTls { mode, ca, .. } = usual.into();
+            (mode, ca)
+        }
+    };
     match (mode >= SslMode::VerifyCa, &ca) {
         (true, None) => section.blame("ssl_mode", "this ssl_mode verifies the server's certificate; add ssl_ca with the file of its authority"),
         (false, Some(_)) => section.blame("ssl_ca", "ssl_ca has no effect with this ssl_mode; use verify_ca or verify_identity, or remove ssl_ca"),
@@ -231,9 +238,6 @@ fn cluster_tls(section: &Section<'_, '_>) -> ClusterTls {
 
 fn mysql(top: &Section<'_, '_>) -> (MysqlTls, BTreeMap<ClusterName, ClusterTls>) {
     let Some(mysql) = top.section("mysql") else { return Default::default() };
-    let clusters = mysql.named_sections("clusters").into_iter();
-    let clusters =
-        clusters.map(|(name, section)| (ClusterName(name), cluster_tls(&section))).collect();
     let ca = mysql.local_path("ca");
     let words = ["preferred", "required", "verified", "off"].map(|word| (word, word));
     let word = mysql.choice("tls", &words);
@@ -246,6 +250,9 @@ fn mysql(top: &Section<'_, '_>) -> (MysqlTls, BTreeMap<ClusterName, ClusterTls>)
         Some("off") => MysqlTls::Off,
         Some(_) | None => MysqlTls::Preferred,
     };
+    let clusters = mysql.named_sections("clusters").into_iter();
+    let clusters =
+        clusters.map(|(name, section)| (ClusterName(name), cluster_tls(&section, &tls))).collect();
     mysql.finish();
     (tls, clusters)
 }
@@ -289,4 +296,21 @@ fn log(top: &Section<'_, '_>) -> (LogFormat, String) {
     }
     log.finish();
     (format.unwrap_or_default(), level)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_certificate_for_one_cluster_does_not_switch_verification_off() {
+        let text = "id = 1\nrack = 'r'\nlisten = '127.0.0.1:7300'\ndata_dir = '/d'\nsecrets = '/s'\ninsecure = true\n\
+                    [mysql]\ntls = 'verified'\nca = '/ca'\n[mysql.clusters.app1]\nssl_cert = '/c'\nssl_key = '/k'\n";
+        let config = ManagerConfig::parse("manager.toml", text).unwrap();
+        let tls = &config.mysql_clusters[&"app1".into()];
+        assert_eq!(
+            (tls.mode, tls.ca.as_deref()),
+            (SslMode::VerifyIdentity, Some(Path::new("/ca")))
+        );
+    }
 }

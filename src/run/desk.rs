@@ -51,6 +51,15 @@ pub struct Office {
     confirmed: Mutex<Option<Mono>>,
 }
 
+/// Ends the survey also when the client of a dry run disconnects.
+struct DryRun<'a>(&'a Live, &'a ClusterName);
+
+impl Drop for DryRun<'_> {
+    fn drop(&mut self) {
+        self.0.surveyed_enough(self.1);
+    }
+}
+
 impl Office {
     /// Over these.
     pub fn new(
@@ -153,11 +162,11 @@ impl Desk for Office {
     async fn survey(&self, cluster: &ClusterName) {
         let since = SystemClock.now();
         self.live.want_survey(cluster);
+        let _waiting = DryRun(&self.live, cluster);
         let until = SystemClock.after(SURVEYED);
         while !self.live.has_survey(cluster, since) && SystemClock.now() < until {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
-        self.live.surveyed_enough(cluster);
     }
 
     async fn grant(&self, cluster: &ClusterName, server: &ServerName) -> Result<Word, String> {

@@ -54,6 +54,8 @@ struct Signals {
     /// The foreign managers that hold MHA's locks.
     rivals: BTreeMap<MhaLock, String>,
     requester: Option<Requester>,
+    /// The dry runs of a switchover that are waiting.
+    dry_runs: usize,
     /// Steps that only wait for their end to be committed.
     acted: BTreeSet<StepId>,
     /// The transactions that the old primary had executed when that step had made it read-only.
@@ -435,14 +437,20 @@ impl Live {
         self.request(cluster, wish, (answers, oneshot::channel().0), now)
     }
 
-    /// Somebody wants to know who is busy on the primary; the leader asks until nobody does.
+    /// A dry run waits for the list of the primary's busy sessions, until it calls [`Live::surveyed_enough`].
     pub fn want_survey(&self, cluster: &ClusterName) {
-        self.with(cluster, |seen| {
-            seen.is_survey_wanted = true;
-            seen.survey = None;
-            seen.last_survey = None;
-        });
+        self.count_dry_runs(cluster, 1);
         self.wake.notify_one();
+    }
+
+    fn count_dry_runs(&self, cluster: &ClusterName, more: isize) {
+        let mut inner = self.held();
+        let count = &mut inner.signals(cluster).dry_runs;
+        *count = count.saturating_add_signed(more);
+        let is_wanted = *count > 0;
+        if let Some(seen) = inner.observer.seen_mut(cluster) {
+            seen.is_survey_wanted = is_wanted;
+        }
     }
 
     /// The primary is asked who is busy on it.
@@ -458,13 +466,15 @@ impl Live {
 
     /// Nobody waits for it any more; what was answered stays.
     pub fn surveyed_enough(&self, cluster: &ClusterName) {
-        self.with(cluster, |seen| seen.is_survey_wanted = false);
+        self.count_dry_runs(cluster, -1);
     }
 
     /// The answer to that is there, and so is a ballot of each manager that was asked since then.
     pub fn has_survey(&self, cluster: &ClusterName, since: Mono) -> bool {
         let observer = &self.held().observer;
-        observer.seen(cluster).is_some_and(|seen| seen.survey.is_some())
+        observer
+            .seen(cluster)
+            .is_some_and(|seen| seen.survey.as_ref().is_some_and(|(at, _)| *at >= since))
             && observer.have_all_voted(cluster, since)
     }
 

@@ -210,6 +210,7 @@ fn each_role_can_do_its_own_calls_on_every_manager_and_each_change_is_audited() 
     assert_eq!(group.post(1, "app1/pause", r#"{"reason":"backup"}"#, &operator).0, 200);
     assert_eq!(group.pause_reason(), "backup");
     assert_eq!(group.post(2, "app2/resume", "{}", &operator), (404, json!("not_found")));
+    assert_eq!(group.post(2, "app1/switchover", "{}", &operator), (409, json!("refused")));
 
     let audit = group.json("audit");
     let line = |it: &Value| {
@@ -224,7 +225,7 @@ fn each_role_can_do_its_own_calls_on_every_manager_and_each_change_is_audited() 
         ("admin token_create", false),
         ("admin token_create", false),
         ("token:pager pause", false),
-        ("token:pager resume", true),
+        ("token:pager switchover", true),
     ];
     assert_eq!(
         audit["entries"].as_array().unwrap().iter().map(line).collect::<Vec<_>>(),
@@ -272,7 +273,10 @@ fn certificates_are_renewed_and_revoked_without_a_restart_and_status_warns_of_an
     group.tls("renew m3");
     group.hang_up(3);
     wait("the warning to go", || group.certificate_warnings().is_empty());
-    group.done("admin", &format!("tls revoke {}", group.file("m3.pem.old")));
+    let revoke = format!("tls revoke {}", group.file("m3.pem.old"));
+    wait("the leader to know every manager's certificate", || {
+        group.ask("admin", &revoke).code == Some(0)
+    });
     fs::write(group.file("m3.key"), "damaged").unwrap();
     group.hang_up(3);
     // Manager 3 is now needed for a majority, with the certificate that it read before.

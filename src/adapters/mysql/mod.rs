@@ -127,6 +127,8 @@ struct Shared {
     tls: Mutex<TlsTable>,
     /// One per server that was ever named; bounded by the definitions.
     targets: Mutex<BTreeMap<Key, Arc<Target>>>,
+    /// The targets from before a reload. A pinger may still hold one.
+    outdated: Mutex<BTreeMap<Key, Arc<Target>>>,
     /// The servers of each cluster.
     sources: Mutex<BTreeMap<ClusterName, Sources>>,
     /// How this manager's password compares with each hash that an account was seen with.
@@ -176,7 +178,9 @@ impl MysqlPort {
     pub fn reload(&self, settings: &TlsSettings) -> Result<(), PortError> {
         let loaded = TlsTable::load(settings)
             .map(|table| *self.shared.tls.lock().expect("no panic under this lock") = table);
-        self.shared.targets.lock().expect("no panic under this lock").clear();
+        let old =
+            std::mem::take(&mut *self.shared.targets.lock().expect("no panic under this lock"));
+        self.shared.outdated.lock().expect("no panic under this lock").extend(old);
         loaded
     }
 
@@ -203,6 +207,7 @@ impl MysqlPort {
             secrets,
             tls,
             targets: Mutex::default(),
+            outdated: Mutex::default(),
             sources: Mutex::default(),
             hashes: Default::default(),
             wrong_passwords: Mutex::default(),
@@ -329,6 +334,9 @@ impl Shared {
         let (host, port) = (&server.host, server.port);
         let made = Target::new(label, host, port, account, &password, &self.tls(&place.cluster));
         let made = Arc::new(made.among(self.sources(&place.cluster)));
+        if let Some(old) = self.outdated.lock().expect("no panic under this lock").remove(&key) {
+            old.successor.get_or_init(|| made.clone());
+        }
         self.targets.lock().expect("no panic under this lock").insert(key, made.clone());
         Ok(made)
     }

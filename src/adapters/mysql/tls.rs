@@ -46,6 +46,18 @@ pub struct ClusterTls {
     pub identity: Option<(PathBuf, PathBuf)>,
 }
 
+impl From<&MysqlTls> for ClusterTls {
+    fn from(tls: &MysqlTls) -> Self {
+        let (mode, ca) = match tls {
+            MysqlTls::Off => (SslMode::Disabled, None),
+            MysqlTls::Preferred => (SslMode::Preferred, None),
+            MysqlTls::Required => (SslMode::Required, None),
+            MysqlTls::Verified { ca_file } => (SslMode::VerifyIdentity, Some(ca_file.clone())),
+        };
+        Self { mode, ca, identity: None }
+    }
+}
+
 /// The TLS settings for all servers of a manager.
 #[derive(Clone, Debug)]
 pub struct TlsSettings {
@@ -72,16 +84,10 @@ pub(super) struct TlsTable {
 
 impl TlsTable {
     pub(super) fn load(settings: &TlsSettings) -> Result<Self, PortError> {
-        let (mode, ca) = match &settings.usual {
-            MysqlTls::Off => (SslMode::Disabled, None),
-            MysqlTls::Preferred => (SslMode::Preferred, None),
-            MysqlTls::Required => (SslMode::Required, None),
-            MysqlTls::Verified { ca_file } => (SslMode::VerifyIdentity, Some(ca_file.clone())),
-        };
         let clusters =
             settings.clusters.iter().map(|(name, tls)| Ok((name.clone(), Tls::load(tls)?)));
         Ok(Self {
-            usual: Tls::load(&ClusterTls { mode, ca, identity: None })?,
+            usual: Tls::load(&(&settings.usual).into())?,
             clusters: clusters.collect::<Result<_, PortError>>()?,
         })
     }

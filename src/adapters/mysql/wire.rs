@@ -3,7 +3,7 @@
 use std::{
     net::{IpAddr, SocketAddr},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -57,6 +57,8 @@ pub(super) struct Target {
     round_trip: AtomicU64,
     /// The servers of its cluster.
     pub(super) sources: Sources,
+    /// The same server, with the password and the TLS files that were read later.
+    pub(super) successor: OnceLock<Arc<Target>>,
 }
 
 /// Whether a server's TLS can be used, where plain text is allowed too.
@@ -145,6 +147,7 @@ impl Target {
             dialer: Arc::default(),
             round_trip: AtomicU64::new(0),
             sources: Sources::default(),
+            successor: OnceLock::new(),
         }
     }
 
@@ -218,7 +221,10 @@ impl Target {
 
 impl Wire {
     /// Connects and sets the session up, under one deadline.
-    pub(super) async fn open(target: &Arc<Target>, deadline: Mono) -> Result<Self, Fault> {
+    pub(super) async fn open(mut target: &Arc<Target>, deadline: Mono) -> Result<Self, Fault> {
+        while let Some(newer) = target.successor.get() {
+            target = newer;
+        }
         if let Some(spare) = target.dialer.take_spare()
             && let Ok(wire) = Self::set_up(target, spare, deadline).await
         {

@@ -18,6 +18,9 @@ const CONNECTIONS_PER_CLIENT: usize = 256;
 pub(super) const REQUESTS_PER_SECOND: u32 = 100;
 const BURST: Duration = Duration::from_secs(4);
 
+/// The most reads and dry runs under way at once, apart from the shared status. Further ones wait.
+pub(super) const READS: usize = 4;
+
 /// The largest request body, and the largest request head.
 pub(super) const BYTES: usize = 16 << 10;
 

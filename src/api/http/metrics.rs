@@ -27,7 +27,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use super::{Shared, Site, auth::Caller, error::HttpError};
+use super::{Shared, Site, auth::Caller, error::HttpError, status::FAULTS};
 use crate::{
     api::{
         desk::{Desk, Snapshot},
@@ -142,7 +142,7 @@ impl Sheet {
     }
 
     fn forecasts(&mut self, status: &StatusDocument, cluster: &ClusterDocument) {
-        for fault in ["process", "process_and_leader", "host"] {
+        for fault in FAULTS {
             let forecast = cluster.forecasts.iter().find(|it| it.code == fault);
             let at = [("cluster", &*cluster.name), ("fault", fault)];
             // Without a leader no failover happens.

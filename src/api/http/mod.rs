@@ -30,6 +30,8 @@ struct Site<D> {
     service: Service<D>,
     anonymous: Option<Role>,
     limits: limit::Limits,
+    /// Limits the reads and dry runs that the leader works on for this manager's clients.
+    turns: tokio::sync::Semaphore,
     status: status::Cache,
     attempts: metrics::Attempts,
 }

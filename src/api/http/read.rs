@@ -73,6 +73,7 @@ pub(super) async fn document<D: Desk>(
     caller: &Caller,
     call: Call,
 ) -> Result<Response, HttpError> {
+    let _turn = site.turns.acquire().await;
     Ok(json(site.service.call(&caller.asker, call).await?.document()?.json))
 }
 

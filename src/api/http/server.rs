@@ -74,6 +74,7 @@ impl Http {
             service,
             anonymous: self.config.anonymous,
             limits: Default::default(),
+            turns: tokio::sync::Semaphore::new(limit::READS),
             status: Default::default(),
             attempts: Default::default(),
         });

@@ -24,6 +24,9 @@ use crate::{
 const AGE: Duration = Duration::from_millis(250);
 const LONGEST_AGE: Duration = Duration::from_secs(2);
 
+/// The codes of the forecasts, in their order.
+pub(super) const FAULTS: [&str; 3] = ["process", "process_and_leader", "host"];
+
 pub(super) struct Recent {
     pub(super) document: StatusDocument,
     pub(super) json: Bytes,
@@ -48,8 +51,16 @@ impl<D: Desk> Site<D> {
             .await?
             .document()?
             .json;
-        let document =
+        let mut document: StatusDocument =
             serde_json::from_str(&json).map_err(|error| ApiError::internal(error.to_string()))?;
+        // A leader of version 0.1 sends the same forecasts without their codes.
+        for cluster in &mut document.clusters {
+            for (forecast, code) in
+                cluster.forecasts.iter_mut().zip(FAULTS).filter(|(it, _)| it.code.is_empty())
+            {
+                forecast.code = code.into();
+            }
+        }
         let good_until = Instant::now() + (began.elapsed() * 4).clamp(AGE, LONGEST_AGE);
         Ok(cached.insert(Arc::new(Recent { document, json: json.into(), good_until })).clone())
     }

@@ -40,6 +40,9 @@ impl<D: Desk> Service<D> {
                 ))
             })?;
             self.check_change(&change)?;
+            if ask.of_manager {
+                self.know_all_certificates()?;
+            }
             self.propose(Command::Access { change }).await?;
         }
         let access = &self.desk.group().access;
@@ -60,6 +63,17 @@ impl<D: Desk> Service<D> {
             },
             0,
         )
+    }
+
+    /// A revocation cannot be taken back, and a manager with a revoked certificate is cut off.
+    fn know_all_certificates(&self) -> Result<(), ApiError> {
+        let (raft, known) = (self.desk.raft(), self.desk.certificates());
+        match raft.voters.keys().chain(raft.learners.keys()).find(|id| !known.contains_key(id)) {
+            Some(id) => Err(ApiError::failed_precondition(format!(
+                "manager {id} has not told the leader which certificate it uses; start it and try again, or remove it from the group first"
+            ))),
+            None => Ok(()),
+        }
     }
 
     fn check_change(&self, change: &AccessChange) -> Result<(), ApiError> {

@@ -1,6 +1,7 @@
 //! Records each change in the replicated audit log before the change is made.
 
 use conclave_core::state::{AccessChange, AuditEntry, Command, GroupState, Reply};
+use futures::TryStreamExt;
 
 use super::{
     Service,
@@ -12,10 +13,12 @@ use crate::{
     api::{
         desk::Desk,
         document::{AuditDocument, AuditLine, FORMAT},
-        pb::{Document, GroupMember},
+        pb::{Document, End, GroupMember},
     },
     clock::wall_ms,
 };
+
+const REFUSED: &str = "the managers refused the request";
 
 /// Joins the arguments that are set.
 fn details<const N: usize>(parts: [(bool, String); N]) -> String {
@@ -67,7 +70,9 @@ impl Call {
                 ask.cluster.clone(),
                 details([
                     (true, ask.server.clone()),
-                    (!ask.extra.is_empty(), format!("discard {}", ask.extra)),
+                    (ask.discard_all, "discard all".into()),
+                    (ask.discard_proved, "discard proved".into()),
+                    (!ask.extra.is_empty(), ask.extra.clone()),
                 ]),
             ),
             Self::ClusterApply(ask) => {
@@ -141,6 +146,10 @@ impl<D: Desk> Service<D> {
         let Some((action, cluster, details)) = call.change() else {
             return self.answer(asker, call, notice).await;
         };
+        // A request with a mistyped name must not push real entries out of the log.
+        if !matches!(call, Call::ClusterApply(_) | Call::GroupChange(_) | Call::Access(_)) {
+            self.known(&cluster.as_str().into())?;
+        }
         tracing::info!(by = ?asker.name, action, ?cluster, ?details, "an operator asks for a change");
         // A new leader agrees on the format a moment after its election. While an older manager is in the group,
         // the line in the leader's log is the only record.
@@ -155,17 +164,42 @@ impl<D: Desk> Service<D> {
             details,
             error: None,
         };
-        let recorded =
-            self.propose(Command::Access { change: AccessChange::Record { entry } }).await?;
+        let Reply::Version { version: number } =
+            self.propose(Command::Access { change: AccessChange::Record { entry } }).await?
+        else {
+            return Err(ApiError::mismatch());
+        };
         let answer = self.answer(asker, call, notice).await;
-        let error = answer.as_ref().err().map(|error| error.message.clone());
-        if let (Some(error), Reply::Version { version: number }) = (error, recorded) {
-            let change = AccessChange::RecordFailure { number, error };
-            if let Err(cause) = self.desk.propose(Command::Access { change }).await {
-                tracing::warn!(number, %cause, "the audit log lacks the failure of this call");
+        let failure = match &answer {
+            Err(error) => Some(error.message.clone()),
+            Ok(Answer::Document(document)) if action == "rejoin" && document.exit_code != 0 => {
+                Some(REFUSED.into())
             }
+            Ok(_) => None,
+        };
+        self.record_failure(number, failure).await;
+        let Ok(Answer::Progress(updates)) = answer else { return answer };
+        let service = self.clone();
+        Ok(Answer::Progress(Box::pin(updates.and_then(move |update| {
+            let service = service.clone();
+            async move {
+                let failure = match update.end() {
+                    End::Refused => Some(REFUSED.into()),
+                    End::Aborted => Some(update.sentence.clone()),
+                    End::Unspecified | End::Promoted | End::Superseded => None,
+                };
+                service.record_failure(number, failure).await;
+                Ok(update)
+            }
+        }))))
+    }
+
+    async fn record_failure(&self, number: u64, error: Option<String>) {
+        let Some(error) = error else { return };
+        let change = AccessChange::RecordFailure { number, error };
+        if let Err(cause) = self.desk.propose(Command::Access { change }).await {
+            tracing::warn!(number, %cause, "the audit log lacks the failure of this call");
         }
-        answer
     }
 
     pub(super) fn audit(&self) -> Result<Document, ApiError> {

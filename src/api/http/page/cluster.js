@@ -2,7 +2,7 @@
 
 import { pause, switchover } from "./actions.js";
 import { api, badge, clusterPath, el, FAULTS, note, reason, show } from "./base.js";
-import { groupNotes, isProtected } from "./overview.js";
+import { groupNotes, isDown, isProtected } from "./overview.js";
 import { pastAttempt, runningAttempt } from "./timeline.js";
 
 const SEMI_SYNC = { source: "semi-sync source", replica: "semi-sync replica", off: "asynchronous", absent: "asynchronous" };
@@ -63,7 +63,9 @@ function routes(cluster, group) {
   const servers = cluster.servers.map((server) => server.name).sort();
   const row = (manager) => {
     const vote = cluster.ballots.find((it) => it.manager === manager.id && it.answer !== "silent" && it.age_us < 6_000_000);
-    const cell = (name) => (!vote ? badge("unknown", "?") : vote.reaches.includes(name) ? badge("ok", "yes") : badge("critical", "no"));
+    // A manager of version 0.1 does not list the servers that it reaches.
+    const isKnown = vote && (vote.reaches.length > 0 || vote.answer !== "up");
+    const cell = (name) => (!isKnown ? badge("unknown", "?") : vote.reaches.includes(name) ? badge("ok", "yes") : badge("critical", "no"));
     return el("tr", {}, el("th", { scope: "row" }, `Manager\u00a0${manager.id} `, el("span", { class: "muted" }, manager.rack)),
       servers.map((name) => el("td", {}, cell(name))),
       el("td", {}, badge({ up: "ok", down: "critical" }[vote?.answer] ?? "unknown", vote?.answer ?? "no vote")));
@@ -74,6 +76,7 @@ function routes(cluster, group) {
 
 function verdict(cluster, status) {
   if (cluster.attempt) return note("warning", el("b", {}, "The primary is being changed."));
+  if (isDown(cluster)) return note("critical", el("b", {}, `${cluster.primary} is down.`), " No failover has started.");
   if (!isProtected(cluster, status)) return note("critical", el("b", {}, "Not protected."), " No failover would follow if the primary died now.");
   const outlook = ` If ${cluster.primary} dies now, ${cluster.forecasts[0].to} becomes the primary.`;
   const unsurvived = cluster.forecasts.filter((it) => !it.to).map((it) => FAULTS[it.code] ?? it.fault);

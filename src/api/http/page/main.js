@@ -58,8 +58,13 @@ async function start() {
   document.title = name ? `${name} · Conclave` : "Conclave";
   main.replaceChildren(view.element);
   while (!signal.aborted) {
+    // A browser allows six connections to one host, so a hidden tab gives up its stream.
+    if (document.hidden) await new Promise((resume) => document.addEventListener("visibilitychange", resume, { once: true }));
+    const hidden = new AbortController();
+    document.addEventListener("visibilitychange", () => hidden.abort(), { once: true, signal });
     try {
-      const feed = listen(`v1/events?${new URLSearchParams(name ? { cluster: name } : { summary: true })}`, signal, (status) => {
+      const query = new URLSearchParams(name ? { cluster: name } : { summary: true });
+      const feed = listen(`v1/events?${query}`, AbortSignal.any([signal, hidden.signal]), (status) => {
         setConnected(true);
         showGroup(status.group);
         view.update(status);
@@ -67,7 +72,7 @@ async function start() {
       });
       await Promise.all([identify().then(() => view.redraw?.(), () => {}), feed]);
     } catch (error) {
-      if (signal.aborted) return;
+      if (signal.aborted || hidden.signal.aborted) continue;
       if (error.status === 401) return askForToken();
       if (error instanceof ApiError && error.status < 429) return main.replaceChildren(note("critical", error.message));
       setConnected(false);

@@ -5,7 +5,10 @@ import { badge, el, FAULTS, note, show } from "./base.js";
 const ORDER = ["critical", "unknown", "warning", "ok"];
 
 // Protected: a failover would follow if the primary's mysqld died now.
-export const isProtected = (cluster, status) => !status.notice && cluster.forecasts.some((it) => it.code === "process" && it.to);
+export const isProtected = (cluster, status) =>
+  !status.notice && status.group.health !== "critical" && !isDown(cluster) && cluster.forecasts.some((it) => it.code === "process" && it.to);
+
+export const isDown = (cluster) => cluster.problems.some((it) => it.code === "problem.primary_down");
 
 export const groupNotes = (status) => [status.notice && note("critical", status.notice), status.group.warnings.map((it) => note("warning", it))];
 
