@@ -24,7 +24,8 @@ use crate::release::Release;
 use crate::template;
 
 /// The script that brings missing Debian packages; the same that a person may run by hand.
-const TOOLS_SCRIPT: &str = include_str!("../../../deploy/install-tools.sh");
+/// The file is a link into `deploy/`, so that a packaged crate contains it.
+const TOOLS_SCRIPT: &str = include_str!("../install-tools.sh");
 /// Packages of the closure that mysqld and its clients do not need.
 const SKIP: &[&str] =
     &["perl", "libperl", "libgdbm", "libdb5", "openssl-provider-legacy", "libc-gconv", "gcc-"];

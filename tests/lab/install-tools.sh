@@ -1,0 +1,1 @@
+../../deploy/install-tools.sh
