@@ -14,8 +14,11 @@ mod group;
 mod guard;
 mod harden;
 mod import;
+mod init;
 mod manager;
+mod manual;
 mod node;
+mod nss;
 mod pause;
 pub mod print;
 mod reach;
@@ -46,21 +49,18 @@ pub type Start = fn(ManagerConfig) -> Pin<Box<dyn Future<Output = anyhow::Result
     version,
     about,
     after_help = "\
-The first steps, on three hosts in three racks:
-  conclave tls init --dir tls --manager m1=192.0.2.11 --manager m2=192.0.2.12 \\
-                              --manager m3=192.0.2.13
-  conclave manager --config /etc/conclave/manager.toml         (on each host)
-  conclave group init --members 1=192.0.2.11:7300,r1 2=192.0.2.12:7300,r2 3=192.0.2.13:7300,r3
-  conclave cluster apply app1.toml
+First steps, with replication already running:
+  conclave init db1 --managers m1,m2,m3        find the servers, write one bundle per manager
+  conclave join m1.bundle                      on each manager's host, with its own bundle
   conclave status
 
-Any manager answers. Which ones there are is said by --managers, CONCLAVE_MANAGERS, or
+Any manager answers a command. The managers' addresses come from --managers, CONCLAVE_MANAGERS or
 /etc/conclave/client.toml.
 
-Exit codes: status 0 ok, 1 warning, 2 critical, 3 no manager could be asked;
-            others 0 done, 1 refused or failed, 2 wrong usage, 3 no manager could be asked.
+Exit codes: status 0 ok, 1 warning, 2 critical, 3 no manager answered;
+            others 0 done, 1 refused or failed, 2 wrong usage, 3 no manager answered.
 
-Who knows MHA finds its commands here, too: conclave install-mha-names, and MIGRATION.md."
+MHA's commands are in the package conclave-mha, or run conclave install-mha-names."
 )]
 pub struct Cli {
     #[command(flatten)]
@@ -77,7 +77,7 @@ enum Command {
     Switchover(switchover::Args),
     Failover(failover::Args),
     Report(report::Args),
-    /// Look, before it matters, whether a failover would work
+    /// Check in advance whether a failover would work
     #[command(subcommand)]
     Check(check::Command),
     Rejoin(rejoin::Args),
@@ -85,10 +85,12 @@ enum Command {
     Undrain(drain::UndrainArgs),
     Pause(pause::PauseArgs),
     Resume(pause::ResumeArgs),
+    Init(init::Args),
+    Join(init::JoinArgs),
     /// Define, list, show and remove database clusters
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// Make managers a group, and change it
+    /// Form the group of managers, and change its members
     #[command(subcommand)]
     Group(group::Command),
     /// Make certificates
@@ -105,6 +107,8 @@ enum Command {
     #[command(subcommand)]
     Node(node::Command),
     InstallMhaNames(compat::LinksArgs),
+    Completions(manual::CompletionsArgs),
+    ManPages(manual::ManPagesArgs),
     #[command(hide = true)]
     Turnstile(turnstile::Args),
     /// Print the version
@@ -114,10 +118,10 @@ enum Command {
 /// How a document is printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum Output {
-    /// For people
+    /// Text for a terminal
     #[default]
     Table,
-    /// The document as the managers send it; its structure is versioned
+    /// JSON for scripts; its structure is versioned
     Json,
 }
 
@@ -163,6 +167,7 @@ type Done = Result<u8, Failure>;
 
 /// Runs the command line of this process. `start` is what `conclave manager` runs.
 pub fn main(start: Start) -> ExitCode {
+    nss::use_built_in_services();
     if let Some(ended) = compat::main(start) {
         return ended;
     }
@@ -198,6 +203,8 @@ fn run(cli: Cli, start: Start) -> Done {
             Command::Undrain(args) => drain::undrain(&reach, args).await,
             Command::Pause(args) => pause::pause(&reach, args).await,
             Command::Resume(args) => pause::resume(&reach, args).await,
+            Command::Init(args) => init::run(args).await,
+            Command::Join(args) => init::join(args).await,
             Command::Cluster(command) => cluster::run(&reach, command).await,
             Command::Group(command) => group::run(&reach, command).await,
             Command::Grants(args) => grants::run(&args),
@@ -208,6 +215,8 @@ fn run(cli: Cli, start: Start) -> Done {
             Command::Guard(args) => guard::run(&reach, args).await,
             Command::Node(command) => node::run(command).await,
             Command::InstallMhaNames(args) => compat::make_links(&args),
+            Command::Completions(args) => manual::completions(&args),
+            Command::ManPages(args) => manual::man_pages(&args),
             Command::Turnstile(args) => turnstile::run(args),
             Command::Version => {
                 println!("conclave {}", env!("CARGO_PKG_VERSION"));

@@ -1,0 +1,79 @@
+//! Lists the replicas that are connected to a server, for `conclave init`.
+
+use conclave_core::{
+    model::Mono,
+    ports::{Place, PortError, Trouble},
+};
+
+use super::{
+    MysqlPort,
+    dialect::Dialect,
+    fault::Fault,
+    reply::{Named, Odd},
+    wire::Wire,
+};
+
+/// A server's own host name, and its connected replicas.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Neighbours {
+    /// `@@hostname`.
+    pub hostname: String,
+    /// The rows of `SHOW REPLICAS`.
+    pub replicas: Vec<Registration>,
+    /// The client hosts of the sessions that receive the binary log.
+    pub dump_hosts: Vec<String>,
+}
+
+/// One row of `SHOW REPLICAS`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Registration {
+    /// The replica's `server_id`.
+    pub server_id: u32,
+    /// Its `report_host`, which is empty by default.
+    pub host: String,
+    /// Its `report_port`, which is its own port by default.
+    pub port: u16,
+}
+
+impl MysqlPort {
+    /// Asks a server for its host name and its replicas.
+    ///
+    /// # Errors
+    /// The server did not answer, or the account lacks a privilege.
+    pub async fn neighbours(&self, place: &Place, deadline: Mono) -> Result<Neighbours, PortError> {
+        let target = self.shared.target(place)?;
+        let fail = |fault: Fault| fault.not_done(&format!("list the replicas of {}", target.label));
+        let mut wire = Wire::open(&target, deadline).await.map_err(fail)?;
+        let dialect = Dialect::of(wire.version())
+            .map_err(|why| PortError::not_done(Trouble::Answered, why))?;
+        let (show, id) = match dialect {
+            Dialect::Mysql8 { .. } => ("SHOW REPLICAS", "Server_Id"),
+            Dialect::Older(_) | Dialect::MariaDb => ("SHOW SLAVE HOSTS", "Server_id"),
+        };
+        let ask = format!(
+            "SELECT @@hostname; {show}; \
+             SELECT HOST FROM information_schema.processlist WHERE COMMAND LIKE 'Binlog Dump%'"
+        );
+        let sets = wire.run(&ask, deadline).await.map_err(fail)?;
+        wire.close(deadline).await;
+        let rows = |at: usize| sets.get(at).into_iter().flatten().map(Named);
+        let registration = |row: Named<'_>| {
+            let (server_id, host, port) = (row.value(id)?, row.text("Host")?, row.value("Port")?);
+            Ok::<_, Odd>(Registration { server_id, host, port })
+        };
+        let without_port = |client: String| match client.rsplit_once(':') {
+            Some((host, _)) => host.to_owned(),
+            None => client,
+        };
+        let read = || {
+            Ok(Neighbours {
+                hostname: rows(0).map(|row| row.first()).collect::<Result<_, _>>()?,
+                replicas: rows(1).map(registration).collect::<Result<_, _>>()?,
+                dump_hosts: rows(2)
+                    .map(|row| row.first().map(without_port))
+                    .collect::<Result<_, _>>()?,
+            })
+        };
+        read().map_err(|odd: Odd| fail(Fault::Odd(odd.0)))
+    }
+}

@@ -1,0 +1,136 @@
+//! The replication account of each server, and the passwords that the managers need for them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use conclave_core::model::{ClusterDefinition, Family, Password};
+use secrecy::{ExposeSecret, SecretString};
+
+use super::{
+    ask,
+    login::{Login, deadline},
+    topology::Topology,
+};
+use crate::{
+    adapters::{mysql::PasswordFault, secrets::Secrets},
+    cli::Failure,
+};
+
+/// Passwords by account.
+pub(super) type Passwords = BTreeMap<String, SecretString>;
+
+/// How often a wrong password is asked for again on a terminal.
+const TRIES: usize = 3;
+
+/// The account of each server, in the order of the topology.
+///
+/// The primary needs an account only once it is a replica. Unless it is `chosen`, it gets the account
+/// that is named for it as the replicas' accounts are for them, or else shares the first replica's.
+pub(super) async fn of_servers(
+    login: &Login,
+    topology: &Topology,
+    chosen: Option<String>,
+) -> Result<Vec<String>, Failure> {
+    let (primary, replicas) = (&topology.servers[0], &topology.servers[1..]);
+    let links = replicas.iter().filter_map(|it| it.seen.facts.replica.as_ref());
+    let mut accounts: Vec<String> = links.map(|link| link.account.clone()).collect();
+    let guesses =
+        [accounts[0].replace(&replicas[0].name, &primary.name), format!("repl_{}", primary.name)];
+    let port = login.port(topology.ssl_mode()).map_err(Failure::refused)?;
+    let (place, wanted) =
+        (login.place(&primary.seen.address), guesses.iter().map(|it| &**it).collect());
+    let setup = port.setup(&place, &wanted, deadline()).await.map_err(Failure::refused)?;
+    if !setup.lacking.is_empty() {
+        let lacking: Vec<&str> = setup.lacking.iter().map(String::as_str).collect();
+        return Err(Failure::refused(format!(
+            "account {user} lacks privileges that a failover needs: {}. Run the output of conclave \
+             grants --user {user} on the primary",
+            lacking.join(", "),
+            user = login.user
+        )));
+    }
+    let known = setup.accounts.unwrap_or_default();
+    let is_free = |name: &String| {
+        !accounts.contains(name) && known.iter().any(|it| it.user == *name && it.may_replicate)
+    };
+    let own = chosen.or_else(|| guesses.into_iter().find(is_free));
+    accounts.insert(0, own.unwrap_or_else(|| accounts[0].clone()));
+    Ok(accounts)
+}
+
+/// All passwords, each compared with its hash on the primary. `common` is tried for each replication account.
+pub(super) async fn passwords(
+    login: &Login,
+    topology: &Topology,
+    definition: &ClusterDefinition,
+    mut common: Option<SecretString>,
+) -> Result<Passwords, Failure> {
+    let environment = Secrets::load(None).map_err(Failure::usage)?;
+    let mut all = Passwords::from([(login.user.clone(), login.password.clone())]);
+    for account in definition.servers.iter().map(|it| &it.replication_account) {
+        let mut given = environment.mysql_password(&login.cluster, account).or(common.clone());
+        let mut tries = 0;
+        while !all.contains_key(account) {
+            let is_typed = given.is_none();
+            let question =
+                format!("Password of the replication account {}", account.escape_debug());
+            let ask = || ask::password(&question, "--replication-password-file");
+            let password = given.take().map_or_else(ask, Ok)?;
+            tries += usize::from(is_typed);
+            match fault(login, topology, account, &password).await? {
+                None => {
+                    common.get_or_insert_with(|| password.clone());
+                    all.insert(account.clone(), password);
+                }
+                Some(why) if !ask::is_possible() || tries == TRIES => {
+                    return Err(Failure::refused(why));
+                }
+                Some(why) if is_typed => eprintln!("  {why}"),
+                Some(_) => {}
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Why a replica could not log in to the primary with this password.
+async fn fault(
+    login: &Login,
+    topology: &Topology,
+    account: &str,
+    password: &SecretString,
+) -> Result<Option<String>, Failure> {
+    let primary = &topology.servers[0].seen;
+    if primary.facts.family() == Family::Mysql
+        && password.expose_secret().len() > PasswordFault::LONGEST
+    {
+        return Ok(Some(format!(
+            "the password of {account:?} is longer than the {} bytes that SOURCE_PASSWORD takes",
+            PasswordFault::LONGEST
+        )));
+    }
+    let both = [(login.user.clone(), login.password.clone()), (account.into(), password.clone())];
+    let secrets = Secrets::of_text(&to_toml(login.cluster.as_str(), &both.into()));
+    let port = login.ssl.port(topology.ssl_mode(), secrets.map_err(Failure::refused)?);
+    let (port, place) = (port.map_err(Failure::refused)?, login.place(&primary.address));
+    let setup = port.setup(&place, &BTreeSet::from([account]), deadline()).await;
+    let Some(entries) = setup.map_err(Failure::refused)?.accounts else { return Ok(None) };
+    if entries.is_empty() {
+        return Err(Failure::refused(format!(
+            "the primary has no account {account:?}. Create it with REPLICATION SLAVE"
+        )));
+    }
+    let is_wrong = entries.iter().all(|entry| entry.password == Password::Wrong);
+    Ok(is_wrong.then(|| format!("the primary has another password for {account:?}")))
+}
+
+/// The passwords as tables of `secrets.toml`.
+pub(super) fn to_toml(cluster: &str, passwords: &Passwords) -> SecretString {
+    let table = |(account, password): (&String, &SecretString)| {
+        let table = toml::toml! { password = (password.expose_secret()) };
+        (account.clone(), toml::Value::Table(table))
+    };
+    let mysql: toml::Table = passwords.iter().map(table).collect();
+    let within =
+        |key: &str, table| toml::Table::from_iter([(key.to_owned(), toml::Value::Table(table))]);
+    within("cluster", within(cluster, within("mysql", mysql))).to_string().into()
+}

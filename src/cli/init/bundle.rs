@@ -1,0 +1,173 @@
+//! A bundle: one file with everything that one manager needs. `init` writes it and `join` installs it.
+
+use std::{io::Read, path::Path};
+
+use serde::{Deserialize, Serialize};
+
+use super::{address::Address, login::SslMode};
+
+/// The longest bundle.
+const MOST_BYTES: u64 = 4 << 20;
+
+/// It has no `Debug`, because it holds passwords and private keys.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Bundle {
+    pub conclave_bundle: u32,
+    /// This manager's position in `managers`, from 1.
+    pub id: usize,
+    pub managers: Vec<Manager>,
+    /// The text of the cluster's definition.
+    pub definition: String,
+    /// The `[cluster]` tables of `secrets.toml`.
+    pub passwords: String,
+    pub ca: String,
+    pub manager: Identity,
+    /// For the command line on the manager's host.
+    pub admin: Identity,
+    pub ssh: Option<SshFiles>,
+    pub mysql: MysqlTlsFiles,
+    /// `None` if the manager serves no HTTP.
+    pub http_port: Option<u16>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Manager {
+    #[serde(flatten)]
+    pub address: Address,
+    pub rack: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Identity {
+    pub cert: String,
+    pub key: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct SshFiles {
+    pub key: String,
+    pub known_hosts: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct MysqlTlsFiles {
+    pub ssl_mode: SslMode,
+    pub ca: Option<String>,
+    pub client: Option<Identity>,
+}
+
+/// Which accounts may read a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Readers {
+    All,
+    /// The account that runs the manager.
+    Manager,
+    /// The account that runs `conclave join`, usually root.
+    Installer,
+}
+
+/// A file below the configuration directory.
+pub(super) struct File {
+    pub name: String,
+    pub text: String,
+    pub readers: Readers,
+}
+
+impl Bundle {
+    pub const FORMAT: u32 = 1;
+
+    /// The error never quotes the input.
+    pub fn read(input: impl Read) -> Result<Self, String> {
+        let mut text = Vec::new();
+        input.take(MOST_BYTES).read_to_end(&mut text).map_err(|error| error.to_string())?;
+        let is_sound = |it: &Self| {
+            it.conclave_bundle == Self::FORMAT && (1..=it.managers.len()).contains(&it.id)
+        };
+        serde_json::from_slice(&text).ok().filter(is_sound).ok_or_else(|| {
+            "it is not a complete bundle of this version of conclave init; copy it again".to_owned()
+        })
+    }
+
+    pub fn own(&self) -> &Manager {
+        &self.managers[self.id - 1]
+    }
+
+    /// The manager's certificate below the configuration directory. No two bundles have the same.
+    pub fn cert_name(&self) -> String {
+        format!("tls/m{}.pem", self.id)
+    }
+
+    /// The manager's files. The certificate is the first, as it marks the directory as this bundle's.
+    pub fn files(&self, cluster: &str, dir: &Path, data_dir: &Path) -> Vec<File> {
+        let mut files = Vec::new();
+        // Returns the file's path as a TOML string.
+        let mut add = |name: &str, text: &str, readers| {
+            files.push(File { name: name.to_owned(), text: text.to_owned(), readers });
+            quoted_path(&dir.join(name))
+        };
+        let cert = add(&self.cert_name(), &self.manager.cert, Readers::All);
+        let key = add(&format!("tls/m{}.key", self.id), &self.manager.key, Readers::Manager);
+        let ca = add("tls/ca.pem", &self.ca, Readers::All);
+        add("tls/admin.pem", &self.admin.cert, Readers::All);
+        add("tls/admin.key", &self.admin.key, Readers::Installer);
+        add("client.toml", &client_toml(&self.managers, dir), Readers::All);
+        add(&definition_name(cluster), &self.definition, Readers::All);
+
+        let mut secrets = self.passwords.clone();
+        if let Some(ssh) = &self.ssh {
+            let key = add("ssh/key", &ssh.key, Readers::Manager);
+            let known_hosts = add("ssh/known_hosts", &ssh.known_hosts, Readers::All);
+            secrets += &format!("\n[ssh]\nkey_file = {key}\nknown_hosts = {known_hosts}\n");
+        }
+        let secrets = add("secrets.toml", &secrets, Readers::Manager);
+
+        let Manager { address, rack } = self.own();
+        let host = match address.host.contains(':') {
+            true if address.is_local() => "::1",
+            true => "::",
+            false if address.host.starts_with("127.") => &address.host,
+            false => "0.0.0.0",
+        };
+        let listen = |port| Address { host: host.to_owned(), port };
+        let manager = format!(
+            "id = {}\nrack = {}\nlisten = \"{}\"\nadvertise = {}\ndata_dir = {}\nsecrets = {secrets}\n\
+             hooks_dir = {}\n\n[tls]\nca = {ca}\ncert = {cert}\nkey = {key}\n",
+            self.id,
+            quoted(rack),
+            listen(address.port),
+            quoted(&address.to_string()),
+            quoted_path(data_dir),
+            quoted_path(&dir.join("hooks")),
+        );
+        add("manager.toml", &manager, Readers::All);
+        files
+    }
+}
+
+/// The definition's file below the configuration directory.
+pub(super) fn definition_name(cluster: &str) -> String {
+    format!("clusters/{cluster}.toml")
+}
+
+/// `client.toml` for the admin certificate in `dir/tls`.
+pub(super) fn client_toml(managers: &[Manager], dir: &Path) -> String {
+    let addresses: Vec<String> =
+        managers.iter().map(|it| quoted(&it.address.to_string())).collect();
+    let file = |name| quoted_path(&dir.join("tls").join(name));
+    format!(
+        "managers = [{}]\n\n[tls]\nca = {}\ncert = {}\nkey = {}\n",
+        addresses.join(", "),
+        file("ca.pem"),
+        file("admin.pem"),
+        file("admin.key")
+    )
+}
+
+fn quoted(text: &str) -> String {
+    toml::Value::from(text).to_string()
+}
+
+fn quoted_path(path: &Path) -> String {
+    quoted(&path.to_string_lossy())
+}

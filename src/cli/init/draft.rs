@@ -1,0 +1,124 @@
+//! Makes the cluster's definition and the list of managers from the findings and the flags.
+
+use std::{collections::BTreeSet, str::FromStr};
+
+use conclave_core::model::{ClusterDefinition, Mode, Policy, ServerDefinition, Vip};
+
+use super::{
+    address::{Address, Cidr},
+    bundle::Manager,
+    hosts::{self, Host},
+    login::{Login, bare_server},
+    topology::Topology,
+};
+use crate::cli::Failure;
+
+/// The managers' port for Raft and for the command line.
+const MANAGER_PORT: u16 = 7300;
+
+/// One `--rack HOST=RACK`.
+#[derive(Clone, Debug)]
+pub(super) struct Rack {
+    host: String,
+    rack: String,
+}
+
+impl FromStr for Rack {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let is_name = |rack: &str| {
+            !rack.is_empty() && rack.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+        };
+        match text.split_once('=') {
+            Some((host, rack)) if is_name(rack) => {
+                Ok(Self { host: host.into(), rack: rack.into() })
+            }
+            _ => Err("write HOST=RACK, with letters, digits, '-', '_' and '.' in RACK".into()),
+        }
+    }
+}
+
+/// Reads the managers' hosts, separated by commas or spaces.
+pub(super) fn manager_addresses(text: &str) -> Result<Vec<Address>, String> {
+    let words = text.split([',', ' ']).filter(|word| !word.is_empty());
+    let all: Vec<Address> =
+        words.map(|word| Address::parse(word, MANAGER_PORT)).collect::<Result<_, _>>()?;
+    if all.iter().collect::<BTreeSet<_>>().len() < all.len() {
+        return Err("one manager is named twice".into());
+    }
+    if all.iter().any(Address::is_local) && !all.iter().all(Address::is_local) {
+        return Err("the other managers cannot reach a loopback address; name that host".into());
+    }
+    match all.len() {
+        1 | 3 | 5 | 7 => Ok(all),
+        count => Err(format!("{count} managers are named; name 3 or 5, or 1 for a trial")),
+    }
+}
+
+/// The definition in the weakest mode, without SSH and VIPs. Each host is a rack unless `racks` names one.
+pub(super) fn definition(
+    login: &Login,
+    topology: &Topology,
+    accounts: Vec<String>,
+    racks: &[Rack],
+) -> ClusterDefinition {
+    let servers = topology.servers.iter().zip(accounts).map(|(server, replication_account)| {
+        let address = &server.seen.address;
+        let named = racks.iter().find(|it| it.host == server.name || it.host == address.host);
+        let mut on_host = topology.servers.iter().filter(|it| it.seen.address.host == address.host);
+        let first_on_host = on_host.next().unwrap_or(server);
+        let rack = named.map_or(&first_on_host.name, |it| &it.rack).clone();
+        ServerDefinition { rack, replication_account, ..bare_server(&server.name, address) }
+    });
+    ClusterDefinition {
+        name: login.cluster.clone(),
+        mode: Mode::BestEffort,
+        acks: 1,
+        admin_account: login.user.clone(),
+        servers: servers.collect(),
+        binlog_servers: Vec::new(),
+        writer: None,
+        readers: Vec::new(),
+        hooks: Vec::new(),
+        mail: None,
+        policy: Policy::default(),
+    }
+}
+
+/// A manager on a database host is in that server's rack.
+pub(super) fn managers(
+    addresses: Vec<Address>,
+    definition: &ClusterDefinition,
+    racks: &[Rack],
+) -> Result<Vec<Manager>, Failure> {
+    let server = |host: &str| {
+        definition.servers.iter().find(|it| it.host == host || it.name.as_str() == host)
+    };
+    let is_known =
+        |host: &str| server(host).is_some() || addresses.iter().any(|it| it.host == host);
+    if let Some(Rack { host, .. }) = racks.iter().find(|it| !is_known(&it.host)) {
+        return Err(Failure::usage(format!(
+            "--rack names {host:?}, which is no server and no manager"
+        )));
+    }
+    let manager = |address: Address| {
+        let named = racks.iter().find(|it| it.host == address.host).map(|it| &it.rack);
+        let rack =
+            named.or(server(&address.host).map(|it| &it.rack)).unwrap_or(&address.host).clone();
+        Manager { address, rack }
+    };
+    Ok(addresses.into_iter().map(manager).collect())
+}
+
+pub(super) fn vip(cidr: Cidr, interface: Option<&str>, hosts: &[Host]) -> Result<Vip, Failure> {
+    let found = interface.map(Into::into).or_else(|| hosts::interface_of(hosts, cidr.ip));
+    let interface = found.ok_or_else(|| {
+        Failure::usage(format!(
+            "the database hosts have no common interface in the network of {}. Correct the VIP, or \
+             name its interface with --interface",
+            cidr.ip
+        ))
+    })?;
+    Ok(Vip { address: cidr.ip.to_string(), prefix: cidr.prefix, interface })
+}

@@ -1,0 +1,246 @@
+//! `conclave join`: installs one manager from its bundle. The run that finds all managers up also forms
+//! the group and applies the definition. Each step is skipped if it is done, so the command can be repeated.
+
+use std::{
+    fs,
+    io::{self, stdin},
+    os::unix::fs::{PermissionsExt, chown},
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
+
+use conclave_core::model::ClusterDefinition;
+use futures::future::join_all;
+use nix::unistd::{Uid, User};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    bundle::{self, Bundle, File, Readers},
+    hosts::{self, quote},
+    output::create,
+};
+use crate::{
+    api::{
+        client,
+        document::{ClusterListDocument, Health, StatusDocument},
+        pb::{ClusterListRequest, StatusRequest},
+    },
+    cli::{
+        Done, Failure, cluster, group,
+        print::{self, Paint},
+        reach::{Reach, caller, read},
+    },
+    config,
+    tls::{self, TlsFiles},
+};
+
+/// The configuration directory that the packaged unit reads.
+const DIR: &str = "/etc/conclave";
+/// The name of the packaged unit and of its user.
+const SERVICE: &str = "conclave";
+/// The time that the managers get to find the primary and to place the VIPs.
+const ADOPTION: Duration = Duration::from_secs(20);
+/// The further time in which their first checks may clear the warnings.
+const SETTLING: Duration = Duration::from_secs(3);
+
+/// Install and start one manager from a bundle of conclave init
+///
+/// Run it as root on each manager's host. It writes /etc/conclave, and enables and starts the systemd
+/// unit conclave. When all managers answer, it also forms the group, applies the cluster's definition
+/// and prints the status. It replaces no file, and it is safe to repeat.
+#[derive(Debug, clap::Args)]
+#[command(
+    verbatim_doc_comment,
+    after_help = "\
+Examples:
+  conclave join m1.bundle
+  ssh root@m1 conclave join - <conclave-app1/m1.bundle
+
+Without systemd, or with another --dir, start each manager yourself and then repeat conclave join once."
+)]
+pub struct Args {
+    /// This manager's bundle; - reads standard input
+    bundle: PathBuf,
+    /// The directory for the configuration
+    #[arg(long, default_value = DIR)]
+    dir: PathBuf,
+    /// The directory for the manager's Raft log
+    #[arg(long, value_name = "DIR", default_value = "/var/lib/conclave/data")]
+    data_dir: PathBuf,
+    /// Only write the files
+    #[arg(long)]
+    no_start: bool,
+}
+
+pub(in crate::cli) async fn run(args: Args) -> Done {
+    let bundle = match args.bundle.to_str() {
+        Some("-") => Bundle::read(stdin()),
+        _ => fs::File::open(&args.bundle).map_err(|error| error.to_string()).and_then(Bundle::read),
+    };
+    let shown = args.bundle.display().to_string();
+    let bundle = bundle.map_err(|why| Failure::refused(format!("bundle {shown}: {why}")))?;
+    let name = config::cluster::parse(&shown, &bundle.definition).map_err(Failure::refused)?.name;
+    let dir = std::path::absolute(&args.dir).map_err(Failure::usage)?;
+    let data_dir = std::path::absolute(&args.data_dir).map_err(Failure::usage)?;
+
+    let is_packaged = dir == Path::new(DIR) && Uid::effective().is_root();
+    let owner = User::from_name(SERVICE).ok().flatten().filter(|_| is_packaged);
+    install(&bundle.files(name.as_str(), &dir, &data_dir), &dir, owner.as_ref())?;
+    println!("Manager {} has its files in {}.", bundle.id, dir.display());
+    if args.no_start {
+        return Ok(0);
+    }
+    let is_service = owner.is_some() && Path::new("/run/systemd/system").is_dir();
+    if is_service {
+        hosts::run(Command::new("systemctl").args(["enable", "--now", SERVICE]), "").map_err(|why| {
+            Failure::refused(format!(
+                "the manager did not start: {why}\nRead journalctl -u {SERVICE}, remove the cause, and \
+                 repeat this command."
+            ))
+        })?;
+        println!("The unit {SERVICE} is enabled and running.");
+    }
+
+    let files = TlsFiles::of(&dir.join("tls"), tls::ADMIN);
+    let tls = files.load().map_err(Failure::refused)?.client;
+    let addresses: Vec<String> = bundle.managers.iter().map(|it| it.address.to_string()).collect();
+    let answers =
+        join_all(addresses.iter().map(|address| client::greet(address, Some(&tls)))).await;
+    if let Err(silent) = &answers[bundle.id - 1] {
+        if is_service {
+            return Err(Failure::unreachable(format!(
+                "{silent}\nThis bundle is for the host {}. If this is another host, run systemctl disable \
+                 --now {SERVICE}, empty {DIR} and {}, and install this host's own bundle.",
+                bundle.own().address.host,
+                data_dir.display()
+            )));
+        }
+        let config = quote(&dir.join("manager.toml").to_string_lossy());
+        println!("Start it with: conclave manager --config {config}");
+        println!("When all managers run, repeat conclave join on one of them.");
+        return Ok(0);
+    }
+    let silent: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();
+    let has_group = answers.iter().flatten().any(|(_, hello)| hello.has_group);
+    if !silent.is_empty() && !has_group {
+        let silent: Vec<&str> = silent.iter().map(|it| it.address.as_str()).collect();
+        println!("No cluster is watched yet. Waiting for conclave join on: {}", silent.join(", "));
+        println!("If it has run there, open those ports to this host and repeat this command.");
+        return Ok(0);
+    }
+    let reach = Reach::at(addresses[0].clone(), files).with_managers(addresses);
+    form(&reach, &bundle).await?;
+    let file = dir.join(bundle::definition_name(name.as_str()));
+    watch(&reach, &config::cluster::load(&file).map_err(Failure::refused)?).await
+}
+
+/// Writes the files that are missing. A directory with another manager's files is left untouched.
+pub(super) fn install(files: &[File], dir: &Path, owner: Option<&User>) -> Result<(), Failure> {
+    let exists = |file: &&File| dir.join(&file.name).symlink_metadata().is_ok();
+    let is_repeated =
+        fs::read_to_string(dir.join(&files[0].name)).is_ok_and(|it| it == files[0].text);
+    if let Some(file) = files.iter().find(exists).filter(|_| !is_repeated) {
+        return Err(Failure::refused(format!(
+            "{} exists and is not from this bundle, so nothing was changed. If no manager uses {}, move \
+             its files away",
+            dir.join(&file.name).display(),
+            dir.display()
+        )));
+    }
+    for file in files.iter().filter(|file| !exists(file)) {
+        let path = dir.join(&file.name);
+        write(&path, file, owner).map_err(|error| {
+            let remedy = match error.kind() {
+                io::ErrorKind::PermissionDenied => "Run this command as root",
+                _ => "Remove the cause and repeat this command",
+            };
+            Failure::refused(format!("cannot write {}: {error}. {remedy}", path.display()))
+        })?;
+    }
+    Ok(())
+}
+
+/// The file appears whole and with its owner, or not at all.
+fn write(path: &Path, file: &File, owner: Option<&User>) -> io::Result<()> {
+    let missing: Vec<&Path> = path.ancestors().skip(1).take_while(|it| !it.exists()).collect();
+    for dir in missing.into_iter().rev() {
+        fs::create_dir(dir)?;
+        fs::set_permissions(dir, fs::Permissions::from_mode(0o755))?;
+    }
+    let part = path.with_extension("part");
+    fs::remove_file(&part).ok();
+    create(&part, &file.text, if file.readers == Readers::All { 0o644 } else { 0o600 })?;
+    if let Some(owner) = owner.filter(|_| file.readers == Readers::Manager) {
+        chown(&part, Some(owner.uid.as_raw()), Some(owner.gid.as_raw()))?;
+    }
+    fs::rename(part, path)
+}
+
+/// Forms the group unless it has members. Another `conclave join` may do that at the same moment.
+async fn form(reach: &Reach, bundle: &Bundle) -> Result<(), Failure> {
+    let is_formed = async || Ok::<_, Failure>(!status(reach, "").await?.group.managers.is_empty());
+    if is_formed().await? {
+        return Ok(());
+    }
+    let members = bundle.managers.iter().zip(1..);
+    let members = members.map(|(it, id)| format!("{id}={},{}", it.address, it.rack).parse());
+    let members = members.collect::<Result<_, _>>().map_err(Failure::refused)?;
+    match group::init(reach, members).await {
+        Err(failure) if !is_formed().await? => Err(failure),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+/// Applies the definition unless the group has that cluster, and prints the status once it has settled.
+async fn watch(reach: &Reach, definition: &ClusterDefinition) -> Done {
+    let name = definition.name.as_str();
+    let list = reach.managers()?;
+    let list = list.ask(|mut there| async move {
+        there.cluster_list(ClusterListRequest { caller: caller() }).await
+    });
+    let list: ClusterListDocument = read(&list.await?)?;
+    if !list.clusters.iter().any(|it| it.name == name) {
+        apply(reach, definition).await?;
+    }
+    let mut until = Instant::now() + ADOPTION;
+    loop {
+        let status = status(reach, name).await;
+        let cluster = status.as_ref().ok().and_then(|it| it.clusters.first());
+        let has_primary = cluster.is_some_and(|it| it.primary.is_some());
+        let is_adopted =
+            has_primary && cluster.is_some_and(|it| it.vips.iter().all(|vip| vip.at.is_some()));
+        if is_adopted {
+            until = until.min(Instant::now() + SETTLING);
+        }
+        let is_well = is_adopted && status.as_ref().is_ok_and(|it| it.health == Health::Ok);
+        if is_well || Instant::now() >= until {
+            print!("\n{}", print::status(&status?, Paint::of_stdout()));
+            return has_primary.then_some(0).ok_or_else(|| {
+                Failure::refused(format!(
+                    "the managers have not found the primary of {name}; see above"
+                ))
+            });
+        }
+        sleep(Duration::from_millis(200)).await;
+    }
+}
+
+/// A new group accepts a definition only once its leader knows the version of every manager.
+async fn apply(reach: &Reach, definition: &ClusterDefinition) -> Done {
+    let until = Instant::now() + SETTLING;
+    loop {
+        match cluster::send(reach, definition, None).await {
+            Err(_) if Instant::now() < until => sleep(Duration::from_millis(200)).await,
+            ended => return ended,
+        }
+    }
+}
+
+async fn status(reach: &Reach, cluster: &str) -> Result<StatusDocument, Failure> {
+    let managers = reach.managers()?;
+    let document = managers.ask(|mut there| async move {
+        there.status(StatusRequest { caller: caller(), cluster: cluster.to_owned() }).await
+    });
+    read(&document.await?)
+}

@@ -1,0 +1,302 @@
+//! `conclave init` and `conclave join`: from running replication to a watched cluster.
+//!
+//! ```text
+//!   init: login -> topology -> accounts, hosts -> draft -> modes -> output: one bundle per manager
+//!   join: bundle -> files of one manager -> its service -> the group and the cluster, once all answer
+//! ```
+
+mod accounts;
+mod address;
+mod ask;
+mod bundle;
+mod draft;
+mod hosts;
+mod join;
+mod login;
+mod modes;
+mod output;
+mod show;
+#[cfg(test)]
+mod tests;
+mod topology;
+
+use std::path::PathBuf;
+
+use conclave_core::model::{ClusterDefinition, Mode};
+
+pub(super) use self::join::{Args as JoinArgs, run as join};
+use self::{
+    address::{Address, Cidr},
+    draft::Rack,
+    hosts::{Host, Ssh},
+    login::{Login, Ssl, deadline},
+    modes::{Assessment, Verdict},
+    output::Plan,
+    show::Findings,
+    topology::{Avoid, Topology},
+};
+use super::{Done, Failure, Output};
+use crate::adapters::secrets::Secrets;
+
+/// Set up managers for servers that already replicate
+///
+/// Finds the primary and its replicas from any one server, and shows which modes they allow. Then
+/// writes the cluster's definition, the certificates and one bundle per manager. conclave join installs
+/// a bundle. Nothing is changed in MySQL.
+///
+/// On a terminal it asks for each missing value. In a script, give --managers, --mode, the passwords,
+/// and one of --new-ssh-key, --ssh-key and --no-ssh.
+#[derive(Debug, clap::Args)]
+#[command(
+    verbatim_doc_comment,
+    after_help = "\
+Examples:
+  conclave init                           ask for everything
+  conclave init db1 --check               only show the servers and the modes
+  conclave init db1 --managers m1,m2,m3 --mode quorum --vip 192.0.2.100/24 --new-ssh-key \\
+      --password-file conclave.password --replication-password-file repl.password
+
+The variable CONCLAVE_MYSQL_<ACCOUNT>_PASSWORD gives the password of one account.
+conclave grants prints the privileges that the managers' account needs."
+)]
+pub struct Args {
+    /// Any server of the cluster; add the replicas that are not connected at the moment
+    #[arg(value_name = "HOST[:PORT]", value_parser = server)]
+    servers: Vec<Address>,
+    /// The hosts of the new managers, usually three; the default port is 7300
+    #[arg(long, value_name = "HOST[:PORT],...", value_delimiter = ',')]
+    managers: Vec<String>,
+    /// The cluster's name [default: app1]
+    #[arg(long, value_parser = name)]
+    name: Option<String>,
+    /// quorum, fenced or best_effort; --check shows what each one promises and needs
+    #[arg(long, value_parser = mode)]
+    mode: Option<Mode>,
+    /// The VIP that follows the primary
+    #[arg(long, value_name = "ADDRESS/PREFIX")]
+    vip: Option<Cidr>,
+    /// A VIP that stays on a healthy replica; may be repeated
+    #[arg(long, value_name = "ADDRESS/PREFIX")]
+    reader_vip: Vec<Cidr>,
+    /// The interface for the VIPs [default: the one in the VIP's network]
+    #[arg(long, value_name = "NAME")]
+    interface: Option<String>,
+    /// The rack of a server or manager; may be repeated [default: each host is a rack]
+    #[arg(long, value_name = "HOST=RACK")]
+    rack: Vec<Rack>,
+    /// The managers' port for the web page, the HTTP API and the metrics
+    #[arg(long, value_name = "PORT", default_value_t = 7380)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    http_port: u16,
+    /// The managers serve no HTTP
+    #[arg(long, conflicts_with = "http_port")]
+    no_http: bool,
+    /// The new directory for the files [default: conclave-NAME]
+    #[arg(long)]
+    dir: Option<PathBuf>,
+    /// Only show the servers and the modes
+    #[arg(long)]
+    check: bool,
+    /// The output format
+    #[arg(short, long, value_enum, default_value_t)]
+    output: Output,
+    #[command(flatten)]
+    accounts: Accounts,
+    #[command(flatten)]
+    ssh: Ssh,
+    #[command(flatten)]
+    ssl: Ssl,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "MySQL accounts")]
+struct Accounts {
+    /// The managers' account, which exists on every server [default: conclave]
+    #[arg(long)]
+    user: Option<String>,
+    /// A file with the password of that account
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// A file with the password of the replication accounts
+    #[arg(long, value_name = "FILE")]
+    replication_password_file: Option<PathBuf>,
+    /// The account that today's primary will use as a replica [default: repl_SERVER, or a replica's]
+    #[arg(long, value_name = "USER")]
+    primary_replication_user: Option<String>,
+}
+
+fn server(text: &str) -> Result<Address, String> {
+    Address::parse(text, 3306)
+}
+
+fn name(text: &str) -> Result<String, String> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+    match (1..=48).contains(&text.len()) && text.chars().all(is_plain) {
+        true => Ok(text.to_owned()),
+        false => Err("a name has 1 to 48 letters, digits, '-' and '_'".into()),
+    }
+}
+
+fn mode(text: &str) -> Result<Mode, String> {
+    let all = [Mode::Quorum, Mode::Fenced, Mode::BestEffort];
+    let found = all.into_iter().find(|mode| mode.as_str() == text);
+    found.ok_or_else(|| "the modes are quorum, fenced and best_effort".into())
+}
+
+pub(super) async fn run(mut args: Args) -> Done {
+    let login = args.ask_for_login()?;
+    let dir = args.dir.clone().unwrap_or_else(|| format!("conclave-{}", login.cluster).into());
+    if !args.check && dir.symlink_metadata().is_ok() {
+        let dir = dir.display();
+        return Err(Failure::refused(format!(
+            "{dir} exists already. Remove it, or choose another --dir"
+        )));
+    }
+    let managers = args.ask_for_managers_and_hosts()?;
+    let common =
+        args.accounts.replication_password_file.as_deref().map(ask::password_file).transpose()?;
+
+    let vips = args.vip.iter().chain(&args.reader_vip).map(|vip| vip.ip).collect();
+    let avoid = Avoid { vips, loopback: !managers.iter().all(Address::is_local) };
+    let found = topology::discover(&args.servers, avoid, async |at| login.visit(at).await).await;
+    let topology = found.map_err(Failure::refused)?;
+    let (mut definition, hosts) = args.draft(&login, &topology).await?;
+    let facts: Vec<_> = topology.servers.iter().map(|server| &server.seen.facts).collect();
+    let mut findings = Findings::new(&topology, &definition, modes::assess(&definition, &facts));
+    let is_text = args.output == Output::Table;
+    if is_text {
+        print!("{}", findings.text());
+    }
+
+    if !args.check {
+        let managers = draft::managers(managers, &definition, &args.rack)?;
+        definition.mode = choose(args.mode, &findings.modes)?;
+        let mistakes = definition.mistakes();
+        if !mistakes.is_empty() {
+            return Err(Failure::refused(format!("nothing was written: {}", mistakes.join("; "))));
+        }
+        let plan = Plan {
+            definition: &definition,
+            managers: &managers,
+            passwords: &accounts::passwords(&login, &topology, &definition, common).await?,
+            ssh: &args.ssh,
+            hosts: &hosts,
+            ssl: &login.ssl,
+            ssl_mode: topology.ssl_mode(),
+            http_port: (!args.no_http).then_some(args.http_port),
+        };
+        (findings.mode, findings.bundles) = (Some(definition.mode), plan.write(&dir)?);
+        if is_text {
+            print!("{}", findings.next_steps(&dir, &managers));
+        }
+    }
+    if !is_text {
+        println!("{}", serde_json::to_string_pretty(&findings).map_err(Failure::refused)?);
+    }
+    Ok(0)
+}
+
+impl Args {
+    fn ask_for_login(&mut self) -> Result<Login, Failure> {
+        if self.servers.is_empty() {
+            let question = "Address of any MySQL server of the cluster";
+            self.servers.push(ask::until_valid(question, None, "the address of a server", server)?);
+        }
+        let given = self.name.take().or(self.check.then(|| "app1".to_owned()));
+        let cluster =
+            ask::unless_given(given, "Name for the cluster", Some("app1"), "--name", name)?;
+        let cluster = cluster.as_str().into();
+        let Accounts { user, password_file, .. } = &self.accounts;
+        let given = user.clone().or(password_file.as_ref().map(|_| "conclave".to_owned()));
+        let question = "MySQL account for the managers";
+        let user =
+            ask::unless_given(given, question, Some("conclave"), "--user", |it| Ok(it.into()))?;
+        let in_environment =
+            Secrets::load(None).map_err(Failure::usage)?.mysql_password(&cluster, &user);
+        let password = match (password_file, in_environment) {
+            (Some(file), _) => ask::password_file(file)?,
+            (None, Some(password)) => password,
+            (None, None) => ask::password(&format!("Password of {user}"), "--password-file")?,
+        };
+        Ok(Login { cluster, user, password, ssl: self.ssl.clone() })
+    }
+
+    /// Returns the managers' addresses. `--check` asks for none of this.
+    fn ask_for_managers_and_hosts(&mut self) -> Result<Vec<Address>, Failure> {
+        let managers = match self.managers.is_empty() {
+            false => draft::manager_addresses(&self.managers.join(","))
+                .map_err(|why| Failure::usage(format!("--managers: {why}")))?,
+            true if self.check => Vec::new(),
+            true => ask::until_valid(
+                "Hosts of the three managers",
+                None,
+                "--managers",
+                draft::manager_addresses,
+            )?,
+        };
+        if !self.no_http && managers.iter().any(|it| it.port == self.http_port) {
+            return Err(Failure::usage(
+                "a manager's port is also the HTTP port; change --http-port",
+            ));
+        }
+        let is_chosen = self.ssh.new_ssh_key || self.ssh.ssh_key.is_some();
+        if self.check && !is_chosen {
+            return Ok(managers);
+        }
+        self.ssh.complete()?;
+        if self.ssh.no_ssh && (self.vip.is_some() || !self.reader_vip.is_empty()) {
+            return Err(Failure::usage("the managers need SSH to move a VIP"));
+        }
+        if !self.ssh.no_ssh && self.vip.is_none() && !self.check {
+            let parse = |answer: &str| (answer != "none").then(|| answer.parse()).transpose();
+            let question = "VIP for the primary, such as 192.0.2.100/24";
+            self.vip = ask::until_valid(question, Some("none"), "--vip", parse)?;
+        }
+        Ok(managers)
+    }
+
+    /// The definition except for its mode, and the hosts of its servers.
+    async fn draft(
+        &self,
+        login: &Login,
+        topology: &Topology,
+    ) -> Result<(ClusterDefinition, Vec<Host>), Failure> {
+        let chosen = self.accounts.primary_replication_user.clone();
+        let accounts = accounts::of_servers(login, topology, chosen).await?;
+        let mut definition = draft::definition(login, topology, accounts, &self.rack);
+        let mut hosts = Vec::new();
+        if !self.ssh.new_ssh_key && self.ssh.ssh_key.is_none() {
+            return Ok((definition, hosts));
+        }
+        let port = login.port(topology.ssl_mode()).map_err(Failure::refused)?;
+        for (server, found) in definition.servers.iter_mut().zip(&topology.servers) {
+            let place = login.place(&found.seen.address);
+            let files = port.whereabouts(&place, deadline()).await.map_err(Failure::refused)?.files;
+            let host = self.ssh.probe(&server.host, &files.pid_file.unwrap_or_default())?;
+            (server.ssh, server.service) = (Some(host.target.clone()), host.unit.clone());
+            hosts.push(host);
+        }
+        let vip = |cidr: &Cidr| draft::vip(*cidr, self.interface.as_deref(), &hosts);
+        definition.writer = self.vip.as_ref().map(vip).transpose()?;
+        definition.readers = self.reader_vip.iter().map(vip).collect::<Result<_, _>>()?;
+        Ok((definition, hosts))
+    }
+}
+
+/// On a terminal the strongest possible mode is proposed if it is ready. A weaker one is never a default.
+fn choose(given: Option<Mode>, modes: &[Assessment]) -> Result<Mode, Failure> {
+    let possible = |mode: Mode| {
+        let barred = modes.iter().find(|it| it.mode == mode && it.verdict == Verdict::NotPossible);
+        barred.map_or(Ok(mode), |barred| {
+            let needs: Vec<&str> = barred.needs.iter().map(|it| it.text.as_str()).collect();
+            Err(format!("mode {} is not possible; it needs {}", mode.as_str(), needs.join("; ")))
+        })
+    };
+    if let Some(mode) = given {
+        return possible(mode).map_err(Failure::refused);
+    }
+    let strongest = modes.iter().find(|it| it.verdict != Verdict::NotPossible);
+    let ready = strongest.filter(|it| it.verdict == Verdict::Ready && ask::is_possible());
+    let default = ready.map(|it| it.mode.as_str());
+    ask::until_valid("Mode", default, "--mode", |answer| possible(mode(answer)?))
+}

@@ -1,0 +1,119 @@
+//! Writes the directory that `conclave init` leaves behind. After a failure, the directory is removed.
+
+use std::{
+    fs::{self, DirBuilder, File},
+    io::{self, Write},
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt},
+    path::{Path, PathBuf},
+};
+
+use conclave_core::model::ClusterDefinition;
+use secrecy::ExposeSecret;
+
+use super::{
+    accounts::{self, Passwords},
+    bundle::{self, Bundle, Identity, Manager, MysqlTlsFiles, SshFiles},
+    hosts::{Host, Ssh},
+    login::{Ssl, SslMode},
+};
+use crate::{
+    cli::Failure,
+    config,
+    tls::{self, TlsFiles},
+};
+
+/// Everything that was found out or chosen.
+pub(super) struct Plan<'a> {
+    pub definition: &'a ClusterDefinition,
+    pub managers: &'a [Manager],
+    pub passwords: &'a Passwords,
+    pub ssh: &'a Ssh,
+    pub hosts: &'a [Host],
+    pub ssl: &'a Ssl,
+    pub ssl_mode: SslMode,
+    pub http_port: Option<u16>,
+}
+
+impl Plan<'_> {
+    /// Returns the bundles' paths, in the order of the managers.
+    pub fn write(&self, dir: &Path) -> Result<Vec<PathBuf>, Failure> {
+        DirBuilder::new().mode(0o700).create(dir).map_err(|error| {
+            Failure::refused(format!("cannot create the directory {}: {error}", dir.display()))
+        })?;
+        self.fill(dir).map_err(|why| {
+            fs::remove_dir_all(dir).ok();
+            Failure::refused(format!("nothing was written: {why}"))
+        })
+    }
+
+    fn fill(&self, dir: &Path) -> Result<Vec<PathBuf>, String> {
+        let write = |name: &str, text: &str| {
+            let path = dir.join(name);
+            let written = create(&path, text, 0o600);
+            written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+            Ok::<_, String>(path)
+        };
+        let cluster = self.definition.name.as_str();
+        let certificates = dir.join("tls");
+        let name =
+            |(at, it): (usize, &Manager)| (format!("m{}", at + 1), vec![it.address.host.clone()]);
+        let names: Vec<tls::Name> = self.managers.iter().enumerate().map(name).collect();
+        tls::init(&certificates, &names).map_err(|error| error.to_string())?;
+        let admin = TlsFiles::of(&certificates, tls::ADMIN);
+
+        let definition = config::cluster::to_toml(self.definition);
+        write(&format!("{cluster}.toml"), &definition)?;
+        let absolute = std::path::absolute(dir).map_err(|error| error.to_string())?;
+        let client = if cluster == "client" { "admin.toml" } else { "client.toml" };
+        write(client, &bundle::client_toml(self.managers, &absolute))?;
+
+        let key = self.ssh.key(dir, cluster)?;
+        let known_hosts: String = self.hosts.iter().map(|host| host.keys.as_str()).collect();
+        let ssh = key.as_ref().map(|key| SshFiles { key: key.private.clone(), known_hosts });
+        let client = self.ssl.ssl_cert.as_deref().zip(self.ssl.ssl_key.as_deref());
+        let ca = self.ssl.ssl_ca.as_deref().filter(|_| self.ssl_mode >= SslMode::VerifyCa);
+        let mysql = MysqlTlsFiles {
+            ssl_mode: self.ssl_mode,
+            ca: ca.map(read).transpose()?,
+            client: client.map(|(cert, key)| identity(cert, key)).transpose()?,
+        };
+        let mut paths = Vec::new();
+        for (at, (name, _)) in names.iter().enumerate() {
+            let own = TlsFiles::of(&certificates, name);
+            let bundle = Bundle {
+                conclave_bundle: Bundle::FORMAT,
+                id: at + 1,
+                managers: self.managers.to_vec(),
+                definition: definition.clone(),
+                passwords: accounts::to_toml(cluster, self.passwords).expose_secret().to_owned(),
+                ca: read(&own.ca)?,
+                manager: identity(&own.cert, &own.key)?,
+                admin: identity(&admin.cert, &admin.key)?,
+                ssh: ssh.clone(),
+                mysql: mysql.clone(),
+                http_port: self.http_port,
+            };
+            let text = serde_json::to_string_pretty(&bundle).map_err(|error| error.to_string())?;
+            paths.push(write(&format!("{name}.bundle"), &text)?);
+        }
+        // Last, because it is the only change outside this directory.
+        key.iter().try_for_each(|key| self.ssh.authorize(self.hosts, key))?;
+        Ok(paths)
+    }
+}
+
+fn identity(cert: &Path, key: &Path) -> Result<Identity, String> {
+    Ok(Identity { cert: read(cert)?, key: read(key)? })
+}
+
+fn read(path: &Path) -> Result<String, String> {
+    fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+}
+
+/// Writes a new file with exactly this mode, whatever the umask is.
+pub(super) fn create(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+    let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+    file.set_permissions(fs::Permissions::from_mode(mode))?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
+}

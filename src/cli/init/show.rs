@@ -1,0 +1,157 @@
+//! The findings of `conclave init`, as text and as JSON.
+
+use std::path::{Path, PathBuf};
+
+use conclave_core::model::{ClusterDefinition, Mode};
+use serde::Serialize;
+
+use super::{
+    bundle::Manager,
+    hosts::quote,
+    login::SslMode,
+    modes::{Assessment, Verdict},
+    topology::Topology,
+};
+use crate::api::{
+    document::FORMAT,
+    text::layout::{columns, wrap},
+};
+
+/// The document of `-o json`.
+#[derive(Debug, Serialize)]
+pub(super) struct Findings {
+    format: u32,
+    cluster: String,
+    servers: Vec<Server>,
+    ssl_mode: SslMode,
+    pub modes: Vec<Assessment>,
+    pub notes: Vec<String>,
+    /// The chosen mode; `None` with `--check`.
+    pub mode: Option<Mode>,
+    pub bundles: Vec<PathBuf>,
+}
+
+#[derive(Debug, Serialize)]
+struct Server {
+    name: String,
+    address: String,
+    role: &'static str,
+    version: String,
+    rack: String,
+    replication_account: String,
+    service: Option<String>,
+}
+
+impl Findings {
+    pub fn new(
+        topology: &Topology,
+        definition: &ClusterDefinition,
+        modes: Vec<Assessment>,
+    ) -> Self {
+        let servers = topology.servers.iter().zip(&definition.servers).enumerate();
+        let servers = servers.map(|(at, (found, defined))| Server {
+            name: found.name.clone(),
+            address: found.seen.address.to_string(),
+            role: if at == 0 { "primary" } else { "replica" },
+            version: found.seen.facts.product(),
+            rack: defined.rack.clone(),
+            replication_account: defined.replication_account.clone(),
+            service: defined.service.clone(),
+        });
+        Self {
+            format: FORMAT,
+            cluster: definition.name.to_string(),
+            servers: servers.collect(),
+            ssl_mode: topology.ssl_mode(),
+            modes,
+            notes: topology.left_out.iter().map(ToString::to_string).collect(),
+            mode: None,
+            bundles: Vec::new(),
+        }
+    }
+
+    /// The servers, the modes and the notes so far.
+    pub fn text(&self) -> String {
+        let head = ["name", "role", "address", "version", "rack", "replication account", "unit"];
+        let row = |it: &Server| {
+            let unit = it.service.as_deref().unwrap_or("-");
+            [&it.name, it.role, &it.address, &it.version, &it.rack, &it.replication_account, unit]
+                .map(|cell| cell.replace(char::is_control, " "))
+                .to_vec()
+        };
+        let rows =
+            [head.map(String::from).to_vec()].into_iter().chain(self.servers.iter().map(row));
+        let table = columns(2, &rows.collect::<Vec<_>>()).join("\n");
+        let mut out = format!("\nServers\n{table}\n\nModes\n");
+        for Assessment { mode, verdict, needs } in &self.modes {
+            let verdict = match verdict {
+                Verdict::Ready => "ready",
+                Verdict::NeedsChanges => "needs changes",
+                Verdict::NotPossible => "not possible",
+            };
+            out += &wrap(&format!("  {:<13}{verdict:<15}", mode.as_str()), 30, promise(*mode));
+            for need in needs {
+                let on = if need.servers.is_empty() { "" } else { " on " };
+                out += &wrap(
+                    "      needs ",
+                    12,
+                    &format!("{}{on}{}", need.text, need.servers.join(", ")),
+                );
+            }
+        }
+        let tls = match self.ssl_mode {
+            SslMode::Disabled => "Connections are not encrypted.",
+            SslMode::Preferred => "Connections to a server without usable TLS are not encrypted.",
+            SslMode::Required => {
+                "With --ssl-ca, the managers also verify the servers' certificates."
+            }
+            SslMode::VerifyCa => "The managers verify the certificates, but not the names in them.",
+            SslMode::VerifyIdentity => {
+                "The managers verify the certificates and the names in them."
+            }
+        };
+        out + &format!("\nTLS to MySQL\n  {}. {tls}\n", self.ssl_mode.as_str())
+            + &notes(&self.notes)
+            + "\n"
+    }
+
+    /// The commands that are left to run.
+    pub fn next_steps(&self, dir: &Path, managers: &[Manager]) -> String {
+        let mut out = format!(
+            "Wrote {}: the definition, the certificates and one bundle per manager.\n\
+             The directory holds passwords and the CA's key, so keep it private.\n\n\
+             Install and start each manager. The last one also starts watching the cluster:\n",
+            dir.display()
+        );
+        for (manager, bundle) in managers.iter().zip(&self.bundles) {
+            let bundle = quote(&bundle.to_string_lossy());
+            out += &format!("  ssh root@{} conclave join - <{bundle}\n", manager.address.host);
+        }
+        let chosen = self.modes.iter().find(|it| Some(it.mode) == self.mode);
+        if chosen.is_some_and(|it| it.verdict == Verdict::NeedsChanges) {
+            let apply = if self.mode == Some(Mode::Quorum) { " --apply" } else { "" };
+            out += &format!(
+                "\nThis mode still needs the changes listed above. Afterwards, run this on a manager's host:\n  \
+                 conclave cluster harden {}{apply}\n",
+                self.cluster
+            );
+        }
+        out
+    }
+}
+
+pub(super) fn notes(notes: &[String]) -> String {
+    let all: String = notes.iter().map(|note| wrap("note: ", 6, note)).collect();
+    if all.is_empty() { all } else { format!("\n{all}") }
+}
+
+fn promise(mode: Mode) -> &'static str {
+    match mode {
+        Mode::Quorum => "A failover loses no committed write, and only one server can commit.",
+        Mode::Fenced => {
+            "Only one server is writable. The last writes may be lost. If the primary's host is \
+             unreachable, the failover waits for a guard or for you."
+        }
+        Mode::BestEffort => "As MHA. Writes may be lost, and two servers may be writable.",
+    }
+}

@@ -1,0 +1,150 @@
+//! `conclave init` on real servers. The tutorial's case goes on from there to a failover.
+
+use std::{fs, process::Output};
+
+use conclave_lab::{ADMIN_PASSWORD, Host, Lab, LabSpec, REPL_PASSWORD};
+use serde_json::{Value, json};
+
+use super::stand::SOON;
+
+const CONCLAVE: &str = env!("CARGO_BIN_EXE_conclave");
+
+/// Runs `conclave init` in the client's `/srv`, without a terminal.
+fn init(client: &Host, flags: &str) -> Output {
+    let mut args = vec!["-C", "/srv", CONCLAVE, "init", "-o", "json"];
+    args.extend(flags.split_whitespace());
+    client.run("env", &args, b"").unwrap()
+}
+
+fn findings(client: &Host, flags: &str) -> Value {
+    let output = init(client, flags);
+    assert!(output.status.success(), "{output:?}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn column(rows: &Value, key: &str) -> Value {
+    rows.as_array().unwrap().iter().map(|row| row[key].clone()).collect()
+}
+
+/// Types each answer once the terminal shows one more question. Returns the screen.
+const DIALOGUE: &str = r#"
+cd /srv; : >screen; conclave=$1; shift
+for answer; do
+    until [ "$(tail -c 2 screen)" = ': ' ] && [ "$(wc -c <screen)" != "${seen:-}" ]; do sleep 0.05; done
+    seen=$(wc -c <screen)
+    sleep 0.1
+    printf '%s\r' "$answer"
+done | script -qefc "'$conclave' init" /dev/null >screen
+status=$?; cat screen; exit $status
+"#;
+
+#[test]
+fn init_finds_the_servers_refuses_wrong_input_and_asks_on_a_terminal() {
+    let spec = LabSpec { managers: 0, unset: vec!["report_host".into()], ..LabSpec::default() };
+    let lab = Lab::up_replicated(spec).unwrap();
+    let (client, db1) = (lab.host("client").unwrap(), lab.host("db1").unwrap());
+    let long = "x".repeat(33);
+    let files =
+        [("admin", ADMIN_PASSWORD), ("repl", REPL_PASSWORD), ("wrong", "hunter2"), ("long", &long)];
+    for (name, password) in files {
+        fs::write(client.srv().join(name), password).unwrap();
+    }
+
+    db1.sql("SET GLOBAL rpl_semi_sync_source_timeout = 10000").unwrap();
+    let found = findings(&client, "db3 --check --password-file admin");
+    assert_eq!(column(&found["servers"], "name"), json!(["db1", "db2", "db3"]));
+    assert_eq!(column(&found["servers"], "role"), json!(["primary", "replica", "replica"]));
+    let accounts = column(&found["servers"], "replication_account");
+    assert_eq!(accounts, json!(["repl_db1", "repl_db2", "repl_db3"]));
+    assert_eq!(
+        column(&found["modes"], "verdict"),
+        json!(["needs_changes", "not_possible", "ready"])
+    );
+    assert_eq!(column(&found["modes"][0]["needs"], "code"), json!(["timeout"]));
+    assert_eq!(found["ssl_mode"], "required");
+
+    let script = "db1 --managers db1,db2,db3 --password-file";
+    let ssh = format!("--ssh-key {} --known-hosts", lab.ssh_key().display());
+    let known = lab.known_hosts().display().to_string();
+    let all = "admin --mode quorum --replication-password-file";
+    for (flags, code) in [
+        ("wrong --no-ssh".to_owned(), 1),
+        ("admin --mode quorum".to_owned(), 2),
+        ("admin --no-ssh --replication-password-file repl".to_owned(), 2),
+        ("admin --no-ssh --replication-password-file repl --mode fenced".to_owned(), 1),
+        ("admin --no-ssh --mode quorum".to_owned(), 2),
+        (format!("{all} wrong --no-ssh"), 1),
+        (format!("{all} long --no-ssh"), 1),
+        (format!("{all} repl --no-ssh --primary-replication-user missing"), 1),
+        (format!("{all} repl --no-ssh --rack db9=east"), 2),
+        (format!("{all} repl {ssh} /dev/null"), 1),
+        (format!("{all} repl {ssh} {known} --vip 192.0.2.100/24"), 2),
+    ] {
+        let output = init(&client, &format!("{script} {flags}"));
+        assert_eq!(output.status.code(), Some(code), "{flags}: {output:?}");
+        assert!(!format!("{output:?}").contains("hunter2"), "{output:?}");
+        assert!(!client.srv().join("conclave-app1").exists(), "{flags}");
+    }
+    let complete =
+        format!("{script} {all} repl {ssh} {known} --vip 10.77.200.100/24 --rack db2=east");
+    assert_eq!(findings(&client, &complete)["bundles"].as_array().unwrap().len(), 3);
+    let definition =
+        conclave::config::cluster::load(&client.srv().join("conclave-app1/app1.toml")).unwrap();
+    assert_eq!(definition.writer.unwrap().interface, "eth1");
+    assert_eq!(definition.servers[1].rack, "east");
+    assert_eq!(init(&client, &complete).status.code(), Some(1), "the directory exists");
+
+    // The wrong answers are asked for again: a name, two managers, two modes and a password.
+    let answers = [
+        "db2",
+        "my shop",
+        "shop",
+        "",
+        ADMIN_PASSWORD,
+        "db1 db2",
+        "db1 db2 db3",
+        "none",
+        "fenced",
+        "",
+        "quorum",
+        "hunter2",
+        REPL_PASSWORD,
+    ];
+    let args = [&["-c", DIALOGUE, "sh", CONCLAVE], &answers[..]].concat();
+    let output = client.run_within(SOON, "sh", &args, b"").unwrap();
+    let screen = String::from_utf8_lossy(&output.stdout);
+    println!("{screen}");
+    assert!(output.status.success(), "{output:?}");
+    assert!([ADMIN_PASSWORD, REPL_PASSWORD, "hunter2"].iter().all(|it| !screen.contains(it)));
+    let definition =
+        conclave::config::cluster::load(&client.srv().join("conclave-shop/shop.toml")).unwrap();
+    assert_eq!(definition.mode.as_str(), "quorum");
+
+    chooses_the_strongest_ssl_mode(&lab, &client);
+    db1.sql("REVOKE RELOAD ON *.* FROM conclave").unwrap();
+    let output = init(&client, "db1 --check --password-file admin");
+    assert!(!output.status.success() && format!("{output:?}").contains("RELOAD"), "{output:?}");
+}
+
+fn chooses_the_strongest_ssl_mode(lab: &Lab, client: &Host) {
+    let dir = lab.root().join("mysql-tls");
+    let name = |host: &Host| (host.name(), vec![host.ip().to_string()]);
+    conclave::tls::init(&dir, &lab.servers().iter().map(name).collect::<Vec<_>>()).unwrap();
+    let dir = dir.display();
+    let check = "10.77.1.11 --check --password-file admin";
+    let verified = format!("{check} --ssl-ca {dir}/ca.pem");
+    assert_eq!(init(client, &verified).status.code(), Some(1), "the servers have another CA");
+    for host in lab.servers() {
+        let name = host.name();
+        let set = format!(
+            "SET GLOBAL ssl_cert = '{dir}/{name}.pem', GLOBAL ssl_key = '{dir}/{name}.key'"
+        );
+        host.sql(&format!("{set}, GLOBAL ssl_ca = '{dir}/ca.pem'; ALTER INSTANCE RELOAD TLS"))
+            .unwrap();
+    }
+    assert_eq!(findings(client, &verified)["ssl_mode"], "verify_identity");
+    let without_tls =
+        "SET GLOBAL ssl_cert = '/missing'; ALTER INSTANCE RELOAD TLS NO ROLLBACK ON ERROR";
+    lab.host("db3").unwrap().sql(without_tls).unwrap();
+    assert_eq!(findings(client, check)["ssl_mode"], "preferred");
+}
