@@ -2,6 +2,7 @@
 # Installs the Debian packages that the lab shells out to, if they are missing; silent when nothing is.
 # Starts no service: the hosts of the lab run their own sshd inside their namespaces.
 # With --build also a C compiler, which cargo build needs. With --tests also the tools of tests/run.sh.
+# With --package only the tools of deploy/package.sh.
 set -euo pipefail
 
 # program:package
@@ -20,18 +21,42 @@ needs=(
     systemctl:systemd
     apt-get:apt
 )
+crates=()
 case ${1:-} in
 --build) needs+=(cc:gcc cc:libc6-dev) ;;
---tests) needs+=(shellcheck:shellcheck openssl:openssl sysbench:sysbench sudo:sudo curl:curl prometheus:prometheus
-    promtool:prometheus chromium:chromium chromedriver:chromium-driver) ;;
+--tests)
+    needs+=(shellcheck:shellcheck openssl:openssl sysbench:sysbench sudo:sudo script:bsdutils strip:binutils)
+    needs+=(curl:curl prometheus:prometheus promtool:prometheus chromium:chromium chromedriver:chromium-driver)
+    crates=(cargo-deb) ;;
+--package)
+    needs=(cc:gcc cc:libc6-dev strip:binutils)
+    crates=(cargo-deb cargo-generate-rpm) ;;
 esac
-export PATH="$PATH:/usr/sbin:/sbin"
+export PATH="$PATH:/usr/sbin:/sbin:${CARGO_HOME:-${HOME:-/root}/.cargo}/bin"
+
+# Debian 12 has no package of these. They do little work, so they are built without optimisation.
+install_crates() {
+    local crate options
+    for crate in "${crates[@]}"; do
+        ! command -v "$crate" >/dev/null 2>&1 || continue
+        echo "install-tools: building $crate with cargo" >&2
+        case $crate in
+            cargo-deb) options=(--version 3.8.0 --no-default-features --features gzip) ;;
+            cargo-generate-rpm) options=(--version 0.21.1) ;;
+        esac
+        env -u RUSTC_WORKSPACE_WRAPPER CARGO_PROFILE_DEV_DEBUG=false \
+            cargo install --quiet --debug --locked "$crate" "${options[@]}"
+    done
+}
 
 missing=()
 for need in "${needs[@]}"; do
     command -v "${need%%:*}" >/dev/null 2>&1 || missing+=("${need##*:}")
 done
-[ ${#missing[@]} -gt 0 ] || exit 0
+if [ ${#missing[@]} -eq 0 ]; then
+    install_crates
+    exit 0
+fi
 mapfile -t missing < <(printf '%s\n' "${missing[@]}" | sort -u)
 
 command -v apt-get >/dev/null 2>&1 || {
@@ -83,3 +108,4 @@ case " ${missing[*]} " in
             "${as_root[@]}" systemctl disable ssh.service ssh.socket >/dev/null 2>&1 || true
         fi ;;
 esac
+install_crates

@@ -32,6 +32,6 @@ as_root() {
 install_servers() {
     say "the lab's servers"
     deploy/install-tools.sh --tests
-    shellcheck tests/run.sh tests/run/*.sh
+    shellcheck tests/run.sh tests/run/*.sh tests/cases/tutorial/*.sh deploy/*.sh deploy/package/*.sh
     as_root "$target/debug/conclave-lab" install
 }

@@ -1,0 +1,124 @@
+#!/usr/bin/env bash
+# Builds the packages of Conclave into target/package/.
+#
+#   deploy/package.sh [--binary FILE] [--out DIR] [--fast] [deb] [rpm] [tar]
+#
+#   deb rpm tar     the kinds to build; the default is all three
+#   --binary FILE   package this binary, and build none
+#   --out DIR       write the packages there
+#   --fast          compress less
+#
+# Without --binary it builds one static binary for all kinds. That needs glibc 2.34 or newer.
+set -euo pipefail
+umask 022
+
+repo=$(cd "$(dirname "$0")/.." && pwd)
+target=$(realpath -m "${CARGO_TARGET_DIR:-$repo/target}")
+export PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
+
+die() {
+    echo "package.sh: $1" >&2
+    exit "${2:-1}"
+}
+
+binary='' out=$target/package level=9 kinds=()
+while [ $# -gt 0 ]; do
+    case $1 in
+        --binary | --out)
+            [ $# -gt 1 ] || die "$1 needs a path" 2
+            if [ "$1" = --out ]; then out=$(realpath -m "$2"); else binary=$(realpath -m "$2"); fi
+            shift ;;
+        --fast) level=1 ;;
+        deb | rpm | tar) kinds+=("$1") ;;
+        -h | --help) exec sed -n '2,11s/^# \?//p' "$0" ;;
+        *) die "unknown argument '$1'; see deploy/package.sh --help" 2 ;;
+    esac
+    shift
+done
+[ ${#kinds[@]} -gt 0 ] || kinds=(deb rpm tar)
+
+# The tools are checked first, because the build takes minutes.
+for kind in "${kinds[@]}"; do
+    case $kind in deb) tool=cargo-deb ;; rpm) tool=cargo-generate-rpm ;; tar) tool=tar ;; esac
+    command -v "$tool" >/dev/null || die "$tool is missing; run deploy/install-tools.sh --package"
+done
+
+build() {
+    local glibc triple
+    glibc=$(getconf GNU_LIBC_VERSION | cut -d' ' -f2)
+    # An older static glibc needs the host's own modules to look names up.
+    printf '2.34\n%s\n' "$glibc" | sort -VC || die "glibc is $glibc; build on Debian 12, RHEL 9 or newer"
+    triple=$(rustc -vV | sed -n 's/^host: //p')
+    # With --target, the flag does not reach the procedural macros, which cannot be static.
+    (cd "$repo" && RUSTFLAGS="${RUSTFLAGS:-} -C target-feature=+crt-static" \
+        cargo build --release --locked --bin conclave --target "$triple" --target-dir "$target")
+    binary=$target/$triple/release/conclave
+}
+
+# Gathers the files of all packages in the current folder.
+gather() {
+    local doc=share/doc/conclave name links=
+    mkdir -p bin systemd debian debian-mha mha $doc/examples share/bash-completion/completions \
+        share/zsh/site-functions share/fish/vendor_completions.d
+    strip -o bin/conclave "$binary"
+    bin/conclave man-pages share/man/man1
+    gzip -9n share/man/man1/*
+    bin/conclave completions bash >share/bash-completion/completions/conclave
+    bin/conclave completions zsh >share/zsh/site-functions/_conclave
+    bin/conclave completions fish >share/fish/vendor_completions.d/conclave.fish
+    cp -r "$repo"/{LICENSE,README.md,CHANGELOG.md,docs} $doc
+    cp "$repo"/deploy/samples/*.toml $doc/examples
+    cp "$repo"/deploy/samples/*.service systemd
+    install -m 755 "$repo"/deploy/package/*.sh .
+    cp after-install.sh debian/postinst
+    cp before-remove.sh debian/prerm
+
+    bin/conclave install-mha-names mha >/dev/null
+    for name in mha/*; do
+        rm "$name"
+        # shellcheck disable=SC2016
+        printf '#!/bin/bash\nexec -a "$0" /usr/bin/conclave "$@"\n' >"$name"
+        links+="{ dest = \"usr/bin/${name#mha/}\", link_name = \"conclave\" }, "
+    done
+    touch empty.rs
+    sed "s/@VERSION@/$version/; s|# @MHA_LINKS@|$links|" "$repo/deploy/package/manifest.toml" >Cargo.toml
+}
+
+make_deb() {
+    local options=(--no-build --no-strip --compress-system --compress-type gz --output "$stage/made/")
+    [ "$level" = 9 ] || options+=(--fast)
+    cargo-deb --quiet "${options[@]}" >/dev/null
+    cargo-deb --quiet "${options[@]}" --variant mha >/dev/null
+}
+
+make_rpm() {
+    cargo-generate-rpm --payload-compress gzip --output made
+    cargo-generate-rpm --payload-compress gzip --output made --variant mha
+}
+
+make_tar() {
+    local name
+    name=conclave-$version-linux-$(uname -m)
+    tar --create --owner=0 --group=0 --sort=name --transform "s|^|$name/|" \
+        bin share systemd install.sh after-install.sh | gzip -n "-$level" >"made/$name.tar.gz"
+}
+
+[ -n "$binary" ] || build
+version=$("$binary" --version 2>/dev/null | sed -n 's/^conclave //p') || true
+[ -n "$version" ] || die "$binary is not a conclave binary that runs on this machine" 2
+if readelf --dynamic "$binary" | grep NEEDED >/dev/null; then
+    echo "package.sh: note: $binary is not static, so the packages suit only hosts like this one" >&2
+fi
+
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+cd "$stage"
+unset CARGO_TARGET_DIR
+mkdir made
+gather
+for kind in "${kinds[@]}"; do "make_$kind"; done
+mkdir -p "$out"
+for file in made/*; do
+    mv "$file" "$out"
+    echo "$out/${file#made/}"
+done

@@ -1,0 +1,22 @@
+#!/bin/sh
+# Makes the user and the directories. All three kinds of package run it after an install or an upgrade.
+# It restarts no manager, because a group is upgraded one manager at a time.
+set -e
+PATH=$PATH:/usr/sbin:/sbin
+
+getent group conclave >/dev/null || groupadd --system conclave
+getent passwd conclave >/dev/null || useradd --system --gid conclave --home-dir /var/lib/conclave \
+    --no-create-home --shell /bin/false --comment "Conclave manager" conclave
+for dir in /etc/conclave /etc/conclave/hooks; do
+    [ -d $dir ] || install -d -m 755 $dir
+done
+[ -d /var/lib/conclave ] || install -d -m 700 -o conclave -g conclave /var/lib/conclave
+
+if [ -d /run/systemd/system ]; then
+    systemctl daemon-reload || true
+    for unit in conclave conclave-guard; do
+        if systemctl --quiet is-active $unit; then
+            echo "$unit still runs the old version. Run \"systemctl restart $unit\" on one host at a time."
+        fi
+    done
+fi

@@ -1,0 +1,11 @@
+#!/bin/sh
+# Stops the units when the package is removed. The user, /etc/conclave and /var/lib/conclave stay.
+# dpkg passes "remove" and rpm passes 0. Other arguments mean an upgrade.
+set -e
+
+if [ "$1" = remove ] || [ "$1" = 0 ]; then
+    if [ -d /run/systemd/system ]; then
+        systemctl stop conclave conclave-guard || true
+    fi
+    systemctl --quiet disable conclave conclave-guard 2>/dev/null || true
+fi

@@ -1,0 +1,141 @@
+//! `docs/tutorial.md`, command by command, with the Debian package on three hosts that run systemd.
+
+use std::{
+    fs,
+    process::{Command, Output},
+    thread,
+};
+
+use conclave_lab::{Host, Lab, LabSpec, Process};
+use serde_json::Value;
+
+use super::stand::{self, SOON};
+
+const CHECKOUT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// Runs `$1` in root's home, beside the host's systemd.
+const ENTER: &str = r#"exec nsenter --pid --mount -t "$(grep -lsx systemd /proc/[0-9]*/comm | head -n 1 | cut -d/ -f3)" \
+    env -i -C /root HOME=/root USER=root PATH=/usr/sbin:/usr/bin bash -eo pipefail -c "$1""#;
+
+fn boot(lab: &Lab, host: &Host) -> Process {
+    fs::copy("/var/lib/dpkg/status", host.srv().join("dpkg-status")).unwrap();
+    // The host's systemd starts its own sshd.
+    let stop = "pid=$(cat /run/sshd.pid); kill $pid; tail -s 0.01 --pid=$pid -f /dev/null";
+    assert!(host.run("sh", &["-ec", stop], b"").unwrap().status.success());
+    let (root, mysql) = (lab.root().to_str().unwrap(), lab.install().prefix());
+    let mut args = vec!["--pid", "--mount", "--cgroup", "--fork", "--kill-child", "--mount-proc"];
+    args.extend(["bash", "-c", include_str!("host.sh"), "host.sh", root]);
+    args.extend([mysql.to_str().unwrap(), CHECKOUT]);
+    host.spawn("unshare", &args, &[], &host.srv().join("units.log")).unwrap()
+}
+
+fn try_on(host: &Host, script: &str) -> Output {
+    let output = host.run_within(SOON, "sh", &["-c", ENTER, "sh", script], b"");
+    output.unwrap_or_else(|error| panic!("{script}\n{error}"))
+}
+
+/// Runs a script that must succeed, and returns its output.
+fn on(host: &Host, script: &str) -> String {
+    let Output { status, stdout, stderr } = try_on(host, script);
+    let (stdout, stderr) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+    let errors: Vec<&str> = stderr.lines().rev().take(10).collect();
+    assert!(status.success(), "{script}\n{status}\n{stdout}\n{errors:#?}");
+    stdout.into_owned()
+}
+
+fn cluster(host: &Host) -> Value {
+    let status = try_on(host, "conclave status -o json").stdout;
+    serde_json::from_slice::<Value>(&status).unwrap_or_default()["clusters"][0].clone()
+}
+
+/// Prints the hosts' logs if the test fails.
+struct Logs(Vec<Host>);
+
+impl Drop for Logs {
+    fn drop(&mut self) {
+        for host in self.0.iter().filter(|_| thread::panicking()) {
+            let log = fs::read_to_string(host.srv().join("units.log")).unwrap_or_default();
+            println!("--- {}\n{log}", host.name());
+            println!("{}", String::from_utf8_lossy(&try_on(host, "conclave status").stdout));
+        }
+    }
+}
+
+#[test]
+fn tutorial_leads_from_the_debian_package_to_a_failover_and_a_rejoin() {
+    let lab = Lab::up(LabSpec { managers: 0, start_mysqld: false, ..LabSpec::default() }).unwrap();
+    let _systemds: Vec<Process> = lab.servers().iter().map(|host| boot(&lab, host)).collect();
+    let hosts = Logs(lab.servers());
+    let db1 = &hosts.0[0];
+    let mut package = Command::new(format!("{CHECKOUT}/deploy/package.sh"));
+    // The variable lets the case run with the static binary of deploy/package.sh.
+    let binary =
+        std::env::var("CONCLAVE_PACKAGED").unwrap_or(env!("CARGO_BIN_EXE_conclave").into());
+    package.args(["deb", "--fast", "--binary", &binary, "--out"]).arg(db1.srv());
+    let packaged = package.output().unwrap();
+    assert!(packaged.status.success(), "{packaged:?}");
+    for host in &hosts.0 {
+        let is_booted = || try_on(host, "systemctl is-active multi-user.target").status.success();
+        stand::wait("systemd to boot", is_booted);
+    }
+    on(db1, "mv /srv/conclave_*.deb .");
+
+    let page = fs::read_to_string(format!("{CHECKOUT}/docs/tutorial.md")).unwrap();
+    let blocks = page.split("```sh\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
+    let (began, mut printed) = (std::time::Instant::now(), String::new());
+    for block in blocks {
+        // A reader takes longer to type these than the servers and the managers take to get there.
+        if block.starts_with("conclave init") {
+            let has_account =
+                |host| try_on(host, "mysql -e 'SHOW GRANTS FOR conclave' | grep CLONE_ADMIN");
+            let is_level = || hosts.0.iter().all(|host| has_account(host).status.success());
+            stand::wait("the replicas to have the managers' account", is_level);
+        } else if block.starts_with("conclave report") {
+            stand::wait("the end of the failover", || cluster(db1)["attempt"].is_null());
+        }
+        let output = on(db1, block);
+        println!("[{:.1?}] # {block}{output}", began.elapsed());
+        printed += &output;
+    }
+
+    let primary = cluster(db1)["primary"].as_str().unwrap().to_owned();
+    assert_ne!(primary, "db1");
+    assert!(printed.contains(&format!("{primary}\tbefore\n{primary}\tafter\n")));
+    let rows = "mysql -NBe 'SELECT COUNT(*) FROM shop.orders'";
+    stand::wait("db1 to have both rows", || try_on(db1, rows).stdout == b"2\n");
+    assert!(on(db1, "conclave cluster show app1").contains("service = \"mysql.service\""));
+
+    let unit = on(db1, "systemctl show conclave -p Type,User,NRestarts,LimitNOFILE,UnitFileState");
+    let mut unit: Vec<&str> = unit.lines().collect();
+    unit.sort_unstable();
+    let wanted = [
+        "LimitNOFILE=65536",
+        "NRestarts=0",
+        "Type=notify",
+        "UnitFileState=enabled",
+        "User=conclave",
+    ];
+    assert_eq!(unit, wanted);
+    let fed = || on(db1, "systemctl show conclave -p WatchdogTimestampMonotonic");
+    let before = fed();
+    stand::wait("the manager to feed systemd's watchdog", || fed() != before);
+
+    on(
+        db1,
+        "test -s /usr/share/bash-completion/completions/conclave; test ! -e /usr/bin/masterha_stop",
+    );
+    let guard = "printf 'CLUSTER=app1\\nSERVER=db1\\n' >/etc/conclave/guard.env
+        mkdir /etc/systemd/system/conclave-guard.service.d
+        printf '[Service]\\nExecStart=\\n%s\\n' \"$(grep ^ExecStart /lib/systemd/system/conclave-guard.service |
+            sed 's| --watchdog [^ ]*||')\" >/etc/systemd/system/conclave-guard.service.d/no-watchdog.conf
+        systemctl daemon-reload; systemctl start conclave-guard";
+    // The machine's own watchdog must stay untouched. The start returns once the guard reports that it is ready.
+    assert!(
+        !on(db1, &format!("{guard}; systemctl show conclave-guard -p ExecStart"))
+            .contains("--watchdog")
+    );
+    on(db1, "dpkg -L conclave | grep man1/conclave-init.1.gz");
+    on(db1, "dpkg -i /srv/conclave-mha_*.deb; masterha_check_status --version");
+    on(db1, "dpkg -r conclave-mha conclave; test -s /etc/conclave/secrets.toml");
+    assert!(!try_on(db1, "systemctl is-active conclave").status.success());
+}
