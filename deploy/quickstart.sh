@@ -1,21 +1,22 @@
 #!/usr/bin/env bash
-# Three managers fail a real MySQL primary over, before your eyes, on this machine alone.
+# Runs three managers and three MySQL servers on this machine, and kills the primary.
 #
-#   deploy/quickstart.sh          leaves the lab running to play with
-#   deploy/quickstart.sh --once   cleans up; exit status 0 if all went as it should
+#   deploy/quickstart.sh              leaves the lab running
+#   deploy/quickstart.sh --once       removes the lab at the end; exit status 0 if the failover worked
+#   deploy/quickstart.sh --built DIR  takes conclave and conclave-lab from DIR, and builds nothing
 #
-# Needs root (or sudo), a Debian 12 and Rust. Servers, managers and client live in network
-# namespaces of their own: nothing listens on this machine, no package's service is started.
+# Needs Debian 12, Rust, and root or sudo. The servers, the managers and the client run in network
+# namespaces of their own. No service of this machine is started.
 set -euo pipefail
 
-usage() { sed -n '2,8s/^# \{0,1\}//p' "$0"; }
+usage() { sed -n '2,9s/^# \{0,1\}//p' "$0"; }
 
 once=no
 bin=
 while [ $# -gt 0 ]; do
     case $1 in
         --once) once=yes ;;
-        --built) bin=$2; shift ;;       # said by this script to itself, under sudo
+        --built) bin=$(realpath -e "${2:?--built needs a directory}"); shift ;;
         -h|--help) usage; exit 0 ;;
         *) echo "quickstart: unknown argument '$1'" >&2; usage >&2; exit 2 ;;
     esac
@@ -46,23 +47,28 @@ die() {
 
 # ---------------------------------------------------------------------------------- building
 
-# Runs something noisy: its output goes to the log, and the log's end is shown if it fails.
-quietly() {
-    local what=$1 log=$2 since=$SECONDS
-    shift 2
-    mkdir -p "$(dirname "$log")"
-    "$@" >"$log" 2>&1 || {
-        tail -n 25 "$log" >&2
-        die "$what failed; the end of its output is above, all of it in $log"
-    }
-    say "$what: done in $((SECONDS - since)) s"
+# Copies cargo's output to the log, and prints a line for every tenth of the crates.
+show_progress() {
+    local total=$1 log=$2 line count=0 crate
+    while IFS= read -r line; do
+        printf '%s\n' "$line" >>"$log"
+        [[ $line == *Compiling\ * ]] || continue
+        read -r _ crate _ <<<"$line"
+        count=$((count + 1))
+        if [ -t 1 ]; then
+            printf '\r\e[K  %d s: crate %d of at most %d, %s' $SECONDS $count "$total" "$crate"
+        elif ((count % (total / 10 + 1) == 0)) || [[ $crate == conclave* ]]; then
+            say "  $SECONDS s: crate $count of at most $total, $crate"
+        fi
+    done
+    [ ! -t 1 ] || printf '\r\e[K'
 }
 
 refuse_second() {
     local lock=$root/lock
     if [ -e "$lock" ] && ! flock --nonblock "$lock" true; then
         die "the lab '$name' is running already" \
-            "play on with it:  . $dir/env.sh" \
+            "go on with it:    . $dir/env.sh" \
             "or end it:        . $dir/env.sh; conclave-lab down --name $name" \
             "and start again."
     fi
@@ -74,11 +80,16 @@ build() {
         die "no cargo on this machine: install Rust (https://rustup.rs), then start this again"
     local target=${CARGO_TARGET_DIR:-$repo/target}
     "$repo/deploy/install-tools.sh" --build
-    say "the first time takes some minutes; its log: $target/quickstart-build.log"
+    local log=$target/quickstart-build.log packages=(--locked --package conclave --package conclave-lab) total
+    say "an unoptimised build, which takes some minutes the first time; its log is $log"
     cd "$repo"
-    quietly "cargo build --release" "$target/quickstart-build.log" \
-        cargo build --release --package conclave --package conclave-lab
-    bin=$(cd "$target/release" && pwd)
+    mkdir -p "$target"
+    total=$(cargo tree "${packages[@]}" --edges normal,build --prefix none 2>"$log" |
+        cut -d' ' -f1,2 | sort -u | wc -l) || die "cargo cannot fetch the crates:" "$(tail -n 25 "$log")"
+    cargo build --profile quickstart --color never "${packages[@]}" 2>&1 | show_progress "$total" "$log" ||
+        die "the build failed; the end of $log is:" "$(tail -n 25 "$log")"
+    say "built in $SECONDS s"
+    bin=$(cd "$target/quickstart" && pwd)
 }
 
 # ---------------------------------------------------------------------------------- the lab
@@ -108,23 +119,23 @@ typed() {
     local host=$1
     shift
     show_command "$host" "$@"
-    on "$host" env -C "$dir" "CONCLAVE_CLIENT_CONFIG=$dir/client.toml" "$bin/$1" "${@:2}"
+    on "$host" env -C "$dir" "CONCLAVE_CLIENT_CONFIG=$dir/conclave-app1/client.toml" "$bin/$1" "${@:2}"
 }
-conclave() { on client env "CONCLAVE_CLIENT_CONFIG=$dir/client.toml" "$bin/conclave" "$@"; }
+conclave() { on client env "CONCLAVE_CLIENT_CONFIG=$dir/conclave-app1/client.toml" "$bin/conclave" "$@"; }
 
 clean_up() {
     local status=$?
     trap - EXIT
     trap '' INT TERM
     if [ $status -ne 0 ] || [ $once = yes ]; then
-        # Who pressed Ctrl-C need not be told what the managers had to say.
+        # After Ctrl-C the managers' logs are of no interest.
         if [ $status -ne 0 ] && [ $status -lt 128 ]; then
             for log in "$dir"/m?.log; do
                 [ ! -s "$log" ] || { echo "--- the last lines of $log"; tail -n 5 "$log"; }
             done >&2
         fi
         [ -z "$writer" ] || kill "$writer" 2>/dev/null || true
-        # A lab of that name that somebody else started is not ours to end.
+        # Another process may have started a lab of this name.
         [ -z "${is_ours:-}" ] || lab down --name "$name" >/dev/null 2>&1 || true
     fi
     exit $status
@@ -137,86 +148,17 @@ bring_up() {
     lab up --keep --name "$name" | grep -v '^it stays'
 }
 
-write_files() {
-    mkdir -p "$dir"
-    for n in 1 2 3; do
-        cat >"$dir/m$n.toml" <<END
-id = $n
-rack = "r$n"
-listen = "0.0.0.0:$port"
-advertise = "10.77.$n.21:$port"
-data_dir = "/srv/conclave"
-secrets = "$dir/secrets.toml"
-
-[tls]
-ca = "$dir/tls/ca.pem"
-cert = "$dir/tls/m$n.pem"
-key = "$dir/tls/m$n.key"
-END
-    done
-    (umask 077 && cat >"$dir/secrets.toml") <<END
-[mysql.conclave]
-password = "lab-admin-pw"
-[mysql.repl_db1]
-password = "lab-repl-pw"
-[mysql.repl_db2]
-password = "lab-repl-pw"
-[mysql.repl_db3]
-password = "lab-repl-pw"
-
-[ssh]
-key_file = "$root/ssh/client_key"
-known_hosts = "$root/ssh/known_hosts"
-END
-    cat >"$dir/client.toml" <<END
-managers = ["10.77.1.21:$port", "10.77.2.21:$port", "10.77.3.21:$port"]
-
-[tls]
-ca = "$dir/tls/ca.pem"
-cert = "$dir/tls/admin.pem"
-key = "$dir/tls/admin.key"
-END
-    {
-        cat <<END
-name = "app1"
-mode = "quorum"
-admin_account = "conclave"
-
-[defaults]
-data_dir = "/srv/data"
-ssh = { user = "root" }
-
-END
-        for n in 1 2 3; do
-            cat <<END
-[[server]]
-name = "db$n"
-host = "10.77.$n.11"
-rack = "r$n"
-replication_account = "repl_db$n"
-
-END
-        done
-        cat <<END
-[vip.writer]
-address = "10.77.200.100/24"
-interface = "eth1"
-
-[[vip.reader]]
-address = "10.77.200.101/24"
-interface = "eth1"
-END
-    } >"$dir/app1.toml"
+write_env() {
     cat >"$dir/env.sh" <<END
 # For a shell on this machine: conclave asks the managers of the lab, conclave-lab is the lab.
 conclave-lab() {
     \$([ "\$(id -u)" -eq 0 ] || echo sudo) env CONCLAVE_LAB=$name '$bin/conclave-lab' "\$@"
 }
 conclave() {
-    conclave-lab exec client env CONCLAVE_CLIENT_CONFIG=$dir/client.toml '$bin/conclave' "\$@"
+    conclave-lab exec client env CONCLAVE_CLIENT_CONFIG=$dir/conclave-app1/client.toml '$bin/conclave' "\$@"
 }
 start_manager() {
-    conclave-lab exec "\$1" setsid -f sh -c "exec '$bin/conclave' manager --config $dir/\$1.toml \\
+    conclave-lab exec "\$1" setsid -f sh -c "exec '$bin/conclave' manager --config $dir/\$1/manager.toml \\
         </dev/null >>$dir/\$1.log 2>&1"
 }
 END
@@ -227,48 +169,45 @@ wait_for() {
     local what=$1 seconds=$2 until=$((SECONDS + $2))
     shift 2
     until "$@" >/dev/null 2>&1; do
-        [ $SECONDS -lt $until ] || die "$what did not come about within $seconds s"
+        [ $SECONDS -lt $until ] || die "gave up waiting for $what after $seconds s"
         sleep 0.1
     done
 }
 
+run_init() {
+    heading "3  conclave init finds the servers, and writes one bundle per manager"
+    mkdir -p "$dir"
+    write_env
+    (umask 077 && echo lab-admin-pw >"$dir/conclave.password" && echo lab-repl-pw >"$dir/repl.password")
+    local racks=()
+    for n in 1 2 3; do racks+=(--rack "db$n=r$n" --rack "10.77.$n.21=r$n"); done
+    typed client conclave init 10.77.1.11 --name app1 --mode quorum \
+        --managers 10.77.1.21,10.77.2.21,10.77.3.21 --vip 10.77.200.100/24 --reader-vip 10.77.200.101/24 \
+        --password-file conclave.password --replication-password-file repl.password --user conclave \
+        --ssh-user root --ssh-key ../ssh/client_key --known-hosts ../ssh/known_hosts "${racks[@]}"
+}
+
 start_managers() {
-    heading "3  Three managers become a group"
-    write_files
-    say "files, as a person would write them: $dir/"
-    say "  m1.toml m2.toml m3.toml secrets.toml client.toml app1.toml"
-    typed m1 conclave tls init \
-        --manager m1=10.77.1.21 --manager m2=10.77.2.21 --manager m3=10.77.3.21
+    heading "4  conclave join installs the managers, and they watch the cluster"
+    say "The lab's hosts have no systemd, so this script starts the managers and repeats the join."
+    local join=(conclave join --data-dir /srv/conclave)
     for n in 1 2 3; do
-        show_command "m$n" conclave manager --config "m$n.toml"
-        on "m$n" setsid -f sh -c "exec '$bin/conclave' manager --config $dir/m$n.toml \
+        typed "m$n" "${join[@]}" --no-start --dir "m$n" "conclave-app1/m$n.bundle"
+        show_command "m$n" conclave manager --config "m$n/manager.toml"
+        on "m$n" setsid -f sh -c "exec '$bin/conclave' manager --config $dir/m$n/manager.toml \
             </dev/null >>$dir/m$n.log 2>&1"
     done
     for n in 1 2 3; do
-        wait_for "manager m$n" 20 grep -q running "$dir/m$n.log"
+        wait_for "the start of manager m$n" 20 on client bash -c ": </dev/tcp/10.77.$n.21/$port"
     done
-    typed client conclave group init --members \
-        "1=10.77.1.21:$port,r1" "2=10.77.2.21:$port,r2" "3=10.77.3.21:$port,r3"
-}
-
-apply_cluster() {
-    heading "4  They look after a cluster"
-    local since=$SECONDS
-    typed client conclave cluster apply app1.toml
-    wait_for "a healthy cluster" 60 is_healthy
-    say "healthy within $((SECONDS - since + 1)) s"
-    typed client conclave status
-}
-
-# Exit status 0 is "all is well"; right after apply not everything has been looked at.
-is_healthy() {
-    conclave status app1 >"$dir/status.txt" && ! grep -q 'looked' "$dir/status.txt"
+    typed m1 "${join[@]}" --dir m1 conclave-app1/m1.bundle
+    wait_for "a healthy cluster" 60 conclave status app1
 }
 
 # ---------------------------------------------------------------------------------- the failover
 
 kill_primary() {
-    heading "5  A client writes every $writes_ms ms through the writer address, and the primary dies"
+    heading "5  A client writes every $writes_ms ms through the VIP, and the primary dies"
     local log=$dir/client.log
     before=$(primary)
     "$bin/conclave-lab" --name "$name" write --seconds 90 --every-ms $writes_ms --show-ms 300 >"$log" &
@@ -299,14 +238,12 @@ primary() {
 }
 
 tell() {
-    heading "6  Who decided what, and how long it took"
+    heading "6  The report of the failover"
     wait_for "the end of the failover" 30 is_reported
     show_command client conclave report app1
     conclave report app1 >"$dir/report.txt"
-    # The report's first part, the ballots and the time line; the rest can be read later.
-    awk '/^[A-Z]/ { show = /^Report|^Who answered|^Time line/ } show' \
-        "$dir/report.txt"
-    say "(shortened: the choice of $after, and each step with its evidence, are in the whole report)"
+    head -n 30 "$dir/report.txt"
+    say "(shortened; the whole report also has the choice of $after, and each step with its evidence)"
 }
 
 is_reported() { conclave report app1 -o json | grep -q '"outcome": "promoted"'; }
@@ -320,8 +257,8 @@ conclave status                     $before is missing, $after is the primary; w
 conclave report                     all of the report: the choice, each step with its evidence
 conclave failover app1 --dry-run    what stands against a second failover, and the remedies
 conclave-lab start $before              it comes back read-only: as a replica, or quarantined
-conclave explain app1               who would be promoted, and why
-conclave-lab poweroff m1            a manager less; then: conclave-lab poweron m1; start_manager m1
+conclave explain app1               the ranking of the candidates
+conclave-lab poweroff m1            one manager is lost; then: conclave-lab poweron m1; start_manager m1
 conclave-lab write                  the client again; in another shell: conclave-lab kill $after
 conclave-lab --help                 all faults: kill, poweroff, cut, split, isolate, loss, delay ...
 
@@ -345,8 +282,8 @@ trap clean_up EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 bring_up
+run_init
 start_managers
-apply_cluster
 kill_primary
 tell
 if [ $once = yes ]; then

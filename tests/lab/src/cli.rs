@@ -70,6 +70,16 @@ enum Command {
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
         command: Vec<String>,
     },
+    /// Relay a loopback port of this machine to a port of the managers, until the lab ends
+    ///
+    /// Prints the loopback address. Each connection goes to the first manager that accepts it.
+    Forward {
+        /// The managers' port
+        port: u16,
+        /// The port on 127.0.0.1; 0 takes a free one
+        #[arg(long, default_value_t = 0)]
+        local_port: u16,
+    },
     /// Run SQL on a database host, as root
     Sql {
         /// db1, db2 ...
@@ -199,6 +209,9 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Sweep => say(format!("removed: {}", or_none(&Lab::sweep()?))),
         Command::Status => status(name.as_deref())?,
         Command::Exec { host, command } => return exec(&lab()?, &host, &command),
+        Command::Forward { port, local_port } => {
+            lab()?.forward(local_port, port, say)?;
+        }
         Command::Sql { host, statements } => {
             for row in on(&host)?.sql(&statements)? {
                 say(row.join("\t"));

@@ -19,6 +19,7 @@
 
 mod error;
 mod fault;
+mod forward;
 pub mod freeze;
 mod garp;
 pub mod group;
