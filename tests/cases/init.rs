@@ -2,7 +2,7 @@
 
 use std::{fs, process::Output};
 
-use conclave_lab::{ADMIN_PASSWORD, Host, Lab, LabSpec, REPL_PASSWORD};
+use conclave_lab::{ADMIN_PASSWORD, Host, Lab, LabSpec, REPL_PASSWORD, mariadb};
 use serde_json::{Value, json};
 
 use super::stand::SOON;
@@ -147,4 +147,21 @@ fn chooses_the_strongest_ssl_mode(lab: &Lab, client: &Host) {
         "SET GLOBAL ssl_cert = '/missing'; ALTER INSTANCE RELOAD TLS NO ROLLBACK ON ERROR";
     lab.host("db3").unwrap().sql(without_tls).unwrap();
     assert_eq!(findings(client, check)["ssl_mode"], "preferred");
+}
+
+#[test]
+fn init_finds_mariadb_and_rules_out_mode_quorum() {
+    let lab = mariadb::up_replicated(LabSpec { managers: 0, ..LabSpec::default() }).unwrap();
+    let client = lab.host("client").unwrap();
+    fs::write(client.srv().join("admin"), ADMIN_PASSWORD).unwrap();
+    fs::write(client.srv().join("repl"), REPL_PASSWORD).unwrap();
+    let flags = format!(
+        "db2 --managers db1,db2,db3 --mode fenced --password-file admin --replication-password-file repl \
+         --ssh-key {} --known-hosts {}",
+        lab.ssh_key().display(),
+        lab.known_hosts().display()
+    );
+    let found = findings(&client, &flags);
+    assert_eq!(column(&found["servers"], "name"), json!(["db1", "db2", "db3"]));
+    assert_eq!(column(&found["modes"], "verdict"), json!(["not_possible", "ready", "ready"]));
 }

@@ -73,7 +73,8 @@ impl Ssl {
         }
     }
 
-    /// A port that connects in this mode.
+    /// A port that connects in this mode. `MysqlTls` has no client certificate and always verifies the
+    /// name, so `verify_ca` is as strict as `verify_identity` here.
     pub fn port(&self, mode: SslMode, secrets: Secrets) -> Result<MysqlPort, PortError> {
         let tls = match mode {
             SslMode::Disabled => MysqlTls::Off,
