@@ -6,7 +6,7 @@
 #   deploy/quickstart.sh --built DIR  takes conclave and conclave-lab from DIR, and builds nothing
 #
 # Needs Debian 12, Rust, and root or sudo. The servers, the managers and the client run in network
-# namespaces of their own. No service of this machine is started.
+# namespaces of their own. On this machine, only a relay to the managers' web page listens, on loopback.
 set -euo pipefail
 
 usage() { sed -n '2,9s/^# \{0,1\}//p' "$0"; }
@@ -29,6 +29,7 @@ name=quickstart
 root=/var/tmp/conclave-lab/$name
 dir=$root/conclave
 port=7300
+http_port=7380
 writer=''
 writes_ms=5
 
@@ -193,6 +194,8 @@ start_managers() {
     local join=(conclave join --data-dir /srv/conclave)
     for n in 1 2 3; do
         typed "m$n" "${join[@]}" --no-start --dir "m$n" "conclave-app1/m$n.bundle"
+        # Only for a lab: the page needs no certificate and no token.
+        sed -i '/^\[http\]$/a insecure = true\nanonymous = "operator"' "$dir/m$n/manager.toml"
         show_command "m$n" conclave manager --config "m$n/manager.toml"
         on "m$n" setsid -f sh -c "exec '$bin/conclave' manager --config $dir/m$n/manager.toml \
             </dev/null >>$dir/m$n.log 2>&1"
@@ -202,6 +205,15 @@ start_managers() {
     done
     typed m1 "${join[@]}" --dir m1 conclave-app1/m1.bundle
     wait_for "a healthy cluster" 60 conclave status app1
+}
+
+# The relay ends with the lab.
+relay_page() {
+    setsid -f "$bin/conclave-lab" --name "$name" forward $http_port </dev/null >"$dir/page" 2>"$dir/page.log"
+    wait_for "the relay to the web page" 10 test -s "$dir/page"
+    page=http://$(cat "$dir/page")/
+    say ""
+    say "The managers' web page: $bold$page$plain"
 }
 
 # ---------------------------------------------------------------------------------- the failover
@@ -249,8 +261,11 @@ tell() {
 is_reported() { conclave report app1 -o json | grep -q '"outcome": "promoted"'; }
 
 try_next() {
-    heading "7  The lab goes on running. In a shell on this machine:"
+    heading "7  The lab goes on running"
     cat <<END
+In a browser on this machine: $page
+
+In a shell on this machine:
 . $dir/env.sh
 
 conclave status                     $before is missing, $after is the primary; what would happen now
@@ -284,6 +299,7 @@ trap 'exit 143' TERM
 bring_up
 run_init
 start_managers
+relay_page
 kill_primary
 tell
 if [ $once = yes ]; then

@@ -21,6 +21,7 @@ mod cases {
     mod hooks;
     mod http;
     mod input;
+    mod init;
     mod leader;
     mod local;
     mod login;
@@ -46,6 +47,7 @@ mod cases {
     mod switchover;
     mod table;
     mod turnstile;
+    mod tutorial;
     mod upgrade;
     mod watching;
 }

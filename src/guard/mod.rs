@@ -88,6 +88,7 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("listen for SIGINT")?;
     let mut warden = Warden::new(settings)?;
+    let _service = crate::run::notify::Service::ready();
     let beat = Duration::from(warden.keeper.terms().holds()) / 40;
     while !(warden.is_leaving && warden.keeper.may_leave(warden.is_let_go)) {
         tokio::select! {

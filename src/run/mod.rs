@@ -17,6 +17,7 @@ pub mod desk;
 pub mod leader;
 pub mod live;
 pub mod mail;
+pub mod notify;
 pub mod pace;
 pub mod ports;
 pub mod probe;
@@ -139,7 +140,9 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let serving = tokio::spawn(serve::grpc(listener, keyring, (node.clone(), live), service, stop));
     tracing::info!(manager = node.id(), rack = %config.rack, listen = %config.listen, "running");
 
+    let service = notify::Service::ready();
     let end = until_told(&node, config.is_part).await;
+    service.stopping();
     tracing::info!("stopping");
     stopper.send_replace(true);
     for task in [leader, probes, stock, warmer, pulse, identity] {

@@ -130,7 +130,7 @@ impl Bundle {
             false => "0.0.0.0",
         };
         let listen = |port| Address { host: host.to_owned(), port };
-        let manager = format!(
+        let mut manager = format!(
             "id = {}\nrack = {}\nlisten = \"{}\"\nadvertise = {}\ndata_dir = {}\nsecrets = {secrets}\n\
              hooks_dir = {}\n\n[tls]\nca = {ca}\ncert = {cert}\nkey = {key}\n",
             self.id,
@@ -140,6 +140,22 @@ impl Bundle {
             quoted_path(data_dir),
             quoted_path(&dir.join("hooks")),
         );
+        if let Some(port) = self.http_port {
+            manager += &format!("\n[http]\nlisten = \"{}\"\n", listen(port));
+        }
+        let MysqlTlsFiles { ssl_mode, ca, client } = &self.mysql;
+        manager += &format!("\n[mysql.clusters.{cluster}]\nssl_mode = \"{}\"\n", ssl_mode.as_str());
+        let client = client.as_ref().filter(|_| *ssl_mode != SslMode::Disabled);
+        for (key, name, text, readers) in [
+            ("ssl_ca", "ca.pem", ca.as_ref(), Readers::All),
+            ("ssl_cert", "client.pem", client.map(|it| &it.cert), Readers::All),
+            ("ssl_key", "client.key", client.map(|it| &it.key), Readers::Manager),
+        ] {
+            if let Some(text) = text {
+                let file = add(&format!("mysql/{cluster}/{name}"), text, readers);
+                manager += &format!("{key} = {file}\n");
+            }
+        }
         add("manager.toml", &manager, Readers::All);
         files
     }

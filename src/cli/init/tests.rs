@@ -252,6 +252,29 @@ fn each_bundle_installs_files_that_a_manager_accepts() {
 }
 
 #[test]
+fn manager_gets_the_http_port_the_ssl_mode_and_copies_of_the_tls_files() {
+    let root = tempfile::tempdir().unwrap();
+    let file = |name: &str| {
+        fs::write(root.path().join(name), name).unwrap();
+        Some(root.path().join(name))
+    };
+    let (ssl_ca, ssl_cert, ssl_key) = (file("ssl_ca"), file("ssl_cert"), file("ssl_key"));
+    let ssl = Ssl { ssl_mode: None, ssl_ca, ssl_cert, ssl_key };
+    let dir = root.path().join("etc");
+    install(&write(&root.path().join("out"), &ssl, SslMode::VerifyCa).unwrap()[0], &dir).unwrap();
+    let manager: toml::Table =
+        fs::read_to_string(dir.join("manager.toml")).unwrap().parse().unwrap();
+    assert_eq!(manager["http"]["listen"].as_str(), Some("0.0.0.0:7380"));
+    let cluster = &manager["mysql"]["clusters"]["app1"];
+    assert_eq!(cluster["ssl_mode"].as_str(), Some("verify_ca"));
+    for key in ["ssl_ca", "ssl_cert", "ssl_key"] {
+        let copy = Path::new(cluster[key].as_str().unwrap());
+        assert!(copy.starts_with(&dir), "{key}");
+        assert_eq!(fs::read_to_string(copy).unwrap(), key);
+    }
+}
+
+#[test]
 fn repeated_join_keeps_edits_and_another_bundle_changes_nothing() {
     let root = tempfile::tempdir().unwrap();
     let bundles = write(&root.path().join("out"), &Ssl::default(), SslMode::Required).unwrap();
