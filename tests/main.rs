@@ -20,8 +20,8 @@ mod cases {
     mod guard;
     mod hooks;
     mod http;
-    mod input;
     mod init;
+    mod input;
     mod leader;
     mod local;
     mod login;

@@ -4,12 +4,9 @@ use std::{path::PathBuf, sync::Arc};
 
 use conclave_core::model::{ClusterName, Lease, Millis, ServerName};
 
-use super::{Done, Failure, manager::log, reach::Reach};
+use super::{Done, Failure, manager::log, reach::Reach, ssl::Ssl};
 use crate::{
-    adapters::{
-        mysql::{MysqlPort, MysqlPortOptions},
-        secrets::Secrets,
-    },
+    adapters::secrets::Secrets,
     config::manager::LogFormat,
     guard::{self, Group, Settings},
 };
@@ -50,6 +47,8 @@ pub struct Args {
     /// Directory that keeps the lease across a restart of the guard
     #[arg(long, value_name = "DIR", default_value = "/run/conclave")]
     state_dir: PathBuf,
+    #[command(flatten)]
+    ssl: Ssl,
 }
 
 fn seconds(text: &str) -> Result<u64, String> {
@@ -62,11 +61,13 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     let (addresses, tls) = reach.managers()?.into_parts();
     log("info", LogFormat::Text)?;
     let secrets = Secrets::load(args.secrets.as_deref()).map_err(Failure::refused)?;
-    let mysql = MysqlPort::new(Arc::new(secrets), &MysqlPortOptions::default());
     let server = (ClusterName::from(&*args.cluster), ServerName::from(&*args.server));
+    let mysql = args.ssl.port(&server.0, args.ssl.mode(), secrets);
+    let reach = reach.clone();
+    let renewed = move || reach.managers().ok()?.into_parts().1;
     let memory = args.state_dir.join(format!("guard.{}.{}.json", args.cluster, args.server));
     let settings = Settings {
-        group: Group::new(server, addresses, tls),
+        group: Group::new(server, addresses, tls).renewing(renewed),
         mysql: Arc::new(mysql.map_err(Failure::refused)?),
         lease: Lease(Millis(args.lease * 1000)),
         watchdog: args.watchdog,

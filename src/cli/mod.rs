@@ -26,6 +26,7 @@ mod rebuild;
 mod rejoin;
 mod report;
 mod rolling;
+mod ssl;
 mod status;
 mod switchover;
 mod takeover;

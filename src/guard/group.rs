@@ -30,6 +30,8 @@ pub struct Group {
     server: ServerName,
     addresses: Arc<[String]>,
     tls: Option<ClientTlsConfig>,
+    /// Reads the certificate again; `None`: its files cannot be used now.
+    renewed: Arc<dyn Fn() -> Option<ClientTlsConfig> + Send + Sync>,
     line: Arc<Mutex<Line>>,
 }
 
@@ -47,7 +49,23 @@ impl Group {
         addresses: Vec<String>,
         tls: Option<ClientTlsConfig>,
     ) -> Self {
-        Self { cluster, server, addresses: addresses.into(), tls, line: Arc::default() }
+        Self {
+            cluster,
+            server,
+            addresses: addresses.into(),
+            tls,
+            renewed: Arc::new(|| None),
+            line: Arc::default(),
+        }
+    }
+
+    /// Each new connection uses the certificate that `renewed` gives, or else the first one.
+    #[must_use]
+    pub fn renewing(
+        self,
+        renewed: impl Fn() -> Option<ClientTlsConfig> + Send + Sync + 'static,
+    ) -> Self {
+        Self { renewed: Arc::new(renewed), ..self }
     }
 
     /// Asks for the lease, or gives it up for good if the guard stops. `closed_in`: shut out in that epoch,
@@ -76,7 +94,7 @@ impl Group {
         let told = timeout(limit, async {
             let mut client = match line.client.take() {
                 Some(client) => client,
-                None => client::connect(address, self.tls.as_ref())
+                None => client::connect(address, (self.renewed)().as_ref().or(self.tls.as_ref()))
                     .await
                     .map_err(|error| error.to_string())?,
             };

@@ -1,92 +1,24 @@
 //! Logs in to MySQL servers with the strongest `ssl_mode` that each one allows.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+pub(super) use crate::cli::ssl::{Ssl, SslMode};
 
-use clap::ValueEnum;
+use std::time::Duration;
+
 use conclave_core::{
     model::{ClusterName, Mono, PromotionRule, ServerDefinition, ServerFacts},
     ports::{Mysql, Place, PortError, Trouble},
 };
 use secrecy::SecretString;
-use serde::{Deserialize, Serialize};
 
 use super::address::Address;
 use crate::adapters::{
     clock::SystemClock,
-    mysql::{MysqlPort, MysqlPortOptions, MysqlTls, Neighbours},
+    mysql::{MysqlPort, Neighbours},
     secrets::Secrets,
 };
 
 /// The time that a server has for one answer.
 const PATIENCE: Duration = Duration::from_secs(5);
-
-/// The modes of MySQL's `--ssl-mode`, the weakest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
-#[value(rename_all = "snake_case")]
-#[serde(rename_all = "snake_case")]
-pub(super) enum SslMode {
-    Disabled,
-    Preferred,
-    Required,
-    VerifyCa,
-    VerifyIdentity,
-}
-
-impl SslMode {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Disabled => "disabled",
-            Self::Preferred => "preferred",
-            Self::Required => "required",
-            Self::VerifyCa => "verify_ca",
-            Self::VerifyIdentity => "verify_identity",
-        }
-    }
-}
-
-/// The user's choices for TLS to the servers.
-#[derive(Clone, Debug, Default, clap::Args)]
-#[command(next_help_heading = "TLS to MySQL")]
-pub(super) struct Ssl {
-    /// As MySQL's --ssl-mode [default: the strongest that all servers allow]
-    #[arg(long, value_name = "MODE", ignore_case = true)]
-    #[arg(requires_ifs = [("verify_ca", "ssl_ca"), ("verify_identity", "ssl_ca")])]
-    pub ssl_mode: Option<SslMode>,
-    /// The CA of the servers' certificates; without it they are not verified
-    #[arg(long, value_name = "FILE")]
-    pub ssl_ca: Option<PathBuf>,
-    /// The client certificate, if the account requires one
-    #[arg(long, value_name = "FILE", requires = "ssl_key")]
-    pub ssl_cert: Option<PathBuf>,
-    /// The key of the client certificate
-    #[arg(long, value_name = "FILE", requires = "ssl_cert")]
-    pub ssl_key: Option<PathBuf>,
-}
-
-impl Ssl {
-    /// The modes to try, the strongest first. With a CA, an unverified server never gets the password.
-    pub fn modes(&self) -> Vec<SslMode> {
-        match (self.ssl_mode, &self.ssl_ca) {
-            (Some(mode), _) => vec![mode],
-            (None, Some(_)) => vec![SslMode::VerifyIdentity, SslMode::VerifyCa],
-            (None, None) => vec![SslMode::Required, SslMode::Preferred],
-        }
-    }
-
-    /// A port that connects in this mode. `MysqlTls` has no client certificate and always verifies the
-    /// name, so `verify_ca` is as strict as `verify_identity` here.
-    pub fn port(&self, mode: SslMode, secrets: Secrets) -> Result<MysqlPort, PortError> {
-        let tls = match mode {
-            SslMode::Disabled => MysqlTls::Off,
-            SslMode::Preferred => MysqlTls::Preferred,
-            SslMode::Required => MysqlTls::Required,
-            SslMode::VerifyCa | SslMode::VerifyIdentity => {
-                MysqlTls::Verified { ca_file: self.ssl_ca.clone().unwrap_or_default() }
-            }
-        };
-        MysqlPort::new(Arc::new(secrets), &MysqlPortOptions { tls })
-    }
-}
 
 /// The managers' account.
 pub(super) struct Login {
@@ -125,7 +57,7 @@ impl Login {
     }
 
     pub fn port(&self, mode: SslMode) -> Result<MysqlPort, PortError> {
-        self.ssl.port(mode, Secrets::of_account(&self.user, self.password.clone()))
+        self.ssl.port(&self.cluster, mode, Secrets::of_account(&self.user, self.password.clone()))
     }
 
     pub fn place(&self, address: &Address) -> Place {
