@@ -13,6 +13,7 @@ mod cases {
     mod crowd;
     mod data;
     mod disk;
+    mod drop_in;
     mod exits;
     mod failover;
     mod fence;

@@ -9,10 +9,12 @@
 //! Its whole process group is killed at its deadline, and when nobody hears it out any more: another
 //! leader may be calling it by now.
 
+mod mask;
 mod mha;
 mod voice;
 
 pub use mha::Mail;
+pub use voice::OUTPUT as SCRIPT_OUTPUT;
 
 use std::{
     collections::BTreeMap,
@@ -51,6 +53,9 @@ use super::{
 
 /// Exit status of MHA's scripts: it did not work, and that holds nothing up.
 const GO_ON: i32 = 10;
+
+/// Lines before the last one that the error of a failed script quotes. The log has all of them.
+const QUOTED_LINES: usize = 10;
 
 /// Tells what `report_script`, or a mail, is to say of an attempt.
 pub type Reporter = Arc<dyn Fn(&HookOrder) -> Mail + Send + Sync>;
@@ -170,7 +175,7 @@ impl HookPort {
     ) -> Result<HookEnd, PortError> {
         let arguments = mha::status(script, &self.party(primary).await);
         let environment = whose(&primary.server, &primary.server).into();
-        let told = Told { arguments, environment, ..Told::default() };
+        let told = Told { arguments, environment, secrets: self.passwords(primary) };
         let label = format!("hook {} (status)", hook.name);
         let run = Run { name: &hook.name, label, limit: hook.deadline_ms };
         self.run(&run, &told, deadline).await.and_then(|end| succeed(&run, end, &[0]))
@@ -198,12 +203,18 @@ impl HookPort {
         let told = Told {
             arguments: mha::secondary_check(&party, hides, ping),
             environment,
-            secrets: party.password.into_iter().collect(),
+            secrets: self.passwords(primary),
         };
         let label = format!("hook {}", hook.name);
         let run = Run { name: &hook.name, label, limit: hook.deadline_ms };
         let end = self.run(&run, &told, deadline).await?;
         Ok(end.status.code().unwrap_or(-1))
+    }
+
+    /// The passwords of the managers' account and of the replication account on a server.
+    fn passwords(&self, place: &Place) -> Vec<SecretString> {
+        let link = self.secrets.mysql_password(&place.cluster, &place.server.replication_account);
+        self.secrets.admin_password(place).into_iter().chain(link).collect()
     }
 
     async fn party(&self, place: &Place) -> mha::Party {
@@ -212,7 +223,10 @@ impl HookPort {
 
     /// Everything a call of an attempt tells the script.
     async fn told(&self, order: &HookOrder) -> Told {
-        let mut out = Told { environment: environment(order), ..Told::default() };
+        // A script may read passwords from files of its own, so they are hidden whether or not it is told them.
+        let secrets =
+            order.old.iter().chain(&order.new).flat_map(|place| self.passwords(place)).collect();
+        let mut out = Told { environment: environment(order), secrets, ..Told::default() };
         let Some(hook) = order.call.mha else { return out };
         let Some(old) = order.old.as_ref().or(order.new.as_ref()) else { return out };
         let is_start = matches!(order.call.event, HookEvent::Promoting | HookEvent::Undone);
@@ -227,8 +241,7 @@ impl HookPort {
         if hook.hides_passwords {
             out.environment.extend(secret_environment(&old, new.as_ref()));
         }
-        let parties = [Some(&old), new.as_ref()].into_iter().flatten();
-        out.secrets.extend(parties.filter_map(|party| party.password.clone()));
+
         let call = mha::Call {
             hook,
             event: order.call.event,
@@ -365,9 +378,15 @@ impl Drop for Group {
     }
 }
 
+/// The end of a script's output, for an error of one line.
 fn quoted(text: &str) -> String {
-    let last = text.lines().last().unwrap_or_default();
-    if last.is_empty() { String::new() } else { format!("; it printed last: {last}") }
+    let lines: Vec<&str> = text.lines().collect();
+    let Some((last, before)) = lines.split_last() else { return String::new() };
+    let before = before[before.len().saturating_sub(QUOTED_LINES)..].iter();
+    let before: String = before
+        .map(|line| format!("; it printed: {}", line.chars().take(200).collect::<String>()))
+        .collect();
+    format!("{before}; it printed last: {last}")
 }
 
 /// A file that anybody on the host could have written is not run.

@@ -111,7 +111,11 @@ async fn script_learns_nothing_of_the_managers_environment() {
 async fn failing_script_is_an_error_with_its_last_line() {
     let error = Scripts::new().run("echo one; echo two >&2; exit 3").await.unwrap_err();
     assert_eq!((error.trouble, error.certainty), (Trouble::Answered, Certainty::NotDone));
-    assert!(error.why.ends_with("exit status: 3; it printed last: two"), "{}", error.why);
+    assert!(
+        error.why.ends_with("exit status: 3; it printed: one; it printed last: two"),
+        "{}",
+        error.why
+    );
 }
 
 #[tokio::test]

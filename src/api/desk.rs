@@ -110,6 +110,11 @@ pub trait Desk: Send + Sync + 'static {
         cluster: &ClusterName,
     ) -> impl Future<Output = BTreeMap<ServerName, Result<String, String>>> + Send;
 
+    /// Its connections to the database servers.
+    fn mysql(&self) -> Option<&crate::adapters::mysql::MysqlPort> {
+        None
+    }
+
     /// Asks each server for the accounts that would replicate from it.
     fn entries(&self, cluster: &ClusterName) -> impl Future<Output = Entries> + Send;
 

@@ -516,6 +516,10 @@ pub struct RunDocument {
     pub took_us: Option<u64>,
     /// Since the opening of the attempt.
     pub ended_at_us: Option<u64>,
+    /// What a failed run met, where a decision or a message depends on it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub obstacle: Option<conclave_core::model::Obstacle>,
     /// What was read back, or why it failed.
     pub evidence: String,
 }

@@ -45,6 +45,7 @@ pub fn notice(attempt: &Attempt, called: &dyn Fn(&ServerName) -> String, logs: &
     };
     subject += &format!(" to {}", called(new));
     body.extend(lines.new_primary(new));
+    body.extend(lines.remarks(new));
     let (new_replicas, lost) = lines.replicas(new, &mut body);
     let new = called(new);
     if lines.failed(MhaScript::MasterIpFailover, HookEvent::Promoting) {
@@ -100,10 +101,41 @@ impl Lines<'_> {
     fn out_of_service(&self) -> Vec<String> {
         let old = (self.called)(&self.attempt.old_primary);
         let is_cut = self.worked(MhaScript::MasterIpFailover, HookEvent::Opened);
-        let is_off = self.worked(MhaScript::Shutdown, HookEvent::Opened)
-            || self.attempt.is_fenced(&self.attempt.old_primary);
-        let cut = is_cut.then(|| format!("Invalidated master IP address on {old}"));
-        cut.into_iter().chain(is_off.then(|| format!("Power off {old}."))).collect()
+        let is_off = self.worked(MhaScript::Shutdown, HookEvent::Opened);
+        let is_fenced = self.attempt.is_fenced(&self.attempt.old_primary);
+        let lines = [
+            is_cut.then(|| format!("Invalidated master IP address on {old}")),
+            is_off.then(|| format!("Power off {old}.")),
+            (is_fenced && !is_off)
+                .then(|| format!("Confirmed over SSH that mysqld is down on {old}.")),
+        ];
+        lines.into_iter().flatten().collect()
+    }
+
+    /// Warnings about errant transactions, and the position for replicas that were not repointed.
+    fn remarks(&self, new: &ServerName) -> Vec<String> {
+        let errant = self.attempt.stage.entry_nine().into_iter().flat_map(|it| &it.election.errant);
+        let warning = |(name, set)| {
+            let fate =
+                if name == new { "Its slaves execute them." } else { "They stay on this slave." };
+            format!("{}: WARNING: It has errant transactions: {set}. {fate}", (self.called)(name))
+        };
+        let steps = || self.attempt.steps.iter();
+        let is_repointed = steps().any(|step| matches!(step.goal, StepKind::Follow { .. }));
+        let detach = steps().find(|step| step.goal == StepKind::Detach && !is_repointed);
+        let start = match detach.and_then(StepRecord::met) {
+            Some(StepEvidence::Server { executed, .. }) => executed.ends().map(|(_, end)| end),
+            _ => None,
+        };
+        let start = start.map(|at| {
+            format!(
+                "Slaves start replicating from {} at MASTER_LOG_FILE='{}', MASTER_LOG_POS={}.",
+                (self.called)(new),
+                at.file,
+                at.position
+            )
+        });
+        errant.map(warning).chain(start).collect()
     }
 
     fn new_primary(&self, new: &ServerName) -> Vec<String> {
@@ -142,7 +174,7 @@ impl Lines<'_> {
             }
         }
         let stops = self.attempt.steps.iter().filter(|step| step.goal == StepKind::StopReceiver);
-        for step in stops.filter(|step| step.met().is_none()) {
+        for step in stops.filter(|step| step.met().is_none() && !well.contains(&step.target)) {
             let replica = (self.called)(&step.target);
             body.push(format!("{replica}: ERROR: Could not be reachable so couldn't recover."));
             lost += 1;

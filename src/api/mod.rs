@@ -14,6 +14,7 @@ pub mod check;
 pub mod client;
 pub mod desk;
 pub mod document;
+pub mod errant;
 pub mod export;
 pub mod follow;
 pub mod grpc;

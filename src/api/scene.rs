@@ -151,6 +151,7 @@ impl Story {
             loss: String::new(),
             rescues: Vec::new(),
             levels_all: false,
+            errant: Default::default(),
             link: None,
         };
         let steps = vec![
@@ -292,6 +293,7 @@ impl Story {
             loss: String::new(),
             rescues: Vec::new(),
             levels_all: false,
+            errant: Default::default(),
             link: None,
         };
         let epoch = self.epoch();

@@ -313,6 +313,7 @@ pub fn step(record: &StepRecord) -> StepDocument {
             state: state(run.outcome.as_ref()).into(),
             took_us: run.outcome.as_ref().map(|_| run.took_us.0),
             ended_at_us: run.ended_at_us.map(|at| at.0),
+            obstacle: run.obstacle(),
             evidence: run.outcome.as_ref().map_or_else(String::new, outcome_text),
         })
         .collect();

@@ -7,6 +7,7 @@ mod check;
 mod cluster;
 mod compat;
 mod drain;
+mod errant;
 mod explain;
 mod failover;
 mod grants;
@@ -82,6 +83,7 @@ enum Command {
     #[command(subcommand)]
     Check(check::Command),
     Rejoin(rejoin::Args),
+    Errant(errant::Args),
     Drain(drain::DrainArgs),
     Undrain(drain::UndrainArgs),
     Pause(pause::PauseArgs),
@@ -200,6 +202,7 @@ fn run(cli: Cli, start: Start) -> Done {
             Command::Report(args) => report::run(&reach, args).await,
             Command::Check(command) => check::run(&reach, command).await,
             Command::Rejoin(args) => rejoin::run(&reach, args).await,
+            Command::Errant(args) => errant::run(&reach, args).await,
             Command::Drain(args) => drain::drain(&reach, args).await,
             Command::Undrain(args) => drain::undrain(&reach, args).await,
             Command::Pause(args) => pause::pause(&reach, args).await,

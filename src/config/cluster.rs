@@ -6,9 +6,9 @@
 use std::{collections::BTreeMap, path::Path};
 
 use conclave_core::model::{
-    BinlogServer, ClusterDefinition, DeadAckerPolicy, HookDefinition, HookEvent, LastAckerPolicy,
-    MailDefinition, MailTls, MhaHook, MhaScript, Millis, Mode, PingType, Policy, PromotedPolicy,
-    PromotionRule, RestartPolicy, ServerDefinition, SshTarget, StallPolicy, Vip,
+    BinlogServer, ClusterDefinition, DeadAckerPolicy, ErrantPolicy, HookDefinition, HookEvent,
+    LastAckerPolicy, MailDefinition, MailTls, MhaHook, MhaScript, Millis, Mode, PingType, Policy,
+    PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget, StallPolicy, Vip,
 };
 
 use super::{
@@ -469,6 +469,21 @@ fn policy(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Policy 
         stalled_primary_ms: millis("stalled_primary_ms", usual.stalled_primary_ms),
         max_loss_transactions: limit("max_loss_transactions"),
         max_loss_bytes: limit("max_loss_bytes"),
+        errant: section
+            .choice(
+                "errant",
+                &[("tolerate", ErrantPolicy::Tolerate), ("refuse", ErrantPolicy::Refuse)],
+            )
+            .unwrap_or(usual.errant),
+        candidate_lag_bytes: limit("candidate_lag_bytes").unwrap_or(usual.candidate_lag_bytes),
+        repair: section.flag("repair").unwrap_or(usual.repair),
+        keep_source: section.flag("keep_source").unwrap_or(usual.keep_source),
+        repoint: section.flag("repoint").unwrap_or(usual.repoint),
+        start_appliers: section.flag("start_appliers").unwrap_or(usual.start_appliers),
+        needs_binlog_server: section
+            .flag("needs_binlog_server")
+            .unwrap_or(usual.needs_binlog_server),
+        stop_on_conflict: section.flag("stop_on_conflict").unwrap_or(usual.stop_on_conflict),
     };
     section.finish();
     policy

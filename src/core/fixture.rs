@@ -308,6 +308,7 @@ pub fn election() -> Election {
         rescues: Vec::new(),
         levels_all: false,
         link: None,
+        errant: BTreeMap::new(),
     }
 }
 

@@ -210,6 +210,10 @@ impl Desk for Office {
         join_all(asked).await.into_iter().collect()
     }
 
+    fn mysql(&self) -> Option<&MysqlPort> {
+        Some(&self.mysql)
+    }
+
     async fn entries(&self, cluster: &ClusterName) -> Entries {
         let group = self.group();
         let Some(cluster) = group.clusters.get(cluster) else { return Entries::new() };

@@ -140,9 +140,9 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let serving = tokio::spawn(serve::grpc(listener, keyring, (node.clone(), live), service, stop));
     tracing::info!(manager = node.id(), rack = %config.rack, listen = %config.listen, "running");
 
-    let service = notify::Service::ready();
+    let unit = notify::Service::ready();
     let end = until_told(&node, config.is_part).await;
-    service.stopping();
+    unit.stopping();
     tracing::info!("stopping");
     stopper.send_replace(true);
     for task in [leader, probes, stock, warmer, pulse, identity] {

@@ -163,9 +163,9 @@ impl Call {
                     out.extend(new.place("new_master_"));
                     out.push(new.user("new_master_"));
                 }
-                out.extend(self.password("new_master_", new.unwrap_or(old)));
                 out.extend(old.ssh("orig_master_"));
                 out.extend(new.into_iter().flat_map(|new| new.ssh("new_master_")));
+                out.extend(self.password("new_master_", new.unwrap_or(old)));
             }
             (MhaScript::Shutdown, _) => {
                 out.extend(self.stop(old));

@@ -1,35 +1,39 @@
-//! What does a script say? Every line goes to the log, the last ones are kept, and no secret that it
-//! was told is in either.
+//! Reads a script's output. Every line goes to the log, and the last ones are kept. Passwords are hidden in both.
 
-use conclave_core::model::escape;
-use secrecy::{ExposeSecret, SecretString};
+use secrecy::SecretString;
+
+use super::mask::Mask;
+
+/// The log target of the lines that scripts print.
+pub const OUTPUT: &str = module_path!();
 
 /// So much of what a script prints is kept.
 pub(super) const KEPT: usize = 4096;
-/// So many of its lines are logged.
-const LOGGED: usize = 200;
+/// So many of its bytes are logged.
+const LOGGED: usize = 1 << 20;
 
 /// Hears a script.
 pub(super) struct Voice<'a> {
     label: &'a str,
-    /// Longest first, so that none is left over in part.
-    secrets: Vec<String>,
+    mask: Mask,
     /// The line that has not ended yet.
     line: Vec<u8>,
     /// Its front was thrown away, and with it perhaps half a secret.
     is_cut: bool,
     said: String,
-    lines: usize,
+    logged: usize,
 }
 
 impl<'a> Voice<'a> {
     pub(super) fn new(label: &'a str, secrets: &[SecretString]) -> Self {
-        let plain = secrets.iter().map(|secret| secret.expose_secret().to_owned());
-        let mut secrets: Vec<String> =
-            plain.flat_map(|it| [escape::for_shell(&it), escape::for_script(&it), it]).collect();
-        secrets.retain(|secret| !secret.is_empty() && secret != "''");
-        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
-        Self { label, secrets, line: Vec::new(), is_cut: false, said: String::new(), lines: 0 }
+        Self {
+            label,
+            mask: Mask::new(secrets),
+            line: Vec::new(),
+            is_cut: false,
+            said: String::new(),
+            logged: 0,
+        }
     }
 
     pub(super) fn hear(&mut self, chunk: &[u8]) {
@@ -47,19 +51,20 @@ impl<'a> Voice<'a> {
     fn end_line(&mut self) {
         let mut line = std::mem::take(&mut self.line);
         if std::mem::take(&mut self.is_cut) {
-            let longest = self.secrets.first().map_or(0, String::len);
-            line.drain(..longest.min(line.len()));
+            line.drain(..self.mask.longest.min(line.len()));
         }
-        let mut text = String::from_utf8_lossy(&line).into_owned();
-        for secret in &self.secrets {
-            text = text.replace(secret, "***");
-        }
-        self.lines += 1;
-        let shown: String = text.trim_end().chars().take(1000).collect();
-        match self.lines {
-            ..=LOGGED => tracing::info!("{}: {shown}", self.label),
-            n if n == LOGGED + 1 => tracing::info!("{} says more than is logged", self.label),
-            _ => {}
+        let text = self.mask.apply(&line);
+        if self.logged <= LOGGED {
+            let shown: String = text
+                .trim_end()
+                .chars()
+                .map(|c| if c.is_control() && c != '\t' { ' ' } else { c })
+                .collect();
+            tracing::info!("{}: {shown}", self.label);
+            self.logged += self.label.len() + text.len();
+            if self.logged > LOGGED {
+                tracing::info!("{}: further output is not logged", self.label);
+            }
         }
         self.said.push_str(&text);
         let from = self.said.len().saturating_sub(KEPT);

@@ -125,7 +125,13 @@ impl MysqlSession {
             self.link = None;
         }
         let is_cut = *action == SqlAction::SetReadOnly && self.dialect.cuts_one_by_one();
-        let mut done = if *action == SqlAction::StopApplier {
+        let mut done = if *action == SqlAction::StopApplier && self.eye.waits_for_rest {
+            // Once it was told to stop, the coordinator of MySQL 5.6 ignores KILL for a minute.
+            let refusal = Fault::Local(
+                "the applier waits for the rest of a transaction, and KILL does not end it".into(),
+            );
+            self.kill_applier(refusal, deadline).await
+        } else if *action == SqlAction::StopApplier {
             match self.stop_applier(&sql, deadline).await {
                 Err(fault) if fault.code() == Some(LOCKED_FOR_BACKUP) => {
                     self.kill_applier(fault, deadline).await
@@ -168,13 +174,16 @@ impl MysqlSession {
         }
     }
 
-    /// This manager's password would not work on the new source, and the link has one stored for that account.
+    /// The link's stored password stays if this manager has none, or if its own would not work on the new source.
     fn keeps_stored_password(&self, action: &SqlAction) -> bool {
         let (SqlAction::ChangeSource { host, port, account, .. }
         | SqlAction::RepointReceiver { host, port, account }) = action
         else {
             return false;
         };
+        if self.shared.password(&self.place.cluster, account).is_err() {
+            return self.link_account.is_some();
+        }
         let family = if self.dialect == Dialect::MariaDb { Family::MariaDb } else { Family::Mysql };
         let fault = self.shared.password_fault(&self.place.cluster, (host, *port), account, family);
         fault.is_some() && self.link_account.as_ref() == Some(account)
@@ -258,8 +267,8 @@ impl MysqlSession {
 const LOCKED_FOR_BACKUP: u16 = 3857;
 
 impl MysqlSession {
-    /// Ends an idle applier that the server has refused to stop. A backup lock does not forbid `KILL`.
-    /// Returns `refusal` if the applier still runs after half a second.
+    /// Ends an idle applier that the server would not stop. A backup lock does not forbid `KILL`. Returns `refusal` if
+    /// the applier still runs after half a second; after half a transaction, at the deadline, as that is rolled back first.
     async fn kill_applier(
         &mut self,
         refusal: Fault,
@@ -267,7 +276,8 @@ impl MysqlSession {
     ) -> Result<Vec<Vec<Row>>, Fault> {
         let lock = format!("conclave.{}", self.place.cluster);
         let kill = self.dialect.kill_idle_applier(&lock, self.wire.id());
-        for _ in 0..50 {
+        let tries = if self.eye.waits_for_rest { 1000 } else { 50 };
+        for _ in 0..tries {
             match self.wire.run(&kill, deadline).await {
                 Err(fault) if fault.code() != Some(NO_THREAD) => return Err(fault),
                 Ok(_) | Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,

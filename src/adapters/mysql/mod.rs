@@ -15,8 +15,10 @@ mod claim;
 mod close;
 mod dial;
 mod dialect;
+mod errant;
 mod events;
 mod fault;
+mod filters;
 mod home;
 mod neighbours;
 mod outside;
@@ -35,6 +37,8 @@ mod wire;
 pub use admission::Entry;
 pub use audit::Whereabouts;
 pub use claim::Claim;
+pub use errant::LoggedTransaction;
+pub use filters::Filters;
 pub use home::Home;
 pub use neighbours::{Neighbours, Registration};
 pub use ping::{PingOutcome, Pinger};
@@ -510,6 +514,10 @@ impl Mysql for MysqlPort {
 
     async fn glimpse(&self, place: &Place, deadline: Mono) -> Result<ServerFacts, PortError> {
         self.shared.see(place, Sight::Brief, deadline).await
+    }
+
+    async fn is_applying(&self, place: &Place, deadline: Mono) -> bool {
+        self.count_busy_appliers(place, deadline).await.is_ok_and(|count| count > 0)
     }
 
     async fn survey(&self, place: &Place, deadline: Mono) -> Result<Survey, PortError> {

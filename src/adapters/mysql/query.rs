@@ -1,11 +1,11 @@
-//! Which queries have been running for long on a server?
+//! Asks a server about its long-running statements.
 
 use conclave_core::{
     model::Mono,
     ports::{Place, PortError},
 };
 
-use super::{MysqlPort, fault::Fault, reply::Named, wire::Wire};
+use super::{MysqlPort, dialect::audit, fault::Fault, reply::Named, wire::Wire};
 
 impl MysqlPort {
     /// Everybody's statements that have run for so many seconds, replication left out; one sentence each.
@@ -18,6 +18,44 @@ impl MysqlPort {
         seconds: u64,
         deadline: Mono,
     ) -> Result<Vec<String>, PortError> {
+        self.long_statements(place, (seconds, ""), deadline).await
+    }
+
+    /// As [`MysqlPort::long_queries`], without `SELECT` and `SHOW` statements.
+    ///
+    /// # Errors
+    /// The server was not reached, or does not tell.
+    pub async fn long_updates(
+        &self,
+        place: &Place,
+        seconds: u64,
+        deadline: Mono,
+    ) -> Result<Vec<String>, PortError> {
+        let writes = " AND LOWER(COALESCE(INFO, '')) NOT REGEXP '^[[:space:](]*(select|show)'";
+        self.long_statements(place, (seconds, writes), deadline).await
+    }
+
+    pub(super) async fn count_busy_appliers(
+        &self,
+        place: &Place,
+        deadline: Mono,
+    ) -> Result<u64, PortError> {
+        let target = self.shared.target(place)?;
+        let fail = |fault: Fault| fault.not_done(&format!("ask {} for its appliers", target.label));
+        let mut wire = Wire::open(&target, deadline).await.map_err(fail)?;
+        let sets = wire.run(audit::COUNT_BUSY_APPLIERS, deadline).await.map_err(fail)?;
+        wire.close(deadline).await;
+        let busy = sets.iter().flatten().next().map_or(Ok(0), |row| Named(row).value("busy"));
+        busy.map_err(|odd| fail(Fault::Odd(odd.0)))
+    }
+
+    /// `more` is added to the condition.
+    async fn long_statements(
+        &self,
+        place: &Place,
+        (seconds, more): (u64, &str),
+        deadline: Mono,
+    ) -> Result<Vec<String>, PortError> {
         let target = self.shared.target(place)?;
         let fail = |fault: Fault| fault.not_done(&format!("ask {} for its queries", target.label));
         let ask = format!(
@@ -25,7 +63,7 @@ impl MysqlPort {
              FROM information_schema.processlist WHERE TIME >= {seconds} AND ID <> CONNECTION_ID() \
              AND USER NOT IN ('system user', 'event_scheduler', 'unauthenticated user') \
              AND COMMAND NOT IN ('Sleep', 'Connect', 'Daemon', 'Killed') \
-             AND COMMAND NOT LIKE 'Binlog Dump%'"
+             AND COMMAND NOT LIKE 'Binlog Dump%'{more}"
         );
         let mut wire = Wire::open(&target, deadline).await.map_err(fail)?;
         let sets = wire.run(&ask, deadline).await.map_err(fail)?;

@@ -63,6 +63,8 @@ pub(super) struct Eye {
     settings: Option<(Mono, Vec<Vec<Row>>)>,
     /// What its binary log leaves out, and over which connection it said so: only a restart changes it.
     binlog_filters: Option<(u32, String)>,
+    /// The last look found a MySQL 5.6 that waits for the rest of a transaction.
+    pub(super) waits_for_rest: bool,
 }
 
 impl Eye {
@@ -188,6 +190,11 @@ impl Eye {
                 if let Some(ask) = dialect.ask_through(&facts) {
                     let sets = wire.run(ask, deadline).await?;
                     dialect.tell_through(&mut facts, &sets).map_err(odd)?;
+                }
+                self.waits_for_rest = false;
+                if let Some(ask) = dialect.ask_half(&facts) {
+                    let sets = wire.run(&ask, deadline).await?;
+                    self.waits_for_rest = dialect.tell_half(&mut facts, &sets).map_err(odd)?;
                 }
                 if let Some(ask) = dialect.ask_cause(&facts) {
                     let sets = wire.run(ask, deadline).await?;

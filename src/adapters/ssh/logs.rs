@@ -10,6 +10,8 @@
 //! Reading changes nothing, so that it needs no turnstile. What is uploaded lies under a name of one
 //! run of one step, which nobody reads; putting it where the server looks is a command like others.
 
+mod locate;
+
 use std::time::Duration;
 
 use conclave_core::{

@@ -133,6 +133,7 @@ handlers! {
     switchover_plan(SwitchoverRequest) SwitchoverPlan => Document(Document);
     drain(DrainRequest) Drain => Done(Done);
     rejoin(RejoinRequest) Rejoin => Document(Document);
+    errant(ErrantRequest) Errant => Document(Document);
     lease(LeaseRequest) Lease => Lease(LeaseReply);
     group_init(GroupInitRequest) GroupInit => Formed(GroupInitReply);
     group_change(GroupChangeRequest) GroupChange => Changed(GroupChangeReply);

@@ -84,6 +84,9 @@ impl Call {
             Self::ClusterHarden(ask) if ask.apply => {
                 ("cluster_harden", ask.cluster.clone(), String::new())
             }
+            Self::Errant(ask) if !ask.inject.is_empty() => {
+                ("errant_inject", ask.cluster.clone(), ask.inject.clone())
+            }
             Self::ClusterRemove(ask) => ("cluster_remove", ask.cluster.clone(), String::new()),
             Self::ClusterTakeOver(ask) => ("cluster_take_over", ask.cluster.clone(), String::new()),
             Self::GroupChange(ask) => {
@@ -130,6 +133,7 @@ impl Call {
             | Self::SwitchoverPlan(_)
             | Self::Rejoin(_)
             | Self::GroupExport(_)
+            | Self::Errant(_)
             | Self::Audit(_) => return None,
         })
     }

@@ -10,10 +10,10 @@ use crate::{
         pb::{
             AccessRequest, AuditRequest, Caller, CheckRequest, CheckWhat, ClusterApplyReply,
             ClusterApplyRequest, ClusterListRequest, ClusterRequest, Document, Done, DrainRequest,
-            FailoverRequest, GroupChangeReply, GroupChangeRequest, GroupExportRequest,
-            GroupInitReply, GroupInitRequest, HardenRequest, LeaseReply, LeaseRequest,
-            PauseRequest, Progress, RejoinRequest, ReportRequest, StatusRequest, SwitchoverRequest,
-            TakeOverReply, TakeOverRequest, TryAccountReply, TryAccountRequest,
+            ErrantRequest, FailoverRequest, GroupChangeReply, GroupChangeRequest,
+            GroupExportRequest, GroupInitReply, GroupInitRequest, HardenRequest, LeaseReply,
+            LeaseRequest, PauseRequest, Progress, RejoinRequest, ReportRequest, StatusRequest,
+            SwitchoverRequest, TakeOverReply, TakeOverRequest, TryAccountReply, TryAccountRequest,
         },
     },
     tls::{Holder, Rights},
@@ -39,6 +39,7 @@ pub enum Call {
     SwitchoverPlan(SwitchoverRequest),
     Drain(DrainRequest),
     Rejoin(RejoinRequest),
+    Errant(ErrantRequest),
     Lease(LeaseRequest),
     GroupInit(GroupInitRequest),
     GroupChange(GroupChangeRequest),
@@ -101,6 +102,7 @@ impl Call {
             | Self::SwitchoverPlan(_)
             | Self::Drain(_)
             | Self::Rejoin(_)
+            | Self::Errant(_)
             | Self::Lease(_)
             | Self::GroupChange(_)
             | Self::Access(_)
@@ -131,6 +133,7 @@ impl Call {
             Self::SwitchoverPlan(ask) | Self::Switchover(ask) => &mut ask.caller,
             Self::Drain(ask) => &mut ask.caller,
             Self::Rejoin(ask) => &mut ask.caller,
+            Self::Errant(ask) => &mut ask.caller,
             Self::Lease(ask) => &mut ask.caller,
             Self::GroupInit(ask) => &mut ask.caller,
             Self::GroupChange(ask) => &mut ask.caller,

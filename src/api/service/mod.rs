@@ -5,6 +5,7 @@ mod access;
 mod audit;
 mod call;
 mod cluster;
+mod errant;
 mod error;
 mod follow;
 mod group;
@@ -110,6 +111,7 @@ impl<D: Desk> Service<D> {
             }
             Call::Drain(ask) => self.drain(asker, ask).await.map(Answer::Done),
             Call::Rejoin(ask) => self.rejoin(asker, ask).await.map(Answer::Document),
+            Call::Errant(ask) => self.errant(asker, ask).await.map(Answer::Document),
             Call::Lease(ask) => self.lend(ask).await.map(Answer::Lease),
             Call::GroupInit(ask) => self.group_init(ask).await.map(Answer::Formed),
             Call::GroupChange(ask) => self.group_change(asker, ask).await.map(Answer::Changed),

@@ -29,6 +29,8 @@ impl Call {
         match self {
             // It logs in to the hosts and runs the hooks' own checks.
             Self::Check(ask) if ask.what() == CheckWhat::Hosts => Role::Operator,
+            // It shows the statements of errant transactions, which may hold data.
+            Self::Errant(ask) if ask.inject.is_empty() => Role::Operator,
             Self::Rejoin(ask) if ask.dry_run => Role::Viewer,
             Self::ClusterHarden(ask) if !ask.apply => Role::Operator,
             Self::Status(_)
@@ -55,6 +57,7 @@ impl Call {
             | Self::GroupInit(_)
             | Self::GroupChange(_)
             | Self::GroupExport(_)
+            | Self::Errant(_)
             | Self::Access(_) => Role::Admin,
         }
     }

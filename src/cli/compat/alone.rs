@@ -19,12 +19,12 @@ use std::{
     net::{SocketAddr, TcpListener},
     os::unix::fs::{DirBuilderExt, MetadataExt},
     path::{Path, PathBuf},
-    time::{Duration, Instant, SystemTime},
+    time::{Duration, Instant},
 };
 
 use conclave_core::model::{ClusterDefinition, ManagerId};
 
-use super::{journal::Journal, look::Look, signals, site};
+use super::{journal::Journal, look::Look, options::Given, signals, site};
 use crate::{
     api::pb::{
         ClusterApplyRequest, ClusterRequest, GroupInitRequest, GroupMember,
@@ -101,11 +101,11 @@ impl House {
         let name = look.made.definition.name.as_str();
         import::write_files(&dir, name, &look.made).map_err(failed("write to"))?;
         import::write(&dir.join("secrets.toml"), &look.ssh, 0o600).map_err(failed("write to"))?;
-        if dir.join("acting").exists() && !is_cut_short(workdir, app) {
-            // Nobody finishes that any more. Without its data the epochs are counted up to where they were.
-            let gone = fs::remove_dir_all(dir.join("data"));
-            gone.or_else(absent).map_err(failed("clear"))?;
-            fs::remove_file(dir.join("acting")).map_err(failed("clear"))?;
+        if !is_cut_short(workdir, app) {
+            // With an earlier process's state the manager would act on an old file and an old primary. The epochs are
+            // counted up again to where they were.
+            fs::remove_dir_all(dir.join("data")).or_else(absent).map_err(failed("clear"))?;
+            fs::remove_file(dir.join("acting")).or_else(absent).map_err(failed("clear"))?;
         }
         let port = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
         let address = port.map_err(failed("find a port for"))?;
@@ -202,15 +202,6 @@ impl House {
         };
         let known = site::cluster(&status, name);
         if let Some(attempt) = known.and_then(|cluster| cluster.attempt.as_ref()) {
-            if !self.is_acting() {
-                // It was killed before it could say so, and nobody knows when.
-                self.forsake().map_err(Failure::refused)?;
-                return Err(Failure::refused(format!(
-                    "An earlier process ended at the very beginning of {}, which is forgotten now: start \
-                     again.",
-                    attempt.id
-                )));
-            }
             journal.warning(format!(
                 "An earlier process ended in the middle of {}: this one goes on with it.",
                 attempt.id
@@ -220,17 +211,22 @@ impl House {
         // What an earlier process knew of the servers may be wrong by now: it is looked at anew.
         let mut is_known = known.is_some();
         let newest = self.epoch();
+        // No failover may begin while the epoch is counted up.
+        let mut idle = definition.clone();
+        idle.policy.automatic = false;
         loop {
             if is_known {
                 let ask = ClusterRequest { caller: caller(), cluster: name.to_owned() };
                 tell(managers.any().await?, ask, AdminClient::cluster_remove).await?;
             }
-            self.apply(managers, definition).await?;
+            self.apply(managers, &idle).await?;
             is_known = true;
             let status = site::status(managers).await?;
             let epoch = site::cluster(&status, name).map_or(0, |cluster| cluster.epoch);
             if newest.is_none_or(|newest| epoch > newest) {
                 self.note_epoch(epoch)?;
+                self.note_acting(false);
+                self.apply(managers, definition).await?;
                 return Ok(false);
             }
         }
@@ -266,11 +262,6 @@ impl House {
         self.dir.join("acting").exists()
     }
 
-    /// Has the next process begin anew.
-    fn forsake(&self) -> io::Result<()> {
-        File::create(self.dir.join("acting"))?.set_modified(SystemTime::UNIX_EPOCH)
-    }
-
     /// Marks that something is under way that the next process should finish, or that all is over.
     pub(super) fn note_acting(&self, is_acting: bool) {
         let file = self.dir.join("acting");
@@ -280,6 +271,19 @@ impl House {
             false => fs::remove_file(&file),
         };
     }
+}
+
+/// The definition for one process: it changes no server before a failover or a switch, and makes MHA's choices.
+pub(super) fn definition(look: &Look, given: &Given) -> ClusterDefinition {
+    let mut definition = look.made.definition.clone();
+    let policy = &mut definition.policy;
+    // MHA's files say how long ago the last failover was.
+    policy.last_failover_minutes = 0;
+    policy.repair = false;
+    policy.stop_on_conflict = true;
+    policy.repoint = !given.has("skip_change_master");
+    policy.needs_binlog_server = !given.has("ignore_binlog_server_error");
+    definition
 }
 
 fn dir(workdir: &Path, app: &str) -> PathBuf {

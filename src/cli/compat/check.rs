@@ -1,6 +1,6 @@
 //! `masterha_check_ssh` and `masterha_check_repl`: MHA's lines over `conclave check`.
 
-use conclave_core::model::{Applier, ReplicaFacts};
+use conclave_core::model::{Applier, Problem, ReplicaFacts};
 
 use super::{
     faces::Faces,
@@ -80,6 +80,7 @@ pub(super) async fn ssh(given: &Given) -> Done {
 pub(super) async fn replication(given: &Given) -> Done {
     let site = Site::of(given)?;
     let journal = site.screen();
+    Journal::new(None, LogLevel::Warning).take_over(None).map_err(Failure::refused)?;
     site.tell_remarks(&journal);
     let need = Need::of(given, true);
     let with_hosts = !given.has("skip_ssh_check");
@@ -91,7 +92,8 @@ pub(super) async fn replication(given: &Given) -> Done {
                 true => look::excuse(&site, with_hosts, look, &journal, None).await?.0,
                 false => look,
             };
-            look_over(&site, &look, need, &journal)
+            let are_copies_fit = check_copies(&look, given, Copies::All, &journal);
+            look_over(&site, &look, need, &journal) && are_copies_fit
         }
     };
     match is_well {
@@ -104,6 +106,28 @@ pub(super) async fn replication(given: &Given) -> Done {
             Ok(1)
         }
     }
+}
+
+/// How many of the `[binlogN]` hosts must be readable.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Copies {
+    All,
+    One,
+}
+
+/// Tells which binlog servers cannot be read; whether the others are enough.
+pub(super) fn check_copies(look: &Look, given: &Given, needed: Copies, journal: &Journal) -> bool {
+    let unread: Vec<&String> = look.copies.iter().filter_map(|it| it.as_ref().err()).collect();
+    let is_fit = unread.is_empty()
+        || given.has("ignore_binlog_server_error")
+        || needed == Copies::One && unread.len() < look.copies.len();
+    for why in unread {
+        match is_fit {
+true => journal.warning(why),
+false => journal.error(format!("{why}. Correct its block in the file; --ignore_binlog_server_error fails over without it.")),
+}
+    }
+    is_fit
 }
 
 /// What is wanted of the slaves.
@@ -146,13 +170,24 @@ pub(super) fn look_over(site: &Site, look: &Look, need: Need, journal: &Journal)
     let name = &look.made.definition.name;
     let lag_s = need.lag_s.unwrap_or(u64::MAX);
     let mut found = check::replication(&look.view, name, lag_s, &look.entries);
+    // One process repairs nothing before a failover.
+    for finding in
+        found.findings.iter_mut().filter(|it| it.code.as_deref() == Some("problem.two_writable"))
+    {
+        finding.remedy = "SET GLOBAL read_only = 1 on that slave".into();
+    }
+    // The file's own rules may refuse a topology that a group would accept.
+    let unadopted =
+        found.findings.iter_mut().filter(|it| it.code.as_deref() == Some("problem.no_primary"));
+    for (finding, why) in unadopted.zip(&look.trouble) {
+        finding.what = Problem::NoPrimary { why: why.clone() }.sentence();
+    }
     // One process has nobody to lose.
     found.findings.retain(|finding| finding.code.as_deref() != Some("gate.no_majority"));
     let cluster = document(look);
     let mut hosts = check::hosts(name, 0, &look.tried);
     // With GTIDs MHA does without SSH. Here a dead master's last events are saved by it, and mysqld is ended.
-    let servers = look.made.definition.servers.iter().map(|server| server.name.as_str());
-    let has_gtids = servers.filter_map(|name| look.facts(name)).all(|it| !it.has_no_gtids());
+    let has_gtids = look.has_gtids();
     // A script that cannot be called is about no server, and remains a fault.
     for finding in hosts.findings.iter_mut().filter(|it| it.health == Health::Critical) {
         let server = finding.server.as_deref();
@@ -186,7 +221,7 @@ fn is_tolerated(site: &Site, look: &Look, need: Need, finding: &FindingDocument)
     }
     let link = facts.and_then(|facts| facts.replica.as_ref());
     match finding.code.as_deref() {
-        // A manager makes it read-only.
+        // A failover makes it read-only.
         Some("problem.two_writable") => true,
         // Threads that merely stand still are started in a failover, and a dead master has nobody connected.
         Some("problem.replica_broken") => {
@@ -216,11 +251,12 @@ fn tell(
         let faces = Faces { application: &site.application, cluster };
         servers(&faces, journal);
     }
+    let blockers = cluster.map(blockers).unwrap_or_default();
     let findings = found.iter().flat_map(|each| &each.findings);
     let mut is_well = cluster.is_some_and(|cluster| cluster.primary.is_some());
     for finding in findings {
         let text = sentence(finding);
-        if is_fault(finding) {
+        if is_fault(finding) || finding.code.as_ref().is_some_and(|code| blockers.contains(code)) {
             is_well = false;
             journal.error(text);
         } else {
@@ -228,6 +264,20 @@ fn tell(
         }
     }
     is_well
+}
+
+/// The codes of the reasons for which the death of the master's process would not be failed over. Reasons that an
+/// operator has chosen, or that pass by themselves, do not count.
+fn blockers(cluster: &ClusterDocument) -> Vec<String> {
+    let chosen = [
+        "gate.paused",
+        "gate.not_automatic",
+        "gate.last_failover_interval",
+        "gate.retry_pause",
+        "gate.leader_stalled",
+    ];
+    let refusals = cluster.forecasts.iter().take(1).flat_map(|forecast| &forecast.refusals);
+    refusals.map(|it| it.code.clone()).filter(|code| !chosen.contains(&code.as_str())).collect()
 }
 
 fn sentence(finding: &FindingDocument) -> String {

@@ -9,18 +9,19 @@ use std::{
     fmt::{self, Display},
     fs::File,
     io::{self, Write},
+    os::unix::fs::MetadataExt,
     panic::Location,
     path::{Path, PathBuf},
 };
 
-use tracing::{Event, Level, Subscriber};
+use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::{
     EnvFilter,
-    fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter, format::Writer},
+    fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter, format::Writer, writer::Tee},
     registry::LookupSpan,
 };
 
-use crate::config::mha::LogLevel;
+use crate::{adapters::hook::SCRIPT_OUTPUT, api::text::SafeLog, config::mha::LogLevel};
 
 /// Where lines go, and which.
 #[derive(Clone, Debug)]
@@ -90,11 +91,12 @@ impl Journal {
         }
     }
 
-    /// Has what the manager inside this process logs among these lines. Once in a process.
+    /// Adds the log of the manager inside this process to these lines. The output of scripts goes to the screen and
+    /// to `manager_log`, at any level. Once in a process.
     ///
     /// # Errors
     /// A log was begun before.
-    pub(super) fn take_over(&self) -> Result<(), String> {
+    pub(super) fn take_over(&self, manager_log: Option<&Path>) -> Result<(), String> {
         let level = match self.level {
             LogLevel::Debug => "debug",
             LogLevel::Info => "info",
@@ -102,18 +104,49 @@ impl Journal {
             LogLevel::Error => "error",
         };
         // The libraries' own logs are for their developers.
-        let filter = EnvFilter::new(format!("off,conclave={level},conclave_core={level}"));
+        let filter = EnvFilter::new(format!(
+            "off,conclave={level},conclave_core={level},{SCRIPT_OUTPUT}=info"
+        ));
         let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
-        let log = log.event_format(Lines);
-        log.with_writer(self.clone()).try_init().map_err(|error| error.to_string())
+        let outlets = Outlets {
+            journal: self.clone(),
+            manager_log: Self::new(manager_log.map(Into::into), self.level),
+        };
+        log.event_format(Lines).with_writer(outlets).try_init().map_err(|error| error.to_string())
+    }
+
+    fn writer(&self) -> Box<dyn Write> {
+        self.open().unwrap_or_else(|_| Box::new(io::stderr()))
+    }
+
+    /// Its lines appear on the standard output, which may have been redirected to its file.
+    fn is_screen(&self) -> bool {
+        let identity = |path: &Path| path.metadata().map(|it| (it.dev(), it.ino())).ok();
+        self.file().is_none_or(|file| {
+            identity(file).is_some_and(|it| identity(Path::new("/dev/stdout")) == Some(it))
+        })
     }
 }
 
-impl<'a> MakeWriter<'a> for Journal {
+/// Where the events of the manager inside this process are written.
+struct Outlets {
+    journal: Journal,
+    manager_log: Journal,
+}
+
+impl<'a> MakeWriter<'a> for Outlets {
     type Writer = Box<dyn Write>;
 
     fn make_writer(&'a self) -> Box<dyn Write> {
-        Box::new(crate::api::text::SafeLog(self.open().unwrap_or_else(|_| Box::new(io::stderr()))))
+        Box::new(SafeLog(self.journal.writer()))
+    }
+
+    fn make_writer_for(&'a self, about: &Metadata<'_>) -> Box<dyn Write> {
+        match (about.target() == SCRIPT_OUTPUT, self.manager_log.is_screen()) {
+            (false, _) => self.make_writer(),
+            (true, true) => Box::new(SafeLog(self.manager_log.writer())),
+            (true, false) => Box::new(SafeLog(Tee::new(self.manager_log.writer(), io::stdout()))),
+        }
     }
 }
 

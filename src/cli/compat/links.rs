@@ -22,7 +22,7 @@ Example:
   conclave install-mha-names /usr/local/bin
   masterha_check_status --conf=/etc/app1.cnf
 
-MIGRATION.md walks from MHA to three managers."
+docs/operating/from-mha.md walks from MHA to three managers."
 )]
 pub(in crate::cli) struct Args {
     /// Where they are made

@@ -13,7 +13,10 @@ use std::{
 
 use conclave_core::{
     decide::{ClusterView, View, upkeep, view::place},
-    model::{Actor, ClusterDefinition, ManagerId, Micros, Mode, Observation, ServerFacts},
+    model::{
+        Actor, ClusterDefinition, ManagerId, Micros, Mode, Observation, ServerFacts, SshTarget,
+        gtid,
+    },
     ports::{Clock, HookOrder, Mysql, Place},
     state::{Command, GroupState},
 };
@@ -57,6 +60,8 @@ pub(super) struct Look {
     pub trouble: Option<String>,
     /// Names that do not lead to the server whose `ip` the file gives, though slaves know it by them.
     pub astray: Vec<String>,
+    /// For each `[binlogN]` block, why its binary logs cannot be read. Empty without GTIDs, where none is used.
+    pub copies: Vec<Result<(), String>>,
 }
 
 impl Look {
@@ -70,6 +75,14 @@ impl Look {
     pub(super) fn silence(&self, server: &str) -> Option<&str> {
         let seen = self.view.clusters.get(&self.made.definition.name)?;
         seen.observations.get(&server.into())?.seen.as_ref().err().map(String::as_str)
+    }
+
+    /// Whether the servers that were reached have GTIDs.
+    pub(super) fn has_gtids(&self) -> bool {
+        let servers = self.made.definition.servers.iter();
+        servers
+            .filter_map(|server| self.facts(server.name.as_str()))
+            .all(|facts| !facts.has_no_gtids())
     }
 
     /// The primary, dead or alive.
@@ -121,7 +134,13 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
         };
         (block.clone(), found)
     });
-    let mut made = mha::translate(application, &found.collect(), CHOICE);
+    let mut found: BTreeMap<String, Found> = found.collect();
+    let remote = SshPort::new(known.clone(), &SshPortOptions::default());
+    let topology = mha::topology(application, &found);
+    if let Ok(Some(topology)) = &topology {
+        locate_dead_master(application, (&topology.master, &mut found), &remote).await?;
+    }
+    let mut made = mha::translate(application, &found, CHOICE);
     let application = &members(application, &made);
     looks.retain(|(block, _, _)| made.blocks.contains(block));
     if let Ok(here) = std::env::current_dir() {
@@ -129,7 +148,6 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
         made.scripts.iter_mut().for_each(|script| script.dir = Some(here.clone()));
     }
     let mut state = defined(&made.definition)?;
-    let remote = SshPort::new(known.clone(), &SshPortOptions::default());
     let reporter = Arc::new(|_: &HookOrder| Mail::default());
     let scripts = HookPort::new(PathBuf::new(), known, reporter).with_environment();
     let hosts = places(&state).into_iter().filter(|_| with_hosts);
@@ -178,7 +196,7 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
         clusters: BTreeMap::from([(name.clone(), seen)]),
     };
     let adopted = view.cluster(&name).map(|(cluster, seen)| upkeep::adoption(&view, cluster, seen));
-    let trouble = match adopted {
+    let trouble = match topology.err().map(Err).or(adopted) {
         Some(Ok(command)) => {
             state.apply(2, 1, command);
             None
@@ -201,7 +219,56 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
     let mute = scripts.try_mail(&made.definition).await.err();
     let hooks = try_hooks(&view, &made, scripts).await;
     let tried = Tried { logins, hooks, mute };
-    Ok(Look { view, made, ssh, tried, entries, trouble, astray })
+    let mut look = Look { view, made, ssh, tried, entries, trouble, astray, copies: Vec::new() };
+    if look.has_gtids() {
+        look.copies = inspect_copies(&look.view.group, &remote).await;
+    }
+    Ok(look)
+}
+
+/// Searches the host of a dead master for its data directory, by the uuid that its slaves give it.
+async fn locate_dead_master(
+    application: &Application,
+    (master, found): (&str, &mut BTreeMap<String, Found>),
+    remote: &SshPort,
+) -> Result<(), Failure> {
+    let Some(server) = application.servers.iter().find(|it| it.block == master) else {
+        return Ok(());
+    };
+    let mut links = found.values().filter_map(|it| it.facts.as_ref()?.replica.as_ref());
+    let link = links.find(|link| {
+        let source = application.server(&link.source_host, link.source_port);
+        source.is_some_and(|it| it.block == master) && gtid::is_server_uuid(&link.source_uuid)
+    });
+    let is_unknown =
+        found.get(master).is_some_and(|it| it.facts.is_none() && it.data_dir.is_none());
+    let Some(link) = link.filter(|_| is_unknown && server.data_dir.is_none()) else {
+        return Ok(());
+    };
+    let mut dirs = server.master_binlog_dir.clone();
+    dirs.extend(found.values().filter_map(|it| it.data_dir.clone()));
+    let mut place = place_of(application, server)?.1;
+    place.server.ssh = Some(SshTarget {
+        host: server.ssh.ip.clone(),
+        port: server.ssh.port,
+        user: server.ssh.user.clone(),
+    });
+    let data_dir = remote.locate(&place, &link.source_uuid, &dirs, Micros(3_000_000)).await;
+    found.entry(master.to_owned()).or_default().data_dir = data_dir;
+    Ok(())
+}
+
+async fn inspect_copies(state: &GroupState, remote: &SshPort) -> Vec<Result<(), String>> {
+    let copies = state.clusters.values().flat_map(|cluster| {
+        cluster.definition.binlog_servers.iter().filter_map(|host| place(cluster, &host.name))
+    });
+    let inspected = copies.map(|place| async move {
+        let found = remote.inspect(&place, Micros(PATIENCE.as_secs() * 1_000_000)).await;
+        found.map_err(|error| {
+            format!("Binlog server [{}] cannot be read: {error}", place.server.name)
+        })
+    });
+    join_all(inspected).await
 }
 
 /// Without replicas of replicas: its servers are those of the definition, in their order.
@@ -275,22 +342,23 @@ pub(super) async fn excuse(
     Ok((look, gone.len()))
 }
 
-/// Queries that have run for so many seconds on a server of the file, asked with the file's own account.
-pub(super) async fn long_queries(
+/// How to ask a server of the file directly, with the file's own account.
+pub(super) fn place_of(
     application: &Application,
     block: &Server,
-    seconds: u64,
-) -> Result<Vec<String>, Failure> {
+) -> Result<(MysqlPort, Place), Failure> {
     let made = mha::translate(application, &BTreeMap::new(), CHOICE);
-    let known = Arc::new(Secrets::of_text(&made.secrets).map_err(Failure::refused)?);
-    let places = places(&defined(&made.definition)?).into_iter().zip(&application.servers);
-    let Some((mut place, _)) = places.into_iter().find(|(_, of)| of.block == block.block) else {
-        return Ok(Vec::new());
-    };
+    let mut places = places(&defined(&made.definition)?).into_iter().zip(&application.servers);
+    let found = places.find(|(_, of)| of.block == block.block);
+    let (mut place, _) =
+        found.ok_or_else(|| Failure::refused(format!("{block} is not in the file")))?;
     place.server.host.clone_from(&block.ip);
-    let asked = port(&known)?;
-    let asked = asked.long_queries(&place, seconds, SystemClock.after(PATIENCE)).await;
-    asked.map_err(Failure::refused)
+    Ok((connect(&made)?, place))
+}
+
+/// Connects with the passwords of the file.
+pub(super) fn connect(made: &Translation) -> Result<MysqlPort, Failure> {
+    port(&Arc::new(Secrets::of_text(&made.secrets).map_err(Failure::refused)?))
 }
 
 /// Asks the scripts of the file whether they would work.
@@ -326,7 +394,7 @@ fn defined(definition: &ClusterDefinition) -> Result<GroupState, Failure> {
     if !mistakes.is_empty() {
         return Err(Failure::refused(mistakes.join("\n")));
     }
-    let mut state = GroupState::default();
+    let mut state = GroupState { format: GroupState::FORMAT, ..GroupState::default() };
     let definition = Box::new(definition.clone());
     state.apply(1, 1, Command::ApplyDefinition { definition, replaces: None, actor: Actor::Group });
     Ok(state)
@@ -334,26 +402,49 @@ fn defined(definition: &ClusterDefinition) -> Result<GroupState, Failure> {
 
 /// How MHA logs in: the keys that its options name, or the user's own ones; whatever key a host shows.
 fn ssh_secrets(application: &Application) -> String {
-    let mut named: Vec<PathBuf> = Vec::new();
-    for key in application.servers.iter().filter_map(|server| named_key(&server.ssh.options)) {
-        if !named.contains(&key) {
-            named.push(key);
-        }
-    }
     let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
-    let usual = ["id_ed25519", "id_ecdsa", "id_rsa"].map(|name| home.join(".ssh").join(name));
-    let keys = match named.is_empty() {
-        true => usual.into_iter().filter(|path| path.exists()).collect(),
-        false => named,
-    };
+    let keys = keys(application, &home);
     let quoted = |path: &PathBuf| toml::Value::String(path.display().to_string()).to_string();
-    let Some((first, more)) = keys.split_first() else { return String::new() };
+    let Some((first, more)) = keys.split_first() else {
+        return "[ssh]\naccept_any_host_key = true\n".into();
+    };
     let more: Vec<String> = more.iter().map(quoted).collect();
     format!(
         "[ssh]\nkey_file = {}\nmore_key_files = [{}]\naccept_any_host_key = true\n",
         quoted(first),
         more.join(", ")
     )
+}
+
+/// The keys that `ssh_options` name, or else every key in `~/.ssh` that needs no passphrase.
+fn keys(application: &Application, home: &Path) -> Vec<PathBuf> {
+    let mut named: Vec<PathBuf> = Vec::new();
+    let hosts = application.servers.iter().chain(&application.binlog_servers);
+    for key in hosts.filter_map(|server| named_key(&server.ssh.options)) {
+        let below = ["~", "$HOME", "${HOME}", "%d"]
+            .into_iter()
+            .find_map(|word| key.strip_prefix(word).ok());
+        let key = below.map_or_else(|| key.clone(), |rest| home.join(rest));
+        if !named.contains(&key) {
+            named.push(key);
+        }
+    }
+    if !named.is_empty() {
+        return named;
+    }
+    let files = std::fs::read_dir(home.join(".ssh"))
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
+    let mut all: Vec<PathBuf> = files
+        .filter(|path| path.is_file() && russh::keys::load_secret_key(path, None).is_ok())
+        .collect();
+    let usual = ["id_ed25519", "id_ecdsa", "id_rsa"];
+    all.sort_by_key(|path| {
+        (usual.iter().position(|name| path.ends_with(name)).unwrap_or(usual.len()), path.clone())
+    });
+    all
 }
 
 /// `-i FILE` or `-o IdentityFile=FILE`.
@@ -411,6 +502,26 @@ mod tests {
                     [server2]\nhostname=127.0.0.2\nssh_options=-i /own\n[server3]\nhostname=127.0.0.3\n";
         let secrets = ssh_secrets(&application(text));
         assert!(secrets.contains("key_file = \"/all\"\nmore_key_files = [\"/own\"]"), "{secrets}");
+    }
+
+    #[test]
+    fn keys_are_found_under_any_name_and_behind_a_tilde() {
+        let home = tempfile::tempdir().unwrap();
+        let key = home.path().join(".ssh/failover");
+        std::fs::create_dir(home.path().join(".ssh")).unwrap();
+        let mut keygen = std::process::Command::new("ssh-keygen");
+        assert!(
+            keygen
+                .args(["-q", "-t", "ed25519", "-N", "", "-f"])
+                .arg(&key)
+                .status()
+                .unwrap()
+                .success()
+        );
+        for options in ["", "ssh_options=-i ~/.ssh/failover"] {
+            let file = application(&format!("[server1]\nhostname=127.0.0.1\n{options}\n"));
+            assert_eq!(keys(&file, home.path()), std::slice::from_ref(&key), "{options}");
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ use conclave_core::model::{ClusterDefinition, Policy, PromotedPolicy, PromotionR
 use super::{
     Name, VERSION,
     alone::{self, House},
-    check::{self, Need},
+    check::{self, Copies, Need},
     conf_host::in_force,
     faces::Faces,
     files::{Hindrance, Marks},
@@ -237,6 +237,7 @@ impl Watch<'_> {
     fn set_policy(&self, definition: &mut ClusterDefinition) {
         definition.policy.last_failover_minutes = self.given.number("last_failover_minute", 480);
         definition.policy.promoted = self.promoted();
+        definition.policy.repoint = !self.given.has("skip_change_master");
     }
 
     fn promoted(&self) -> PromotedPolicy {
@@ -252,13 +253,14 @@ impl Watch<'_> {
         self.journal.warning(
             "No managers are known, so this is one process, as with MHA: mode best_effort. While it does \
              not run nothing fails over, it may take a broken route for a dead master, and two masters \
-             are possible. With three managers none of that holds: see MIGRATION.md.",
+             are possible. With three managers none of that holds: see docs/operating/from-mha.md.",
         );
         let app = self.site.name();
         let marks = Marks::of(&self.site.workdir, app);
         if self.given.has("ignore_last_failover") {
             marks.clear().map_err(Failure::refused)?;
         }
+        self.site.hear_scripts(self.given, self.journal)?;
         let with_hosts = !self.given.has("skip_ssh_check");
         let look = look::look(&self.site.application, with_hosts).await?;
         let (look, missing) = match self.given.has("ignore_fail_on_start") {
@@ -270,15 +272,13 @@ impl Watch<'_> {
         if !is_cut_short {
             self.check_start(&look)?;
         }
-        let mut definition = look.made.definition.clone();
-        // The files say how long ago the last failover was.
-        definition.policy.last_failover_minutes = 0;
+        let mut definition = alone::definition(&look, self.given);
         definition.policy.promoted = self.promoted();
         definition.policy.automatic = self.part == Part::Whole && self.hindrance(&marks)?.is_none();
         if self.part == Part::Monitor && self.given.has("check_only") {
             return Ok(0);
         }
-        self.journal.take_over().map_err(Failure::refused)?;
+
         let house = House::open(&self.site.workdir, app, &look)?;
         let work = house.beside(start, async |managers: &Managers| {
             let is_resumed = house.settle(managers, &definition, self.journal).await?;
@@ -314,10 +314,12 @@ impl Watch<'_> {
             let script = name.rsplit('.').next().unwrap_or(name);
             return Err(Failure::refused(format!("Failed to get {script}_script status! {why}")));
         }
-        if !is_well {
+        let is_dead = look.facts(primary).is_none();
+        // While the master lives, a copy of its binary log may still be on its way.
+        let needed = if is_dead { Copies::All } else { Copies::One };
+        if !check::check_copies(look, self.given, needed, self.journal) || !is_well {
             return Err(Failure::refused(UNFIT));
         }
-        let is_dead = look.facts(primary).is_none();
         let is_asked = self.part == Part::Monitor && self.given.number("interactive", 1) == 1;
         if is_dead && is_asked && !talk::is_yes("Master is not currently alive. Proceed?") {
             return Err(Failure::refused("The master is dead, and nobody said yes."));
@@ -644,6 +646,12 @@ fn wish(policy: &mut Policy, given: &Given) -> Vec<String> {
     if given.has("skip_disable_read_only") && !is_closed {
         policy.promoted = PromotedPolicy::LeaveReadOnly;
         news.push("The group leaves a new master read_only from now on.".into());
+    }
+    if given.has("skip_change_master") && std::mem::replace(&mut policy.repoint, false) {
+        news.push(
+            "The group no longer points slaves without GTIDs at a new master: repoint = false."
+                .into(),
+        );
     }
     news
 }

@@ -59,7 +59,7 @@ const FAILOVER: [Opt; 9] = [
     ),
     flag(
         &["skip_change_master"],
-        "no effect: as in MHA where there are GTIDs, slaves follow the new master",
+        "without GTIDs: give the slaves the missing events, and do not repoint them",
     ),
     flag(
         &["skip_disable_read_only"],
@@ -70,7 +70,7 @@ const FAILOVER: [Opt; 9] = [
         "0|1",
         "no effect: slaves catch up behind the new master, and nobody waits for that",
     ),
-    flag(&["ignore_binlog_server_error"], "no effect: binlog servers are not asked"),
+    flag(&["ignore_binlog_server_error"], "go on although no [binlogN] host can be read"),
 ];
 
 /// Options of whatever watches a master.
@@ -237,7 +237,7 @@ const SWITCH: [Opt; 16] = [
     number(
         &["running_seconds_limit"],
         "SECONDS",
-        "alive: refuse if a query runs for so long on the new master [not looked at]",
+        "alive: refuse if a query runs for so long on the new master [10]",
     ),
     BEHIND,
     flag(

@@ -21,6 +21,7 @@ mod look;
 mod manager;
 mod manual;
 mod node;
+mod online;
 mod options;
 mod post;
 mod secondary;
@@ -32,13 +33,16 @@ mod story;
 mod switch;
 mod talk;
 
-use std::process::ExitCode;
+use std::{path::Path, process::ExitCode};
+
+use conclave_core::state::ClusterState;
 
 pub(super) use links::Args as LinksArgs;
 pub(super) use links::run as make_links;
 
 use self::{journal::Journal, manual::Manual, options::Given};
 use super::{Done, Failure, Start};
+use crate::{adapters::mysql::MysqlPort, config::mha::Application};
 
 /// MHA's version that this behaves as: others ask for it and want 0.54 or newer.
 const VERSION: &str = "0.58";
@@ -172,6 +176,20 @@ async fn act(name: Name, given: Given, start: Start) -> Done {
         | Name::PurgeRelayLogs
         | Name::FilterMysqlbinlog => Ok(0),
     }
+}
+
+/// The cluster of an MHA file as it is now, and a connection with the file's passwords.
+pub(super) async fn cluster_of(
+    conf: &Path,
+    global: Option<&Path>,
+) -> Result<(MysqlPort, ClusterState), Failure> {
+    let application = Application::load(conf, global)?;
+    let look = look::look(&application, false).await?;
+    let cluster =
+        look.view.group.get(&look.made.definition.name).filter(|_| look.primary().is_some());
+    let why = look.trouble.as_deref().unwrap_or_default();
+    let cluster = cluster.ok_or_else(|| Failure::refused(format!("no master was found: {why}")))?;
+    Ok((look::connect(&look.made)?, cluster.clone()))
 }
 
 /// Says which options were given in vain.

@@ -79,6 +79,12 @@ impl Site {
         Journal::new(None, level)
     }
 
+    /// Sends the output of scripts to the screen and to `manager_log`, and the other messages of the manager inside
+    /// this process to `journal`.
+    pub(super) fn hear_scripts(&self, given: &Given, journal: &Journal) -> Result<(), Failure> {
+        journal.take_over(self.journal(given).file()).map_err(Failure::refused)
+    }
+
     /// Tells what was odd about the files.
     pub(super) fn tell_remarks(&self, journal: &Journal) {
         for remark in &self.application.remarks {
@@ -92,8 +98,11 @@ fn global(given: &Given) -> Option<&Path> {
 }
 
 /// The managers that are to be asked: those of the environment, else those that the application's file
-/// names, else those of client.toml; `None`: nobody names any.
+/// names, else those of client.toml; `None`: none are named, or `CONCLAVE_MANAGERS` is empty.
 pub(super) fn group(named: &[String]) -> Result<Option<Managers>, Failure> {
+    if std::env::var_os("CONCLAVE_MANAGERS").is_some_and(|value| value.is_empty()) {
+        return Ok(None);
+    }
     let reach = Reach::of_environment()?;
     match (reach.names_managers(), named) {
         (true, _) => reach.managers().map(Some),

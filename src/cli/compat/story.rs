@@ -1,7 +1,7 @@
 //! What happened, in the lines that MHA's users look for. From the replicated record, so that it reads the
 //! same whoever acted.
 
-use conclave_core::model::{GtidSet, HookEvent};
+use conclave_core::model::{GtidSet, HookEvent, Obstacle};
 
 use super::{faces::Faces, journal::Journal};
 use crate::{
@@ -61,9 +61,8 @@ fn is_let_in(report: &ReportDocument) -> Option<bool> {
         Some(StepState::Done | StepState::FoundDone) => Some(true),
         _ => {
             // It is tried again and again, also when all is over.
-            let why = &fence.runs.iter().rfind(|run| run.took_us.is_some())?.evidence;
-            let is_shut = ["connect to ", "log in to "].iter().any(|what| why.contains(what));
-            is_shut.then_some(false)
+            let ended = fence.runs.iter().rfind(|run| run.took_us.is_some())?;
+            (ended.obstacle == Some(Obstacle::Host)).then_some(false)
         }
     }
 }
@@ -71,9 +70,10 @@ fn is_let_in(report: &ReportDocument) -> Option<bool> {
 const GTIDS: &str = "GTID failover mode = 1";
 
 /// Its servers run without GTIDs.
-fn goes_by_place(report: &ReportDocument) -> bool {
-    let target = report.election.as_ref().and_then(|election| election.target.parse().ok());
-    target.is_some_and(|target: GtidSet| target.is_of_places())
+fn goes_by_place(report: &ReportDocument, faces: &Faces<'_>) -> bool {
+    let target = report.election.iter().map(|election| &election.target);
+    let executed = faces.cluster.servers.iter().filter_map(|server| server.executed.as_ref());
+    target.chain(executed).any(|set| set.parse().is_ok_and(|set: GtidSet| set.is_of_places()))
 }
 
 /// The lines of one stage of ours, in MHA's phases.
@@ -126,7 +126,7 @@ pub(super) fn failover(report: &ReportDocument, faces: &Faces<'_>, journal: &Jou
         }
         for line in stage.map(heading).unwrap_or_default() {
             match *line {
-                GTIDS if goes_by_place(report) => journal.info("GTID failover mode = 0"),
+                GTIDS if goes_by_place(report, faces) => journal.info("GTID failover mode = 0"),
                 line => journal.info(line),
             }
         }
@@ -233,7 +233,9 @@ mod tests {
         let mut lost = report.clone();
         let fence = lost.steps.iter_mut().find(|step| step.is(Goal::Fence)).unwrap();
         fence.state = "failed".into();
-        fence.runs[0].evidence = "log in to root@db1:22: no answer in time".into();
+        assert_eq!(is_let_in(&lost), None);
+        let fence = lost.steps.iter_mut().find(|step| step.is(Goal::Fence)).unwrap();
+        fence.runs[0].obstacle = Some(Obstacle::Host);
         assert_eq!(is_let_in(&lost), Some(false));
         let text = std::fs::read_to_string(log).unwrap();
         let plain = |line: &str| match line.get(24..27) {

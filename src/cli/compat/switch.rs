@@ -9,12 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use conclave_core::model::GtidSet;
 use tonic::Streaming;
 
 use super::{
     Name,
     alone::{self, House},
-    check,
+    check::{self, Copies},
     conf_host::in_force,
     faces::Faces,
     files::Marks,
@@ -23,6 +24,7 @@ use super::{
     look,
     manager::remove_block,
     manual::Manual,
+    online::Checks,
     options::Given,
     post, signals,
     site::{self, Site},
@@ -138,6 +140,9 @@ impl Switch<'_> {
         if let Some(managers) = &self.site.group {
             return work(managers).await;
         }
+        // What its manager does is told by the record; only what is odd is told at once.
+        let odd = Journal::new(self.journal.file().map(Into::into), LogLevel::Warning);
+        self.site.hear_scripts(self.given, &odd)?;
         let mut look = look::look(&self.site.application, false).await?;
         if let dead @ Some(_) = self.given.text("dead_master_host") {
             look = look::excuse(self.site, false, look, self.journal, dead).await?.0;
@@ -150,13 +155,14 @@ impl Switch<'_> {
         if look.primary().is_none() && !is_cut_short {
             return Err(check::no_master(self.site, &look));
         }
-        let mut definition = look.made.definition.clone();
+        let is_failover = self.given.text("master_state") == Some("dead") && !is_cut_short;
+        if is_failover && !check::check_copies(&look, self.given, Copies::One, self.journal) {
+            return Err(Failure::refused("No binlog server can be read. Nothing was done."));
+        }
+        let mut definition = alone::definition(&look, self.given);
         definition.policy.automatic = false;
-        definition.policy.last_failover_minutes = 0;
         let house = House::open(&self.site.workdir, self.site.name(), &look)?;
-        // What its manager does is told by the record; only what is odd is told at once.
-        let odd = Journal::new(self.journal.file().map(Into::into), LogLevel::Warning);
-        odd.take_over().map_err(Failure::refused)?;
+
         let done = house.beside(start, async |managers: &Managers| {
             let is_resumed = house.settle(managers, &definition, self.journal).await?;
             if look.primary().is_none() && !is_resumed {
@@ -306,6 +312,7 @@ impl Switch<'_> {
                 faces.full(&old)
             )));
         }
+        self.check_repointing(managers, &cluster).await?;
         check::servers(&faces, self.journal);
         let question = format!("Master {} is dead. Proceed?", faces.full(&old));
         if self.is_interactive && !talk::is_yes(&question) {
@@ -473,17 +480,19 @@ impl Switch<'_> {
         let faces = Faces { application: &self.site.application, cluster: &cluster };
         let old = cluster.primary.clone().unwrap_or_default();
         check::servers(&faces, self.journal);
-        self.check_lag(&faces)?;
+        let checks =
+            Checks { given: self.given, site: self.site, journal: self.journal, faces: &faces };
+        checks.slaves()?;
         let returns = self.given.has("orig_master_is_new_slave");
-        let limit = self.given.number("running_updates_limit", 1);
+
         let mut ask = SwitchoverRequest {
             caller: caller(),
             cluster: self.site.cluster.clone(),
             to: self.wanted(&faces)?,
-            deadline_ms: 0,
+            deadline_ms: self.deadline_ms(),
             leave_old: !returns,
             cut: false,
-            long_s: Some(limit.saturating_add(1)),
+            long_s: Some(checks.updates(&old).await?),
         };
         let document = managers
             .ask(|mut there| {
@@ -495,9 +504,11 @@ impl Switch<'_> {
         if !plan.refusals.is_empty() {
             return Err(self.refused("Switching master", &plan.refusals));
         }
-        if self.given.has("running_seconds_limit") {
-            self.check_queries(&faces, plan.candidate.as_deref().unwrap_or_default()).await?;
-        }
+        let check_new = async |new: &str| {
+            checks.queries(new).await?;
+            if returns { checks.old_master(&old, new).await } else { Ok(()) }
+        };
+        check_new(plan.candidate.as_deref().unwrap_or_default()).await?;
         if self.given.has("check_only") {
             self.journal.info(format!(
                 "Switching to {} would work. --check_only: nothing was done.",
@@ -506,6 +517,7 @@ impl Switch<'_> {
             return Ok(0);
         }
         if let Some(to) = self.choose(&faces, &old, plan.candidate.as_deref())? {
+            check_new(&to).await?;
             ask.to = to;
         }
         let progress = tell(managers.any().await?, ask, AdminClient::switchover).await?;
@@ -529,38 +541,32 @@ impl Switch<'_> {
         Ok(code)
     }
 
-    /// Nothing runs for long on the new master, if somebody wants that.
-    async fn check_queries(&self, faces: &Faces<'_>, new: &str) -> Result<(), Failure> {
-        let limit = self.given.number("running_seconds_limit", 10);
-        let Some(block) = faces.block(new) else {
-            let file = self.site.application.file.display();
-            return Err(Failure::refused(format!(
-                "{} is not in {file}, so it cannot be asked for its queries. Nothing was done.",
-                faces.full(new)
-            )));
-        };
-        let running = look::long_queries(&self.site.application, block, limit).await?;
-        match &running[..] {
-            [] => Ok(()),
-            [..] => Err(Failure::refused(format!(
-                "{block} runs queries for --running_seconds_limit={limit} or longer: {}. Nothing was done.",
-                running.join("; ")
-            ))),
-        }
+    /// The deadline of a switch in milliseconds, with time for its script; zero: the usual one.
+    fn deadline_ms(&self) -> u64 {
+        let application = &self.site.application;
+        let has_script =
+            application.servers.iter().any(|it| it.scripts.master_ip_online_change.is_some());
+        let seconds = application.wide().script_timeout.map_or(60, u64::from) + 5;
+        if has_script { seconds.min(600) * 1000 } else { 0 }
     }
 
-    fn check_lag(&self, faces: &Faces<'_>) -> Result<(), Failure> {
-        let limit = self.given.number("seconds_behind_master", 30);
-        for server in &faces.cluster.servers {
-            if let Some(lag) = server.lag_s.filter(|lag| *lag > limit) {
-                return Err(Failure::refused(format!(
-                    "{} is {lag} seconds behind the master, more than --seconds_behind_master={limit}. \
-                     Nothing was done.",
-                    faces.full(&server.name)
-                )));
-            }
+    /// A group repoints slaves unless its definition says otherwise, and one failover cannot change that.
+    async fn check_repointing(
+        &self,
+        managers: &Managers,
+        cluster: &ClusterDocument,
+    ) -> Result<(), Failure> {
+        let mut sets =
+            cluster.servers.iter().filter_map(|server| server.executed.as_ref()?.parse().ok());
+        if !self.given.has("skip_change_master") || !sets.any(|set: GtidSet| set.is_of_places()) {
+            return Ok(());
         }
-        Ok(())
+        match in_force(managers, &self.site.cluster).await? {
+            Some((_, definition)) if definition.policy.repoint => Err(Failure::refused(
+                "--skip_change_master needs repoint = false in the policy of the group's definition. Nothing was done.",
+            )),
+            Some(_) | None => Ok(()),
+        }
     }
 }
 

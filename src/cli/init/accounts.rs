@@ -110,7 +110,8 @@ async fn fault(
     }
     let both = [(login.user.clone(), login.password.clone()), (account.into(), password.clone())];
     let secrets = Secrets::of_text(&to_toml(login.cluster.as_str(), &both.into()));
-    let port = login.ssl.port(topology.ssl_mode(), secrets.map_err(Failure::refused)?);
+    let port =
+        login.ssl.port(&login.cluster, topology.ssl_mode(), secrets.map_err(Failure::refused)?);
     let (port, place) = (port.map_err(Failure::refused)?, login.place(&primary.address));
     let setup = port.setup(&place, &BTreeSet::from([account]), deadline()).await;
     let Some(entries) = setup.map_err(Failure::refused)?.accounts else { return Ok(None) };

@@ -52,7 +52,8 @@ pub fn for_managers(files: &Path, made: &Translation) -> String {
     let dir = files.display();
     let mut out = format!(
         "\nEvery manager needs what is in {dir}: passwords, and your scripts' command lines. For each:\n\
-         \x20 scp -pr {dir}/* root@MANAGER:/etc/conclave/\n"
+         \x20 scp -pr {dir}/* root@MANAGER:/etc/conclave/\n\
+         \x20 ssh root@MANAGER chown -R conclave: /etc/conclave/secrets.d /etc/conclave/hooks\n"
     );
     for account in &made.missing_passwords {
         out += &wrap(

@@ -42,7 +42,7 @@ fn sentence(written: &Written) -> &'static str {
              (policy needs_all_replicas), in mode quorum only if it is needed"
         }
         "skip_init_ssh_check" => "no effect: servers do not log in to each other",
-        "skip_reset_slave" => "no effect: a new primary forgets its source, always",
+        "skip_reset_slave" => "policy keep_source = true if it is 1; no effect in mode quorum",
         "user" => "admin_account",
         "password" | "repl_password" | "mail_password" => "goes to each manager's secrets",
         "repl_user" => "replication_account",
@@ -56,7 +56,9 @@ fn sentence(written: &Written) -> &'static str {
         }
         "log_level" => "no effect: [log] level in manager.toml",
         "client_bindir" | "client_libdir" => "no effect: no client program is needed",
-        "check_repl_delay" => "may_lag = true if it is 0; otherwise who lags goes last",
+        "check_repl_delay" => {
+            "may_lag = true if it is 0; otherwise policy candidate_lag_bytes puts a replica that lags last"
+        }
         "check_repl_filter" => {
             "policy filters_may_differ = true if it is 0; no effect in mode quorum"
         }

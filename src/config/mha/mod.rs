@@ -18,6 +18,7 @@ mod outlook;
 mod parameter;
 #[cfg(test)]
 mod tests;
+mod topology;
 mod translate;
 
 use std::{
@@ -31,6 +32,7 @@ pub use conclave_core::model::PingType;
 pub use outlook::{Outlook, outlooks};
 pub use parameter::{LogLevel, PARAMETERS, Parameter, Scope, ping_word};
 use secrecy::SecretString;
+pub use topology::{Topology, topology};
 pub use translate::{Choice, Found, Script, Translation, translate};
 
 use super::ConfigError;

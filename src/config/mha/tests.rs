@@ -13,8 +13,8 @@ use conclave_core::{
 use secrecy::ExposeSecret;
 
 use super::{
-    Application, Choice, Found, PARAMETERS, Parameter, Scope, Server, World, application, edit,
-    escape, outlooks, parameter::Kind, translate,
+    Application, Choice, Found, PARAMETERS, Parameter, Scope, Server, Topology, World, application,
+    edit, escape, outlooks, parameter::Kind, topology, translate,
 };
 use crate::{
     adapters::secrets::Secrets,
@@ -468,8 +468,8 @@ fn servers_keep_scripts_and_ssh_options_of_their_own() {
     };
     let contracts = made.scripts.iter().map(|script| script.contract).collect::<Vec<_>>();
     assert_eq!(contracts, [MhaScript::MasterIpFailover, MhaScript::Shutdown]);
-    assert_eq!(call(0, "host1", "host1"), (0, "one --ssh_options=-4 -v --port=1 2\n".into()));
-    assert_eq!(call(0, "host2", "host1"), (0, "two --ssh_options=-4 -v --port=1 2\n".into()));
+    assert_eq!(call(0, "host1", "host1"), (0, "one --port=1 2 --ssh_options=-4 -v\n".into()));
+    assert_eq!(call(0, "host2", "host1"), (0, "two --port=1 2 --ssh_options=-4 -v\n".into()));
     assert_eq!(call(0, "host2", "host2"), (0, "two --port=1 2\n".into()));
     assert_eq!(call(0, "host3", "host2"), (0, String::new()));
     // What nobody was told to switch off has power.
@@ -566,4 +566,87 @@ fn rules_for_candidates_stay_with_their_servers() {
     assert_eq!(rules, [(false, false), (true, false), (false, true)]);
     let policy = made.policy;
     assert!(policy.candidates_in_order && policy.filters_may_differ && policy.needs_all_replicas);
+}
+
+/// The topology of host1, host2 and so on. Each is dead, or has a source (0: none) and is read-only or not.
+fn topology_of(defaults: &str, servers: &[Option<(u8, bool)>]) -> Result<Option<Topology>, String> {
+    let blocks: String =
+        (1..=servers.len()).map(|n| format!("[server{n}]\nhostname=host{n}\n")).collect();
+    let application = read(&format!("[server default]\n{defaults}\n{blocks}"), "").unwrap();
+    let found = (1..).zip(servers).map(|(n, server): (u8, _)| {
+        let facts = server.map(|(source, read_only)| {
+            let mut facts = ServerFacts { read_only, ..scene::replica("a", "b", GtidSet::empty()) };
+            facts.replica = facts.replica.filter(|_| source > 0);
+            if let Some(link) = &mut facts.replica {
+                (link.source_host, link.source_port) = (format!("host{}", source % RESET), 3306);
+                link.read_to.file =
+                    if source > RESET { String::new() } else { "bin.000001".into() };
+                link.receiver = conclave_core::model::Receiver::Off;
+            }
+            facts
+        });
+        (format!("server{n}"), Found { facts, ..Found::default() })
+    });
+    topology(&application, &found.collect())
+}
+
+/// Added to the number of a source: the server has lost its position there by `RESET SLAVE`.
+const RESET: u8 = 100;
+
+#[test]
+fn master_is_the_only_source_that_is_writable_or_dead_and_lower_tiers_are_left_alone() {
+    let expected =
+        Ok(Some(Topology { master: "server1".into(), unmanaged: vec!["server3".into()] }));
+    for master in [Some((0, false)), Some((2, false)), None] {
+        let servers = [master, Some((1, true)), Some((2, false)), Some((1, false))];
+        assert_eq!(topology_of("multi_tier_slave=1", &servers), expected);
+        assert!(topology_of("", &servers).unwrap_err().contains("Set multi_tier_slave=1"));
+    }
+}
+
+#[test]
+fn ambiguous_or_reset_servers_are_refused_with_a_remedy() {
+    for (servers, remedy) in [
+        ([Some((2, false)), Some((1, false)), Some((1, true))], "Set read_only=1"),
+        ([Some((2, false)), None, Some((1, true))], "Set read_only=1"),
+        ([Some((2, true)), Some((1, true)), Some((1, true))], "Set read_only=0"),
+        ([Some((0, false)), Some((RESET + 1, true)), Some((1, true))], "RESET SLAVE"),
+        ([Some((0, false)), Some((9, true)), Some((1, true))], "Add that server"),
+    ] {
+        let why = topology_of("multi_tier_slave=1", &servers).unwrap_err();
+        assert!(why.contains(remedy), "{why}");
+    }
+}
+
+#[test]
+fn dead_server_with_neighbours_is_read_from_the_directory_that_only_it_names() {
+    let text = "[server1]\nhostname=host1\nport=1\nmaster_binlog_dir=/shared,/one/\n\
+                [server2]\nhostname=host1\nport=2\nmaster_binlog_dir=/shared/\n";
+    let made = translate(&read(text, "").unwrap(), &BTreeMap::new(), PLAIN);
+    let servers = &made.definition.servers;
+    assert_eq!((servers[0].ssh.is_some(), &*servers[0].data_dir), (true, "/one"));
+    assert_eq!(servers[1].ssh, None);
+}
+
+#[test]
+fn options_of_the_file_stand_among_the_arguments_where_mha_puts_them() {
+    let text = "[server default]\nssh_options=-4 -v\nreport_script=printf %s,\n\
+                master_ip_online_change_script=printf %s,\n[server1]\nhostname=host1\n";
+    let made = translate(&read(text, "").unwrap(), &BTreeMap::new(), PLAIN);
+    let told = |contract, args: &[&str]| {
+        let script = made.scripts.iter().find(|it| it.contract == contract).unwrap().text();
+        let output =
+            std::process::Command::new("sh").args(["-c", &script, "name"]).args(args).output();
+        String::from_utf8(output.unwrap().stdout).unwrap()
+    };
+    assert_eq!(
+        told(MhaScript::Report, &["--orig_master_host=a", "--subject=b c"]),
+        "--orig_master_host=a,--conf=/etc/masterha/app1.cnf,--subject=b c,"
+    );
+    let change = MhaScript::MasterIpOnlineChange;
+    assert_eq!(
+        told(change, &["--command=stop", "--orig_master_password=p"]),
+        "--command=stop,--ssh_options=-4 -v,--orig_master_password=p,"
+    );
+    assert_eq!(told(change, &["--command=stop"]), "--command=stop,--ssh_options=-4 -v,");
 }

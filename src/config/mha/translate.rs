@@ -8,11 +8,11 @@ use std::{
 
 use conclave_core::model::{
     BinlogServer, ClusterDefinition, HookDefinition, MhaHook, MhaScript, Millis, Mode, Policy,
-    PromotionRule, ReplicaFacts, ServerDefinition, ServerFacts, ServerName, SshTarget,
+    PromotionRule, ServerDefinition, ServerFacts, ServerName, SshTarget,
 };
 use secrecy::{ExposeSecret, SecretString};
 
-use super::{Application, Mail, Server, escape, fate};
+use super::{Application, Mail, Server, Topology, escape, fate, topology};
 
 /// What a running server says of itself beside the file. Nothing is known of one that was not reached.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -65,11 +65,10 @@ impl Script {
     pub fn text(&self) -> String {
         let quoted = |dir: &PathBuf| escape::for_mysql(&dir.display().to_string());
         let enter = self.dir.as_ref().map(|dir| format!("cd {} || exit 1\n", quoted(dir)));
-        let first = &self.options[0].1;
-        let is_one = self.options.iter().all(|(_, options)| options == first);
-        let more = if is_one { first.as_str() } else { "" };
-        let set = |options: &String| format!("set --{options} \"$@\"");
-        let prepare = (!is_one).then(|| by_server("CONCLAVE_OLD_PRIMARY", &self.options, set));
+        let set = |options: &String| format!("more={}", options.trim_start());
+        let has_options = self.options.iter().any(|(_, options)| !options.is_empty());
+        let prepare =
+            has_options.then(|| by_server("CONCLAVE_OLD_PRIMARY", &self.options, set) + INSERT);
         // Nothing is proved by what was not called; asked whether it would work, it says yes.
         let without = match self.contract {
             MhaScript::Shutdown => {
@@ -81,13 +80,26 @@ impl Script {
             | MhaScript::SecondaryCheck => "exit 0",
         };
         let call = |line: &Option<String>| match line {
-            Some(line) => format!("{line}{more} \"$@\""),
+            Some(line) => format!("{line} \"$@\""),
             None => without.to_owned(),
         };
         let call = by_server("CONCLAVE_SERVER", &self.lines, call);
         enter.into_iter().chain(prepare).chain([call]).collect()
     }
 }
+
+/// Puts `$more` among the arguments where MHA has it: before those that follow it there, or else last.
+const INSERT: &str = r#"for arg do
+  shift
+  case $arg in
+  --new_master_ssh_host=*|--new_master_ssh_port=*|--orig_master_is_new_slave|--orig_master_password=*|--new_master_password=*|--subject=*)
+    [ -z "$more" ] || set -- "$@" "$more"
+    more=
+  esac
+  set -- "$@" "$arg"
+done
+[ -z "$more" ] || set -- "$@" "$more"
+"#;
 
 /// A line of shell for each server: one for all of them, if they need the same.
 fn by_server<T>(variable: &str, each: &[(ServerName, T)], line: impl Fn(&T) -> String) -> String {
@@ -128,6 +140,8 @@ const PATIENCE: Millis = Millis(60_000);
 const PATIENCE_OF_CHECK: Millis = Millis(20_000);
 /// What an attempt may take longer than one script before it is undone.
 const REST: Millis = Millis(30_000);
+/// The lag with which `check_repl_delay=1` passes over a slave.
+const CANDIDATE_LAG_BYTES: u64 = 100_000_000;
 
 /// Makes all of it. `found` is by block.
 pub fn translate(
@@ -136,8 +150,9 @@ pub fn translate(
     choice: Choice,
 ) -> Translation {
     let (managed, warnings) = managed(application, found);
-    let (application, hints) = (&managed, Vec::new());
-    let mut maker = Maker { application, found, choice, warnings, hints, names: BTreeMap::new() };
+    let (whole, application, hints) = (application, &managed, Vec::new());
+    let mut maker =
+        Maker { whole, application, found, choice, warnings, hints, names: BTreeMap::new() };
     maker.name_servers();
     let servers: Vec<ServerDefinition> =
         application.servers.iter().map(|server| maker.server(server)).collect();
@@ -175,27 +190,13 @@ fn managed(
     application: &Application,
     found: &BTreeMap<String, Found>,
 ) -> (Application, Vec<String>) {
-    let facts = |server: &Server| found.get(&server.block)?.facts.as_ref();
-    let link = |server: &Server| facts(server)?.replica.as_ref();
-    let leads_to = |link: &ReplicaFacts, source: &Server| {
-        [&source.hostname, &source.ip].contains(&&link.source_host)
-            && link.source_port == source.port
-    };
-    let servers = || application.servers.iter();
-    let mut primaries: Vec<_> =
-        servers().filter(|it| facts(it).is_some_and(ServerFacts::is_writable)).collect();
-    if primaries.is_empty() {
-        // It is dead already.
-        let is_followed = |it: &&Server| servers().filter_map(link).any(|link| leads_to(link, it));
-        primaries.extend(servers().filter(|it| facts(it).is_none()).filter(is_followed));
-    }
     let (mut managed, mut warnings) = (application.clone(), Vec::new());
-    let [primary] = primaries[..] else { return (managed, warnings) };
+    let Ok(Some(Topology { unmanaged, .. })) = topology(application, found) else {
+        return (managed, warnings);
+    };
     managed.servers.retain(|server| {
-        let is_left = server.multi_tier_slave && server.block != primary.block;
-        let Some(link) = link(server).filter(|link| is_left && !leads_to(link, primary)) else {
-            return true;
-        };
+        let link = found.get(&server.block).and_then(|it| it.facts.as_ref()?.replica.as_ref());
+        let Some(link) = link.filter(|_| unmanaged.contains(&server.block)) else { return true };
         warnings.push(format!(
             "{}: it follows {}:{} and not the primary: it is no member, and left alone",
             server.hostname, link.source_host, link.source_port
@@ -206,6 +207,8 @@ fn managed(
 }
 
 struct Maker<'a> {
+    /// With the slaves that are left alone: they may share a host with a member.
+    whole: &'a Application,
     application: &'a Application,
     found: &'a BTreeMap<String, Found>,
     choice: Choice,
@@ -260,16 +263,39 @@ impl<'a> Maker<'a> {
         server.hostname.clone()
     }
 
+    /// Its `master_binlog_dir`, without the directories that another server on its host uses or names.
+    fn own_log_dirs(&self, server: &Server) -> Vec<String> {
+        let neighbours = self
+            .whole
+            .servers
+            .iter()
+            .filter(|it| it.block != server.block && it.ssh.ip == server.ssh.ip);
+        let of_neighbour = |other: &Server| {
+            let Found { data_dir, log_bin, .. } = self.found(other);
+            let logs = log_bin.and_then(|base| Some(base.rsplit_once('/')?.0.to_owned()));
+            data_dir
+                .into_iter()
+                .chain(logs)
+                .chain(other.master_binlog_dir.clone())
+                .collect::<Vec<_>>()
+        };
+        let plain = |dir: &String| dir.trim_end_matches('/').to_owned();
+        let taken: BTreeSet<String> =
+            neighbours.flat_map(of_neighbour).map(|dir| plain(&dir)).collect();
+        server.master_binlog_dir.iter().map(plain).filter(|dir| !taken.contains(dir)).collect()
+    }
+
     fn server(&mut self, server: &Server) -> ServerDefinition {
         let found = self.found(server);
         let host = self.host(server);
         let name = self.names[server.block.as_str()].clone();
         let known = server.data_dir.clone().or(found.data_dir);
         // The data directory tells it from its neighbours: a wrong one would be a neighbour's.
-        let is_lost = known.is_none() && self.application.has_neighbours(server);
+        let log_dirs = self.own_log_dirs(server);
+        let is_lost = known.is_none() && log_dirs.is_empty();
         let what = "could not be asked for its data directory, by which a fence finds its mysqld";
         let data_dir = known.unwrap_or_else(|| {
-            let guess = server.master_binlog_dir.first().filter(|_| !is_lost).cloned();
+            let guess = log_dirs.first().cloned();
             self.warnings.push(match &guess {
                 Some(guess) => format!("{name}: it {what}: {guess} is assumed"),
                 None => format!(
@@ -280,11 +306,11 @@ impl<'a> Maker<'a> {
             });
             guess.unwrap_or_default()
         });
-        let dirs = || server.master_binlog_dir.iter().map(|dir| format!("{dir}/"));
+        let dirs = || log_dirs.iter().map(|dir| format!("{dir}/"));
         let log_bin = server.log_bin.clone().or(found.log_bin).or_else(|| {
             // MySQL 5.5 does not tell.
-            let is_silent =
-                found.facts.as_ref().is_none_or(|it| it.release() == (5, 5)) && !is_lost;
+            let is_silent = found.facts.as_ref().is_none_or(|it| it.release() == (5, 5))
+                && !log_dirs.is_empty();
             is_silent.then(|| dirs().collect::<Vec<_>>().join(","))
         });
         let is_inside =
@@ -434,6 +460,19 @@ impl<'a> Maker<'a> {
                     .into(),
             );
         }
+        if definition.policy.keep_source
+            && servers.iter().any(|it| !it.skip_reset_slave && !it.no_master)
+        {
+            self.warnings.push(
+                "skip_reset_slave=1 is set for some servers, and counts for every new master"
+                    .into(),
+            );
+        }
+        if !definition.policy.keep_source
+            && servers.iter().any(|it| it.skip_reset_slave && !it.no_master)
+        {
+            self.warnings.push("skip_reset_slave=1 has no effect in mode quorum: a new primary must forget its source".into());
+        }
         let mut known: BTreeMap<&str, &SecretString> = BTreeMap::new();
         for (server, defined) in servers.iter().zip(&definition.servers) {
             let (account, password) = (&defined.replication_account, server.repl_password.as_ref());
@@ -510,6 +549,11 @@ fn policy(application: &Application, mode: Mode) -> Policy {
         filters_may_differ: !wide.check_repl_filter,
         // There it is known whether a missing replica matters.
         needs_all_replicas: mode != Mode::Quorum,
+        candidate_lag_seconds: 0,
+        candidate_lag_bytes: CANDIDATE_LAG_BYTES,
+        start_appliers: true,
+        keep_source: mode != Mode::Quorum
+            && application.servers.iter().any(|it| it.skip_reset_slave && !it.no_master),
         ..usual
     }
 }

@@ -8,8 +8,8 @@ use std::{
 
 use crate::{
     model::{
-        Actor, Audit, BinlogServer, ClusterName, Hearing, Known, Logs, ManagerId, Micros, Mono,
-        Observation, Progress, Route, ServerFacts, ServerName, StepId, StepRecord, Survey,
+        Actor, Audit, BinlogServer, ClusterName, GtidSet, Hearing, Known, Logs, ManagerId, Micros,
+        Mono, Observation, Progress, Route, ServerFacts, ServerName, StepId, StepRecord, Survey,
         Switchover, Tally, Term, Token,
     },
     ports::Place,
@@ -197,6 +197,23 @@ pub struct StepOrder {
     pub is_on_other_host: bool,
     /// The server is a candidate that was replaced, and may have been opened.
     pub was_replaced: bool,
+    /// What policy and the record allow this step.
+    pub leeway: Leeway,
+}
+
+/// Where a step may differ from its usual course.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leeway {
+    /// Errant transactions with which the server may follow its source.
+    pub errant: GtidSet,
+    /// A new primary keeps its replication settings.
+    pub keeps_source: bool,
+    /// An applier is started even if a person has stopped it.
+    pub starts_applier: bool,
+    /// The attempt that is being undone has pointed the server at this replica.
+    pub donor: Option<ServerName>,
+    /// The step number that the host's turnstile is shown for relay logs; `None`: the step's own.
+    pub host_seq: Option<u64>,
 }
 
 /// What is to be done; performed by `run`, in one `match`.

@@ -141,6 +141,31 @@ impl StallPolicy {
     }
 }
 
+/// What a failover or switchover does with a replica that has errant transactions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ErrantPolicy {
+    /// Promote it if no clean replica can be promoted, and let it follow the new primary.
+    #[default]
+    Tolerate,
+    /// Neither promote nor repoint it.
+    Refuse,
+}
+
+impl ErrantPolicy {
+    fn is_usual(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+fn is_yes(value: &bool) -> bool {
+    *value
+}
+
+fn is_zero(value: &u64) -> bool {
+    *value == 0
+}
+
 /// How managers log in to a host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SshTarget {
@@ -336,6 +361,33 @@ pub struct Policy {
     /// The same in bytes of its binary log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_loss_bytes: Option<u64>,
+    /// What to do with a replica that has errant transactions.
+    #[serde(skip_serializing_if = "ErrantPolicy::is_usual")]
+    pub errant: ErrantPolicy,
+    /// A replica is promoted last if it has applied this many bytes less than another one has received, or stands
+    /// in an earlier binary log file (MHA: `check_repl_delay=1`). Zero disables the check.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub candidate_lag_bytes: u64,
+    /// Whether the managers repair servers between failovers. Only mode `best_effort` can do without.
+    #[serde(skip_serializing_if = "is_yes")]
+    pub repair: bool,
+    /// A new primary keeps its replication settings, with both threads stopped (MHA: `skip_reset_slave=1`).
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub keep_source: bool,
+    /// Whether replicas without GTIDs are pointed at the new primary after a failover (MHA: `--skip_change_master`
+    /// switches it off).
+    #[serde(skip_serializing_if = "is_yes")]
+    pub repoint: bool,
+    /// A failover also starts the appliers that a person has stopped, as MHA does.
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub start_appliers: bool,
+    /// With GTIDs, a failover is undone if binlog servers are defined and neither they nor the dead primary's disk
+    /// can be read (MHA: without `--ignore_binlog_server_error`).
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub needs_binlog_server: bool,
+    /// A failover is undone if its candidate fails to apply a missing transaction. Otherwise another replica is tried.
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub stop_on_conflict: bool,
 }
 
 impl Default for Policy {
@@ -372,6 +424,14 @@ impl Default for Policy {
             stalled_primary_ms: StallPolicy::USUAL_MS,
             max_loss_transactions: None,
             max_loss_bytes: None,
+            errant: ErrantPolicy::Tolerate,
+            candidate_lag_bytes: 0,
+            repair: true,
+            keep_source: false,
+            repoint: true,
+            start_appliers: false,
+            needs_binlog_server: false,
+            stop_on_conflict: false,
         }
     }
 }
@@ -442,6 +502,19 @@ impl ClusterDefinition {
         !self.policy.stalled_primary.is_usual()
             || !StallPolicy::is_usual_time(&self.policy.stalled_primary_ms)
             || self.servers.iter().any(|server| server.ssh.is_some() && server.data_dir.is_empty())
+    }
+
+    /// Whether it has settings that came with [`crate::state::GroupState::TOLERATES_ERRANT`].
+    pub fn has_mha_choices(&self) -> bool {
+        let policy = &self.policy;
+        !policy.errant.is_usual()
+            || policy.candidate_lag_bytes > 0
+            || !policy.repair
+            || policy.keep_source
+            || !policy.repoint
+            || policy.start_appliers
+            || policy.needs_binlog_server
+            || policy.stop_on_conflict
     }
 
     /// Whether [`Policy::filters_may_differ`] is in force.
@@ -609,6 +682,16 @@ impl ClusterDefinition {
             ));
         }
         let policy = &self.policy;
+        if !policy.repair && self.mode != Mode::BestEffort {
+            out.push(format!("policy repair = false needs mode best_effort: mode {} must make a returning primary read-only", self.mode.as_str()));
+        }
+        for (is_set, key) in
+            [(policy.keep_source, "keep_source = true"), (!policy.repoint, "repoint = false")]
+        {
+            if is_set && self.mode == Mode::Quorum {
+                out.push(format!("policy {key} is not possible in mode quorum: no server may keep a replaced primary as its source"));
+            }
+        }
         let ranges = [
             ("ping_interval_ms", policy.ping_interval_ms.0, 20, 10_000),
             ("connect_deadline_ms", policy.connect_deadline_ms.0, 50, 60_000),
@@ -621,6 +704,7 @@ impl ClusterDefinition {
             ("heartbeat_ms", policy.heartbeat_ms.0, 50, 60_000),
             ("last_failover_minutes", policy.last_failover_minutes, 0, 525_600),
             ("candidate_lag_seconds", policy.candidate_lag_seconds, 0, 86_400),
+            ("candidate_lag_bytes", policy.candidate_lag_bytes, 0, 1 << 40),
             ("step_deadline_ms", policy.step_deadline_ms.0, 500, 3_600_000),
             ("fence_patience_ms", policy.fence_patience_ms.0, 0, 60_000),
             ("progress_budget_ms", policy.progress_budget_ms.0, 1000, 3_600_000),

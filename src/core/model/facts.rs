@@ -61,9 +61,9 @@ impl Applier {
     pub const STOPPED: &str = "its applier stopped with error";
 
     /// It was stopped by force while it waited for the rest of a transaction, of which its relay log has only
-    /// the beginning: nothing is wrong with it. So say MySQL [ran], and MySQL before 8.0.
+    /// the beginning: nothing is wrong with it. So say MySQL [ran], MySQL before 8.0, and the coordinator of 5.6.
     pub fn is_cut_short(&self) -> bool {
-        matches!(self, Applier::Broken { code: 13121 | 1594, .. })
+        matches!(self, Applier::Broken { code: 13121 | 1594 | 1756, .. })
     }
 
     /// It has stopped at something that it cannot execute.
@@ -537,10 +537,23 @@ impl ServerFacts {
         self.has_no_gtids() && (self.executed.is_empty() || self.executed.is_of_places())
     }
 
+    /// All of its own binary log, for a server without GTIDs that has a source: `executed` then describes the
+    /// source's log.
+    pub fn own_log(&self) -> Option<GtidSet> {
+        let end = self.log_end.as_ref().filter(|_| self.goes_by_place() && self.replica.is_some());
+        GtidSet::before(&self.uuid, end?)
+    }
+
     /// Tells what it has by the logs of all who were primary, too.
     pub fn join(&mut self, logs: &Logs) {
         if self.is_forgetful() {
             self.executed = self.executed.with_past(&logs.history);
+        }
+        if logs.head.as_ref() == Some(&self.uuid)
+            && let Some(own) = self.own_log()
+        {
+            self.executed = own.joined(&logs.joints);
+            return;
         }
         if logs.joints.is_empty() || !self.goes_by_place() {
             return;

@@ -33,8 +33,9 @@ pub use audit::{
 pub use ballot::{Answer, Ballot, CountedBallot, Evidence, Hearing, Route, Tally};
 pub use channel::{Channel, Source};
 pub use definition::{
-    BinlogServer, ClusterDefinition, DeadAckerPolicy, LastAckerPolicy, Mode, PingType, Policy,
-    PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget, StallPolicy, Vip,
+    BinlogServer, ClusterDefinition, DeadAckerPolicy, ErrantPolicy, LastAckerPolicy, Mode,
+    PingType, Policy, PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget,
+    StallPolicy, Vip,
 };
 pub use endpoint::{Endpoint, Publication};
 pub use extra::{

@@ -91,6 +91,9 @@ pub struct Election {
     /// Options of the candidate's link, which it is about to forget: it may be the cluster's last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link: Option<LinkOptions>,
+    /// Errant transactions that do not keep their server from being promoted or from following the candidate.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub errant: BTreeMap<ServerName, GtidSet>,
 }
 
 /// Entry 9, the point of no return: committed before the candidate can acknowledge.

@@ -437,6 +437,14 @@ pub struct StepRun {
     pub ended_at_us: Option<Micros>,
 }
 
+impl StepRun {
+    /// What it failed at.
+    pub fn obstacle(&self) -> Option<Obstacle> {
+        let StepOutcome::Failed { obstacle, .. } = self.outcome.as_ref()? else { return None };
+        *obstacle
+    }
+}
+
 /// A planned step and all its runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepRecord {
@@ -456,8 +464,7 @@ impl StepRecord {
 
     /// What its last run failed at.
     pub fn obstacle(&self) -> Option<Obstacle> {
-        let StepOutcome::Failed { obstacle, .. } = self.outcome()? else { return None };
-        *obstacle
+        self.runs.last()?.obstacle()
     }
 
     /// The outcome of the last run, if it ended.

@@ -15,6 +15,7 @@ use std::{fmt, future::Future};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+mod action;
 mod publisher;
 
 pub use self::publisher::{Publisher, VipPublisher};
@@ -528,6 +529,12 @@ pub trait Mysql: Send + Sync {
         place: &Place,
         deadline: Mono,
     ) -> impl Future<Output = Result<ServerFacts, PortError>> + Send;
+
+    /// Whether a replication thread executes a transaction right now, and waits for no lock. `false` if the server
+    /// does not tell.
+    fn is_applying(&self, _place: &Place, _deadline: Mono) -> impl Future<Output = bool> + Send {
+        async { false }
+    }
 
     /// Asks a server who is busy on it, over a connection of its own.
     ///

@@ -343,6 +343,12 @@ impl Command {
     /// too.
     pub fn since(&self) -> u32 {
         match self {
+            Command::ApplyDefinition { definition, .. } if definition.has_mha_choices() => {
+                GroupState::TOLERATES_ERRANT
+            }
+            Command::Elect { election, .. } if !election.errant.is_empty() => {
+                GroupState::TOLERATES_ERRANT
+            }
             Command::LearnFiles { .. } | Command::LearnDuties { .. } => GroupState::AUDITS,
             Command::ApplyDefinition { definition, .. } if definition.relies_on_audits() => {
                 GroupState::AUDITS

@@ -155,6 +155,32 @@ fn commands_of_later_formats_are_written_as_they_were_and_read_back() {
 }
 
 #[test]
+fn commands_of_format_10_are_written_as_they_were_and_read_back() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_format_10.json");
+    let mut as_mha = definition(2);
+    let policy = &mut as_mha.policy;
+    (policy.errant, policy.candidate_lag_bytes) = (crate::model::ErrantPolicy::Refuse, 100_000_000);
+    (policy.repair, policy.repoint, policy.keep_source) = (false, false, true);
+    (policy.start_appliers, policy.needs_binlog_server, policy.stop_on_conflict) =
+        (true, true, true);
+    let mut election = Box::new(election());
+    election.errant.insert(name(2), run(2, 1));
+    let commands = vec![
+        Command::ApplyDefinition { definition: Box::new(as_mha), actor: ann(), replaces: None },
+        Command::Elect {
+            cluster: "app1".into(),
+            epoch: Epoch(1),
+            election,
+            steps: Vec::new(),
+            at_us: None,
+        },
+    ];
+    assert!(commands.iter().all(|command| command.since() == 10));
+    let read: Vec<Command> = compared(&path, &commands);
+    assert_eq!(read, commands);
+}
+
+#[test]
 fn commands_of_format_9_are_written_as_they_were_and_read_back() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_format_9.json");
     let cluster = ClusterName::from("app1");

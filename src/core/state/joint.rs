@@ -38,7 +38,11 @@ impl ClusterState {
     /// What is known of them; nothing, as long as there was one primary only.
     pub fn logs(&self) -> Logs {
         if self.joints.is_empty() {
-            return Logs { history: self.history_of_mariadb(), ..Logs::default() };
+            return Logs {
+                history: self.history_of_mariadb(),
+                head: self.head(),
+                ..Logs::default()
+            };
         }
         let servers = self.definition.servers.iter();
         let owners = servers.filter_map(|server| {
@@ -57,7 +61,21 @@ impl ClusterState {
             let furthest = places.reduce(|one, it| if it.is_beyond(&one) { it } else { one });
             ends.extend(furthest.map(|place| (uuid.clone(), place)));
         }
-        Logs { joints: self.joints.clone(), owners: owners.collect(), ends, ..Logs::default() }
+        Logs {
+            joints: self.joints.clone(),
+            owners: owners.collect(),
+            ends,
+            head: self.head(),
+            ..Logs::default()
+        }
+    }
+
+    fn head(&self) -> Option<String> {
+        let regime = self.regimes.last()?;
+        let uuid = self.members.get(&regime.primary)?.uuid.as_ref()?;
+        let is_joined =
+            self.joints.last().is_some_and(|joint| joint.after.place_in(uuid).is_some());
+        (regime.is_open || is_joined).then(|| uuid.clone())
     }
 
     fn history_of_mariadb(&self) -> GtidSet {

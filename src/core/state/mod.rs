@@ -88,7 +88,8 @@ impl GroupState {
     /// leave the new primary read-only, and what [`crate::model::ClusterDefinition::is_plain`] looks at, 4
     /// [`crate::model::StepKind::MakeReady`], 5 accounts of the managers that differ between servers,
     /// and joints of logs that are remembered late, 6 [`crate::model::BinlogServer`], 7
-    /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`], 9 [`Self::AUDITS`].
+    /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`], 9 [`Self::AUDITS`], 10
+    /// [`Self::TOLERATES_ERRANT`], 11 [`Self::HAS_ACCESS`].
     pub const FORMAT: u32 = 11;
 
     /// The format that came with failovers that leave the new primary read-only.
@@ -116,6 +117,10 @@ impl GroupState {
     /// The format that came with what managers learn from running servers, with the replacement of a stuck
     /// candidate, and with the failover of a primary that cannot commit.
     pub const AUDITS: u32 = 9;
+
+    /// The format that came with [`crate::model::Election::errant`], and with
+    /// [`crate::model::ClusterDefinition::has_mha_choices`].
+    pub const TOLERATES_ERRANT: u32 = 10;
 
     /// The format that came with [`Access`].
     pub const HAS_ACCESS: u32 = 11;

@@ -153,7 +153,10 @@ pub fn next(
         }
         StepKind::Apply { target } => apply(facts, target),
         StepKind::Rescue { rescue: wanted } => rescue(facts, wanted, run),
-        StepKind::Detach => detach(facts, run),
+        StepKind::Detach => match detach(facts, run) {
+            Next::Act(SqlAction::ForgetSource) if order.leeway.keeps_source => Next::Met,
+            next => next,
+        },
         StepKind::Follow { source, acker, options } => {
             follow(order, facts, seen, (source, *acker, options), run)
         }

@@ -4,12 +4,12 @@ use super::journal::{End, begin, bounded, end, is_void, stalled};
 use crate::{
     decide::StepOrder,
     model::{
-        HookCall, HookEvent, HostFault, Micros, Mono, Publication, ServerName, StepEvidence,
-        StepKind, StepOutcome, Vip, gtid,
+        HookCall, HookEvent, HostFault, Micros, Mono, Obstacle, Publication, ServerName,
+        StepEvidence, StepKind, StepOutcome, Vip, gtid,
     },
     ports::{
         Certainty, Clock, HookOrder, Hooks, Place, PortError, Ports, Publisher, Remote,
-        RemoteCommand,
+        RemoteCommand, Trouble,
     },
 };
 
@@ -49,8 +49,8 @@ pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mo
         outcome = Some(StepOutcome::failed(why));
     }
     if outcome.is_none() {
-        outcome =
-            perform(ports, order, deadline, &mut text).await.err().map(|error| outcome_of(&error));
+        let failed = perform(ports, order, deadline, &mut text).await.err();
+        outcome = failed.map(|error| on_host(&error));
     }
     if outcome.is_none() && !holding.is_empty() {
         // Nobody waits for the address any more, so they may take their time.
@@ -206,6 +206,16 @@ async fn perform<P: Ports>(
         }
     }
     Ok(())
+}
+
+/// A host that could not be logged in to is the obstacle.
+fn on_host(error: &PortError) -> StepOutcome {
+    let is_shut = error.certainty == Certainty::NotDone
+        && !matches!(error.trouble, Trouble::Answered | Trouble::Superseded);
+    match is_shut {
+        true => StepOutcome::Failed { why: error.to_string(), obstacle: Some(Obstacle::Host) },
+        false => outcome_of(error),
+    }
 }
 
 fn outcome_of(error: &PortError) -> StepOutcome {

@@ -47,7 +47,10 @@ pub(super) async fn end<P: Ports>(
 
 /// Obstacles are on record for steps that get transactions.
 pub(super) fn failed_at(order: &StepOrder, obstacle: Obstacle, why: String) -> StepOutcome {
-    let gets = matches!(order.record.goal, StepKind::Rescue { .. } | StepKind::CatchUp { .. });
+    let gets = matches!(
+        order.record.goal,
+        StepKind::Rescue { .. } | StepKind::CatchUp { .. } | StepKind::Apply { .. }
+    );
     StepOutcome::Failed { why, obstacle: gets.then_some(obstacle) }
 }
 

@@ -497,6 +497,7 @@ mod tests {
             is_scripted: false,
             is_on_other_host: false,
             was_replaced: false,
+            leeway: Default::default(),
             donor_filters: None,
             readable: BTreeSet::new(),
             is_new: false,

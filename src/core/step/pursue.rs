@@ -16,8 +16,8 @@ use super::{
 use crate::{
     decide::StepOrder,
     model::{
-        Applied, Closing, Micros, Mono, Obstacle, ReplicaFacts, Rescue, ServerFacts, ServerName,
-        StepEvidence, StepKind, StepOutcome,
+        Applied, Applier, Closing, LogPoint, Micros, Mono, Obstacle, ReplicaFacts, Rescue,
+        ServerFacts, ServerName, StepEvidence, StepKind, StepOutcome,
     },
     ports::{Clock, Mysql, Ports, Session, SqlAction},
 };
@@ -38,6 +38,12 @@ const ACTS: usize = 20;
 /// Longest time for a copy of a whole server. Whoever leads next ends it and begins again.
 const CLONE: Micros = Micros(86_400_000_000);
 
+/// Pause between two questions whether an applier is at work on one long transaction.
+const AT_WORK: Micros = Micros(1_000_000);
+
+/// One transaction is waited for during so many of a step's deadlines: an hour by default.
+const LONGEST_TRANSACTION: u64 = 360;
+
 /// `Break`: the step has ended.
 type Round = ControlFlow<StepOutcome>;
 
@@ -56,6 +62,10 @@ struct Pursuit<'a, P: Ports> {
     /// How many transactions the server had at the last probe, and when that number last grew.
     amount: Option<u64>,
     moved_at: Mono,
+    /// How far the receiver had read its source's binary log at the last probe.
+    read_to: Option<LogPoint>,
+    /// When this run last asked whether an applier is at work.
+    asked_at: Mono,
     /// The server's state as a statement reported it. For a short time it replaces a probe.
     reported: Option<(Mono, ServerFacts)>,
     /// When this run learnt the last transactions of the old primary.
@@ -104,6 +114,8 @@ pub(super) async fn pursue<P: Ports>(
         waits_since: now,
         amount: None,
         moved_at: began,
+        read_to: None,
+        asked_at: now,
         reported: None,
         closed_since: None,
         carried: None,
@@ -176,12 +188,17 @@ impl<P: Ports> Pursuit<'_, P> {
     fn note_progress(&mut self, facts: &ServerFacts) {
         let (ports, order) = (self.ports, self.order);
         let amount = facts.executed.count() + facts.received().count();
+        let read_to = facts.replica.as_ref().map(|link| link.read_to.clone());
+        let has_read = std::mem::replace(&mut self.read_to, read_to.clone())
+            .zip(read_to)
+            .is_some_and(|(before, now)| now.is_beyond(&before));
         let Some(before) = self.amount.replace(amount) else {
             self.notes.waited_for = acks_waited_for(facts);
             self.run.is_applier_held = goal::is_applier_held(order, facts);
             return;
         };
-        if amount > before {
+        // One large transaction may take long to arrive from a donor.
+        if amount > before || has_read && matches!(order.record.goal, StepKind::CatchUp { .. }) {
             self.moved_at = self.now();
             self.deadline = self.moved_at.plus(order.deadline);
             ports.progressed(&order.place.cluster);
@@ -272,7 +289,9 @@ impl<P: Ports> Pursuit<'_, P> {
     async fn wait(&mut self, wait: &Next, probe: &Probe) -> Round {
         let (ports, order) = (self.ports, self.order);
         let still_for = probe.now.since(self.moved_at.max(self.waits_since));
-        if rescue::is_busy(order, &probe.facts, &self.run, still_for) {
+        if rescue::is_busy(order, &probe.facts, &self.run, still_for)
+            || *wait == Next::Wait && self.is_applier_at_work(probe, still_for).await
+        {
             self.deadline = probe.now.plus(order.deadline);
             ports.progressed(&order.place.cluster);
         }
@@ -297,7 +316,34 @@ impl<P: Ports> Pursuit<'_, P> {
         Continue(())
     }
 
-    async fn finish(&mut self, facts: ServerFacts) -> StepOutcome {
+    /// Whether the server, or its donor, executes a long transaction. No position or GTID set moves meanwhile.
+    async fn is_applier_at_work(&mut self, probe: &Probe, still_for: Micros) -> bool {
+        let (ports, order) = (self.ports, self.order);
+        let pause = AT_WORK.min(Micros(order.deadline.0 / 2));
+        let is_due = still_for >= pause && probe.now.since(self.asked_at) >= pause;
+        if order.is_chore || !is_due || still_for.0 >= order.deadline.0 * LONGEST_TRANSACTION {
+            return false;
+        }
+        self.asked_at = probe.now;
+        let donor = match &order.record.goal {
+            StepKind::CatchUp { donor, .. } => {
+                order.others.get(donor).zip(probe.witnesses.get(donor))
+            }
+            _ => None,
+        };
+        for (place, facts) in [Some((&order.place, &probe.facts)), donor].into_iter().flatten() {
+            if has_work(facts) && ports.mysql().is_applying(place, probe.now.plus(LOOK)).await {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn finish(&mut self, mut facts: ServerFacts) -> StepOutcome {
+        // A new primary that keeps its source must still tell where its own binary log stands.
+        if let Some(own) = facts.own_log().filter(|_| self.order.record.goal == StepKind::Detach) {
+            facts.executed = own;
+        }
         if let Some(carried) = &self.carried {
             carried.discard(self.ports).await;
         }
@@ -324,6 +370,13 @@ impl<P: Ports> Pursuit<'_, P> {
     fn now(&self) -> Mono {
         self.ports.clock().now()
     }
+}
+
+/// An applier runs, and has not executed all that it was given.
+fn has_work(facts: &ServerFacts) -> bool {
+    let is_behind =
+        |link: &ReplicaFacts| link.applier == Applier::On && !link.is_applied(&facts.executed);
+    facts.rescue == Some(Applier::On) || facts.replica.as_ref().is_some_and(is_behind)
 }
 
 /// Acknowledgements that a server's commits wait for, if it takes writes at all.

@@ -15,7 +15,7 @@ use crate::{
     decide::StepOrder,
     model::{
         Amount, Applier, Family, GtidSet, LogPiece, Micros, Rescue, ServerFacts, StepEvidence,
-        StepKind, StepOutcome, Unit,
+        StepKind, StepOutcome, Token, Unit,
     },
     ports::{
         Brought, Clock, Logs, Mysql, NotBrought, Ports, ProposeError, RescueOrder, Session,
@@ -148,7 +148,7 @@ pub(super) async fn carry<P: Ports>(
     let order = RescueOrder {
         from,
         to: order.place.clone(),
-        token: order.token,
+        token: Token { seq: order.leeway.host_seq.unwrap_or(order.token.seq), ..order.token },
         next: rest[..next].to_vec(),
         to_come: rest.iter().map(LogPiece::bytes).sum(),
         rescue,

@@ -39,6 +39,7 @@ fn order(target: u64, goal: StepKind) -> StepOrder {
         is_scripted: false,
         is_on_other_host: false,
         was_replaced: false,
+        leeway: Default::default(),
         donor_filters: None,
     }
 }
@@ -995,4 +996,39 @@ fn channel_of_a_failed_rescue_is_removed_before_anything_else_is_made_of_its_ser
     for goal in [StepKind::Detach, StepKind::ResumeReceiver, follow] {
         assert_eq!(act(2, goal, &facts), Next::Act(SqlAction::DropRescued));
     }
+}
+
+#[test]
+fn mysql_5_6_receives_from_its_donor_until_it_has_executed_the_target() {
+    let goal = StepKind::CatchUp { donor: name(3), target: run(1, 10) };
+    let mut facts = replica_of(3, |link| link.retrieved = run(1, 10));
+    assert_eq!(act(2, goal.clone(), &facts), Next::Act(SqlAction::StopReceiver));
+    facts.version = "5.6.24".into();
+    assert_eq!(act(2, goal, &facts), Next::Wait, "the last transaction may be incomplete");
+    link(&mut facts).receiver = Receiver::Off;
+    assert_eq!(act(2, StepKind::StopReceiver, &facts), Next::Wait);
+}
+
+#[test]
+fn new_primary_keeps_its_stopped_channel_if_it_is_told_to() {
+    let mut order = order(2, StepKind::Detach);
+    order.leeway.keeps_source = true;
+    let detach = |facts: &ServerFacts| next(&order, facts, &BTreeMap::new(), &after(0));
+    assert_eq!(detach(&replica(|_| {})), Next::Act(SqlAction::StopReplica));
+    assert_eq!(
+        detach(&replica(|link| (link.receiver, link.applier) = (Receiver::Off, Applier::Off))),
+        Next::Met
+    );
+}
+
+#[test]
+fn receiver_that_sleeps_between_its_tries_is_restarted() {
+    let goal = StepKind::Follow { source: name(3), acker: true, options: LinkOptions::default() };
+    let sleeping = |seconds| {
+        replica_of(3, |link| {
+            (link.receiver, link.options.connect_retry_s) = (Receiver::Connecting, seconds)
+        })
+    };
+    assert_eq!(act(2, goal.clone(), &sleeping(60)), Next::Act(SqlAction::StopReceiver));
+    assert_eq!(act(2, goal, &sleeping(1)), Next::Wait);
 }

@@ -101,3 +101,11 @@ impl Listed {
         format!("ALTER DEFINER = {}@{} EVENT {schema}.{event} ENABLE", quote(user), quote(host))
     }
 }
+
+/// How many replication threads execute a transaction and wait for no lock. Idle and blocked threads have states
+/// that begin with "Waiting"; a wait for a row lock shows only in `innodb_trx`.
+pub(in crate::adapters::mysql) const COUNT_BUSY_APPLIERS: &str = "SELECT COUNT(*) AS busy FROM information_schema.processlist \
+     WHERE USER = 'system user' AND STATE <> '' AND STATE NOT LIKE 'Waiting%' AND STATE NOT LIKE '%has read all relay log%' \
+     AND STATE NOT LIKE '%onnecting%' AND NOT EXISTS (SELECT 1 FROM information_schema.innodb_trx t \
+     JOIN information_schema.processlist p ON p.ID = t.trx_mysql_thread_id \
+     WHERE t.trx_state = 'LOCK WAIT' AND p.USER = 'system user')";

@@ -2,6 +2,8 @@
 
 pub(super) mod audit;
 mod classic;
+pub(super) mod errant;
+pub(super) mod filters;
 mod logs8;
 mod mariadb;
 mod mysql8;
@@ -29,7 +31,7 @@ use conclave_core::{
 use mysql_async::Row;
 
 use self::{release::Age, terms::seconds};
-use super::reply::{Naming, Odd, Plugins, Seldom, Wide};
+use super::reply::{Named, Naming, Odd, Plugins, Seldom, Wide};
 
 impl Dialect {
     /// By the version the server greets with. MariaDB greets with 10 and above, and MySQL after 9 with
@@ -196,6 +198,36 @@ impl Dialect {
         sets: &[Vec<Row>],
     ) -> Result<(), Odd> {
         places::tell_through(facts, sets)
+    }
+
+    /// Asks whether the last transaction in the relay log of a MySQL 5.6 is incomplete; `None`: it cannot be. That
+    /// release lists a transaction as retrieved from its first event on.
+    pub(super) fn ask_half(self, facts: &ServerFacts) -> Option<String> {
+        let link = facts.replica.as_ref().filter(|_| facts.has_one_channel() && facts.gtid_mode)?;
+        let is_asked = facts.is_receiver_off()
+            && link.applier == Applier::On
+            && link.retrieved.minus(&facts.executed).count() == 1;
+        // A worker that was just given the transaction may not show that yet.
+        is_asked.then(|| {
+            format!(
+                "{0}; DO SLEEP(0.05); {0}; SELECT @@global.gtid_executed AS executed",
+                places::IS_THROUGH
+            )
+        })
+    }
+
+    /// Puts the reply to that into what a look said; whether the transaction is incomplete.
+    pub(super) fn tell_half(self, facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result<bool, Odd> {
+        let rows: Vec<Named<'_>> = sets.iter().flatten().map(Named).collect();
+        let [first, second, executed] = &rows[..] else {
+            return Err(Odd(format!("wanted 3 rows about its appliers, found {}", rows.len())));
+        };
+        facts.executed = executed.value("executed")?;
+        let is_through = first.flag("is_through")? && second.flag("is_through")?;
+        let Some(link) = facts.replica.as_mut().filter(|_| is_through) else { return Ok(false) };
+        let is_half = !link.retrieved.is_subset(&facts.executed);
+        link.retrieved = link.retrieved.common(&facts.executed);
+        Ok(is_half)
     }
 
     /// Asks for the error behind an applier's, if that is a mere consequence of another worker's.

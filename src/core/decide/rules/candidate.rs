@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{filter, forgetful, places, readiness, requirement, rescue};
+use super::{errant, filter, forgetful, lag, places, readiness, requirement, rescue};
 use crate::{
     decide::{case::Case, view::ClusterView},
     model::{
@@ -27,6 +27,10 @@ pub struct Field {
     pub target: GtidSet,
     /// Transactions that only one server has and no primary of this cluster numbered.
     pub errant: BTreeMap<ServerName, GtidSet>,
+    /// The part of `errant` with which a server may follow the new primary.
+    pub tolerated: BTreeMap<ServerName, GtidSet>,
+    /// Servers that purge their relay logs once they have applied them.
+    pub purging: BTreeSet<ServerName>,
     /// Servers whose binary logs do not hold all that they have received.
     pub partial: BTreeSet<ServerName>,
     /// The best one [`ServerFacts::is_forgetful`].
@@ -47,6 +51,7 @@ pub fn rank(
         places::comparable(cluster, received.iter()).collect();
     let received = &sets;
     let errant = errants(cluster, seen, received);
+    let tolerated = errant::tolerated(case, &errant);
     let clean = |(name, set): (&ServerName, &GtidSet)| {
         (name.clone(), errant.get(name).map_or_else(|| set.clone(), |own| set.minus(own)))
     };
@@ -72,10 +77,16 @@ pub fn rank(
         let longest = cluster.definition.policy.candidate_lag_seconds;
         let filtered = filter::filtered(cluster, seen, &server.name);
         let hindrances = readiness::of_candidate(case, &server.name);
+        let own = errant.get(&server.name);
+        let is_purged =
+            own.zip(facts).is_some_and(|(own, facts)| !own.common(&facts.purged).is_empty());
+        let is_far_behind = !server.may_lag && lag::is_far_behind(case, &server.name, &all);
         let keys = Keys {
             is_eligible: std::cmp::Reverse(true),
             is_wanted: std::cmp::Reverse(wanted == Some(&server.name)),
             was_replaced: cluster.was_replaced(&server.name),
+            is_errant: own.is_some(),
+            is_purged,
             is_blocked: hindrances
                 .iter()
                 .any(|it| matches!(it, Hindrance::Blocked { by } if by.stops_commits())),
@@ -84,6 +95,7 @@ pub fn rank(
                 .is_some_and(|facts| requirement::of_managers(cluster, server, facts).is_some()),
             failures: rescue::failures_on(cluster, &server.name),
             is_late: !server.may_lag && lag.is_some_and(|lag| lag.is_over(longest)),
+            is_far_behind,
             rule: server.promotion,
             is_filtered: !filtered.is_empty(),
             is_forgetful: facts.is_some_and(ServerFacts::is_forgetful),
@@ -93,7 +105,11 @@ pub fn rank(
             version: facts.map(ServerFacts::release).unwrap_or_default(),
             order,
         };
-        let mut against = reasons_against(cluster, server, facts, got, errant.get(&server.name));
+        // An acker could not connect to a primary that has purged transactions which the acker lacks.
+        let is_tolerated = tolerated.contains_key(&server.name)
+            && !(is_purged && cluster.definition.mode == Mode::Quorum);
+        let mut against =
+            reasons_against(cluster, server, facts, got, own.filter(|_| !is_tolerated));
         against.extend(places::is_short(cluster, &server.name, &target));
         against.extend(got.and_then(|got| forgetful::gap(cluster, got, &to_be_had)));
         if !cluster.definition.lets_filters_differ() {
@@ -111,6 +127,7 @@ pub fn rank(
         named.splice(0..0, hindrances.iter().map(|it| format!("last, as {}", it.sentence())));
         rows.push((keys, Ranked { server: server.name.clone(), against, keys: named }));
     }
+    prefer_clean(cluster.definition.mode, &tolerated, &mut rows);
     rows.sort_by(|a, b| a.0.cmp(&b.0));
     let best = rows.iter().find(|(_, ranked)| ranked.against.is_empty());
     let levels_all = best.is_some_and(|(keys, _)| keys.is_forgetful);
@@ -124,7 +141,24 @@ pub fn rank(
         seen.last_facts(name).is_some_and(|facts| set.is_subset(&facts.received_from_outside()))
     };
     let errant = errant.into_iter().filter(|(name, set)| !is_fed(name, set)).collect();
-    Field { best, ranking, target, errant, partial, levels_all, link }
+    let purging = places::purging(seen);
+    Field { best, ranking, target, errant, tolerated, purging, partial, levels_all, link }
+}
+
+/// Rules out the servers with errant transactions if a clean one is eligible. Outside mode `quorum` an operator
+/// may still ask for one.
+fn prefer_clean(mode: Mode, tolerated: &errant::Errant, rows: &mut [(Keys, Ranked)]) {
+    let has_clean = rows.iter().any(|(keys, _)| keys.is_eligible.0 && !keys.is_errant);
+    for (keys, ranked) in rows.iter_mut().filter(|(keys, _)| keys.is_eligible.0) {
+        let Some(own) = tolerated.get(&ranked.server) else { continue };
+        let sentence = format!("errant transactions {own}");
+        if has_clean && (!keys.is_wanted.0 || mode == Mode::Quorum) {
+            keys.is_eligible.0 = false;
+            ranked.against.push(sentence);
+        } else {
+            ranked.keys.insert(0, format!("warning: {sentence}"));
+        }
+    }
 }
 
 /// What the candidate is to have of what was `received`, before it is given what is on disks.
@@ -151,6 +185,10 @@ fn target(
 struct Keys {
     is_eligible: std::cmp::Reverse<bool>,
     is_wanted: std::cmp::Reverse<bool>,
+    /// It has errant transactions.
+    is_errant: bool,
+    /// Its binary log no longer holds all of them, so no replica could follow it.
+    is_purged: bool,
     /// Its promotion was stuck a moment ago.
     was_replaced: bool,
     /// No transaction commits on it.
@@ -163,6 +201,8 @@ struct Keys {
     failures: usize,
     /// It would take long to apply what it has received.
     is_late: bool,
+    /// See [`lag::is_far_behind`].
+    is_far_behind: bool,
     rule: PromotionRule,
     /// It leaves out what others have.
     is_filtered: bool,
@@ -194,6 +234,14 @@ impl Keys {
         if self.failures > 0 {
             out.push("could not be brought level a moment ago".into());
         }
+        out.extend(
+            self.is_purged
+                .then(|| "has purged errant transactions that its replicas would need".into()),
+        );
+        out.extend(
+            self.is_far_behind
+                .then(|| "a binary log file or more than candidate_lag_bytes behind".into()),
+        );
         out.push(match self.rule {
             PromotionRule::Prefer => "rule prefer".into(),
             PromotionRule::Allow => "rule allow".into(),

@@ -11,7 +11,7 @@
 //! `best_effort` goes on after three tries; in `quorum` mode stopped receivers are the proof.
 
 use super::{
-    gate::Fault,
+    fault::Fault,
     lease,
     order::{TRIES, failures, is_called_out},
 };

@@ -130,6 +130,7 @@ pub fn dry_run(view: &View, name: &ClusterName, wish: &Wish) -> DryRun {
             rescues: Vec::new(),
             levels_all: false,
             link: None,
+            errant: Default::default(),
             recruits,
         };
         // Nothing is left to recover once the candidate has executed the last write.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use super::fault::Fault;
 use super::{
     ackers, candidate, coverage, fence, lease, member, places, requirement, rescue,
     verdict::{self, Verdict},
@@ -15,19 +16,6 @@ use crate::{
     model::{Applier, Family, GtidSet, Micros, Mode, Refusal, ServerName, Tally},
     state::ClusterState,
 };
-
-/// What would have befallen the primary: decides which fence could be proved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// Nothing beside what has: what is seen now counts.
-    Present,
-    /// Its mysqld is gone; its host answers.
-    Process,
-    /// Its host is gone.
-    Host,
-    /// Its mysqld is gone, and so is the leading manager: what that one alone knows is lost.
-    ProcessAndLeader,
-}
 
 /// So long after its start a primary is given the benefit of the doubt.
 const RETURNING_SECONDS: u64 = 10;
@@ -378,7 +366,8 @@ pub fn wanted_acks(cluster: &ClusterState) -> u32 {
     }
 }
 
-/// Servers that would acknowledge `candidate`'s commits: frozen, clean, and defined as ackers.
+/// Servers that would acknowledge `candidate`'s commits: frozen, and defined as ackers. Those with errant
+/// transactions count only if the clean ones are too few.
 pub fn ackers_for(
     cluster: &ClusterState,
     candidate: &ServerName,
@@ -393,12 +382,17 @@ pub fn ackers_for(
         let is_member = |member: &crate::state::Member| {
             member.standing == crate::state::Standing::Member && member.left_out.is_none()
         };
-        member.is_some_and(is_member) && !field.errant.contains_key(name)
+        member.is_some_and(is_member)
+            && (!field.errant.contains_key(name) || field.tolerated.contains_key(name))
     };
     let mut ackers = cluster.definition.ackers_of(candidate);
     let is_locked = |name: &ServerName| {
         cluster.locks.get(candidate).is_some_and(|locked| locked.contains(name))
     };
     ackers.retain(|name| recruits.contains(name) && is_clean(name) && !is_locked(name));
+    let is_errant = |name: &ServerName| field.errant.contains_key(name);
+    if ackers.iter().filter(|name| !is_errant(name)).count() >= wanted_acks(cluster) as usize {
+        ackers.retain(|name| !is_errant(name));
+    }
     ackers
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{filter, forgetful};
+use super::{errant, filter, forgetful, stage};
 use crate::{
     decide::{
         case::Case,
-        view::{ClusterView, LastWrites, Move, StepOrder, place},
+        view::{ClusterView, LastWrites, Leeway, Move, StepOrder, place},
     },
     model::{
         Attempt, GtidSet, HookCall, HookEvent, HostFault, Known, Micros, Mode, Mono, ServerFacts,
@@ -98,6 +98,7 @@ pub(super) fn step_order(
         },
         is_chore,
         was_replaced: cluster.was_replaced(&step.target),
+        leeway: leeway(cluster, seen, step),
         is_on_other_host: seen
             .audits
             .get(&step.target)
@@ -106,6 +107,41 @@ pub(super) fn step_order(
         is_scripted: cluster.attempt.as_ref().is_some_and(|it| is_scripted(it, &step.target)),
     };
     Some(Move::Run { order: Box::new(order) })
+}
+
+fn leeway(cluster: &ClusterState, seen: &ClusterView, step: &StepRecord) -> Leeway {
+    let policy = &cluster.definition.policy;
+    let steps = || cluster.attempt.iter().flat_map(|attempt| &attempt.steps);
+    // With several regimes the primary in force is a lost candidate, which this server never followed.
+    let own = steps().filter(|it| it.target == step.target && cluster.regimes.len() == 1);
+    let by_place = seen.last_facts(&step.target).is_some_and(ServerFacts::goes_by_place);
+    let is_switchover =
+        cluster.attempt.as_ref().is_some_and(|it| it.opening.cause.switchover().is_some());
+    Leeway {
+        errant: errant::allowed(cluster, &step.target),
+        keeps_source: policy.keep_source || !policy.repoint && by_place && !is_switchover,
+        starts_applier: policy.start_appliers,
+        donor: own
+            .filter(|it| it.may_have_acted())
+            .find_map(|it| stage::donor_of(&it.goal))
+            .cloned(),
+        host_seq: host_seq(cluster, step),
+    }
+}
+
+/// Servers on one host get their relay logs side by side, and the host's turnstile refuses a lower number after a
+/// higher one. So these steps all show it the highest of their numbers.
+fn host_seq(cluster: &ClusterState, step: &StepRecord) -> Option<u64> {
+    let host =
+        |name| cluster.definition.server(name)?.ssh.as_ref().map(|ssh| (&ssh.host, ssh.port));
+    let own = host(&step.target)?;
+    let steps = cluster.attempt.iter().flat_map(|attempt| &attempt.steps);
+    let here = steps.filter(|it| {
+        matches!(it.goal, StepKind::Rescue { .. } | StepKind::CatchUp { .. })
+            && host(&it.target) == Some(own)
+    });
+    let is_shared = here.clone().any(|it| it.target != step.target);
+    here.map(|it| it.id.seq).max().filter(|_| is_shared)
 }
 
 /// Without GTIDs a place means nothing in the log of a server that was made anew: one whose log ends before it

@@ -5,9 +5,11 @@
 //! of a replica that has most, to the candidate and to the others side by side. These go once that one changes its
 //! source, so that comes first.
 
+use std::collections::BTreeSet;
+
 use super::{forgetful, member, rescue::recent};
 use crate::{
-    decide::case::Case,
+    decide::{case::Case, view::ClusterView},
     model::{
         Attempt, DiskLog, Election, GtidSet, Mode, Policy, Rescue, ServerFacts, ServerName, Stage,
         StepEvidence, StepKind, StepRecord,
@@ -149,6 +151,25 @@ pub fn donor(
     server: &ServerName,
     target: &GtidSet,
 ) -> Option<ServerName> {
+    best_donor(cluster, attempt, server, target, &BTreeSet::new())
+}
+
+/// The servers that purge their relay logs once they have applied them.
+pub(super) fn purging(seen: &ClusterView) -> BTreeSet<ServerName> {
+    let purges = |name: &&ServerName| {
+        seen.last_facts(name).is_some_and(|facts| facts.settings.purges_relay_logs)
+    };
+    seen.observations.keys().filter(purges).cloned().collect()
+}
+
+/// As [`donor`]. A replica that keeps its relay logs is asked before those that are `purging` them.
+pub(super) fn best_donor(
+    cluster: &ClusterState,
+    attempt: &Attempt,
+    server: &ServerName,
+    target: &GtidSet,
+    purging: &BTreeSet<ServerName>,
+) -> Option<ServerName> {
     let has_ssh =
         |name: &ServerName| cluster.definition.server(name).is_some_and(|it| it.ssh.is_some());
     let missing = lacks(attempt, server, target)?;
@@ -168,7 +189,8 @@ pub fn donor(
             && (log.is_none() || source_of(attempt, name) == log)
             && lacks(attempt, name, target).is_none()
     };
-    attempt.received().into_keys().filter(has_it).min_by_key(|name| doubts(cluster, name))
+    let donors = attempt.received().into_keys().filter(has_it);
+    donors.min_by_key(|name| (doubts(cluster, name), purging.contains(name)))
 }
 
 /// How often a replica's relay logs were of no use lately, or were begun anew as it was brought level itself.
@@ -203,11 +225,23 @@ pub fn behind<'a>(
     attempt: &'a Attempt,
     election: &'a Election,
 ) -> impl Iterator<Item = (&'a ServerName, ServerName)> {
+    behind_with(cluster, attempt, election, BTreeSet::new())
+}
+
+/// As [`behind`], with the donors of [`best_donor`].
+pub(super) fn behind_with<'a>(
+    cluster: &'a ClusterState,
+    attempt: &'a Attempt,
+    election: &'a Election,
+    purging: BTreeSet<ServerName>,
+) -> impl Iterator<Item = (&'a ServerName, ServerName)> {
     let is_other =
         |name: &&ServerName| **name != election.candidate && member::is_member(cluster, name);
     let is_due = election.levels_all || election.target.is_of_places();
     let others = election.recruits.iter().filter(move |_| is_due).filter(is_other);
-    others.filter_map(|name| Some((name, donor(cluster, attempt, name, &election.target)?)))
+    others.filter_map(move |name| {
+        Some((name, best_donor(cluster, attempt, name, &election.target, &purging)?))
+    })
 }
 
 /// What a replica is to be given before it can follow the new primary, which stands at the last joint.
@@ -220,7 +254,12 @@ pub fn rescue_of_replica(cluster: &ClusterState, replica: &ServerName) -> Option
 /// come along all the same, as nobody can bring them back later.
 pub fn late(cluster: &ClusterState, election: &Election) -> Vec<ServerName> {
     let is_due = election.levels_all || !cluster.joints.is_empty();
-    let Some(attempt) = cluster.attempt.as_ref().filter(|_| is_due) else {
+    if is_due { still_applying(cluster, election) } else { Vec::new() }
+}
+
+/// Replicas whose receivers were still being stopped when the new primary was chosen.
+pub(super) fn still_applying(cluster: &ClusterState, election: &Election) -> Vec<ServerName> {
+    let Some(attempt) = &cluster.attempt else {
         return Vec::new();
     };
     let is_late = |step: &&StepRecord| {

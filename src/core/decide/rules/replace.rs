@@ -13,7 +13,9 @@ use crate::{
         case::Case,
         view::{ClusterView, View, Wish},
     },
-    model::{Actor, Attempt, Cause, Micros, Nonce, Opening, Receiver, Refusal, Stage, Tally},
+    model::{
+        Actor, Attempt, Cause, Micros, Nonce, Obstacle, Opening, Receiver, Refusal, Stage, Tally,
+    },
     state::{ClusterState, Command, GroupState},
 };
 
@@ -32,9 +34,12 @@ pub fn decide(case: Case<'_>, wish: Option<&Wish>) -> Option<Result<Command, Vec
     }
     let stuck = stuck::find(view, seen, attempt)?;
     let was_asked_for = attempt.opening.wanted.is_some() && attempt.stage.entry_nine().is_none();
+    let ends_in_conflict = cluster.definition.policy.stop_on_conflict
+        && stuck.step.runs.iter().any(|run| run.obstacle() == Some(Obstacle::Applier));
     let is_automatic = !was_asked_for
         && !cluster.was_replaced(candidate)
         && stuck::has_had_its_chance(view, seen, stuck.step, cluster.members.keys())
+        && !ends_in_conflict
         && !is_held_by_a_person(cluster, seen, attempt);
     if !wish.map_or(is_automatic, |wish| wish.switchover.is_none()) {
         return None;

@@ -186,9 +186,27 @@ fn left(attempt: &Attempt, counts: impl Fn(&ServerName) -> bool) -> Option<(&Ser
     (!left.is_empty()).then_some((old, left))
 }
 
+/// Why no binlog server could stand in for a dead primary's unread disk. `None` if one could, or none was needed.
+fn no_copy(cluster: &ClusterState, attempt: &Attempt) -> Option<String> {
+    let copies = &cluster.definition.binlog_servers;
+    let is_read = copies.iter().any(|host| attempt.logs().contains_key(&host.name));
+    let has_gtids = !attempt.received().values().any(GtidSet::is_of_places);
+    let is_needed = attempt.mode != Mode::Quorum && has_gtids && !unknown(attempt).is_empty();
+    let whys: Vec<String> = copies
+        .iter()
+        .map(|host| format!("{}: {}", host.name, unread(attempt, &host.name)))
+        .collect();
+    (is_needed && !is_read && !whys.is_empty()).then(|| format!(
+"neither the binary log of {} nor a binlog server could be read ({}); to go on without them, set \
+needs_binlog_server = false (with MHA's commands: --ignore_binlog_server_error)", attempt.old_primary, whys.join("; ")))
+}
+
 /// Why the policy forbids to go on although nobody knows what is lost.
 pub fn refused(cluster: &ClusterState, seen: &ClusterView, attempt: &Attempt) -> Option<String> {
     let policy = &cluster.definition.policy;
+    if let Some(why) = no_copy(cluster, attempt).filter(|_| policy.needs_binlog_server) {
+        return Some(why);
+    }
     let has_limit = policy.max_loss_transactions.is_some() || policy.max_loss_bytes.is_some();
     if attempt.mode == Mode::Quorum || !has_limit {
         return None;

@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{candidate::Field, coverage, forgetful, gate, mail, places, publish, rescue};
+use super::{
+    candidate::Field, coverage, errant, forgetful, gate, mail, member, places, publish, rescue,
+};
 use crate::{
     decide::view::{ClusterView, Wish},
     model::{
-        Actor, Attempt, Election, GtidSet, HookCall, HookDefinition, HookEvent, LinkOptions,
-        MhaScript, Mode, Outcome, PromotedPolicy, Regime, Rescue, ServerName, Setting, Stage,
-        StepKind, StepOutcome, StepRun, Switchover,
+        Actor, Attempt, Election, ErrantPolicy, GtidSet, HookCall, HookDefinition, HookEvent,
+        LinkOptions, MhaScript, Mode, Outcome, PromotedPolicy, Regime, Rescue, ServerName, Setting,
+        Stage, StepKind, StepOutcome, StepRun, Switchover,
     },
     state::{ClusterState, Planned, Standing},
 };
@@ -75,6 +77,15 @@ pub fn switch(
         true => Vec::new(),
         false => spare(cluster, &replicas, candidate),
     };
+    // Errant transactions are tolerated from the point of no return on: before it they must not spread.
+    let is_errant = |name: &ServerName| {
+        cluster.definition.policy.errant == ErrantPolicy::Tolerate
+            && look(primary)
+                .zip(look(name))
+                .is_some_and(|(theirs, facts)| !member::errant(theirs, facts).is_empty())
+    };
+    let ahead: Vec<_> =
+        ahead.into_iter().filter(|name| !is_errant(candidate) && !is_errant(name)).collect();
     let mut out = vec![planned(candidate, StepKind::Level { source: primary.clone() })];
     let wanted = cluster.definition.ackers_of(candidate);
     let acks = gate::wanted_acks(cluster);
@@ -205,7 +216,9 @@ pub fn elect(
     let by_place = field.target.is_of_places();
     let donor = match field.target.is_subset(mine) {
         true => None,
-        false if by_place => places::donor(cluster, attempt, &candidate, &field.target),
+        false if by_place => {
+            places::best_donor(cluster, attempt, &candidate, &field.target, &field.purging)
+        }
         false => Some(donor(&candidate, &received, field)?),
     };
     let acks = gate::wanted_acks(cluster);
@@ -223,6 +236,7 @@ pub fn elect(
         donor,
         levels_all: field.levels_all,
         link: field.link.clone(),
+        errant: errant::recorded(attempt.mode, &field.tolerated, &candidate, &ackers),
         ackers,
         acks,
         ranking: field.ranking.clone(),
@@ -375,7 +389,13 @@ pub fn repoint(cluster: &ClusterState, view: &ClusterView, election: &Election) 
         let member = cluster.members.get(name);
         member.is_some_and(|member| member.standing == Standing::Member)
     };
-    let busy = places::late(cluster, election);
+    // MySQL 5.6 applies its relay log before it counts as stopped, too.
+    let is_old = view.last_facts(&election.candidate).is_some_and(|facts| facts.has_one_channel());
+    let busy = if is_old {
+        places::still_applying(cluster, election)
+    } else {
+        places::late(cluster, election)
+    };
     let rest = election.recruits.iter().filter(|name| is_member(name)).chain(&busy);
     let attempt = cluster.attempt.as_ref();
     let plan = attempt.and_then(|attempt| attempt.opening.cause.switchover());
@@ -383,6 +403,8 @@ pub fn repoint(cluster: &ClusterState, view: &ClusterView, election: &Election) 
         let is_placed = **name == election.candidate || election.ackers.contains(*name);
         !is_placed && !is_ahead(attempt, name) && !is_at_rest(cluster, name)
     });
+    let is_repointed =
+        cluster.definition.policy.repoint || plan.is_some() || !election.target.is_of_places();
     let follows = rest.flat_map(|name| {
         let rescue = match election.levels_all {
             true => forgetful::rescue_of_replica(cluster, view, name),
@@ -390,7 +412,7 @@ pub fn repoint(cluster: &ClusterState, view: &ClusterView, election: &Election) 
         };
         let rescue = rescue.map(|rescue| planned(name, StepKind::Rescue { rescue }));
         let follow = follow(cluster, view, (name, &election.candidate), false);
-        rescue.into_iter().chain([planned(name, follow)])
+        rescue.into_iter().chain(is_repointed.then(|| planned(name, follow)))
     });
     let is_uncalled = |attempt: &&Attempt| {
         let mut calls = attempt.steps.iter().filter_map(|step| step.goal.hook());
@@ -441,7 +463,7 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
         })
         .collect();
     let stopped = with_taken_over(cluster, attempt).flat_map(|it| &it.steps).filter(|step| {
-        step.goal == StepKind::StopReceiver
+        (step.goal == StepKind::StopReceiver || donor_of(&step.goal).is_some())
             && step.may_have_acted()
             && !back.contains_key(&step.target)
     });
@@ -457,6 +479,12 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
     let unfence = is_held(cluster, attempt).then(|| planned(old, StepKind::Unfence));
     let first = reopen.into_iter().chain(unfence);
     first.chain(resumes).chain(back).chain(wake).chain(calls).collect()
+}
+
+/// The replica that this step may make its server replicate from.
+pub(super) fn donor_of(goal: &StepKind) -> Option<&ServerName> {
+    let StepKind::CatchUp { donor, target } = goal else { return None };
+    (!target.is_of_places()).then_some(donor)
 }
 
 /// The primary in force was or may have been fenced, and nothing would start it: neither its host's
@@ -484,8 +512,15 @@ pub fn outcome(cluster: &ClusterState, attempt: &Attempt) -> Option<Outcome> {
             let behind = missed(&|goal| matches!(goal, StepKind::Follow { .. }));
             let behind = behind.iter().map(|step| &step.target);
             let all = cluster.definition.servers.iter().map(|server| &server.name);
-            let unreached =
-                all.filter(|name| !entry.election.recruits.contains(*name) && *name != old);
+            let follows = |name: &ServerName| {
+                attempt.steps.iter().any(|step| {
+                    let is_follow = matches!(step.goal, StepKind::Follow { .. });
+                    is_follow && step.target == *name && step.met().is_some()
+                })
+            };
+            let unreached = all.filter(|name| {
+                !entry.election.recruits.contains(*name) && *name != old && !follows(name)
+            });
             Some(Outcome::Promoted { left_behind: behind.chain(unreached).cloned().collect() })
         }
         Stage::Undo { why } => {

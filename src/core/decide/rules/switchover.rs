@@ -3,13 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{candidate, coverage, gate, member, places, prospect, requirement, stage, verdict};
+use super::{
+    candidate, coverage, errant, gate, member, places, prospect, requirement, stage, verdict,
+};
 use crate::{
     decide::{
         case::Case,
         view::{ClusterView, FRESH, Move, View, Wish, place},
     },
-    model::{Applier, Busy, Micros, Mode, Receiver, Refusal, ServerName, Switchover, Work},
+    model::{
+        Applier, Busy, Micros, Mode, Receiver, Refusal, ServerFacts, ServerName, Switchover, Work,
+    },
     state::{ClusterState, Planned},
 };
 
@@ -72,7 +76,7 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
         return out;
     }
     out.extend(seen.rival.as_ref().map(|who| Refusal::OtherManager { who: who.clone() }));
-    out.extend(unwell(case, primary));
+    out.extend(unwell(case, primary, candidate(case, wish).as_ref(), plan));
     out.extend(mixed(case));
     let (reached, field) = field(case, wish);
     let refused = gate::choice(cluster, &reached, &field, wish.wanted.as_ref(), |left| {
@@ -105,14 +109,19 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
     let followed = candidate.filter(|_| !plan.leaves_old);
     out.extend(followed.and_then(|candidate| older(view, seen, primary, &candidate)));
     out.extend(busy(view, seen, primary, plan));
-    if cluster.definition.lets_filters_differ() {
+    if cluster.definition.lets_filters_differ() || are_filters_alike(case, primary) {
         out.retain(|refusal| !matches!(refusal, Refusal::Filters { .. }));
     }
     out
 }
 
 /// The primary has to be up for a majority, and open.
-fn unwell(case: Case<'_>, primary: &ServerName) -> Option<Refusal> {
+fn unwell(
+    case: Case<'_>,
+    primary: &ServerName,
+    candidate: Option<&ServerName>,
+    plan: &Switchover,
+) -> Option<Refusal> {
     let Case { cluster, .. } = case;
     let refuse = |why: String| Some(Refusal::PrimaryNotWell { server: primary.clone(), why });
     let tally = case.seen.tally.as_ref().filter(|tally| tally.primary == *primary);
@@ -129,9 +138,28 @@ fn unwell(case: Case<'_>, primary: &ServerName) -> Option<Refusal> {
             refuse("is not the server that was here before".into())
         }
         Some(facts) if !facts.is_writable() => refuse("takes no writes".into()),
-        Some(facts) if facts.replica_is_running() => refuse("replicates itself".into()),
+        Some(facts) if facts.replica_is_running() && !is_paired(case, facts, candidate, plan) => {
+            refuse("replicates itself".into())
+        }
         Some(_) => None,
     }
+}
+
+/// The primary replicates from a read-only member, as in a master-master pair. Without GTIDs it has no position in
+/// any other server's binary log, so it can only go on behind that member.
+fn is_paired(
+    case: Case<'_>,
+    facts: &ServerFacts,
+    candidate: Option<&ServerName>,
+    plan: &Switchover,
+) -> bool {
+    let definition = &case.cluster.definition;
+    let link = facts.replica.as_ref();
+    let partner = link.and_then(|link| definition.server_at(&link.source_host, link.source_port));
+    partner.is_some_and(|partner| {
+        case.facts(&partner.name).is_some_and(|theirs| theirs.read_only)
+            && (!facts.goes_by_place() || plan.leaves_old || candidate == Some(&partner.name))
+    })
 }
 
 /// All of them can be compared.
@@ -187,9 +215,22 @@ fn behind(
             }
         }
     }
+    // No outage is at stake, so mode `quorum` waits until they are resolved.
+    let is_eligible = field.best.as_ref() == Some(candidate);
+    let unresolved = field
+        .tolerated
+        .get(candidate)
+        .filter(|_| is_eligible && case.cluster.definition.mode == Mode::Quorum);
+    out.extend(unresolved.map(|errant| refuse(format!("errant transactions {errant}"))));
     let own = theirs.executed.of_origins(&[&theirs.uuid]);
     let errant = member::errant(theirs, facts);
-    if !errant.is_empty() && !own.is_empty() && !field.errant.contains_key(candidate) {
+    let is_tolerated =
+        case.cluster.definition.mode != Mode::Quorum && errant::is_tolerable(case, &errant);
+    if !errant.is_empty()
+        && !own.is_empty()
+        && !field.errant.contains_key(candidate)
+        && !is_tolerated
+    {
         out.push(refuse(format!("it has transactions that {primary} lacks: {errant}")));
     }
     out
@@ -204,6 +245,19 @@ fn filters(case: Case<'_>) -> Vec<Refusal> {
         (!what.is_empty()).then(refusal)
     });
     filters.collect()
+}
+
+/// All replicas have the same filters, and the binary log filters of the primary. Mode `quorum` allows no filters.
+fn are_filters_alike(case: Case<'_>, primary: &ServerName) -> bool {
+    let Some((_, Ok(survey))) = &case.seen.survey else { return false };
+    let names = case.cluster.definition.servers.iter().map(|server| &server.name);
+    let replicas: Vec<&ServerFacts> =
+        names.filter(|name| *name != primary).filter_map(|name| case.facts(name)).collect();
+    let links = replicas.iter().filter_map(|facts| facts.replica.as_ref());
+    let kinds: BTreeSet<&String> = links.map(|link| &link.filters).collect();
+    case.cluster.definition.mode != Mode::Quorum
+        && kinds.len() <= 1
+        && replicas.iter().all(|facts| facts.settings.binlog_filters == survey.binlog_filters)
 }
 
 /// What `quorum` mode asks of the new primary and of those who will acknowledge to it; and every reached

@@ -59,6 +59,8 @@ fn whole_field_of_two_equal_servers_is_ranked_in_the_operators_order() {
         errant: BTreeMap::new(),
         partial: BTreeSet::new(),
         levels_all: false,
+        tolerated: Default::default(),
+        purging: Default::default(),
         link: None,
     };
     assert_eq!(field, expected);

@@ -2,7 +2,9 @@
 
 mod ackers;
 mod candidate;
+mod choices;
 mod classify;
+mod errant;
 mod fence;
 mod forgetful;
 mod gate;

@@ -424,3 +424,37 @@ fn replica_that_follows_the_former_primary_on_is_left_there_and_has_nothing_of_i
         Standing::Member;
     assert_eq!(moves(&group, replica(1, 2, 400)), (false, false));
 }
+
+#[test]
+fn replica_that_keeps_its_relay_logs_is_the_donor() {
+    let mut group = Group::with(ClusterDefinition { mode: Mode::Fenced, ..definition(4) });
+    group.cluster_mut().regimes[0].base = log(1, 200);
+    group.cluster_mut().definition.servers[1].promotion = PromotionRule::Prefer;
+    group.open();
+    group.meet("fence", &GtidSet::empty());
+    for (step, place) in group.steps("stop_receiver").into_iter().zip([300, 500, 500]) {
+        end(&mut group, step, at(log(1, place), Some((1, place))));
+    }
+    let step = group.steps("read_log")[0];
+    (0..3).for_each(|_| end(&mut group, step, failed()));
+    for (purging, donor) in [(3, 4), (4, 3)] {
+        let mut view = bereft_view(&group);
+        for (server, place) in [(2, 300), (3, 500), (4, 500)] {
+            let mut look = replica(server, 1, place);
+            look.seen.as_mut().unwrap().settings.purges_relay_logs = server == purging;
+            seen(&mut view).observations.insert(name(server), look);
+        }
+        let (cluster, seen) = super::parts(&view);
+        let moves = progress::next(&view, cluster, seen, group.attempt(), Term(TERM));
+        let Command::Elect { election, .. } = proposed(&moves) else { panic!("{moves:?}") };
+        assert_eq!((election.candidate, election.donor), (name(2), Some(name(donor))));
+    }
+}
+
+#[test]
+fn primary_of_a_pair_is_compared_by_its_own_log() {
+    let mut facts = replica(1, 2, 700).seen.unwrap();
+    facts.log_end = Some(point(400));
+    facts.join(&group(Mode::Fenced).cluster().logs());
+    assert_eq!(facts.executed, log(1, 400));
+}

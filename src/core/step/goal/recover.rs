@@ -27,7 +27,11 @@ pub(super) fn catch_up(
     target: &GtidSet,
     run: &Run,
 ) -> Next {
-    let lacks = target.beyond(&facts.received());
+    // MySQL 5.6 lists a transaction as retrieved before it is whole, so there only executed ones count.
+    let lacks = match facts.has_one_channel() {
+        true => target.beyond(&facts.executed),
+        false => target.beyond(&facts.received()),
+    };
     let has_failed = order.record.runs.iter().any(|run| {
         matches!(run.outcome, Some(StepOutcome::Failed { .. } | StepOutcome::Unknown { .. }))
     });
@@ -66,6 +70,10 @@ pub(super) fn catch_up(
             "{donor} alone has {lacks}, hands it on without what it leaves out ({filters}), and its relay \
              logs were not read"
         ));
+    }
+    let broken = facts.replica.as_ref().filter(|link| link.applier.has_failed());
+    if let Some(link) = broken.filter(|_| facts.has_one_channel()) {
+        return applying(link);
     }
     match aim(order, facts, donor, None, run) {
         Some(next) => next,

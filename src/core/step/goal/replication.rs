@@ -42,7 +42,14 @@ pub(super) fn stop_receiver(order: &StepOrder, facts: &ServerFacts, run: &Run) -
 /// Of a server that follows by file and position nobody knows what it has received until that is applied:
 /// then it is what it has executed, and the candidates can be compared.
 fn told(facts: &ServerFacts) -> Next {
-    match facts.replica.as_ref().filter(|replica| replica.is_untold) {
+    // MySQL 5.6 lists a transaction as retrieved from its first event on, so it may have only half of the last one.
+    let is_vague = |link: &ReplicaFacts| {
+        facts.has_one_channel()
+            && link.delay_seconds == 0
+            && !link.applier.has_failed()
+            && !link.is_applied(&facts.executed)
+    };
+    match facts.replica.as_ref().filter(|replica| replica.is_untold || is_vague(replica)) {
         Some(replica) => applying(replica),
         None => Next::Met,
     }
@@ -66,7 +73,7 @@ pub(super) fn follow(
     }
     // Until its source answers nobody can tell whether it may follow.
     let Some(theirs) = seen.get(source) else { return Next::Wait };
-    let mut errant = member::errant(theirs, facts);
+    let mut errant = member::errant(theirs, facts).minus(&order.leeway.errant);
     // Behind the candidate of a switchover it may be ahead of it by what the primary writes.
     if let Some(primary) = order.primary.as_ref().filter(|primary| *primary != source)
         && !errant.is_empty()
@@ -138,6 +145,12 @@ pub(super) fn follow(
         (Receiver::Off, _, _) if run.is_applier_held => Next::Act(SqlAction::StartReceiver),
         (Receiver::Off, _, _) => Next::Act(SqlAction::StartReplica),
         (_, _, Applier::Off) if !run.is_applier_held => Next::Act(SqlAction::StartReplica),
+        // It may sleep for a minute before its next try, as by default.
+        (Receiver::Connecting, _, _)
+            if !run.has_started && !order.is_chore && replica.options.connect_retry_s > 1 =>
+        {
+            Next::Act(SqlAction::StopReceiver)
+        }
         (Receiver::Connecting, _, Applier::On | Applier::Off) => Next::Wait,
         (Receiver::On, _, Applier::On | Applier::Off) => {
             let is_active = facts.semi_sync.as_ref().is_some_and(|s| s.replica_active);
@@ -160,7 +173,8 @@ pub fn is_applier_held(order: &StepOrder, facts: &ServerFacts) -> bool {
         let is_repointed = source == Some((&*link.source_host, link.source_port));
         link.applier == Applier::Off && link.auto_position && !is_repointed
     };
-    !order.is_chore
+    !order.leeway.starts_applier
+        && !order.is_chore
         && !order.revoked.contains(&order.place.server.name)
         && facts.changes_links()
         && facts.conditions.were_threads_switched
@@ -256,10 +270,21 @@ pub(super) fn detach(facts: &ServerFacts, run: &Run) -> Next {
     }
 }
 
-/// Only from the primary in force: one that reads from a server which is revoked for good, or from
-/// a donor, is left as it is until it is repointed.
+/// Points a server back at the primary if the undone attempt has pointed it at a donor. A broken applier keeps its
+/// relay log, for a person to look at.
+fn leave_donor(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Option<Next> {
+    let donor = order.others.get(order.leeway.donor.as_ref()?)?;
+    let link = facts
+        .replica
+        .as_ref()
+        .filter(|link| link.follows(&donor.server) && !link.applier.has_failed())?;
+    aim(order, facts, order.primary.as_ref()?, Some(&link.options), run)
+}
+
+/// Only from the primary in force: one that reads from a server which is revoked for good is left as it is until it
+/// is repointed.
 pub(super) fn resume(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Next {
-    if let Some(next) = unrescue(facts, run) {
+    if let Some(next) = unrescue(facts, run).or_else(|| leave_donor(order, facts, run)) {
         return next;
     }
     let primary = order.primary.as_ref().and_then(|name| order.others.get(name));

@@ -1,7 +1,10 @@
 //! Invariants 7 and 11: a server is elected only if it is a member, and has nothing of its own that
-//! no primary numbered.
+//! no primary numbered, unless no clean server is eligible.
 
-use conclave_core::state::{Command, Reply, Standing};
+use conclave_core::{
+    model::Mode,
+    state::{Command, Reply, Standing},
+};
 
 use super::{Event, Invariant, of};
 use crate::world::World;
@@ -29,6 +32,16 @@ impl Invariant for Candidate {
         let standing = member.map(|member| &member.standing);
         if standing != Some(&Standing::Member) {
             return Err(format!("{name} is elected, it is {standing:?}"));
+        }
+        // Errant transactions on record are tolerated while every eligible server has some, or an operator chose.
+        let mut eligible = election.ranking.iter().filter(|it| it.against.is_empty());
+        let attempt = of(before, &world.cluster).and_then(|cluster| cluster.attempt.as_ref());
+        let is_chosen = attempt
+            .is_some_and(|it| it.mode != Mode::Quorum && it.opening.wanted.as_ref() == Some(name));
+        if election.errant.contains_key(name)
+            && (is_chosen || eligible.all(|it| election.errant.contains_key(&it.server)))
+        {
+            return Ok(());
         }
         let Some(ix) = world.ix(name) else { return Ok(()) };
         let mut errant = world.errant.iter().filter(|trx| trx.origin == ix);

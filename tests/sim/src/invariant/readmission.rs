@@ -1,5 +1,6 @@
 //! Invariant 11, and A of section 3: a server acknowledges only after it is in the logged set, and
-//! only if it has nothing that its primary lacks.
+//! only if it has nothing that its primary lacks. Excepted are transactions that a person wrote on a replica,
+//! if the election has put that replica on record.
 
 use conclave_core::{model::StepKind, ports::SqlAction};
 
@@ -53,7 +54,11 @@ impl Invariant for Readmission {
         }
         let Some(primary) = world.ix(source).map(|ix| &world.servers[ix]) else { return Ok(()) };
         let mut logged = world.servers[*server].binlog.iter();
-        match logged.find(|trx| !primary.has_logged(**trx) && !is_young(*trx)) {
+        let is_on_record = cluster.election().is_some_and(|it| it.errant.contains_key(name));
+        let is_tolerated = |trx| is_on_record && world.errant.contains(trx);
+        match logged
+            .find(|trx| !primary.has_logged(**trx) && !is_young(*trx) && !is_tolerated(*trx))
+        {
             None => Ok(()),
             Some(trx) => Err(format!("{name} is made an acker with {trx:?}, not on {source}")),
         }

@@ -138,6 +138,22 @@ fn replica_that_was_written_to_is_not_elected_and_holds_nothing_up() {
 }
 
 #[test]
+fn failover_keeps_every_acknowledged_write_although_each_replica_was_written_to() {
+    let mut run = Run::new(&Setup::quorum().traced());
+    run.ctx.run_client(Door::Writer, 30_000);
+    run.pass(3_000);
+    run.world(|world| [1, 2].into_iter().for_each(|ix| world.errant_write(ix)));
+    run.pass(1_000);
+    run.world(|world| world.kill_server(0));
+    closed(&mut run, 5_000, 1);
+    let election = run.state().election().cloned().expect("a server was promoted");
+    assert_eq!((election.errant.len(), election.ackers.len()), (2, 1));
+    run.pass(5_000);
+    let acker = election.ackers.first().expect("one acknowledges");
+    assert_eq!(standing(&run, acker.as_str()), Standing::Member);
+}
+
+#[test]
 fn frozen_replica_that_a_person_starts_again_keeps_the_candidate_closed() {
     let mut setup = Setup::new(Mode::Quorum, 4, 1);
     setup.definition.servers[3].acker = false;

@@ -10,15 +10,15 @@ use super::{
 use crate::{
     decide::{
         rules::{
-            candidate, fence,
+            candidate, fence, lag,
             order::{TRIES, failures, is_called_out},
             rescue, stage,
         },
         view::Move,
     },
     model::{
-        Election, Family, HookEvent, Micros, Mode, Mono, ServerFacts, ServerName, StepKind,
-        StepRecord,
+        Election, Family, HookEvent, Micros, Mode, Mono, PromotionRule, ServerFacts, ServerName,
+        StepKind, StepRecord,
     },
     state::Command,
 };
@@ -75,8 +75,9 @@ impl Driver<'_> {
         } else {
             moves.extend(fence::standing_down(self.attempt).filter_map(|step| self.run(step)));
         }
-        let is_settled =
-            stops().all(|step| self.is_settled(step, None) && !self.may_hold_more(step));
+        let is_settled = stops().all(|step| {
+            self.is_settled(step, None) && !self.may_hold_more(step) && !self.is_favourite(step)
+        });
         // In `quorum` mode stopped receivers are the proof; the fence goes on beside the recovery
         // and is waited for before the candidate is opened; before the election, too, if the
         // primary answers again: then the fence decides whether to go on or to give up.
@@ -256,8 +257,10 @@ impl Driver<'_> {
     fn may_hold_more(&self, stop: &StepRecord) -> bool {
         let link = |name: &ServerName| {
             let facts = self.seen.observations.get(name)?.seen.as_ref().ok()?;
-            let is_untelling = facts.family() == Family::MariaDb || facts.goes_by_place();
-            Some((facts.replica.clone()?, is_untelling))
+            let link = facts.replica.clone()?;
+            let by_position = facts.family() == Family::MariaDb || facts.goes_by_place();
+            let is_untelling = by_position && !link.auto_position || facts.has_one_channel();
+            Some((link, is_untelling))
         };
         let Some((mine, true)) = link(&stop.target) else { return false };
         let has_as_much = |name: &ServerName| {
@@ -265,6 +268,27 @@ impl Driver<'_> {
             other.is_some_and(|(other, _)| !mine.read_to.is_beyond(&other.read_to))
         };
         let is_under_way = stop.met().is_none() && !stop.has_failed();
-        !mine.auto_position && is_under_way && !self.attempt.frozen().keys().any(has_as_much)
+        is_under_way && !self.attempt.frozen().keys().any(has_as_much)
+    }
+
+    /// The server still applies its relay log, and would be chosen before the stopped ones: an operator asked for it,
+    /// or its rule is `prefer` and `candidate_lag_bytes` accepts its lag.
+    fn is_favourite(&self, stop: &StepRecord) -> bool {
+        let definition = &self.cluster.definition;
+        let facts = self.case().facts(&stop.target).filter(|facts| facts.is_receiver_off());
+        let Some(link) = facts.and_then(|facts| facts.replica.as_ref()) else { return false };
+        let preferred = |name: &ServerName| {
+            definition.server(name).filter(|it| it.promotion == PromotionRule::Prefer)
+        };
+        let is_close = preferred(&stop.target).is_some_and(|server| {
+            definition.policy.candidate_lag_bytes > 0
+                && (server.may_lag
+                    || !lag::is_behind_at(self.case(), &server.name, &link.applied_to))
+        });
+        let is_first = match &self.attempt.opening.wanted {
+            Some(wanted) => *wanted == stop.target,
+            None => is_close && !self.attempt.frozen().keys().any(|name| preferred(name).is_some()),
+        };
+        self.is_uncounted() && is_first && stop.met().is_none() && failures(stop) == 0
     }
 }

@@ -42,7 +42,8 @@ impl Driver<'_> {
         election: &'s Election,
     ) -> impl Iterator<Item = Planned> + 's {
         let is_known = self.view.group.format >= GroupState::MAKES_READY;
-        let behind = places::behind(self.cluster, self.attempt, election);
+        let behind =
+            places::behind_with(self.cluster, self.attempt, election, places::purging(self.seen));
         behind.filter(move |_| is_known).map(|(name, donor)| {
             let goal = StepKind::CatchUp { donor, target: election.target.clone() };
             Planned { target: name.clone(), goal }
@@ -63,6 +64,9 @@ impl Driver<'_> {
         let open = self.steps(gets).filter(|step| step.met().is_none());
         let (mine, mut others): (Vec<_>, Vec<_>) =
             open.partition(|step| step.target == election.candidate);
+        if let Some(why) = mine.iter().find_map(|step| self.conflict(step)) {
+            return vec![self.give_up(why)];
+        }
         if mine.iter().any(|step| self.may_do_better(election, step)) {
             return vec![self.give_up(Retry::OtherCandidate.stored(&election.candidate))];
         }
@@ -92,6 +96,18 @@ impl Driver<'_> {
         }
         let fences = self.steps(|goal| matches!(goal, StepKind::Fence { .. }));
         fences.chain([step]).chain(others).filter_map(|step| self.run(step)).collect()
+    }
+
+    /// Why policy `stop_on_conflict` ends the attempt at this step of the candidate.
+    fn conflict(&self, step: &StepRecord) -> Option<String> {
+        let is_final = self.cluster.definition.policy.stop_on_conflict
+            && step.obstacle() == Some(Obstacle::Applier)
+            && is_tried_out(step);
+        let why = step.outcome()?.why().filter(|_| is_final)?;
+        Some(format!(
+            "{} cannot apply the transactions that it lacks: {why}. Repair it, or choose another new primary",
+            step.target
+        ))
     }
 
     /// Nobody has said that the replica of this step may be left behind.

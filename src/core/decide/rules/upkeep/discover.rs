@@ -104,6 +104,14 @@ fn source_of_all(view: &View, seen: &ClusterView) -> Option<String> {
     sources.all(|uuid| uuid == first).then(|| first.to_owned())
 }
 
+/// The identity that the replicas give their source, if they agree. A replica that never connected gives none.
+fn named_source(case: Case<'_>) -> Option<String> {
+    let links = case.seen.observations.keys().filter_map(|name| case.facts(name)?.replica.as_ref());
+    let mut named = links.map(|link| &link.source_uuid).filter(|uuid| !uuid.is_empty());
+    let first = named.next()?;
+    named.all(|uuid| uuid == first).then(|| first.clone())
+}
+
 /// It has no source, or one that is closed and follows it in turn: of a pair of primaries it is the one that is
 /// used.
 fn is_head(case: Case<'_>, (server, facts): (&ServerDefinition, &ServerFacts)) -> bool {
@@ -192,7 +200,10 @@ pub fn adoption(case: Case<'_>) -> Result<Command, String> {
             .unwrap_or_else(|| facts.executed.clone())
     });
     let mut uuids: BTreeMap<_, _> = uuids.collect();
-    if let Some(source) = source_of_all(case.view, seen).filter(|_| executed.is_none()) {
+    let named = source_of_all(case.view, seen).or_else(|| named_source(case));
+    if let Some(source) =
+        named.filter(|uuid| executed.is_none() && !uuids.values().any(|it| it == uuid))
+    {
         uuids.insert(primary.clone(), source);
     }
     let cluster = cluster.definition.name.clone();

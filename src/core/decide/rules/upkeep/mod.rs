@@ -123,6 +123,10 @@ fn is_seen_as_it_is(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
 
 fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<Wanted> {
     let Case { cluster, seen, .. } = case;
+    let is_asked_back = cluster.members.get(server).is_some_and(|member| member.rejoin.is_some());
+    if !cluster.definition.policy.repair && !is_asked_back {
+        return None;
+    }
     let Some(facts) = case.facts(server) else {
         return start(cluster, server);
     };

@@ -15,7 +15,7 @@ pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKi
     let Case { view, cluster, seen } = case;
     let regime = cluster.regime()?;
     let is_known = view.group.format >= GroupState::JOINS_LATE;
-    if is_known && !regime.is_open && facts.read_only && lacks_joint(regime, facts) {
+    if is_known && !regime.is_open && facts.read_only && lacks_joint(cluster, regime, facts) {
         return Some(StepKind::Detach);
     }
     let is_to_be_opened = match regime.is_open {
@@ -61,10 +61,16 @@ pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKi
 
 /// Without GTIDs: its promotion was cut short before it was on record where its log goes on from the old one's,
 /// and perhaps before it forgot its source.
-fn lacks_joint(regime: &Regime, facts: &ServerFacts) -> bool {
+fn lacks_joint(cluster: &ClusterState, regime: &Regime, facts: &ServerFacts) -> bool {
     facts.goes_by_place()
         && regime.base.is_of_places()
-        && (facts.replica.is_some() || !regime.base.is_subset(&facts.executed))
+        && (facts.replica.is_some() && !keeps_source(cluster, facts)
+            || !regime.base.is_subset(&facts.executed))
+}
+
+fn keeps_source(cluster: &ClusterState, facts: &ServerFacts) -> bool {
+    let policy = &cluster.definition.policy;
+    policy.keep_source || !policy.repoint && facts.goes_by_place()
 }
 
 /// It replicates from a member, as one of a pair of primaries: as long as it does, nobody could tell it from a
@@ -73,7 +79,7 @@ fn is_of_pair(cluster: &ClusterState, facts: &ServerFacts) -> bool {
     let is_member = facts.replica.as_ref().is_some_and(|link| {
         cluster.definition.server_at(&link.source_host, link.source_port).is_some()
     });
-    is_member && facts.is_writable() && cluster.pause.is_none()
+    is_member && facts.is_writable() && cluster.pause.is_none() && !keeps_source(cluster, facts)
 }
 
 /// Its lease had run out, as no majority of the managers was to be reached from its host; now it has one

@@ -3,7 +3,7 @@
 use crate::{
     decide::{
         case::Case,
-        rules::{ackers, forgetful, harden, member, order, publish, stage},
+        rules::{ackers, errant, forgetful, harden, member, order, publish, stage},
     },
     model::{
         Applier, GtidSet, Mode, Outcome, Receiver, ReplicaFacts, ServerFacts, ServerName, StepKind,
@@ -146,7 +146,11 @@ pub(super) fn follow_or_quarantine(
     if has_no_place(case, facts).is_some() {
         return None; // it could not be told where to go on: a person must look
     }
-    let errant = member::errant(theirs, facts);
+    let is_behind_it = facts.replica.as_ref().is_some_and(|link| link.source_uuid == theirs.uuid);
+    if !case.cluster.definition.policy.repoint && facts.goes_by_place() && !is_behind_it {
+        return None; // its operators point it at the primary
+    }
+    let errant = member::errant(theirs, facts).minus(&errant::allowed(case.cluster, server));
     Some(match errant.is_empty() {
         false => Wanted::Quarantine(errant),
         true => {

@@ -1,0 +1,31 @@
+//! The call behind `conclave errant`.
+
+use conclave_core::model::ClusterName;
+
+use super::{ApiError, Asker, Service, document};
+use crate::api::{
+    desk::Desk,
+    errant,
+    pb::{Document, ErrantRequest},
+};
+
+impl<D: Desk> Service<D> {
+    pub(super) async fn errant(
+        &self,
+        asker: &Asker,
+        ask: ErrantRequest,
+    ) -> Result<Document, ApiError> {
+        let name = ClusterName::from(ask.cluster.as_str());
+        self.known(&name)?;
+        let group = self.desk.group();
+        let Some((mysql, cluster)) = self.desk.mysql().zip(group.get(&name)) else {
+            return Err(ApiError::unavailable("this manager has no connection to the servers"));
+        };
+        let found =
+            errant::answer(mysql, cluster, &ask).await.map_err(ApiError::failed_precondition)?;
+        if found.is_injected {
+            tracing::info!(cluster = %name, "{} committed empty transactions on {}: {}", asker.name, found.primary, found.gtids);
+        }
+        document(&found, 0)
+    }
+}

@@ -1,0 +1,123 @@
+//! Which errant transactions a failover or switchover tolerates.
+//!
+//! A clean replica is always promoted first. Without one, a replica with errant transactions is promoted, and its
+//! replicas execute them. In mode `quorum` such a replica acknowledges commits only if the clean ones are too few.
+//! That keeps the promise: coverage counts the transactions that an acker has received, whatever else it has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::member;
+use crate::{
+    decide::case::Case,
+    model::{ErrantPolicy, GtidSet, Mode, ServerFacts, ServerName},
+    state::{ClusterState, GroupState, Standing},
+};
+
+/// Errant transactions by server.
+pub type Errant = BTreeMap<ServerName, GtidSet>;
+
+/// Whether these errant transactions may stay on a replica of the new primary. Only MySQL's GTIDs may: MariaDB
+/// numbers them in the primary's own sequence, and binlog positions name no single transaction.
+pub(super) fn is_tolerable(case: Case<'_>, set: &GtidSet) -> bool {
+    case.cluster.definition.policy.errant == ErrantPolicy::Tolerate
+        && case.view.group.format >= GroupState::TOLERATES_ERRANT
+        && set.is_exact()
+        && !set.is_of_places()
+}
+
+/// The part of `errant` that is tolerated. Transactions from an outside channel never are.
+pub(super) fn tolerated(case: Case<'_>, errant: &Errant) -> Errant {
+    let is_own = |name: &ServerName, set: &GtidSet| {
+        let facts = case.seen.last_facts(name);
+        facts.is_some_and(|facts| facts.received_from_outside().common(set).is_empty())
+    };
+    let kept = errant.iter().filter(|(name, set)| is_tolerable(case, set) && is_own(name, set));
+    kept.map(|(name, set)| (name.clone(), set.clone())).collect()
+}
+
+/// The errant transactions that an election puts on record. Mode `quorum` records none if it can do with clean
+/// servers: the others are then quarantined.
+pub(super) fn recorded(
+    mode: Mode,
+    tolerated: &Errant,
+    candidate: &ServerName,
+    ackers: &BTreeSet<ServerName>,
+) -> Errant {
+    let is_needed = ackers.iter().chain([candidate]).any(|name| tolerated.contains_key(name));
+    if mode != Mode::Quorum || is_needed { tolerated.clone() } else { Errant::new() }
+}
+
+/// Empty transactions that one command commits at most.
+pub const MOST_INJECTED: u64 = 100_000;
+
+/// Why a server's errant transactions cannot be resolved by empty transactions on the primary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoInjection {
+    /// A failover or switchover is in progress.
+    AttemptOpen,
+    /// The primary is read-only.
+    ReadOnly,
+    /// They are not MySQL's GTIDs.
+    NotMysqlGtids,
+    /// The server is a replaced primary: they are writes of applications.
+    FormerPrimary,
+    /// They are more than [`MOST_INJECTED`].
+    TooMany,
+}
+
+/// The transactions that a server has and its primary lacks. The primary must have been probed last.
+pub fn of(primary: &ServerFacts, server: &ServerFacts) -> GtidSet {
+    match primary.goes_by_place() || server.goes_by_place() {
+        true => GtidSet::empty(),
+        false => member::errant(primary, server),
+    }
+}
+
+/// Why empty transactions on the primary may not take the place of `errant` on `server`; `None`: they may.
+pub fn no_injection(
+    cluster: &ClusterState,
+    primary: &ServerFacts,
+    server: &ServerName,
+    errant: &GtidSet,
+) -> Option<NoInjection> {
+    let is_out = cluster.members.get(server).is_some_and(|it| it.standing != Standing::Member);
+    let reasons = [
+        (cluster.attempt.is_some(), NoInjection::AttemptOpen),
+        (!primary.is_writable(), NoInjection::ReadOnly),
+        (!errant.is_exact(), NoInjection::NotMysqlGtids),
+        (
+            is_out && cluster.closed().any(|it| it.old_primary == *server),
+            NoInjection::FormerPrimary,
+        ),
+        (errant.count() > MOST_INJECTED, NoInjection::TooMany),
+    ];
+    reasons.into_iter().find_map(|(is_so, reason)| is_so.then_some(reason))
+}
+
+/// Each GTID of a set of MySQL's, as `gtid_next` takes it.
+pub fn each(set: &GtidSet) -> Vec<String> {
+    let mut out = Vec::new();
+    for part in set.to_string().split(',') {
+        let mut words = part.trim().split(':');
+        let uuid = words.next().unwrap_or_default();
+        let mut origin = uuid.to_owned();
+        for word in words {
+            let (first, last) = word.split_once('-').unwrap_or((word, word));
+            match first.parse::<u64>().ok().zip(last.parse().ok()) {
+                Some((first, last)) => {
+                    out.extend((first..=last).map(|number| format!("{origin}:{number}")))
+                }
+                None => origin = format!("{uuid}:{word}"),
+            }
+        }
+    }
+    out
+}
+
+/// The errant transactions that `server` may keep as a replica of the present primary.
+pub(super) fn allowed(cluster: &ClusterState, server: &ServerName) -> GtidSet {
+    let standing = cluster.members.get(server).map(|member| &member.standing);
+    let election =
+        cluster.election().filter(|_| !matches!(standing, Some(Standing::Quarantined { .. })));
+    election.and_then(|election| election.errant.get(server)).cloned().unwrap_or_default()
+}

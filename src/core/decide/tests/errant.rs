@@ -1,0 +1,160 @@
+//! Errant transactions in a failover, and their resolution.
+
+use super::{bereft_view, parts, seen};
+use crate::{
+    decide::{
+        Move, View,
+        errant::{self, NoInjection},
+        gate, order, progress,
+        rules::stage,
+    },
+    fixture::*,
+    model::{
+        ClusterDefinition, Election, ErrantPolicy, GtidSet, Micros, Mode, PromotionRule,
+        ServerFacts, Term,
+    },
+    state::{Command, GroupState, Standing},
+};
+
+fn group(mode: Mode, servers: u64) -> Group {
+    let mut group = Group::with(ClusterDefinition { mode, ..definition(servers) });
+    group.state.format = GroupState::FORMAT;
+    group
+}
+
+fn has(server: u64, errant: &[u64]) -> GtidSet {
+    if errant.contains(&server) { run(1, 9).union(&run(server, 1)) } else { run(1, 9) }
+}
+
+/// db1 is dead, and each of `errant` has one transaction of its own.
+fn dead(group: &Group, errant: &[u64]) -> View {
+    let mut view = bereft_view(group);
+    for server in 2..=group.cluster().definition.servers.len() as u64 {
+        seen(&mut view)
+            .observations
+            .insert(name(server), look(server, replica_facts(server, 1, has(server, errant))));
+    }
+    view
+}
+
+fn refusals(view: &View) -> Vec<&'static str> {
+    gate::refusals(view, &"app1".into(), None).iter().map(|it| it.code()).collect()
+}
+
+fn elect(group: &mut Group, errant: &[u64]) -> Election {
+    assert_eq!(refusals(&dead(group, errant)), [""; 0]);
+    group.open();
+    group.meet("fence", &GtidSet::empty());
+    for (step, server) in group.steps("stop_receiver").into_iter().zip(2..) {
+        group.begin(step);
+        group.end(step, met(&has(server, errant)));
+    }
+    group.meet("read_log", &GtidSet::empty());
+    let view = dead(group, errant);
+    let (cluster, seen) = parts(&view);
+    let moves = progress::next(&view, cluster, seen, group.attempt(), Term(TERM));
+    let [Move::Propose { command }] = &moves[..] else { panic!("{moves:?}") };
+    let Command::Elect { election, .. } = &**command else { panic!("{command}") };
+    assert_eq!(command.since() == GroupState::TOLERATES_ERRANT, !election.errant.is_empty());
+    group.apply((**command).clone());
+    (**election).clone()
+}
+
+#[test]
+fn best_errant_replica_is_promoted_in_every_mode_if_none_is_clean() {
+    for mode in [Mode::Quorum, Mode::Fenced, Mode::BestEffort] {
+        let election = elect(&mut group(mode, 3), &[2, 3]);
+        assert_eq!(election.candidate, name(2));
+        assert_eq!(election.errant, [(name(2), run(2, 1)), (name(3), run(3, 1))].into());
+        assert_eq!(
+            election.ranking[0].keys[0],
+            format!("warning: errant transactions {}", run(2, 1))
+        );
+    }
+}
+
+#[test]
+fn clean_replica_goes_before_a_preferred_errant_one_which_may_follow_it() {
+    let mut group = group(Mode::Fenced, 3);
+    group.cluster_mut().definition.servers[1].promotion = PromotionRule::Prefer;
+    let election = elect(&mut group, &[2]);
+    assert_eq!(election.candidate, name(3));
+    let steps = stage::repoint(group.cluster(), &Default::default(), &election);
+    let (cluster, epoch, executed) = ("app1".into(), group.cluster().epoch, run(1, 9));
+    group.apply(Command::PassPointOfNoReturn { cluster, epoch, executed, steps, at_us: None });
+    let view = dead(&group, &[2]);
+    let (cluster, seen) = parts(&view);
+    let follow = group.attempt().step(group.steps("follow")[0]).unwrap();
+    let Some(Move::Run { order }) = order::due(&view, cluster, seen, follow, Term(TERM), Micros(0))
+    else {
+        panic!("no order")
+    };
+    assert_eq!(order.leeway.errant, run(2, 1));
+}
+
+#[test]
+fn errant_replica_acknowledges_only_if_the_clean_ones_are_too_few() {
+    let needed = elect(&mut group(Mode::Quorum, 3), &[2]);
+    assert_eq!((needed.candidate, needed.ackers), (name(3), names(&[2])));
+    let spare = elect(&mut group(Mode::Quorum, 4), &[2]);
+    assert_eq!((spare.candidate, spare.ackers, spare.errant.len()), (name(3), names(&[4]), 0));
+}
+
+#[test]
+fn policy_and_older_managers_refuse_to_promote_an_errant_replica() {
+    let mut strict = group(Mode::BestEffort, 3);
+    strict.cluster_mut().definition.policy.errant = ErrantPolicy::Refuse;
+    let mut mixed = group(Mode::BestEffort, 3);
+    mixed.state.format = GroupState::AUDITS;
+    for group in [strict, mixed] {
+        assert_eq!(refusals(&dead(&group, &[2, 3])), ["gate.no_candidate"]);
+    }
+}
+
+#[test]
+fn purged_errant_transactions_rule_a_candidate_out_only_where_its_commits_need_ackers() {
+    for (mode, expected) in [(Mode::Quorum, &["gate.no_candidate"][..]), (Mode::Fenced, &[])] {
+        let mut view = dead(&group(mode, 3), &[2, 3]);
+        for server in [2, 3] {
+            let facts = ServerFacts {
+                purged: run(server, 1),
+                ..replica_facts(server, 1, has(server, &[server]))
+            };
+            seen(&mut view).observations.insert(name(server), look(server, facts));
+        }
+        assert_eq!(refusals(&view), expected);
+    }
+}
+
+#[test]
+fn empty_transactions_are_refused_where_they_would_hide_lost_writes_or_cannot_be_committed() {
+    let primary = primary_facts(1, run(1, 9));
+    let why = |group: &Group, primary: &ServerFacts, server, set| {
+        errant::no_injection(group.cluster(), primary, &name(server), &set)
+    };
+    assert_eq!(why(&Group::adopted(), &primary, 2, run(2, 3)), None);
+    assert_eq!(why(&Group::elected(), &primary, 2, run(2, 3)), Some(NoInjection::AttemptOpen));
+    assert_eq!(why(&Group::adopted(), &primary, 2, run(2, 100_001)), Some(NoInjection::TooMany));
+    let closed = ServerFacts { read_only: true, ..primary.clone() };
+    assert_eq!(why(&Group::adopted(), &closed, 2, run(2, 3)), Some(NoInjection::ReadOnly));
+    let mut replaced = Group::repointing();
+    let attempt = replaced.cluster_mut().attempt.take().unwrap();
+    replaced.cluster_mut().remember(attempt);
+    replaced.cluster_mut().members.get_mut(&name(1)).unwrap().standing =
+        Standing::Former { vips_dropped: true };
+    assert_eq!(why(&replaced, &primary, 1, run(1, 3)), Some(NoInjection::FormerPrimary));
+}
+
+#[test]
+fn set_is_listed_as_single_gtids_with_their_tags() {
+    let (a, b) = (uuid(2), uuid(3));
+    let set: GtidSet = format!("{a}:1-2:5:ops:7,{b}:4").parse().unwrap();
+    let expected = [
+        format!("{a}:1"),
+        format!("{a}:2"),
+        format!("{a}:5"),
+        format!("{a}:ops:7"),
+        format!("{b}:4"),
+    ];
+    assert_eq!(errant::each(&set), expected);
+}
