@@ -53,20 +53,23 @@ pub enum TlsError {
     Io { what: &'static str, path: PathBuf, cause: io::Error },
     /// A file that would be overwritten.
     #[error(
-        "{} exists already: nothing was made; give another directory, or remove the files there \
-         if no manager uses them", path.display()
+        "{} exists already, so nothing was created; choose another directory, or remove the files \
+         there if no manager uses them", path.display()
     )]
     Exists { path: PathBuf },
     /// A name that cannot be a file name.
-    #[error("wanted a name of letters, digits, '-', '_' or '.', other than \"ca\", found {name:?}")]
+    #[error(
+        "a name must consist of letters, digits, '-', '_' or '.', and must not be \"ca\", \
+         found {name:?}"
+    )]
     Name { name: String },
     /// A certificate could not be made.
-    #[error("make the certificate of {name}: {cause}")]
+    #[error("create the certificate of {name}: {cause}")]
     Make { name: String, cause: rcgen::Error },
     /// Others can read a private key.
     #[error(
-        "private key {} can be read by others (mode {mode:03o}): `chmod 600` it, and make new \
-         certificates if it may have been read", path.display()
+        "private key {} can be read by other users (mode {mode:03o}); run `chmod 600` on it, and \
+         create new certificates if it may have been read", path.display()
     )]
     Readable { path: PathBuf, mode: u32 },
     /// A file that holds no certificate or key.

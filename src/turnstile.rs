@@ -1,4 +1,4 @@
-//! The turnstile on a database host: only the newest actor gets through (SAFETY invariant 6). What
+//! The turnstile on a database host: only the newest actor gets through (safety invariant 6). What
 //! `conclave turnstile` does; where it is not installed, a shell script of the same behaviour stands
 //! in (`adapters/ssh/turnstile.rs`), over the same files, so that both may be met on one host.
 //!

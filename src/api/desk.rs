@@ -234,6 +234,8 @@ pub fn crowded_rack<'a>(racks: impl IntoIterator<Item = &'a str>) -> Option<Stri
     }
     let crowded = counts.into_iter().find(|(_, count)| all > 1 && *count > all / 2);
     crowded.map(|(rack, count)| {
-        format!("rack {rack:?} holds {count} of {all} managers: the group stops if it is lost")
+        format!(
+            "rack {rack:?} holds {count} of {all} managers: the group stops if that rack is lost"
+        )
     })
 }

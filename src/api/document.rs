@@ -12,91 +12,90 @@ use serde::{Deserialize, Serialize};
 /// Version of all documents in this file, and of the requests that ask for them.
 pub const FORMAT: u32 = 1;
 
-/// What the servers of a cluster lack for mode `quorum`. `conclave cluster harden`.
+/// The settings and accounts that a cluster's servers lack for `quorum` mode. The output of `conclave cluster harden`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct HardenDocument {
-    /// [`FORMAT`].
+    /// The version of the document format. Within one version, fields are added but never changed.
     pub format: u32,
     /// The cluster.
     pub cluster: String,
-    /// Its mode; in others than `quorum` nothing is looked at.
+    /// The cluster's mode. Servers are checked only in `quorum` mode.
     pub mode: String,
-    /// How many things are missing.
+    /// The number of unmet requirements.
     pub missing: usize,
-    /// How many of them `--apply` sets.
+    /// The number of unmet requirements that `--apply` fixes.
     pub applicable: usize,
     /// Every server.
     pub servers: Vec<HardenServer>,
-    /// Steps that were planned by this very request.
+    /// The steps that this request planned.
     pub planned: Vec<String>,
-    /// Lines to keep in every server's configuration file; those of each are with it.
+    /// Lines to keep in every server's configuration file. Each entry of `servers` has that server's own lines.
     pub my_cnf: Vec<String>,
     /// Lines to keep in every server's service unit.
     pub unit: Vec<String>,
 }
 
 impl HardenDocument {
-    /// Servers that were not reached, or not looked at yet by a manager that has just begun to lead: what
-    /// they lack is not known.
+    /// The servers whose requirements are unknown: they are unreachable, or a new leader has not probed them yet.
     pub fn unreached(&self) -> impl Iterator<Item = &str> {
         self.servers.iter().filter(|server| !server.is_reached).map(|server| server.name.as_str())
     }
 
-    /// Every server was looked at and lacks nothing.
+    /// Whether every server was probed and meets all requirements.
     pub fn is_all_there(&self) -> bool {
         self.missing == 0 && self.unreached().next().is_none()
     }
 }
 
-/// One server of it.
+/// One server's requirements for `quorum` mode.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct HardenServer {
     /// Its name.
     pub name: String,
-    /// It is the primary.
+    /// Whether the server is the primary.
     pub is_primary: bool,
-    /// It was reached; otherwise nobody can tell what is missing.
+    /// Whether the server was reached. If not, its unmet requirements are unknown.
     pub is_reached: bool,
-    /// What is missing.
+    /// The unmet requirements.
     pub missing: Vec<NeedDocument>,
-    /// The step that was asked for last and has not met its goal.
+    /// The last requested step, if it has not met its goal.
     pub step: Option<StepDocument>,
-    /// That step is not over.
+    /// Whether that step is still under way.
     pub is_under_way: bool,
-    /// Its configuration file: what to keep there, whole.
+    /// All lines to keep in the server's configuration file.
     #[serde(default)]
     pub my_cnf: Vec<String>,
-    /// What to keep in its service unit, whole.
+    /// All lines to keep in the server's service unit.
     #[serde(default)]
     pub unit: Vec<String>,
 }
 
-/// Something missing.
+/// An unmet requirement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct NeedDocument {
-    /// What is wanted.
+    /// The requirement.
     pub what: String,
-    /// It is known to be missing; otherwise nobody can tell.
+    /// Whether the requirement is known to be unmet. If false, it could not be checked.
     pub is_certain: bool,
-    /// What cures it: statements, one per line; a line that begins with `--` is for people.
+    /// The statements that fix it, one per line. A line that begins with `--` is a comment for the operator.
     pub lines: Vec<String>,
-    /// `--apply` sets it.
+    /// Whether `--apply` fixes it.
     pub is_applicable: bool,
 }
 
-/// How well something is, as monitoring counts it.
+/// A health level for monitoring.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Health {
-    /// All is well.
+    /// No problem was found.
     Ok,
-    /// Somebody should look, in time.
+    /// An operator should check soon.
     Warning,
-    /// Somebody should look now.
+    /// An operator should check now.
     Critical,
-    /// Nobody could be asked.
+    /// No manager could be asked.
     Unknown,
 }
 
@@ -112,22 +111,22 @@ impl Health {
     }
 }
 
-/// The group, its clusters, and what would happen now. `conclave status`.
+/// The state of the managers and their clusters, with a forecast for each fault. The output of `conclave status`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct StatusDocument {
-    /// [`FORMAT`].
+    /// The version of the document format. Within one version, fields are added but never changed.
     pub format: u32,
-    /// The worst of all below.
+    /// The worst health in this document.
     pub health: Health,
-    /// [`Health::exit_code`].
+    /// The exit code of `conclave status`: 0 for ok, 1 for warning, 2 for critical, 3 for unknown.
     pub exit_code: u8,
-    /// The manager whose view this is.
+    /// The id of the manager that made this document.
     pub seen_by: u64,
-    /// The leader answered: ballots, open attempts and forecasts are whole.
+    /// Whether the leader answered. Only then are votes, open attempts and forecasts complete.
     pub is_complete: bool,
-    /// Why the view is not complete, or what else must be said first; empty: nothing.
+    /// A notice to read first, such as why the document is incomplete; empty: none.
     pub notice: String,
-    /// Milliseconds since 1970 on the answering manager; for people only.
+    /// The answering manager's clock, in milliseconds since 1970; for display only.
     pub wall_ms: u64,
     /// The managers.
     pub group: GroupDocument,
@@ -140,21 +139,21 @@ pub struct StatusDocument {
 pub struct GroupDocument {
     /// Its id; empty: this manager is in no group yet.
     pub id: String,
-    /// How well the group is.
+    /// The group's health.
     pub health: Health,
-    /// What is wrong with it, each as one sentence.
+    /// The group's problems, one sentence each.
     pub warnings: Vec<String>,
     /// The leader, if one is known.
     pub leader: Option<u64>,
     /// The Raft term.
     pub term: u64,
-    /// Voters that make a majority.
+    /// The number of voters that make a majority.
     pub quorum: usize,
-    /// Last entry in the answering manager's log.
+    /// The index of the last entry in the answering manager's Raft log.
     pub last_log: Option<u64>,
-    /// Last entry that a majority holds, as it knows.
+    /// The index of the last entry that the answering manager knows to be committed.
     pub committed: Option<u64>,
-    /// Last entry it has applied.
+    /// The index of the last entry that the answering manager has applied.
     pub applied: Option<u64>,
     /// Its members, by id.
     pub managers: Vec<ManagerDocument>,
@@ -167,54 +166,55 @@ pub struct ManagerDocument {
     pub id: u64,
     /// Its rack.
     pub rack: String,
-    /// `host:port` it is reached at.
+    /// The manager's address, as `host:port`.
     pub address: String,
-    /// `leader`, `follower`, `candidate`, `learner`, `stopped`, or `silent`: the leader does not
-    /// hear it; `unknown`: only the leader could tell.
+    /// `leader`, `follower`, `candidate`, `learner`, `stopped`, `silent` (it does not answer the leader) or `unknown`
+    /// (only the leader could tell).
     pub role: String,
-    /// Whether it has a vote.
+    /// Whether the manager is a Raft voter.
     pub is_voter: bool,
-    /// Last entry known to be in its log.
+    /// The index of the last entry known to be in its Raft log.
     pub last_log: Option<u64>,
-    /// How long ago the leader heard it; missing: not heard, not known, or the leader itself.
+    /// Microseconds since it last answered the leader; missing: it has not answered, this is unknown, or it is the
+    /// leader.
     pub heard_us: Option<u64>,
     /// When its certificate or the authority expires, in seconds since 1970; missing: not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_expires_s: Option<u64>,
 }
 
-/// A code with its sentence and what to do about it.
+/// A reason, with its code and its remedy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ReasonDocument {
     /// Stable code; `conclave explain CODE` tells more.
     pub code: String,
     /// One sentence.
     pub sentence: String,
-    /// What to do; empty: wait.
+    /// What the operator should do; empty: wait.
     pub remedy: String,
 }
 
-/// What is wrong with a cluster.
+/// A problem of a cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ProblemDocument {
-    /// Needs a person or a failover now.
+    /// Whether the problem needs an operator or a failover now.
     pub is_critical: bool,
-    /// What.
+    /// The problem's code, description and remedy.
     #[serde(flatten)]
     pub reason: ReasonDocument,
 }
 
-/// What would happen now if a fault came.
+/// The expected result if a given fault happened now.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ForecastDocument {
-    /// The fault, as the second half of "if ...".
+    /// The fault, as a clause that follows "if".
     pub fault: String,
     /// The fault as a code: `process`, `process_and_leader` or `host`.
     #[serde(default)]
     pub code: String,
     /// The server that would be promoted; missing: none.
     pub to: Option<String>,
-    /// Why not; empty: it would be done.
+    /// The reasons against a failover; empty: the failover would run.
     pub refusals: Vec<ReasonDocument>,
 }
 
@@ -223,42 +223,42 @@ pub struct ForecastDocument {
 pub struct ClusterDocument {
     /// Its name.
     pub name: String,
-    /// The worst of what is said of it.
+    /// The cluster's health, which is that of its worst finding.
     pub health: Health,
     /// `quorum`, `fenced` or `best_effort`.
     pub mode: String,
-    /// Rises with each attempt.
+    /// A counter that rises with each failover or switchover attempt.
     pub epoch: u64,
-    /// Version of its definition.
+    /// The version of the cluster's configuration.
     pub version: u64,
-    /// The primary in force.
+    /// The current primary.
     pub primary: Option<String>,
-    /// Replicas whose acknowledgement a commit waits for; 0: asynchronous.
+    /// The number of replicas whose acknowledgement a commit waits for; 0: replication is asynchronous.
     pub acks: u32,
-    /// Whether the group fails over by itself, as far as the policy goes.
+    /// Whether the policy allows automatic failover.
     pub automatic: bool,
-    /// Who paused it and why; missing: not paused.
+    /// The operator who paused the cluster, and the reason; missing: not paused.
     pub paused: Option<String>,
-    /// The reason alone; missing: not paused.
+    /// The reason for the pause; missing: not paused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause_reason: Option<String>,
-    /// Its servers in the order of the tree: each source before its replicas.
+    /// The servers in the order of the replication tree: each source comes before its replicas.
     pub servers: Vec<ServerDocument>,
-    /// Its floating addresses.
+    /// The cluster's VIPs.
     pub vips: Vec<VipDocument>,
-    /// The newest ballots; empty: nobody was asked.
+    /// The managers' newest health votes on the primary; empty: no vote was requested.
     pub ballots: Vec<BallotDocument>,
-    /// What is wrong.
+    /// The cluster's current problems.
     pub problems: Vec<ProblemDocument>,
-    /// The open attempt.
+    /// The failover or switchover in progress.
     pub attempt: Option<AttemptDocument>,
-    /// The newest closed attempt.
+    /// The last finished failover or switchover.
     pub last_attempt: Option<LastAttemptDocument>,
     /// Seconds left of the last-failover interval; 0: over.
     pub interval_left_s: u64,
-    /// Steps under way outside attempts.
+    /// The repair tasks: steps outside a failover or switchover.
     pub chores: Vec<StepDocument>,
-    /// What would happen now, per fault.
+    /// The expected result of each kind of fault, if it happened now.
     pub forecasts: Vec<ForecastDocument>,
 }
 
@@ -271,15 +271,15 @@ pub struct ServerDocument {
     pub address: String,
     /// Its rack.
     pub rack: String,
-    /// Depth in the tree; 0: no source among the others.
+    /// The depth in the replication tree; 0: the server has no source in the cluster.
     pub depth: usize,
-    /// The server it replicates from, or an unknown one's address; missing: none.
+    /// The name of the server's source, or its address if it is outside the cluster; missing: no source.
     pub source: Option<String>,
     /// `primary`, `replica`, `draining`, `drained`, `former`, `quarantined`, `alone` or `unknown`.
     pub role: String,
-    /// Whether a look at it succeeded lately.
+    /// Whether a recent probe of the server succeeded.
     pub is_reached: bool,
-    /// How long ago the newest look began; missing: never looked.
+    /// Microseconds since the newest probe began; missing: never probed.
     pub look_age_us: Option<u64>,
     /// One short phrase: `writable`, `read-only`, `replicates`, `unreachable: ...`.
     pub state: String,
@@ -287,7 +287,7 @@ pub struct ServerDocument {
     pub uuid: Option<String>,
     /// `@@version`.
     pub server_version: Option<String>,
-    /// Applications could write here.
+    /// Whether applications can write to the server.
     pub is_writable: Option<bool>,
     /// `@@read_only`.
     pub read_only: Option<bool>,
@@ -295,7 +295,7 @@ pub struct ServerDocument {
     pub super_read_only: Option<bool>,
     /// `Seconds_Behind_Source`.
     pub lag_s: Option<u64>,
-    /// Whether the definition has it acknowledge.
+    /// Whether the configuration makes the server a semi-sync acker.
     pub is_acker: bool,
     /// `source`, `replica`, `off` or `absent`; missing: not known.
     pub semi_sync: Option<String>,
@@ -303,37 +303,38 @@ pub struct ServerDocument {
     pub waiting_sessions: Option<u32>,
     /// `gtid_executed`.
     pub executed: Option<String>,
-    /// The same, shortened for a line.
+    /// `gtid_executed`, shortened to fit on a line.
     pub executed_short: Option<String>,
-    /// Transactions of the primary that it has not received; empty set: nothing missing.
+    /// The primary's transactions that the server has not received; empty set: none.
     pub missing: Option<GtidDocument>,
-    /// Transactions that the primary lacks.
+    /// The server's transactions that the primary lacks.
     pub errant: Option<GtidDocument>,
-    /// What can have been acknowledged of that, once it is quarantined.
+    /// For a quarantined server: which errant transactions may have been acknowledged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra: Option<ExtraDocument>,
-    /// Whether it hears the primary, as the answering manager judges; missing: not judged.
+    /// Whether the server still receives from the primary, as the answering manager judges; missing: not judged.
     pub hearing: Option<String>,
 }
 
-/// What a quarantined server has that the primary lacks.
+/// The errant transactions of a quarantined server.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ExtraDocument {
     /// The server.
     pub server: String,
-    /// All of it.
+    /// All its errant transactions.
     pub gtids: GtidDocument,
-    /// Its own logs were read; `false`: it is not known yet what can have been acknowledged.
+    /// Whether the server's logs were read. If false, it is not yet known which transactions may have been
+    /// acknowledged.
     pub is_examined: bool,
-    /// Proved never acknowledged: nobody was told OK.
+    /// The transactions that were provably never acknowledged: no client received OK.
     pub proved: GtidDocument,
-    /// The rest: somebody may have been told OK.
+    /// The other transactions, for which a client may have received OK.
     pub doubts: Vec<DoubtDocument>,
-    /// Where it was copied to; missing: not yet.
+    /// The saved copy of the transactions; missing: not saved yet.
     pub saved: Option<SavedDocument>,
 }
 
-/// A copy of a server's extra transactions.
+/// A copy of a server's errant transactions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SavedDocument {
     /// Directory on the server's own host.
@@ -345,25 +346,25 @@ pub struct SavedDocument {
 /// Transactions that may have been acknowledged.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct DoubtDocument {
-    /// Which.
+    /// The transactions.
     #[serde(flatten)]
     pub gtids: GtidDocument,
-    /// Why that cannot be ruled out; one sentence.
+    /// Why an acknowledgement cannot be ruled out, in one sentence.
     pub why: String,
 }
 
-/// How a server would be, or is, had back. `conclave rejoin`.
+/// The plan for returning a server to its cluster. The output of `conclave rejoin`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RejoinDocument {
-    /// [`FORMAT`].
+    /// The version of the document format. Within one version, fields are added but never changed.
     pub format: u32,
     /// The cluster.
     pub cluster: String,
     /// The server.
     pub server: String,
-    /// Why not, each as one sentence; empty: it would be done, or is agreed.
+    /// The reasons against the rejoin, one sentence each; empty: it would run, or has been accepted.
     pub refusals: Vec<String>,
-    /// What would be discarded; missing: nothing.
+    /// The transactions that would be discarded; missing: none.
     pub extra: Option<ExtraDocument>,
     /// The steps, each as a sentence.
     pub steps: Vec<String>,
@@ -372,17 +373,17 @@ pub struct RejoinDocument {
 /// A set of transactions.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GtidDocument {
-    /// How many.
+    /// The number of transactions.
     pub count: u64,
-    /// No more than that: of MariaDB's numbers nobody can tell how many are transactions.
+    /// Whether `count` is only an upper bound. MariaDB's sequence numbers do not show how many transactions exist.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_most: bool,
-    /// Which.
+    /// The set, as text.
     pub set: String,
 }
 
 impl GtidDocument {
-    /// How many, in words.
+    /// The size of the set, as text.
     pub fn counted(&self) -> String {
         if let Some(bytes) = self.bytes() {
             return bytes;
@@ -392,41 +393,41 @@ impl GtidDocument {
 }
 
 impl GtidDocument {
-    /// The same with what is counted.
+    /// The size of the set, with its unit.
     pub fn amount(&self) -> String {
         self.bytes().unwrap_or_else(|| format!("{} transaction(s)", self.counted()))
     }
 
-    /// How much it is of a log whose transactions have no numbers.
+    /// The size in bytes, for a binlog range without GTIDs.
     fn bytes(&self) -> Option<String> {
         let set: GtidSet = self.set.parse().ok()?;
         set.is_of_places().then(|| set.counted())
     }
 }
 
-/// One floating address.
+/// One virtual IP address (VIP).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct VipDocument {
     /// The address.
     pub address: String,
     /// `writer` or `reader`.
     pub role: String,
-    /// The server that answers there; missing: nobody known.
+    /// The server that answers at the address; missing: none is known.
     pub at: Option<String>,
-    /// Why nobody is known; empty otherwise.
+    /// Why no server is known to answer; empty if one is.
     pub why: String,
 }
 
-/// One manager's answer about the primary.
+/// One manager's health vote on the primary.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BallotDocument {
     /// The manager.
     pub manager: u64,
-    /// `up`, `down`, `unknown`, or `silent`: it gave none, which counts against.
+    /// `up`, `down`, `unknown` or `silent`. A silent manager gave no vote, which counts against a failover.
     pub answer: String,
-    /// Time since the leader asked.
+    /// Microseconds since the leader asked for the vote.
     pub age_us: Option<u64>,
-    /// Why it answers so.
+    /// The evidence for the vote.
     pub evidence: String,
     /// How many connections in a row the primary refused; missing: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -434,20 +435,20 @@ pub struct BallotDocument {
     /// The servers that answer this manager over SQL.
     #[serde(default)]
     pub reaches: Vec<String>,
-    /// What it knows of the replicas' links to the primary.
+    /// This manager's evidence on whether each replica still receives from the primary.
     pub hearing: Vec<String>,
 }
 
-/// The open attempt.
+/// A failover or switchover in progress.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AttemptDocument {
     /// Its id.
     pub id: String,
     /// `freeze`, `recover`, `promote`, `repoint` or `undo`.
     pub stage: String,
-    /// Why it was opened.
+    /// Why the attempt was started.
     pub cause: String,
-    /// By whom.
+    /// The group or the operator that started it.
     pub by: String,
     /// The server to become primary, once chosen.
     pub candidate: Option<String>,
@@ -455,14 +456,14 @@ pub struct AttemptDocument {
     pub steps: Vec<StepDocument>,
 }
 
-/// A closed attempt in one line.
+/// A summary of a finished failover or switchover.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LastAttemptDocument {
     /// Its id, for `conclave report ID`.
     pub id: String,
     /// How it ended; one sentence.
     pub outcome: String,
-    /// Milliseconds since 1970 when it was opened, by the leader's wall clock.
+    /// When the attempt began, in milliseconds since 1970 by the leader's clock.
     pub opened_wall_ms: u64,
 }
 
@@ -485,64 +486,64 @@ pub struct StepDocument {
     pub state: String,
     /// Its runs, oldest first.
     pub runs: Vec<RunDocument>,
-    /// How far it is, if it is under way and takes its time.
+    /// The progress of a long-running step that is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<ProgressDocument>,
 }
 
-/// How far a step is.
+/// The progress of a step.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ProgressDocument {
     /// `bytes_read`, `bytes_brought`, `transactions` or, without GTIDs, `bytes_executed`.
     pub unit: String,
-    /// So many are through.
+    /// The number of units done.
     pub done: u64,
-    /// Of so many; missing: nobody knows yet.
+    /// The total number of units; missing: not known yet.
     pub of: Option<u64>,
-    /// Seconds that the rest takes at this pace; missing: nobody can tell yet.
+    /// The seconds left at the current rate; missing: not known yet.
     pub left_s: Option<u64>,
 }
 
 /// One run of a step.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RunDocument {
-    /// Term of the leader that ran it.
+    /// The Raft term of the leader that ran it.
     pub term: u64,
-    /// Log index of its beginning.
+    /// The Raft log index of its beginning.
     pub begun: u64,
-    /// As [`StepDocument::state`].
+    /// The state of the run, with the same values as the `state` of a step.
     pub state: String,
-    /// From lock to read-back; missing: it did not end.
+    /// Microseconds from taking the lock to verifying the result; missing: the run did not end.
     pub took_us: Option<u64>,
-    /// Since the opening of the attempt.
+    /// Microseconds from the start of the attempt to the end of the run.
     pub ended_at_us: Option<u64>,
     /// What a failed run met, where a decision or a message depends on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub obstacle: Option<conclave_core::model::Obstacle>,
-    /// What was read back, or why it failed.
+    /// The state that was read back, or the reason for the failure.
     pub evidence: String,
 }
 
-/// A server's place in the ranking of candidates.
+/// A server's rank among the candidates.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RankDocument {
     /// The server.
     pub server: String,
-    /// Its place, from 1; missing: it cannot be promoted.
+    /// The server's rank, from 1; missing: it cannot be promoted.
     pub place: Option<usize>,
-    /// Reasons against it.
+    /// The reasons why it cannot be promoted.
     pub against: Vec<String>,
-    /// Reasons for its place.
+    /// The reasons for its rank.
     pub keys: Vec<String>,
 }
 
-/// Why a cluster would or would not be failed over, and to whom. `conclave explain CLUSTER`.
+/// Why a cluster would or would not fail over, and to which server. The output of `conclave explain CLUSTER`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ExplainDocument {
-    /// [`FORMAT`].
+    /// The version of the document format. Within one version, fields are added but never changed.
     pub format: u32,
-    /// As in [`StatusDocument`].
+    /// A notice to read first, such as why the document is incomplete; empty: none.
     pub notice: String,
     /// The cluster.
     pub cluster: String,
@@ -552,66 +553,66 @@ pub struct ExplainDocument {
     pub primary: Option<String>,
     /// All servers, best first.
     pub ranking: Vec<RankDocument>,
-    /// Everything that the gate refuses with right now.
+    /// Every reason against a failover right now.
     pub refusals: Vec<ReasonDocument>,
-    /// What is wrong.
+    /// The cluster's current problems.
     pub problems: Vec<ProblemDocument>,
     /// Seconds left of the last-failover interval; 0: over.
     #[serde(default)]
     pub interval_left_s: u64,
-    /// What quarantined servers have that the primary lacks.
+    /// The errant transactions of quarantined servers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extra: Vec<ExtraDocument>,
-    /// The newest ballots.
+    /// The managers' newest health votes on the primary.
     pub ballots: Vec<BallotDocument>,
-    /// What would happen now, per fault.
+    /// The expected result of each kind of fault, if it happened now.
     pub forecasts: Vec<ForecastDocument>,
 }
 
-/// What a failover would do. `conclave failover CLUSTER --dry-run`.
+/// The plan of a failover or a switchover. The output of `--dry-run`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlanDocument {
-    /// [`FORMAT`].
+    /// The version of the document format. Within one version, fields are added but never changed.
     pub format: u32,
     /// The cluster.
     pub cluster: String,
     /// The server that would be promoted.
     pub candidate: Option<String>,
-    /// Everything that stands against it; empty: it would be done.
+    /// Every reason against the plan; empty: it would run.
     pub refusals: Vec<ReasonDocument>,
     /// All servers, best first.
     pub ranking: Vec<RankDocument>,
-    /// The stages with their steps, as far as they can be told beforehand.
+    /// The stages with their steps, as far as they are known in advance.
     pub stages: Vec<PlannedStage>,
 }
 
-/// The steps of one stage that was not run.
+/// The planned steps of one stage.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedStage {
     /// Name of the stage.
     pub stage: String,
-    /// Each as a sentence.
+    /// The steps, one sentence each.
     pub steps: Vec<String>,
 }
 
-/// What would keep a failover from working. `conclave check`.
+/// The conditions that would keep a failover from working. The output of `conclave check`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CheckDocument {
-    /// [`FORMAT`].
+    /// The version of the document format. Within one version, fields are added but never changed.
     pub format: u32,
     /// The cluster.
     pub cluster: String,
-    /// The manager whose findings these are.
+    /// The id of the manager that made the check.
     pub manager: u64,
-    /// The worst of all below.
+    /// The worst health in this document.
     pub health: Health,
     /// Logins to the servers' hosts that were tried.
     pub logins: Vec<LoginDocument>,
-    /// What was found; empty: all is well.
+    /// The findings; empty: no problem was found.
     pub findings: Vec<FindingDocument>,
 }
 
-/// A login to a host that was tried.
+/// The result of an SSH login to a host.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LoginDocument {
     /// The server on that host.
@@ -620,39 +621,39 @@ pub struct LoginDocument {
     pub login: String,
     /// The manager's private key file; missing: it has none.
     pub key_file: Option<String>,
-    /// Kind and fingerprint of the key that the host has shown; missing: it did not get so far.
+    /// The type and fingerprint of the host's key; missing: the login failed before the host showed one.
     pub host_key: Option<String>,
-    /// How long it took.
+    /// The duration of the login, in microseconds.
     pub took_us: u64,
     /// Why it failed; missing: it worked.
     pub trouble: Option<String>,
 }
 
-/// Something that was found before it mattered.
+/// A problem that a check has found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FindingDocument {
-    /// The server; missing: it is about more than one.
+    /// The server; missing: the finding concerns several servers.
     pub server: Option<String>,
     /// Stable code, where there is one.
     pub code: Option<String>,
-    /// How bad it is.
+    /// The severity.
     pub health: Health,
     /// One sentence.
     pub what: String,
-    /// What to do about it; empty: wait.
+    /// What the operator should do; empty: wait.
     pub remedy: String,
 }
 
-/// The clusters in one line each. `conclave cluster list`.
+/// A summary of each cluster. The output of `conclave cluster list`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterListDocument {
-    /// [`FORMAT`].
+    /// The version of the document format. Within one version, fields are added but never changed.
     pub format: u32,
-    /// The lines.
+    /// The clusters.
     pub clusters: Vec<ClusterLine>,
 }
 
-/// One cluster in one line.
+/// A summary of one cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterLine {
     /// Its name.
@@ -661,7 +662,7 @@ pub struct ClusterLine {
     pub mode: String,
     /// Its epoch.
     pub epoch: u64,
-    /// Version of its definition.
+    /// The version of the cluster's configuration.
     pub version: u64,
     /// Its primary.
     pub primary: Option<String>,
@@ -671,98 +672,97 @@ pub struct ClusterLine {
     pub is_paused: bool,
 }
 
-/// A definition in force. `conclave cluster show`.
+/// A cluster's current configuration. The output of `conclave cluster show`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterShowDocument {
-    /// [`FORMAT`].
+    /// The version of the document format. Within one version, fields are added but never changed.
     pub format: u32,
-    /// Its version.
+    /// The version of the configuration.
     pub version: u64,
-    /// The definition.
+    /// The configuration.
     #[schemars(with = "serde_json::Map<String, serde_json::Value>")]
     pub definition: conclave_core::model::ClusterDefinition,
 }
 
-/// All that is known of one attempt, from its record alone. `conclave report`.
+/// The report of one failover or switchover, computed from its record alone. The output of `conclave report`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ReportDocument {
-    /// [`FORMAT`].
+    /// The version of the document format. Within one version, fields are added but never changed.
     pub format: u32,
     /// Its id.
     pub id: String,
     /// The cluster.
     pub cluster: String,
-    /// The epoch that it opened.
+    /// The attempt's epoch.
     pub epoch: u64,
-    /// The mode it was opened under.
+    /// The cluster's mode when the attempt began.
     pub mode: String,
-    /// The primary it replaces.
+    /// The primary that the attempt replaces.
     pub old_primary: String,
-    /// The primary it made; missing: none (yet).
+    /// The promoted server; missing: none, or none yet.
     pub new_primary: Option<String>,
     /// `open`, `promoted`, `aborted` or `superseded`.
     pub outcome: String,
     /// The outcome as a sentence.
     pub outcome_sentence: String,
-    /// It was undone in order to try again with another server.
+    /// Whether the attempt was undone in order to try again with another server.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_retried: bool,
-    /// The same for a mail, in MHA's words; missing: of a planned switchover it sends none.
+    /// The report as a mail in MHA's format; missing for a switchover, which sends no mail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mail: Option<MailDocument>,
     /// Servers that do not follow the new primary yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_behind: Vec<String>,
-    /// Why it was opened.
+    /// Why the attempt was started.
     pub cause: String,
-    /// By whom.
+    /// The group or the operator that started it.
     pub by: String,
-    /// What an operator waived or vouched for, each as a sentence.
+    /// The checks that an operator waived and the facts that an operator asserted, one sentence each.
     pub assertions: Vec<String>,
-    /// Milliseconds since 1970 when it was opened, by the leader's wall clock.
+    /// When the attempt began, in milliseconds since 1970 by the leader's clock.
     pub opened_wall_ms: u64,
-    /// From the first unanswered ping to the opening.
+    /// Microseconds from the first unanswered ping to the start of the attempt.
     pub detected_us: u64,
-    /// From the leader's first question to the opening.
+    /// Microseconds from the leader's first request for votes to the start of the attempt.
     pub verdict_us: u64,
-    /// From the opening until the new primary was open for writes.
+    /// Microseconds from the start of the attempt until the new primary was writable.
     pub writable_at_us: Option<u64>,
-    /// From the opening until its address led there as well.
+    /// Microseconds from the start of the attempt until the writer address also led to the new primary.
     pub published_at_us: Option<u64>,
-    /// From the opening to the end.
+    /// Microseconds from the start of the attempt to its end.
     pub ended_at_us: Option<u64>,
-    /// Managers that said Down, the number needed, and all voters.
+    /// Three numbers: the votes for `down`, the votes needed, and all voters.
     pub down: [usize; 3],
-    /// Who answered what, and how old it was.
+    /// Each manager's health vote, with its age.
     pub ballots: Vec<BallotDocument>,
     /// The primaries whose writes had to be stopped, each as a sentence.
     pub revokes: Vec<String>,
-    /// The choice.
+    /// The choice of the new primary.
     pub election: Option<ElectionDocument>,
-    /// What came from dead servers' disks, a sentence each.
+    /// The transactions recovered from dead servers' binlogs, one sentence per recovery.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rescued: Vec<String>,
-    /// What was or may have been lost.
+    /// Describes the transactions that were or may have been lost.
     pub loss: String,
     /// How writes were stopped, in a planned switchover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_block: Option<WriteBlockDocument>,
-    /// What the primaries it replaced brought back that their successor lacks, as far as they have
-    /// returned and wait in quarantine.
+    /// The errant transactions of the replaced primaries that have returned and are quarantined.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extra: Vec<ExtraDocument>,
     /// The steps.
     pub steps: Vec<StepDocument>,
-    /// Everything in order of time.
+    /// All events in order of time.
     pub timeline: Vec<Moment>,
 }
 
-/// A subject and a text.
+/// A mail about a failover.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct MailDocument {
-    /// One line.
+    /// The subject line.
     pub subject: String,
-    /// Several.
+    /// The body.
     pub body: String,
 }
 
@@ -771,9 +771,9 @@ pub struct MailDocument {
 pub struct ElectionDocument {
     /// The server chosen.
     pub candidate: String,
-    /// Who handed it the transactions it lacked.
+    /// The replica that gave the candidate its missing transactions.
     pub donor: Option<String>,
-    /// What it had to execute first.
+    /// The transactions that the candidate had to execute before its promotion.
     pub target: String,
     /// Servers whose receivers were read back as stopped.
     pub recruits: Vec<String>,
@@ -785,13 +785,13 @@ pub struct ElectionDocument {
     pub ranking: Vec<RankDocument>,
 }
 
-/// One line of a time line.
+/// One event in the timeline of an attempt.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Moment {
-    /// Since the opening, negative before it; missing: the leader that saw it had not seen the
-    /// opening.
+    /// Microseconds since the start of the attempt, negative before it; missing: the leader that recorded the event did
+    /// not see the attempt begin.
     pub at_us: Option<i64>,
-    /// Term of the leader.
+    /// The leader's Raft term.
     pub term: u64,
     /// What happened; one sentence.
     pub what: String,
@@ -800,14 +800,14 @@ pub struct Moment {
 /// How writes were stopped in a planned switchover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WriteBlockDocument {
-    /// From the statement that ended writes on the old primary until they were possible and
-    /// published again, microseconds; `None`: they are not, or nobody knows.
+    /// Microseconds from the statement that blocked writes on the old primary until a primary was writable and had the
+    /// writer address; missing: writes are still blocked, or the duration is unknown.
     pub us: Option<u64>,
-    /// Writes are possible again.
+    /// Whether writes are possible again.
     pub is_over: bool,
-    /// The leader that ended them was lost: `us` is the most that it can have been, and whom that
-    /// leader cut is not on record.
+    /// Whether the leader that blocked writes was lost. `us` is then an upper bound, and the sessions that this leader
+    /// disconnected are not recorded.
     pub is_bound: bool,
-    /// Who was cut, a sentence each.
+    /// The disconnected sessions, one sentence each.
     pub cut: Vec<String>,
 }

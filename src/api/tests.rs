@@ -233,7 +233,7 @@ fn paused_cluster_is_a_warning_and_partial_views_say_so() {
     story.tell(Command::Pause { cluster: app1(), actor: alice(), reason });
     let snapshot = story.seen(healthy());
     let findings = Findings::of(&snapshot.view, &app1());
-    let notice = "no quorum; this is only what manager 1 sees by itself";
+    let notice = "no quorum; this is only the local view of manager 1";
     let status = build::status(&snapshot, &BTreeMap::from([(app1(), findings)]), notice);
     assert_eq!(status.clusters[0].health, Health::Warning);
     assert!(!status.is_complete);

@@ -6,7 +6,7 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Fault {
     /// It begins with something else.
-    #[error("wanted a binary log, which begins with fe 62 69 6e; found {found}")]
+    #[error("the file is not a binary log: it should begin with fe 62 69 6e, found {found}")]
     NotALog {
         /// The first bytes, in hexadecimal.
         found: String,
@@ -27,19 +27,19 @@ pub enum Fault {
         at: u64,
     },
     /// The first event is no format description.
-    #[error("wanted a format description event at offset 4, found an event of type {found}")]
+    #[error("expected a format description event at offset 4, found an event of type {found}")]
     NoFormat {
         /// Type of the event that is there.
         found: u8,
     },
     /// Older than MySQL 5.0, or nothing we know.
-    #[error("wanted binary log format 4 with headers of 19 bytes, found {found}")]
+    #[error("expected binary log format 4 with headers of 19 bytes, found {found}")]
     OldFormat {
         /// What the format description says.
         found: String,
     },
     /// It ends before its first events do.
-    #[error("the file is only {len} bytes long and ends within its head")]
+    #[error("the file is only {len} bytes long and ends within its header")]
     NoHead {
         /// Its length.
         len: u64,
@@ -63,7 +63,7 @@ pub enum Fault {
         found: u32,
     },
     /// More than is ever held in memory.
-    #[error("the event at offset {at} has {len} bytes to look at, and {limit} is the most")]
+    #[error("the event at offset {at} needs {len} bytes to be parsed, and the limit is {limit}")]
     TooLarge {
         /// Where it begins.
         at: u64,
@@ -89,7 +89,7 @@ pub enum Fault {
         begin: u64,
     },
     /// Bytes that were to be copied are no longer there.
-    #[error("wanted {wanted} bytes at offset {at}, found {found}")]
+    #[error("expected {wanted} bytes at offset {at}, found {found}")]
     Short {
         /// Offset.
         at: u64,
@@ -105,7 +105,7 @@ pub enum Fault {
         there: String,
     },
     /// A file between two of them, or the newest one, was taken away.
-    #[error("the log is not whole: the file behind it is not there")]
+    #[error("the log is incomplete: the next file is missing")]
     NextIsMissing,
     /// Whoever has the bytes could not give them.
     #[error("read: {why}")]

@@ -20,6 +20,15 @@ pub enum Family {
     MariaDb,
 }
 
+impl std::fmt::Display for Family {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::MySql => "MySQL",
+            Self::MariaDb => "MariaDB",
+        })
+    }
+}
+
 /// How events end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checksum {
@@ -57,7 +66,7 @@ impl Format {
         let mut reader = Reader(body);
         let mut parts = || Some((reader.u16()?, reader.take(50)?, reader.u32()?, reader.u8()?));
         let Some((version, name, _created, header)) = parts() else {
-            return Err(Fault::damaged(at, "a format description that ends within itself"));
+            return Err(Fault::damaged(at, "a truncated format description event"));
         };
         if version != 4 || u64::from(header) != HEADER {
             let found = format!("format {version} with headers of {header} bytes");
@@ -80,11 +89,11 @@ impl Format {
                 other => {
                     return Err(Fault::damaged(
                         at,
-                        format!("checksums of an unknown kind {other}"),
+                        format!("an unknown checksum algorithm {other}"),
                     ));
                 }
             },
-            (true, _) => return Err(Fault::damaged(at, "a format description without its end")),
+            (true, _) => return Err(Fault::damaged(at, "an incomplete format description event")),
         };
         Ok(Self { server_version, family, checksum, raw: raw.to_vec() })
     }

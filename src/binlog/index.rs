@@ -42,12 +42,14 @@ pub enum Mismatch {
 impl fmt::Display for Mismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Missing(path) => write!(f, "{path} is in the index, and not there"),
-            Self::Unlisted(name) => write!(f, "{name} is there, and not in the index"),
+            Self::Missing(path) => write!(f, "{path} is listed in the index, but does not exist"),
+            Self::Unlisted(name) => write!(f, "{name} exists, but is not listed in the index"),
             Self::Gap { before, after } => {
                 write!(f, "a file is missing between {before} and {after}")
             }
-            Self::Odd(line) => write!(f, "the index has a line that is no log of these: {line:?}"),
+            Self::Odd(line) => {
+                write!(f, "the index has a line that names no file of this log: {line:?}")
+            }
         }
     }
 }

@@ -89,7 +89,7 @@ impl FromStr for MariaPosition {
             match (parsed, numbers.next()) {
                 (Some(gtid), None) => position.advance(gtid),
                 (Some(_) | None, _) => {
-                    return Err(format!("wanted GTIDs such as 0-1-100,7-1-3, found {part:?}"));
+                    return Err(format!("expected GTIDs such as 0-1-100,7-1-3, found {part:?}"));
                 }
             }
         }

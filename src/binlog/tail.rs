@@ -46,9 +46,7 @@ pub enum TailFault {
     #[error(transparent)]
     File(#[from] FileFault),
     /// By place, and without a place.
-    #[error(
-        "it has no GTIDs, and nobody who was stopped follows it, so that nobody knows where to begin"
-    )]
+    #[error("the log has no GTIDs, and no stopped replica provides a position to start from")]
     NoBeginning,
     /// By GTID, and it has none.
     #[error("it has no GTIDs")]

@@ -262,7 +262,10 @@ impl Walk {
         let header = self.header(at)?;
         let end = at + u64::from(header.len);
         if self.has_own_positions && header.end != 0 && header.end != end as u32 {
-            let why = format!("an event that says it ends at {} and ends at {end}", header.end);
+            let why = format!(
+                "an event whose header gives the end position {}, but which ends at {end}",
+                header.end
+            );
             return Err(Stop::Torn(why));
         }
         let body = self.body(at, &header)?;
@@ -305,7 +308,7 @@ impl Walk {
 
     /// As much of the body as matters.
     fn body(&mut self, at: u64, header: &Header) -> Result<Body, Stop> {
-        let bad = |what: &str| Stop::Torn(format!("{what} event that makes no sense"));
+        let bad = |what: &str| Stop::Torn(format!("{what} event that cannot be parsed"));
         let small = SMALL_BODY;
         match header.kind() {
             Kind::Format => {
@@ -362,7 +365,7 @@ impl Walk {
 
     /// The beginning of the statement's text, behind a head, variables and a schema's name.
     fn statement(&mut self, at: u64, header: &Header) -> Result<Body, Stop> {
-        let bad = || Stop::Torn("a statement event that makes no sense".into());
+        let bad = || Stop::Torn("a statement event that cannot be parsed".into());
         let body = u64::from(header.len) - HEADER - self.trailer();
         let mut reader = Reader(self.part(at + HEADER, body.min(13))?);
         let parts = (|| {

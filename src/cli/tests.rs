@@ -154,7 +154,7 @@ fn a_node_tool_understands_the_line_that_mha_would_type() {
     assert_eq!(save(287, &dirs, "").0, 0);
     assert_eq!(std::fs::metadata(dir.path().join("out")).unwrap().len(), 127 + 561 - 287);
     assert_eq!(save(561, &dirs, "").0, 10);
-    let none = (1, "wanted mysql97.000003 in /nonexistent, found none".to_owned());
+    let none = (1, "cannot find mysql97.000003 in /nonexistent".to_owned());
     assert_eq!(save(287, "/nonexistent", ""), none);
     let within = "mysql97.000003: position 429 is within a transaction that begins at 287";
     assert_eq!(save(429, logs, ""), (1, within.into()));

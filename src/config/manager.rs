@@ -122,16 +122,18 @@ fn manager(top: &Section<'_, '_>) -> ManagerConfig {
     let address = listen.parse::<SocketAddr>().ok().filter(|address| address.port() != 0);
     if !listen.is_empty() && address.is_none() {
         let text =
-            format!("listen: wanted an address and port such as 0.0.0.0:7300, found {listen:?}");
+            format!("listen: expected an address and port such as 0.0.0.0:7300, found {listen:?}");
         top.blame("listen", text);
     }
     let advertise = top.text("advertise").unwrap_or_else(|| listen.clone());
     if !advertise.is_empty() && !is_host_port(&advertise) {
-        let text = format!("advertise: wanted host:port, found {advertise:?}");
+        let text = format!("advertise: expected host:port, found {advertise:?}");
         top.blame("advertise", text);
     }
     if let Some(ip) = advertise.parse::<SocketAddr>().ok().filter(|at| at.ip().is_unspecified()) {
-        let text = format!("advertise: nobody can connect to {ip}; wanted this host's own address");
+        let text = format!(
+            "advertise: other managers cannot connect to {ip}; use this host's own address"
+        );
         top.blame("advertise", text);
     }
     let (log_format, log_level) = log(top);
@@ -160,7 +162,7 @@ fn manager(top: &Section<'_, '_>) -> ManagerConfig {
 fn directory(top: &Section<'_, '_>) -> Option<PathBuf> {
     let path = PathBuf::from(top.text("data_dir")?);
     if path.is_relative() {
-        let text = format!("data_dir: wanted an absolute path, found {:?}", path.display());
+        let text = format!("data_dir: expected an absolute path, found {:?}", path.display());
         top.blame("data_dir", text);
     }
     Some(path)
@@ -269,7 +271,7 @@ fn raft(top: &Section<'_, '_>) -> RaftTimings {
             raft.blame(
                 "election_ms",
                 format!(
-                    "election_ms: wanted [least, most] with 1.25 x heartbeat_ms <= least < most <= \
+                    "election_ms: expected [min, max] with 1.25 x heartbeat_ms <= min < max <= \
                      60000, found heartbeat_ms = {heartbeat}, election_ms = [{least}, {most}]"
                 ),
             );
@@ -289,8 +291,8 @@ fn log(top: &Section<'_, '_>) -> (LogFormat, String) {
     let level = log.text("level").unwrap_or_else(|| "info".into());
     if let Err(error) = tracing_subscriber::EnvFilter::try_new(&level) {
         let text = format!(
-            "level: wanted error, warn, info, debug or trace, or directives, found {level:?}: \
-             {error}"
+            "level: expected error, warn, info, debug or trace, or filter directives, found \
+             {level:?}: {error}"
         );
         log.blame("level", text);
     }

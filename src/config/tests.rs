@@ -175,7 +175,7 @@ fn mistakes_in_a_hook_are_told_with_their_lines() {
     let said = complaint(cluster::parse("app1.toml", &text));
     assert!(said.starts_with("app1.toml has 2 mistakes:\n"), "{said}");
     for part in [
-        "  line 51: hook \"../notify\": wanted a file name",
+        "  line 51: hook \"../notify\": expected a file name",
         "  line 53: on: \"ended\" is not an event",
     ] {
         assert!(said.contains(part), "{said}");
@@ -190,7 +190,7 @@ fn mail_that_would_go_nowhere_or_show_a_password_is_refused_with_its_line() {
         .replace("\"starttls\"", "\"none\"");
     let said = complaint(cluster::parse("app1.toml", &text));
     assert!(
-        said.contains("mail: wanted an address such as dba@example.com, found \"dba\""),
+        said.contains("mail: expected an address such as dba@example.com, found \"dba\""),
         "{said}"
     );
     assert!(said.contains("would send a password to smtp.example.com in plain text"), "{said}");

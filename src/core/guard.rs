@@ -1,4 +1,4 @@
-//! A guard on a database host: what it does next (SAFETY section 6).
+//! A guard on a database host: what it does next (docs/internals/fence-proofs.md).
 //!
 //! ```text
 //!   hear: what the group says ---.

@@ -56,11 +56,11 @@ pub(super) struct Post {
 /// The server's address is none of this host.
 pub(super) fn is_here(server: &ServerDefinition) -> anyhow::Result<()> {
     let found = (server.host.as_str(), 0).to_socket_addrs();
-    let found = found.with_context(|| format!("find the address of {}", server.host))?;
+    let found = found.with_context(|| format!("resolve the address of {}", server.host))?;
     let is_local = found.into_iter().any(|address| UdpSocket::bind(address).is_ok());
     anyhow::ensure!(
         is_local,
-        "{} is at {}, which is no address of this host: its guard has to run there",
+        "{} is at {}, which is not an address of this host; run the guard on the server's host",
         server.name,
         server.host
     );
@@ -95,7 +95,7 @@ impl Post {
         }
         let starts_closed = match setting.is_met(&facts) {
             true => Ok(()),
-            false => Err("its server would start writable".to_owned()),
+            false => Err("the server would be writable after a restart".to_owned()),
         };
         let is_closed = !facts.is_writable();
         let found = Found { is_closed, was_open: !is_closed, is_published: !is_closed };
@@ -114,7 +114,7 @@ impl Post {
             act(&mut session, &action, deadline).await?;
             facts = session.look(deadline).await.map_err(|error| error.to_string())?;
         }
-        Err("somebody opens it again whenever it is closed".into())
+        Err("another client keeps making the server writable again".into())
     }
 
     async fn kill(&self) -> Result<Found, String> {
@@ -145,7 +145,7 @@ impl Post {
         for vip in self.vips() {
             let dropped = self.run(&script(&RemoteCommand::DropVip { vip: vip.clone() })).await;
             if let Err(why) = &dropped {
-                tracing::warn!("address {}: {why}", vip.address);
+                tracing::warn!("VIP {}: {why}", vip.address);
             }
             are_gone &= dropped.is_ok();
         }
@@ -169,7 +169,7 @@ impl Post {
         let facts = session.look(deadline).await.map_err(|error| error.to_string())?;
         match self.charge.uuid.as_ref().is_none_or(|known| *known == facts.uuid) {
             true => Ok((session, facts)),
-            false => Err(format!("another server answers in its place: {}", facts.uuid)),
+            false => Err(format!("a different server answers at this address: {}", facts.uuid)),
         }
     }
 
@@ -178,7 +178,7 @@ impl Post {
         let mut shell = Command::new("sh");
         shell.arg("-c").arg(body).stdin(Stdio::null()).kill_on_drop(true);
         let ended = timeout(self.limit, shell.output()).await;
-        let ended = ended.map_err(|_| "a command on this host did not end in time".to_owned())?;
+        let ended = ended.map_err(|_| "a command on this host timed out".to_owned())?;
         let ended = ended.map_err(|error| format!("run sh: {error}"))?;
         let text = String::from_utf8_lossy(&ended.stdout);
         text.lines().for_each(|line| tracing::info!("{line}"));

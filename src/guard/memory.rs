@@ -25,8 +25,9 @@ impl Memory {
     /// What an earlier process left; a new run if there was none.
     pub(super) fn load(path: &Path) -> anyhow::Result<Self> {
         match fs::read(path) {
-            Ok(text) => serde_json::from_slice(&text)
-                .with_context(|| format!("{} is not of this version", path.display())),
+            Ok(text) => serde_json::from_slice(&text).with_context(|| {
+                format!("{} cannot be read by this version of conclave", path.display())
+            }),
             Err(error) if error.kind() == ErrorKind::NotFound => Self::after(&Self::default()),
             Err(error) => Err(error).with_context(|| format!("read {}", path.display())),
         }
@@ -35,7 +36,7 @@ impl Memory {
     /// What the next run knows of one that has stopped in order.
     pub(super) fn after(before: &Self) -> anyhow::Result<Self> {
         let random = fs::read_to_string("/proc/sys/kernel/random/uuid");
-        let run = random.context("name this run")?.trim().to_owned();
+        let run = random.context("generate an id for this guard process")?.trim().to_owned();
         Ok(Self { run, asked: None, ..before.clone() })
     }
 

@@ -1,4 +1,4 @@
-//! `conclave guard`, on a database host: closes its server when the group is silent (SAFETY section 6).
+//! `conclave guard`, on a database host: closes its server when the group is silent (docs/internals/fence-proofs.md).
 //!
 //! ```text
 //!   group --asks--> managers: held, shut out, unwanted
@@ -92,7 +92,7 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
     let beat = Duration::from(warden.keeper.terms().holds()) / 40;
     while !(warden.is_leaving && warden.keeper.may_leave(warden.is_let_go)) {
         tokio::select! {
-            Some(event) = warden.tasks.join_next() => warden.take(event.context("a deed ended by a panic")?)?,
+            Some(event) = warden.tasks.join_next() => warden.take(event.context("a guard task panicked")?)?,
             () = tokio::time::sleep(beat) => {}
             _ = terminate.recv() => warden.is_leaving = true,
             _ = interrupt.recv() => warden.is_leaving = true,
@@ -110,7 +110,7 @@ impl Warden {
             keeper: Keeper::new(settings.lease, before, memory.has_closed),
             watchdog: None,
             unbacked: None,
-            starts_closed: Err("its server was not looked at yet".into()),
+            starts_closed: Err("the guard has not probed its server yet".into()),
             asked: None,
             is_asking: false,
             is_acting: false,
@@ -122,7 +122,7 @@ impl Warden {
             settings,
         };
         if before.is_some() {
-            tracing::info!("goes on with the lease of the process before it");
+            tracing::info!("continuing with the lease of the previous guard process");
             warden.arm();
         }
         Ok(warden)
@@ -148,7 +148,7 @@ impl Warden {
         if let Some(watchdog) = self.watchdog.as_ref().filter(|_| self.keeper.feeds(now))
             && let Err(error) = watchdog.feed()
         {
-            tracing::error!(%error, "the watchdog takes no sign of life");
+            tracing::error!(%error, "the guard cannot send a keepalive to the watchdog");
         }
         self.ask(now);
         if let Some(deed) = self.keeper.due(now).filter(|_| !self.is_acting) {
@@ -179,7 +179,7 @@ impl Warden {
         let limit = Duration::from(self.keeper.terms().holds()) / 2;
         let post = Post { mysql: self.settings.mysql.clone(), charge, limit };
         if deed == Deed::Kill {
-            tracing::warn!("mysqld could not be closed and is killed");
+            tracing::warn!("mysqld could not be made read-only, so the guard kills it");
         }
         self.tasks.spawn(async move { Event::Done(now, deed, post.perform(deed).await) });
     }
@@ -217,7 +217,7 @@ impl Warden {
 
     fn hear(&mut self, asked: Mono, answer: Answer) -> anyhow::Result<()> {
         if self.keeper.is_refused() || self.keeper.word() != Some(answer.word) {
-            tracing::info!("the group says: {}", said(answer.word));
+            tracing::info!("the managers answered: {}", said(answer.word));
         }
         self.keeper.hear(asked, SystemClock.now(), answer.word, answer.may_be_open);
         match self.keeper.lease() {
@@ -244,15 +244,17 @@ impl Warden {
                 self.starts_closed = starts_closed.unwrap_or(self.starts_closed.clone());
             }
             Err(why) if std::mem::replace(&mut self.is_troubled, true) => {
-                tracing::debug!("its server: {why}");
+                tracing::debug!("local server: {why}");
             }
-            Err(why) => tracing::warn!("its server: {why}"),
+            Err(why) => tracing::warn!("local server: {why}"),
         }
         if self.keeper.closed_in() != before.1 {
             self.asked = None; // the managers wait for this
         }
         if self.keeper.has_closed() && !before.0 {
-            tracing::warn!("the server was closed: its lease was over, or it is being replaced");
+            tracing::warn!(
+                "the guard made the server read-only: its lease expired, or it is being replaced"
+            );
         }
         if self.keeper.has_closed() == before.0 { Ok(()) } else { self.remember() }
     }
@@ -290,7 +292,11 @@ impl Warden {
             true => Memory::after(&self.memory)?.save(&self.settings.memory)?,
             false => self.memory.forget(&self.settings.memory)?,
         }
-        anyhow::ensure!(is_free, "the server was closed, as no manager let its guard go");
+        anyhow::ensure!(
+            is_free,
+            "the guard made the server read-only before exiting, because no manager released its \
+             lease"
+        );
         Ok(())
     }
 }
@@ -298,10 +304,10 @@ impl Warden {
 fn said(word: Word) -> &'static str {
     match word {
         Word::Held => "the lease is granted",
-        Word::ShutOut { .. } => "the server is being replaced and may take no writes",
-        Word::Former => "the server was replaced and is not readmitted yet",
+        Word::ShutOut { .. } => "the server is being replaced and must not accept writes",
+        Word::Former => "the server was replaced and has not rejoined yet",
         Word::Unwanted => {
-            "nothing rests on this guard: no leases are wanted, or another one came after it"
+            "this guard is not needed: leases are switched off, or a newer guard has replaced it"
         }
     }
 }

@@ -64,10 +64,11 @@ pub enum ApplyError {
     #[error(transparent)]
     Tool(#[from] ToolError),
     /// Files of two families. Nothing was applied.
-    #[error("wanted files of one family of servers, found MySQL's and MariaDB's")]
+    #[error("the files mix MySQL and MariaDB binary logs")]
     Mixed,
     /// The server would execute twice what two of the files hold. Nothing was applied.
-    #[error("wanted files that follow each other, found that {} begins as one before it: name the longer one alone", file.display())]
+    #[error("the files must be consecutive, but {} begins like an earlier one; give only the \
+         longer file", file.display())]
     Overlap {
         /// The second one.
         file: PathBuf,
@@ -90,8 +91,8 @@ pub enum ApplyError {
     },
     /// The server would execute them again. Nothing was applied.
     #[error(
-        "events of {} were given to this server before, and it would execute them again; if it has none \
-         of them, remove {} and repeat this", file.display(), note.display()
+        "events of {} were already sent to this server, which would execute them again; if it has \
+         none of them, remove {} and run the command again", file.display(), note.display()
     )]
     Twice {
         /// Whose events.
@@ -100,7 +101,7 @@ pub enum ApplyError {
         note: PathBuf,
     },
     /// It was applied, and the server's settings are not as they were.
-    #[error("its settings were not put back ({cause}): say {sql}")]
+    #[error("the server's settings were not restored ({cause}); run {sql}")]
     LeftOpen {
         /// What puts them back.
         sql: String,
@@ -131,7 +132,7 @@ impl Apply {
             Some((format!("GLOBAL {name} = {wanted}"), format!("GLOBAL {name} = {found}")))
         });
         let (there, back): (Vec<_>, Vec<_>) = changed.unzip();
-        let what = "make the server ready";
+        let what = "prepare the server";
         self.set(&there).await.map_err(|cause| ApplyError::Sql { what, cause })?;
         let applied = async {
             for note in &notes {
@@ -202,7 +203,7 @@ impl Apply {
         let ask = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
                    ('super_read_only', 'max_allowed_packet', 'gtid_mode', 'server_id')";
         let rows: Vec<(String, String)> =
-            conn.query(ask).await.map_err(sql("read its settings"))?;
+            conn.query(ask).await.map_err(sql("read the server's settings"))?;
         conn.disconnect().await.map_err(sql("log out"))?;
         Ok(rows.into_iter().collect())
     }

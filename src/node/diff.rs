@@ -23,7 +23,7 @@ pub enum DiffError {
     #[error(transparent)]
     Log(#[from] FileFault),
     /// They were purged.
-    #[error("wanted relay logs back to {wanted}, found that they begin {found}")]
+    #[error("the relay logs must reach back to {wanted}, but they begin {found}")]
     BeginLater {
         /// The position.
         wanted: String,
@@ -31,7 +31,7 @@ pub enum DiffError {
         found: String,
     },
     /// They do not reach so far.
-    #[error("wanted relay logs up to {wanted}, found that they end {found}")]
+    #[error("the relay logs must reach up to {wanted}, but they end {found}")]
     EndEarlier {
         /// The position.
         wanted: String,
@@ -40,8 +40,8 @@ pub enum DiffError {
     },
     /// The position is not between two transactions.
     #[error(
-        "wanted a position where a transaction begins, found {found} within one: give the position \
-         up to which the replica has applied, not the one up to which it has received"
+        "position {found} is within a transaction; give the position up to which the replica has \
+         applied, not the one up to which it has received"
     )]
     WithinTransaction {
         /// The position.
@@ -194,14 +194,15 @@ mod tests {
         let said = |target| now(relay.between(&target, None)).unwrap_err().to_string();
         assert_eq!(
             said(point("binlog.000001", 158)),
-            "wanted relay logs back to binlog.000001:158, found that they begin at \
+            "the relay logs must reach back to binlog.000001:158, but they begin at \
              binlog.000002:199"
         );
         assert_eq!(
             said(point("binlog.000002", 5000)),
-            "wanted relay logs up to binlog.000002:5000, found that they end at binlog.000002:2504"
+            "the relay logs must reach up to binlog.000002:5000, but they end at \
+             binlog.000002:2504"
         );
         let within = said(point("binlog.000002", 349));
-        assert!(within.contains("found binlog.000002:349 within one"), "{within}");
+        assert!(within.contains("position binlog.000002:349 is within a transaction"), "{within}");
     }
 }

@@ -28,7 +28,7 @@ pub enum DiskError {
         cause: io::Error,
     },
     /// None of the directories has it.
-    #[error("wanted {wanted} in {dirs}, found none")]
+    #[error("cannot find {wanted} in {dirs}")]
     NotFound {
         /// A file, or a kind of file.
         wanted: String,
@@ -36,7 +36,7 @@ pub enum DiskError {
         dirs: String,
     },
     /// It is not named as servers name their logs.
-    #[error("wanted a log file's name such as binlog.000042, found {found}")]
+    #[error("expected a log file name such as binlog.000042, found {found}")]
     NoLogName {
         /// The name.
         found: String,

@@ -95,25 +95,27 @@ pub enum PurgeError {
         limit: Duration,
     },
     /// It is no replica of one source.
-    #[error("wanted a replica of one source, found {found} links")]
+    #[error(
+        "the server must be a replica of exactly one source, but has {found} replication channels"
+    )]
     NoReplica {
         /// How many.
         found: usize,
     },
     /// Nothing would be purged.
-    #[error("the applier does not run: nothing would be purged (state {found:?})")]
+    #[error("the applier is not running, so nothing would be purged (state {found:?})")]
     NoApplier {
         /// What the server says.
         found: String,
     },
     /// Somebody fails over.
-    #[error("a failover holds the lock {name} for more than {LOCK_SECONDS} s")]
+    #[error("a failover has held the lock {name} for more than {LOCK_SECONDS} s")]
     Locked {
         /// The lock.
         name: String,
     },
     /// An answer that was not expected.
-    #[error("{what}: wanted {wanted}, found something else")]
+    #[error("{what}: the reply is not {wanted}")]
     Odd {
         /// What was asked.
         what: &'static str,
@@ -321,7 +323,7 @@ impl Links {
 
     /// Takes them away. A file that has no other name any more is made shorter bit by bit.
     async fn remove(self) -> Result<(), DiskError> {
-        let doing = || format!("take the links away in {}", self.dir.display());
+        let doing = || format!("remove the hard links in {}", self.dir.display());
         for entry in fs::read_dir(&self.dir).map_err(|cause| io_error(doing(), cause))? {
             let path = entry.map_err(|cause| io_error(doing(), cause))?.path();
             shrink(&path).await.map_err(|cause| io_error(doing(), cause))?;

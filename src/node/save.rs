@@ -140,7 +140,10 @@ fn torn(chain: &Chain, selection: &Selection) -> Vec<String> {
     let name = |file: usize| &chain.files[file].name;
     let mut said: Vec<String> = Vec::new();
     for (file, at, why) in &selection.torn {
-        said.push(format!("{}: its last whole event ends at {at}; then: {why}", name(*file)));
+        said.push(format!(
+            "{}: the last complete event ends at {at}, followed by: {why}",
+            name(*file)
+        ));
     }
     if let Some((gtid, span)) = &selection.unfinished {
         let file = name(span.file);
@@ -217,10 +220,10 @@ mod tests {
         let only = |base: &str| Begin::Only { base: base.into(), wanted: GtidSet::empty() };
         assert_eq!(
             run(position("binlog.000009", 4)),
-            Err(format!("wanted binlog.000009 in {place}, found none"))
+            Err(format!("cannot find binlog.000009 in {place}"))
         );
-        assert_eq!(run(only("bin")), Err(format!("wanted bin.NUMBER in {place}, found none")));
-        assert!(run(position("binlog", 4)).unwrap_err().starts_with("wanted a log file's name"));
+        assert_eq!(run(only("bin")), Err(format!("cannot find bin.NUMBER in {place}")));
+        assert!(run(position("binlog", 4)).unwrap_err().starts_with("expected a log file name"));
         let mut bytes = fs::read(dir.path().join("binlog.000002")).unwrap();
         bytes[765] ^= 1;
         fs::write(dir.path().join("binlog.000002"), bytes).unwrap();
@@ -241,9 +244,9 @@ mod tests {
         let saved = now(save(&[dir.path().into()], &position("binlog.000001", 3075), &to)).unwrap();
         assert_eq!(saved.selection.transactions, 3);
         let told = [
-            "./binlog.000007 is in the index, and not there",
-            "binlog.000002 is there, and not in the index",
-            "binlog.000003 is there, and not in the index",
+            "./binlog.000007 is listed in the index, but does not exist",
+            "binlog.000002 exists, but is not listed in the index",
+            "binlog.000003 exists, but is not listed in the index",
         ];
         assert_eq!(saved.warnings, told);
     }

@@ -12,7 +12,7 @@ use crate::binlog::Family;
 
 /// It is not there, or it is another family's.
 #[derive(Debug, Error)]
-#[error("wanted {wanted} of {family:?} in {dirs}, found {found}")]
+#[error("expected {wanted} of {family} in {dirs}, found {found}")]
 pub struct ToolError {
     wanted: &'static str,
     family: Family,

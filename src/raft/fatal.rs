@@ -1,7 +1,7 @@
 //! Must this manager stop? One place holds the first reason, once there is one.
 //!
 //! After a failed write, or once stored data proved wrong, a manager may neither vote nor
-//! acknowledge: it says why and its process exits (SAFETY, invariant 13).
+//! acknowledge: it says why and its process exits (safety invariant 13).
 
 use std::{io, sync::Arc};
 

@@ -68,7 +68,9 @@ impl Booth {
         }
         match mine {
             Some(mine) if mine.to_bytes() == group => Ok(()),
-            Some(_) | None => Err(Status::failed_precondition("another group's manager")),
+            Some(_) | None => {
+                Err(Status::failed_precondition("this manager belongs to another group"))
+            }
         }
     }
 

@@ -248,7 +248,10 @@ impl Desk for Office {
         let (group, raft) = (self.group(), self.node.status());
         let agreed = group.cluster(cluster).map_err(|error| error.to_string())?;
         if let Some(open) = &agreed.attempt {
-            return Err(format!("nothing was done: the attempt {} is open", open.id));
+            return Err(format!(
+                "nothing was done: failover or switchover {} is still running",
+                open.id
+            ));
         }
         let id = raft.group.ok_or("this manager is not part of a group")?;
         let takeover = Takeover {

@@ -157,7 +157,7 @@ impl Loop {
             }
             Ok(Done::Survey | Done::StoodBy | Done::HandedOver) => {}
             Err(error) if error.is_cancelled() => {}
-            Err(error) => tracing::error!(%error, "a task of the leader ended by a panic"),
+            Err(error) => tracing::error!(%error, "a task of the leader panicked"),
         }
     }
 
@@ -165,7 +165,7 @@ impl Loop {
     async fn follow_leadership(&mut self, now: &Leadership) {
         if !now.is_me {
             if self.leading.take().is_some() {
-                tracing::info!(term = now.term, "this manager leads no more");
+                tracing::info!(term = now.term, "this manager is no longer the leader");
             }
             return;
         }
@@ -176,7 +176,7 @@ impl Loop {
         self.leading = None;
         match timeout(CONFIRM, self.node.confirm_leadership(CONFIRM)).await {
             Ok(Ok(confirmed)) if confirmed == now.term => {
-                tracing::info!(term = now.term, "this manager leads");
+                tracing::info!(term = now.term, "this manager is now the leader");
                 self.absorb(self.node.state().borrow().clone());
                 let (at, clock_ms) = (SystemClock.now(), self.group.clock_ms);
                 // What moved while another one led was told to that one.
@@ -261,11 +261,11 @@ impl Loop {
     /// Another manager is made leader. Whatever runs here is taken over by it, as if this one had died.
     fn hand_over(&mut self, to: ManagerId, why: &str) {
         self.handed_at = Some(SystemClock.now());
-        tracing::info!(%to, "hands leadership over: {why}");
+        tracing::info!(%to, "transferring leadership: {why}");
         let node = self.node.clone();
         self.tasks.spawn(async move {
             if let Err(error) = node.transfer_leadership(to.0).await {
-                tracing::warn!(%to, %error, "leadership was not taken over");
+                tracing::warn!(%to, %error, "the leadership transfer failed");
             }
             Done::HandedOver
         });
@@ -404,13 +404,13 @@ fn log_end(end: &step::End, what: &str) {
     match end {
         step::End::Recorded(StepOutcome::Done { .. }) => tracing::info!("{what}: done"),
         step::End::Recorded(StepOutcome::FoundDone { .. }) => {
-            tracing::info!("{what}: found done");
+            tracing::info!("{what}: already done");
         }
         step::End::Recorded(StepOutcome::Failed { why, .. }) => tracing::warn!("{what}: {why}"),
         step::End::Recorded(StepOutcome::Unknown { why }) => {
             tracing::warn!("{what}: outcome unknown: {why}");
         }
-        step::End::NotBegun(error) => tracing::warn!("{what}: not begun: {error}"),
+        step::End::NotBegun(error) => tracing::warn!("{what}: not started: {error}"),
         step::End::NotRecorded(_, error) => tracing::warn!("{what}: not recorded: {error}"),
     }
 }

@@ -26,7 +26,7 @@ use crate::adapters::mysql::MhaLock;
 /// Shortest pause between two alarms for one cluster.
 const ALARM: Micros = Micros(250_000);
 
-/// How often a host is looked at for what a rescue needs, and how often if something was missing.
+/// How often a host is checked for the prerequisites of binlog recovery, and how often after a failed check.
 const INSPECTION: Micros = Micros(600_000_000);
 const INSPECTION_AGAIN: Micros = Micros(30_000_000);
 
@@ -43,7 +43,7 @@ struct Inner {
     signals: BTreeMap<ClusterName, Signals>,
 }
 
-/// What the tasks of one cluster tell each other.
+/// The signals between the tasks of one cluster.
 #[derive(Default)]
 struct Signals {
     /// Counts the beginnings of a suspicion. A probe that waits for its turn then goes at once.
@@ -90,28 +90,27 @@ impl Inner {
 }
 
 impl Live {
-    /// Nothing seen yet.
+    /// Starts without observations.
     pub fn new(me: ManagerId, now: Mono) -> Self {
         let inner = Inner { observer: Observer::new(me, now), signals: BTreeMap::new() };
         Self { inner: Arc::new(Mutex::new(inner)), wake: Arc::new(Notify::new()) }
     }
 
-    /// The lock, with our own pulse checked first: whatever is recorded or judged after a stall
-    /// starts from nothing.
+    /// Takes the lock, and first checks whether this manager has stalled. A stall discards the earlier observations.
     fn lock(&self, now: Mono) -> MutexGuard<'_, Inner> {
         let mut inner = self.held();
         if let Some(gap) = inner.observer.beat(now) {
-            tracing::warn!(gap = %gap, "this manager's own loop stalled; what it saw is void");
+            tracing::warn!(gap = %gap, "this manager stalled, so it discards old observations");
         }
         inner
     }
 
-    /// Our own loop runs.
+    /// Records that this manager's loop is running.
     pub fn beat(&self, now: Mono) {
         drop(self.lock(now));
     }
 
-    /// How a ping of a primary ended. Returns how soon to ping again, if sooner than in calm.
+    /// Records the result of a ping of a primary. Returns the time until the next ping, if that is shorter than usual.
     pub fn pinged(
         &self,
         cluster: &ClusterName,
@@ -133,24 +132,24 @@ impl Live {
         again
     }
 
-    /// Whether this manager or a fresh report sees trouble with the primary, and since when.
+    /// How long the primary has been suspected, by this manager or in another manager's fresh report.
     pub fn trouble(&self, cluster: &ClusterName, now: Mono) -> Option<Micros> {
         self.lock(now).observer.trouble(cluster, now)
     }
 
-    /// This manager's own trouble only, for telling others.
+    /// How long this manager itself has suspected the primary. It reports this to the other managers.
     pub fn own_trouble(&self, cluster: &ClusterName, now: Mono) -> Option<Micros> {
         self.lock(now).observer.own_trouble(cluster, now)
     }
 
-    /// Another manager reports trouble.
+    /// Records that another manager suspects the primary.
     pub fn nudged(&self, cluster: &ClusterName, span: Micros, now: Mono) {
         self.lock(now).observer.nudged(cluster, span, now);
         self.alarmed(cluster, now);
         self.wake.notify_one();
     }
 
-    /// The leader asks because it doubts: what it is told should be new.
+    /// Probes at once, because the leader suspects the primary and needs a fresh vote.
     pub fn alarmed(&self, cluster: &ClusterName, now: Mono) {
         let mut inner = self.lock(now);
         if inner.observer.seen(cluster).is_some() {
@@ -158,12 +157,12 @@ impl Live {
         }
     }
 
-    /// Changes whenever trouble with the cluster's primary begins or is reported.
+    /// A channel that changes whenever a suspicion of the cluster's primary begins or is reported.
     pub fn alarm(&self, cluster: &ClusterName, now: Mono) -> watch::Receiver<u64> {
         self.lock(now).signals(cluster).alarm.subscribe()
     }
 
-    /// A look at a server ended.
+    /// Records a probe of a server.
     pub fn looked(&self, state: &ClusterState, look: Observation, now: Mono) {
         self.lock(now).observer.looked(state, look, now);
         self.wake.notify_one();
@@ -181,30 +180,30 @@ impl Live {
             let files = |audit: &Audit| audit.host.as_ref().and_then(|host| host.files.clone());
             let before = files(audit);
             note(audit);
-            // What a rescue lacked there may have been looked for in the wrong directory.
+            // A failed check for binlog recovery may have used the wrong directory, so it is repeated.
             if files(audit) != before {
                 seen.disks.retain(|name, (_, found)| name != server || found.is_ok());
             }
         });
     }
 
-    /// A server's uptime in seconds, if it answered the last look.
+    /// A server's uptime in seconds, if it answered the last probe.
     pub fn uptime(&self, cluster: &ClusterName, server: &ServerName) -> Option<u64> {
         Some(self.held().observer.seen(cluster)?.last_facts(server)?.uptime_seconds)
     }
 
-    /// The kind of a server, if it answered the last look.
+    /// A server's family, MySQL or MariaDB, if it answered the last probe.
     pub fn family(&self, cluster: &ClusterName, server: &ServerName) -> Option<Family> {
         Some(self.held().observer.seen(cluster)?.last_facts(server)?.family())
     }
 
-    /// Whether an acker is about to be vouched for: a failover would be refused until then.
+    /// Whether an acker's relay log is about to be confirmed as intact. A failover would be refused until then.
     pub fn awaits_vouching(&self, state: &ClusterState, now: Mono) -> bool {
         self.lock(now).observer.awaits_vouching(state)
     }
 
-    /// Who answers at an address, by a look that began then. Does not count if something that may
-    /// have moved addresses happened meanwhile.
+    /// Records which server answered at a VIP, in a probe that started at `began`. The probe is ignored if the VIP may
+    /// have moved since.
     pub fn saw_vip(
         &self,
         cluster: &ClusterName,
@@ -215,7 +214,7 @@ impl Live {
         self.held().observer.saw_vip(cluster, address, began, who);
     }
 
-    /// Which managers, none of ours, hold that lock of MHA's.
+    /// Records which foreign manager holds this MHA lock.
     pub fn saw_rival(&self, cluster: &ClusterName, lock: MhaLock, rival: Option<String>) {
         let mut inner = self.held();
         let rivals = &mut inner.signals(cluster).rivals;
@@ -229,7 +228,7 @@ impl Live {
         }
     }
 
-    /// Which group has taken the cluster over from this one; `None`: none did.
+    /// Records which group has taken the cluster over from this one; `None`: no group has.
     pub fn saw_claim(&self, cluster: &ClusterName, by: Option<String>, now: Mono) {
         let mut inner = self.lock(now);
         inner.signals(cluster).claimed = by;
@@ -255,30 +254,30 @@ impl Live {
         });
     }
 
-    /// A guard may be about to be granted a lease: noted before that is decided, so that whoever sees it
-    /// refused from now on sees this, too.
+    /// Records that a guard may get a lease. Call it before the lease is decided, so that a task which sees the lease
+    /// refused from now on also sees this time.
     pub fn may_grant(&self, cluster: &ClusterName, server: &ServerName, now: Mono) {
         self.lock(now).observer.notes(cluster, now).granted.insert(server.clone(), now);
     }
 
-    /// What this manager lacks for a cluster.
+    /// Records the passwords and scripts that this manager lacks for a cluster.
     pub fn lacks(&self, cluster: &ClusterName, lacks: BTreeSet<String>) {
         self.with(cluster, |seen| seen.lacks = lacks);
     }
 
-    /// A secondary check that began then has ended.
+    /// Records the result of a secondary check that started at `began`.
     pub fn checked(&self, cluster: &ClusterName, began: Mono, is_confirmed: bool) {
         self.held().observer.checked(cluster, began, is_confirmed);
         self.wake.notify_one();
     }
 
-    /// The secondary check has confirmed the trouble that began so long ago.
+    /// Whether the secondary check has confirmed the suspicion that began `span` ago.
     pub fn has_confirmed(&self, cluster: &ClusterName, span: Micros, now: Mono) -> bool {
         self.lock(now).observer.has_confirmed(cluster, span, now)
     }
 
-    /// Whether it is time to see what a rescue would find on a server's host: not often, and not while
-    /// something is going on.
+    /// Whether a server's host is due for a check of the prerequisites of binlog recovery. The check is rare, and waits
+    /// while the primary is suspected or a step is running.
     pub fn wants_inspection(&self, cluster: &ClusterName, server: &ServerName, now: Mono) -> bool {
         let mut inner = self.lock(now);
         let is_calm = inner.observer.trouble(cluster, now).is_none();
@@ -290,7 +289,7 @@ impl Live {
         is_due && is_calm && seen.running.is_empty()
     }
 
-    /// What a rescue would find there, or miss.
+    /// Records the result of checking a host for binlog recovery.
     pub fn inspected(
         &self,
         cluster: &ClusterName,
@@ -303,7 +302,7 @@ impl Live {
         });
     }
 
-    /// This manager's answer to a question.
+    /// This manager's vote on the primary.
     pub fn ballot(
         &self,
         state: Option<&ClusterState>,
@@ -315,7 +314,7 @@ impl Live {
         self.lock(now).observer.ballot(state, cluster, primary, nonce, now)
     }
 
-    /// A fresh question to all voters; the tally starts anew when it is about something else.
+    /// A new request for votes from all voters. The tally restarts if the subject of the vote has changed.
     pub fn question(
         &self,
         state: &ClusterState,
@@ -326,7 +325,7 @@ impl Live {
         self.lock(now).observer.question(state, primary, voters, now)
     }
 
-    /// A ballot came back for a question of ours.
+    /// Records a vote that answers this manager's request.
     pub fn counted(&self, question: &Question, ballot: Ballot, now: Mono) {
         let is_up = ballot.answer == Answer::Up;
         let counts = self.lock(now).observer.counted(question, ballot, now);
@@ -352,7 +351,7 @@ impl Live {
         self.held().signals.get(cluster).is_some_and(|it| it.acted.contains(&step))
     }
 
-    /// The end of a step that this leader began then is on record.
+    /// Records that the end of a step was committed. This leader started the step at `began`.
     pub fn step_recorded(&self, order: &StepOrder, outcome: &StepOutcome, began: Mono, now: Mono) {
         self.held().observer.step_recorded(order, outcome, began, now);
     }
@@ -366,8 +365,7 @@ impl Live {
         self.wake.notify_one();
     }
 
-    /// Addresses that a server answered at and has just let go of: nobody holds them now, and they wait
-    /// for no look at who does.
+    /// The VIPs that a server held and has just dropped. No server holds them now, so they need no probe.
     pub fn addresses_left(&self, from: &Place, vips: &[Vip]) -> Vec<String> {
         let inner = self.held();
         let Some(seen) = inner.observer.seen(&from.cluster) else { return Vec::new() };
@@ -377,19 +375,20 @@ impl Live {
         vips.iter().filter(was_there).map(|vip| vip.address.clone()).collect()
     }
 
-    /// Nobody answers there, as one knows without looking.
+    /// Records, without a probe, that no server answers at these VIPs.
     pub fn nobody_at(&self, cluster: &ClusterName, addresses: Vec<String>) {
-        let nobody = |address| (address, Err("the server that had it let go of it".to_owned()));
+        let nobody =
+            |address| (address, Err("the server that held the VIP has released it".to_owned()));
         self.with(cluster, |seen| seen.vips.extend(addresses.into_iter().map(nobody)));
         self.wake.notify_one();
     }
 
-    /// Something moved within a step.
+    /// Records that a step has made progress.
     pub fn progressed(&self, cluster: &ClusterName, now: Mono) {
         self.with(cluster, |seen| seen.progress_at = now);
     }
 
-    /// How far a step has come: since when, is counted anew for each unit.
+    /// Records how far a step has come. The measurement restarts when the unit changes.
     pub fn moved(&self, cluster: &ClusterName, step: StepId, amount: Amount, now: Mono) {
         self.with(cluster, |seen| {
             seen.progress_at = now;
@@ -398,19 +397,19 @@ impl Live {
         });
     }
 
-    /// A step has closed its server for writes, with this executed.
+    /// Records that a step has made its server read-only, and the transactions that the server had executed.
     pub fn closed(&self, cluster: &ClusterName, step: StepId, executed: &GtidSet) {
         self.held().signals(cluster).closed.send_replace(Some((step, executed.clone())));
     }
 
-    /// What that step told.
+    /// The transactions that the step reported to [`Live::closed`].
     pub fn closed_with(&self, cluster: &ClusterName, step: StepId) -> Option<GtidSet> {
         let inner = self.held();
         let told = inner.signals.get(cluster)?.closed.borrow();
         told.as_ref().filter(|(by, _)| *by == step).map(|(_, executed)| executed.clone())
     }
 
-    /// Waits until that step has told it; for ever, if the cluster is gone.
+    /// Waits until the step has called [`Live::closed`]. Waits forever if the cluster is removed.
     pub async fn until_closed(&self, cluster: &ClusterName, step: StepId) {
         let mut told = self.held().signals(cluster).closed.subscribe();
         if told.wait_for(|told| told.as_ref().is_some_and(|(by, _)| *by == step)).await.is_err() {
@@ -418,15 +417,15 @@ impl Live {
         }
     }
 
-    /// Our own loop stalled since then.
+    /// Whether this manager's loop has stalled since that time.
     pub fn has_stalled_since(&self, since: Mono, now: Mono) -> bool {
         self.lock(now).observer.has_stalled_since(since, now)
     }
 
-    /// An operator's wish; sentences go to `answers` until the wish is answered.
+    /// Submits an operator's request. Sentences go to `answers` until the request is answered.
     ///
     /// # Errors
-    /// Another wish is waiting.
+    /// Another request is waiting.
     pub fn wish(
         &self,
         cluster: &ClusterName,
@@ -453,23 +452,23 @@ impl Live {
         }
     }
 
-    /// The primary is asked who is busy on it.
+    /// Records that a session check has begun.
     pub fn survey_began(&self, cluster: &ClusterName, now: Mono) {
         self.with(cluster, |seen| seen.last_survey = Some(now));
     }
 
-    /// Its answer to a question that was asked then.
+    /// Records the result of a session check that started at `began`.
     pub fn surveyed(&self, cluster: &ClusterName, began: Mono, answer: Result<Survey, String>) {
         self.with(cluster, |seen| seen.survey = Some((began, answer)));
         self.wake.notify_one();
     }
 
-    /// Nobody waits for it any more; what was answered stays.
+    /// Stops the session checks, and keeps the last result.
     pub fn surveyed_enough(&self, cluster: &ClusterName) {
         self.count_dry_runs(cluster, -1);
     }
 
-    /// The answer to that is there, and so is a ballot of each manager that was asked since then.
+    /// Whether the session check has a result, and each manager has voted on a request made since `since`.
     pub fn has_survey(&self, cluster: &ClusterName, since: Mono) -> bool {
         let observer = &self.held().observer;
         observer
@@ -478,12 +477,12 @@ impl Live {
             && observer.have_all_voted(cluster, since)
     }
 
-    /// The wish is answered with this sentence.
+    /// Answers the operator's request with this sentence.
     pub fn answer_wish(&self, cluster: &ClusterName, sentence: &str) {
         self.refuse(cluster, sentence, Vec::new());
     }
 
-    /// The agreed state changed: what depends on the record of an attempt follows.
+    /// Updates the observations that depend on an attempt's record, after the replicated state has changed.
     pub fn agreed(&self, group: &GroupState, now: Mono) {
         let mut inner = self.lock(now);
         inner.signals.retain(|name, _| group.clusters.contains_key(name));
@@ -529,7 +528,7 @@ impl Live {
     ) -> Result<(), String> {
         let mut inner = self.lock(now);
         if inner.observer.notes(cluster, now).wish.is_some() {
-            return Err(format!("another operator's request for {cluster} is being answered"));
+            return Err(format!("another operator's request for {cluster} is in progress"));
         }
         inner.observer.wish(cluster, wish, now);
         inner.signals(cluster).requester = Some(Requester { sentences, refusals });

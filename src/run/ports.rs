@@ -36,7 +36,10 @@ impl Consensus for Log {
 /// See [`ProposeError`].
 pub async fn propose(node: &Node, command: Command) -> Result<Reply, ProposeError> {
     if !node.state().borrow().is_known_to_all(&command) {
-        let why = "some manager runs an older version, which does not know that yet".into();
+        let why =
+            "a manager runs an older version that does not support this request; upgrade all \
+             managers first"
+                .into();
         return Err(Rejection::NotNow { why }.into());
     }
     match node.propose(command).await {

@@ -132,7 +132,7 @@ impl Supervisor {
                 _ = stop.changed() => break,
                 Some(ended) = tasks.join_next() => {
                     if let Err(error) = ended && error.is_panic() {
-                        tracing::error!(%error, "a probe ended by a panic");
+                        tracing::error!(%error, "a probe panicked");
                     }
                     running.retain(|_, handle| !handle.is_finished());
                     // It may have to be started again.

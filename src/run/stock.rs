@@ -111,7 +111,7 @@ impl Stock {
         let unfit = unfit.map(|why| format!("a script: {why}"));
         let user = definition.mail.as_ref().and_then(|mail| mail.user.as_ref());
         let mute = user.filter(|user| self.secrets.smtp_password(&definition.name, user).is_none());
-        let mute = mute.map(|user| format!("the password by which {user:?} sends mail"));
+        let mute = mute.map(|user| format!("the SMTP password of user {user:?}"));
         unknown.chain(unfit).chain(mute).chain(self.secrets.trouble()).collect()
     }
 
@@ -127,10 +127,11 @@ impl Stock {
         let lacks = |account: &String| {
             Some(match self.mysql.password_fault(&primary, account, family)? {
                 PasswordFault::Wrong => format!(
-                    "the right password of account {account:?}: the primary has another one"
+                    "the right password of account {account:?}: the primary has a different one"
                 ),
                 PasswordFault::TooLong => format!(
-                    "a password of at most {} bytes for account {account:?}: SOURCE_PASSWORD takes no longer one",
+                    "a password of at most {} bytes for account {account:?}: SOURCE_PASSWORD does \
+                     not accept a longer one",
                     PasswordFault::LONGEST
                 ),
             })

@@ -1,5 +1,5 @@
 //! How does a group go on with a cluster whose former managers are lost? In a later generation of
-//! epochs, of which everything they could act on is told first (SAFETY invariant 6).
+//! epochs, of which everything they could act on is told first (safety invariant 6).
 //!
 //! ```text
 //!   ask every server and host for the newest epoch     the next generation is ours
@@ -33,8 +33,8 @@ use crate::{
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// What an operator may do about whoever is missing.
-const ANYWAY: &str = "--anyway goes on without them: managers of the former group could still act there, \
-    should they come back";
+const ANYWAY: &str = "use --anyway to continue without those servers, at the risk that managers of \
+     the former group return and act on them";
 
 /// Pause between two looks whether a server has the mark.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -79,8 +79,8 @@ impl Takeover<'_> {
         let left = self.tell(&places, &hosts, primary, epoch).await?;
         if !left.is_empty() && !anyway {
             return Err(format!(
-                "whoever looked after it before is refused from now on, and this group does not act \
-                 yet: {}; say it again, or {ANYWAY}",
+                "the former group is refused from now on, but this group does not manage the \
+                 cluster yet: {}; run the command again, or {ANYWAY}",
                 left.join("; ")
             ));
         }
@@ -147,8 +147,10 @@ impl Takeover<'_> {
         let names: Vec<&str> = writable.iter().map(|(at, _)| at.server.name.as_str()).collect();
         let [(primary, _)] = writable[..] else {
             missed.push(match names.is_empty() {
-                true => "no server takes writes, so none can tell the others".into(),
-                false => format!("several servers take writes: {}", names.join(", ")),
+                true => {
+                    "no server is writable, so the take-over marker cannot be replicated".into()
+                }
+                false => format!("several servers are writable: {}", names.join(", ")),
             });
             return None;
         };
@@ -157,7 +159,7 @@ impl Takeover<'_> {
             link.is_none_or(|link| link.receiver != Receiver::On || link.applier != Applier::On)
         };
         let deaf = others.iter().filter(|(_, facts)| is_deaf(facts));
-        missed.extend(deaf.map(|(at, _)| format!("{} does not replicate now", at.server.name)));
+        missed.extend(deaf.map(|(at, _)| format!("{} is not replicating", at.server.name)));
         Some(primary)
     }
 
@@ -168,7 +170,7 @@ impl Takeover<'_> {
             Err(error) => return Some(error.why),
         };
         match sentry.look_out(true, soon()).await {
-            Ok(who) => who.map(|who| format!("another group's managers are at work: {who}")),
+            Ok(who) => who.map(|who| format!("managers of another group are active: {who}")),
             Err(error) => Some(error.why),
         }
     }
@@ -183,7 +185,9 @@ impl Takeover<'_> {
             }
             if SystemClock.now() >= until {
                 let name = &at.server.name;
-                return Err(format!("{name} has not replicated the word of it: does it lag?"));
+                return Err(format!(
+                    "{name} has not replicated the take-over marker; check its replication lag"
+                ));
             }
             tokio::time::sleep(PAUSE).await;
         }

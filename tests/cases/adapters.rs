@@ -496,13 +496,13 @@ async fn marks(world: &World) {
         let error =
             world.mysql.lock(at, token(1_999_999, 9, 9), soon_enough()).await.err().unwrap();
         assert_eq!((error.trouble, error.certainty), (Trouble::Superseded, Certainty::NotDone));
-        assert!(error.why.contains("group b7, which has taken the cluster over"), "{error}");
+        assert!(error.why.contains("group b7, which has taken over the cluster"), "{error}");
         world.mysql.lock(at, token(2_000_000, 7, 1), soon_enough()).await.unwrap();
     }
     let late = world.mysql.claim(&db1, token(2_000_000, 8, 0), "c8", soon_enough()).await;
     let error = late.unwrap_err();
     assert_eq!(error.trouble, Trouble::Superseded, "{error}");
-    assert!(error.why.contains("another group was faster"), "{error}");
+    assert!(error.why.contains("another group took over the cluster first"), "{error}");
 }
 
 async fn logins(world: &World) {

@@ -101,7 +101,7 @@ fn operator_is_asked_before_each_switch_and_told_why_there_is_none() {
     };
     filter("toys");
     let manager = "masterha_manager CONF --log_output=/dev/stdout";
-    desk.expect(manager, &[], 1, &[unwell, "leaves something out"]);
+    desk.expect(manager, &[], 1, &[unwell, "has filters"]);
     let file = desk.dir.join("app1.cnf");
     let conf = fs::read_to_string(&file).unwrap();
     fs::write(&file, conf.replacen("[server1]", "check_repl_filter=0\n[server1]", 1)).unwrap();
@@ -239,7 +239,7 @@ fn each_mistake_is_named_and_changes_nothing() {
         .unwrap();
     refused(&["10.77.9.9"]);
     db3.sql("STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF").unwrap();
-    refused(&["several servers take writes"]);
+    refused(&["several servers are writable"]);
     desk.lab.replicate("db1").unwrap();
     db1.sql("SET GLOBAL super_read_only = ON").unwrap();
     refused(&["writes"]);

@@ -119,13 +119,13 @@ fn guard_that_is_stopped_lets_its_server_go() {
     assert!(guard.wait(SOON).unwrap().success());
     assert!(!watchdog.is_armed() && says(&lab.host("db1").unwrap(), "0"));
     let refuses = |cluster: &serde_json::Value| {
-        cluster["forecasts"][2].to_string().contains("no guard on its host has one")
+        cluster["forecasts"][2].to_string().contains("no guard on its host holds a lease")
     };
     group.wait_cluster("waiting for it to count no more", SOON, refuses).expect("it is told");
 
     let astray = group.cli("db2", &["guard", "app1", "db1", "--state-dir", "/srv/guard"]).unwrap();
     let said = String::from_utf8_lossy(&astray.stderr).into_owned();
-    assert!(said.contains("which is no address of this host"), "{said}");
+    assert!(said.contains("which is not an address of this host"), "{said}");
 }
 
 /// The kernel kills one, too, when it is out of memory.

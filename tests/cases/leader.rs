@@ -232,7 +232,9 @@ fn leader_cut_off_from_a_replica_hands_over_and_the_dead_primary_is_replaced() {
     stand::nothing_lost(&lab, writer, &primary);
     let log = fs::read_to_string(group.log(&leader)).unwrap();
     assert!(
-        log.contains("hands leadership over: it reaches db3, and this manager does not"),
+        log.contains(
+            "transferring leadership: the new leader can reach db3, and this manager cannot"
+        ),
         "{log}"
     );
 }

@@ -71,7 +71,9 @@ fn mariadb_in_mode_quorum_is_not_adopted_and_status_says_why() {
     let group = Group::form(&lab, GroupSpec { mode: "quorum".into(), ..stand::spec() }).unwrap();
     let file = group.write_cluster("", &[]).unwrap().display().to_string();
     group.expect("m1", &["cluster", "apply", &file]).unwrap();
-    let says = |cluster: &serde_json::Value| cluster.to_string().contains("on MariaDB an ack");
+    let says = |cluster: &serde_json::Value| {
+        cluster.to_string().contains("MariaDB cannot run in mode quorum")
+    };
     let cluster = group.wait_cluster("waiting for the refusal", SOON, says).unwrap();
     assert!(cluster["primary"].is_null(), "{cluster:#}");
     assert_eq!(stand::problems(&cluster), ["problem.no_primary"]);

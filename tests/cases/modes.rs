@@ -193,7 +193,7 @@ fn delayed_replica_is_passed_over_and_stays_delayed() {
     stand::delay(&db2, 3600);
     let group = stand::group_in(&lab, "fenced", &[]);
     let explained = group.expect("m1", &["explain", "app1"]).unwrap();
-    assert!(explained.contains("3600 s late"), "{explained}");
+    assert!(explained.contains("delayed replica (SOURCE_DELAY = 3600)"), "{explained}");
     let mut writer = stand::writer(&lab);
     let at = stand::now();
     lab.host("db1").unwrap().kill_mysqld().unwrap();

@@ -162,7 +162,7 @@ fn without_the_disk_and_relay_logs_the_replica_that_has_less_is_left_behind_if_i
     lab.isolate("db1").unwrap();
     assert_eq!(stand::new_primary(&group, "db1"), "db3");
     assert_eq!(count(&db3), "100");
-    let says = |cluster: &Value| cluster.to_string().contains("make it anew from a copy");
+    let says = |cluster: &Value| cluster.to_string().contains("rebuild it from a backup");
     group.wait_cluster("waiting for what is to be done about db2", SOON, says).unwrap();
     let db2 = lab.host("db2").unwrap();
     assert_eq!(count(&db2), "0");

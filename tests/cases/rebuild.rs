@@ -129,7 +129,7 @@ fn new_group_goes_on_with_the_clusters_of_a_lost_one_which_can_do_nothing_when_i
     }
     let shown = stand::wait_problem(&group, "problem.other_manager");
     let problems = shown["problems"].to_string();
-    assert!(problems.contains("which has taken the cluster over"), "{problems}");
+    assert!(problems.contains("which has taken over the cluster"), "{problems}");
     stand::wait("the old managers to agree that their primary is down", || {
         let cluster = group.cluster().unwrap_or_default();
         stand::problems(&cluster).iter().any(|code| code == "problem.primary_down")

@@ -174,7 +174,7 @@ fn killed_primary_that_points_elsewhere_and_has_nothing_but_proved_writes_is_reb
     let plain = group.cli("m1", &["rejoin", "app1", "db1", "--yes"]).unwrap();
     let why = String::from_utf8_lossy(&plain.stdout).into_owned();
     assert_eq!(plain.status.code(), Some(1), "{why}");
-    assert!(why.contains("--discard-proved lets them go"), "{why}");
+    assert!(why.contains("--discard-proved discards them"), "{why}");
     db1.restart_after(Some(Duration::from_millis(500))).unwrap();
     group.expect("m1", &["rejoin", "app1", "db1", "--discard-proved", "--yes"]).unwrap();
     let healthy = group.wait_healthy(SOON).expect("db1 is a replica");

@@ -288,7 +288,9 @@ impl<'a> Rounds<'a> {
     /// The terms in which a manager led.
     fn terms(&self, manager: &str) -> BTreeSet<u64> {
         let log = self.log_since(manager, 0);
-        let led = log.lines().filter_map(|line| line.split("this manager leads term=").nth(1));
+        let led = log
+            .lines()
+            .filter_map(|line| line.split("this manager is now the leader term=").nth(1));
         led.filter_map(|term| term.split_whitespace().next()?.parse().ok()).collect()
     }
 

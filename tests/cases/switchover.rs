@@ -134,7 +134,7 @@ fn switchover_that_is_asked_for_wrongly_is_refused_and_changes_nothing() {
     let group = stand::group(&lab, &["last_failover_minutes = 480"]);
     let writer = mixed(&lab, 2);
     let itself = refused(&group, &["--to", "db1"], "gate.candidate_refused");
-    assert!(itself.contains("it is the primary already"), "{itself}");
+    assert!(itself.contains("it is already the primary"), "{itself}");
     let unknown = switch(&group, &["--to", "db9"]);
     assert!(text(&unknown).contains("no server db9"), "{}", text(&unknown));
     let quick = group.cli("client", &["switchover", "app1", "--deadline", "10ms"]).unwrap();
@@ -148,7 +148,7 @@ fn switchover_that_is_asked_for_wrongly_is_refused_and_changes_nothing() {
         let ask = ["switchover", "app1", "--to", "db2", "--dry-run"];
         stand::wait(wanted, || text(&group.cli("client", &ask).unwrap()).contains(wanted));
     };
-    shows("its replication does not run");
+    shows("its replication is not running");
     refused(&group, &["--to", "db2"], "gate.candidate_refused");
     let filter = "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (junk)";
     lab.host("db2").unwrap().sql(&format!("{filter}; START REPLICA SQL_THREAD")).unwrap();
@@ -176,7 +176,7 @@ fn switchover_that_is_asked_for_wrongly_is_refused_and_changes_nothing() {
     fs::write(&file, definition.replace("name = \"db3\"\n", never)).unwrap();
     group.expect("m1", &["cluster", "apply", &file.display().to_string()]).unwrap();
     let never = refused(&group, &["--to", "db3"], "gate.candidate_refused");
-    assert!(never.contains("its rule is never"), "{never}");
+    assert!(never.contains("it has promotion = \"never\""), "{never}");
     group.expect("client", &["pause", "app1"]).unwrap();
     let errant = "SET GLOBAL super_read_only = OFF; INSERT INTO app.w VALUES (77, 'errant', NOW(6)); \
                   SET GLOBAL super_read_only = ON";

@@ -4,7 +4,7 @@
 //! Where commits wait for nobody, what a primary acknowledged shortly before another one replaced it may be
 //! lost, and nothing else.
 //!
-//! **Source:** SAFETY.md, section 1, "Covered", and invariant 7; Jepsen's `set` checker. An insert
+//! **Source:** docs/internals/safety-argument.md, "Covered", and invariant 7; Jepsen's `set` checker. An insert
 //! of unknown outcome may be there or not.
 
 use std::collections::BTreeSet;

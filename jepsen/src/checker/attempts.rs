@@ -1,7 +1,7 @@
 //! Is there one attempt at most for each epoch, with one candidate, and do all managers have the
 //! same on record?
 //!
-//! **Source:** SAFETY.md, invariants 1 and 9.
+//! **Source:** safety invariants 1 and 9.
 
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 //! it or quarantined; and those by right, with transactions that the primary lacks, and shown.
 //! Made new by an operator's hand, they leave nothing to say.
 //!
-//! **Source:** SAFETY.md, invariant 11.
+//! **Source:** safety invariant 11.
 
 use super::Finding;
 use crate::record::Record;

@@ -4,7 +4,7 @@
 //!
 //! If the machine itself stalled at that time, nobody can tell.
 //!
-//! **Source:** SAFETY.md, invariant 3.
+//! **Source:** safety invariant 3.
 
 use super::{Finding, Verdict};
 use crate::record::{Deed, Record, Sighting};

@@ -10,7 +10,7 @@
 //! from above: the first read of the record with the entry in it, and the first insert that the
 //! new primary acknowledged.
 //!
-//! **Source:** SAFETY.md, section 1, "Revoked", and invariant 4.
+//! **Source:** docs/internals/safety-argument.md, "Revoked", and invariant 4.
 
 use conclave_lab::{Op, Outcome};
 

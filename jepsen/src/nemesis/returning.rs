@@ -53,7 +53,7 @@ pub fn errant(stage: &mut Stage<'_>) -> anyhow::Result<()> {
 }
 
 /// The primary, cut off from managers and replicas while clients write to it, is rebooted. Its unit
-/// has `KillSignal=SIGKILL` (SAFETY section 3), so that whoever waits is told nothing.
+/// has `KillSignal=SIGKILL` (docs/internals/quorum-requirements.md), so that whoever waits is told nothing.
 pub fn reboot(stage: &mut Stage<'_>) -> anyhow::Result<()> {
     let primary = stage.primary();
     for peer in stage.managers().into_iter().chain(stage.others(&primary)) {

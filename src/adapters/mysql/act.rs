@@ -112,7 +112,10 @@ impl MysqlSession {
         let password = password.as_ref();
         let terms = Terms { link, password };
         let Some(sql) = self.dialect.statement(action, &terms) else {
-            let why = format!("{} on {label}: no statement for it", describe(action));
+            let why = format!(
+                "{} on {label}: this server version has no statement for that",
+                describe(action)
+            );
             return Err(PortError::not_done(Trouble::Local, why));
         };
         let is_another = matches!(
@@ -238,7 +241,7 @@ const HALF: Duration = Duration::from_millis(100);
 impl MysqlSession {
     /// Killed while its stop waits, it ends in 0.3 s, with an error that the next change of the source
     /// clears [ran]. The waiting session cannot say so itself; it holds the lock until it is through,
-    /// and the server kills only as long as it does (SAFETY invariant 6).
+    /// and the server kills only as long as it does (safety invariant 6).
     async fn stop_applier(&mut self, sql: &str, deadline: Mono) -> Result<Vec<Vec<Row>>, Fault> {
         let target = self.wire.target().clone();
         let lock = format!("conclave.{}", self.place.cluster);
@@ -369,7 +372,11 @@ impl MysqlSession {
         let fail = |fault: Fault| failed(&fault, &describe(action), &target.label, Some(&password));
         let terms = Terms { link: &Link::default(), password: Some(&password) };
         let Some(sql) = self.dialect.statement(action, &terms) else {
-            let why = format!("{} on {}: no statement for it", describe(action), target.label);
+            let why = format!(
+                "{} on {}: this server version has no statement for that",
+                describe(action),
+                target.label
+            );
             return Err(PortError::not_done(Trouble::Local, why));
         };
         let mut wire = Wire::open(&target, deadline).await.map_err(fail)?;
@@ -520,17 +527,17 @@ pub(super) fn describe(action: &SqlAction) -> String {
         SqlAction::StopReplica => "stop replication".into(),
         SqlAction::StopApplier => "stop the applier".into(),
         SqlAction::StartReplica => "start replication".into(),
-        SqlAction::ForgetSource => "forget the source".into(),
-        SqlAction::ApplyRescued { .. } => "apply what was rescued".into(),
-        SqlAction::DropRescued => "remove the channel for what was rescued".into(),
-        SqlAction::StartRescued => "go on with what was rescued".into(),
-        SqlAction::StopRescued => "stop the channel for what was rescued".into(),
-        SqlAction::Renumber { to, .. } => format!("begin file {to} of its binary log"),
+        SqlAction::ForgetSource => "reset the replication source".into(),
+        SqlAction::ApplyRescued { .. } => "apply the recovered transactions".into(),
+        SqlAction::DropRescued => "remove the binlog recovery channel".into(),
+        SqlAction::StartRescued => "resume the binlog recovery channel".into(),
+        SqlAction::StopRescued => "stop the binlog recovery channel".into(),
+        SqlAction::Renumber { to, .. } => format!("rotate the binary log to file {to}"),
         SqlAction::SkipTo { to } => {
-            format!("go on at {}:{} of its source's log", to.file, to.position)
+            format!("resume at {}:{} of the source's binary log", to.file, to.position)
         }
         SqlAction::ReadUntil { to } => {
-            format!("replicate up to {}:{} of its source's log", to.file, to.position)
+            format!("replicate up to {}:{} of the source's binary log", to.file, to.position)
         }
         SqlAction::ChangeSource { host, port, account, .. }
         | SqlAction::RepointReceiver { host, port, account } => {
@@ -538,17 +545,19 @@ pub(super) fn describe(action: &SqlAction) -> String {
         }
         SqlAction::ChangeLink { account: Some(account), .. } => format!("replicate as {account}"),
         SqlAction::ChangeLink { account: None, heartbeat_ms, .. } => {
-            format!("hear heartbeats every {heartbeat_ms} ms")
+            format!("set the heartbeat period to {heartbeat_ms} ms")
         }
-        SqlAction::SetSemiSyncReplica { on } => format!("switch acknowledging {}", switch(on)),
+        SqlAction::SetSemiSyncReplica { on } => {
+            format!("switch semi-sync acknowledgements {}", switch(on))
+        }
         SqlAction::SetSemiSyncSource { on, acks } => {
             format!("switch waiting for {acks} acknowledgements {}", switch(on))
         }
         SqlAction::SetWritable => "switch read_only off".into(),
         SqlAction::SetReadOnly => "switch super_read_only on".into(),
         SqlAction::SetOffline { on } => format!("switch offline_mode {}", switch(on)),
-        SqlAction::CloseForWrites { .. } => "end writes (super_read_only on)".into(),
-        SqlAction::CutClients => "cut the applications' connections".into(),
+        SqlAction::CloseForWrites { .. } => "block writes (super_read_only on)".into(),
+        SqlAction::CutClients => "kill the applications' connections".into(),
         SqlAction::AllowRebuild => "switch super_read_only off".into(),
         SqlAction::Clone { host, port, .. } => format!(
             "copy the data of {host}:{port} (both need the clone plugin: INSTALL PLUGIN clone \
@@ -556,7 +565,7 @@ pub(super) fn describe(action: &SqlAction) -> String {
         ),
         SqlAction::WriteMarker { step } => format!("write the marker row of step {step}"),
         SqlAction::EnableEvents { .. } => "enable the scheduled events".into(),
-        SqlAction::MakeAccount { account } => format!("make account {account}"),
+        SqlAction::MakeAccount { account } => format!("create account {account}"),
         SqlAction::LockAccount { account } => {
             format!("lock account {account} and end its connections")
         }

@@ -36,7 +36,7 @@ impl MysqlPort {
     ) -> Result<Vec<Entry>, PortError> {
         let target = self.shared.target(place)?;
         let fail = |fault: Fault| {
-            fault.not_done(&format!("ask {} who may replicate from it", target.label))
+            fault.not_done(&format!("list the accounts that may replicate from {}", target.label))
         };
         let ask = audit::ask_accounts(accounts.iter().copied());
         let mut wire = Wire::open(&target, deadline).await.map_err(fail)?;

@@ -100,7 +100,8 @@ impl MysqlPort {
         deadline: Mono,
     ) -> Result<Whereabouts, PortError> {
         let target = self.shared.target(place)?;
-        let failed = |fault: Fault| fault.not_done(&format!("ask {} for its files", target.label));
+        let failed =
+            |fault: Fault| fault.not_done(&format!("read the file paths of {}", target.label));
         let mut wire = Wire::open(&target, deadline).await.map_err(failed)?;
         let sets = wire.run(audit::ASK_FILES, deadline).await.map_err(failed)?;
         let pairs = set(&sets, 0)
@@ -217,7 +218,7 @@ async fn blockages(wire: &mut Wire, deadline: Mono) -> Result<Vec<Blockage>, Fau
     let state = set(&sets, 0)
         .first()
         .map(Named)
-        .ok_or_else(|| Fault::Odd("no reply about its connections".into()))?;
+        .ok_or_else(|| Fault::Odd("the server returned no connection counts".into()))?;
     let mut out = audit::waits(set(&sets, 1)).map_err(odd)?;
     if state.value::<u64>("used").map_err(odd)? >= state.value("most").map_err(odd)? {
         out.push(Blockage::Connections);

@@ -5,7 +5,7 @@
 //! outlives it: an empty table, whose name is the cluster and the generation of epochs that the group
 //! counts in, and whose comment names the group. It is made on the primary, so that every replica, copy and
 //! backup has it; of two groups that want the same generation one cannot make it. Whoever acts in an
-//! earlier one is turned away under the lock (SAFETY invariant 6).
+//! earlier one is turned away under the lock (safety invariant 6).
 //!
 //! As a table's name it can be asked for before there is any, without an error.
 
@@ -42,7 +42,7 @@ pub struct Claim {
 impl fmt::Display for Claim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { generation, group } = self;
-        write!(f, "group {group}, which has taken the cluster over (generation {generation})")
+        write!(f, "group {group}, which has taken over the cluster (generation {generation})")
     }
 }
 
@@ -90,8 +90,8 @@ pub(super) fn admit(
         return Ok(());
     };
     let why = format!(
-        "act on {label} in epoch {}: cluster {cluster} belongs to {claim}; if that is lost for good: \
-         conclave cluster take-over {cluster}",
+        "act on {label} in epoch {}: cluster {cluster} belongs to {claim}; if that group is \
+         permanently lost, run: conclave cluster take-over {cluster}",
         token.epoch
     );
     Err(PortError::not_done(Trouble::Superseded, why))
@@ -104,8 +104,9 @@ impl MysqlPort {
     /// It could not be asked.
     pub async fn claimed(&self, place: &Place, deadline: Mono) -> Result<Option<Claim>, PortError> {
         let target = self.shared.target(place)?;
-        let failed =
-            |fault: Fault| fault.not_done(&format!("ask {} whose cluster this is", target.label));
+        let failed = |fault: Fault| {
+            fault.not_done(&format!("ask {} which group manages this cluster", target.label))
+        };
         let (mut wire, eye) = match self.shared.take_idle(place) {
             Some(idle) => (idle.wire, idle.eye),
             None => (Wire::open(&target, deadline).await.map_err(failed)?, Eye::default()),
@@ -130,10 +131,13 @@ impl MysqlPort {
     ) -> Result<(), PortError> {
         let _held = self.lock(place, token, deadline).await?;
         let target = self.shared.target(place)?;
-        let what = format!("make the mark of generation {}", token.epoch.generation());
+        let what = format!("write the take-over marker of generation {}", token.epoch.generation());
         let fail = |fault: Fault| match fault.code() {
             Some(IS_THERE) => {
-                let why = format!("{what} on {}: another group was faster", target.label);
+                let why = format!(
+                    "{what} on {}: another group took over the cluster first",
+                    target.label
+                );
                 PortError::not_done(Trouble::Superseded, why)
             }
             Some(_) | None => failed(&fault, &what, &target.label, None),

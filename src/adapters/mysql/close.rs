@@ -24,7 +24,7 @@ impl MysqlSession {
     /// `SET GLOBAL super_read_only` waits for running writes and for `LOCK TABLES ... WRITE`, and
     /// whoever wants to write waits behind it [ran]. After `drain` those that it waits for are cut, and
     /// after as long again everybody: over a second connection, as long as the first holds the lock
-    /// (SAFETY invariant 6).
+    /// (safety invariant 6).
     pub(super) async fn close_for_writes(
         &mut self,
         drain: Micros,
@@ -52,8 +52,8 @@ impl MysqlSession {
             // Cutting and the statement that waits for it go on side by side.
             let cut = cutter.cut(&target, spares, deadline);
             let (done, cut) = tokio::join!(timeout(Duration::from(drain), &mut set), cut);
-            let cut =
-                cut.map_err(|fault| failed(&fault, "cut who is in the way", &target.label, None));
+            let cut = cut
+                .map_err(|fault| failed(&fault, "kill the blocking sessions", &target.label, None));
             match done {
                 Ok(done) => {
                     let closed_with = closed(done.map_err(fail)?)?;
@@ -92,7 +92,7 @@ impl MysqlSession {
 
     /// Lets go of the lock that kept privileged sessions from writing; `cuts` whoever waits behind it.
     pub(super) async fn unlock(&mut self, cuts: bool, deadline: Mono) -> Result<(), PortError> {
-        let what = "let go of the lock on its tables";
+        let what = "release the table lock";
         if cuts {
             self.cut_all(deadline).await.map_err(|fault| self.failed(&fault, what))?;
         }
@@ -105,7 +105,7 @@ impl MysqlSession {
     /// Unprivileged sessions are cut by one switch, privileged ones one by one.
     pub(super) async fn cut_clients(&mut self, deadline: Mono) -> Result<Vec<String>, PortError> {
         let list = self.dialect.list_clients(&self.place.admin_account.clone());
-        let what = "cut the applications' connections";
+        let what = "kill the applications' connections";
         let clients = self.wire.run(&list, deadline).await;
         let clients =
             clients.and_then(|sets| self.dialect.clients(&sets).map_err(|odd| Fault::Odd(odd.0)));
@@ -176,7 +176,7 @@ fn told(clients: &[Client]) -> Vec<String> {
     let more = out.len().saturating_sub(NAMED);
     out.truncate(NAMED);
     if more > 0 {
-        out.push(format!("{more} more at work"));
+        out.push(format!("{more} more active session(s)"));
     }
     let mut idle: BTreeMap<&str, usize> = BTreeMap::new();
     for client in clients.iter().filter(|client| client.busy.is_none()) {

@@ -61,7 +61,7 @@ impl Fault {
     pub(super) fn found(&self) -> String {
         match self {
             Fault::Late => "no answer in time".into(),
-            Fault::Gone => "the connection had broken before".into(),
+            Fault::Gone => "the connection was already broken".into(),
             Fault::Local(why) | Fault::Odd(why) => why.clone(),
             Fault::Error(error) => sentence(error),
         }
@@ -149,7 +149,7 @@ pub(super) fn sentence(error: &Error) -> String {
         Error::Io(IoError::Tls(error)) => format!("TLS: {error}"),
         Error::Server(error) => format!("error {} ({})", error.code, error.message),
         Error::Driver(DriverError::FromValue { .. } | DriverError::FromRow { .. }) => {
-            "a reply of another type than wanted".into()
+            "the server's reply has an unexpected type".into()
         }
         Error::Driver(DriverError::UnexpectedPacket { .. }) => "a malformed reply".into(),
         Error::Driver(DriverError::NoClientSslFlagFromServer) => {

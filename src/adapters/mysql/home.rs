@@ -26,7 +26,8 @@ impl MysqlPort {
     /// Nothing was done in any case.
     pub async fn home(&self, place: &Place, deadline: Mono) -> Result<Home, PortError> {
         let target = self.shared.target(place)?;
-        let fail = |fault: Fault| fault.not_done(&format!("ask {} for its files", target.label));
+        let fail =
+            |fault: Fault| fault.not_done(&format!("read the file paths of {}", target.label));
         let mut wire = Wire::open(&target, deadline).await.map_err(fail)?;
         let dialect = Dialect::of(wire.version())
             .map_err(|why| PortError::not_done(Trouble::Answered, why))?;

@@ -386,8 +386,8 @@ impl Shared {
     fn no_password(&self, cluster: &ClusterName, account: &str) -> PortError {
         let trouble = self.secrets.trouble().map(|why| format!("; {why}"));
         let why = format!(
-            "no password for MySQL account {account:?} of cluster {cluster}: put [mysql.{account}] with \
-             a password into this manager's secrets file{}",
+            "no password for MySQL account {account:?} of cluster {cluster}: add \
+             [mysql.{account}] with a password to this manager's secrets file{}",
             trouble.unwrap_or_default()
         );
         PortError::not_done(Trouble::Local, why)
@@ -418,7 +418,7 @@ impl Shared {
         deadline: Mono,
     ) -> Result<ServerFacts, PortError> {
         let target = self.target(place)?;
-        let wanted = || format!("look at {}", target.label);
+        let wanted = || format!("probe {}", target.label);
         let mut eye = Eye::default();
         if let Some(mut idle) = self.take_idle(place) {
             let seen =

@@ -57,7 +57,8 @@ impl MysqlPort {
         deadline: Mono,
     ) -> Result<Vec<String>, PortError> {
         let target = self.shared.target(place)?;
-        let fail = |fault: Fault| fault.not_done(&format!("ask {} for its queries", target.label));
+        let fail =
+            |fault: Fault| fault.not_done(&format!("list the running queries on {}", target.label));
         let ask = format!(
             "SELECT ID AS id, USER AS account, HOST AS host, TIME AS seconds \
              FROM information_schema.processlist WHERE TIME >= {seconds} AND ID <> CONNECTION_ID() \

@@ -204,7 +204,7 @@ impl Eye {
             }
             plugins = there;
         }
-        Err(Fault::Local("its semi-sync plugins came and went during the look".into()))
+        Err(Fault::Local("the semi-sync plugins were installed or removed during the probe".into()))
     }
 }
 

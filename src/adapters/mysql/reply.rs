@@ -64,10 +64,10 @@ impl Named<'_> {
         let found = self.0.columns_ref().iter().position(|found| found.name_str() == column);
         let value = found.and_then(|index| self.0.as_ref(index));
         match value {
-            None => Err(Odd(format!("its reply lacks column {column}"))),
+            None => Err(Odd(format!("the server's reply lacks column {column}"))),
             Some(Value::NULL) => Ok(None),
             Some(Value::Bytes(bytes)) => Ok(Some(String::from_utf8_lossy(bytes).into_owned())),
-            Some(_) => Err(Odd(format!("column {column} came in binary form"))),
+            Some(_) => Err(Odd(format!("column {column} was returned in binary form"))),
         }
     }
 
@@ -75,7 +75,7 @@ impl Named<'_> {
     pub(super) fn first(&self) -> Result<String, Odd> {
         match self.0.as_ref(0) {
             Some(Value::Bytes(bytes)) => Ok(String::from_utf8_lossy(bytes).into_owned()),
-            found => Err(Odd(format!("wanted a first column with text, found {found:?}"))),
+            _ => Err(Odd("the first column of the server's reply is missing or not text".into())),
         }
     }
 
@@ -107,5 +107,5 @@ impl Named<'_> {
 
 pub(super) fn parse<T: FromStr>(name: &str, text: &str) -> Result<T, Odd> {
     let wanted = std::any::type_name::<T>().rsplit("::").next().unwrap_or_default();
-    text.parse().map_err(|_| Odd(format!("{name} is {text:?}: wanted {wanted}")))
+    text.parse().map_err(|_| Odd(format!("{name} is {text:?}: expected {wanted}")))
 }

@@ -86,7 +86,7 @@ impl Sentry {
         if self.wire.as_ref().is_some_and(Wire::is_broken) {
             (self.wire, self.marker) = (None, None);
         }
-        let what = || format!("ask {} who holds {}", self.target.label, self.lock.name());
+        let what = || format!("ask {} which session holds {}", self.target.label, self.lock.name());
         found.map_err(|fault| fault.not_done(&what()))
     }
 

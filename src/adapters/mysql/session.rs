@@ -1,4 +1,4 @@
-//! The cluster's named lock on one server, and who holds it (SAFETY invariant 6).
+//! The cluster's named lock on one server, and who holds it (safety invariant 6).
 //!
 //! The lock is `conclave.CLUSTER`, taken with `GET_LOCK` on the connection that then acts, so it is
 //! held exactly as long as that connection can act. Its holder also shows who it is: for each bit
@@ -188,7 +188,7 @@ impl Drop for MysqlSession {
 
 impl Session for MysqlSession {
     async fn look(&mut self, deadline: Mono) -> Result<ServerFacts, PortError> {
-        let wanted = || format!("look at {}", self.place.server.name);
+        let wanted = || format!("probe {}", self.place.server.name);
         let began = SystemClock.now();
         self.known = None;
         let seen = self.eye.look(&mut self.wire, deadline).await;
@@ -264,8 +264,8 @@ async fn oust(
     if let Some(holder) = &holder {
         if let Some(shown) = holder.shown.filter(|shown| *shown > (token.epoch.0, token.term.0)) {
             let why = format!(
-                "lock conclave.{cluster} on {label}: held by a newer actor, epoch {} term {}; ours \
-                 is epoch {} term {}",
+                "lock conclave.{cluster} on {label}: held by a newer leader or operation (epoch \
+                 {} term {}); this step has epoch {} term {}",
                 shown.0, shown.1, token.epoch, token.term
             );
             return Err(PortError::not_done(Trouble::Superseded, why));
@@ -287,7 +287,8 @@ async fn oust(
         || "another session".into(),
         |holder| format!("connection {}", holder.connection),
     );
-    let why = format!("lock conclave.{cluster} on {label}: {by} was killed and still holds it");
+    let why =
+        format!("lock conclave.{cluster} on {label}: {by} was killed but still holds the lock");
     Err(PortError::not_done(Trouble::Answered, why))
 }
 

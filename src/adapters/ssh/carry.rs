@@ -124,7 +124,7 @@ impl Bringing {
             }
             if let Ok(ended) = ended {
                 return ended.unwrap_or_else(|error| {
-                    let why = format!("bring a binary log: the task ended: {error}");
+                    let why = format!("transfer a binary log: the task ended: {error}");
                     Err(NotBrought { obstacle: Obstacle::Origin, why })
                 });
             }
@@ -162,7 +162,7 @@ impl Names {
         else {
             let (server, found) = (&order.to.server.name, &order.relay_log);
             return Err(answered(format!(
-                "{server} does not say where its relay logs are: {found:?}"
+                "{server} does not report the directory of its relay logs: the path is {found:?}"
             )));
         };
         let token = order.token;
@@ -241,7 +241,7 @@ impl Shared {
         let taking = taking.map_err(NotBrought::at_origin)?.ok_or_else(|| {
             let (from, wanted) = (session::label(from), &order.rescue.gtids);
             let why =
-                format!("read the relay logs on {from}: not all of {wanted} is in them any more");
+                format!("read the relay logs on {from}: they no longer contain all of {wanted}");
             NotBrought { obstacle: Obstacle::Purged, why }
         })?;
         if taking.is_of_places && taking.selection.spans.is_empty() {
@@ -252,7 +252,7 @@ impl Shared {
         let channel = self.start(to, &script, patience).await.map_err(NotBrought::at_host)?;
         let mut upload = Upload::new(channel, seconds(patience), told);
         let refused = |why| {
-            let why = format!("bring a log to {}: {why}", session::label(to));
+            let why = format!("transfer a log to {}: {why}", session::label(to));
             NotBrought { obstacle: Obstacle::Host, why }
         };
         match taking.copy(order, &mut upload).await {

@@ -157,7 +157,11 @@ fn listed(what: &str, said: &str) -> Result<Vec<Listed>, PortError> {
         let (kind, rest) = line.split_once(' ').unwrap_or((line, ""));
         match (kind, out.last_mut()) {
             (".", _) => is_whole = true,
-            ("R", _) => return Err(answered(format!("{what}: mysqld runs there (pid {rest})"))),
+            ("R", _) => {
+                return Err(answered(format!(
+                    "{what}: mysqld is running on that host (pid {rest})"
+                )));
+            }
             ("E", _) => return Err(answered(format!("{what}: {rest}"))),
             ("I", _) => out.push(Listed { index: rest.into(), ..Listed::default() }),
             ("L", Some(log)) => {
@@ -172,12 +176,12 @@ fn listed(what: &str, said: &str) -> Result<Vec<Listed>, PortError> {
                     log.files.push(LogFile { name, len });
                 }
             }
-            _ => return Err(answered(format!("{what}: it printed {line:?}"))),
+            _ => return Err(answered(format!("{what}: unexpected output {line:?}"))),
         }
     }
     match is_whole {
         true => Ok(out),
-        false => Err(answered(format!("{what}: the list is not whole: {}", said.trim()))),
+        false => Err(answered(format!("{what}: the file list is incomplete: {}", said.trim()))),
     }
 }
 
@@ -254,14 +258,14 @@ async fn find(
     for log in shared.list(place, mysqld, patience).await? {
         let (chain, mismatches) = index::reconcile(&log.lines, &log.files);
         let Some(newest) = chain.files.last() else {
-            seen.push(format!("{} names no file that is there", log.index));
+            seen.push(format!("{} lists no existing file", log.index));
             continue;
         };
         let reader = shared.reader(place, (&log.dir, &log.files), patience, told).await?;
         let head = head(&reader, newest).await;
         let head = head.map_err(|fault| unreadable(&label, &fault))?;
         match &found {
-            _ if head.is_relay => seen.push(format!("{} is of relay logs", log.index)),
+            _ if head.is_relay => seen.push(format!("{} is a relay log index", log.index)),
             _ if index::lacks_newest(&chain, &mismatches) => {
                 return Err(unreadable(&label, &Fault::NextIsMissing.of(&newest.name)));
             }
@@ -269,8 +273,8 @@ async fn find(
             None => found = Some((log.index, log.dir, chain)),
             Some((index, dir, _)) if *dir == log.dir && *index != log.index => {
                 return Err(answered(format!(
-                    "read the binary log on {label}: {dir} holds those of several servers; log_bin in the \
-                     server's definition says which is its own"
+                    "read the binary log on {label}: {dir} holds the binary logs of several \
+                     servers; set log_bin for this server in the cluster configuration"
                 )));
             }
             Some(_) => {}
@@ -281,8 +285,8 @@ async fn find(
     }
     let seen = if seen.is_empty() { "no index file".into() } else { seen.join(", ") };
     Err(answered(format!(
-        "read the binary log on {label}: found {seen} in {}; if it is elsewhere, log_bin in the \
-         server's definition says where",
+        "read the binary log on {label}: found {seen} in {}; if the binary log is elsewhere, set \
+         log_bin for this server in the cluster configuration",
         place.server.log_bin.as_ref().unwrap_or(&place.server.data_dir)
     )))
 }
@@ -369,7 +373,10 @@ impl SshPort {
         let mut channel = self.shared.start(target, &script, patience).await?;
         let ended = session::read_to_end(&mut channel, LIST_BYTES);
         let exit = timeout(seconds(patience), ended).await.map_err(|_| {
-            PortError::not_done(Trouble::Silent, format!("look for room on {label}: no answer"))
+            PortError::not_done(
+                Trouble::Silent,
+                format!("check free disk space on {label}: no answer"),
+            )
         })?;
         let said = exit.text.trim();
         let free: u64 = said.parse().map_err(|_| answered(format!("{label}: {said}")))?;
@@ -377,7 +384,8 @@ impl SshPort {
         match free >= largest >> 10 {
             true => Ok(()),
             false => Err(answered(format!(
-                "{label}: {} MB are free in {data_dir}, less than its largest binary log has ({} MB)",
+                "{label}: {} MB are free in {data_dir}, less than the size of its largest binary \
+                 log ({} MB)",
                 free >> 10,
                 largest >> 20
             ))),
@@ -402,14 +410,20 @@ impl SshPort {
         let label = session::label(target(place)?);
         let refused = |why: &str| answered(format!("read the copy on {label}: {why}"));
         if known.by_place.is_some() {
-            return Err(refused("without GTIDs nobody can tell what in it is new"));
+            return Err(refused(
+                "without GTIDs the managers cannot tell which of its transactions are new",
+            ));
         }
         let from = known.up_to.as_ref();
-        let from = from.ok_or_else(|| refused("nobody who was stopped tells where to begin"))?;
+        let from =
+            from.ok_or_else(|| refused("no stopped replica provides a position to start from"))?;
         let listed = self.shared.list(place, Mysqld::Any, patience).await?;
         let has_it = |log: &&Listed| log.files.iter().any(|file| file.name == from.file);
         let log = listed.iter().find(has_it).ok_or_else(|| {
-            refused(&format!("there is no {}, which the replicas have come to", from.file))
+            refused(&format!(
+                "file {} is missing, although the replicas have reached it",
+                from.file
+            ))
         })?;
         let dir = &log.dir;
         let reader = self.shared.reader(place, (dir, &[]), patience, told).await?;

@@ -90,7 +90,7 @@ pub(super) struct Reader<'a> {
 impl Files for Reader<'_> {
     async fn read(&self, file: &str, need: Need) -> Result<Vec<u8>, String> {
         if file.contains('\n') {
-            return Err(format!("{file:?} is no file name"));
+            return Err(format!("{file:?} is not a valid file name"));
         }
         let mut guard = self.channel.lock().await;
         let (channel, stretch) = &mut *guard;
@@ -100,12 +100,14 @@ impl Files for Reader<'_> {
         let asked: String = asked.collect();
         if !asked.is_empty() {
             let sent = channel.data_bytes(asked.into_bytes()).await;
-            sent.map_err(|error| format!("the session broke: {error}"))?;
+            sent.map_err(|error| format!("the SSH session broke: {error}"))?;
         }
         let mut errors = String::new();
         while stretch.bytes.len() < need.len {
             let message = timeout(self.patience, channel.wait()).await;
-            match message.map_err(|_| format!("nothing came for {:?}", self.patience))? {
+            match message.map_err(|_| {
+                format!("the host sent no data for {} ms", self.patience.as_millis())
+            })? {
                 Some(ChannelMsg::Data { data }) => stretch.take(&data),
                 Some(ChannelMsg::ExtendedData { data, .. }) => {
                     errors.push_str(&String::from_utf8_lossy(&data));
@@ -113,7 +115,7 @@ impl Files for Reader<'_> {
                 Some(ChannelMsg::Eof | ChannelMsg::Close | ChannelMsg::ExitSignal { .. })
                 | None => {
                     let why = errors.trim();
-                    let why = if why.is_empty() { "the session broke" } else { why };
+                    let why = if why.is_empty() { "the SSH session broke" } else { why };
                     return Err(why.to_owned());
                 }
                 Some(_) => {}

@@ -1,4 +1,4 @@
-//! The turnstile on a database host: only the newest actor gets through (SAFETY invariant 6).
+//! The turnstile on a database host: only the newest actor gets through (safety invariant 6).
 //!
 //! ```text
 //!   too long on its way? refused

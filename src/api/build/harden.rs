@@ -28,7 +28,7 @@ const FILE: [&str; 7] = [
 ];
 
 /// Lines for every server's service unit: an orderly stop answers OK to whoever waits for an
-/// acknowledgement (SAFETY, section 1), whatever begins it.
+/// acknowledgement (docs/internals/safety-argument.md), whatever begins it.
 const UNIT: [&str; 3] = ["[Service]", "KillSignal=SIGKILL", "ExecStop="];
 
 /// The document. `planned` are the steps that were just planned.

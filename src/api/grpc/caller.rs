@@ -19,8 +19,8 @@ pub(super) fn identify(request: Request<Call>, has_tls: bool) -> Result<(Asker, 
     let caller = call.caller().take().unwrap_or_default();
     if caller.format != FORMAT {
         return Err(Status::failed_precondition(format!(
-            "this manager (version {}) knows interface {FORMAT}, and was asked in {}: use the \
-                 conclave of the managers' version; nothing was done",
+            "this manager (version {}) uses API version {FORMAT}, but the request uses {}; use a \
+             conclave command of the same version as the managers; nothing was done",
             env!("CARGO_PKG_VERSION"),
             caller.format
         )));
@@ -30,7 +30,7 @@ pub(super) fn identify(request: Request<Call>, has_tls: bool) -> Result<(Asker, 
         (false, _) => asker(&caller.login, false, Rights::Role(Role::Admin)),
         (true, None) => {
             return Err(Status::unauthenticated(
-                "wanted a client certificate with a common name, found none",
+                "this call needs a client certificate with a common name, and none was presented",
             ));
         }
         (true, Some(holder)) => {

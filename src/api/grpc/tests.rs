@@ -100,7 +100,7 @@ impl Desk for Fake {
         let (said, answers) = mpsc::unbounded_channel();
         match self.world.wisher.lock().unwrap().replace(said) {
             None => Ok(answers),
-            Some(_) => Err("another operator's request for app1 is being answered".into()),
+            Some(_) => Err("another operator's request for app1 is in progress".into()),
         }
     }
 
@@ -255,7 +255,10 @@ async fn a_program_of_another_version_is_refused_and_changes_nothing() {
         let other = Caller { format, ..Caller::default() };
         let (code, said) = said(pair.call_plain(2).await.pause(pause(Some(other))).await);
         assert_eq!(code, Code::FailedPrecondition);
-        assert!(said.contains("use the conclave of the managers' version"), "{said}");
+        assert!(
+            said.contains("use a conclave command of the same version as the managers"),
+            "{said}"
+        );
     }
     assert_eq!(pair.paused_by(), None);
 }
@@ -358,7 +361,7 @@ async fn without_a_leader_writes_are_refused_and_the_status_is_partial() {
         .into_inner();
     let status: StatusDocument = serde_json::from_str(&answer.json).unwrap();
     assert!(!status.is_complete);
-    assert_eq!(status.notice, format!("{wanted}; this is only what manager 2 sees by itself"));
+    assert_eq!(status.notice, format!("{wanted}; this is only the local view of manager 2"));
 }
 
 #[tokio::test]
@@ -385,12 +388,12 @@ async fn what_may_be_said_twice_is_said_again_after_an_unknown_outcome_and_nothi
     assert_eq!(run("pause app1", vec![lost()]).await, (0, String::new()));
     assert!(pair.paused_by().is_some());
     let (code, said) = run("cluster remove app1 --yes", vec![lost()]).await;
-    assert!(code == 1 && said.contains("may or may not have been done"), "{code}: {said}");
+    assert!(code == 1 && said.contains("may or may not have been carried out"), "{code}: {said}");
     assert!(pair.paused_by().is_some(), "it is still there");
     // The first time it may have been done, whatever becomes of the second.
     let troubles = [vec![ProposeError::NoQuorum; 1000], vec![lost()]].concat();
     let (code, said) = run("resume app1", troubles).await;
-    assert!(code == 1 && said.contains("may or may not have been done"), "{code}: {said}");
+    assert!(code == 1 && said.contains("may or may not have been carried out"), "{code}: {said}");
 }
 
 #[tokio::test]
@@ -399,7 +402,7 @@ async fn a_call_is_passed_on_once_only() {
     // Each takes the other for the leader.
     *pair.world.leader.lock().unwrap() = Some(Leader { id: 3, addr: pair.addresses[0].clone() });
     let (code, sentence) = said(pair.call_plain(2).await.pause(pause(caller())).await);
-    let wanted = "leadership moved to another manager meanwhile: say it again";
+    let wanted = "leadership moved to another manager during the request; run the command again";
     assert_eq!((code, sentence.as_str()), (Code::Aborted, wanted));
 }
 
@@ -414,8 +417,8 @@ async fn unknown_clusters_and_rejected_changes_are_told() {
     assert_eq!(said(there.cluster_show(nothing).await), wanted);
     pair.world.story.lock().unwrap().opened(Actor::Group, Cause::PrimaryDown);
     let app1 = ClusterRequest { caller: caller(), cluster: "app1".into() };
-    let sentence = "nothing was changed: removing the cluster has to wait: the attempt app1-1 is \
-                    open";
+    let sentence = "nothing was changed: removing the cluster has to wait: failover or switchover \
+         app1-1 is still running";
     let wanted = (Code::FailedPrecondition, sentence.to_owned());
     assert_eq!(said(there.cluster_remove(app1).await), wanted);
 }
@@ -426,7 +429,7 @@ async fn a_failover_is_told_step_by_step_until_it_is_over() {
     let mut there = pair.call_plain(2).await;
     let mut progress = there.failover(failover()).await.unwrap().into_inner();
     let mut second = pair.call_plain(1).await;
-    let wanted = "another operator's request for app1 is being answered".to_owned();
+    let wanted = "another operator's request for app1 is in progress".to_owned();
     assert_eq!(said(second.failover(failover()).await), (Code::FailedPrecondition, wanted));
     {
         let mut story = pair.world.story.lock().unwrap();

@@ -147,9 +147,9 @@ impl Call {
 pub struct Asker {
     /// Their name.
     pub name: String,
-    /// Another manager passed it on; it is not passed on again.
+    /// Another manager forwarded the call. It is not forwarded again.
     pub is_forwarded: bool,
-    /// What they may do.
+    /// The caller's rights.
     pub rights: Rights,
     /// The certificate that they showed.
     pub certificate: Option<Holder>,
@@ -161,7 +161,7 @@ impl Asker {
         Actor::Operator { name: self.name.clone() }
     }
 
-    /// How another manager is asked in this person's name.
+    /// The caller field for a call that is forwarded in this person's name.
     pub fn passed_on(&self) -> Caller {
         let on_behalf_of = self.name.clone();
         Caller { login: String::new(), on_behalf_of, forwarded: true, format: FORMAT }

@@ -54,7 +54,8 @@ impl<D: Desk> Service<D> {
     ) -> Result<ClusterApplyReply, ApiError> {
         let parsed: Result<ClusterDefinition, _> = serde_json::from_str(&ask.definition);
         let definition = parsed.map_err(|error| {
-            let text = format!("the definition is not one of this version: {error}");
+            let text =
+                format!("this manager's version cannot read the cluster configuration: {error}");
             ApiError::invalid_argument(text)
         })?;
         let warnings = advice::on_definition(&definition);
@@ -66,7 +67,9 @@ impl<D: Desk> Service<D> {
         match self.propose(command).await? {
             Reply::Version { version } => Ok(ClusterApplyReply { version, warnings }),
             other @ (Reply::Ok | Reply::Opened { .. } | Reply::Rejected { .. }) => {
-                Err(ApiError::internal(format!("wanted a version, the state answered {other}")))
+                Err(ApiError::internal(format!(
+                    "expected a configuration version, but the replicated state returned {other}"
+                )))
             }
         }
     }
@@ -101,7 +104,7 @@ impl<D: Desk> Service<D> {
     fn drain_command(&self, asker: &Asker, ask: &DrainRequest) -> Result<Command, ApiError> {
         let (cluster, server) = self.wanted(&ask.cluster, &ask.server)?;
         let Some(server) = server else {
-            return Err(ApiError::invalid_argument("wanted the name of a server, found none"));
+            return Err(ApiError::invalid_argument("the request names no server"));
         };
         let by = (!ask.is_over).then(|| asker.actor());
         Ok(Command::LeaveOut { cluster, server, by })
@@ -126,7 +129,7 @@ impl<D: Desk> Service<D> {
         let cluster = cluster.map_err(|error| ApiError::not_found(error.to_string()))?;
         if plan.refusals.is_empty() && !ask.dry_run {
             let extra: GtidSet = ask.extra.parse().map_err(|error: ParseError| {
-                ApiError::invalid_argument(format!("what is to be discarded: {error}"))
+                ApiError::invalid_argument(format!("cannot read the GTID set to discard: {error}"))
             })?;
             let rejoin = Rejoin { actor: asker.actor(), discard, extra, is_started: false };
             let (cluster, epoch) = (name.clone(), cluster.epoch);

@@ -1,5 +1,5 @@
-//! What happens to a wish, until the attempt is over? Told from the record, which every manager
-//! has: if the leader is lost on the way, the manager that was asked goes on telling.
+//! Streams the progress of an operator's request until its attempt ends. The progress comes from the record, which
+//! every manager has. If the leader is lost, the manager that took the call continues the stream.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -25,26 +25,26 @@ use crate::api::{
     sentence,
 };
 
-/// Pause between looks at the record.
+/// Pause between two reads of the record.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// A wish without an attempt for so long is not answered any more.
+/// A request that has started no attempt within this time gets no further answer.
 const UNANSWERED: Duration = Duration::from_secs(30);
 
-/// Once the wish is answered, an attempt shows in the record within this time, or there is none.
+/// Once the request is answered, its attempt appears in the record within this time, or there is none.
 const SETTLED: Duration = Duration::from_secs(1);
 
-/// One operator, waiting.
+/// The progress stream of one waiting operator.
 pub(super) struct Follow<D> {
     desk: Arc<D>,
     cluster: ClusterName,
-    /// Attempts up to this epoch are none of ours.
+    /// Attempts up to this epoch belong to earlier requests.
     before: Epoch,
     refusals: Option<oneshot::Receiver<Vec<Refusal>>>,
     answers: Option<mpsc::UnboundedReceiver<String>>,
-    /// The leader's own telling, passed through.
+    /// The leader's stream, which this manager forwards.
     relayed: Option<Updates>,
-    /// The attempt that is followed, as told so far.
+    /// The attempt as it was last reported.
     told: Option<Attempt>,
     queue: VecDeque<Progress>,
     /// When to give up waiting for an attempt.
@@ -53,7 +53,7 @@ pub(super) struct Follow<D> {
 }
 
 impl<D: Desk> Follow<D> {
-    /// Hands in a request and follows it, on the leader.
+    /// Submits a request on the leader, and follows it.
     pub(super) fn wish(
         desk: Arc<D>,
         (cluster, wish): (ClusterName, Wish),
@@ -91,7 +91,7 @@ impl<D: Desk> Follow<D> {
         }
     }
 
-    /// The next thing to tell; `None`: all is told.
+    /// The next update; `None`: the stream has ended.
     pub(super) async fn next(mut self) -> Option<(Result<Progress, ApiError>, Self)> {
         loop {
             if let Some(progress) = self.queue.pop_front() {
@@ -118,17 +118,18 @@ impl<D: Desk> Follow<D> {
                 self.relayed = Some(relayed);
             }
             Ok(None) | Err(_) => {
-                // What was told already is not told again.
+                // Do not repeat the updates that the leader has already sent.
                 self.told = self.attempt();
                 self.deadline = Instant::now() + Duration::from_secs(5);
                 self.say(
-                    "the leader was lost; another manager goes on, and this one goes on telling",
+                    "the leader was lost; another manager continues the operation, and progress \
+                     is still shown here",
                 );
             }
         }
     }
 
-    /// Waits for an answer to the wish, or just a moment.
+    /// Waits briefly for an answer to the request.
     async fn hear(&mut self) {
         let Some(answers) = &mut self.answers else {
             tokio::time::sleep(LOOK).await;
@@ -144,7 +145,7 @@ impl<D: Desk> Follow<D> {
         }
     }
 
-    /// A refusal is told reason by reason, with what to do about each.
+    /// Reports the answer. A refusal is reported reason by reason, each with its remedy.
     fn answered(&mut self, sentence: &str) {
         let refusals = self.refusals.as_mut().and_then(|it| it.try_recv().ok()).unwrap_or_default();
         if refusals.is_empty() {
@@ -214,7 +215,7 @@ impl<D: Desk> Follow<D> {
     fn give_up(&mut self) {
         self.is_over = true;
         let sentence = match self.answers {
-            Some(_) => "nobody answered in time; conclave status and conclave explain show why",
+            Some(_) => "no leader answered in time; conclave status and conclave explain show why",
             None => "nothing was done",
         };
         self.queue.push_back(Progress {

@@ -55,7 +55,7 @@ impl<D: Desk> Service<D> {
         Ok(TryAccountReply { found: found.into(), why })
     }
 
-    /// What every server lacks, with what only its host or another manager can tell.
+    /// The unmet requirements of every server, including those that only its host or another manager can check.
     async fn lacking(&self, asker: &Asker, name: &ClusterName) -> Vec<Hardening> {
         let signals = self.desk.kill_signals(name).await;
         let mut list = harden::list(&self.desk.snapshot().view, name);
@@ -124,7 +124,7 @@ impl<D: Desk> Service<D> {
         }
     }
 
-    /// Plans what sets what is missing, one step per server at a time.
+    /// Plans the steps that meet the missing requirements, one step per server at a time.
     async fn plan_hardening(
         &self,
         asker: &Asker,

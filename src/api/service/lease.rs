@@ -1,4 +1,4 @@
-//! Leases of guarded servers, on the leader (SAFETY section 6).
+//! Leases of guarded servers, on the leader (docs/internals/fence-proofs.md).
 
 use conclave_core::{
     model::{ClusterName, Epoch, Guard, Lease, ServerName},
@@ -12,7 +12,7 @@ use crate::api::{
 };
 
 impl<D: Desk> Service<D> {
-    /// The answer to a guard: first it goes on record, then it is granted its lease.
+    /// Answers a guard. The guard is recorded first, and then gets its lease.
     pub(super) async fn lend(&self, ask: LeaseRequest) -> Result<LeaseReply, ApiError> {
         let (cluster, server) =
             (ClusterName::from(ask.cluster.as_str()), ServerName::from(ask.server.as_str()));
@@ -37,7 +37,7 @@ impl<D: Desk> Service<D> {
                 }
                 self.desk.grant(&cluster, &server).await.map_err(ApiError::unavailable)?
             }
-            // Always agreed on: this manager may lead no more, and not know what is on record.
+            // Always commit this. This manager may no longer lead, and its copy of the state may be out of date.
             (Word::Held | Word::Unwanted, None) => {
                 let (cluster, server) = (cluster.clone(), server.clone());
                 let stopped = Some(ask.stopped).filter(|run| !run.is_empty());
@@ -49,7 +49,7 @@ impl<D: Desk> Service<D> {
                 if run(&member.guard) == run(&guard) && ask.closed_in.map(Epoch) == Some(epoch) {
                     let (cluster, server) = (cluster.clone(), server.clone());
                     let lapse = Command::Lapse { cluster, epoch, server, at_us: None };
-                    // It may be on record by now, or no longer matter: then nothing is lost.
+                    // A rejection is harmless: the expiry is already recorded, or no longer matters.
                     let told = self.propose(lapse).await;
                     told.inspect_err(|status| tracing::debug!("{}", status.message.as_str())).ok();
                 }
@@ -65,7 +65,8 @@ impl<D: Desk> Service<D> {
         };
         let charge = serde_json::to_string(&agreed.charge(&server));
         let charge = charge.map_err(|error| ApiError::internal(error.to_string()))?;
-        // What was begun meanwhile has taken its guard off the record.
+        // Read the state again. A step that has meanwhile begun to make the server writable has taken its guard off the
+        // record.
         let may_be_open =
             self.desk.group().clusters.get(&cluster).is_none_or(|it| it.is_primary(&server));
         Ok(LeaseReply { word: word.into(), epoch, charge, may_be_open, passed_on: false })
@@ -77,7 +78,9 @@ fn read(guard: &str) -> Result<Option<Guard>, ApiError> {
         return Ok(None);
     }
     let guard: Guard = serde_json::from_str(guard).map_err(|error| {
-        ApiError::invalid_argument(format!("the guard is not one of this version: {error}"))
+        ApiError::invalid_argument(format!(
+            "this manager's version cannot read the guard's request: {error}"
+        ))
     })?;
     let Lease(length) = guard.lease;
     match Lease::SECONDS.contains(&(length.0 / 1000)) {
@@ -85,7 +88,7 @@ fn read(guard: &str) -> Result<Option<Guard>, ApiError> {
         false => {
             let (least, most) = (Lease::SECONDS.start(), Lease::SECONDS.end());
             Err(ApiError::invalid_argument(format!(
-                "wanted a lease of {least} to {most} s, found {length}"
+                "a lease must last {least} to {most} s, found {length}"
             )))
         }
     }

@@ -130,17 +130,19 @@ impl<D: Desk> Service<D> {
         }
         let names: Vec<&str> = group.clusters.keys().map(ClusterName::as_str).collect();
         let known = match names.is_empty() {
-            true => "none is defined yet: conclave cluster apply FILE".to_owned(),
+            true => {
+                "no cluster is configured yet; add one with: conclave cluster apply FILE".to_owned()
+            }
             false => format!("known: {}", names.join(", ")),
         };
         Err(ApiError::not_found(format!("there is no cluster {name}; {known}")))
     }
 
-    /// Has it agreed on. A leader that heard no majority for a moment, as on a loaded machine, has done
-    /// nothing, and is asked again for a while.
+    /// Commits a command. A leader that briefly reached no majority, as on a loaded machine, has changed nothing, so
+    /// the command is retried for a while.
     pub(super) async fn propose(&self, command: Command) -> Result<Reply, ApiError> {
         let until = Instant::now() + route::PATIENCE;
-        // Agreed on as soon as the leader has heard which version each manager has.
+        // The group adopts a new log format as soon as the leader knows each manager's version.
         while !self.desk.group().is_known_to_all(&command) && Instant::now() < until {
             tokio::time::sleep(route::PAUSE).await;
         }
@@ -158,12 +160,12 @@ impl<D: Desk> Service<D> {
                 }))
             }
             Err(ProposeError::NotLeader) => {
-                Err(ApiError::aborted("leadership moved to another manager; say it again"))
+                Err(ApiError::aborted("leadership moved to another manager; run the command again"))
             }
             Err(error @ ProposeError::NoQuorum) => Err(ApiError::unavailable(error.to_string())),
             Err(ProposeError::Unknown(why)) => Err(ApiError::unknown(format!(
-                "it may or may not have been done: {why}; look at conclave status before you say \
-                 it again"
+                "the request may or may not have been carried out: {why}; check conclave status \
+                 before you run the command again"
             ))),
         }
     }

@@ -20,7 +20,7 @@ impl<D: Desk> Service<D> {
         ask: FailoverRequest,
     ) -> Result<Document, ApiError> {
         let (name, wish) = self.wish(asker, &ask)?;
-        // What a rehearsal finds is as old as the view: no ballots are asked for.
+        // A dry run asks for no votes, so its result is as old as the view.
         let run = rehearse(&self.desk.snapshot().view, &name, &wish);
         let exit_code = u8::from(!run.refusals.is_empty());
         document(&build::plan(&name, &run), exit_code)
@@ -46,8 +46,8 @@ impl<D: Desk> Service<D> {
         let (name, wanted) = self.wanted(&ask.cluster, &ask.to)?;
         if ask.leave_read_only && self.desk.group().format < GroupState::LEAVES_READ_ONLY {
             return Err(ApiError::failed_precondition(
-                "some manager runs an older version, which would open the new primary for writes: \
-                 nothing was begun",
+                "a manager runs an older version, which would make the new primary writable; \
+                 nothing was done",
             ));
         }
         let wish = Wish {
@@ -71,7 +71,8 @@ impl<D: Desk> Service<D> {
             0 => Switchover::DEADLINE,
             some @ 500..=600_000 => Millis(some),
             other => {
-                let text = format!("wanted a deadline of 500 ms to 600 s, found {other} ms");
+                let text =
+                    format!("the deadline must be between 500 ms and 600 s, found {other} ms");
                 return Err(ApiError::invalid_argument(text));
             }
         };
@@ -92,7 +93,7 @@ impl<D: Desk> Service<D> {
         Ok((name, wish))
     }
 
-    /// The cluster, which has a primary, and its server of that name; empty: none is asked for.
+    /// Checks that the cluster has a primary and a server named `to`. An empty `to` requests no server.
     pub(super) fn wanted(
         &self,
         cluster: &str,
@@ -106,7 +107,9 @@ impl<D: Desk> Service<D> {
         if cluster.is_some_and(|cluster| cluster.primary().is_none()) {
             return Err(ApiError::failed_precondition(advice::refusal_in(
                 &name,
-                &Refusal::NoPrimary { why: "none was adopted yet".into() },
+                &Refusal::NoPrimary {
+                    why: "the managers have not identified a primary yet".into(),
+                },
             )));
         }
         let definition = cluster.map(|cluster| &cluster.definition);

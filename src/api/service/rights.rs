@@ -27,7 +27,7 @@ pub struct Denials {
 impl Call {
     fn needs(&self) -> Role {
         match self {
-            // It logs in to the hosts and runs the hooks' own checks.
+            // This check logs in to the hosts and runs the hooks' own checks.
             Self::Check(ask) if ask.what() == CheckWhat::Hosts => Role::Operator,
             // It shows the statements of errant transactions, which may hold data.
             Self::Errant(ask) if ask.inject.is_empty() => Role::Operator,

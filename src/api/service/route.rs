@@ -19,10 +19,10 @@ use crate::api::{
 /// How long a call waits for a leader with a majority behind it.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Pause between looks for one.
+/// Pause between two checks for a leader.
 pub(super) const PAUSE: Duration = Duration::from_millis(25);
 
-/// The way to the other managers.
+/// The transport to the other managers.
 pub trait Peers: Send + Sync + 'static {
     /// Makes a call to the manager at `host:port`.
     fn pass<'a>(&'a self, address: &'a str, call: Call)
@@ -64,10 +64,7 @@ impl<D: Desk> Service<D> {
         }
         let partial = |why: &str| {
             Ok(Routed::Here {
-                notice: format!(
-                    "{why}; this is only what manager {} sees by itself",
-                    self.desk.me()
-                ),
+                notice: format!("{why}; this is only the local view of manager {}", self.desk.me()),
             })
         };
         match (self.ask_leader(asker, call).await, route) {
@@ -78,8 +75,8 @@ impl<D: Desk> Service<D> {
             }
             (Err(NoAnswer::NoLeader(error)), Route::LeaderOrOwnProbes) => partial(&error.message),
             (Err(NoAnswer::Lost), _) => Err(ApiError::unknown(
-                "the leader was lost before it answered, so it may or may not have been done: look at \
-                 conclave status before you say it again",
+                "the leader was lost before it answered, so the request may or may not have been \
+                 carried out; check conclave status before you run the command again",
             )),
             (Err(NoAnswer::NoLeader(error) | NoAnswer::Refused(error)), _) => Err(error),
         }
@@ -96,7 +93,8 @@ impl<D: Desk> Service<D> {
                 }
                 Some(leader) if leader.id == self.desk.me() => {}
                 Some(_) if asker.is_forwarded => {
-                    let moved = "leadership moved to another manager meanwhile: say it again";
+                    let moved = "leadership moved to another manager during the request; run the \
+                         command again";
                     return Err(NoAnswer::NoLeader(ApiError::aborted(moved)));
                 }
                 Some(leader) if !leader.addr.is_empty() => {
@@ -129,12 +127,12 @@ impl<D: Desk> Service<D> {
         })
     }
 
-    /// This manager has heard a leader lately, or leads and hears a majority.
+    /// Whether this manager has had recent contact with a leader, or leads and reaches a majority.
     pub fn has_leader(&self) -> bool {
         self.desk.leader().is_some_and(|it| it.id != self.desk.me() || self.hears_quorum())
     }
 
-    /// A leader that a majority has not answered for long may not lead any more.
+    /// Whether a majority has answered this leader recently. Otherwise it may no longer be the leader.
     fn hears_quorum(&self) -> bool {
         let status = self.desk.raft();
         status.voters.len() < 2 || status.quorum_ack.is_some_and(|age| age < PATIENCE)
@@ -144,12 +142,14 @@ impl<D: Desk> Service<D> {
         let status = self.desk.raft();
         if status.group.is_none() {
             return format!(
-                "manager {} is in no group yet: conclave group init makes one",
+                "manager {} is not in a group yet; create one with: conclave group init",
                 self.desk.me()
             );
         }
         if let Some((id, error)) = unreachable {
-            return format!("manager {id} leads and cannot be reached from here: {error}");
+            return format!(
+                "manager {id} is the leader, and this manager cannot reach it: {error}"
+            );
         }
         format!(
             "no quorum: manager {} found no leader with a majority behind it within {} s; {} of {} \

@@ -29,7 +29,7 @@ fn file_that_was_taken_away_is_missed_from_the_one_before_it_on() {
     let file = |name: &str| LogFile { name: name.into(), len: 4 };
     let chain = Chain { files: ["binlog.000003", "binlog.000005"].map(file).to_vec() };
     let error = chain.check_whole(0).unwrap_err();
-    let why = "binlog.000003: the log is not whole: the file behind it is not there";
+    let why = "binlog.000003: the log is incomplete: the next file is missing";
     assert_eq!(error.to_string(), why);
     assert_eq!(chain.check_whole(1), Ok(()));
 }

@@ -20,7 +20,7 @@ pub mod ackers {
     use super::*;
     pub use crate::decide::rules::ackers::{Attendance, is_flagged_in_vain};
 
-    /// Whether that server acknowledges the primary's commits, by a fresh look.
+    /// Whether a fresh probe shows that the server acknowledges the primary's commits.
     pub fn acknowledges(
         view: &View,
         cluster: &ClusterState,
@@ -41,9 +41,9 @@ pub mod ackers {
         rules::ackers::are_too_few(Case { view, cluster, seen })
     }
 
-    /// Whether so many ackers have asked the primary in vain for so long that fewer are left than a commit
-    /// waits for. One that was stopped by hand, or that is turned away, does not count: it would not follow
-    /// another primary either.
+    /// Whether so many ackers have failed to connect to the primary for `span` that fewer remain than a commit waits
+    /// for. An acker that was stopped by hand, or that the primary rejects, does not count: it would not follow another
+    /// primary either.
     pub fn are_cut_off(
         view: &View,
         cluster: &ClusterState,
@@ -53,13 +53,13 @@ pub mod ackers {
         rules::ackers::are_cut_off(Case { view, cluster, seen }, span)
     }
 
-    /// Whether sessions wait for acknowledgements that will not come, although enough servers give
-    /// some: a receiver was restarted between receiving and acknowledging.
+    /// Whether sessions wait for acknowledgements that will not come, although enough servers acknowledge. This happens
+    /// when a receiver restarts between receiving and acknowledging.
     pub fn has_lost_acks(view: &View, cluster: &ClusterState, seen: &ClusterView) -> bool {
         rules::ackers::has_lost_acks(Case { view, cluster, seen })
     }
 
-    /// What the primary, which takes writes, needs for its ackers' sake.
+    /// The repair task that a writable primary needs because of its ackers.
     pub fn goal(
         view: &View,
         cluster: &ClusterState,
@@ -69,14 +69,15 @@ pub mod ackers {
         rules::ackers::goal(Case { view, cluster, seen }, facts)
     }
 
-    /// As defined; where the policy says so, no more than have acknowledged lately.
+    /// The number of acknowledgements that commits should wait for: the configured `acks`, but it is not raised beyond
+    /// the ackers that are present. The `last_acker` policy may lower it when ackers stay away.
     pub fn wanted(view: &View, cluster: &ClusterState, seen: &ClusterView) -> u32 {
         rules::ackers::wanted(Case { view, cluster, seen })
     }
 
-    /// A server that was locked out on this one, by us: on the primary it is let in when it asks for
-    /// it and has nothing that the primary lacks, elsewhere at once, so that it may follow if that
-    /// server is promoted.
+    /// The step that unlocks the account of a server that Conclave locked out of `at`. On the primary this waits until
+    /// the server tries to connect and has no errant transactions. On a replica it happens at once, so that the server
+    /// can follow if that replica is promoted.
     pub fn let_in(
         view: &View,
         cluster: &ClusterState,
@@ -87,7 +88,8 @@ pub mod ackers {
         rules::ackers::let_in(Case { view, cluster, seen }, at, facts)
     }
 
-    /// Locked out by us, it asks the primary in vain: it is not let in with what the primary lacks.
+    /// Whether Conclave has locked the server's account on the primary, and the server has errant transactions. It
+    /// cannot connect while it has them.
     pub fn is_shut_out(
         view: &View,
         cluster: &ClusterState,
@@ -128,7 +130,7 @@ pub mod fence {
     use super::*;
     pub use crate::decide::rules::fence::{Fence, is_drained, shuts, standing_down};
 
-    /// The ladder of an open attempt, as far as it was climbed.
+    /// The result of the fencing methods that the open attempt has tried so far.
     pub fn judge(
         view: &View,
         cluster: &ClusterState,
@@ -138,7 +140,7 @@ pub mod fence {
         rules::fence::judge(Case { view, cluster, seen }, attempt)
     }
 
-    /// A server that is revoked, and whose lease has surely run out since: that is to go on record.
+    /// A revoked server whose lease has certainly expired, and whose expiry is still to be recorded.
     pub fn lapsed<'a>(
         view: &View,
         cluster: &ClusterState,
@@ -148,7 +150,7 @@ pub mod fence {
         rules::fence::lapsed(Case { view, cluster, seen }, attempt)
     }
 
-    /// Why no rung held in this attempt, and what is left to do.
+    /// Why no fencing method worked in this attempt, and what the operator can do.
     pub fn why_not(
         view: &View,
         cluster: &ClusterState,
@@ -158,7 +160,7 @@ pub mod fence {
         rules::fence::why_not(Case { view, cluster, seen }, attempt)
     }
 
-    /// Why no rung would hold: mode `fenced` opens no attempt then.
+    /// Why no fencing method would work. In `fenced` mode no attempt starts then.
     pub fn refusal(
         view: &View,
         cluster: &ClusterState,
@@ -182,14 +184,13 @@ pub mod gate {
         request::refusals,
     };
 
-    /// Reasons not to supersede an attempt past entry 9 whose candidate was lost. The last-failover
-    /// interval does not count, and neither do pauses: it is finished, not begun.
+    /// Reasons not to supersede an attempt whose candidate was lost after the point of no return. The last-failover
+    /// interval and a pause do not count, because the new attempt finishes a failover that has begun.
     pub fn superseding(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Vec<Refusal> {
         rules::gate::superseding(Case { view, cluster, seen })
     }
 
-    /// Reasons not to fail over in the middle of a switchover, which an operator began and whose primary
-    /// was found dead.
+    /// Reasons not to fail over when the primary is found dead during an operator's switchover.
     pub fn taking_over(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Vec<Refusal> {
         rules::gate::taking_over(Case { view, cluster, seen })
     }
@@ -199,13 +200,13 @@ pub mod gate {
         rules::gate::without_keys(Case { view, cluster, seen })
     }
 
-    /// Reasons that stand before anything has happened, for forecasts.
+    /// Reasons against a failover that hold before any fault. Forecasts use them.
     pub fn standing(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Vec<Refusal> {
         rules::gate::standing(Case { view, cluster, seen })
     }
 
-    /// The primary is well for a majority, no replica hears it, and for so long too few have reached it to
-    /// acknowledge anything: whatever is written there waits.
+    /// Whether a majority finds the primary healthy, no replica receives from it, and too few ackers have reached it
+    /// for `span`. Every commit there waits.
     pub fn is_deserted(
         view: &View,
         cluster: &ClusterState,
@@ -215,7 +216,7 @@ pub mod gate {
         rules::gate::is_deserted(Case { view, cluster, seen }, span)
     }
 
-    /// Whether an attempt could succeed with what is reached now.
+    /// The reasons why an attempt could not succeed with the servers that are reachable now.
     pub fn feasible(
         view: &View,
         cluster: &ClusterState,
@@ -244,7 +245,7 @@ pub mod hear {
 pub mod learn {
     use super::*;
 
-    /// One command for something that has changed, outside attempts.
+    /// One command that records a change observed outside an attempt.
     pub fn next(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Option<Move> {
         rules::learn::next(Case { view, cluster, seen })
     }
@@ -253,8 +254,8 @@ pub mod learn {
 pub mod lease {
     use super::*;
 
-    /// How long it will take until the lease of a server has surely run out; `None`: nothing is proved by that,
-    /// as it has no guard or one without a watchdog.
+    /// The time until the server's lease has certainly expired. `None`: an expiry proves nothing, because the server
+    /// has no guard, or its guard has no watchdog.
     pub fn left(
         view: &View,
         cluster: &ClusterState,
@@ -264,7 +265,8 @@ pub mod lease {
         rules::lease::left(Case { view, cluster, seen }, server)
     }
 
-    /// It takes no writes, whoever hears it: what cut it off from the managers has had its guard close it.
+    /// Whether the server's lease has expired. Its guard has then stopped its writes, even if replicas still receive
+    /// from it.
     pub fn is_over(
         view: &View,
         cluster: &ClusterState,
@@ -274,8 +276,8 @@ pub mod lease {
         rules::lease::is_over(Case { view, cluster, seen }, server)
     }
 
-    /// A server has a guard, and that has asked this leader for no lease for so long that it must have closed it.
-    /// For people: what the group relies on is [`is_over`].
+    /// Whether the server's guard has not asked this leader for a lease for so long that it must have made the server
+    /// read-only. This is for display only: decisions use [`is_over`].
     pub fn is_missed(
         view: &View,
         cluster: &ClusterState,
@@ -285,7 +287,8 @@ pub mod lease {
         rules::lease::is_missed(Case { view, cluster, seen }, server)
     }
 
-    /// A primary that takes writes although its lease has run out is guarded by nobody, whatever is on record.
+    /// Takes the guard off the record of a primary that is writable after its lease has expired. That guard does not
+    /// protect it.
     pub fn withdraw(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Option<Move> {
         rules::lease::withdraw(Case { view, cluster, seen })
     }
@@ -295,7 +298,7 @@ pub mod mail {
     use super::*;
     pub use crate::decide::rules::mail::plan;
 
-    /// The mail about the attempt that was closed last, until it was sent or has failed.
+    /// Sends the mail about the last finished attempt, unless that mail was sent or has failed.
     pub fn next(
         view: &View,
         cluster: &ClusterState,
@@ -309,9 +312,9 @@ pub mod mail {
 pub mod order {
     use super::*;
 
-    /// An order to run a step now, unless it is met, running, or failed less than `pause` ago; each
-    /// further failure in a row doubles the pause, up to sixteen times. One that ended without a word
-    /// about it in the record rests for a moment, too.
+    /// An order to run a step now, unless the step is met, is running, or failed less than `pause` ago. Each further
+    /// failure in a row doubles the pause, up to sixteen times its length. A step whose end was not recorded also rests
+    /// briefly.
     pub fn due(
         view: &View,
         cluster: &ClusterState,
@@ -332,12 +335,12 @@ pub mod places {
         rescue, rescue_of_replica,
     };
 
-    /// All servers that are reached go by place, so that they can be compared.
+    /// Whether all reachable servers replicate by binlog position, so that they can be compared.
     pub fn are_all(view: &View, cluster: &ClusterState, seen: &ClusterView) -> bool {
         rules::places::are_all(Case { view, cluster, seen })
     }
 
-    /// Whether a server without GTIDs is out of place: others have them, or the mode needs them.
+    /// Whether the server lacks GTIDs although other servers have them, or although the mode needs them.
     pub fn is_odd(
         view: &View,
         cluster: &ClusterState,
@@ -393,7 +396,7 @@ pub mod rejoin {
     use super::*;
     pub use crate::decide::rules::rejoin::{Plan, can_start, plan};
 
-    /// Servers that have, or may have, some of what is to be discarded and its server numbered itself.
+    /// The servers that have, or may have, some of the transactions in `extra` that originated on `server`.
     pub fn holders(
         view: &View,
         cluster: &ClusterState,
@@ -404,8 +407,8 @@ pub mod rejoin {
         rules::rejoin::holders(Case { view, cluster, seen }, server, extra)
     }
 
-    /// A healthy replica, so that the primary is not burdened; else the primary, also one that restarted
-    /// and may wait for this very server to acknowledge before it is opened again.
+    /// The server to clone from. A healthy replica is preferred, to keep load off the primary. Otherwise it is the
+    /// primary, even a restarted one, which may need this server's acknowledgements before it becomes writable.
     pub fn donor(
         view: &View,
         cluster: &ClusterState,
@@ -419,8 +422,8 @@ pub mod rejoin {
 pub mod replace {
     use super::*;
 
-    /// The command that replaces the candidate, for the group or for an operator's `wish`; or the reasons against it.
-    /// `None` if no attempt is stuck in a way that another candidate could end.
+    /// The command that replaces the candidate, for the group or on an operator's request, or the reasons against it.
+    /// `None` if no attempt is stuck in a way that another candidate could resolve.
     pub fn decide(
         view: &View,
         cluster: &ClusterState,
@@ -437,8 +440,8 @@ pub mod requirement {
         NO_QUORUM, Need, Remedy, beside, of_link, of_managers, seconds,
     };
 
-    /// Everything missing on one server; empty where it is not reached or no member, or in another
-    /// mode.
+    /// The requirements of `quorum` mode that one server does not meet. Empty if the server is unreachable or not a
+    /// member, or if the cluster has another mode.
     pub fn of(
         view: &View,
         cluster: &ClusterState,
@@ -496,7 +499,7 @@ pub mod switchover {
     use super::*;
     pub use crate::decide::rules::switchover::is_surveyed;
 
-    /// Who would be the new primary: the server asked for, or the best.
+    /// The server that would become primary: the requested one, or else the best.
     pub fn candidate(
         view: &View,
         cluster: &ClusterState,
@@ -506,12 +509,12 @@ pub mod switchover {
         rules::switchover::candidate(Case { view, cluster, seen }, wish)
     }
 
-    /// Asks who is busy on the primary, while somebody waits for the answer.
+    /// Checks the sessions on the primary, while a request or a dry run waits for the result.
     pub fn survey(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Option<Move> {
         rules::switchover::survey(Case { view, cluster, seen })
     }
 
-    /// Reasons against it.
+    /// The reasons against the switchover.
     pub fn refusals(
         view: &View,
         cluster: &ClusterState,
@@ -522,7 +525,7 @@ pub mod switchover {
         rules::switchover::refusals(Case { view, cluster, seen }, wish, plan)
     }
 
-    /// The steps of the freeze, if anybody can be promoted.
+    /// The steps of the freeze stage, if a server can be promoted.
     pub fn steps(
         view: &View,
         cluster: &ClusterState,
@@ -544,7 +547,7 @@ pub mod upkeep {
         rules::upkeep::next(Case { view, cluster, seen }, term)
     }
 
-    /// Exactly one server takes writes and every other one that is reached follows it.
+    /// Finds the primary: the only writable server, from which every other reachable server replicates.
     pub fn discover(
         view: &View,
         cluster: &ClusterState,
@@ -553,7 +556,7 @@ pub mod upkeep {
         rules::upkeep::discover(Case { view, cluster, seen })
     }
 
-    /// The command that makes the primary that is found the agreed one.
+    /// The command that records the discovered primary.
     pub fn adoption(
         view: &View,
         cluster: &ClusterState,
@@ -562,8 +565,8 @@ pub mod upkeep {
         rules::upkeep::adoption(Case { view, cluster, seen })
     }
 
-    /// Why a server that is not behind the primary cannot be put there: it lacks something of a
-    /// former primary's log, or nobody knows how that goes on in the primary's. `None`: it can.
+    /// Why a server cannot be repointed to the primary; `None`: it can. Either it lacks part of a former primary's
+    /// binlog, or the matching position in the current primary's binlog is unknown.
     pub fn has_no_place(
         view: &View,
         cluster: &ClusterState,
@@ -573,9 +576,9 @@ pub mod upkeep {
         rules::upkeep::has_no_place(Case { view, cluster, seen }, facts)
     }
 
-    /// A primary that takes no writes lacks what a reached server has from it, or what it had itself when
-    /// it was established: its disk lost it, or it was put back to an older copy. Opened, it would
-    /// number new transactions like those that it lost.
+    /// Whether a read-only primary has lost transactions: its own that a reachable server has, or those that it had
+    /// when it became primary. Its disk lost them, or it was restored from an older backup. If it became writable, it
+    /// would reuse their numbers for new transactions.
     pub fn has_lost(
         view: &View,
         cluster: &ClusterState,
@@ -585,8 +588,8 @@ pub mod upkeep {
         rules::member::has_lost(Case { view, cluster, seen }, facts)
     }
 
-    /// A server lacks transactions that it numbered itself and a reached server has. It takes none with
-    /// its own server id from others.
+    /// Whether a server lacks transactions that originated on it and that a reachable server has. Replication cannot
+    /// return them, because a server skips events with its own server id.
     pub fn has_lost_its_own(
         view: &View,
         cluster: &ClusterState,

@@ -18,13 +18,13 @@ use crate::{
     state::{ClusterState, Command},
 };
 
-/// Pause between two rounds of asking when nothing is wrong: ballots are shown in status.
+/// Pause between two rounds of votes while the primary is healthy. Status shows these votes.
 const CALM_ASK: Micros = Micros(2_000_000);
 
 /// Group time is advanced this often while a last-failover interval runs.
 const TIME_STEP: Micros = Micros(60_000_000);
 
-/// The whole loop: what to do now. Only a leader does anything.
+/// One pass of the loop: returns the moves to make now. Only the leader gets any.
 pub fn tick(view: &View) -> Vec<Move> {
     let Some(term) = view.term else { return Vec::new() };
     let mut moves: Vec<Move> = upgrade(view).into_iter().chain(advance_time(view)).collect();
@@ -48,7 +48,7 @@ pub fn tick(view: &View) -> Vec<Move> {
     moves
 }
 
-/// Managers are replaced by a newer version one after the other: what is new is used once all know it.
+/// Managers are upgraded one at a time. The group uses a new log format once every manager can read it.
 fn upgrade(view: &View) -> Option<Move> {
     let format = view.format;
     let command = || Box::new(Command::Upgrade { format });
@@ -83,11 +83,11 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
     moves
 }
 
-/// Ask for ballots: often while in doubt, now and then while all is well.
+/// Asks for votes: often while the primary is suspected, and rarely while it is healthy.
 fn ask(case: Case<'_>, primary: &ServerName) -> Option<Move> {
     let Case { view, cluster, seen } = case;
     let name = &cluster.definition.name;
-    // Also by who rehearses a switchover: old ballots would count as none.
+    // A dry run of a switchover needs fresh votes too, because old votes do not count.
     let is_wished = (seen.wish.is_some() || seen.is_survey_wanted) && cluster.attempt.is_none();
     let may_supersede = cluster.attempt.as_ref().is_none_or(|attempt| {
         attempt.stage.entry_nine().is_some() || attempt.opening.cause.switchover().is_some()
@@ -101,14 +101,15 @@ fn ask(case: Case<'_>, primary: &ServerName) -> Option<Move> {
     is_due.then(|| Move::Ask { cluster: name.clone(), primary: primary.clone() })
 }
 
-/// Whether an attempt is opened.
+/// Whether an attempt starts.
 enum Opened {
     Yes(Box<Move>),
     Refused(Vec<Refusal>),
     NoCause,
 }
 
-/// Open an attempt, if both keys are turned and nothing refuses.
+/// Starts an attempt if there is a cause and the gate has no refusal. A primary counts as dead on two conditions: a
+/// majority votes it down, and no replica receives from it.
 fn open(case: Case<'_>, primary: &ServerName) -> Opened {
     let Case { view, cluster, seen } = case;
     let name = &cluster.definition.name;
@@ -182,7 +183,7 @@ fn open(case: Case<'_>, primary: &ServerName) -> Opened {
     Opened::Yes(Box::new(Move::Propose { command: Box::new(command) }))
 }
 
-/// While the primary is in doubt, every change of the reasons not to act is told.
+/// Lists the reasons against a failover while the primary is suspected, so that each change in them is logged.
 fn say_why_not(
     name: &ClusterName,
     cluster: &ClusterState,
@@ -192,13 +193,14 @@ fn say_why_not(
     let is_told = seen.doubt.is_some() && seen.wish.is_none() && cluster.attempt.is_none();
     let sentences: Vec<String> =
         refusals.iter().map(|r| format!("{}: {}", r.code(), r.sentence())).collect();
-    let sentence = format!("primary in doubt, no failover: {}", sentences.join("; "));
+    let sentence =
+        format!("the primary may be down, but no failover starts: {}", sentences.join("; "));
     is_told.then(|| Move::Say { cluster: name.clone(), sentence, answers_wish: false })
 }
 
-/// The primary runs, read-only since a restart, a majority says so, and the policy is to replace
-/// it; or it has lost transactions. What ballots say may be as old as the looks behind them: a
-/// primary that was opened again a moment ago is left alone.
+/// Whether a restarted primary is replaced. A majority must report that it is read-only since a restart, and either the
+/// policy says to fail over or the primary has lost transactions. A vote is as old as its probe, so a primary that a
+/// step may just have made writable is left alone.
 fn is_to_be_replaced(case: Case<'_>, tally: &Tally) -> bool {
     let Case { view, cluster, .. } = case;
     let is_settled = case.seen.ended.values().all(|ended| view.now.since(*ended) >= view::FRESH);
@@ -217,8 +219,8 @@ fn is_to_be_replaced(case: Case<'_>, tally: &Tally) -> bool {
         && says_so.count() > tally.voters.len() / 2
 }
 
-/// A majority of all voters says that the primary answers and cannot commit. A manager says so only where the
-/// policy replaces such a primary.
+/// Whether a majority of all voters reports that the primary answers but cannot commit. A manager reports this only if
+/// the policy replaces such a primary.
 fn is_stalled(cluster: &ClusterState, tally: &Tally) -> bool {
     let limit = Micros::from(cluster.definition.policy.ballot_age_ms);
     let says_so = tally.ballots.iter().filter(|(id, counted)| {
@@ -227,15 +229,15 @@ fn is_stalled(cluster: &ClusterState, tally: &Tally) -> bool {
     tally.epoch == cluster.epoch && says_so.count() > tally.voters.len() / 2
 }
 
-/// Nobody has acknowledged the primary's commits for long, as only its links to its ackers are cut, and
-/// the policy is to replace it then.
+/// Whether the policy replaces a primary that is cut off only from its ackers, and no commit has been acknowledged for
+/// `last_acker_ms`.
 fn is_to_be_left(case: Case<'_>) -> bool {
     let policy = &case.cluster.definition.policy;
     policy.last_acker == LastAckerPolicy::Failover
         && gate::is_deserted(case, policy.last_acker_ms.into())
 }
 
-/// An operator waits for an answer: the attempt starts, or every reason against it is given.
+/// Answers a refused request of an operator with every reason against it.
 fn answer_wish(case: Case<'_>) -> Option<Move> {
     let refusals = refused_wish(case)?;
     let sentences: Vec<String> =
@@ -263,7 +265,7 @@ fn refused_wish(case: Case<'_>) -> Option<Vec<Refusal>> {
     (is_final && !refusals.is_empty()).then_some(refusals)
 }
 
-/// Replicated time moves only while somebody counts on it, so an idle group writes nothing.
+/// Group time advances only during a last-failover interval, so that an idle group writes nothing.
 fn advance_time(view: &View) -> Option<Move> {
     let clock_ms = view.group.clock_ms;
     let shortest = view

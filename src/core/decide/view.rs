@@ -1,5 +1,5 @@
-//! What a decision may look at: agreed state, fresh observations, ballots, running steps, and the
-//! time. Built by `run` (or the simulator) for every tick; never kept.
+//! The input and output of a decision. The input is the replicated state, fresh probes, votes, running steps and the
+//! time. `run` or the simulator builds it for every tick and does not keep it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,36 +16,37 @@ use crate::{
     state::{ClusterState, Command, GroupState},
 };
 
-/// An operator's wish to fail over or switch over now, waiting for what it needs to be decided.
+/// An operator's request for a failover or a switchover, waiting for the evidence that decides it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wish {
-    /// Who.
+    /// The requester.
     pub actor: Actor,
-    /// The server asked for.
+    /// The requested candidate.
     pub wanted: Option<ServerName>,
-    /// The operator vouches that the old primary is dead.
+    /// The operator asserts that the old primary is dead.
     pub asserted_dead: bool,
     /// The last-failover interval is waived.
     pub interval_waived: bool,
     /// The new primary is to be left read-only.
     pub leaves_read_only: bool,
-    /// It is one for a planned switchover; `None`: the primary is dead.
+    /// The options of a switchover; `None`: the request is for a failover.
     pub switchover: Option<Switchover>,
 }
 
 /// What this manager sees of one cluster.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterView {
-    /// Newest look at each server.
+    /// The newest probe of each server.
     pub observations: BTreeMap<ServerName, Observation>,
     /// Newest audit of each server; missing: none yet.
     pub audits: BTreeMap<ServerName, Audit>,
-    /// Whether each server hears the primary, as this manager judges.
+    /// Whether each server still receives from the primary, as this manager judges.
     pub hearing: BTreeMap<ServerName, Hearing>,
-    /// Ackers that have not restarted since this manager saw them acknowledge and lack nothing.
+    /// The ackers whose relay logs are known to be intact: they have not restarted since this manager saw them
+    /// acknowledge with no transaction missing.
     pub vouched: BTreeSet<ServerName>,
-    /// Why commits on the primary did not wait as agreed when this manager saw it last: then nobody
-    /// is vouched for.
+    /// Why the primary's commits did not wait for acknowledgements as agreed, at this manager's last probe. No acker
+    /// counts as intact then.
     pub unarmed: Option<String>,
     /// Since when each server was not seen to acknowledge the primary's commits.
     pub absent: BTreeMap<ServerName, Mono>,
@@ -53,68 +54,67 @@ pub struct ClusterView {
     pub stuck: Option<Mono>,
     /// The leader's newest tally; ages are as of [`View::now`].
     pub tally: Option<Tally>,
-    /// Somebody, this manager or another, reported trouble with the primary, and this long ago the
-    /// trouble began; `None`: all is well as far as this manager knows.
+    /// How long ago this or another manager began to suspect the primary; `None`: this manager knows of no suspicion.
     pub doubt: Option<Micros>,
-    /// When the leader first asked for ballots in the present doubt.
+    /// When the leader first asked for votes on the current suspicion.
     pub asked_at: Option<Mono>,
-    /// When the leader last asked for ballots.
+    /// When the leader last asked for votes.
     pub last_ask: Option<Mono>,
     /// Steps that this leader runs right now, and since when.
     pub running: BTreeMap<StepId, Mono>,
-    /// How far those have come that take their time, and since when that is counted.
+    /// The progress of long-running steps, and the time from which it is measured.
     pub amounts: BTreeMap<StepId, Progress>,
     /// When this manager saw the last run of a step end.
     pub ended: BTreeMap<StepId, Mono>,
     /// When this manager saw the open attempt's record change last, or a step report progress, or when
     /// it began to lead.
     pub progress_at: Mono,
-    /// When this manager saw the open attempt being opened; `None`: it was open before.
+    /// When this manager saw the open attempt begin; `None`: it did not see that.
     pub opened_at: Option<Mono>,
     /// When this manager saw an attempt being undone last.
     pub aborted_at: Option<Mono>,
-    /// An operator's wish.
+    /// An operator's pending request.
     pub wish: Option<Wish>,
-    /// Somebody wants to know who is busy on the primary.
+    /// A caller waits for a check of the sessions on the primary.
     pub is_survey_wanted: bool,
-    /// The newest answer to that, and when it was asked for.
+    /// The newest session check: when it began, and its result.
     pub survey: Option<(Mono, Result<Survey, String>)>,
-    /// When it was asked for last.
+    /// When the last session check began.
     pub last_survey: Option<Mono>,
-    /// Servers that would take writes if they were started anew, by what they said last.
+    /// The servers that would be writable after a restart, according to their last probe.
     pub start_open: BTreeSet<ServerName>,
-    /// The primary was seen writable by this manager, last at this moment.
+    /// When this manager last saw the primary writable.
     pub seen_writable: Option<Mono>,
-    /// Managers that are none of ours hold MHA's lock on the primary, or fail over by that on another
-    /// server: who. As of the last time that it could be asked.
+    /// Names a manager outside this group that holds MHA's lock on the primary, or MHA's failover lock on another
+    /// server, as of the last successful check.
     pub rival: Option<String>,
-    /// Which server (by uuid) answers at each address, or why nobody does; missing: not looked.
+    /// The UUID of the server that answers at each VIP, or why no server answers; missing: not probed.
     pub vips: BTreeMap<String, Result<String, String>>,
-    /// Whether what a rescue needs is on each server's host, or what is missing, and when that was
-    /// looked at; missing: not yet.
+    /// When each server's host was checked for the prerequisites of binlog recovery, and which are absent; missing: not
+    /// checked yet.
     pub disks: BTreeMap<ServerName, (Mono, Result<(), String>)>,
     /// Whether this manager is logged in to each server's host, or why not; missing: not tried yet.
     pub logins: BTreeMap<ServerName, Result<(), String>>,
     /// When this manager last may have granted a lease to each server's guard.
     pub granted: BTreeMap<ServerName, Mono>,
-    /// What this manager lacks to look after the cluster: passwords, scripts.
+    /// The passwords and scripts that this manager lacks for the cluster.
     pub lacks: BTreeSet<String>,
-    /// Since when each way was tried by this manager in vain.
+    /// Since when this manager has failed to use each route.
     pub lost: BTreeMap<Route, Mono>,
-    /// The servers that answered this manager's newest look.
+    /// The servers that answered this manager's newest probe.
     pub contacts: BTreeMap<ServerName, Contact>,
 }
 
-/// How a server answers this manager's looks.
+/// How a server answers this manager's probes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contact {
-    /// Every look since this time has been answered.
+    /// Every probe since this time has been answered.
     pub since: Mono,
-    /// The duration of the newest look.
+    /// The duration of the newest probe.
     pub took: Micros,
 }
 
-/// What one tick looks at.
+/// The input of one tick.
 #[derive(Clone, Debug)]
 pub struct View {
     /// This manager.
@@ -135,67 +135,69 @@ pub struct View {
     pub advanced_at: Mono,
     /// When this manager began to lead, or later.
     pub leads_since: Mono,
-    /// When this manager last handed leadership over, or tried to.
+    /// When this manager last transferred leadership, or tried to.
     pub handed_at: Option<Mono>,
-    /// Milliseconds since 1970, for people only.
+    /// Milliseconds since 1970, for display only.
     pub wall_ms: u64,
-    /// What is seen of each cluster.
+    /// This manager's observations of each cluster.
     pub clusters: BTreeMap<ClusterName, ClusterView>,
 }
 
-/// The last transactions of a primary that is being closed for writes: a receiver that is stopped for
-/// its switchover takes them in first. Which these are, only the step that closes it can tell: others
-/// see `super_read_only` on while commits are still under way [ran].
+/// The last transactions of a primary that a switchover is making read-only. A replica receives them before its
+/// receiver is stopped. Only the step that blocks writes knows which transactions these are: other sessions see
+/// `super_read_only` on while commits are still running (verified on a real server).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastWrites {
-    /// The step that closes the primary.
+    /// The step that makes the primary read-only.
     pub closing: StepId,
-    /// They must have been executed, too.
+    /// The replica must also have executed them.
     pub executed: bool,
 }
 
 /// A step to be run now, with all it needs to know.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StepOrder {
-    /// What is shown to the turnstile and the lock.
+    /// The fencing token, for the check on the host and for the lock on the server.
     pub token: Token,
     /// The step as recorded.
     pub record: StepRecord,
     /// The server it acts on.
     pub place: Place,
-    /// Its identity; `None`: it was never seen.
+    /// The server's UUID; `None`: it was never seen.
     pub uuid: Option<String>,
     /// The other servers of the cluster.
     pub others: BTreeMap<ServerName, Place>,
-    /// The primary in force.
+    /// The current primary.
     pub primary: Option<ServerName>,
-    /// Servers that are revoked: nobody may read from them any more.
+    /// The revoked servers. No replica may read from them any more.
     pub revoked: BTreeSet<ServerName>,
-    /// What is waited for before a receiver is stopped; `None`: nothing.
+    /// The transactions to wait for before the receiver is stopped; `None`: none.
     pub last_writes: Option<LastWrites>,
-    /// What the servers that were stopped have of a dead server's log, if that is to be read.
+    /// The part of a dead server's binary log that the stopped servers have, for a step that reads that log.
     pub known: Known,
-    /// What is known of the binary logs of servers without GTIDs.
+    /// The history of the binary logs of servers without GTIDs.
     pub logs: Logs,
-    /// Former primaries whose logs are as they were, by identity: whoever stands in one may read on there.
+    /// The UUIDs of former primaries whose binary logs are unchanged. A replica whose position is in one of these logs
+    /// may continue to read there.
     pub readable: BTreeSet<String>,
-    /// It was kept out, and is taken in now: without GTIDs only one that was made anew is.
+    /// The server was outside the cluster and rejoins now. Without GTIDs, only a rebuilt server rejoins.
     pub is_new: bool,
     /// Longest time without progress.
     pub deadline: Micros,
-    /// When this leader saw the attempt open.
+    /// When this leader saw the attempt begin.
     pub opened_at: Option<Mono>,
-    /// It belongs to no attempt: nothing waits for it, and nothing was fenced before it.
+    /// The step is a repair task. No attempt waits for it, and no fence came before it.
     pub is_chore: bool,
-    /// The old primary was closed in this attempt, and lives.
+    /// The old primary is alive, and this attempt has made it read-only.
     pub is_handover: bool,
-    /// A script was told that the server becomes primary, and may have opened it or more.
+    /// A hook was called for this server's promotion. It may have made the server writable, or changed more.
     pub is_scripted: bool,
-    /// What the donor keeps out of its binary log, unlike other replicas; `None`: nothing, or there is no donor.
+    /// The filters that keep transactions out of the donor's binary log, unlike on other replicas; `None`: there are
+    /// none, or there is no donor.
     pub donor_filters: Option<String>,
     /// The server's SSH login was found to lead to a host that does not run it.
     pub is_on_other_host: bool,
-    /// The server is a candidate that was replaced, and may have been opened.
+    /// The server is a replaced candidate, and may have been made writable.
     pub was_replaced: bool,
     /// What policy and the record allow this step.
     pub leeway: Leeway,
@@ -216,19 +218,19 @@ pub struct Leeway {
     pub host_seq: Option<u64>,
 }
 
-/// What is to be done; performed by `run`, in one `match`.
+/// An action that a tick asks for. `run` performs it, in one `match`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Move {
-    /// Send a fresh nonce to all managers and collect their ballots.
+    /// Send a fresh nonce to all managers and collect their votes.
     Ask {
         /// The cluster.
         cluster: ClusterName,
         /// The primary asked about.
         primary: ServerName,
     },
-    /// Ask the primary who is busy on it.
+    /// Check the sessions on the primary.
     Survey {
-        /// Where it is.
+        /// The primary's endpoint.
         place: Box<Place>,
     },
     /// Commit a command.
@@ -236,7 +238,8 @@ pub enum Move {
         /// The command.
         command: Box<Command>,
     },
-    /// Commit commands, each sent right behind the one before: it is refused if that one is.
+    /// Commit several commands, each sent directly after the previous one. A command is rejected if the previous one
+    /// is.
     ProposeInTurn {
         /// The commands.
         commands: Vec<Command>,
@@ -246,13 +249,13 @@ pub enum Move {
         /// The step.
         order: Box<StepOrder>,
     },
-    /// Tell the log, the status and whoever waits for an operator's wish.
+    /// Send a sentence to the log, to status, and to an operator who waits for an answer.
     Say {
         /// The cluster.
         cluster: ClusterName,
         /// One sentence.
         sentence: String,
-        /// The wish is answered by this.
+        /// The sentence answers the operator's request.
         answers_wish: bool,
     },
     /// Let another manager lead.
@@ -270,41 +273,41 @@ impl Move {
     }
 }
 
-/// How old a look may be and still count as fresh.
+/// The greatest age at which a probe counts as fresh.
 pub const FRESH: Micros = Micros(2_500_000);
 
 impl ClusterView {
-    /// What is known of a server from a look that began at most `age` ago.
+    /// A server's state, from a probe that began at most `age` ago.
     pub fn facts(&self, server: &ServerName, now: Mono, age: Micros) -> Option<&ServerFacts> {
         let look = self.observations.get(server)?;
         (now.since(look.at) <= age).then_some(look.seen.as_ref().ok()?)
     }
 
-    /// What is seen, told by the logs of all who were primary.
+    /// Maps the binlog positions in each probe through the logs of all past primaries.
     pub fn join(&mut self, logs: &Logs) {
         let looks = self.observations.values_mut();
         looks.filter_map(|look| look.seen.as_mut().ok()).for_each(|facts| facts.join(logs));
     }
 
-    /// What the newest look at a server found, however old it is.
+    /// A server's state from its newest probe, however old that is.
     pub fn last_facts(&self, server: &ServerName) -> Option<&ServerFacts> {
         self.observations.get(server)?.seen.as_ref().ok()
     }
 
-    /// The servers that answered a look that began at most `age` ago.
+    /// The servers that answered a probe that began at most `age` ago.
     pub fn reached(&self, now: Mono, age: Micros) -> BTreeSet<ServerName> {
         let names = self.observations.keys();
         names.filter(|name| self.facts(name, now, age).is_some()).cloned().collect()
     }
 
-    /// What this manager reaches, for its ballots.
+    /// The servers and hosts that this manager reaches, for its votes.
     pub fn routes(&self, now: Mono) -> BTreeSet<Route> {
         let hosts = self.logins.iter().filter(|(_, login)| login.is_ok());
         let hosts = hosts.map(|(name, _)| Route::Host(name.clone()));
         self.reached(now, FRESH).into_iter().map(Route::Server).chain(hosts).collect()
     }
 
-    /// Takes a look that has ended just now.
+    /// Records a probe that has just ended.
     pub fn observe(&mut self, look: Observation, now: Mono) {
         let server = look.server.clone();
         self.tried(Route::Server(server.clone()), look.seen.is_ok(), now);
@@ -315,7 +318,8 @@ impl ClusterView {
         self.observations.insert(server, look);
     }
 
-    /// Takes note of how an attempt to use a way ended just now. Others need as long to notice.
+    /// Records whether a route worked just now. An outage counts from the end of the first failed try. Other managers
+    /// need as long to notice it.
     pub fn tried(&mut self, route: Route, is_there: bool, now: Mono) {
         if is_there {
             self.lost.remove(&route);
@@ -326,13 +330,13 @@ impl ClusterView {
 }
 
 impl View {
-    /// One cluster's agreed state and what is seen of it.
+    /// One cluster's replicated state, and this manager's observations of it.
     pub fn cluster(&self, name: &ClusterName) -> Option<(&ClusterState, &ClusterView)> {
         Some((self.group.clusters.get(name)?, self.clusters.get(name)?))
     }
 }
 
-/// Where a server is, or a copy of its log, for the ports.
+/// The endpoint of a server or a binlog server, as the ports need it.
 pub fn place(cluster: &ClusterState, name: &ServerName) -> Option<Place> {
     let definition = &cluster.definition;
     let copy = || definition.binlog_server(name).map(BinlogServer::as_server);

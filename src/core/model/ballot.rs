@@ -55,7 +55,7 @@ pub enum Evidence {
     NotProbed,
 }
 
-/// Whether a replica hears the primary (SAFETY invariant 3b).
+/// Whether a replica hears the primary (safety invariant 3b).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Hearing {

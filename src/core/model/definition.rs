@@ -9,7 +9,7 @@ use super::{
     ClusterName, HookDefinition, HookEvent, MailDefinition, MhaScript, Millis, ServerName,
 };
 
-/// The promise a cluster is run under; chosen by the operator, never by default (SAFETY section 1).
+/// The promise a cluster is run under; chosen by the operator, never by default (docs/internals/safety-argument.md).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
@@ -590,19 +590,19 @@ impl ClusterDefinition {
     fn mistakes_of_names(&self, out: &mut Vec<String>) {
         if !is_word(self.name.as_str()) {
             out.push(format!(
-                "cluster name {:?}: wanted 1 to 48 of letters, digits, '_' and '-'",
+                "cluster name {:?}: use 1 to 48 letters, digits, '_' or '-'",
                 self.name.0
             ));
         }
         if self.servers.len() < 2 {
-            out.push(format!("wanted at least 2 servers, found {}", self.servers.len()));
+            out.push(format!("a cluster needs at least 2 servers, found {}", self.servers.len()));
         }
         let mut names = BTreeSet::new();
         let mut places = BTreeSet::new();
         for server in &self.servers {
             if !is_word(server.name.as_str()) {
                 out.push(format!(
-                    "server name {:?}: wanted 1 to 48 of letters, digits, '_' and '-'",
+                    "server name {:?}: use 1 to 48 letters, digits, '_' or '-'",
                     server.name.0
                 ));
             }
@@ -619,7 +619,7 @@ impl ClusterDefinition {
                 out.push(format!("server {}: admin_account is empty", server.name));
             }
             if server.host.is_empty() || server.port == 0 {
-                out.push(format!("server {}: wanted a host and a port above 0", server.name));
+                out.push(format!("server {}: needs a host and a port above 0", server.name));
             }
             if let Some(base) = server.log_bin.as_ref().filter(|base| !base.starts_with('/')) {
                 out.push(format!(
@@ -632,7 +632,8 @@ impl ClusterDefinition {
                 && !server.data_dir.starts_with('/')
             {
                 out.push(format!(
-                    "server {}: data_dir {:?} is not an absolute path; fencing finds mysqld by it",
+                    "server {}: data_dir {:?} is not an absolute path; fencing uses it to find \
+                     mysqld",
                     server.name, server.data_dir
                 ));
             }
@@ -641,24 +642,31 @@ impl ClusterDefinition {
             let (name, dirs) = (&host.name, &host.log_bin);
             if !is_word(name.as_str()) || !names.insert(name) {
                 out.push(format!(
-                    "binlog_server {name}: wanted a name of its own, 1 to 48 of letters, digits, '_' and '-'"
+                    "binlog_server {name}: needs a unique name of 1 to 48 letters, digits, '_' or \
+                     '-'"
                 ));
             }
             if !dirs.split(',').all(|dir| dir.starts_with('/') && dir.ends_with('/')) {
                 out.push(format!(
-                    "binlog_server {name}: log_bin: wanted a directory such as /var/binlogs/, found {dirs:?}"
+                    "binlog_server {name}: log_bin: expected a directory such as /var/binlogs/, \
+                     found {dirs:?}"
                 ));
             }
         }
         if self.servers.iter().all(|server| server.promotion == PromotionRule::Never) {
-            out.push("every server has promotion = \"never\": nobody could be promoted".into());
+            out.push(
+                "every server has promotion = \"never\", so no server could be promoted".into(),
+            );
         }
         for vip in self.writer.iter().chain(&self.readers) {
             if vip.address.parse::<std::net::Ipv4Addr>().is_err() {
-                out.push(format!("vip {:?}: wanted an IPv4 address", vip.address));
+                out.push(format!("vip {:?}: expected an IPv4 address", vip.address));
             }
             if !(1..=32).contains(&vip.prefix) {
-                out.push(format!("vip {}: prefix {} is not 1 to 32", vip.address, vip.prefix));
+                out.push(format!(
+                    "vip {}: prefix {} is not between 1 and 32",
+                    vip.address, vip.prefix
+                ));
             }
             let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '@');
             if vip.interface.is_empty() || !vip.interface.chars().all(plain) {
@@ -715,7 +723,7 @@ impl ClusterDefinition {
         ];
         for (name, found, least, most) in ranges {
             if !(least..=most).contains(&found) {
-                out.push(format!("policy {name} = {found}: wanted {least} to {most}"));
+                out.push(format!("policy {name} = {found}: expected {least} to {most}"));
             }
         }
     }
@@ -731,7 +739,8 @@ impl ClusterDefinition {
             let is_short = (1..=HookDefinition::NAME).contains(&name.len());
             if name.starts_with('.') || !is_short || !name.chars().all(plain) {
                 out.push(format!(
-                    "hook {name:?}: wanted a file name, 1 to 80 of letters, digits, '_', '-', '.'"
+                    "hook {name:?}: expected a file name of 1 to 80 letters, digits, '_', '-' or \
+                     '.'"
                 ));
             }
             if !names.insert(name) {
@@ -739,30 +748,34 @@ impl ClusterDefinition {
             }
             match &hook.mha {
                 None if hook.on.is_empty() => {
-                    out.push(format!("hook {name}: on names no moment, so it is never called"));
+                    out.push(format!(
+                        "hook {name}: on lists no event, so the hook is never called"
+                    ));
                 }
                 Some(_) if !hook.on.is_empty() => out.push(format!(
-                    "hook {name}: wanted on or mha, found both; MHA's contract says when it is called"
+                    "hook {name}: set either on or mha, not both; an MHA script is called when \
+                     MHA would call it"
                 )),
                 Some(mha) if mha.is_trusted && mha.script != MhaScript::Shutdown => {
                     let found = mha.script.as_str();
                     out.push(format!(
-                        "hook {name}: trusted is for mha = \"shutdown\", found {found:?}"
+                        "hook {name}: trusted applies only to mha = \"shutdown\", found {found:?}"
                     ));
                 }
                 None | Some(_) => {}
             }
             if !(100..=600_000).contains(&hook.deadline_ms.0) {
                 let found = hook.deadline_ms.0;
-                out.push(format!("hook {name}: deadline_ms = {found}: wanted 100 to 600000"));
+                out.push(format!("hook {name}: deadline_ms = {found}: expected 100 to 600000"));
             }
             let is_early = |event| [false, true].iter().any(|it| hook.is_called(event, *it));
             let is_awaited =
                 hook.required && (is_early(HookEvent::Opened) || is_early(HookEvent::Closing));
             if is_awaited && hook.deadline_ms >= budget {
                 out.push(format!(
-                    "hook {name}: a required hook on opened or closing needs a deadline_ms below policy \
-                     progress_budget_ms = {}, or every attempt is undone while it runs",
+                    "hook {name}: a required hook on opened or closing needs a deadline_ms below \
+                     policy progress_budget_ms = {}, or every failover or switchover is undone \
+                     while the hook runs",
                     budget.0
                 ));
             }

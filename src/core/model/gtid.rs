@@ -12,7 +12,7 @@
 //! counted with it, so [`GtidSet::count`] is then an upper bound. Two servers that both gave a number
 //! in a domain are two origins: neither set holds the other. What this does not tell: a server that
 //! was rebuilt without something that it had numbered has given that number to nothing else, and yet
-//! whoever has it seems to lack nothing of what that server numbered later (SAFETY invariant 11 asks
+//! whoever has it seems to lack nothing of what that server numbered later (safety invariant 11 asks
 //! all others before).
 //!
 //! **Source:** MySQL manual, "GTID Format and Storage"; MariaDB manual, "Global Transaction ID".
@@ -94,7 +94,7 @@ pub struct GtidSet {
 
 /// Why a text is no GTID set.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("wanted a GTID set such as uuid:1-5:7 or 0-1-100, found {found:?}: {why}")]
+#[error("expected a GTID set such as uuid:1-5:7 or 0-1-100, found {found:?}: {why}")]
 pub struct ParseError {
     found: String,
     why: &'static str,
@@ -362,7 +362,7 @@ impl FromStr for GtidSet {
             if let Some((uuid, places)) = part.split_once('@') {
                 let places = place::parse(uuid, places);
                 let (origin, runs) =
-                    places.ok_or_else(|| bad("a place is not UUID@FILE:OFFSET"))?;
+                    places.ok_or_else(|| bad("a binlog position is not UUID@FILE:OFFSET"))?;
                 collected.entry(origin).or_default().extend(runs);
                 continue;
             }
@@ -375,7 +375,9 @@ impl FromStr for GtidSet {
             }
             for field in fields {
                 if field.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') {
-                    origin = origin.tagged(field).ok_or_else(|| bad("a domain has no tags"))?;
+                    origin = origin
+                        .tagged(field)
+                        .ok_or_else(|| bad("a MariaDB domain cannot have tags"))?;
                     continue;
                 }
                 let run = interval(field).ok_or_else(|| bad("an interval is not N or N-M"))?;
@@ -418,7 +420,7 @@ fn origin(head: &str) -> Result<(Origin, Option<Interval>), &'static str> {
         (None, _) => Ok((origin, None)),
         (Some(last), None) => {
             let run = digits(last).and_then(|last| checked(1, last));
-            let run = run.ok_or("the last number of a server is none from 1 on")?;
+            let run = run.ok_or("the last sequence number of a server must be 1 or more")?;
             Ok((origin, Some(run)))
         }
         (Some(_), Some(_)) => Err(NEITHER),

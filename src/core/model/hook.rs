@@ -122,7 +122,7 @@ pub struct MhaHook {
     /// Its contract.
     pub script: MhaScript,
     /// Of [`MhaScript::Shutdown`]: its exit status 0 proves that the old primary's host has no power,
-    /// which counts as a fence (SAFETY section 1).
+    /// which counts as a fence (docs/internals/safety-argument.md).
     pub is_trusted: bool,
     /// Passwords are told by environment and not by arguments, which every user of the host can read.
     pub hides_passwords: bool,

@@ -89,7 +89,7 @@ pub struct FailoverId {
 
 impl Epoch {
     /// Epochs of one generation. A group never counts beyond its own: the next one is for whoever takes
-    /// the cluster over when the group is lost (SAFETY invariant 6).
+    /// the cluster over when the group is lost (safety invariant 6).
     pub const GENERATION: u64 = 1_000_000;
 
     /// The epoch after this one.
@@ -133,7 +133,7 @@ impl fmt::Display for StepId {
 }
 
 /// What an actor shows to the thing it acts on. A turnstile refuses a token lower than the highest
-/// it has seen (SAFETY invariant 6). The order of the fields is the order of comparison.
+/// it has seen (safety invariant 6). The order of the fields is the order of comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Token {
     /// The cluster's epoch.

@@ -1,4 +1,4 @@
-//! The lease of a guarded server (SAFETY section 6): how long it may take writes without a word from the
+//! The lease of a guarded server (docs/internals/fence-proofs.md): how long it may take writes without a word from the
 //! group, and when it surely takes none any more.
 //!
 //! ```text

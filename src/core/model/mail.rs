@@ -69,13 +69,15 @@ impl MailDefinition {
     pub fn mistakes(&self) -> Vec<String> {
         let mut out = Vec::new();
         if self.to.is_empty() {
-            out.push("mail: to names nobody, so it would never be sent".into());
+            out.push("mail: to lists no recipient, so no mail would be sent".into());
         }
         for address in self.to.iter().chain([&self.from]).filter(|it| !is_address(it)) {
-            out.push(format!("mail: wanted an address such as dba@example.com, found {address:?}"));
+            out.push(format!(
+                "mail: expected an address such as dba@example.com, found {address:?}"
+            ));
         }
         if self.host.is_empty() || self.port == 0 {
-            out.push("mail: server: wanted a host and a port above 0".into());
+            out.push("mail: server: needs a host and a port above 0".into());
         }
         let is_here = self.host == "localhost"
             || self.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{FailoverId, Micros, ServerName, Switchover, Tally};
 
-/// Who caused something, as the record names them.
+/// The originator of a change, as the record names it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Actor {
@@ -17,74 +17,73 @@ pub enum Actor {
     },
 }
 
-/// Why an attempt was opened.
+/// Why an attempt was started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Cause {
-    /// A majority of ballots said Down and no replica heard the primary.
+    /// A majority voted that the primary is down, and no replica received from it.
     PrimaryDown,
     /// The primary restarted and the policy says to fail over.
     PrimaryRestarted,
-    /// Managers reach the primary, and too few of its ackers do: nothing that is written there is
-    /// acknowledged.
+    /// The managers reach the primary, but too few of its ackers do, so no write is acknowledged.
     AckersLost,
-    /// The candidate of an attempt past entry 9 was lost.
+    /// The candidate of an attempt was lost after the point of no return.
     CandidateLost {
         /// The superseded attempt.
         superseded: FailoverId,
     },
-    /// The candidate of an open attempt runs, but its promotion was stuck. It goes on as a replica.
+    /// The candidate of an open attempt is running, but its promotion was stuck. It continues as a replica.
     CandidateReplaced {
         /// The superseded attempt.
         superseded: FailoverId,
         /// Its candidate.
         server: ServerName,
-        /// What its promotion was stuck at, for people.
+        /// Why its promotion was stuck, as a sentence.
         why: String,
     },
-    /// A majority of ballots said that the primary answers and cannot commit.
+    /// A majority voted that the primary answers but cannot commit.
     PrimaryStalled,
     /// An operator asked for it.
     Manual,
-    /// An operator asked for another primary while this one is well.
+    /// An operator asked to replace a healthy primary.
     Switchover {
-        /// What was asked for.
+        /// The switchover's options.
         plan: Switchover,
     },
 }
 
 impl Cause {
-    /// What was asked for, if it is a planned switchover.
+    /// The switchover's options, if the attempt is a switchover.
     pub fn switchover(&self) -> Option<&Switchover> {
         let Cause::Switchover { plan } = self else { return None };
         Some(plan)
     }
 }
 
-/// What was known and asked for when an attempt was opened.
+/// The cause, the evidence and the options with which an attempt began.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Opening {
-    /// Why.
+    /// The cause.
     pub cause: Cause,
-    /// By whom.
+    /// The group or the operator that started the attempt.
     pub actor: Actor,
-    /// The ballots.
+    /// The health votes.
     pub tally: Tally,
     /// Candidate that an operator asked for.
     pub wanted: Option<ServerName>,
-    /// An operator vouches that the old primary is dead; counts as a confirmed fence.
+    /// An operator asserts that the old primary is dead. This counts as a confirmed fence.
     pub asserted_dead: bool,
     /// The last-failover interval was waived by an operator.
     pub interval_waived: bool,
     /// The new primary is left read-only, and the cluster paused until its operators resume it.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub leaves_read_only: bool,
-    /// From the first unanswered ping to the opening, as the leader measured it.
+    /// From the first unanswered ping to the start of the attempt, as the leader measured it.
     pub detected_us: Micros,
-    /// From the leader's first question in this doubt to the opening, part of `detected_us`.
+    /// From the leader's first request for votes on this suspicion to the start of the attempt. Part of `detected_us`.
     pub verdict_us: Micros,
-    /// Group time when opened.
+    /// Group time when the attempt began.
     pub at_ms: u64,
-    /// Leader's wall clock when opened, milliseconds since 1970; for people only.
+    /// The leader's wall clock when the attempt began, in milliseconds since 1970; for display only.
     pub wall_ms: u64,
 }

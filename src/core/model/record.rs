@@ -1,5 +1,5 @@
-//! The record of an attempt to change the primary: what was known, what was planned, what each
-//! step did. Part of the replicated state; the report is computed from it alone.
+//! The record of a failover or a switchover: its evidence, its plan, and the result of each step. The record is part of
+//! the replicated state, and the report is computed from it alone.
 
 pub use super::{
     opening::{Actor, Cause, Opening},
@@ -15,35 +15,35 @@ use super::{
     ServerName, StepId, Term,
 };
 
-/// A server that may acknowledge writes as primary, and what it takes to revoke that.
+/// A primary that may acknowledge writes, and the ackers that a failover must stop to revoke it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Regime {
     /// The primary.
     pub primary: ServerName,
-    /// The epoch that established it.
+    /// The epoch in which it became primary.
     pub epoch: Epoch,
-    /// The servers that may acknowledge its commits; never smaller than the real set.
+    /// The servers that may acknowledge its commits. This set contains every real acker.
     pub ackers: BTreeSet<ServerName>,
     /// How many acknowledgements a commit needs; never larger than the real number. Zero:
     /// replication is asynchronous.
     pub acks: u32,
-    /// What the primary had executed when it was established: acknowledged before its time, so
-    /// that no acknowledgement of its own tells who has it.
+    /// The transactions that it had executed when it became primary. They were acknowledged under an earlier primary,
+    /// so its own acknowledgements do not show which servers have them.
     pub base: GtidSet,
-    /// A step that opens it for writes was begun since it was established. Until then its primary
-    /// is read-only and acknowledges nothing of its own, whoever follows it.
+    /// A step that makes the primary writable has begun. Until then the primary is read-only and acknowledges no write
+    /// of its own, whichever replicas follow it.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub may_be_open: bool,
-    /// Applications were let in since it was established.
+    /// The primary has accepted writes from applications since it became primary.
     pub is_open: bool,
-    /// Members of `ackers` whose receivers an earlier attempt stopped for good.
+    /// The members of `ackers` whose receivers an earlier attempt stopped permanently.
     pub recruited: BTreeSet<ServerName>,
-    /// Set once this regime was covered by an earlier attempt: everything it can have
-    /// acknowledged is in here.
+    /// A set that contains every transaction that this primary can have acknowledged. `None` until an attempt that
+    /// revokes the primary passes the point of no return.
     pub closed_with: Option<GtidSet>,
 }
 
-/// What an older record does not say is taken for the worse.
+/// Older records lack `may_be_open`. The safe assumption is that the primary may be writable.
 fn yes() -> bool {
     true
 }
@@ -52,27 +52,27 @@ fn is_yes(value: &bool) -> bool {
     *value
 }
 
-/// A candidate's place in the ranking, or why it has none.
+/// A server's rank among the candidates, or the reasons why it cannot be promoted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ranked {
     /// The server.
     pub server: ServerName,
     /// Reasons against it; empty: eligible.
     pub against: Vec<String>,
-    /// Reasons for its place, in the order they were compared.
+    /// The reasons for its rank, in the order in which they were compared.
     pub keys: Vec<String>,
 }
 
-/// The choice, made once per epoch and committed before the first step that acts on it.
+/// The choice of the candidate. It is made once per epoch, and committed before any step acts on it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Election {
     /// The new primary.
     pub candidate: ServerName,
-    /// Who hands it the transactions it lacks; `None`: it lacks none.
+    /// The replica that gives the candidate its missing transactions; `None`: none are missing.
     pub donor: Option<ServerName>,
-    /// The union of what the frozen servers received: holds every acknowledged transaction.
+    /// The union of the transactions that the stopped servers received. It contains every acknowledged transaction.
     pub target: GtidSet,
-    /// Frozen servers whose receivers were read back as stopped.
+    /// The servers whose receivers were read back as stopped.
     pub recruits: BTreeSet<ServerName>,
     /// Servers that will acknowledge the new primary's commits.
     pub ackers: BTreeSet<ServerName>,
@@ -80,15 +80,17 @@ pub struct Election {
     pub acks: u32,
     /// All servers, best first.
     pub ranking: Vec<Ranked>,
-    /// What certainly or possibly was lost; empty: nothing that was acknowledged.
+    /// Describes the transactions that were or may have been lost; empty: no acknowledged write was lost.
     pub loss: String,
-    /// What dead servers' disks alone hold, to be executed beside the target.
+    /// The transactions that exist only on dead servers' disks. They are executed in addition to `target`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rescues: Vec<Rescue>,
-    /// The candidate [`super::ServerFacts::is_forgetful`]: the others are brought level before they follow it.
+    /// The candidate does not log replicated transactions ([`super::ServerFacts::is_forgetful`]), so the other replicas
+    /// are caught up before they are repointed.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub levels_all: bool,
-    /// Options of the candidate's link, which it is about to forget: it may be the cluster's last one.
+    /// The options of the candidate's replication channel. The promotion removes that channel, which may be the last
+    /// one in the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link: Option<LinkOptions>,
     /// Errant transactions that do not keep their server from being promoted or from following the candidate.
@@ -96,37 +98,37 @@ pub struct Election {
     pub errant: BTreeMap<ServerName, GtidSet>,
 }
 
-/// Entry 9, the point of no return: committed before the candidate can acknowledge.
+/// The point of no return. It is committed before the candidate can acknowledge a write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryNine {
-    /// The election that is carried out.
+    /// The choice of the candidate.
     pub election: Election,
-    /// What the candidate had executed, read back.
+    /// The transactions that the candidate had executed, as read back.
     pub executed: GtidSet,
 }
 
-/// Where an attempt stands. A stage holds what must be known to be in it.
+/// The stage of an attempt. Each variant holds the facts that its stage needs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "stage", rename_all = "snake_case")]
 pub enum Stage {
-    /// Revoking the old primaries and collecting what was received.
+    /// The old primaries are revoked, and the transactions that each replica received are recorded.
     Freeze,
-    /// Bringing the candidate level.
+    /// The candidate catches up.
     Recover {
         /// The choice.
         election: Election,
     },
-    /// Past entry 9: making the candidate primary and publishing it.
+    /// After the point of no return: the candidate becomes primary, and the writer address moves to it.
     Promote {
-        /// Entry 9.
+        /// The point of no return.
         entry: EntryNine,
     },
-    /// The new primary takes writes; the others are brought behind it.
+    /// The new primary is writable, and the other replicas are repointed to it.
     Repoint {
-        /// Entry 9.
+        /// The point of no return.
         entry: EntryNine,
     },
-    /// Before entry 9 and given up: everything is put back.
+    /// The attempt was given up before the point of no return, and its changes are undone.
     Undo {
         /// Why it was given up.
         why: String,
@@ -145,8 +147,8 @@ impl Stage {
         }
     }
 
-    /// Whether a step with this goal may begin in this stage. One that comes late, from a leader
-    /// that was overtaken, must not: nobody would put right again what it does.
+    /// Whether a step with this goal may begin in this stage. A late step of a replaced leader must not begin, because
+    /// no later step would undo its effect.
     pub fn allows(&self, goal: &StepKind) -> bool {
         let is_forward = !matches!(self, Stage::Undo { .. });
         match goal {
@@ -159,7 +161,7 @@ impl Stage {
             StepKind::CatchUp { .. } | StepKind::Apply { .. } => {
                 matches!(self, Stage::Recover { .. })
             }
-            // Replicas without GTIDs get theirs before they follow the new primary.
+            // Replicas without GTIDs get their missing transactions before they are repointed.
             StepKind::Rescue { .. } => {
                 matches!(self, Stage::Recover { .. } | Stage::Repoint { .. })
             }
@@ -169,9 +171,9 @@ impl Stage {
             | StepKind::TakeVip { .. } => {
                 matches!(self, Stage::Promote { .. })
             }
-            // By the old primary of a switchover, once the new one has them.
+            // These run on the old primary of a switchover, once the new primary has the VIPs.
             StepKind::DropVips { .. } | StepKind::CutClients => self.entry_nine().is_some(),
-            // Before entry 9 only in a switchover, see [`Attempt::allows`].
+            // Before the point of no return, only a switchover repoints a replica. See [`Attempt::allows`].
             StepKind::Follow { .. } => !matches!(self, Stage::Recover { .. }),
             StepKind::ResumeReceiver
             | StepKind::Wake
@@ -199,7 +201,7 @@ impl Stage {
         }
     }
 
-    /// Entry 9, once passed.
+    /// The point of no return, once the attempt has passed it.
     pub fn entry_nine(&self) -> Option<&EntryNine> {
         match self {
             Stage::Promote { entry } | Stage::Repoint { entry } => Some(entry),
@@ -217,14 +219,14 @@ pub enum Outcome {
         /// Replicas that could not be repointed yet; they are repaired later.
         left_behind: BTreeSet<ServerName>,
     },
-    /// Undone before entry 9.
+    /// The attempt was undone before the point of no return.
     Aborted {
-        /// Why.
+        /// The reason.
         why: String,
         /// Undo steps that could not be completed.
         unfinished: Vec<String>,
     },
-    /// The candidate was lost after entry 9; the next epoch goes on.
+    /// The candidate was lost after the point of no return. The attempt of the next epoch continues.
     Superseded {
         /// That epoch.
         by: Epoch,
@@ -236,8 +238,8 @@ pub enum Outcome {
 pub struct Mark {
     /// Name of the stage entered, or how the attempt ended.
     pub what: String,
-    /// Since the opening, as measured by the leader that proposed it; `None` if that leader did
-    /// not see the opening.
+    /// The time since the attempt began, as measured by the leader that proposed this mark; `None` if that leader did
+    /// not see the attempt begin.
     pub at_us: Option<Micros>,
     /// The leader's term.
     pub term: Term,
@@ -248,19 +250,19 @@ pub struct Mark {
 pub struct Attempt {
     /// Its name.
     pub id: FailoverId,
-    /// The mode it was opened under.
+    /// The cluster's mode when the attempt began.
     pub mode: Mode,
-    /// What was known at the opening.
+    /// The cause and the evidence with which the attempt began.
     pub opening: Opening,
     /// The primary it replaces.
     pub old_primary: ServerName,
-    /// Every regime it must revoke.
+    /// Every primary that the attempt must revoke, with its ackers.
     pub revokes: Vec<Regime>,
-    /// Where it stands.
+    /// The current stage.
     pub stage: Stage,
-    /// Planned steps, grown stage by stage.
+    /// The planned steps. Each stage adds its own.
     pub steps: Vec<StepRecord>,
-    /// Servers whose leases have run out since: each is closed by its guard or by its watchdog.
+    /// The servers whose leases have expired during the attempt. A guard or a watchdog has stopped writes on each.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lapsed: BTreeSet<ServerName>,
     /// Time line.
@@ -280,8 +282,8 @@ impl Attempt {
         self.id.epoch
     }
 
-    /// What the servers that read from the old primary no more had received, read back: their
-    /// receivers were stopped, or in a switchover put behind the candidate.
+    /// The state, as read back, of each server that no longer receives from the old primary. Its receiver was stopped,
+    /// or a switchover repointed it to the candidate.
     pub fn frozen(&self) -> BTreeMap<ServerName, &StepEvidence> {
         let is_off = |step: &&StepRecord| match &step.goal {
             StepKind::StopReceiver => true,
@@ -300,15 +302,15 @@ impl Attempt {
         self.frozen().into_iter().filter_map(received).collect()
     }
 
-    /// A replica is put behind the candidate of a switchover while the old primary takes writes.
+    /// Whether the goal repoints a replica to the candidate of a switchover while the old primary is writable.
     pub fn moves_ahead(&self, goal: &StepKind) -> bool {
         let is_switchover = self.opening.cause.switchover().is_some();
         let wanted = self.opening.wanted.as_ref();
         is_switchover && matches!(goal, StepKind::Follow { source, .. } if Some(source) == wanted)
     }
 
-    /// Whether a step with this goal may begin now. Before entry 9 a server may be put behind the
-    /// candidate of a switchover while that goes on, and back behind the primary once it is undone.
+    /// Whether a step with this goal may begin now. Before the point of no return, a switchover may repoint a replica
+    /// to its candidate, and an undo may repoint the replica back to the old primary.
     pub fn allows(&self, goal: &StepKind) -> bool {
         let is_in_place = match (&self.stage, goal) {
             (Stage::Freeze, StepKind::Follow { .. }) => self.moves_ahead(goal),
@@ -325,7 +327,7 @@ impl Attempt {
         is_in_place && self.stage.allows(goal)
     }
 
-    /// The old primary was read back as closed for writes: what it had executed then.
+    /// The transactions that the old primary had executed when it was read back as read-only.
     pub fn closed(&self) -> Option<&GtidSet> {
         let mut steps = self.steps.iter();
         let closed = steps.find(|step| matches!(step.goal, StepKind::CloseForWrites { .. }))?;
@@ -338,7 +340,7 @@ impl Attempt {
         }
     }
 
-    /// What was read of dead servers' binary logs.
+    /// The results of reading dead servers' binary logs.
     pub fn logs(&self) -> BTreeMap<&ServerName, &DiskLog> {
         let reads = self.steps.iter().filter(|step| step.goal == StepKind::ReadLog);
         fn of_read(step: &StepRecord) -> Option<&DiskLog> {
@@ -356,15 +358,15 @@ impl Attempt {
         reads.filter_map(|step| Some((&step.target, of_read(step)?))).collect()
     }
 
-    /// The mysqld of that server was seen dead on its host in this attempt.
+    /// Whether a fence of this attempt has confirmed on the host that the server's mysqld is dead.
     pub fn is_fenced(&self, server: &ServerName) -> bool {
         let mut fences =
             self.steps.iter().filter(|step| matches!(step.goal, StepKind::Fence { .. }));
         fences.any(|step| step.target == *server && step.met().is_some())
     }
 
-    /// What a revoked server had executed when this attempt, holding its lock, found it read-only as a replica.
-    /// Only a candidate that was replaced, or the old primary of a switchover, is stopped like that.
+    /// The transactions that a revoked server had executed when this attempt, holding its lock, found it to be a
+    /// read-only replica. This applies only to a replaced candidate and to the old primary of a switchover.
     pub fn stood_down(&self, server: &ServerName) -> Option<&GtidSet> {
         self.revokes.iter().find(|regime| regime.primary == *server)?;
         match self.frozen().remove(server)? {
@@ -376,8 +378,8 @@ impl Attempt {
         }
     }
 
-    /// That server was closed over SQL in this attempt and read back, and so it will start again: what it
-    /// had executed then.
+    /// The transactions that the server had executed when this attempt made it read-only over SQL. `None` unless the
+    /// attempt has also read back that the server stays read-only after a restart.
     pub fn shut(&self, server: &ServerName) -> Option<&GtidSet> {
         let mut steps =
             self.steps.iter().filter(|step| step.goal.shuts() && step.target == *server);
@@ -392,7 +394,7 @@ impl Attempt {
         }
     }
 
-    /// A script that is trusted has cut the power of that server's host in this attempt.
+    /// Whether a trusted script has powered off the server's host in this attempt.
     pub fn is_powered_off(&self, server: &ServerName) -> bool {
         self.steps.iter().any(|step| {
             let is_off = matches!(step.met(), Some(StepEvidence::Hook { status: 0, .. }));
@@ -401,15 +403,15 @@ impl Attempt {
         })
     }
 
-    /// The step that brings what that dead server alone has.
+    /// The step that recovers the transactions that only that dead server has.
     pub fn rescue_of(&self, rescue: &Rescue) -> Option<&StepRecord> {
         self.steps.iter().find(
             |step| matches!(&step.goal, StepKind::Rescue { rescue: it } if it.from == rescue.from),
         )
     }
 
-    /// The candidate, until it has been read back as open for writes. Before the point of no return a switchover
-    /// has none: it is undone.
+    /// The candidate, until it has been read back as writable. A switchover has none before the point of no return: it
+    /// is undone instead.
     pub fn replaceable_candidate(&self) -> Option<&ServerName> {
         let opens = |step: &&StepRecord| matches!(step.goal, StepKind::OpenForWrites { .. });
         let is_open = self.steps.iter().filter(opens).any(|step| step.met().is_some());
@@ -431,8 +433,7 @@ impl Attempt {
         self.steps.iter().find(|step| step.id == id)
     }
 
-    /// How far it has come: stages entered, and goals met. A step that is tried again and again
-    /// brings it no further.
+    /// The number of stages entered and goals met. Retries of a step do not raise it.
     pub fn progress(&self) -> usize {
         self.marks.len() + self.steps.iter().filter(|step| step.met().is_some()).count()
     }

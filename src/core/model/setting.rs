@@ -1,4 +1,4 @@
-//! Settings of a server that `quorum` mode rests on (SAFETY section 3), each with the one value that
+//! Settings of a server that `quorum` mode rests on (docs/internals/quorum-requirements.md), each with the one value that
 //! it has to have.
 
 use serde::{Deserialize, Serialize};

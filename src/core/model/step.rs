@@ -10,26 +10,25 @@ use super::{
     Vip,
 };
 
-/// What a step is to achieve. Steps are goals: met, they are recorded and nothing is done.
+/// The goal of a step on its target server. If the goal is already met, the step records that and changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum StepKind {
-    /// It lacks next to nothing of what the primary has executed, while that takes writes.
+    /// The replica has nearly caught up with the primary, which is still writable.
     Level {
         /// The primary.
         source: ServerName,
     },
-    /// Nobody can write here, privileged or not, and what was committed before is on the servers
-    /// that need it.
+    /// No client can write here, privileged or not. The candidate and the ackers have every committed transaction.
     CloseForWrites {
-        /// It must have executed everything.
+        /// The server that must have executed every transaction.
         candidate: ServerName,
-        /// Of these servers `acks` must have received everything.
+        /// At least `acks` of these servers must have received every transaction.
         ackers: BTreeSet<ServerName>,
-        /// How many.
+        /// The number of ackers needed.
         acks: u32,
     },
-    /// The applications' connections are cut, on a server that is closed for writes.
+    /// The applications are disconnected from this read-only server.
     CutClients,
     /// Applications can write here again, after an undone switchover.
     Reopen {
@@ -38,58 +37,57 @@ pub enum StepKind {
     },
     /// The receiver is stopped, so this server acknowledges nothing more to its source.
     StopReceiver,
-    /// mysqld of the old primary is gone over SSH, cannot come back writable, and its VIPs are
-    /// dropped.
+    /// The old primary's mysqld is killed over SSH and cannot restart writable. Its VIPs are dropped.
     Fence {
         /// Addresses to drop.
         vips: Vec<Vip>,
     },
-    /// It has received what `target` names, from `donor`, and its receiver is stopped again.
+    /// The server has received `target` from `donor`, and its receiver is stopped again.
     CatchUp {
         /// The most advanced replica.
         donor: ServerName,
-        /// What must be there.
+        /// The transactions to receive.
         target: GtidSet,
     },
-    /// It has executed what `target` names.
+    /// The server has executed `target`.
     Apply {
-        /// What must be executed.
+        /// The transactions to execute.
         target: GtidSet,
     },
-    /// It is known which transactions the binary log of this server, whose mysqld does not run, holds
-    /// beside what the stopped servers had received. Changes nothing.
+    /// The binary log of this server, whose mysqld is down, is searched for transactions that the stopped servers have
+    /// not received. The step changes nothing.
     ReadLog,
-    /// It has executed what only a dead server's disk holds.
+    /// The server has executed the transactions that only a dead server's disk holds.
     Rescue {
-        /// What, and where it is.
+        /// The transactions, and their location.
         rescue: Rescue,
     },
-    /// It has no source any more.
+    /// The server has no source any more.
     Detach,
-    /// It replicates from `source`, having applied all it had received before.
+    /// The server replicates from `source`, and has applied the transactions that it had received before.
     Follow {
         /// The new source.
         source: ServerName,
-        /// Whether it is to acknowledge.
+        /// Whether the server acknowledges its source's commits.
         acker: bool,
-        /// Options for a server that has no link yet; an existing link keeps its own.
+        /// Options for a server that has no replication channel yet. An existing channel keeps its options.
         options: LinkOptions,
     },
     /// Applications can write here: semi-sync source on first, then `read_only` off.
     OpenForWrites {
         /// Acknowledgements a commit waits for; zero: asynchronous.
         acks: u32,
-        /// Of these servers at least `acks` must be seen connected, on themselves.
+        /// At least `acks` of these servers must report that they are connected.
         ackers: BTreeSet<ServerName>,
-        /// Servers that must not read from a revoked server (SAFETY invariant 5).
+        /// Servers that must not read from a revoked server (safety invariant 5).
         recruits: BTreeSet<ServerName>,
     },
-    /// All that [`StepKind::OpenForWrites`] asks for is there, and its commits will wait for `acks`
-    /// acknowledgements from the first on: whoever opens it now does no harm.
+    /// Every precondition of [`StepKind::OpenForWrites`] holds, and the first commit will wait for `acks`
+    /// acknowledgements. From then on a hook can safely make the server writable.
     MakeReady {
         /// More than zero.
         acks: u32,
-        /// Of these servers at least `acks` must be seen connected, on themselves.
+        /// At least `acks` of these servers must report that they are connected.
         ackers: BTreeSet<ServerName>,
         /// Servers that must not read from a revoked server.
         recruits: BTreeSet<ServerName>,
@@ -108,53 +106,54 @@ pub enum StepKind {
     ResumeReceiver,
     /// Sessions that wait for lost acknowledgements are released by one more transaction.
     Wake,
-    /// No application can write here: clients cut, then semi-sync source off, then read-only.
+    /// No application can write here. The order is: disconnect the clients, disable the semi-sync source, set
+    /// read-only.
     MakeReadOnly,
-    /// It is known of each transaction that the primary lacks whether it can have been acknowledged,
-    /// from the record and from this server's own logs. Changes nothing.
+    /// Determines for each errant transaction whether it can have been acknowledged, from the record and from this
+    /// server's own logs. The step changes nothing.
     Examine {
-        /// What the primary lacks.
+        /// The errant transactions.
         extra: GtidSet,
-        /// What the record says of it.
+        /// The record's evidence about them.
         suspicion: Suspicion,
     },
-    /// What it has extra is copied from its binary logs to a directory of its own host, and the copy
-    /// was read back.
+    /// The errant transactions are copied from the server's binary logs to a directory on its host, and the copy is
+    /// read back.
     SaveExtra {
-        /// What the primary lacks.
+        /// The errant transactions.
         extra: GtidSet,
-        /// Binary log files that hold it, by their full paths.
+        /// The full paths of the binary log files that hold them.
         files: Vec<String>,
     },
-    /// It holds a copy of the donor's data instead of its own, read-only and without a source.
+    /// The server's data is replaced by a copy of the donor's. The server is read-only and has no source.
     Rebuild {
         /// The primary or a healthy replica.
         donor: ServerName,
-        /// What must be gone.
+        /// The errant transactions that must be gone.
         extra: GtidSet,
     },
     /// Its mysqld is started by its service manager.
     StartServer,
     /// Its service manager may start its mysqld again, after an undone attempt that had fenced it.
     Unfence,
-    /// Commits here wait for so many acknowledgements, however long it takes.
+    /// Commits here wait for `acks` acknowledgements, without a timeout.
     Arm {
-        /// How many; zero: none, replication is asynchronous.
+        /// The number of acknowledgements; zero: replication is asynchronous.
         acks: u32,
-        /// Of these servers as many must be seen connected, on themselves.
+        /// At least `acks` of these servers must report that they are connected.
         ackers: BTreeSet<ServerName>,
-        /// Who asked for it.
+        /// The requester.
         by: Actor,
     },
-    /// That server cannot acknowledge here any more: its replication account is locked, its
-    /// connections are ended, and everything committed before is executed.
+    /// `server` can no longer acknowledge commits here. Its replication account is locked, its connections are killed,
+    /// and every earlier commit is executed.
     LockOut {
         /// The server.
         server: ServerName,
         /// Its account.
         account: String,
     },
-    /// That server may replicate from here again.
+    /// `server` may replicate from here again.
     LetIn {
         /// The server.
         server: ServerName,
@@ -165,39 +164,39 @@ pub enum StepKind {
     Harden {
         /// The settings.
         settings: BTreeSet<Setting>,
-        /// Who asked for it.
+        /// The requester.
         by: Actor,
     },
-    /// It replicates with that account and hears heartbeats so often.
+    /// The server replicates with this account and this heartbeat period.
     Relink {
-        /// The account, its own from then on; `None`: as it is.
+        /// The server's own account from now on; `None`: the account is unchanged.
         account: Option<String>,
         /// `SOURCE_HEARTBEAT_PERIOD`, in milliseconds.
         heartbeat_ms: Millis,
-        /// Its receiver stops for that only while so many of `ackers` acknowledge without it.
+        /// The step stops the receiver only while this many other `ackers` acknowledge.
         acks: u32,
-        /// Who acknowledges.
+        /// The primary's ackers.
         ackers: BTreeSet<ServerName>,
-        /// Who asked for it.
+        /// The requester.
         by: Actor,
     },
-    /// There is an account that may replicate, on this server and on all that get its transactions.
+    /// A replication account exists on this server, and on every server that gets its transactions.
     MakeAccount {
         /// Its name.
         account: String,
-        /// So many of `ackers` must be seen to acknowledge: as long as this waits, nobody can log in.
+        /// This many `ackers` must be seen to acknowledge. While the statement waits for them, no client can log in.
         acks: u32,
-        /// Who acknowledges.
+        /// The primary's ackers.
         ackers: BTreeSet<ServerName>,
-        /// Who asked for it.
+        /// The requester.
         by: Actor,
     },
     /// The scheduled events that ran on the former primary are enabled here.
     TakeDuties {
-        /// What the former primary did.
+        /// The former primary's scheduled events.
         duties: Duties,
     },
-    /// A script of the operators' own was called and ended well, on the leader's host.
+    /// An operator's script has run successfully on the leader's host.
     Hook {
         /// The call.
         call: HookCall,
@@ -205,7 +204,7 @@ pub enum StepKind {
 }
 
 impl StepKind {
-    /// A stable code; also MHA users' log lines and metric labels are made from it.
+    /// A stable code. MHA-style log lines and metric labels are also made from it.
     pub fn code(&self) -> &'static str {
         match self {
             StepKind::Level { .. } => "level",
@@ -244,12 +243,12 @@ impl StepKind {
         }
     }
 
-    /// Stops a server's replication threads for a moment, to start them again.
+    /// Whether the step stops a server's replication threads briefly and starts them again.
     pub fn is_relinking(&self) -> bool {
         matches!(self, StepKind::Follow { .. } | StepKind::Relink { .. })
     }
 
-    /// Acts on the host through its turnstile rather than on the MySQL server.
+    /// Whether the step acts on the host, behind the fencing-token check, and not on the MySQL server.
     pub fn is_remote(&self) -> bool {
         match self {
             StepKind::Fence { .. }
@@ -296,24 +295,24 @@ impl StepKind {
         Some(Publication::Withdraw(vips.iter().map(Endpoint::Vip).collect()))
     }
 
-    /// It closes an old primary that answers, now or for its next start.
+    /// Whether the step makes a reachable old primary read-only, now or at its next start.
     pub fn shuts(&self) -> bool {
         matches!(self, StepKind::MakeReadOnly | StepKind::Harden { .. })
     }
 
-    /// The call, if it is one of a script.
+    /// The hook call, if the step is one.
     pub fn hook(&self) -> Option<&HookCall> {
         let StepKind::Hook { call } = self else { return None };
         Some(call)
     }
 
-    /// Whether it is the mail about its attempt, which follows when that is closed.
+    /// Whether the step sends the mail about its attempt, after the attempt has ended.
     pub fn is_mail(&self) -> bool {
         self.hook().is_some_and(|call| call.mail.is_some())
     }
 }
 
-/// What was read back when a step ended.
+/// The state that was read back when a step ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum StepEvidence {
@@ -328,37 +327,37 @@ pub enum StepEvidence {
         /// `Uptime`, in seconds.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         uptime_seconds: Option<u64>,
-        /// Acknowledgements that its commits waited for, however long it takes, when this run of
-        /// the step first looked and it took writes; `None`: they did not, or it took none.
+        /// The acknowledgements that the server's commits waited for, without a timeout, at this run's first probe.
+        /// `None`: commits did not wait, or the server was read-only.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         waited_for: Option<u32>,
         /// How writes were stopped, if they were.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         closing: Option<Closing>,
-        /// How far it had executed its source's binary log.
+        /// The position up to which the server had executed its source's binary log.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         applied: Option<Applied>,
     },
-    /// The last lines of what the command on the host printed; bounded.
+    /// The last lines of the output of the command on the host, limited in size.
     Host {
         /// The text.
         text: String,
     },
-    /// What a dead server's binary log holds.
+    /// The contents of a dead server's binary log.
     Log {
-        /// That.
+        /// The contents.
         log: DiskLog,
     },
-    /// The verdict on a server's extra transactions.
+    /// The verdict on a server's errant transactions.
     Examined {
         /// That verdict.
         findings: Findings,
     },
-    /// A script ended well.
+    /// A script succeeded.
     Hook {
-        /// The last lines of what it printed; bounded.
+        /// The last lines of its output, limited in size.
         text: String,
-        /// Its exit status. 10 of a script of MHA's: it did not work, and that holds nothing up.
+        /// Its exit status. For an MHA script, 10 means that the script failed and the attempt continues.
         #[serde(default, skip_serializing_if = "is_zero")]
         status: u8,
     },
@@ -372,26 +371,26 @@ fn is_zero(value: &u8) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum StepOutcome {
-    /// Acted, and the goal was read back.
+    /// The step acted, and the goal was read back.
     Done {
-        /// What was read back.
+        /// The state that was read back.
         evidence: StepEvidence,
     },
-    /// The goal was met before anything was done.
+    /// The goal was met before the step acted.
     FoundDone {
-        /// What was read.
+        /// The state that was read.
         evidence: StepEvidence,
     },
     /// The goal cannot be met, or was not met by the deadline.
     Failed {
         /// One sentence.
         why: String,
-        /// What kept a server from getting transactions; `None`: nothing that a decision depends on. Applying a
-        /// command never looks at it, so that managers which do not know it get on with those that do.
+        /// The obstacle that kept a server from getting transactions; `None`: no obstacle that a decision depends on.
+        /// Applying a command never reads this field, so managers that do not know it stay compatible.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         obstacle: Option<Obstacle>,
     },
-    /// An act was sent and its effect could not be read back.
+    /// An action was sent, and its effect could not be read back.
     Unknown {
         /// One sentence.
         why: String,
@@ -399,7 +398,7 @@ pub enum StepOutcome {
 }
 
 impl StepOutcome {
-    /// A failure that is a sentence and no more.
+    /// A failure with a reason and no obstacle.
     pub fn failed(why: String) -> Self {
         Self::Failed { why, obstacle: None }
     }
@@ -426,14 +425,14 @@ impl StepOutcome {
 pub struct StepRun {
     /// The leader's term.
     pub term: Term,
-    /// Group log index of the beginning: the order of events.
+    /// The Raft log index of the run's beginning. It gives the order of events.
     pub begun: u64,
     /// How it ended; `None`: still running, or its leader was lost.
     pub outcome: Option<StepOutcome>,
     /// From lock to read-back, as measured by the leader.
     pub took_us: Micros,
-    /// From the opening of the attempt, as measured by the leader that ended it; `None` if that
-    /// leader did not see the opening.
+    /// The time since the attempt began, as measured by the leader that ended the run; `None` if that leader did not
+    /// see the attempt begin.
     pub ended_at_us: Option<Micros>,
 }
 
@@ -462,7 +461,7 @@ impl StepRecord {
     /// How many runs are kept per step.
     pub const RUNS: usize = 8;
 
-    /// What its last run failed at.
+    /// The obstacle on which the last run failed.
     pub fn obstacle(&self) -> Option<Obstacle> {
         self.runs.last()?.obstacle()
     }
@@ -477,7 +476,7 @@ impl StepRecord {
         self.outcome().and_then(StepOutcome::evidence)
     }
 
-    /// A run of it may have changed something. One that found its goal met has not.
+    /// Whether a run may have changed something. A run that found its goal met has not.
     pub fn may_have_acted(&self) -> bool {
         let found = |run: &StepRun| matches!(run.outcome, Some(StepOutcome::FoundDone { .. }));
         self.runs.len() >= Self::RUNS || self.runs.iter().any(|run| !found(run))

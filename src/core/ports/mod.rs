@@ -608,7 +608,7 @@ pub enum ProposeError {
     #[error("this manager is not the leader")]
     NotLeader,
     /// This manager leads but hears no majority; nothing was changed.
-    #[error("no majority of the managers can be reached: nothing can be decided")]
+    #[error("no majority of the managers can be reached, so the group cannot make decisions")]
     NoQuorum,
     /// It may still be committed.
     #[error("no majority answered in time: {0}")]

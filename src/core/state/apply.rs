@@ -1,5 +1,5 @@
-//! How each command changes the state. Guards first, then one change; a rejected command has
-//! changed nothing.
+//! Applies each command to the replicated state. All checks come before the change, so a rejected command changes
+//! nothing.
 
 use super::{ClusterState, Command, GroupState, Pause, Reply, Retired};
 use crate::model::{Actor, Attempt, ClusterDefinition, ClusterName, Epoch, Rejection, Term};
@@ -80,7 +80,7 @@ impl GroupState {
             }
             Command::Access { change } => self.access.apply(change),
             Command::Upgrade { format } if format <= self.format => {
-                let why = format!("the group uses format {} already", self.format);
+                let why = format!("the group already uses format {}", self.format);
                 Err(Rejection::NotNow { why })
             }
             Command::Upgrade { format } => {
@@ -112,17 +112,23 @@ impl GroupState {
             return cluster.redefine(new, replaces);
         }
         if let Some(version) = replaces {
-            let why = format!("version {version} is to be replaced, but there is no such cluster");
+            let why = format!(
+                "the request replaces configuration version {version}, but there is no such \
+                 cluster"
+            );
             return Err(Rejection::NotNow { why });
         }
         if self.clusters.len() >= Self::CLUSTERS {
-            let why = format!("the group looks after {} clusters, its limit", Self::CLUSTERS);
+            let why = format!(
+                "the group already manages {} clusters, which is the limit",
+                Self::CLUSTERS
+            );
             return Err(Rejection::NotNow { why });
         }
         let before = self.retired.remove(&new.name);
         let mut cluster = ClusterState::new(new);
         if let Some(Retired { epoch, next_seq }) = before {
-            // An attempt of the earlier cluster may still be on its way somewhere.
+            // A command of the removed cluster's last attempt may still be in flight.
             (cluster.epoch, cluster.next_seq) = (epoch.next(), next_seq);
         }
         self.clusters.insert(cluster.definition.name.clone(), cluster.into());
@@ -154,7 +160,10 @@ impl ClusterState {
         match &self.attempt {
             None => Ok(()),
             Some(open) => Err(Rejection::NotNow {
-                why: format!("{what} has to wait: the attempt {} is open", open.id),
+                why: format!(
+                    "{what} has to wait: failover or switchover {} is still running",
+                    open.id
+                ),
             }),
         }
     }
@@ -164,13 +173,15 @@ impl ClusterState {
         match &mut self.attempt {
             Some(attempt) if attempt.epoch() == epoch => Ok(attempt),
             Some(_) => Err(Rejection::WrongEpoch { wanted: epoch, found }),
-            None => Err(Rejection::WrongStage { why: "no attempt is open".into() }),
+            None => {
+                Err(Rejection::WrongStage { why: "no failover or switchover is running".into() })
+            }
         }
     }
 }
 
 impl Pause {
-    /// Who paused, for a sentence.
+    /// The name of the operator or the group that paused the cluster, with the reason.
     pub fn by(&self) -> String {
         let who = match &self.actor {
             Actor::Group => "the group",

@@ -24,7 +24,9 @@ impl ClusterState {
         self.same_epoch(expected)?;
         let refused = |refusal| Err(Rejection::Refused { refusal });
         let Some(regime) = self.regimes.last() else {
-            return refused(Refusal::NoPrimary { why: "none was adopted yet".into() });
+            return refused(Refusal::NoPrimary {
+                why: "the managers have not identified a primary yet".into(),
+            });
         };
         let old_primary = regime.primary.clone();
         let is_superseding =
@@ -36,9 +38,12 @@ impl ClusterState {
             Some(_) | None => {}
         }
         if self.attempt.is_none() && is_superseding {
-            return Err(Rejection::WrongStage { why: "no attempt is open to supersede".into() });
+            return Err(Rejection::WrongStage {
+                why: "there is no running failover or switchover to supersede".into(),
+            });
         }
-        // One past entry 9 is finished, paused or not: its candidate is the only primary.
+        // After the point of no return a failover is finished even in a paused cluster: its candidate is the only
+        // primary.
         if let (Some(pause), Actor::Group, false) = (&self.pause, &opening.actor, is_superseding) {
             return refused(Refusal::Paused { by: pause.by() });
         }
@@ -81,16 +86,16 @@ impl ClusterState {
         term: Term,
     ) -> Applied {
         if self.members.get(&election.candidate).is_some_and(|it| it.left_out.is_some()) {
-            let why = format!("{} was left out meanwhile", election.candidate);
+            let why = format!("{} has been drained in the meantime", election.candidate);
             return Err(Rejection::NotNow { why });
         }
         let attempt = self.open_attempt(epoch)?;
         if attempt.stage != Stage::Freeze {
-            return Err(wrong_stage(attempt, "an election follows the freeze"));
+            return Err(wrong_stage(attempt, "a candidate can be chosen only in stage freeze"));
         }
         let frozen = attempt.frozen();
         if let Some(other) = election.recruits.iter().find(|name| !frozen.contains_key(*name)) {
-            let why = format!("the receiver of {other} was not read back as stopped");
+            let why = format!("the receiver of {other} was not confirmed as stopped");
             return Err(Rejection::WrongStage { why });
         }
         attempt.enter(Stage::Recover { election }, at_us, term);
@@ -107,7 +112,7 @@ impl ClusterState {
     ) -> Applied {
         let attempt = self.open_attempt(epoch)?;
         let Stage::Recover { election } = &attempt.stage else {
-            return Err(wrong_stage(attempt, "entry 9 follows the recovery"));
+            return Err(wrong_stage(attempt, "the promotion can be decided only in stage recover"));
         };
         if !election.target.is_subset(&executed) {
             let why = format!(
@@ -124,7 +129,7 @@ impl ClusterState {
         };
         if let Some(rescue) = election.rescues.iter().filter(lacks).find(|it| !may_lack(it)) {
             let why = format!(
-                "{} has not executed what only the disk of {} held: {}",
+                "{} has not executed the transactions recovered from the disk of {}: {}",
                 election.candidate,
                 rescue.from,
                 rescue.gtids.minus(&executed)
@@ -138,7 +143,7 @@ impl ClusterState {
             ackers: entry.election.ackers.clone(),
             acks: entry.election.acks,
             base: entry.executed.clone(),
-            // Whoever is to open it does so without a step.
+            // An operator makes it writable, and no step records that.
             may_be_open: attempt.opening.leaves_read_only,
             is_open: false,
             recruited: BTreeSet::new(),
@@ -146,7 +151,7 @@ impl ClusterState {
         };
         let covered = entry.executed.clone();
         let recruits = entry.election.recruits.clone();
-        // A planned change says nothing of the primary's health: the next failure is not held up.
+        // A switchover says nothing about the primary's health, so it starts no last-failover interval.
         let is_planned = attempt.opening.cause.switchover().is_some();
         attempt.enter(Stage::Promote { entry }, at_us, term);
         for regime in &mut self.regimes {
@@ -169,12 +174,12 @@ impl ClusterState {
     ) -> Applied {
         let attempt = self.open_attempt(epoch)?;
         let Stage::Promote { entry } = &attempt.stage else {
-            return Err(wrong_stage(attempt, "repointing follows the promotion"));
+            return Err(wrong_stage(attempt, "replicas can be repointed only after the promotion"));
         };
         let open = |step: &&StepRecord| matches!(step.goal, StepKind::OpenForWrites { .. });
         let is_open = attempt.steps.iter().filter(open).any(|step| step.met().is_some());
         if !is_open && !attempt.opening.leaves_read_only {
-            return Err(wrong_stage(attempt, "the candidate was not read back as writable"));
+            return Err(wrong_stage(attempt, "the candidate was not confirmed as writable"));
         }
         let entry = entry.clone();
         attempt.enter(Stage::Repoint { entry }, at_us, term);
@@ -193,15 +198,15 @@ impl ClusterState {
         match attempt.stage {
             Stage::Freeze | Stage::Recover { .. } => {}
             Stage::Promote { .. } | Stage::Repoint { .. } => {
-                return Err(wrong_stage(attempt, "past entry 9 it can only go forward"));
+                return Err(wrong_stage(attempt, "it is past the point of no return"));
             }
-            Stage::Undo { .. } => return Err(wrong_stage(attempt, "it is being undone already")),
+            Stage::Undo { .. } => return Err(wrong_stage(attempt, "it is already being undone")),
         }
-        // A stop that began after this was proposed would never be put back.
+        // Reject the plan if a step began after it was proposed. That step would never be undone.
         let mut begun = attempt.steps.iter().filter(|step| step.may_have_acted());
         if let Some(step) = begun.find(|step| !is_put_back(attempt, step, &steps)) {
             let (code, target) = (step.goal.code(), &step.target);
-            let why = format!("{code} may have been done on {target} and is not put back");
+            let why = format!("{code} may have been done on {target}, and no step reverts it");
             return Err(Rejection::WrongStage { why });
         }
         attempt.enter(Stage::Undo { why }, at_us, term);
@@ -226,7 +231,7 @@ impl ClusterState {
                 | Stage::Repoint { .. }
                 | Stage::Undo { .. },
                 Outcome::Promoted { .. } | Outcome::Aborted { .. } | Outcome::Superseded { .. },
-            ) => return Err(wrong_stage(attempt, "it cannot end this way from here")),
+            ) => return Err(wrong_stage(attempt, "this outcome is not possible in this stage")),
         };
         attempt.marks.push(Mark { what: what.into(), at_us, term });
         attempt.outcome = Some(outcome.clone());
@@ -253,8 +258,8 @@ impl ClusterState {
         Ok(Reply::Ok)
     }
 
-    /// Only the newest regime is left: the older ones are revoked for good. Whoever is not behind
-    /// it waits for readmission.
+    /// Keeps only the newest primary on record. The older ones are revoked permanently. A server that does not
+    /// replicate from the new primary must rejoin.
     fn establish(&mut self, left_behind: &BTreeSet<ServerName>) {
         let Some(new) = self.regimes.pop() else { return };
         let replaced = self.regimes.drain(..).map(|regime| regime.primary);
@@ -287,7 +292,9 @@ impl ClusterState {
     fn plan(&mut self, steps: Vec<Planned>) -> Applied {
         let epoch = self.epoch;
         let Some(attempt) = &mut self.attempt else {
-            return Err(Rejection::WrongStage { why: "no attempt is open".into() });
+            return Err(Rejection::WrongStage {
+                why: "no failover or switchover is running".into(),
+            });
         };
         let reply = Reply::Opened { id: attempt.id.clone() };
         for Planned { target, goal } in steps.into_iter().take(Self::STEPS) {
@@ -317,9 +324,9 @@ impl Attempt {
     }
 }
 
-/// Whether an attempt may be opened for that cause although this one is open: past entry 9, if its
-/// candidate was lost; before it only one that finds the primary of a switchover dead; and one that replaces
-/// a candidate that has not been opened.
+/// Whether an attempt with this cause may supersede the open one. There are three cases: the candidate was lost after
+/// the point of no return; the primary of a switchover died before that point; a candidate that is not yet writable is
+/// replaced.
 fn may_go_on_with(open: &Attempt, cause: &Cause) -> bool {
     match cause {
         Cause::CandidateLost { .. } => open.stage.entry_nine().is_some(),
@@ -335,7 +342,7 @@ fn may_go_on_with(open: &Attempt, cause: &Cause) -> bool {
     }
 }
 
-/// What a step of the freeze did is undone by one of these.
+/// Whether the steps in `undo` reverse this step of the freeze stage.
 fn is_put_back(attempt: &Attempt, step: &StepRecord, undo: &[Planned]) -> bool {
     let is_there = |is_it: &dyn Fn(&StepKind) -> bool| {
         undo.iter().any(|planned| planned.target == step.target && is_it(&planned.goal))

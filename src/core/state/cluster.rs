@@ -195,7 +195,7 @@ impl ClusterState {
     }
 
     /// Whether `server` was a candidate that was replaced because its promotion was stuck, by the open attempt
-    /// or by one that this attempt supersedes. It takes part as a replica (SAFETY invariant 9).
+    /// or by one that this attempt supersedes. It takes part as a replica (safety invariant 9).
     pub fn was_replaced(&self, server: &ServerName) -> bool {
         let is_superseded = |it: &&Attempt| matches!(it.outcome, Some(Outcome::Superseded { .. }));
         let before = self.closed().rev().take_while(is_superseded);

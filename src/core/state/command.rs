@@ -204,7 +204,7 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         stopped: Option<String>,
     },
-    /// The lease of a server that is revoked has run out: it takes no writes (SAFETY section 6).
+    /// The lease of a server that is revoked has run out: it takes no writes (docs/internals/fence-proofs.md).
     Lapse {
         /// The cluster.
         cluster: ClusterName,

@@ -48,7 +48,7 @@ impl ClusterState {
     /// A new primary has no enabled events until it has taken the duties, so its word counts only after that.
     pub(super) fn learn_duties(&mut self, epoch: Epoch, duties: Duties) -> Applied {
         self.same_epoch(epoch)?;
-        self.no_attempt("noting the primary's duties")?;
+        self.no_attempt("recording the primary's scheduled events and channels")?;
         let Some(primary) = self.primary().filter(|primary| self.duties_due(primary).is_none())
         else {
             return Err(Rejection::NotNow {

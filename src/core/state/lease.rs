@@ -1,4 +1,4 @@
-//! Guards and their leases, as agreed (SAFETY section 6).
+//! Guards and their leases, as agreed (docs/internals/fence-proofs.md).
 
 use serde::{Deserialize, Serialize};
 
@@ -137,12 +137,12 @@ impl ClusterState {
             Word::ShutOut { .. } | Word::Former => false,
         };
         let Some(member) = self.members.get_mut(server).filter(|_| is_granted) else {
-            let why = format!("{server} is granted no lease now");
+            let why = format!("{server} cannot get a lease now");
             return Err(Rejection::NotNow { why });
         };
         match (&guard, &stopped) {
             (Some(guard), _) if member.guards.is_past(&guard.run) => {
-                let why = format!("another guard of {server} came after the one that asks");
+                let why = format!("a newer guard of {server} has replaced this guard");
                 return Err(Rejection::NotNow { why });
             }
             (Some(guard), _) => member.guards.begin(&guard.run),
@@ -167,7 +167,10 @@ impl ClusterState {
         let is_proof = guard.is_some_and(Guard::is_proof) && self.revoked_by(&server).is_some();
         let attempt = self.open_attempt(epoch)?;
         if !is_proof || attempt.stage != Stage::Freeze {
-            return Err(wrong_stage(attempt, &format!("no lease of {server} proves anything now")));
+            return Err(wrong_stage(
+                attempt,
+                &format!("an expired lease of {server} does not count as a fence now"),
+            ));
         }
         let what = format!("lease of {server} over");
         if attempt.lapsed.insert(server) {

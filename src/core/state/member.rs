@@ -9,33 +9,35 @@ use crate::model::{
 };
 
 impl ClusterState {
-    /// A new definition of a running cluster changes who may do what; it never changes by itself
-    /// who is primary, and it never takes away what a safe failover rests on.
+    /// Applies a new configuration to a running cluster. It may change the servers' roles. It never changes the primary
+    /// by itself, and never removes a server that a safe failover depends on.
     pub(super) fn redefine(&mut self, new: ClusterDefinition, replaces: Option<u64>) -> Applied {
         if new == self.definition {
-            // Said again, as by somebody who never heard the answer.
+            // A repeated request, for example from a client that lost the answer.
             return Ok(Reply::Version { version: self.version });
         }
         if let Some(expected) = replaces.filter(|version| *version != self.version) {
             let why = format!(
-                "made to replace version {expected}, but version {} is in force",
+                "the request replaces configuration version {expected}, but the current version \
+                 is {}",
                 self.version
             );
             return Err(Rejection::NotNow { why });
         }
-        self.no_attempt("changing the definition")?;
+        self.no_attempt("changing the cluster configuration")?;
         for regime in &self.regimes {
             let held = regime.ackers.iter().chain([&regime.primary]);
             if let Some(gone) = held.into_iter().find(|name| new.server(name).is_none()) {
                 let role = if *gone == regime.primary { "primary" } else { "an acker" };
-                let why = format!("server {gone} is {role} and cannot be left out");
+                let why =
+                    format!("server {gone} is {role} and cannot be removed from the configuration");
                 return Err(Rejection::NotNow { why });
             }
         }
         let weakens = |regime: &Regime| new.mode == Mode::Quorum && regime.acks == 0;
         if let Some(regime) = self.regimes.iter_mut().next_back().filter(|regime| weakens(regime)) {
-            // From asynchronous to quorum: every defined acker may acknowledge from now on. For how
-            // many commits wait is agreed when it was set (SAFETY section 3).
+            // From asynchronous to quorum: every configured acker may acknowledge from now on. The number that commits
+            // wait for is recorded only after it is set on the primary (docs/internals/quorum-requirements.md).
             regime.ackers.extend(new.ackers_of(&regime.primary));
         }
         self.members.retain(|name, _| new.server(name).is_some());
@@ -45,7 +47,7 @@ impl ClusterState {
         }
         for server in &new.servers {
             let member = self.members.entry(server.name.clone()).or_insert_with(Member::unseen);
-            // A corrected entry counts until the files are learnt again.
+            // A corrected server entry applies until the server's file paths are learnt again.
             let is_same_place = self.definition.server(&server.name).is_some_and(|old| {
                 (&old.host, old.port, &old.ssh) == (&server.host, server.port, &server.ssh)
                     && (&old.data_dir, &old.log_bin) == (&server.data_dir, &server.log_bin)
@@ -55,7 +57,7 @@ impl ClusterState {
             }
         }
         self.chores.clear();
-        // Its server may stand on another host by now; it makes itself known again.
+        // A server may have moved to another host. Its guard registers again.
         self.members.values_mut().for_each(|member| member.guard = None);
         self.definition = new;
         self.version += 1;
@@ -69,7 +71,7 @@ impl ClusterState {
         uuids: std::collections::BTreeMap<ServerName, String>,
     ) -> Applied {
         if let Some(known) = self.primary() {
-            let why = format!("{known} is the primary already");
+            let why = format!("{known} is already the primary");
             return Err(Rejection::NotNow { why });
         }
         if self.definition.server(&primary).is_none() {
@@ -106,7 +108,7 @@ impl ClusterState {
             let known = self.members.iter().find(|pair| taken(*pair)).map(|(other, _)| other);
             let told = uuids.iter().find(|(other, of)| *other < name && *of == uuid);
             if let Some(other) = known.or(told.map(|(other, _)| other)) {
-                let why = format!("servers {other} and {name} are the same one: {uuid}");
+                let why = format!("servers {other} and {name} are the same server: {uuid}");
                 return Err(Rejection::NotNow { why });
             }
         }
@@ -128,7 +130,8 @@ impl ClusterState {
         let id = StepId { epoch, seq: self.next_seq };
         self.next_seq += 1;
         let Planned { target, goal } = planned;
-        // Numbered anew because its host refused the old number, it goes on resting between runs.
+        // A task that gets a new number because its host refused the old one keeps its runs, and so its pause between
+        // retries.
         let former = self.chores.get(&target);
         let former = former.filter(|former| former.goal == goal && goal.is_remote());
         let runs = former.map_or_else(Vec::new, |former| former.runs.clone());
@@ -137,7 +140,7 @@ impl ClusterState {
         Ok(Reply::Ok)
     }
 
-    /// Whoever still has it in hand finds its end refused.
+    /// Drops a repair task. If a leader is still running the task, its end is rejected.
     pub(super) fn drop_chore(&mut self, step: StepId) -> Applied {
         self.same_epoch(step.epoch)?;
         let before = self.chores.len();
@@ -171,7 +174,8 @@ impl ClusterState {
         Ok(Reply::Ok)
     }
 
-    /// What is discarded must be what the operator saw, judged and on record as saved.
+    /// Records a request to rejoin. The transactions to discard must be exactly those that the operator saw, and they
+    /// must have been examined and saved.
     pub(super) fn rejoin(&mut self, epoch: Epoch, server: &ServerName, rejoin: Rejoin) -> Applied {
         self.same_epoch(epoch)?;
         self.no_attempt("a rejoin")?;
@@ -180,9 +184,9 @@ impl ClusterState {
             return refused(format!("server {server} is not defined"));
         };
         match &member.standing {
-            Standing::Member => return refused(format!("server {server} is a member already")),
+            Standing::Member => return refused(format!("server {server} is already a member")),
             Standing::Former { .. } if !rejoin.extra.is_empty() => {
-                return refused(format!("{server} is not known to have anything to discard"));
+                return refused(format!("{server} has no known errant transactions to discard"));
             }
             Standing::Former { .. } => {}
             Standing::Quarantined { errant, findings, saved } => {
@@ -193,7 +197,10 @@ impl ClusterState {
                     Discard::All => true,
                 };
                 if !may || *errant != rejoin.extra || saved.is_none() {
-                    let why = format!("what {server} has extra is another than was agreed to");
+                    let why = format!(
+                        "the errant transactions on {server} differ from those you approved, or \
+                         have not been saved yet; run conclave rejoin again"
+                    );
                     return refused(why);
                 }
             }
@@ -202,8 +209,9 @@ impl ClusterState {
         Ok(Reply::Ok)
     }
 
-    /// A failover that is refused for a replica's sake is tried again and again: no operator would find a moment in
-    /// between. Where nobody acknowledges, nothing rests on a replica that was not elected.
+    /// Whether the server may be drained during the open failover. A failover that is refused because of a replica is
+    /// retried continuously, so an operator would find no moment between two attempts. Outside `quorum` mode no
+    /// guarantee rests on a replica other than the candidate.
     fn fails_over_without(&self, server: &ServerName) -> bool {
         self.attempt.as_ref().is_some_and(|attempt| {
             let is_aside = match &attempt.stage {
@@ -223,12 +231,12 @@ impl ClusterState {
     ) -> Applied {
         let is_known = format >= GroupState::LEAVES_NOBODY_BEHIND;
         if !(is_known && by.is_some() && self.fails_over_without(server)) {
-            self.no_attempt("leaving a server out, or having it back,")?;
+            self.no_attempt("draining or undraining a server")?;
         }
         let refused = |why: String| Err(Rejection::NotNow { why });
         if by.is_some() && self.primary() == Some(server) {
             return refused(format!(
-                "{server} is the primary: conclave switchover --leave-old replaces it first"
+                "{server} is the primary; replace it first with: conclave switchover --leave-old"
             ));
         }
         let is_in = |name: &&ServerName| {
@@ -241,7 +249,7 @@ impl ClusterState {
             let acks = regime.acks;
             return refused(format!(
                 "{server} is needed: commits wait for {acks} acknowledgement(s), and too few \
-                 servers would be left that give them"
+                 semi-sync replicas would be left"
             ));
         }
         match self.members.get_mut(server) {

@@ -41,7 +41,7 @@ pub struct GroupState {
     /// managers of two versions get on, and come to the same state.
     pub format: u32,
     /// Replicated time: milliseconds the group has been led. Never runs back; downtime of the
-    /// group does not count as passed (SAFETY invariant 12).
+    /// group does not count as passed (safety invariant 12).
     pub clock_ms: u64,
     /// The clusters that the group looks after.
     pub clusters: BTreeMap<ClusterName, Shared<ClusterState>>,

@@ -21,7 +21,7 @@ impl ClusterState {
             && let Some(record) = attempt.step(step)
             && !attempt.allows(&record.goal)
         {
-            return Err(wrong_stage(attempt, "this step has its place in another stage"));
+            return Err(wrong_stage(attempt, "this step belongs to another stage"));
         }
         let record = self.step_mut(step).ok_or_else(|| wrong("not planned".into()))?;
         if let Some(run) = record.runs.last().filter(|run| run.term > term) {
@@ -31,7 +31,7 @@ impl ClusterState {
         let is_repeatable =
             matches!(record.goal, StepKind::Follow { .. } | StepKind::MakeReady { .. });
         if record.met().is_some() && !is_repeatable {
-            return Err(wrong("its goal was met already".into()));
+            return Err(wrong("the step has already succeeded".into()));
         }
         record.runs.push(StepRun {
             term,
@@ -70,7 +70,7 @@ impl ClusterState {
         self.regimes.last_mut().filter(|regime| regime.primary == *primary)
     }
 
-    /// Adding an acker: log, then enable; fewer acknowledgements: log, then set (SAFETY section 3).
+    /// Adding an acker: log, then enable; fewer acknowledgements: log, then set (docs/internals/quorum-requirements.md).
     /// The beginning of the step is the log entry; the step enables and sets. What is locked is
     /// logged beforehand as well, so that it can be undone whatever becomes of the step.
     fn admit_before_enabling(&mut self, target: &ServerName, goal: &StepKind) {

@@ -5,12 +5,12 @@ use crate::model::{Epoch, Rejection};
 
 impl ClusterState {
     /// Epochs go on in a later generation, which the servers and hosts were told of before: whoever acts
-    /// in an older one is refused there (SAFETY invariant 6).
+    /// in an older one is refused there (safety invariant 6).
     pub(super) fn take_over(&mut self, epoch: Epoch) -> Result<Reply, Rejection> {
-        self.no_attempt("taking the cluster over")?;
+        self.no_attempt("taking over the cluster")?;
         if epoch.generation() <= self.epoch.generation() {
             let why = format!(
-                "epoch {epoch} is of no later generation than {}, which is in force",
+                "epoch {epoch} is not of a later generation than the current epoch {}",
                 self.epoch
             );
             return Err(Rejection::NotNow { why });

@@ -134,7 +134,7 @@ fn definition_with_mistakes_is_refused_with_all_of_them() {
         "mode quorum with acks = 3 needs at least 4 servers with acker = true, found 3: one is \
          the primary, 3 acknowledge"
             .into(),
-        "policy refusals = 0: wanted 1 to 100".into(),
+        "policy refusals = 0: expected 1 to 100".into(),
     ];
     let reply = refuse(&mut Group::empty(), define(bad, None));
     assert_eq!(reply, rejected(Rejection::BadDefinition { mistakes }));
@@ -143,9 +143,15 @@ fn definition_with_mistakes_is_refused_with_all_of_them() {
 #[test]
 fn definition_that_replaces_another_version_than_the_one_in_force_is_refused() {
     let reply = refuse(&mut Group::empty(), define(definition(3), Some(1)));
-    assert_eq!(reply, not_now("version 1 is to be replaced, but there is no such cluster"));
+    assert_eq!(
+        reply,
+        not_now("the request replaces configuration version 1, but there is no such cluster")
+    );
     let reply = refuse(&mut Group::adopted(), define(definition(4), Some(7)));
-    assert_eq!(reply, not_now("made to replace version 7, but version 1 is in force"));
+    assert_eq!(
+        reply,
+        not_now("the request replaces configuration version 7, but the current version is 1")
+    );
 }
 
 #[test]
@@ -165,9 +171,15 @@ fn definition_that_leaves_out_the_primary_or_an_acker_is_refused() {
         new
     };
     let reply = refuse(&mut Group::with(definition(4)), define(without(0), None));
-    assert_eq!(reply, not_now("server db1 is primary and cannot be left out"));
+    assert_eq!(
+        reply,
+        not_now("server db1 is primary and cannot be removed from the configuration")
+    );
     let reply = refuse(&mut Group::with(definition(4)), define(without(2), None));
-    assert_eq!(reply, not_now("server db3 is an acker and cannot be left out"));
+    assert_eq!(
+        reply,
+        not_now("server db3 is an acker and cannot be removed from the configuration")
+    );
 }
 
 #[test]
@@ -234,9 +246,18 @@ fn dead_acker_is_taken_out_once_it_was_locked_out_and_counts_again_before_it_is_
 fn definitions_and_removals_wait_for_the_end_of_an_attempt() {
     let mut group = Group::passed();
     let reply = refuse(&mut group, define(definition(4), None));
-    assert_eq!(reply, not_now("changing the definition has to wait: the attempt app1-1 is open"));
+    assert_eq!(
+        reply,
+        not_now(
+            "changing the cluster configuration has to wait: failover or switchover app1-1 is still \
+         running"
+        )
+    );
     let reply = refuse(&mut group, Command::RemoveCluster { cluster: app1() });
-    assert_eq!(reply, not_now("removing the cluster has to wait: the attempt app1-1 is open"));
+    assert_eq!(
+        reply,
+        not_now("removing the cluster has to wait: failover or switchover app1-1 is still running")
+    );
 }
 
 #[test]
@@ -247,7 +268,7 @@ fn group_has_room_for_its_limit_of_clusters() {
     group.state.clusters =
         (0..GroupState::CLUSTERS).map(|number| (name(number), small.clone().into())).collect();
     let reply = group.apply(define(definition(3), None));
-    assert_eq!(reply, not_now("the group looks after 4096 clusters, its limit"));
+    assert_eq!(reply, not_now("the group already manages 4096 clusters, which is the limit"));
 }
 
 #[test]
@@ -315,7 +336,7 @@ fn adopted_primary_begins_a_regime_with_all_defined_ackers() {
 #[test]
 fn primary_is_adopted_once_and_must_be_defined() {
     let reply = refuse(&mut Group::adopted(), adopt(2, &[]));
-    assert_eq!(reply, not_now("db1 is the primary already"));
+    assert_eq!(reply, not_now("db1 is already the primary"));
     let mut group = Group::empty();
     group.apply(define(definition(3), None));
     let reply = refuse(&mut group, adopt(9, &[]));
@@ -332,7 +353,7 @@ fn one_identity_belongs_to_one_server_and_the_first_one_seen_counts() {
         uuids: BTreeMap::from([(name(server), uuid(of))]),
     };
     let reply = refuse(&mut group, identify(2, 1));
-    let why = format!("servers db1 and db2 are the same one: {}", uuid(1));
+    let why = format!("servers db1 and db2 are the same server: {}", uuid(1));
     assert_eq!(reply, not_now(&why));
     assert_eq!(group.apply(identify(2, 2)), Reply::Ok);
     assert_eq!(group.apply(identify(2, 7)), Reply::Ok);
@@ -344,7 +365,7 @@ fn two_servers_found_to_be_one_are_refused_within_one_command_too() {
     let mut group = Group::empty();
     group.apply(define(definition(3), None));
     let reply = refuse(&mut group, adopt(1, &[(1, 1), (2, 1)]));
-    let why = format!("servers db1 and db2 are the same one: {}", uuid(1));
+    let why = format!("servers db1 and db2 are the same server: {}", uuid(1));
     assert_eq!(reply, not_now(&why));
 }
 
@@ -394,12 +415,13 @@ fn attempt_is_opened_once_per_epoch() {
 fn attempt_needs_a_primary_and_something_to_supersede() {
     let mut group = Group::empty();
     group.apply(define(definition(3), None));
-    let refusal = Refusal::NoPrimary { why: "none was adopted yet".into() };
+    let refusal =
+        Refusal::NoPrimary { why: "the managers have not identified a primary yet".into() };
     assert_eq!(refuse(&mut group, open_as(0, |_| {})), rejected(Rejection::Refused { refusal }));
     let superseded = FailoverId { cluster: app1(), epoch: Epoch(0) };
     let lost = |opening: &mut Opening| opening.cause = Cause::CandidateLost { superseded };
     let reply = refuse(&mut Group::adopted(), open_as(0, lost));
-    assert_eq!(reply, wrong_stage("no attempt is open to supersede"));
+    assert_eq!(reply, wrong_stage("there is no running failover or switchover to supersede"));
 }
 
 #[test]
@@ -514,7 +536,7 @@ fn step_begins_only_if_planned_here_by_the_newest_term_and_not_met() {
     assert_eq!(refuse(&mut group, begin(step)), rejected(stale));
     assert_eq!(group.apply(end_step(step, TERM + 1, met(&run(1, 9)))), Reply::Ok);
     let again = group.apply_in(TERM + 1, begin(step));
-    assert_eq!(again, wrong_step(step, "its goal was met already"));
+    assert_eq!(again, wrong_step(step, "the step has already succeeded"));
 }
 
 #[test]
@@ -556,7 +578,7 @@ fn late_stop_of_a_receiver_is_refused_once_the_attempt_is_being_undone() {
     let steps = crate::decide::stage::undo(group.cluster(), group.attempt(), "");
     assert_eq!(group.apply(undo(steps)), opened(1));
     let reply = refuse(&mut group, Command::BeginStep { cluster: app1(), step: stops[1] });
-    let why = "app1-1 is in stage undo: this step has its place in another stage";
+    let why = "app1-1 is in stage undo: this step belongs to another stage";
     assert_eq!(reply, wrong_stage(why));
 }
 
@@ -571,16 +593,22 @@ fn acker_that_was_lost_before_the_opening_may_be_brought_back() {
 #[test]
 fn election_is_committed_once_after_the_freeze() {
     let mut group = Group::adopted();
-    assert_eq!(refuse(&mut group, elect(1, election())), wrong_stage("no attempt is open"));
+    assert_eq!(
+        refuse(&mut group, elect(1, election())),
+        wrong_stage("no failover or switchover is running")
+    );
     group.open();
     let reply = refuse(&mut group, elect(1, election()));
-    assert_eq!(reply, wrong_stage("the receiver of db2 was not read back as stopped"));
+    assert_eq!(reply, wrong_stage("the receiver of db2 was not confirmed as stopped"));
     group.meet("stop_receiver", &run(1, 9));
     assert_eq!(refuse(&mut group, elect(0, election())), wrong_epoch(0, 1));
     assert_eq!(group.apply(elect(1, election())), opened(1));
     assert_eq!(group.attempt().stage, Stage::Recover { election: election() });
     let reply = refuse(&mut group, elect(1, election()));
-    assert_eq!(reply, wrong_stage("app1-1 is in stage recover: an election follows the freeze"));
+    assert_eq!(
+        reply,
+        wrong_stage("app1-1 is in stage recover: a candidate can be chosen only in stage freeze")
+    );
 }
 
 #[test]
@@ -623,7 +651,12 @@ fn entry_nine_needs_a_recovery_and_everything_executed() {
     let mut group = Group::adopted();
     group.open();
     let reply = refuse(&mut group, pass(run(1, 9)));
-    assert_eq!(reply, wrong_stage("app1-1 is in stage freeze: entry 9 follows the recovery"));
+    assert_eq!(
+        reply,
+        wrong_stage(
+            "app1-1 is in stage freeze: the promotion can be decided only in stage recover"
+        )
+    );
     let reply = refuse(&mut Group::elected(), pass(run(1, 8)));
     assert_eq!(reply, wrong_stage(&format!("db2 has not executed {}:9", uuid(1))));
 }
@@ -631,10 +664,10 @@ fn entry_nine_needs_a_recovery_and_everything_executed() {
 #[test]
 fn repointing_needs_a_writable_candidate() {
     let reply = refuse(&mut Group::elected(), repoint());
-    let why = "app1-1 is in stage recover: repointing follows the promotion";
+    let why = "app1-1 is in stage recover: replicas can be repointed only after the promotion";
     assert_eq!(reply, wrong_stage(why));
     let reply = refuse(&mut Group::passed(), repoint());
-    let why = "app1-1 is in stage promote: the candidate was not read back as writable";
+    let why = "app1-1 is in stage promote: the candidate was not confirmed as writable";
     assert_eq!(reply, wrong_stage(why));
     let group = Group::repointing();
     let entry = EntryNine { election: election(), executed: run(1, 9) };
@@ -645,13 +678,13 @@ fn repointing_needs_a_writable_candidate() {
 #[test]
 fn undo_is_for_attempts_before_entry_nine_and_once() {
     let reply = refuse(&mut Group::passed(), undo(Vec::new()));
-    let why = "app1-1 is in stage promote: past entry 9 it can only go forward";
+    let why = "app1-1 is in stage promote: it is past the point of no return";
     assert_eq!(reply, wrong_stage(why));
     let reply = refuse(&mut Group::repointing(), undo(Vec::new()));
-    let why = "app1-1 is in stage repoint: past entry 9 it can only go forward";
+    let why = "app1-1 is in stage repoint: it is past the point of no return";
     assert_eq!(reply, wrong_stage(why));
     let reply = refuse(&mut Group::undoing(), undo(Vec::new()));
-    assert_eq!(reply, wrong_stage("app1-1 is in stage undo: it is being undone already"));
+    assert_eq!(reply, wrong_stage("app1-1 is in stage undo: it is already being undone"));
 }
 
 #[test]
@@ -661,7 +694,10 @@ fn undo_that_forgets_a_receiver_which_was_stopped_meanwhile_is_refused() {
     let planned = crate::decide::stage::undo(group.cluster(), group.attempt(), "");
     group.meet("stop_receiver", &run(1, 9));
     let reply = refuse(&mut group, undo(planned));
-    assert_eq!(reply, wrong_stage("stop_receiver may have been done on db2 and is not put back"));
+    assert_eq!(
+        reply,
+        wrong_stage("stop_receiver may have been done on db2, and no step reverts it")
+    );
 }
 
 #[test]
@@ -738,7 +774,9 @@ fn quarantined_server_left_behind_stays_quarantined() {
 #[test]
 fn attempt_ends_as_its_stage_allows() {
     let wrong = |stage: &str| {
-        wrong_stage(&format!("app1-1 is in stage {stage}: it cannot end this way from here"))
+        wrong_stage(&format!(
+            "app1-1 is in stage {stage}: this outcome is not possible in this stage"
+        ))
     };
     assert_eq!(refuse(&mut Group::passed(), close(1, promoted(&[]))), wrong("promote"));
     assert_eq!(refuse(&mut Group::passed(), close(1, aborted())), wrong("promote"));
@@ -749,7 +787,7 @@ fn attempt_ends_as_its_stage_allows() {
     assert_eq!(refuse(&mut Group::repointing(), close(2, promoted(&[]))), wrong_epoch(2, 1));
     assert_eq!(
         refuse(&mut Group::adopted(), close(0, aborted())),
-        wrong_stage("no attempt is open")
+        wrong_stage("no failover or switchover is running")
     );
 }
 
@@ -790,7 +828,7 @@ fn chores_and_quarantines_are_for_known_servers_of_this_epoch_without_an_attempt
     }
     for (command, what) in commands(1, 2).into_iter().zip(["a chore", "a quarantine"]) {
         let reply = refuse(&mut Group::passed(), command);
-        let why = format!("{what} has to wait: the attempt app1-1 is open");
+        let why = format!("{what} has to wait: failover or switchover app1-1 is still running");
         assert_eq!(reply, not_now(&why));
     }
 }
@@ -879,7 +917,7 @@ fn lease_is_granted_to_members_but_not_to_a_server_that_is_being_replaced() {
     group.open();
     let shut_out = Word::ShutOut { epoch: Epoch(1) };
     assert_eq!(words(&group), [shut_out, Word::Held, Word::Held]);
-    assert_eq!(group.apply(guards(1, None)), not_now("db1 is granted no lease now"));
+    assert_eq!(group.apply(guards(1, None)), not_now("db1 cannot get a lease now"));
     // One that was replaced before is no matter of this attempt.
     let former = Standing::Former { vips_dropped: true };
     group.cluster_mut().members.get_mut(&name(3)).expect("a member").standing = former;
@@ -902,7 +940,7 @@ fn late_question_of_a_guard_that_stopped_or_was_followed_by_another_changes_noth
         let guard = group.cluster().members[&name(1)].guard.as_ref();
         guard.map(|guard| guard.run.clone())
     };
-    let late = || not_now("another guard of db1 came after the one that asks");
+    let late = || not_now("a newer guard of db1 has replaced this guard");
     let mut group = in_fenced_mode();
     group.apply(guards(1, Some(run("a"))));
     assert_eq!(group.apply(stops("a")), Reply::Ok);
@@ -940,7 +978,7 @@ fn lease_that_has_run_out_is_on_record_only_where_it_proves_something() {
     {
         let mut group = in_fenced_mode();
         group.apply(guards(1, guard));
-        assert_eq!(group.apply(lapse(0)), wrong_stage("no attempt is open"));
+        assert_eq!(group.apply(lapse(0)), wrong_stage("no failover or switchover is running"));
         group.open();
         assert_eq!(group.apply(lapse(1)) == Reply::Ok, is_taken);
         assert_eq!(group.attempt().lapsed, if is_taken { names(&[1]) } else { names(&[]) });

@@ -1,7 +1,7 @@
-//! The next act towards a step's goal, from what the server says now. Pure.
+//! Chooses the next action towards a step's goal from the server's current state. These functions are pure.
 //!
-//! Steps are goals (SAFETY invariant 10): the same look that ends a step tells whether it had to
-//! be begun. A step repeated by a new leader finds where the old one stopped by looking.
+//! Steps are goals (safety invariant 10): the same probe shows whether a step is finished and whether it has to act at
+//! all. A new leader that repeats a step probes the server to find where the old leader stopped.
 
 pub(super) mod channel;
 pub(super) mod next;
@@ -34,7 +34,7 @@ use crate::{
     ports::SqlAction,
 };
 
-/// Servers that must be looked at, too, before this goal can be judged.
+/// The other servers that must be probed before this goal can be judged.
 pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
     match &order.record.goal {
         StepKind::Level { source } => vec![source.clone()],
@@ -46,8 +46,8 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
         }
         StepKind::OpenForWrites { ackers, recruits, acks }
         | StepKind::MakeReady { ackers, recruits, acks } => {
-            // The old primary of a switchover is busy turning clients away. It has not been stopped, so
-            // only its acknowledgements matter, if they are needed.
+            // The old primary of a switchover is busy rejecting clients. It is not a stopped replica, so it is probed
+            // only if its acknowledgements are needed.
             let others: BTreeSet<_> = ackers.difference(&order.revoked).cloned().collect();
             let is_enough = others.len() >= *acks as usize;
             let ackers = if is_enough { &others } else { ackers };
@@ -89,9 +89,9 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
     }
 }
 
-/// Whether the witnesses must be looked at after the server itself: what it has and its source lacks
-/// in a later look is errant; and who acknowledges to it must do so now, however long it took to
-/// answer. Nobody waits for these.
+/// Whether the witnesses must be probed after the server itself. A transaction is errant only if a later probe of the
+/// source lacks it. Ackers must be acknowledging now, however long the server took to answer. No client waits for these
+/// steps.
 pub fn are_witnesses_later(goal: &StepKind) -> bool {
     matches!(
         goal,
@@ -102,14 +102,14 @@ pub fn are_witnesses_later(goal: &StepKind) -> bool {
     )
 }
 
-/// Whether the first look may be taken before the step's beginning is agreed on. Right after a former
-/// holder of the lock has been ended a primary may seem to be closed that is not.
+/// Whether the first probe may run before the step's beginning is committed. Directly after the previous holder of the
+/// lock was killed, a writable primary may appear to be read-only.
 pub fn may_be_seen_early(goal: &StepKind) -> bool {
     !matches!(goal, StepKind::CloseForWrites { .. } | StepKind::Examine { .. })
 }
 
-/// Whether clients wait for this step after the point of no return. Each of its acts counts as progress, so
-/// that a distant server is not taken for a stuck one.
+/// Whether clients wait for this step after the point of no return. Each of its actions counts as progress, so that a
+/// distant server is not taken for a stuck one.
 pub fn is_of_promotion(order: &StepOrder) -> bool {
     let is_promoted = matches!(
         order.record.goal,
@@ -119,7 +119,7 @@ pub fn is_of_promotion(order: &StepOrder) -> bool {
     !order.is_chore && order.record.runs.is_empty() && (is_promoted || follows)
 }
 
-/// The next act. `seen` holds the witnesses that answered.
+/// The next action. `seen` holds the witnesses that answered.
 pub fn next(
     order: &StepOrder,
     facts: &ServerFacts,
@@ -136,7 +136,7 @@ pub fn next(
         StepKind::Rescue { rescue } if by_place => place::rescue(facts, rescue, run),
         StepKind::CatchUp { donor, target } if by_place => {
             match place::catch_up(facts, donor, target, run) {
-                // Only the donor tells where its relay logs are.
+                // Only the donor can report where its relay logs are.
                 Next::Carry(_) if !seen.contains_key(donor) => Next::Wait,
                 next => next,
             }
@@ -189,14 +189,18 @@ pub fn next(
         | StepKind::DropVips { .. }
         | StepKind::SaveExtra { .. }
         | StepKind::StartServer
-        | StepKind::Unfence => Next::Impossible("it acts on the host, not on the server".into()),
-        StepKind::Examine { .. } | StepKind::ReadLog => Next::Impossible("it only looks".into()),
+        | StepKind::Unfence => {
+            Next::Impossible("this step acts on the host, not on the server".into())
+        }
+        StepKind::Examine { .. } | StepKind::ReadLog => {
+            Next::Impossible("this step only reads".into())
+        }
         StepKind::Rebuild { donor, extra } => rebuild(order, facts, donor, extra),
-        StepKind::Hook { .. } => Next::Impossible("it is a script's, not the server's".into()),
+        StepKind::Hook { .. } => Next::Impossible("this step runs a script, not SQL".into()),
     }
 }
 
-/// What comes right after an act that was carried out, without another look, as clients wait for it.
+/// The action that directly follows `done` without another probe, because clients wait for it.
 pub fn then(order: &StepOrder, facts: &ServerFacts, done: &SqlAction) -> Option<SqlAction> {
     let opens =
         matches!(order.record.goal, StepKind::OpenForWrites { .. } | StepKind::Reopen { .. });

@@ -13,14 +13,14 @@ use crate::{
     },
 };
 
-/// Longest time for committing the beginning of a step on a host, where no lock tells whether a newer
-/// leader has come by meanwhile.
+/// Longest time for committing the beginning of a step on a host. A host has no lock that would show whether a newer
+/// leader has acted meanwhile.
 const COMMIT: Micros = Micros(2_000_000);
 
-/// Longest wait for a host that is to let go of an address.
+/// Longest wait for a host to drop a VIP.
 const RELEASE: Micros = Micros(1_000_000);
 
-/// Longest time for copying what a server has extra: its files may hold gigabytes.
+/// Longest time for copying a server's errant transactions. Its binlog files may hold gigabytes.
 const SAVE: Micros = Micros(600_000_000);
 
 pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> End {
@@ -30,7 +30,7 @@ pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mo
     if is_void(ports, order, began) {
         return end(ports, order, began, stalled()).await;
     }
-    // It would kill another server, or find none and call that a proof.
+    // On the wrong host the fence would kill another server, or find none and report success.
     if order.is_on_other_host && matches!(order.record.goal, StepKind::Fence { .. }) {
         return end(ports, order, began, StepOutcome::failed(HostFault::OtherHost.sentence()))
             .await;
@@ -45,7 +45,10 @@ pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mo
     let mut outcome = None;
     let took = ports.clock().now().since(began);
     if took > COMMIT {
-        let why = format!("agreeing on it took {took}: its time was over");
+        let why = format!(
+            "the managers took {took} to record the start of the step, which is too long to run \
+             it safely"
+        );
         outcome = Some(StepOutcome::failed(why));
     }
     if outcome.is_none() {
@@ -53,7 +56,7 @@ pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mo
         outcome = failed.map(|error| on_host(&error));
     }
     if outcome.is_none() && !holding.is_empty() {
-        // Nobody waits for the address any more, so they may take their time.
+        // No client waits for the VIP any more, so the remaining hosts get the full deadline.
         let (more, _) = release(ports, order, holding.into_iter(), order.deadline).await;
         text.push_str(&more);
     }
@@ -61,7 +64,7 @@ pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mo
     end(ports, order, began, outcome.unwrap_or_else(done)).await
 }
 
-/// Scripts act by their own means, and no lock stops them: a repeated call tells itself by its key.
+/// Calls a hook. No lock stops a script, so the script must recognize a repeated call by its key.
 pub(super) async fn run_hook<P: Ports>(
     ports: &P,
     order: &StepOrder,
@@ -84,7 +87,7 @@ pub(super) async fn run_hook<P: Ports>(
         old: place(&call.old),
         new: call.new.as_ref().and_then(place),
     };
-    // What puts a primary out of service rests on what managers saw a moment ago, as a fence does.
+    // Like a fence, a script that takes a primary out of service needs fresh evidence.
     if call.mha.is_some() && call.event == HookEvent::Opened && ports.has_stalled_since(began) {
         return end(ports, order, began, stalled()).await;
     }
@@ -99,8 +102,8 @@ pub(super) async fn run_hook<P: Ports>(
     end(ports, order, began, outcome).await
 }
 
-/// Outside attempts, every other host lets go of an address before it is taken: a host whose
-/// mysqld is dead goes on answering for it. Those that did not say so are returned, too.
+/// Drops the VIP on every other host before a repair task takes it: a host whose mysqld is dead still answers for the
+/// VIP. Returns the output, and the hosts that did not confirm the drop.
 async fn release<'o, P: Ports>(
     ports: &P,
     order: &StepOrder,

@@ -1,4 +1,4 @@
-//! Commits the beginning and the end of a step, and words its failures.
+//! Commits the beginning and the end of a step, and builds the messages for its failures.
 
 use crate::{
     decide::StepOrder,
@@ -7,14 +7,14 @@ use crate::{
     state::Command,
 };
 
-/// What became of an order.
+/// The result of running a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
     /// The step's end is in the log.
     Recorded(StepOutcome),
-    /// The log did not take the beginning; nothing was done.
+    /// The beginning was not committed. Nothing was done.
     NotBegun(ProposeError),
-    /// The log did not take the end; the next leader looks again.
+    /// The end was not committed. The next leader probes the server again.
     NotRecorded(StepOutcome, ProposeError),
 }
 
@@ -45,7 +45,7 @@ pub(super) async fn end<P: Ports>(
     }
 }
 
-/// Obstacles are on record for steps that get transactions.
+/// A failed outcome. Only steps that fetch transactions record the obstacle.
 pub(super) fn failed_at(order: &StepOrder, obstacle: Obstacle, why: String) -> StepOutcome {
     let gets = matches!(
         order.record.goal,
@@ -54,8 +54,8 @@ pub(super) fn failed_at(order: &StepOrder, obstacle: Obstacle, why: String) -> S
     StepOutcome::Failed { why, obstacle: gets.then_some(obstacle) }
 }
 
-/// What the first steps of a failover rest on is what managers saw a moment ago, and a stall voids
-/// it: whoever decided on them looks again (SAFETY invariant 3).
+/// Whether this manager has stalled during one of the first steps of a failover. These steps rest on fresh probes, so
+/// after a stall the leader must probe again (safety invariant 3).
 pub(super) fn is_void<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> bool {
     let is_first = matches!(order.record.goal, StepKind::StopReceiver | StepKind::Fence { .. })
         || order.record.goal.shuts() && !order.is_chore;
@@ -63,26 +63,29 @@ pub(super) fn is_void<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> bo
 }
 
 pub(super) fn stalled() -> StepOutcome {
-    let why = "this manager stalled before it could act: what it saw is void".into();
+    let why =
+        "this manager stalled before it could act, so its view of the server is out of date".into();
     StepOutcome::failed(why)
 }
 
-/// The look failed: what was acted before may or may not have had its effect.
+/// The outcome after a failed probe. Earlier actions of the run may or may not have taken effect.
 pub(super) fn broken(acts: usize, error: &PortError) -> StepOutcome {
     match acts {
         0 => StepOutcome::failed(error.to_string()),
-        1.. => StepOutcome::Unknown { why: format!("acted, then could not read back: {error}") },
+        1.. => StepOutcome::Unknown {
+            why: format!("the statement was sent, but its result could not be checked: {error}"),
+        },
     }
 }
 
-/// A changed address, a name that resolves elsewhere: nothing is done to another server.
+/// The error if another server answers at the address, for example after a DNS change. The step must not act on it.
 pub(super) fn wrong_identity(order: &StepOrder, facts: &ServerFacts) -> Option<String> {
     let wanted = order.uuid.as_ref().filter(|uuid| **uuid != facts.uuid)?;
     let (name, found) = (&order.place.server.name, &facts.uuid);
-    Some(format!("wanted {name}, {wanted}, at its address, found {found}"))
+    Some(format!("expected {name} ({wanted}) at its address, found {found}"))
 }
 
-/// The record keeps the last kilobyte of what a host printed.
+/// The record keeps the last kilobyte of a host's output.
 pub(super) fn bounded(text: &str) -> String {
     let text = text.trim();
     let from = text.len().saturating_sub(1024);
@@ -91,7 +94,7 @@ pub(super) fn bounded(text: &str) -> String {
 }
 
 pub(super) fn broken_act(action: &SqlAction, error: &PortError) -> StepOutcome {
-    let why = format!("{action:?}: {error}");
+    let why = format!("{action}: {error}");
     match error.certainty {
         Certainty::NotDone | Certainty::Done => StepOutcome::failed(why),
         Certainty::Unknown => StepOutcome::Unknown { why },

@@ -12,17 +12,17 @@ use crate::{
     ports::{Clock, Mysql, PortError, Ports, Session},
 };
 
-/// Shortest time for a look.
+/// Shortest timeout for a probe.
 pub(super) const LOOK: Micros = Micros(1_000_000);
 
-/// What an act rests on that follows another one without a look is younger than this.
+/// An action may follow another action without a new probe only while the last probe is younger than this.
 pub(super) const YOUNG: Micros = Micros(500_000);
 
-/// What was seen of a step's server and of its witnesses.
+/// The probes of a step's server and of its witnesses, the other servers that its goal depends on.
 pub(super) type Looks = Result<(ServerFacts, BTreeMap<ServerName, ServerFacts>), PortError>;
 
-/// The first look, and when it began: clients may wait, so it is taken while the step's beginning is
-/// agreed on, under the lock as all others.
+/// The first probe, and the time at which it began. Clients may be waiting, so it runs while the step's beginning is
+/// committed. Like every other probe, it runs under the lock.
 pub(super) async fn glance<P: Ports>(
     ports: &P,
     order: &StepOrder,
@@ -31,9 +31,9 @@ pub(super) async fn glance<P: Ports>(
     let session = session.filter(|_| goal::may_be_seen_early(&order.record.goal))?;
     let now = ports.clock().now();
     let deadline = now.plus(order.deadline);
-    // Clients wait, and under the same lock another look at it would tell the same. Its ackers are held by
-    // none: they are looked at again. One that is open already may have been restarted meanwhile, and
-    // without an act nothing would tell.
+    // Clients are waiting, and a second probe under the same lock would show the same state. The ackers are not locked,
+    // so they are probed again. So is a server that is already writable: it may have restarted, and the step would send
+    // no statement that reveals this.
     let is_opening = matches!(order.record.goal, StepKind::OpenForWrites { .. });
     if let Some((since, mut facts)) = session.known().filter(|_| is_opening && !order.is_scripted)
         && now.since(since) < YOUNG
@@ -45,9 +45,8 @@ pub(super) async fn glance<P: Ports>(
     Some((now, looks(ports, order, session, (deadline.max(now.plus(LOOK)), deadline)).await))
 }
 
-/// Looks at the server and at the witnesses, side by side where it does not matter who is seen first.
-/// Where clients wait for the opening of a server, its ackers are seen again only if it took long to
-/// answer: they must acknowledge now.
+/// Probes the server and the witnesses, in parallel where the order does not matter. While clients wait for a server to
+/// become writable, its ackers are probed again only if it was slow to answer: they must be acknowledging now.
 pub(super) async fn looks<P: Ports>(
     ports: &P,
     order: &StepOrder,
@@ -70,15 +69,15 @@ pub(super) async fn looks<P: Ports>(
     Ok((facts, seen))
 }
 
-/// Looks at all of them at once. One that does not answer counts as not connected; it must not hold
-/// up the rest.
+/// Probes all witnesses in parallel. A witness that does not answer counts as not connected, and must not delay the
+/// others.
 pub(super) async fn witnesses<P: Ports>(
     ports: &P,
     order: &StepOrder,
     deadline: Mono,
 ) -> BTreeMap<ServerName, ServerFacts> {
     let soon = match order.record.goal {
-        // Nothing can be done without its word.
+        // The step cannot act without the donor's answer.
         StepKind::CatchUp { .. } => deadline,
         _ => ports.clock().now().plus(Micros(500_000)).min(deadline),
     };

@@ -1,8 +1,8 @@
-//! The step runner: lock, commit, act, read back, commit (SAFETY invariants 2 and 6).
+//! The step runner: lock, commit, act, read back, commit (safety invariants 2 and 6).
 //!
-//! The order matters and was model-checked: the lock is held *before* the beginning is committed,
-//! and the acts go over that same connection. So once a newer leader holds the lock, nothing that
-//! an older one still has in hand can reach the server.
+//! The order matters and was model-checked: the lock is held *before* the beginning is committed, and the statements go
+//! over that same connection. Once a newer leader holds the lock, no pending statement of an older leader can reach the
+//! server.
 
 mod examine;
 pub mod goal;
@@ -68,7 +68,7 @@ pub async fn run<P: Ports>(ports: &P, order: &StepOrder) -> End {
     end(ports, order, began, outcome).await
 }
 
-/// There is no session.
+/// The outcome of a step that could not connect to its server or take the lock.
 fn not_there(order: &StepOrder, error: &PortError) -> StepOutcome {
     match matches!(error.trouble, Trouble::Refused | Trouble::Silent) {
         true => failed_at(order, Obstacle::Down, error.to_string()),

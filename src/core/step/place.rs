@@ -150,7 +150,9 @@ pub(super) fn catch_up(
             let source = facts.replica.as_ref().map(|replica| replica.source_uuid.as_str());
             let gtids = target.of_origins(source.as_slice()).minus(&facts.executed);
             match gtids.is_empty() {
-                true => Next::Impossible(format!("it follows another log than that of {target}")),
+                true => Next::Impossible(format!(
+                    "it replicates from a different binary log than that of {target}"
+                )),
                 false => Next::Carry(Box::new(Rescue { gtids, ..wanted })),
             }
         }
@@ -165,8 +167,12 @@ fn lacking(
     wanted: &Rescue,
     run: &Run,
 ) -> Result<(LogPoint, LogPoint), Box<Next>> {
-    let strange =
-        || Box::new(Next::Impossible(format!("it does not follow the source of {}", wanted.gtids)));
+    let strange = || {
+        Box::new(Next::Impossible(format!(
+            "it does not replicate from the source of {}",
+            wanted.gtids
+        )))
+    };
     let replica = facts.replica.as_ref().ok_or_else(strange)?;
     if let Some(Applier::Broken { code, text }) = &facts.rescue
         && run.acts > 0
@@ -188,7 +194,7 @@ fn lacking(
     let (begin, end) = ends.ok_or_else(strange)?;
     if begin.is_beyond(&stands) {
         return Err(Box::new(Next::Impossible(format!(
-            "it stands at {}:{} of the log of {}, which was read from {}:{} on",
+            "it is at {}:{} in the binary log of {}, which was read only from {}:{} onwards",
             stands.file, stands.position, wanted.from, begin.file, begin.position
         ))));
     }
@@ -227,12 +233,13 @@ fn read_on(
         }
         (Applier::On, _, _) if lacks && is_told => Next::Wait,
         (Applier::Off, _, _) if lacks && is_told => {
-            Next::Impossible("its applier stopped before it had all of that".into())
+            Next::Impossible("its applier stopped before it reached the target position".into())
         }
         (Applier::On, _, _) => Next::Act(SqlAction::StopApplier),
         (_, Receiver::On | Receiver::Connecting, _) => Next::Act(SqlAction::StopReceiver),
         _ if lacks && !readable.contains(&replica.source_uuid) => Next::Impossible(format!(
-            "it lacks what is before {}:{} in the log of {}, which is not there as it was",
+            "it lacks transactions before {}:{} in the binary log of {}, and that part of the log \
+             is no longer available",
             joint.file, joint.position, replica.source_host
         )),
         _ if lacks => Next::Act(SqlAction::ReadUntil { to: joint }),
@@ -250,12 +257,12 @@ fn number_on(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Option<Next> 
     }
     let others = match &facts.inbound {
         Some(inbound) if inbound.dumps.is_empty() => None,
-        Some(_) => Some("others replicate from it"),
-        None => Some("nobody can see who replicates from it"),
+        Some(_) => Some("other servers replicate from it"),
+        None => Some("the managers cannot see which servers replicate from it"),
     };
     if let Some(others) = others {
         return Some(Next::Impossible(format!(
-            "its binary log began anew at {}, where {} was known, and {others}",
+            "its binary log restarted at {}, although it had reached {}, and {others}",
             stands.file, went.file
         )));
     }
@@ -300,7 +307,7 @@ pub(super) fn aim(
     let Some(at) = facts.executed.place_in(&theirs.uuid).filter(is_all) else {
         let lacks = theirs.executed.minus(&facts.executed);
         return Some(Next::Impossible(format!(
-            "nobody can tell where in the log of {source} it is to begin: it lacks {lacks}"
+            "its start position in the binary log of {source} is unknown: it lacks {lacks}"
         )));
     };
     let options = facts.replica.is_none().then(|| options.clone());
@@ -470,8 +477,8 @@ mod tests {
             facts.executed = log(1, 200);
             (link(facts).read_to, link(facts).applied_to) = (point(200), point(200));
         });
-        let why = "it stands at binlog.000003:200 of the log of db1, which was read from \
-                   binlog.000003:300 on";
+        let why = "it is at binlog.000003:200 in the binary log of db1, which was read only from \
+             binlog.000003:300 onwards";
         assert_eq!(rescue(&facts, &wanted(), &first()), Next::Impossible(why.into()));
     }
 
@@ -532,7 +539,7 @@ mod tests {
             other => panic!("wanted a refusal, found {other:?}"),
         };
         assert!(
-            why(act(450)).starts_with("nobody can tell where in the log of db3 it is to begin")
+            why(act(450)).starts_with("its start position in the binary log of db3 is unknown")
         );
         let more = format!("{}@binlog.000003:500..binlog.000003:550", uuid(1));
         assert_eq!(why(act(550)), format!("it has transactions that db3 lacks: {more}"));
@@ -574,8 +581,8 @@ mod tests {
         let renumber = |from| Some(Next::Act(SqlAction::Renumber { from, to: 8 }));
         assert_eq!((act(7, false, &[]), act(8, true, &[])), (None, None));
         assert_eq!((act(2, false, &[]), act(7, true, &[])), (renumber(2), renumber(7)));
-        let why = "its binary log began anew at binlog.000002, where binlog.000007 was known, and others \
-                   replicate from it";
+        let why = "its binary log restarted at binlog.000002, although it had reached \
+             binlog.000007, and other servers replicate from it";
         assert_eq!(act(2, false, &["repl9"]), Some(Next::Impossible(why.into())));
         let ends = BTreeMap::from([(uuid(2), at(7).expect("a place"))]);
         let logs = Logs { ends, ..Logs::default() };
@@ -606,7 +613,8 @@ mod tests {
         assert_eq!(act(450, first(), half), Some(Next::Act(until.clone())));
         assert_eq!(act(450, told(), runs), Some(Next::Wait));
         let there = |link: &mut ReplicaFacts| link.receiver = Receiver::On;
-        let short = Next::Impossible("its applier stopped before it had all of that".into());
+        let short =
+            Next::Impossible("its applier stopped before it reached the target position".into());
         assert_eq!(act(450, told(), there), Some(short));
         assert_eq!(act(500, told(), there), Some(Next::Act(SqlAction::StopReceiver)));
         assert_eq!(
@@ -621,8 +629,8 @@ mod tests {
         assert_eq!(act(450, told(), purged), Some(Next::Impossible(why.into())));
         let facts = resting(|facts| link(facts).applied_to = point(450));
         let replica = facts.replica.as_ref().expect("a replica");
-        let why = "it lacks what is before binlog.000003:500 in the log of 10.0.0.1, which is not there as \
-                   it was";
+        let why = "it lacks transactions before binlog.000003:500 in the binary log of 10.0.0.1, \
+             and that part of the log is no longer available";
         let next = read_on(&BTreeSet::new(), replica, point(500), &first());
         assert_eq!(next, Some(Next::Impossible(why.into())));
     }

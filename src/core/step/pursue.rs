@@ -22,20 +22,21 @@ use crate::{
     ports::{Clock, Mysql, Ports, Session, SqlAction},
 };
 
-/// Shortest and longest pause between two looks; in between, the eighth part of the time waited so
-/// far, so that an end is noticed soon for what it took.
+/// Shortest and longest pause between two probes, in microseconds. Within these limits the pause is an eighth of the
+/// time waited so far, so that it adds little to the step's duration.
 const POLL: (u64, u64) = (2_000, 50_000);
 
 /// Longest pause where clients are kept waiting.
 const URGENT: u64 = 4_000;
 
-/// Pause between two looks at a server that waits for the end of writes on another: it is woken by that.
+/// Pause between two probes of a replica that waits for the old primary to block writes. That event ends the pause
+/// early.
 const IDLE: Micros = Micros(100_000);
 
-/// Acts in one run after which something is wrong with our own rules.
+/// A run that needs more actions than this has met a bug in the goal's rule.
 const ACTS: usize = 20;
 
-/// Longest time for a copy of a whole server. Whoever leads next ends it and begins again.
+/// Longest time for cloning a server. A new leader ends the clone and starts it again.
 const CLONE: Micros = Micros(86_400_000_000);
 
 /// Pause between two questions whether an applier is at work on one long transaction.
@@ -53,7 +54,7 @@ struct Pursuit<'a, P: Ports> {
     order: &'a StepOrder,
     session: <P::Mysql as Mysql>::Session,
     began: Mono,
-    /// Moves on whenever the server receives or executes transactions.
+    /// Extended whenever the server receives or executes transactions.
     deadline: Mono,
     /// The part of this run's history that the goal's rule reads.
     run: goal::Run,
@@ -150,8 +151,9 @@ impl<P: Ports> Pursuit<'_, P> {
                 Break(StepOutcome::failed(format!("the goal is not met after {most} acts")))
             }
             Next::Act(action) => {
-                let why =
-                    format!("the goal is not met after {most} acts; next would be {action:?}");
+                let why = format!(
+                    "the server is not in the wanted state after {most} changes; the next would be to {action}"
+                );
                 Break(StepOutcome::failed(why))
             }
             wait @ (Next::Wait | Next::Settle) => self.wait(&wait, &probe).await,
@@ -385,7 +387,7 @@ fn acks_waited_for(facts: &ServerFacts) -> Option<u32> {
     semi_sync.is_armed(1).then_some(semi_sync.acks)
 }
 
-/// Unknown before the first connection to a source.
+/// The replica's applied position in its source's binlog. It is unknown before the first connection to a source.
 fn applied(replica: ReplicaFacts) -> Option<Applied> {
     let is_known = !replica.source_uuid.is_empty() && !replica.applied_to.file.is_empty();
     is_known.then_some(Applied { source: replica.source_uuid, to: replica.applied_to })

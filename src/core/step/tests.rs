@@ -260,7 +260,7 @@ fn apply() {
     assert_eq!(act(2, goal(9), &replica(|_| {})), Next::Met);
     assert_eq!(act(2, goal(10), &replica(|_| {})), Next::Wait);
     assert_eq!(act(2, goal(10), &replica(off)), Next::Act(SqlAction::StartApplier));
-    let why = format!("it has no relay log to get {}:1-10 from", uuid(1));
+    let why = format!("it has no relay log that contains {}:1-10", uuid(1));
     assert_eq!(act(2, goal(10), &alone()), impossible(&why));
 }
 
@@ -420,7 +420,7 @@ fn replica_that_does_not_know_how_far_it_had_applied_begins_anew_behind_the_prim
         assert_eq!(act(2, behind(1), &lost(code)), Next::Act(SqlAction::ForgetSource));
     }
     // The candidate of a switchover may lack what this one acknowledged.
-    let why = impossible("it lost track of its relay log, which may be needed");
+    let why = impossible("it lost its position in its relay log, which may still be needed");
     assert_eq!(act(2, behind(3), &lost(13124)), why);
     let mut reads = lost(13124);
     reads.replica.as_mut().expect("it has a source").receiver = Receiver::On;
@@ -572,13 +572,13 @@ fn server_that_was_told_to_wait_for_acknowledgements_is_opened_at_once() {
 #[test]
 fn open_for_writes_that_would_not_be_safe() {
     let back = acker(|facts| link(facts).source_host = "10.0.0.1".into());
-    let why = impossible("db3 reads from a revoked server again");
+    let why = impossible("db3 replicates from a replaced primary again");
     assert_eq!(open(&alone(), back), why);
     let why = impossible("it still receives from another server");
     assert_eq!(open(&replica(|_| {}), acker(|_| {})), why);
     let mut bare = alone();
     bare.semi_sync = None;
-    let why = impossible("the semi-sync plugins are not there");
+    let why = impossible("the semi-sync plugins are not installed");
     assert_eq!(open(&bare, acker(|_| {})), why);
 }
 
@@ -637,7 +637,7 @@ fn arm_sets_the_number_when_enough_are_connected_and_commits_a_marker_under_it()
     let id = StepId { epoch: Epoch(1), seq: 4 };
     assert_eq!(arm(2, &facts, &two, 1), Next::Act(SqlAction::WriteMarker { step: id }));
     assert_eq!(arm(2, &facts, &two, 2), Next::Met);
-    let why = "somebody else changes its semi-sync settings";
+    let why = "another client keeps changing its semi-sync settings";
     assert_eq!(arm(1, &facts, &two, 1), impossible(why));
     // A run lost before its marker: it is written again.
     assert_eq!(arm(2, &facts, &two, 0), set(true, 2));
@@ -645,7 +645,7 @@ fn arm_sets_the_number_when_enough_are_connected_and_commits_a_marker_under_it()
     facts.semi_sync.get_or_insert_default().source_enabled = false;
     assert_eq!(arm(0, &facts, &one, 1), Next::Met);
     facts.read_only = true;
-    assert_eq!(arm(1, &facts, &two, 0), impossible("it takes no writes, so nothing of it waits"));
+    assert_eq!(arm(1, &facts, &two, 0), impossible("it is not writable, so no commit is waiting"));
 }
 
 #[test]
@@ -755,7 +755,7 @@ fn account_is_made_on_a_primary_whose_commits_wait_for_nobody_who_is_missing() {
     assert_eq!(make(&acker, 0), Next::Act(SqlAction::MakeAccount { account: "own".into() }));
     assert_eq!(make(&acker, 1), Next::Met);
     assert!(matches!(make(&BTreeMap::new(), 0), Next::Impossible(_)), "logins would wait, too");
-    assert_eq!(act(2, goal(), &replica(|_| {})), impossible("it takes no writes"));
+    assert_eq!(act(2, goal(), &replica(|_| {})), impossible("it is not writable"));
 }
 
 #[test]
@@ -767,7 +767,7 @@ fn what_is_done_on_the_host_cannot_be_done_on_the_server() {
     ];
     for goal in goals {
         assert!(goal.is_remote());
-        let why = impossible("it acts on the host, not on the server");
+        let why = impossible("this step acts on the host, not on the server");
         assert_eq!(act(2, goal, &alone()), why);
     }
 }
@@ -788,7 +788,7 @@ fn rebuild_cuts_clients_then_copies_then_forgets_what_the_copy_follows() {
         change(&mut facts);
         act(2, goal(), &facts)
     };
-    assert_eq!(with(|f| f.read_only = false), impossible("it takes writes"));
+    assert_eq!(with(|f| f.read_only = false), impossible("it is writable"));
     let offline = |on| Next::Act(SqlAction::SetOffline { on });
     assert_eq!(with(|_| {}), offline(true));
     assert_eq!(with(|f| f.offline = true), Next::Act(SqlAction::AllowRebuild));
@@ -836,7 +836,7 @@ fn receiver_is_stopped_once_the_last_writes_of_the_closed_primary_are_in() {
 fn clients_are_cut_only_where_nobody_can_write() {
     let mut facts = alone();
     facts.super_read_only = false;
-    assert_eq!(act(2, StepKind::CutClients, &facts), impossible("it takes writes"));
+    assert_eq!(act(2, StepKind::CutClients, &facts), impossible("it is writable"));
     facts.super_read_only = true;
     assert_eq!(act(2, StepKind::CutClients, &facts), Next::Act(SqlAction::CutClients));
     facts.offline = true;

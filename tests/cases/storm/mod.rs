@@ -110,7 +110,7 @@ impl Storm {
         let manager = |id| Manager {
             memory_mb: memory_mb(local.pid(id)),
             disk_mb: bytes(&local.data_dir(id)) >> 20,
-            stalls: local.log(id).matches("own loop stalled").count(),
+            stalls: local.log(id).matches("stalled, so it discards").count(),
         };
         Seen { opened, unpinged, managers: (1..=3).map(manager).collect() }
     }

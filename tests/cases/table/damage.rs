@@ -64,14 +64,14 @@ pub fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_
         |octal: &str| format!("printf '\\{octal}' | dd of={newest} bs=1 conv=notrunc status=none");
     let missing = match kind {
         Kind(Product::Mysql | Product::Older(_), By::Gtid) => "does not hold",
-        Kind(_, _) => "the file behind it is not there",
+        Kind(_, _) => "the next file is missing",
     };
     let damages = [
         (format!("mv {older} away"), format!("mv away {older}"), missing),
         (
             "cp -p binlog.index away; echo ./binlog.000099 >>binlog.index".to_owned(),
             "mv away binlog.index".to_owned(),
-            &format!("{newest}: the log is not whole"),
+            &format!("{newest}: the log is incomplete"),
         ),
         ("mv binlog.index away".to_owned(), "mv away binlog.index".to_owned(), "no index file"),
         (
@@ -84,7 +84,7 @@ pub fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_
         (
             first_byte("000"),
             first_byte("376"),
-            "wanted a binary log, which begins with fe 62 69 6e",
+            "not a binary log: it should begin with fe 62 69 6e",
         ),
     ];
     let replicas = || {

@@ -33,8 +33,8 @@ pub fn without_the_disk_the_candidate_gets_what_it_lacks_from_relay_logs(kind: K
     db1.power_off().unwrap();
     ends_with(&group, &before, &[&db2, &db3]);
     says(&group, "app1", "it received its missing transactions from db3");
-    says(&group, "app1", "is lost or still on its disk");
-    says(&group, "app1", "that is all beyond ");
+    says(&group, "app1", "are lost or still on its disk");
+    says(&group, "app1", "this affects only transactions beyond ");
 }
 
 /// And one large transaction.

@@ -187,6 +187,6 @@ pub fn relay_logs_that_are_applied_are_purged_and_replication_goes_on(kind: Kind
     // Without an applier nothing would be purged.
     kind.say(&db2, "STOP REPLICA SQL_THREAD");
     let (code, said) = node(&db2, &purge);
-    assert_eq!((code, said.contains("the applier does not run")), (Some(1), true), "{said}");
+    assert_eq!((code, said.contains("the applier is not running")), (Some(1), true), "{said}");
     assert_eq!(kind.say(&db2, "SHOW REPLICA STATUS")[0][10], "Yes");
 }

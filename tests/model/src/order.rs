@@ -1,4 +1,4 @@
-//! The order of lock, commit and act on one server (SAFETY invariant 6).
+//! The order of lock, commit and act on one server (safety invariant 6).
 //!
 //! Two leaders run the same step, the second one from any moment on; the first one never learns
 //! that it was deposed but by what it tries. A commit succeeds only for the newest term; taking the

@@ -1,5 +1,5 @@
 //! A database host: its power, the service manager's mask, its addresses, and the turnstile, the
-//! small command that lets only the newest actor through (SAFETY invariant 6).
+//! small command that lets only the newest actor through (safety invariant 6).
 
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 //!
 //! Only states and how they change; the threads are tasks in [`crate::link`], statements come in
 //! through [`crate::sql`]. Facts in brackets are those of the table of measured behaviour that
-//! SAFETY.md rests on.
+//! the safety argument rests on.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},

@@ -40,10 +40,10 @@ pub(super) fn event_at(file: &str, at: u64) -> String {
 
 pub(super) fn listed(sets: &[Vec<Row>]) -> Result<(Vec<Listed>, bool), Odd> {
     let [files, settings] = sets else {
-        return Err(Odd(format!("wanted 2 replies about binary logs, found {}", sets.len())));
+        return Err(Odd(format!("expected 2 result sets about binary logs, found {}", sets.len())));
     };
     let settings = settings.first().map(Named);
-    let settings = settings.ok_or_else(|| Odd("no reply about its settings".into()))?;
+    let settings = settings.ok_or_else(|| Odd("the server returned no settings".into()))?;
     let base = settings.text("base")?;
     let dir = base.rsplit_once('/').map_or("", |(dir, _)| dir);
     let of_row = |row: &Row| {
@@ -79,7 +79,9 @@ pub(super) fn marks(sets: &[Vec<Row>]) -> Result<Vec<LogMark>, Odd> {
         "MY-010116" => Ok(LogMark::Starting),
         "MY-010931" => Ok(LogMark::Ready),
         "MY-013172" => Ok(LogMark::ShutdownAsked),
-        other => Err(Odd(format!("its error log was asked for three codes and gave {other}"))),
+        other => Err(Odd(format!(
+            "the error log query asked for three error codes and returned {other}"
+        ))),
     };
     sets.first().into_iter().flatten().map(of_row).collect()
 }

@@ -43,17 +43,17 @@ pub(super) const PLUGINS: Plugins = Plugins::both(Naming::Old);
 
 pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
     let [replicas, variables, status] = sets else {
-        return Err(Odd(format!("wanted 3 replies to a look, found {}", sets.len())));
+        return Err(Odd(format!("expected 3 result sets from a probe, found {}", sets.len())));
     };
     let row = variables.first().map(Named);
-    let row = row.ok_or_else(|| Odd("no reply about its variables".into()))?;
+    let row = row.ok_or_else(|| Odd("the server returned no variables".into()))?;
     let status = |name: &str| -> Result<String, Odd> {
         for row in status.iter().map(Named) {
             if row.text("Variable_name")?.eq_ignore_ascii_case(name) {
                 return row.text("Value");
             }
         }
-        Err(Odd(format!("its status lacks {name}")))
+        Err(Odd(format!("the server's status lacks {name}")))
     };
     let count = |name: &str| -> Result<u32, Odd> { parse(name, &status(name)?) };
     let (logged, applied): (GtidSet, GtidSet) = (row.value("logged")?, row.value("applied")?);
@@ -103,7 +103,7 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
     };
     match facts.family() {
         Family::MariaDb => Ok(facts),
-        Family::Mysql => Err(Odd(format!("version {:?} is none of MariaDB's", facts.version))),
+        Family::Mysql => Err(Odd(format!("version {:?} is not a MariaDB version", facts.version))),
     }
 }
 
@@ -113,7 +113,7 @@ fn is_on(read_only: &str) -> bool {
 }
 
 /// What it received and has not applied is thrown away by whatever starts a thread once both have
-/// stopped (SAFETY section 7): it is not counted then. By file and position (`MASTER_USE_GTID = no`) it
+/// stopped (docs/internals/mysql-facts.md): it is not counted then. By file and position (`MASTER_USE_GTID = no`) it
 /// is kept, and nobody tells what it is: `Gtid_IO_Pos` is empty, or of an earlier link [ran].
 fn replica(rows: &[Row], are_workers_idle: bool) -> Result<Option<ReplicaFacts>, Odd> {
     let Some(row) = classic::first(rows, "Connection_name")? else { return Ok(None) };

@@ -50,8 +50,8 @@ impl Dialect {
             (8, 0, _) => Ok(Dialect::Older(Age::Eight0)),
             (10, 6.., _) | (11..26, _, _) => Ok(Dialect::MariaDb),
             (major, minor, patch) => Err(format!(
-                "wanted MySQL 5.5.16 to 9 or 26 and newer, or MariaDB 10.6 or newer, found a server of version \
-                 {major}.{minor}.{patch}"
+                "Conclave needs MySQL 5.5.16 to 9 or 26 and newer, or MariaDB 10.6 or newer, \
+                 found a server of version {major}.{minor}.{patch}"
             )),
         }
     }

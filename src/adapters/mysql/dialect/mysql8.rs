@@ -151,7 +151,9 @@ impl<'a> Replies<'a> {
                     },
                 })
             }
-            other => Err(Odd(format!("wanted 4 to 9 replies to a look, found {}", other.len()))),
+            other => {
+                Err(Odd(format!("expected 4 to 9 result sets from a probe, found {}", other.len())))
+            }
         }
     }
 
@@ -251,7 +253,7 @@ pub(super) fn seldom(sets: &[Vec<Row>]) -> Result<Option<Seldom>, Odd> {
                 return Ok((row.text("origin")?, row.maybe("persisted")?));
             }
         }
-        Err(Odd(format!("its variables lack {name}")))
+        Err(Odd(format!("the server's variables lack {name}")))
     };
     let is_on = |text: &String| ["1", "ON"].iter().any(|on| text.eq_ignore_ascii_case(on));
     let (origin, persisted) = find("super_read_only")?;

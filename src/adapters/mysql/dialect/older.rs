@@ -101,7 +101,9 @@ impl Age {
         let version = row.text("version")?;
         // There was a MariaDB 5.5, too.
         if version.contains("MariaDB") {
-            return Err(Odd(format!("wanted MariaDB 10.6 or newer, found {version}")));
+            return Err(Odd(format!(
+                "version {version} is not supported; Conclave needs MariaDB 10.6 or newer"
+            )));
         }
         let read_only = row.flag("read_only")?;
         let executed: GtidSet = row.value("executed")?;
@@ -191,11 +193,11 @@ impl Age {
                     return match replies.variables.flag("performance_schema")? {
                         // Configured between the two statements: the next look shows it.
                         true => Ok(None),
-                        false => {
-                            Err(Odd("it follows another server and does not tell whether it \
-                                          hears it: start it with performance_schema = ON"
-                                .into()))
-                        }
+                        false => Err(Odd(
+                            "this replica does not report whether it is receiving from its \
+                                 source; start it with performance_schema = ON"
+                                .into(),
+                        )),
                     };
                 };
                 (classic::millis(&link.text("heartbeat")?)?, link.value("heartbeats")?)
@@ -469,7 +471,9 @@ impl<'a> Replies<'a> {
             [replicas, variables, status, more @ ..] if variables.len() == 1 => {
                 Ok(Self { replicas, variables: Named(&variables[0]), status, more })
             }
-            other => Err(Odd(format!("wanted 3 to 6 replies to a look, found {}", other.len()))),
+            other => {
+                Err(Odd(format!("expected 3 to 6 result sets from a probe, found {}", other.len())))
+            }
         }
     }
 

@@ -227,7 +227,7 @@ fn rescued_transactions_are_executed_from_a_relay_log_of_their_own() {
 fn server_that_greets_as_mariadb_and_is_none_is_refused() {
     let text = MARIADB.replace("11.8.9-MariaDB-4 from Debian-log", "11.8.9");
     let odd = Dialect::MariaDb.facts(&replies(&text), BOTH, None).unwrap_err();
-    assert_eq!(odd, Odd("version \"11.8.9\" is none of MariaDB's".into()));
+    assert_eq!(odd, Odd("version \"11.8.9\" is not a MariaDB version".into()));
 }
 
 #[test]

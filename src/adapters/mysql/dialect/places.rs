@@ -36,7 +36,7 @@ pub(super) fn ask(status: &str, has_channels: bool) -> String {
 /// Whether what was rescued is executed, as the reply to [`IS_THROUGH`] says.
 pub(super) fn tell_through(facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result<(), Odd> {
     let row = sets.first().and_then(|rows| rows.first()).map(Named);
-    let row = row.ok_or_else(|| Odd("no reply about its appliers".into()))?;
+    let row = row.ok_or_else(|| Odd("the server returned no applier status".into()))?;
     if row.flag("is_through")? {
         facts.rescue = Some(Applier::Off);
     }
@@ -46,10 +46,14 @@ pub(super) fn tell_through(facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result
 /// Puts places where others have GTIDs.
 pub(super) fn tell(facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result<(), Odd> {
     let [own, rescue, through, mode] = sets else {
-        return Err(Odd(format!("wanted 4 replies about its places, found {}", sets.len())));
+        return Err(Odd(format!(
+            "expected 4 result sets about binlog positions, found {}",
+            sets.len()
+        )));
     };
     let through = through.first().map(Named).zip(mode.first().map(Named));
-    let (through, mode) = through.ok_or_else(|| Odd("no reply about its appliers".into()))?;
+    let (through, mode) =
+        through.ok_or_else(|| Odd("the server returned no applier status".into()))?;
     // On its way to GTIDs or from them, it has some that matter.
     if !mode.text("gtid_mode")?.starts_with("OFF") {
         return Ok(());
@@ -63,8 +67,12 @@ pub(super) fn tell(facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result<(), Odd
         if uuid.is_empty() || place.file.is_empty() {
             return Ok(GtidSet::empty());
         }
-        let odd =
-            || Odd(format!("{}:{} is no place that can be compared", place.file, place.position));
+        let odd = || {
+            Odd(format!(
+                "{}:{} is not a binlog position that can be compared",
+                place.file, place.position
+            ))
+        };
         GtidSet::before(uuid, place).ok_or_else(odd)
     };
     facts.purged = GtidSet::empty();

@@ -64,7 +64,7 @@ fn hidden(sets: &[Vec<Row>]) -> Result<String, Odd> {
     let [is_told, reports @ ..] = sets else { return Ok(String::new()) };
     let text = |rows: &Vec<Row>, column| match rows.first() {
         Some(row) => Named(row).text(column),
-        None => Err(Odd(format!("its reply lacks column {column}"))),
+        None => Err(Odd(format!("the server's reply lacks column {column}"))),
     };
     if text(is_told, "is_told")? == "1" {
         return Ok(String::new());
@@ -73,10 +73,11 @@ fn hidden(sets: &[Vec<Row>]) -> Result<String, Odd> {
         reports.iter().map(|report| text(report, "Status")).collect::<Result<_, _>>()?;
     let why = match locking(&reports) {
         Some(locking) if locking.is_empty() => return Ok(String::new()),
-        Some(_) => {
-            "somebody holds tables locked (LOCK TABLES), and performance_schema = OFF hides who"
+        Some(_) => "a session holds LOCK TABLES, and performance_schema = OFF hides which session",
+        None => {
+            "with performance_schema = OFF the server does not show which sessions hold table \
+             locks"
         }
-        None => "with performance_schema = OFF nothing tells who holds tables locked",
     };
     Ok(why.into())
 }
@@ -94,7 +95,7 @@ pub(in crate::adapters::mysql) struct Client {
 /// The replies to [`list`].
 pub(super) fn clients(sets: &[Vec<Row>]) -> Result<Vec<Client>, Odd> {
     let [sessions, transactions, locks, ..] = sets else {
-        return Err(Odd(format!("wanted 3 replies about sessions, found {}", sets.len())));
+        return Err(Odd(format!("expected 3 result sets about sessions, found {}", sets.len())));
     };
     let mut open = BTreeMap::new();
     for row in transactions.iter().map(Named) {

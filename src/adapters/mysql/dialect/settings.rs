@@ -27,7 +27,7 @@ pub(super) fn ask(dialect: Dialect) -> String {
 /// servers and MariaDB tell their name only there [ran].
 pub(super) fn tell(facts: &mut ServerFacts, links: &[Row], sets: &[Vec<Row>]) -> Result<(), Odd> {
     let row = sets.first().and_then(|rows| rows.first()).map(Named);
-    let row = row.ok_or_else(|| Odd("no reply about its relay logs".into()))?;
+    let row = row.ok_or_else(|| Odd("the server returned no relay log settings".into()))?;
     let data_dir = row.text("datadir")?;
     let full = |path: &str| match path.starts_with('/') {
         true => path.to_owned(),

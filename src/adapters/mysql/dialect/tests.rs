@@ -39,7 +39,7 @@ fn versions_that_are_understood() {
         let why = Dialect::of(other).unwrap_err();
         assert!(
             why.starts_with(
-                "wanted MySQL 5.5.16 to 9 or 26 and newer, or MariaDB 10.6 or newer, found"
+                "Conclave needs MySQL 5.5.16 to 9 or 26 and newer, or MariaDB 10.6 or newer, found"
             ),
             "{why}"
         );

@@ -1,6 +1,6 @@
 //! Who acknowledges the primary's commits, since when somebody does not, and what follows from it:
 //! the number that commits wait for, a dead acker locked out and let in again, sessions woken that
-//! wait in vain (SAFETY section 3).
+//! wait in vain (docs/internals/quorum-requirements.md).
 //!
 //! The order keeps the agreed set never smaller, and the agreed number never larger, than the real
 //! one, whoever dies in between:

@@ -124,7 +124,10 @@ pub fn rank(
             .extend(facts.into_iter().flat_map(|facts| unfollowed(cluster, facts, others.clone())));
         let keys = Keys { is_eligible: std::cmp::Reverse(against.is_empty()), ..keys };
         let mut named = keys.named(server, facts, (lacks.as_ref(), lag));
-        named.splice(0..0, hindrances.iter().map(|it| format!("last, as {}", it.sentence())));
+        named.splice(
+            0..0,
+            hindrances.iter().map(|it| format!("ranked last because {}", it.sentence())),
+        );
         rows.push((keys, Ranked { server: server.name.clone(), against, keys: named }));
     }
     prefer_clean(cluster.definition.mode, &tolerated, &mut rows);
@@ -225,14 +228,14 @@ impl Keys {
     ) -> Vec<String> {
         let mut out = Vec::new();
         if self.is_wanted.0 {
-            out.push("asked for by the operator".into());
+            out.push("requested by the operator".into());
         }
-        out.extend(self.was_replaced.then(|| "last, as its promotion was stuck".into()));
+        out.extend(self.was_replaced.then(|| "ranked last because its promotion was stuck".into()));
         if self.refuses {
-            out.push("last, as the managers' account lacks privileges there".into());
+            out.push("ranked last because the admin account lacks privileges there".into());
         }
         if self.failures > 0 {
-            out.push("could not be brought level a moment ago".into());
+            out.push("recently failed to catch up".into());
         }
         out.extend(
             self.is_purged
@@ -248,24 +251,26 @@ impl Keys {
             PromotionRule::Avoid => "rule avoid".into(),
             PromotionRule::Never => "rule never".into(),
         });
-        out.extend(self.is_filtered.then(|| "its filters differ".into()));
-        out.extend(self.is_forgetful.then(|| "does not log what it replicates".into()));
-        out.extend(self.turn.map(|turn| format!("number {} in the definition", turn + 1)));
+        out.extend(self.is_filtered.then(|| "its replication or binlog filters differ".into()));
+        out.extend(self.is_forgetful.then(|| "does not log replicated transactions".into()));
+        out.extend(
+            self.turn.map(|turn| format!("number {} in the cluster configuration", turn + 1)),
+        );
         out.push(match lacks {
-            None => "received set unknown".into(),
+            None => "received transactions unknown".into(),
             Some(lacks) if lacks.is_empty() => "lacks no transaction".into(),
             Some(lacks) => format!("lacks {}", lacks.amount()),
         });
         match lag.filter(|_| self.is_late) {
-            Some(Lag::Seconds(seconds)) => out.push(format!("applies what is {seconds} s old")),
+            Some(Lag::Seconds(seconds)) => out.push(format!("lags by {seconds} s")),
             Some(Lag::Transactions(count)) => {
-                out.push(format!("has {count} transactions yet to apply"));
+                out.push(format!("has {count} transactions left to apply"));
             }
             None => {}
         }
         out.push(match self.is_far {
             true => format!("rack {}", server.rack),
-            false => format!("rack {}, the old primary's", server.rack),
+            false => format!("rack {} (same as the old primary)", server.rack),
         });
         out.extend(facts.map(|facts| format!("version {}", facts.version)));
         out
@@ -310,22 +315,22 @@ fn reasons_against(
 ) -> Vec<String> {
     let mut out = Vec::new();
     if server.promotion == PromotionRule::Never {
-        out.push("its rule is never".into());
+        out.push("it has promotion = \"never\"".into());
     }
     match cluster.members.get(&server.name).map(|member| &member.standing) {
         Some(Standing::Member) => {}
-        Some(Standing::Former { .. }) => out.push("a former primary not readmitted yet".into()),
+        Some(Standing::Former { .. }) => out.push("a former primary, not rejoined yet".into()),
         Some(Standing::Quarantined { errant, .. }) => {
-            out.push(format!("quarantined for {errant}"));
+            out.push(format!("quarantined for errant transactions {errant}"));
         }
-        None => out.push("not a member".into()),
+        None => out.push("it is not a member of the cluster".into()),
     }
     if cluster.members.get(&server.name).is_some_and(|member| member.left_out.is_some()) {
-        out.push("left out by an operator (conclave undrain brings it back)".into());
+        out.push("drained by an operator (conclave undrain brings it back)".into());
     }
     match (received, facts) {
         (None, _) => out.push("not reached".into()),
-        (Some(_), None) => out.push("its settings were not seen in time".into()),
+        (Some(_), None) => out.push("its settings could not be read in time".into()),
         (Some(_), Some(_)) => {}
     }
     if let Some(errant) = errant {
@@ -333,13 +338,18 @@ fn reasons_against(
     }
     if let Some(facts) = facts {
         if !facts.can_be_followed() {
-            out.push("log_bin or log_replica_updates is off: nobody could follow it".into());
+            out.push(
+                "log_bin or log_replica_updates is off, so no server could replicate from it"
+                    .into(),
+            );
         }
         let has_source = facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.has_source);
         match (cluster.definition.mode, facts.family()) {
             (Mode::Quorum, Family::MariaDb) => out.push(requirement::NO_QUORUM.into()),
             (Mode::Quorum, Family::Mysql) if !has_source => out.push(
-                "the semi-sync source plugin is not there: its commits could not wait".into(),
+                "the semi-sync source plugin is not installed, so its commits could not wait for \
+                 acknowledgements"
+                    .into(),
             ),
             (Mode::Quorum | Mode::Fenced | Mode::BestEffort, _) => {}
         }
@@ -351,9 +361,7 @@ fn reasons_against(
         }
         let delay = facts.replica.as_ref().map_or(0, |replica| replica.delay_seconds);
         if delay > 0 {
-            out.push(format!(
-                "it applies everything {delay} s late, as it is told to (SOURCE_DELAY)"
-            ));
+            out.push(format!("it is a delayed replica (SOURCE_DELAY = {delay})"));
         }
         let applier = facts.replica.as_ref().map(|replica| &replica.applier);
         let applier = applier.filter(|it| !(facts.goes_by_place() && it.is_cut_short()));
@@ -365,7 +373,7 @@ fn reasons_against(
 }
 
 /// A former primary's old replicas that did not come along and were not reached now may still have it
-/// for their source: they would acknowledge its commits without being on record (SAFETY section 3).
+/// for their source: they would acknowledge its commits without being on record (docs/internals/quorum-requirements.md).
 fn readers(
     cluster: &ClusterState,
     candidate: &ServerName,
@@ -383,7 +391,7 @@ fn readers(
     let mut apart = cluster.members.iter().filter(is_apart).map(|(name, _)| name);
     let reader = apart.find(|name| *name != candidate)?;
     Some(format!(
-        "it was primary before, and {reader}, which may still read from it, was not reached"
+        "it is a former primary, and {reader}, which may still replicate from it, is unreachable"
     ))
 }
 
@@ -403,12 +411,13 @@ fn unfollowed<'a>(
     let why = others.filter(|(name, _)| is_member(name)).filter_map(|(name, theirs)| {
         let its = theirs.product();
         match theirs.family() == facts.family() {
-            false => {
-                Some(format!("{name} could not follow it: {its} does not replicate from {mine}"))
-            }
+            false => Some(format!(
+                "{name} could not be its replica: {its} does not replicate from {mine}"
+            )),
             true => (theirs.release() < facts.release()).then(|| {
                 format!(
-                    "{name} could not follow it: {its} does not replicate from the newer {mine}"
+                    "{name} could not be its replica: {its} does not replicate from the newer \
+                     {mine}"
                 )
             }),
         }

@@ -1,5 +1,5 @@
-//! Can anybody have been told OK for a transaction that only a returning server has? (SAFETY
-//! section 1, "What a returning server has".)
+//! Can anybody have been told OK for a transaction that only a returning server has?
+//! (docs/internals/safety-argument.md, "What a returning server has".)
 //!
 //! Two things must hold for a proof. By the record: it was numbered by the server as primary in
 //! `quorum` mode, and none of the ackers that were stopped for its replacement had received it. By
@@ -26,7 +26,10 @@ pub fn by_record(cluster: &ClusterState, server: &ServerName, extra: &GtidSet) -
             doubts.push(Doubt { set, why });
         }
     };
-    let why = format!("not numbered by {server}: only what a primary numbered can be judged");
+    let why = format!(
+        "their GTIDs did not originate on {server}, and only a former primary's own transactions \
+         can be checked"
+    );
     doubt(extra.minus(&own), why);
     let revoked = match revoked(cluster, server) {
         Ok(revoked) => revoked,
@@ -36,7 +39,8 @@ pub fn by_record(cluster: &ClusterState, server: &ServerName, extra: &GtidSet) -
         }
     };
     let unreceived = own.minus(&revoked.received);
-    let why = "an acker had received them before it was stopped: they may have been acknowledged";
+    let why = "a semi-sync replica received them before it was stopped, so they may have been \
+         acknowledged";
     doubt(own.minus(&unreceived), why.into());
     let cut = cluster.members.get(server).and_then(|member| member.cut);
     Suspicion {
@@ -65,7 +69,7 @@ fn revoked(cluster: &ClusterState, server: &ServerName) -> Result<Revoked, Strin
     let passed = cluster.closed().filter(|attempt| attempt.stage.entry_nine().is_some());
     let newest = passed.clone().filter_map(of).max();
     let Some(newest) = newest else {
-        return Err(format!("no failover that is still on record replaced {server} as primary"));
+        return Err(format!("the history has no failover that replaced {server} as primary"));
     };
     // Several, if the candidate was lost after entry 9: the first one has closed this regime.
     let attempts: Vec<&Attempt> = passed.filter(|attempt| of(attempt) == Some(newest)).collect();
@@ -74,17 +78,23 @@ fn revoked(cluster: &ClusterState, server: &ServerName) -> Result<Revoked, Strin
         Some((*attempt, attempt.revokes.iter().find(mine)?, attempt.stage.entry_nine()?))
     });
     let Some((attempt, regime, entry)) = first else {
-        return Err(format!("the record does not tell how {server} was replaced"));
+        return Err(format!("the history does not show how {server} was replaced"));
     };
     if attempt.mode != Mode::Quorum || regime.acks == 0 {
         let mode = attempt.mode.as_str();
-        return Err(format!("{} was made in mode {mode}: commits did not wait", attempt.id));
+        return Err(format!(
+            "{} ran in mode {mode}, in which commits need not wait for acknowledgements",
+            attempt.id
+        ));
     }
     let recruits = &entry.election.recruits;
     let stopped = received(attempt);
     if !coverage::is_revoked(regime, recruits) || !coverage::is_covered(regime, recruits, &stopped)
     {
-        return Err(format!("{} does not show that enough ackers were stopped", attempt.id));
+        return Err(format!(
+            "{} does not show that enough semi-sync replicas were stopped",
+            attempt.id
+        ));
     }
     let had = attempts
         .iter()
@@ -134,7 +144,7 @@ pub fn judge(
         }
     }
     if !left.is_empty() {
-        let why = "its binary logs do not hold them any more".into();
+        let why = "its binary logs no longer contain them".into();
         out.doubts.push(Doubt { set: left, why });
     }
     out
@@ -170,26 +180,31 @@ fn runs(executed: &GtidSet, trail: &Trail) -> Vec<Run> {
 /// Why nothing that this run wrote and nobody received is proved; `later` runs came after it.
 fn why_not(run: &Run, later: usize, suspicion: &Suspicion, trail: &Trail) -> Option<&'static str> {
     if run.content.common(&suspicion.known).is_empty() {
-        return Some("written by another run of mysqld than the one that was primary");
+        return Some(
+            "they were written by a different mysqld process than the one that was the primary",
+        );
     }
     match run.end {
         FileEnd::Stopped => {
-            return Some("mysqld was shut down in order, which answers OK to whoever waits");
+            return Some("mysqld was shut down cleanly, which returns OK to waiting commits");
         }
         FileEnd::Current if !suspicion.was_cut_waiting => {
-            return Some("it ran on, and was not seen to wait for acknowledgements when cut off");
+            return Some(
+                "mysqld kept running, and the managers did not see it wait for acknowledgements \
+                 while it was cut off",
+            );
         }
         FileEnd::Current | FileEnd::Torn | FileEnd::Rotated => {}
     }
     let Some(marks) = &trail.marks else {
         return Some(
-            "its error log cannot be read over SQL (performance_schema is off, or it goes \
-             elsewhere than to a file): a shutdown may have been under way when it ended",
+            "its error log cannot be read over SQL (performance_schema is off, or the log is not \
+             written to a file), so a shutdown cannot be ruled out",
         );
     };
     match was_shut_down(marks, later) {
-        None => Some("its error log does not reach back to the run that wrote them"),
-        Some(true) => Some("its error log tells of a shutdown, which answers OK to whoever waits"),
+        None => Some("its error log does not reach back to the mysqld process that wrote them"),
+        Some(true) => Some("its error log shows a shutdown, which returns OK to waiting commits"),
         Some(false) => None,
     }
 }

@@ -1,5 +1,5 @@
 //! Do the servers whose receivers are stopped hold everything that was acknowledged, and can the
-//! old primaries acknowledge nothing more? (SAFETY section 1, invariants 4 and 7.)
+//! old primaries acknowledge nothing more? (docs/internals/safety-argument.md, invariants 4 and 7.)
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What proves that an old primary takes no writes any more? (SAFETY section 1, "The fence ladder".)
+//! What proves that an old primary takes no writes any more? (docs/internals/safety-argument.md, "The fence ladder".)
 //!
 //! ```text
 //!   power   a script that is trusted says that its host has no power
@@ -30,10 +30,10 @@ use crate::{
 /// How long the stopped servers may go on receiving what a closed primary had committed.
 const LAST_WRITES: Micros = Micros(2_000_000);
 
-const NO_SWITCH: &str = "no shutdown script is defined that is trusted";
-const NO_LOGIN: &str = "the definition names no ssh login for it";
-const NO_HOLD: &str = "it would take writes if it were started again, and nothing keeps it from that: name its \
-                       service in the definition, or set super_read_only = ON in its configuration";
+const NO_SWITCH: &str = "no trusted shutdown script is configured";
+const NO_LOGIN: &str = "the server has no ssh login in the cluster configuration";
+const NO_HOLD: &str = "the server would accept writes after a restart; set its service in the \
+     cluster configuration, or set super_read_only = ON in its my.cnf";
 
 /// Whether the fence lets an attempt go on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,7 +145,7 @@ fn can_be_shut(view: &View, seen: &ClusterView, server: &ServerName) -> Result<(
     match seen.facts(server, view.now, FRESH) {
         None => Err("its mysqld does not answer this manager".into()),
         Some(facts) if !facts.has_persist() => {
-            Err(format!("{} cannot be told over SQL to start read-only", facts.product()))
+            Err(format!("{} cannot be configured over SQL to start read-only", facts.product()))
         }
         Some(_) => Ok(()),
     }
@@ -172,9 +172,9 @@ pub fn why_not(case: Case<'_>, attempt: &Attempt) -> String {
         let ended = step.runs.iter().rev().find_map(|run| run.outcome.as_ref());
         ended.map(|ended| match ended {
             StepOutcome::Done { evidence: StepEvidence::Hook { status, .. } } => {
-                format!("its script ended with status {status}")
+                format!("the script exited with status {status}")
             }
-            other => other.why().unwrap_or("it did not last").to_owned(),
+            other => other.why().unwrap_or("the fence did not stay in effect").to_owned(),
         })
     };
     let mut calls = attempt.steps.iter().filter(|step| {
@@ -185,10 +185,10 @@ pub fn why_not(case: Case<'_>, attempt: &Attempt) -> String {
     let mut shuts = attempt.steps.iter().filter(|step| step.goal.shuts()).filter(of_old);
     let sql = shuts.find_map(|step| outcome(step).filter(|_| step.met().is_none()));
     let sql = sql.or_else(|| can_be_shut(case.view, seen, old).err());
-    let untried = || "it was not tried".to_owned();
+    let untried = || "not tried".to_owned();
     format!(
-        "no fence of {old} could be proved: {}; if you know that it is dead: conclave failover {name} \
-         --old-primary-is-dead",
+        "no fence of {old} could be confirmed: {}; if you know that the server is dead, run: \
+         conclave failover {name} --old-primary-is-dead",
         rungs(
             [power, ssh, sql].map(|why| why.unwrap_or_else(untried)),
             no_lease(case.cluster, old)
@@ -197,16 +197,16 @@ pub fn why_not(case: Case<'_>, attempt: &Attempt) -> String {
 }
 
 fn rungs([power, ssh, sql]: [String; 3], lease: &str) -> String {
-    format!("by a power switch: {power}; over ssh: {ssh}; over sql: {sql}; by its lease: {lease}")
+    format!("by a power switch: {power}; over SSH: {ssh}; over SQL: {sql}; by its lease: {lease}")
 }
 
 /// Why a lease of that server proves nothing.
 fn no_lease<'a>(cluster: &'a ClusterState, server: &ServerName) -> &'a str {
     match cluster.members.get(server).and_then(|member| member.guard.as_ref()) {
-        None => "no guard on its host has one",
+        None => "no guard on its host holds a lease",
         Some(guard) => match &guard.backing {
             Backing::Nothing { why } => why,
-            Backing::Watchdog { .. } => "it has not run out",
+            Backing::Watchdog { .. } => "the lease has not expired",
         },
     }
 }
@@ -227,7 +227,7 @@ pub fn refusal(case: Case<'_>, fault: Fault) -> Option<Refusal> {
     let ssh = match (fault, has_ssh, seen.logins.get(primary)) {
         (_, false, _) => NO_LOGIN.to_owned(),
         (_, true, _) if is_on_other_host => HostFault::OtherHost.sentence(),
-        (Fault::Host, true, _) => "a host that does not answer cannot be logged in to".into(),
+        (Fault::Host, true, _) => "the managers cannot log in to a host that is down".into(),
         (Fault::Present | Fault::Process | Fault::ProcessAndLeader, true, Some(Err(why))) => {
             why.clone()
         }
@@ -236,7 +236,7 @@ pub fn refusal(case: Case<'_>, fault: Fault) -> Option<Refusal> {
             if server.service.is_some() || !seen.start_open.contains(primary) {
                 return None;
             }
-            let sql = "it is tried only where ssh fails".to_owned();
+            let sql = "SQL is tried only if SSH fails".to_owned();
             let rungs = [NO_SWITCH.to_owned(), NO_HOLD.to_owned(), sql];
             let why = self::rungs(rungs, no_lease(cluster, primary));
             return Some(Refusal::NoFence { server: primary.clone(), why });

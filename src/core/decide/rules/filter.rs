@@ -7,22 +7,23 @@ use crate::{
     state::{ClusterState, Member, Standing},
 };
 
-/// How its filters differ from those of others.
+/// Describes how the server's filters differ from those of the other servers.
 pub(super) fn filtered(
     cluster: &ClusterState,
     view: &ClusterView,
     name: &ServerName,
 ) -> Vec<String> {
-    let omitted =
-        omitted(cluster, view, name).map(|it| format!("it leaves out what others may have ({it})"));
+    let omitted = omitted(cluster, view, name).map(|it| {
+        format!("its replication filters skip transactions that other servers may have ({it})")
+    });
     let unlogged = unlogged(cluster, view, name)
-        .map(|it| format!("it keeps out of its binary log what others log ({it})"));
+        .map(|it| format!("its binlog filters omit transactions that other servers log ({it})"));
     omitted.into_iter().chain(unlogged).collect()
 }
 
-/// What a replica leaves out (`Replicate_Ignore_DB` and the like) and another member may have: as the
-/// primary it would miss it for good, and so would everybody that got it from there, as the GTIDs are the
-/// same. Where all that are seen leave out the same it is meant so.
+/// A replica's filters (`Replicate_Ignore_DB` and the like), if another member may have the rows that they skip. As
+/// primary the replica would lack those rows permanently. So would every server that gets the transactions from it,
+/// because the GTIDs are the same. Filters that all observed replicas share count as intended.
 /// **Source:** MHA compares filters, too (`check_repl_filter`).
 pub(super) fn omitted<'a>(
     cluster: &ClusterState,
@@ -40,8 +41,8 @@ pub(super) fn omitted<'a>(
     (is_alone || known.any(|theirs| theirs != own)).then_some(own)
 }
 
-/// What a replica keeps out of its binary log (`binlog_ignore_db` and the like), if another member that could be
-/// promoted keeps nothing out. Otherwise it is meant so.
+/// A replica's binary log filters (`binlog_ignore_db` and the like), if another member that could be promoted has none.
+/// Otherwise the filters count as intended.
 pub(super) fn unlogged<'a>(
     cluster: &ClusterState,
     view: &'a ClusterView,
@@ -60,15 +61,15 @@ pub(super) fn unlogged<'a>(
     (!own.is_empty() && cluster.definition.servers.iter().any(logs_all)).then_some(own)
 }
 
-/// Whoever replicates from it does not get all that it has received.
+/// Whether the server's own replicas would miss part of the transactions that it has received.
 pub(super) fn is_partial(cluster: &ClusterState, view: &ClusterView, name: &ServerName) -> bool {
     omitted(cluster, view, name).is_some()
         || unlogged(cluster, view, name).is_some()
         || view.last_facts(name).is_some_and(|facts| facts.not_logging().is_some())
 }
 
-/// Nothing is taken from it: draining is an operator's way on, if neither the dead primary's disk nor its relay logs
-/// can be read.
+/// Whether the server is drained and cannot pass on all that it received. No transaction is taken from such a server.
+/// Draining it lets an operator continue when neither the dead primary's disk nor this server's relay logs can be read.
 pub(super) fn keeps_to_itself(
     cluster: &ClusterState,
     view: &ClusterView,
@@ -78,8 +79,9 @@ pub(super) fn keeps_to_itself(
         && is_partial(cluster, view, name)
 }
 
-/// What it alone has received is better taken from the dead primary's disk: it could hand it on only out of relay logs,
-/// which may be purged. Not in mode `quorum`, whose promise rests on what was received.
+/// Whether the transactions that only this server received are better read from the dead primary's disk. The server
+/// could pass them on only from its relay logs, which may be purged. Never in `quorum` mode, whose guarantee rests on
+/// the received transactions.
 pub(super) fn yields_to_the_disk(
     cluster: &ClusterState,
     view: &ClusterView,

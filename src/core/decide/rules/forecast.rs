@@ -71,12 +71,8 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
         false => process.clone(),
     };
     vec![
-        outlook("process", format!("the process of {primary} dies"), process),
-        outlook(
-            "process_and_leader",
-            format!("the process of {primary} and the leader die"),
-            leader,
-        ),
+        outlook("process", format!("mysqld on {primary} dies"), process),
+        outlook("process_and_leader", format!("mysqld on {primary} and the leader die"), leader),
         outlook("host", format!("the host of {primary} is lost"), feasible(Fault::Host)),
     ]
 }

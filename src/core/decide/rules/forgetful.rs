@@ -110,7 +110,7 @@ pub(in crate::decide) fn gap(
     };
     let gap = missed(cluster, has).minus(&rescue::held(all, &logs));
     (!gap.is_empty())
-        .then(|| format!("it was left behind before, and nobody who is reached has {gap}"))
+        .then(|| format!("an earlier failover left it behind, and no reachable server has {gap}"))
 }
 
 /// Whether the promotion is to wait while a replica is brought to `target` by another one. Not if the dead primary's log
@@ -148,8 +148,8 @@ pub(super) fn is_stranded(case: Case<'_>, facts: &ServerFacts) -> Option<String>
     let source = source.and_then(|it| case.facts(&it.name));
     (!source.is_some_and(has_it)).then(|| {
         format!(
-            "it lacks {lacks}, which {primary} has not logged (log_slave_updates is off): bring its former \
-             source back, or make it anew from a copy of {primary}"
+            "it lacks {lacks}, which {primary} has not logged (log_slave_updates is off); bring \
+             its former source back, or rebuild it from a backup of {primary}"
         )
     })
 }

@@ -74,7 +74,9 @@ pub(super) fn own_doubts(view: &View) -> Vec<Refusal> {
 pub(super) fn dead(case: Case<'_>, wish: Option<&Wish>) -> Vec<Refusal> {
     let Case { view, cluster, seen } = case;
     let Some(primary) = cluster.primary() else {
-        return vec![Refusal::NoPrimary { why: "none was adopted yet".into() }];
+        return vec![Refusal::NoPrimary {
+            why: "the managers have not identified a primary yet".into(),
+        }];
     };
     let Some(tally) = seen.tally.as_ref().filter(|tally| tally.primary == *primary) else {
         let voters = view.voters.len();
@@ -162,7 +164,9 @@ pub(super) fn agreed(case: Case<'_>, wish: Option<&Wish>) -> Vec<Refusal> {
 pub fn feasible(case: Case<'_>, fault: Fault, wish: Option<&Wish>) -> Vec<Refusal> {
     let Case { cluster, seen, .. } = case;
     if cluster.regime().is_none() {
-        return vec![Refusal::NoPrimary { why: "none was adopted yet".into() }];
+        return vec![Refusal::NoPrimary {
+            why: "the managers have not identified a primary yet".into(),
+        }];
     }
     let mut out = Vec::new();
     let mut reached = case.reached();
@@ -298,7 +302,7 @@ pub fn leaderless(view: &View, seen: &ClusterView) -> Option<Refusal> {
     (left < needed).then_some(Refusal::NoMajority { left, needed, voters })
 }
 
-/// What was acknowledged cannot be collected from servers of MariaDB (SAFETY section 7), nor told without
+/// What was acknowledged cannot be collected from servers of MariaDB (docs/internals/mysql-facts.md), nor told without
 /// GTIDs.
 fn no_quorum(case: Case<'_>) -> Option<Refusal> {
     let servers = case.cluster.definition.servers.iter().map(|server| &server.name);
@@ -311,7 +315,7 @@ fn no_quorum(case: Case<'_>) -> Option<Refusal> {
     Some(Refusal::Unsupported { server: server.clone(), what: why.into() })
 }
 
-/// Primaries whose own logs may give what their ackers do not (SAFETY section 1): this leader is
+/// Primaries whose own logs may give what their ackers do not (docs/internals/safety-argument.md): this leader is
 /// logged in to their hosts. A host that dies with its mysqld is noticed within seconds, and then the
 /// attempt is undone. Whether the next leader is logged in, this one does not know.
 fn readable(cluster: &ClusterState, seen: &ClusterView, fault: Fault) -> BTreeSet<ServerName> {
@@ -334,8 +338,11 @@ fn coverage_refusals(
     (vouched, disks): (&BTreeSet<ServerName>, &BTreeSet<ServerName>),
 ) -> Vec<Refusal> {
     let told = seen.tally.as_ref().is_some_and(Tally::is_unarmed);
-    let told =
-        told.then(|| "its commits did not wait as agreed when a manager saw it last".to_owned());
+    let told = told.then(|| {
+        "when a manager last saw it, its commits did not wait for the configured semi-sync \
+             acknowledgements"
+            .to_owned()
+    });
     if let Some((what, regime)) = seen.unarmed.clone().or(told).zip(cluster.regime()) {
         return vec![Refusal::Requirement { server: regime.primary.clone(), what }];
     }

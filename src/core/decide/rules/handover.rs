@@ -59,7 +59,7 @@ pub fn next(view: &View) -> Option<Move> {
     let others = others.map(|manager| (lacking(view, *manager, &ways), *manager));
     let (there, to) = others.max_by_key(|(lacks, id)| (Reverse(weight(lacks)), Reverse(*id)))?;
     let won: Vec<String> = here.difference(&there).map(|(_, route)| told(route)).collect();
-    let why = format!("it reaches {}, and this manager does not", won.join(", "));
+    let why = format!("the new leader can reach {}, and this manager cannot", won.join(", "));
     (weight(&there) < weight(&here)).then_some(Move::HandOver { to, why })
 }
 

@@ -178,7 +178,9 @@ impl Hardening {
         let lacking = all(|it| *it == Admission::NoPassword);
         let refused = all(|it| *it == Admission::Refused);
         let unknown = tried.iter().find_map(|(name, found)| match found {
-            Admission::Unknown { why } => Some(format!("-- {name} could not try it: {why}")),
+            Admission::Unknown { why } => {
+                Some(format!("-- {name} could not test the login: {why}"))
+            }
             Admission::LetIn | Admission::NoPassword | Admission::Refused => None,
         });
         let is_let_in = tried.values().any(|it| *it == Admission::LetIn);
@@ -192,16 +194,18 @@ impl Hardening {
                 }
                 ("", None, _) if !is_let_in => continue,
                 ("", None, refused) => format!(
-                    "-- the password of {account} in the secrets of {refused} is not the one that lets \
-                     the other managers in"
+                    "-- the password of {account} in the secrets of {refused} differs from the \
+                     one that works for the other managers"
                 ),
                 ("", Some(unknown), _) => unknown,
                 (lacking, _, _) => format!(
-                    "-- put this into the secrets file of {lacking}, the same password in each, and \
-                     restart them one after the other; or, without a restart, into a file in secrets.d \
-                     beside it:\n\
-                     [cluster.{cluster}.mysql.{account}]\npassword = \"...\"\n\
-                     -- then conclave cluster harden {cluster} --apply makes the account and uses it"
+                    "-- add these lines to the secrets file of {lacking}, with the same password \
+                     in each, and restart those managers one at a time; or, without a restart, \
+                     put the lines into a file in secrets.d beside it:\n\
+                     [cluster.{cluster}.mysql.{account}]\n\
+                     password = \"...\"\n\
+                     -- then conclave cluster harden {cluster} --apply creates the account and \
+                     uses it"
                 ),
             };
             need.remedy = Remedy::Hand { text };

@@ -1,4 +1,4 @@
-//! Does a replica hear the primary? (SAFETY invariant 3b: the second key.)
+//! Does a replica hear the primary? (safety invariant 3b: the second key.)
 //!
 //! "Receiver running" proves nothing: over a cut line it says so for minutes. What counts is
 //! movement, of heartbeats or of what is received, as this manager sees it.

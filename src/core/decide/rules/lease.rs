@@ -1,4 +1,4 @@
-//! When the managers may rely on a server's guard (SAFETY section 6); what that does is in
+//! When the managers may rely on a server's guard (docs/internals/fence-proofs.md); what that does is in
 //! [`crate::guard`].
 
 use crate::{

@@ -6,8 +6,8 @@ use crate::{
     state::{ClusterState, Member, Standing},
 };
 
-/// A server younger than this was restarted: a primary that is read-only, if nobody saw it before;
-/// a replica whose threads are off.
+/// A server with less uptime than this counts as restarted. This applies to a read-only primary that this manager never
+/// saw writable, and to a replica whose threads are stopped.
 pub(super) const YOUNG_SECONDS: u64 = 600;
 
 /// The identity that a member was first seen with.
@@ -15,8 +15,8 @@ pub fn known_uuid<'a>(cluster: &'a ClusterState, server: &ServerName) -> Option<
     cluster.members.get(server).and_then(|member: &Member| member.uuid.as_deref())
 }
 
-/// Whether what was found is the server that was first seen under this name; as long as none was,
-/// whether it is no other member.
+/// Whether the probed server is the one that was first seen under this name. If none was seen yet: whether the probed
+/// server is not another member.
 pub fn is_itself(cluster: &ClusterState, server: &ServerName, found: &ServerFacts) -> bool {
     match known_uuid(cluster, server) {
         Some(known) => known == found.uuid,
@@ -34,8 +34,8 @@ pub fn namesake<'a>(
     others.find(|other| known_uuid(cluster, other) == Some(uuid))
 }
 
-/// What a server has and its primary lacks. The two looks are of different moments: what the primary
-/// itself wrote in between is not errant.
+/// The transactions that a server has and its primary lacks. The two probes are taken at different times, so
+/// transactions that originated on the primary never count as errant.
 pub fn errant(primary: &ServerFacts, server: &ServerFacts) -> GtidSet {
     let extra = server.received().minus(&primary.executed);
     let extra = extra.minus(&extra.of_origins(&[&primary.uuid]));
@@ -47,18 +47,18 @@ pub fn errant(primary: &ServerFacts, server: &ServerFacts) -> GtidSet {
     }
 }
 
-/// A primary that takes no writes lacks what a reached server has from it, or what it had itself when
-/// it was established: its disk lost it, or it was put back to an older copy. Opened, it would
-/// number new transactions like those that it lost.
+/// Whether a read-only primary has lost transactions: its own that a reachable server has, or those that it had when it
+/// became primary. Its disk lost them, or it was restored from an older backup. If it became writable, it would reuse
+/// their numbers for new transactions.
 pub fn has_lost(case: Case<'_>, facts: &ServerFacts) -> bool {
-    // Places say nothing once its transactions have GTIDs.
+    // Binlog positions cannot be compared once the server uses GTIDs.
     let base = case.cluster.regime().map(|regime| &regime.base);
     let base = base.filter(|base| base.is_of_places() == facts.has_no_gtids());
     base.is_some_and(|base| !base.is_subset(&facts.executed)) || has_lost_its_own(case, facts)
 }
 
-/// A server lacks transactions that it numbered itself and a reached server has. It takes none with
-/// its own server id from others.
+/// Whether a server lacks transactions that originated on it and that a reachable server has. Replication cannot return
+/// them, because a server skips events with its own server id.
 /// **Source:** MySQL manual, option `replicate-same-server-id`.
 pub fn has_lost_its_own(case: Case<'_>, facts: &ServerFacts) -> bool {
     let others = case.cluster.definition.servers.iter().map(|server| &server.name);
@@ -68,8 +68,8 @@ pub fn has_lost_its_own(case: Case<'_>, facts: &ServerFacts) -> bool {
     theirs.any(|set| !set.is_subset(&facts.executed))
 }
 
-/// A primary found read-only that nobody made so: it restarted after it was last seen writable, or
-/// it is so young that it restarted in any case.
+/// Whether a primary is read-only because of a restart: it restarted after it was last seen writable. If it was never
+/// seen writable, a short uptime counts as a restart.
 pub fn is_restarted(facts: &ServerFacts, seen_writable: Option<Mono>, now: Mono) -> bool {
     if facts.is_writable() || facts.offline || facts.replica_is_running() {
         return false;
@@ -80,7 +80,7 @@ pub fn is_restarted(facts: &ServerFacts, seen_writable: Option<Mono>, now: Mono)
     }
 }
 
-/// It is neither kept out nor drained.
+/// Whether the server is a full member: not a former primary, not quarantined, and not drained.
 pub fn is_member(cluster: &ClusterState, server: &ServerName) -> bool {
     let member = cluster.members.get(server);
     member.is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none())

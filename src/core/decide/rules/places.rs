@@ -18,12 +18,12 @@ use crate::{
 };
 
 /// Why mode `quorum` is refused without GTIDs.
-pub const NO_QUORUM: &str = "without GTIDs (gtid_mode = ON) nobody can tell in mode quorum which \
-    acknowledged transactions a server has";
+pub const NO_QUORUM: &str =
+    "mode quorum needs GTIDs (gtid_mode = ON) to tell which acknowledged transactions a server has";
 
 /// Why a planned switchover is refused where some servers have GTIDs and others have none.
-pub const MIXED: &str = "it runs without GTIDs (gtid_mode = ON) and others have them: nobody can tell who \
-    lacks what";
+pub const MIXED: &str = "it runs without GTIDs (gtid_mode = ON) while other servers use them, so \
+     their transactions cannot be compared";
 
 /// Servers of the cluster that are reached, as they were seen last.
 fn reached<'a>(case: Case<'a>) -> impl Iterator<Item = &'a ServerFacts> {
@@ -137,7 +137,8 @@ fn lacks(attempt: &Attempt, server: &ServerName, target: &GtidSet) -> Option<Gti
 pub fn is_short(cluster: &ClusterState, server: &ServerName, target: &GtidSet) -> Option<String> {
     let attempt = cluster.attempt.as_ref().filter(|attempt| attempt.stage == Stage::Freeze)?;
     let lacks = lacks(attempt, server, target).filter(GtidSet::is_of_places)?;
-    let why = "which others have; the dead primary's log was not read, and no relay logs can be";
+    let why = "which other replicas have; the dead primary's binary log was not read, and no relay \
+         logs can be read";
     let has_way = piece(cluster, attempt, target).is_some()
         || donor(cluster, attempt, server, target).is_some();
     (!has_way).then(|| format!("it lacks {lacks}, {why}"))

@@ -39,7 +39,10 @@ pub fn list(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
             out.push(Finding {
                 server: server.name.clone(),
                 is_serious: true,
-                what: format!("has the server_id of {other}, {id}: neither could follow the other"),
+                what: format!(
+                    "has the same server_id as {other} ({id}), so neither can replicate from the \
+                     other"
+                ),
                 remedy: "give each server a server_id of its own",
             });
         }
@@ -59,19 +62,19 @@ fn of_server(server: &ServerDefinition, facts: &ServerFacts) -> Vec<Finding> {
     find(
         !facts.log_bin && may_be_promoted,
         false,
-        "writes no binary log: it cannot be promoted",
-        "log_bin in its configuration file, and a restart; or no promotion",
+        "writes no binary log, so it cannot be promoted",
+        "set log_bin in its my.cnf and restart it; or set promotion = \"never\" for it",
     );
     find(
         facts.log_bin && !facts.can_be_followed() && may_be_promoted,
         false,
-        "does not log what it replicates: nobody could follow it",
-        "log_replica_updates = ON in its configuration file, and a restart",
+        "does not log replicated transactions, so no server could replicate from it",
+        "set log_replica_updates = ON in its my.cnf and restart it",
     );
     find(
         !facts.gtid_mode && facts.family() == Family::MariaDb,
         false,
-        "would not say if somebody wrote to it as a replica (gtid_strict_mode is OFF)",
+        "would not report writes made directly on it as a replica (gtid_strict_mode is OFF)",
         "SET GLOBAL gtid_strict_mode = ON, and in its configuration file",
     );
     out
@@ -93,7 +96,7 @@ fn of_replica(
     find(
         !replica.auto_position && !facts.goes_by_place(),
         false,
-        "follows its source by file and position".into(),
+        "replicates by binlog file and position".into(),
         "CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1 (MariaDB: MASTER_USE_GTID = \
          slave_pos); the first failover does it otherwise",
     );
@@ -102,29 +105,31 @@ fn of_replica(
             true,
             server.promotion != PromotionRule::Never,
             format!(
-                "leaves something out ({filters}) that others do not: it is not promoted, and what it \
-                 alone has received takes SSH to get"
+                "has filters ({filters}) that other servers do not have; it is not promoted, and \
+                 recovering transactions that only it received needs SSH"
             ),
-            "take the filters out; or never promote it, and let it keep its relay logs",
+            "remove the filters; or never promote it, and let it keep its relay logs",
         );
     }
     find(
         (facts.goes_by_place() || facts.is_forgetful()) && facts.settings.purges_relay_logs,
         false,
-        "purges its relay logs: if the primary's host is lost, it may not have what another replica \
-         lacks, and the failover is refused".into(),
-        "relay_log_purge = OFF, and conclave node purge-relay-logs from cron",
+        "purges its relay logs: if the primary's host is lost, it may no longer have the \
+         transactions that another replica lacks, and the failover is refused"
+            .into(),
+        "set relay_log_purge = OFF, and run conclave node purge-relay-logs from cron",
     );
     find(
         facts.goes_by_place() && facts.settings.commits_out_of_order,
         false,
-        "commits in another order than its source: after an error or a kill it may have executed more \
-         than it says".into(),
-        "replica_preserve_commit_order = ON, or one worker",
+        "commits in a different order than its source: after an error or a kill it may have \
+         executed more than it reports"
+            .into(),
+        "set replica_preserve_commit_order = ON, or use one applier worker",
     );
     if let Some(lag) = replica.lag_seconds.filter(|lag| *lag > lag_s) {
         let what = format!("lags {lag} s behind, more than {lag_s} s");
-        find(true, true, what, "wait until it has caught up, and see what keeps it");
+        find(true, true, what, "wait until it has caught up, and find the cause of the lag");
     }
     out
 }

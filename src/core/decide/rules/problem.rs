@@ -27,7 +27,9 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
     match cluster.regime() {
         None => {
             let why = upkeep::discover(case).err();
-            let why = why.unwrap_or_else(|| "it is being adopted".into());
+            let why = why.unwrap_or_else(|| {
+                "the managers have found the primary and are recording it".into()
+            });
             out.push(Problem::NoPrimary { why });
         }
         Some(regime) => {
@@ -134,7 +136,7 @@ fn of_role(case: Case<'_>, name: &ServerName) -> Vec<Problem> {
     );
     if cluster.duties_due(name).is_some_and(|duties| !duties.events.is_empty()) {
         let failed = cluster.chores.get(name).and_then(|chore| chore.outcome()?.why());
-        let why = failed.unwrap_or("they are enabled once it takes writes").to_owned();
+        let why = failed.unwrap_or("the managers enable them once it is writable").to_owned();
         out.push(Problem::EventsNotMoved { primary: primary(), why });
     }
     out
@@ -203,7 +205,7 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     }
     let Some(facts) = case.facts(name) else {
         let look = seen.observations.get(name).map(|look| look.seen.as_ref().err());
-        let why = look.flatten().cloned().unwrap_or_else(|| "no look in time".into());
+        let why = look.flatten().cloned().unwrap_or_else(|| "no probe finished in time".into());
         out.push(Problem::ServerUnreachable { server: name.clone(), why });
         return out;
     };
@@ -233,8 +235,8 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     let certain = needs.chain(beside).filter(|need| need.is_certain);
     out.extend(certain.map(|need| requirement(name, need.what)));
     if !is_primary && !is_member(cluster, name) && member::has_lost_its_own(case, facts) {
-        let why = "it lacks transactions that it numbered itself, and takes none with its own server \
-                   id from others: rebuild it with a copy of the primary's data (CLONE)";
+        let why = "it lacks transactions that originated on it, and a replica skips events with \
+             its own server_id; rebuild it from a copy of the primary's data (CLONE)";
         out.push(Problem::ReplicaBroken { server: name.clone(), why: why.into() });
     }
     let why = upkeep::has_no_place(case, facts).filter(|_| !is_primary);
@@ -277,19 +279,21 @@ fn of_replica(
             Some(channel) => {
                 format!("it replicates over {} and not from {primary}", channel.label())
             }
-            None => "it has no source".into(),
+            None => "it has no replication source".into(),
         })];
     };
     let mut out = Vec::new();
     let source = cluster.definition.server(primary);
     if source.is_none_or(|s| (&*s.host, s.port) != (&*replica.source_host, replica.source_port)) {
         let found = format!("{}:{}", replica.source_host, replica.source_port);
-        out.push(broken(format!("it follows {found} instead of {primary}")));
+        out.push(broken(format!("it replicates from {found} instead of {primary}")));
     }
     out.extend(requirement::of_link(facts).map(|need| requirement(name, need.what)));
     match replica.receiver {
         Receiver::On => {}
-        Receiver::Connecting => out.push(broken("its receiver does not get a connection".into())),
+        Receiver::Connecting => {
+            out.push(broken("its receiver cannot connect to the source".into()))
+        }
         Receiver::Off => out.push(broken("its receiver is stopped".into())),
     }
     match &replica.applier {
@@ -332,8 +336,10 @@ fn misplaced(
             let who = cluster.members.iter().find(|(_, m)| m.uuid.as_ref() == Some(uuid));
             let who =
                 who.map_or_else(|| format!("an unknown server ({uuid})"), |w| w.0.to_string());
-            (!is_right).then(|| format!("{who} answers there instead of {wanted}"))
+            (!is_right).then(|| format!("{who} answers at that address instead of {wanted}"))
         }
-        Err(why) => Some(format!("nobody answers there, wanted {wanted}: {why}")),
+        Err(why) => {
+            Some(format!("{wanted} should answer at that address, but no server does: {why}"))
+        }
     }
 }

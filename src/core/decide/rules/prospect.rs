@@ -15,7 +15,7 @@ pub(super) fn field(case: Case<'_>, wanted: Option<&ServerName>) -> candidate::F
     candidate::rank(case, &received, wanted)
 }
 
-/// The hindrance with which the best candidate could not take writes.
+/// The refusal if the best candidate could not take writes after its promotion.
 pub(super) fn not_ready(case: Case<'_>, field: &candidate::Field) -> Option<Refusal> {
     let Case { cluster, .. } = case;
     let server = field.best.clone()?;

@@ -8,11 +8,11 @@ use crate::{
     state::{ClusterState, Planned, Standing},
 };
 
-/// A replica that lags more than this is no home for readers.
+/// A replica that lags by more than this gets no reader address.
 const READER_LAG_SECONDS: u64 = 30;
 
-/// What a server owes the readers' addresses: each stands on a healthy replica, or on the primary
-/// where there is none. It stays where it is as long as that is right.
+/// The step that moves a reader address to or from this server. Each address belongs on a healthy replica, or on the
+/// primary if there is none. An address stays on its server while that server qualifies.
 pub(super) fn reader_goal(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
     let Case { cluster, .. } = case;
     cluster.definition.server(server)?.ssh.as_ref()?;

@@ -1,4 +1,4 @@
-//! May an operator have a server back, and how? (SAFETY invariant 11.)
+//! May an operator have a server back, and how? (safety invariant 11.)
 //!
 //! A server without anything extra is put behind the primary; a former primary that does not run, as it
 //! was fenced, is started before, read-only as it boots. One with transactions that the
@@ -35,10 +35,10 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         return out;
     };
     if let Some(open) = &cluster.attempt {
-        out.refusals.push(format!("the attempt {} is open", open.id));
+        out.refusals.push(format!("failover or switchover {} is still running", open.id));
     }
     if cluster.primary().is_none() || cluster.primary() == Some(server) {
-        out.refusals.push(format!("{server} is not a server beside a primary"));
+        out.refusals.push(format!("{server} is the primary, or the cluster has no primary"));
         return out;
     }
     let mut goals: Vec<StepKind> = Vec::new();
@@ -57,14 +57,14 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         super::stage::follow(cluster, seen, (server, primary), acker)
     });
     match &member.standing {
-        Standing::Member => out.refusals.push(format!("{server} is part of the cluster")),
+        Standing::Member => out.refusals.push(format!("{server} is already part of the cluster")),
         Standing::Former { .. } => {}
         Standing::Quarantined { errant, .. } if errant.is_of_places() => {
             out.extra = errant.clone();
             out.refusals.push(format!(
-                "without GTIDs {server} cannot be rebuilt from here: make it anew from a copy of the \
-                 primary, and put it behind that from the place that the copy was made at; then it is \
-                 taken in by itself"
+                "without GTIDs Conclave cannot rebuild {server}; restore it from a backup of the \
+                 primary, and start replication at the backup's binlog position; it then rejoins \
+                 automatically"
             ));
         }
         Standing::Quarantined { errant, findings, saved } => {
@@ -73,24 +73,27 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
             if saved.is_none() {
                 let has_ssh = cluster.definition.server(server).is_some_and(|s| s.ssh.is_some());
                 out.refusals.push(match has_ssh {
-                    true => "what it has extra is not saved yet; conclave status shows why".into(),
-                    false => "what it has extra cannot be saved: its definition names no ssh \
-                              login"
-                        .to_owned(),
+                    true => "its errant transactions are not saved yet; conclave status shows why"
+                        .into(),
+                    false => {
+                        "its errant transactions cannot be saved: the server has no ssh login in \
+                         the cluster configuration"
+                            .to_owned()
+                    }
                 });
             }
             out.refusals.extend(holders(case, server, errant));
             let found = case.facts(server).filter(|facts| !facts.has_clone());
             out.refusals.extend(found.map(|facts| {
                 format!(
-                    "{server} runs {}, which cannot be rebuilt over SQL (CLONE): rebuild it from a \
-                     backup of the primary; it is taken back once it is clean",
+                    "{server} runs {}, which cannot be rebuilt over SQL (CLONE); rebuild it from \
+                     a backup of the primary; it rejoins once it has no errant transactions",
                     facts.product()
                 )
             }));
             match donor(case, server) {
                 Some(donor) => goals.push(StepKind::Rebuild { donor, extra: errant.clone() }),
-                None => out.refusals.push("no healthy server can be copied from".into()),
+                None => out.refusals.push("no healthy server is available to clone from".into()),
             }
         }
     }
@@ -114,7 +117,10 @@ fn unfit(
     let count = errant.counted();
     match (discard, findings) {
         (_, None) => {
-            vec![format!("what {server} has extra was not examined yet; conclave status shows why")]
+            vec![format!(
+                "the errant transactions on {server} have not been examined yet; conclave status \
+                 shows why"
+            )]
         }
         (Discard::All, Some(_)) => Vec::new(),
         (Discard::Proved, Some(found)) => {
@@ -129,11 +135,11 @@ fn unfit(
         (Discard::Nothing, Some(found)) => vec![match found.is_all_proved() {
             true => format!(
                 "{server} has {count} transaction(s) that the primary lacks, all proved never \
-                 acknowledged: --discard-proved lets them go"
+                 acknowledged; --discard-proved discards them"
             ),
             false => format!(
                 "{server} has {count} transaction(s) that the primary lacks, and some may have \
-                 been acknowledged: only --discard-all lets them go"
+                 been acknowledged; only --discard-all discards them"
             ),
         }],
     }
@@ -146,10 +152,13 @@ pub fn holders(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Vec<Stri
     let others = cluster.definition.servers.iter().map(|other| &other.name);
     let others = others.filter(|other| *other != server && !own.is_empty());
     let why = others.filter_map(|other| match case.facts(other) {
-        None => Some(format!("{other} does not answer, and may have some of what is discarded")),
+        None => Some(format!(
+            "{other} does not answer, and may have some of the transactions to be discarded"
+        )),
         Some(facts) => {
             let has = facts.received().common(&own);
-            (!has.is_empty()).then(|| format!("{other} has some of what is discarded: {has}"))
+            (!has.is_empty())
+                .then(|| format!("{other} has some of the transactions to be discarded: {has}"))
         }
     });
     why.collect()

@@ -1,7 +1,7 @@
 //! Replaces a candidate whose promotion is stuck, by an attempt in the next epoch.
 //!
 //! The candidate runs, so it is not killed. The new attempt takes its lock, reads it back as read-only, and
-//! goes on with it as a replica (SAFETY invariant 9). Without GTIDs the positions of the logs are tied to the
+//! goes on with it as a replica (safety invariant 9). Without GTIDs the positions of the logs are tied to the
 //! first candidate, so it is not replaced.
 
 use super::{

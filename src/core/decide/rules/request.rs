@@ -12,7 +12,7 @@ use crate::{
     model::{ClusterName, Refusal},
 };
 
-/// Reasons not to open an attempt now, on this tally, for the group itself or for a wish.
+/// The reasons not to start an attempt on the current votes, either automatically or on an operator's request.
 pub fn refusals(view: &View, name: &ClusterName, wish: Option<&Wish>) -> Vec<Refusal> {
     let Some(case) = Case::of(view, name) else {
         return vec![Refusal::NoPrimary { why: format!("there is no cluster {name}") }];

@@ -1,4 +1,4 @@
-//! What `quorum` mode asks of each server and does not find (SAFETY section 3), and how each may be
+//! What `quorum` mode asks of each server and does not find (docs/internals/quorum-requirements.md), and how each may be
 //! had: the list behind `problem.requirement` and behind `conclave cluster harden`.
 
 use std::collections::BTreeSet;
@@ -13,9 +13,10 @@ use crate::{
     state::{ClusterState, Standing},
 };
 
-/// Why mode `quorum` is refused for servers of MariaDB (SAFETY section 7).
-pub const NO_QUORUM: &str = "on MariaDB an acknowledgement proves nothing in mode quorum: an acker \
-    whose threads were both stopped throws away what it received and had not applied";
+/// Why mode `quorum` is refused for servers of MariaDB (docs/internals/mysql-facts.md).
+pub const NO_QUORUM: &str = "MariaDB cannot run in mode quorum: a semi-sync replica discards its \
+     unapplied relay log after both replication threads were stopped, so an acknowledgement \
+     proves nothing";
 
 /// Something missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,7 +74,7 @@ pub fn of(case: Case<'_>, server: &ServerDefinition) -> Vec<Need> {
         return Vec::new();
     }
     if facts.family() == Family::MariaDb {
-        let text = "mode = \"fenced\" in the definition, or MySQL in place of it".into();
+        let text = "set mode = \"fenced\" in the cluster configuration, or use MySQL".into();
         return vec![hand(format!("MySQL: {NO_QUORUM}"), text)];
     }
     let mut out = Vec::new();
@@ -115,7 +116,7 @@ fn settings(facts: &ServerFacts, wanted: &[Setting], is_primary: bool) -> Vec<Ne
         }
         let is_later = matches!(setting, Setting::SyncBinlog | Setting::FlushLog) && !is_primary;
         if is_later {
-            what += ", for the day it is promoted";
+            what += ", needed once it is promoted";
         }
         Need { what, remedy: Remedy::Set(*setting), is_certain: true }
     };
@@ -149,9 +150,11 @@ fn plugins(server: &ServerDefinition, facts: &ServerFacts, is_primary: bool) -> 
     let what = match (has(|it| it.has_source), has(|it| it.has_replica), is_primary) {
         (false, _, true) => "the semi-sync plugins",
         (false, _, false) if server.promotion != PromotionRule::Never => {
-            "the semi-sync source plugin: it could not be promoted"
+            "the semi-sync source plugin (without it the server cannot be promoted)"
         }
-        (_, false, _) if server.acker => "the semi-sync replica plugin: it could not acknowledge",
+        (_, false, _) if server.acker => {
+            "the semi-sync replica plugin (without it the server cannot acknowledge commits)"
+        }
         (_, _, _) => return None,
     };
     Some(Need { what: what.into(), remedy: Remedy::Set(Setting::Plugins), is_certain: true })
@@ -178,7 +181,7 @@ fn of_primary(case: Case<'_>, regime: &Regime, facts: &ServerFacts) -> Vec<Need>
     }
     if semi_sync.acks < acks {
         out.push(arm(format!(
-            "rpl_semi_sync_source_wait_for_replica_count = {acks}, as defined (it is {})",
+            "rpl_semi_sync_source_wait_for_replica_count = {acks}, as configured (it is {})",
             semi_sync.acks
         )));
     }
@@ -209,8 +212,8 @@ fn strangers(case: Case<'_>, regime: &Regime, facts: &ServerFacts) -> Option<Nee
     let named = odd.iter().copied().collect::<Vec<_>>().join(", ");
     (!odd.is_empty()).then(|| {
         let what = format!(
-            "no semi-sync client but its ackers ({} are connected, {known} of them known; look at \
-             account {named})",
+            "no semi-sync clients other than the configured ackers ({} are connected, {known} of \
+             them known; check account {named})",
             semi_sync.clients
         );
         let text = "SHOW REPLICAS\n-- on the stranger:\n\
@@ -237,7 +240,7 @@ fn of_replica(cluster: &ClusterState, server: &ServerDefinition, facts: &ServerF
         if facts.semi_sync.as_ref().is_some_and(|it| it.has_replica && !it.replica_active) {
             let text = "SET GLOBAL rpl_semi_sync_replica_enabled = ON\nSTOP REPLICA IO_THREAD\n\
                         START REPLICA IO_THREAD";
-            out.push(hand("an active semi-sync replica side".into(), text.into()));
+            out.push(hand("semi-sync active on its replication connection".into(), text.into()));
         }
     }
     out.extend(settings(facts, &[Setting::SourceOff], false));
@@ -269,12 +272,13 @@ fn of_delay(
     let delay = replica.delay_seconds;
     (is_acker && delay > 0).then(|| {
         let what = format!(
-            "no SOURCE_DELAY on an acker (it is {delay} s): where its relay logs cannot be read over SSH, a \
-             failover would wait as long for what it alone received"
+            "no SOURCE_DELAY on an acker (it is {delay} s): if its relay logs cannot be read over \
+             SSH, a failover waits that long for transactions that only this replica received"
         );
-        let text = "STOP REPLICA SQL_THREAD\nCHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0\n\
-                    START REPLICA SQL_THREAD\n-- or let others acknowledge: acker = false in the \
-                    definition";
+        let text = "STOP REPLICA SQL_THREAD\n\
+             CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0\n\
+             START REPLICA SQL_THREAD\n\
+             -- or let other replicas acknowledge: set acker = false in the cluster configuration";
         hand(what, text.into())
     })
 }
@@ -288,8 +292,8 @@ fn of_heartbeat(
     let (wanted, found) = (heartbeat(cluster, replica), replica.options.heartbeat_ms);
     (wanted.0 != found).then(|| {
         let what = format!(
-            "SOURCE_HEARTBEAT_PERIOD of at most {wanted} (it is {} s): a silent primary is noticed \
-             only after two of them",
+            "SOURCE_HEARTBEAT_PERIOD of at most {wanted} (it is {} s): a silent primary is \
+             noticed only after two heartbeat periods",
             seconds(found)
         );
         relink(facts, what, None, wanted)
@@ -306,8 +310,10 @@ pub fn of_managers(
     let named = lacking.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
     (!lacking.is_empty()).then(|| {
         let account = cluster.definition.admin_account_on(server);
-        let what =
-            format!("{named} for the managers' account {account}: the server would refuse steps");
+        let what = format!(
+            "{named} for the managers' account {account}: the server would refuse failover \
+                 steps"
+        );
         hand(what, format!("GRANT {named} ON *.* TO '{account}'@'%'"))
     })
 }
@@ -318,8 +324,8 @@ pub fn of_link(facts: &ServerFacts) -> Option<Need> {
     let replica = facts.replica.as_ref()?;
     let is_untold = facts.family() == Family::MariaDb && !replica.auto_position;
     is_untold.then(|| {
-        let what = "MASTER_USE_GTID = slave_pos (it follows by file and position: a failover has to wait \
-                    until it has applied all that it received)";
+        let what = "MASTER_USE_GTID = slave_pos (it replicates by file and position, so a failover \
+             must wait until it has applied its whole relay log)";
         let text = "STOP SLAVE\nCHANGE MASTER TO MASTER_USE_GTID = slave_pos\nSTART SLAVE";
         hand(what.into(), text.into())
     })
@@ -362,15 +368,15 @@ fn privileged(
         accounts.iter().filter(|account| !is_ours(account)).map(String::as_str).collect();
     (!accounts.is_empty()).then(|| {
         let what = format!(
-            "applications without SUPER and CONNECTION_ADMIN (logged in with them: {}): read_only does \
-             not stop them",
+            "application accounts without SUPER and CONNECTION_ADMIN (connected with these \
+             privileges: {}): read_only does not stop them",
             accounts.join(", ")
         );
         let revoke = |account: &&str| {
             format!("REVOKE IF EXISTS SUPER, CONNECTION_ADMIN ON *.* FROM '{account}'@'%'")
         };
         let lines: Vec<String> = accounts.iter().map(revoke).collect();
-        hand(what, lines.join("\n") + "\n-- it counts from their next connection on")
+        hand(what, lines.join("\n") + "\n-- this takes effect at the account's next connection")
     })
 }
 
@@ -385,8 +391,7 @@ fn under_another(
     let (wanted, found) = (&server.replication_account, &replica.account);
     let is_shared = !cluster.definition.sharing_account(&server.name).is_empty();
     (!found.is_empty() && found != wanted && !is_shared).then(|| {
-        let what =
-            format!("replication under its account as defined, {wanted:?} (it is {found:?})");
+        let what = format!("replication with the configured account {wanted:?} (it is {found:?})");
         relink(facts, what, Some(wanted.clone()), heartbeat(cluster, replica))
     })
 }
@@ -396,7 +401,7 @@ fn of_boot(facts: &ServerFacts) -> Vec<Need> {
     if facts.boot != Boot::ReadOnly {
         let doubt = match facts.boot {
             Boot::Open | Boot::ReadOnly => "",
-            Boot::Unknown => " (cannot be told: it was changed at run time and is not persisted)",
+            Boot::Unknown => " (unknown: the value was changed at run time and is not persisted)",
         };
         out.push(Need {
             what: format!("read_only = ON and super_read_only = ON at boot{doubt}"),
@@ -406,7 +411,8 @@ fn of_boot(facts: &ServerFacts) -> Vec<Need> {
     }
     if !facts.skips_replica_start {
         let is_certain = facts.has_persist();
-        let doubt = if is_certain { "" } else { " (this release cannot tell)" };
+        let doubt =
+            if is_certain { "" } else { " (this server version does not report the value)" };
         let what = format!("skip_replica_start = ON at boot{doubt}");
         out.push(Need { what, remedy: Remedy::Set(Setting::SkipReplicaStart), is_certain });
     }
@@ -426,23 +432,27 @@ fn of_account(
     let is_taken = cluster.definition.servers.iter().any(|it| it.replication_account == account);
     (!others.is_empty()).then(|| {
         let what = format!(
-            "a replication account of its own (it has {:?} in common with {named}, so that none of \
-             them could be locked out)",
+            "a replication account of its own (it shares {:?} with {named}, so none of them can \
+             be locked out separately)",
             server.replication_account
         );
         let replica = facts.replica.as_ref().filter(|_| facts.changes_links());
         match replica {
-            None if cluster.primary() == Some(&server.name) => {
-                hand(what, "-- nothing to do here: it keeps this one once the others have theirs".into())
-            }
+            None if cluster.primary() == Some(&server.name) => hand(
+                what,
+                "-- nothing to do here: this server keeps the account once the other servers \
+                     have their own"
+                    .into(),
+            ),
             Some(replica) if !is_taken && account.len() <= ACCOUNT => {
                 let heartbeat_ms = heartbeat(cluster, replica);
                 let remedy = Remedy::Account { account, heartbeat_ms };
                 Need { what, remedy, is_certain: true }
             }
             Some(_) | None => {
-                let text = "-- make one on the primary, have it used by this server's link, and name it as \
-                            its replication_account in the definition, in this order";
+                let text = "-- in this order: create an account on the primary, make this server \
+                     replicate with it, and set it as the server's replication_account in the \
+                     cluster configuration";
                 hand(what, text.into())
             }
         }
@@ -481,9 +491,11 @@ impl Remedy {
                     "-- on the primary:".into(),
                     format!("CREATE USER '{account}'@'%' IDENTIFIED BY '...'"),
                     format!("GRANT REPLICATION SLAVE ON *.* TO '{account}'@'%'"),
-                    "-- then here:".into(),
+                    "-- then on this server:".into(),
                 ];
-                let last = format!("-- and replication_account = \"{account}\" in the definition");
+                let last = format!(
+                    "-- and set replication_account = \"{account}\" in the cluster configuration"
+                );
                 let link = Remedy::Relink { account: Some(account), heartbeat_ms }.lines();
                 make.into_iter().chain(link).chain([last]).collect()
             }

@@ -44,7 +44,7 @@ pub fn held(received: &GtidSet, logs: &BTreeMap<&ServerName, &DiskLog>) -> GtidS
 }
 
 /// Whether a dead primary's own log stands in for its ackers: all that it ever acknowledged was in
-/// it first, it was read to its end, and mysqld was killed (SAFETY section 1, "Covered by the
+/// it first, it was read to its end, and mysqld was killed (docs/internals/safety-argument.md, "Covered by the
 /// disk").
 pub fn is_covered_by_log(
     attempt: &Attempt,
@@ -162,18 +162,19 @@ pub fn unknown(attempt: &Attempt) -> Vec<(&ServerName, String)> {
 /// Why a dead primary's disk does not help, for the end of a sentence.
 pub fn why_not_read(attempt: &Attempt) -> String {
     let whys = unknown(attempt).into_iter();
-    whys.map(|(server, why)| format!(", and the log of {server} was not read: {why}")).collect()
+    whys.map(|(server, why)| format!(", and the binary log of {server} was not read: {why}"))
+        .collect()
 }
 
 fn unread(attempt: &Attempt, server: &ServerName) -> String {
     let mut reads = attempt.steps.iter().filter(|step| step.goal == StepKind::ReadLog);
     let Some(step) = reads.find(|step| step.target == *server) else {
-        return "the definition names no ssh login for its host".into();
+        return "the server has no ssh login in the cluster configuration".into();
     };
     match step.runs.iter().rev().find_map(|run| run.outcome.as_ref()) {
         Some(outcome) => outcome.why().unwrap_or_default().to_owned(),
         None if attempt.is_fenced(server) => "no time was left".into(),
-        None => "its mysqld was not seen dead over ssh".into(),
+        None => "the managers could not confirm over SSH that its mysqld is dead".into(),
     }
 }
 
@@ -217,13 +218,14 @@ pub fn refused(cluster: &ClusterState, seen: &ClusterView, attempt: &Attempt) ->
             || policy.max_loss_transactions.is_some_and(|most| left.count() > most))
     {
         return Some(format!(
-            "{server} alone has {} transaction(s), and policy max_loss is set: {left}",
+            "only {server} has {} transaction(s), and max_loss is set in [policy]: {left}",
             left.counted()
         ));
     }
     let (server, why) = unknown(attempt).into_iter().next()?;
     Some(format!(
-        "what would be lost with {server} is not known, and policy max_loss is set: {why}"
+        "the managers cannot tell which transactions would be lost with {server}, and max_loss is \
+         set in [policy]: {why}"
     ))
 }
 
@@ -234,24 +236,27 @@ pub fn loss(cluster: &ClusterState, attempt: &Attempt, target: &GtidSet) -> Stri
         return String::new();
     }
     if attempt.mode == Mode::Quorum {
-        return "nothing that was acknowledged: the stopped servers hold it all".into();
+        return "nothing that was acknowledged: the surviving replicas have it all".into();
     }
     let logs = attempt.logs();
     let held = held(target, &logs);
     let is_copy =
         |name: &&ServerName| attempt.revokes.iter().all(|regime| regime.primary != **name);
     let copies: String = logs.into_keys().filter(is_copy).map(|it| format!(" or {it}")).collect();
-    let beyond =
-        if held.is_empty() { String::new() } else { format!("; that is all beyond {held}") };
+    let beyond = if held.is_empty() {
+        String::new()
+    } else {
+        format!("; this affects only transactions beyond {held}")
+    };
     let unknown = unknown(attempt).into_iter().map(|(server, why)| {
         format!(
-            "what {server} committed and no stopped server{copies} received is lost or still \
-             on its disk: {why}{beyond}"
+            "any transactions that {server} committed and no stopped replica{copies} received are \
+             lost or still on its disk: {why}{beyond}"
         )
     });
     let left = left(attempt, |_| true).map(|(server, left)| {
         format!(
-            "{} transaction(s) stay on {server}, which was closed and runs on: {left}",
+            "{} transaction(s) stay on {server}, which is fenced and still running: {left}",
             left.counted()
         )
     });

@@ -68,7 +68,9 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
     let Case { view, cluster, seen } = case;
     let mut out = gate::own_doubts(view);
     let Some(primary) = cluster.primary() else {
-        out.push(Refusal::NoPrimary { why: "none was adopted yet".into() });
+        out.push(Refusal::NoPrimary {
+            why: "the managers have not identified a primary yet".into(),
+        });
         return out;
     };
     if let Some(open) = &cluster.attempt {
@@ -85,7 +87,7 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
     out.extend(refused);
     if wish.wanted.as_ref() == Some(primary) {
         out.retain(|refusal| !matches!(refusal, Refusal::CandidateRefused { .. }));
-        let why = "it is the primary already".into();
+        let why = "it is already the primary".into();
         out.push(Refusal::CandidateRefused { server: primary.clone(), why });
         return out;
     }
@@ -130,14 +132,14 @@ fn unwell(
     let up = verdict.as_ref().map_or(0, |verdict| verdict.up);
     let needed = case.view.voters.len() / 2 + 1;
     if up < needed {
-        return refuse(format!("is up for {up} managers, {needed} are needed"));
+        return refuse(format!("is reachable from only {up} managers, and {needed} are needed"));
     }
     match case.facts(primary) {
         None => refuse("does not answer the leader".into()),
         Some(facts) if !member::is_itself(cluster, primary, facts) => {
-            refuse("is not the server that was here before".into())
+            refuse("is not the server that was previously at this address".into())
         }
-        Some(facts) if !facts.is_writable() => refuse("takes no writes".into()),
+        Some(facts) if !facts.is_writable() => refuse("is not writable".into()),
         Some(facts) if facts.replica_is_running() && !is_paired(case, facts, candidate, plan) => {
             refuse("replicates itself".into())
         }
@@ -204,7 +206,7 @@ fn behind(
         None => out.push(refuse(format!("it does not replicate from {primary}"))),
         Some(link) if matches!(link.applier, Applier::Broken { .. }) => {}
         Some(link) if link.receiver != Receiver::On || link.applier != Applier::On => {
-            out.push(refuse("its replication does not run".into()));
+            out.push(refuse("its replication is not running".into()));
         }
         Some(link) => {
             let transactions = theirs.executed.minus(&facts.executed).about();

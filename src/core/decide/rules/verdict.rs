@@ -1,5 +1,5 @@
 //! Is the primary dead? Two keys: a majority of all voters says Down to a fresh nonce, and no
-//! reached replica hears it (SAFETY invariant 3). Silent voters count against.
+//! reached replica hears it (safety invariant 3). Silent voters count against.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Does an acker still hold what it acknowledged? (SAFETY section 3 and invariant 7.)
+//! Does an acker still hold what it acknowledged? (docs/internals/quorum-requirements.md and invariant 7.)
 //!
 //! A server that restarts may lose what it had received and not applied: with relay log recovery
 //! it throws its relay log away and, read-only and without threads, does not fetch it again. So it
@@ -151,8 +151,9 @@ impl Vouches {
     /// Why the primary's commits do not wait for acknowledgements of its ackers.
     pub fn unarmed(&self) -> Option<String> {
         let stranger = self.strangers.first();
-        let stranger = stranger
-            .map(|name| format!("{name} acknowledges its commits and is not one of its ackers"));
+        let stranger = stranger.map(|name| {
+            format!("{name} acknowledges its commits but is not one of its recorded ackers")
+        });
         self.unarmed.clone().or(stranger)
     }
 
@@ -210,8 +211,9 @@ fn unarmed(regime: &Regime, facts: &ServerFacts) -> Option<String> {
         return Some(format!("its commits did not wait for {acks} acknowledgement(s): {why}"));
     }
     let (clients, ackers) = (semi_sync.clients, regime.ackers.len());
-    (clients as usize > ackers)
-        .then(|| format!("{clients} servers acknowledge its commits, {ackers} are on record"))
+    (clients as usize > ackers).then(|| {
+        format!("{clients} servers acknowledge its commits, but {ackers} are recorded as ackers")
+    })
 }
 
 /// Whether a server was up before any ballot that counted when an attempt was opened `since` ago: it
@@ -431,7 +433,7 @@ mod tests {
         level.iter().for_each(|look| vouches.record(&regime, look));
         vouches.record(&regime, &at(12, 3, acker(3, 9)));
         assert_eq!(vouches.standing(level.iter()), names(&[]));
-        let why = "db3 acknowledges its commits and is not one of its ackers";
+        let why = "db3 acknowledges its commits but is not one of its recorded ackers";
         assert_eq!(vouches.unarmed().as_deref(), Some(why));
         let mut plain = acker(3, 9);
         plain.semi_sync = None;

@@ -99,7 +99,7 @@ fn server_whose_settings_nobody_has_seen_is_not_promoted_on_what_it_received_alo
     seen(&mut view).observations.insert(name(2), no_look(2));
     let expected = [
         ("db3".to_owned(), Vec::new()),
-        ("db2".to_owned(), vec!["its settings were not seen in time".to_owned()]),
+        ("db2".to_owned(), vec!["its settings could not be read in time".to_owned()]),
     ];
     assert_eq!(order(&ranked_in(&view, &received(&[]), None)), expected);
 }
@@ -144,7 +144,7 @@ fn replica_that_applies_what_is_old_is_promoted_last_whatever_its_rule_is() {
     assert_eq!(first(&group, None, (None, 19_999)), Some(name(2)));
     assert_eq!(first(&group, Some(2), late), Some(name(2)), "the operator's word counts more");
     let keys = &field_with(&group, None, lags(Some(7200), 9)).1.ranking[1].keys;
-    assert!(keys.contains(&"applies what is 7200 s old".to_owned()), "{keys:?}");
+    assert!(keys.contains(&"lags by 7200 s".to_owned()), "{keys:?}");
     group.cluster_mut().definition.servers[1].may_lag = true;
     assert_eq!(first(&group, None, late), Some(name(2)), "it does not count for this one");
     group.cluster_mut().definition.servers[1].may_lag = false;
@@ -157,7 +157,7 @@ fn replica_that_is_told_to_lag_is_not_promoted() {
     let delayed = |server: u64, facts: &mut ServerFacts| {
         link(facts).delay_seconds = if server == 2 { 3600 } else { 0 };
     };
-    let why = "it applies everything 3600 s late, as it is told to (SOURCE_DELAY)";
+    let why = "it is a delayed replica (SOURCE_DELAY = 3600)";
     let expected = [("db3".to_owned(), vec![]), ("db2".to_owned(), vec![why.to_owned()])];
     assert_eq!(field_with(&Group::adopted(), None, delayed).0, expected);
 }
@@ -172,7 +172,8 @@ fn replica_that_leaves_out_what_another_may_have_is_not_promoted() {
     };
     let ignores = "Replicate_Ignore_DB: audit";
     let (order, field) = field_with(&group, None, filters([ignores, ""]));
-    let why = "it leaves out what others may have (Replicate_Ignore_DB: audit)";
+    let why = "its replication filters skip transactions that other servers may have \
+         (Replicate_Ignore_DB: audit)";
     let expected = [("db3".to_owned(), vec![]), ("db2".to_owned(), vec![why.to_owned()])];
     assert_eq!((order.as_slice(), field.partial), (&expected[..], [name(2)].into()));
     let (order, field) = field_with(&group, None, filters([ignores, ignores]));
@@ -199,7 +200,8 @@ fn server_in_the_rack_of_the_old_primary_stays_there_and_older_versions_go_first
     seen(&mut view).observations.insert(name(2), look(2, newer));
     // db3 could not follow a newer one, which is therefore none that may be promoted.
     let mut expected = clean(&["db3", "db2"]);
-    let why = "db3 could not follow it: MySQL 9.7.4 does not replicate from the newer MySQL 9.8.0";
+    let why =
+        "db3 could not be its replica: MySQL 9.7.4 does not replicate from the newer MySQL 9.8.0";
     expected[1].1.push(why.into());
     assert_eq!(order(&ranked_in(&view, &received(&[]), None)), expected);
 }
@@ -235,11 +237,15 @@ fn servers_of_two_families_do_not_follow_each_other() {
     let expected = [
         (
             name(2),
-            vec!["db3 could not follow it: MariaDB 11.8.6 does not replicate from MySQL 9.7.4"],
+            vec![
+                "db3 could not be its replica: MariaDB 11.8.6 does not replicate from MySQL 9.7.4",
+            ],
         ),
         (
             name(3),
-            vec!["db2 could not follow it: MySQL 9.7.4 does not replicate from MariaDB 11.8.6"],
+            vec![
+                "db2 could not be its replica: MySQL 9.7.4 does not replicate from MariaDB 11.8.6",
+            ],
         ),
     ];
     let found = ranked_in(&view, &received(&[]), None).ranking;
@@ -264,10 +270,10 @@ fn every_reason_against_a_server_is_given() {
     seen(&mut view).observations.insert(name(2), look(2, unfit));
     let field = ranked_in(&view, &received(&[(2, run(1, 9).union(&run(2, 1)))]), None);
     let against = [
-        "its rule is never",
-        "a former primary not readmitted yet",
+        "it has promotion = \"never\"",
+        "a former primary, not rejoined yet",
         &format!("errant transactions {}:1", uuid(2)),
-        "log_bin or log_replica_updates is off: nobody could follow it",
+        "log_bin or log_replica_updates is off, so no server could replicate from it",
         "gtid_mode is off",
         "its applier stopped with error 1062: duplicate",
     ];
@@ -330,7 +336,7 @@ fn former_primary_is_no_candidate_while_somebody_may_still_read_from_it() {
         let of_db2 = ranking.into_iter().find(|ranked| ranked.server == name(2));
         of_db2.map(|ranked| ranked.against).unwrap_or_default()
     };
-    let why = "it was primary before, and db3, which may still read from it, was not reached";
+    let why = "it is a former primary, and db3, which may still replicate from it, is unreachable";
     assert_eq!(against(apart(2, former()), &[2]), [why]);
     assert_eq!(against(apart(2, former()), &[2, 3]), [""; 0], "its receiver was stopped");
     assert_eq!(against(apart(1, former()), &[2]), [""; 0], "nobody ever read from it");

@@ -51,15 +51,17 @@ fn what_no_stopped_acker_had_received_is_suspected_and_nothing_else() {
     assert_eq!(found.unreceived, of_db1(10, 12));
     assert_eq!(found.known, run(1, 9));
     assert!(!found.was_cut_waiting);
-    let theirs = "not numbered by db1: only what a primary numbered can be judged";
-    let got = "an acker had received them before it was stopped: they may have been acknowledged";
+    let theirs = "their GTIDs did not originate on db1, and only a former primary's own \
+         transactions can be checked";
+    let got = "a semi-sync replica received them before it was stopped, so they may have been \
+         acknowledged";
     assert_eq!(whys(&found.doubts), [(1, theirs), (1, got)]);
 }
 
 #[test]
 fn without_a_failover_on_record_or_without_acknowledgements_nothing_is_suspected() {
     let found = by_record(replaced().cluster(), &name(3), &run(3, 2));
-    let why = "no failover that is still on record replaced db3 as primary";
+    let why = "the history has no failover that replaced db3 as primary";
     assert_eq!((found.unreceived, whys(&found.doubts)), (GtidSet::empty(), vec![(2, why)]));
     let why_of = |change: fn(&mut crate::model::Attempt)| {
         let mut group = replaced();
@@ -69,13 +71,19 @@ fn without_a_failover_on_record_or_without_acknowledgements_nothing_is_suspected
         found.doubts[0].why.clone()
     };
     let asynchronous = why_of(|attempt| attempt.mode = Mode::Fenced);
-    assert_eq!(asynchronous, "app1-1 was made in mode fenced: commits did not wait");
+    assert_eq!(
+        asynchronous,
+        "app1-1 ran in mode fenced, in which commits need not wait for acknowledgements"
+    );
     let loose = why_of(|attempt| attempt.revokes[0].acks = 0);
-    assert_eq!(loose, "app1-1 was made in mode quorum: commits did not wait");
+    assert_eq!(
+        loose,
+        "app1-1 ran in mode quorum, in which commits need not wait for acknowledgements"
+    );
     let uncounted = why_of(|attempt| {
         attempt.revokes[0].ackers.insert(name(4));
     });
-    assert_eq!(uncounted, "app1-1 does not show that enough ackers were stopped");
+    assert_eq!(uncounted, "app1-1 does not show that enough semi-sync replicas were stopped");
 }
 
 #[test]
@@ -130,9 +138,9 @@ fn killed_run_that_was_primary_is_proof() {
 fn shutdown_finished_or_only_begun_is_none() {
     let log = [Starting, Ready, ShutdownAsked, Starting, Ready];
     let finished = vec![file(1, 0, FileEnd::Stopped), file(2, 12, FileEnd::Current)];
-    let why = "0 proved mysqld was shut down in order, which answers OK to whoever waits";
+    let why = "0 proved mysqld was shut down cleanly, which returns OK to waiting commits";
     assert_eq!(verdict(false, finished, Some(&log)), why);
-    let why = "0 proved its error log tells of a shutdown, which answers OK to whoever waits";
+    let why = "0 proved its error log shows a shutdown, which returns OK to waiting commits";
     let killed = || vec![file(1, 0, FileEnd::Torn), file(2, 12, FileEnd::Current)];
     assert_eq!(verdict(false, killed(), Some(&log)), why);
     // A start that failed has left a line and no file.
@@ -143,7 +151,7 @@ fn shutdown_finished_or_only_begun_is_none() {
 #[test]
 fn error_log_that_cannot_be_read_or_is_too_short_is_no_proof() {
     let killed = || vec![file(1, 0, FileEnd::Torn), file(2, 12, FileEnd::Current)];
-    let why = "0 proved its error log does not reach back to the run that wrote them";
+    let why = "0 proved its error log does not reach back to the mysqld process that wrote them";
     assert_eq!(verdict(false, killed(), Some(&[Starting, Ready])), why);
     assert_eq!(verdict(false, killed(), Some(&[Ready, Ready])), why);
     assert!(verdict(false, killed(), None).starts_with("0 proved its error log cannot be read"));
@@ -153,9 +161,10 @@ fn error_log_that_cannot_be_read_or_is_too_short_is_no_proof() {
 fn run_that_goes_on_is_proof_if_it_waited_when_it_was_cut_off() {
     let running = || vec![file(1, 0, FileEnd::Current)];
     assert_eq!(verdict(true, running(), Some(&[Starting, Ready])), "3 proved");
-    let why = "0 proved it ran on, and was not seen to wait for acknowledgements when cut off";
+    let why = "0 proved mysqld kept running, and the managers did not see it wait for \
+         acknowledgements while it was cut off";
     assert_eq!(verdict(false, running(), Some(&[Starting, Ready])), why);
-    let why = "0 proved its error log tells of a shutdown, which answers OK to whoever waits";
+    let why = "0 proved its error log shows a shutdown, which returns OK to waiting commits";
     assert_eq!(verdict(true, running(), Some(&[Starting, Ready, ShutdownAsked])), why);
 }
 
@@ -164,15 +173,16 @@ fn what_a_later_run_wrote_is_not_proved_beside_what_the_primary_wrote() {
     let files =
         vec![file(1, 0, FileEnd::Torn), file(2, 11, FileEnd::Torn), file(3, 12, FileEnd::Current)];
     let log = [Starting, Ready, Starting, Ready, Starting, Ready];
-    let why = "2 proved written by another run of mysqld than the one that was primary";
+    let why = "2 proved they were written by a different mysqld process than the one that was the \
+         primary";
     assert_eq!(verdict(true, files, Some(&log)), why);
 }
 
 #[test]
 fn what_its_binary_logs_do_not_hold_is_not_proved() {
     let files = vec![file(2, 11, FileEnd::Current)];
-    let why = "0 proved written by another run of mysqld than the one that was primary; its binary \
-               logs do not hold them any more";
+    let why = "0 proved they were written by a different mysqld process than the one that was the \
+         primary; its binary logs no longer contain them";
     assert_eq!(verdict(true, files, Some(&[Starting, Ready])), why);
 }
 

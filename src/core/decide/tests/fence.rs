@@ -81,7 +81,8 @@ fn last_writes_of_a_primary_that_was_closed_over_sql_are_waited_for_or_counted_a
     let [crate::decide::Move::Propose { command }] = &moves[..] else { panic!("{moves:?}") };
     let Command::Elect { election, .. } = &**command else { panic!("{command}") };
     let left = GtidSet::run(&uuid(1), 10, 12);
-    let expected = format!("3 transaction(s) stay on db1, which was closed and runs on: {left}");
+    let expected =
+        format!("3 transaction(s) stay on db1, which is fenced and still running: {left}");
     assert_eq!(election.loss, expected);
     group.cluster_mut().definition.policy.max_loss_transactions = Some(2);
     assert_eq!(short(&next(&answering(&group))), ["propose undo"]);
@@ -121,10 +122,10 @@ fn refusal_names_each_rung_with_its_reason_and_what_is_left_to_do() {
     let Command::Undo { why, .. } = &**command else { panic!("{command}") };
     assert_eq!(
         why,
-        "no fence of db1 could be proved: by a power switch: no shutdown script is defined that is \
-         trusted; over ssh: no answer from 10.0.0.1; over sql: its mysqld does not answer this manager; \
-         by its lease: no guard on its host has one; if you know that it is dead: conclave failover app1 \
-         --old-primary-is-dead"
+        "no fence of db1 could be confirmed: by a power switch: no trusted shutdown script is \
+         configured; over SSH: no answer from 10.0.0.1; over SQL: its mysqld does not answer this \
+         manager; by its lease: no guard on its host holds a lease; if you know that the server \
+         is dead, run: conclave failover app1 --old-primary-is-dead"
     );
 }
 
@@ -155,9 +156,8 @@ fn killing_a_primary_that_would_come_back_writable_is_no_proof_unless_its_servic
         seen(&mut view).start_open.extend(is_open.then(|| name(1)));
         let (cluster, seen) = parts(&view);
         let mut refusals = gate::feasible(&view, cluster, seen, Fault::Process, None).into_iter();
-        refusals.any(
-            |it| matches!(it, Refusal::NoFence { why, .. } if why.contains("name its service")),
-        )
+        refusals
+            .any(|it| matches!(it, Refusal::NoFence { why, .. } if why.contains("set its service")))
     };
     assert!(refuses(None, true));
     assert!(!refuses(Some("mysql"), true) && !refuses(None, false));

@@ -169,7 +169,7 @@ fn promoted() -> Group {
     group
 }
 
-const GAP: &str = "it was left behind before, and nobody who is reached has 0-1:16-20";
+const GAP: &str = "an earlier failover left it behind, and no reachable server has 0-1:16-20";
 
 #[test]
 fn replica_that_was_left_behind_is_not_promoted_over_the_gap_however_many_attempts_follow() {
@@ -231,7 +231,7 @@ fn what_a_closed_primary_shares_with_a_drained_replica_alone_counts_against_the_
     };
     assert_eq!(refused(&group), None);
     drain(&mut group, 3);
-    assert!(refused(&group).is_some_and(|why| why.contains("policy max_loss is set")));
+    assert!(refused(&group).is_some_and(|why| why.contains("max_loss is set in [policy]")));
 }
 
 #[test]
@@ -240,6 +240,6 @@ fn what_only_a_drained_replica_has_is_named_as_lost() {
     read(&mut group, None);
     drain(&mut group, 3);
     let loss = elected(&group, UNEVEN).0.loss;
-    assert!(loss.contains("that is all beyond 0-3-10; "), "{loss}");
+    assert!(loss.contains("this affects only transactions beyond 0-3-10; "), "{loss}");
     assert!(loss.ends_with("stay on db3, which is drained: 0-1:11-20"), "{loss}");
 }

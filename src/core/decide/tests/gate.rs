@@ -73,7 +73,7 @@ fn what_mariadb_acknowledged_is_not_counted_on() {
     let codes: Vec<_> = all(&view).iter().map(Refusal::code).collect();
     assert_eq!(codes, ["gate.unsupported", "gate.no_candidate"]);
     let sentence = all(&view)[0].sentence();
-    assert!(sentence.contains("on MariaDB an acknowledgement proves nothing"), "{sentence}");
+    assert!(sentence.contains("MariaDB cannot run in mode quorum"), "{sentence}");
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn unknown_cluster_has_no_primary() {
 fn cluster_without_a_primary_is_refused_by_that_alone() {
     let mut group = Group::adopted();
     group.cluster_mut().regimes.clear();
-    let why = "none was adopted yet".to_owned();
+    let why = "the managers have not identified a primary yet".to_owned();
     assert_eq!(all(&bereft_view(&group)), [Refusal::NoPrimary { why }]);
 }
 
@@ -306,7 +306,10 @@ fn primary_that_was_seen_not_to_wait_for_acknowledgements() {
     }
     assert_eq!(
         all(&view),
-        requirement("its commits did not wait as agreed when a manager saw it last")
+        requirement(
+            "when a manager last saw it, its commits did not wait for the configured semi-sync \
+             acknowledgements"
+        )
     );
     let fenced = group_in(Mode::Fenced);
     let mut view = bereft_view(&fenced);
@@ -335,9 +338,9 @@ const UNREACHED: &str = "its mysqld does not answer this manager";
 
 /// Each rung of the ladder with the reason why it would not hold.
 fn no_rung(ssh: &str, sql: &str) -> String {
-    let power = "no shutdown script is defined that is trusted";
-    let lease = "no guard on its host has one";
-    format!("by a power switch: {power}; over ssh: {ssh}; over sql: {sql}; by its lease: {lease}")
+    let power = "no trusted shutdown script is configured";
+    let lease = "no guard on its host holds a lease";
+    format!("by a power switch: {power}; over SSH: {ssh}; over SQL: {sql}; by its lease: {lease}")
 }
 
 #[test]
@@ -347,7 +350,7 @@ fn no_fence_without_a_login_in_fenced_mode() {
     assert_eq!(all(&view), []);
     group.cluster_mut().definition.servers[0].ssh = None;
     let view = bereft_view(&group);
-    let why = no_rung("the definition names no ssh login for it", UNREACHED);
+    let why = no_rung("the server has no ssh login in the cluster configuration", UNREACHED);
     assert_eq!(all(&view), [Refusal::NoFence { server: name(1), why }]);
     assert_eq!(wished(&view, &Wish { asserted_dead: true, ..wish() }), []);
 }
@@ -391,7 +394,7 @@ fn loss_of_the_leader_takes_along_what_it_alone_vouches_for() {
 
 #[test]
 fn lost_host_is_no_fence_in_fenced_mode_and_no_matter_in_the_others() {
-    let silent = "a host that does not answer cannot be logged in to";
+    let silent = "the managers cannot log in to a host that is down";
     let why = no_rung(silent, "a dead mysqld does not answer");
     let no_fence = Refusal::NoFence { server: name(1), why };
     let modes =
@@ -410,8 +413,10 @@ fn nobody_eligible() {
     let standing = Standing::Quarantined { errant: run(2, 1), findings: None, saved: None };
     members.get_mut(&name(2)).expect("db2 is a member").standing = standing;
     group.cluster_mut().definition.servers[2].promotion = PromotionRule::Never;
-    let against =
-        vec![format!("db2: quarantined for {}:1", uuid(2)), "db3: its rule is never".into()];
+    let against = vec![
+        format!("db2: quarantined for errant transactions {}:1", uuid(2)),
+        "db3: it has promotion = \"never\"".into(),
+    ];
     assert_eq!(all(&bereft_view(&group)), [Refusal::NoCandidate { against }]);
 }
 
@@ -425,7 +430,7 @@ fn wanted_server_that_is_unfit_or_unknown() {
     };
     let want = |server| Wish { wanted: Some(name(server)), ..wish() };
     assert_eq!(wished(&view, &want(3)), []);
-    assert_eq!(wished(&view, &want(2)), refused(2, "its rule is never"));
+    assert_eq!(wished(&view, &want(2)), refused(2, "it has promotion = \"never\""));
     assert_eq!(wished(&view, &want(1)), refused(1, "it is not a replica of this cluster"));
     assert_eq!(wished(&view, &want(9)), refused(9, "it is not a replica of this cluster"));
 }

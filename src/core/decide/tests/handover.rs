@@ -36,7 +36,7 @@ fn cut_off(group: &Group, ago: u64) -> View {
     view
 }
 
-const OVER: &str = "hand over to 2: it reaches db3, and this manager does not";
+const OVER: &str = "hand over to 2: the new leader can reach db3, and this manager cannot";
 
 #[test]
 fn leader_that_lacks_an_acker_of_the_dead_primary_hands_over_to_one_that_does_not() {
@@ -51,7 +51,7 @@ fn the_one_that_lacks_least_leads() {
     tells(&mut view, 2, &[server(3)]);
     assert_eq!(next(&view), [""; 0], "it lacks as much as this one");
     tells(&mut view, 3, &[server(2), server(3)]);
-    let why = "it reaches db3, and this manager does not";
+    let why = "the new leader can reach db3, and this manager cannot";
     assert_eq!(next(&view), [format!("hand over to 3: {why}")]);
 }
 
@@ -105,7 +105,7 @@ fn leader_that_cannot_log_in_to_the_dead_primarys_host_hands_over_to_one_that_ca
     lose(&mut view, host.clone(), 1_000);
     assert_eq!(next(&view), [""; 0]);
     tells(&mut view, 2, &[host]);
-    let why = "it reaches the host of db1, and this manager does not";
+    let why = "the new leader can reach the host of db1, and this manager cannot";
     assert_eq!(next(&view), [format!("hand over to 2: {why}")]);
 }
 
@@ -119,7 +119,7 @@ fn leader_that_could_not_fence_the_primary_hands_over_to_one_that_its_mysqld_ans
     lose(&mut view, server(1), 1_000);
     assert_eq!(next(&view), [""; 0]);
     tells(&mut view, 2, &[server(1)]);
-    let why = "it reaches db1, and this manager does not";
+    let why = "the new leader can reach db1, and this manager cannot";
     assert_eq!(next(&view), [format!("hand over to 2: {why}")]);
 }
 
@@ -132,7 +132,7 @@ fn attempt_that_stands_still_for_want_of_a_way_is_handed_over_with_the_lead() {
     tells(&mut view, 3, &[server(2), server(3)]);
     assert_eq!(next(&view), [""; 0], "it has just moved");
     seen(&mut view).progress_at = NOW.minus(Millis(1_500));
-    let why = "it reaches db2, and this manager does not";
+    let why = "the new leader can reach db2, and this manager cannot";
     assert_eq!(next(&view), [format!("hand over to 3: {why}")]);
 }
 
@@ -144,7 +144,7 @@ fn while_all_is_calm_a_way_has_to_be_lost_for_long() {
     lose(&mut view, server(1), 9_999);
     assert_eq!(next(&view), [""; 0]);
     lose(&mut view, server(1), 10_000);
-    let why = "it reaches db1, and this manager does not";
+    let why = "the new leader can reach db1, and this manager cannot";
     assert_eq!(next(&view), [format!("hand over to 2: {why}")]);
     seen(&mut view).doubt = Some(Micros(1));
     assert_eq!(next(&view), [""; 0], "something has just begun");

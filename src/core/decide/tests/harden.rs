@@ -177,12 +177,12 @@ fn account_is_made_once_every_manager_has_its_password_and_used_once_all_are_let
 fn manager_without_the_password_of_a_new_account_is_told_what_to_put_where() {
     use Admission::{LetIn, NoPassword, Refused};
     let said = remedy(&tried([Refused, NoPassword, NoPassword]), 2);
-    let wanted = "secrets file of manager 2, manager 3, the same password in each";
+    let wanted = "secrets file of manager 2, manager 3, with the same password in each";
     assert!(said.contains(wanted) && said.contains("[cluster.app1.mysql.repl_db2]"), "{said}");
     let said = remedy(&tried([LetIn, LetIn, Refused]), 2);
-    assert!(said.contains("in the secrets of manager 3 is not the one"), "{said}");
+    assert!(said.contains("in the secrets of manager 3 differs from the one"), "{said}");
     let said = remedy(&tried([LetIn, LetIn, Admission::Unknown { why: "no answer".into() }]), 2);
-    assert_eq!(said, "-- manager 3 could not try it: no answer");
+    assert_eq!(said, "-- manager 3 could not test the login: no answer");
 }
 
 #[test]

@@ -174,7 +174,7 @@ fn mistakes_in_hooks_are_told() {
     }
     assert!(mistakes(HookDefinition { on: Vec::new(), ..good.clone() }).contains("never called"));
     let endless = HookDefinition { deadline_ms: Millis(600_001), ..good.clone() };
-    assert!(mistakes(endless).contains("wanted 100 to 600000"));
+    assert!(mistakes(endless).contains("expected 100 to 600000"));
     let slow = HookDefinition { deadline_ms: Millis(30_000), required: true, ..good };
     assert!(mistakes(slow).contains("below policy"));
 }

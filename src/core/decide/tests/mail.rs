@@ -145,7 +145,7 @@ fn outcome_is_known_only_in_the_stages_that_end_an_attempt() {
 fn mistakes_in_a_mail_are_told() {
     assert_eq!(letter().mistakes(), [""; 0]);
     let odd = MailDefinition { to: vec!["a@b\r\nBcc: c@d".into()], ..letter() };
-    assert!(odd.mistakes()[0].starts_with("mail: wanted an address"));
+    assert!(odd.mistakes()[0].starts_with("mail: expected an address"));
     let open = MailDefinition { tls: MailTls::None, ..letter() };
     assert!(open.mistakes()[0].contains("in plain text"));
     assert_eq!(MailDefinition { host: "127.0.0.1".into(), ..open }.mistakes(), [""; 0]);

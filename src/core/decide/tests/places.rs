@@ -139,7 +139,8 @@ fn cluster_without_gtids_is_adopted_unless_the_mode_or_some_servers_need_them() 
     assert_eq!(found(Mode::Quorum, all()), Err(crate::decide::places::NO_QUORUM.into()));
     let mut mixed = all();
     mixed[2] = look(3, replica_facts(3, 1, run(1, 9)));
-    let why = "db1 runs without gtid_mode = ON: nobody could tell what it has";
+    let why =
+        "db1 runs without gtid_mode = ON, so the managers cannot tell which transactions it has";
     assert_eq!(found(Mode::Fenced, mixed), Err(why.into()));
 }
 
@@ -395,7 +396,8 @@ fn replica_that_was_left_behind_with_less_is_to_be_made_anew_and_status_says_so(
     assert_eq!(short(&upkeep::next(&view, cluster, seen, Term(TERM))), [""; 0]);
     let problems = problem::list(&view, &"app1".into());
     let says = |problem: &crate::model::Problem| {
-        problem.code() == "problem.replica_broken" && problem.sentence().contains("make it anew")
+        problem.code() == "problem.replica_broken"
+            && problem.sentence().contains("rebuild it from a backup")
     };
     assert!(problems.iter().any(says), "{problems:?}");
     let view = seeing(&group, [primary(1, 950), replica(3, 1, 800)]);

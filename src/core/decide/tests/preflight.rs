@@ -34,14 +34,17 @@ fn each_lack_is_named_with_its_server() {
     let log = found(2, |facts| facts.log_bin = false);
     assert_eq!(log, one("db2", false, "writes no binary log"));
     let updates = found(2, |facts| facts.log_replica_updates = false);
-    assert_eq!(updates, one("db2", false, "does not log what it replicates"));
+    assert_eq!(updates, one("db2", false, "does not log replicated transactions"));
     let order = found(1, |facts| {
         facts.version = "11.8.6-MariaDB".into();
         facts.gtid_mode = false;
     });
-    assert_eq!(order, one("db1", false, "would not say if somebody wrote to it as a replica"));
+    assert_eq!(
+        order,
+        one("db1", false, "would not report writes made directly on it as a replica")
+    );
     let id = found(3, |facts| facts.server_id = 1);
-    assert_eq!(id, one("db3", true, "has the server_id of db1"));
+    assert_eq!(id, one("db3", true, "has the same server_id as db1"));
 }
 
 #[test]
@@ -57,8 +60,7 @@ fn replication_is_looked_at_on_replicas_only() {
     };
     assert_eq!(lag(1), []);
     let whats: Vec<String> = lag(2).into_iter().map(|(_, _, what)| what).collect();
-    let wanted =
-        ["follows its source by file and position", "leaves something out", "lags 31 s behind"];
+    let wanted = ["replicates by binlog file and position", "has filters", "lags 31 s behind"];
     assert_eq!(whats, wanted);
 }
 
@@ -79,6 +81,6 @@ fn without_gtids_relay_logs_and_the_order_of_commits_matter_and_logging_updates_
         facts.log_replica_updates = false;
         (facts.settings.purges_relay_logs, facts.settings.commits_out_of_order) = (true, true);
     });
-    let wanted = ["purges its relay logs", "commits in another order than its source"];
+    let wanted = ["purges its relay logs", "commits in a different order than its source"];
     assert_eq!(found, wanted.map(|what| one("db2", false, what)).concat());
 }

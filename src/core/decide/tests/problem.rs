@@ -55,8 +55,8 @@ fn servers_whose_transactions_cannot_be_told_apart() {
         *facts = of_mariadb(facts.clone());
         facts.replica.iter_mut().for_each(|link| link.auto_position = link.source_port == 1);
     }
-    let what = "MASTER_USE_GTID = slave_pos (it follows by file and position: a failover has to wait \
-                until it has applied all that it received)";
+    let what = "MASTER_USE_GTID = slave_pos (it replicates by file and position, so a failover \
+         must wait until it has applied its whole relay log)";
     assert_eq!(all(&view), [requirement(2, what), requirement(3, what)]);
 }
 
@@ -75,9 +75,12 @@ fn cluster_that_was_not_adopted() {
     let mut group = Group::adopted();
     group.cluster_mut().regimes.clear();
     let why = |text: &str| Problem::NoPrimary { why: text.into() };
-    assert_eq!(all(&view(&group, healthy())), [why("it is being adopted")]);
+    assert_eq!(
+        all(&view(&group, healthy())),
+        [why("the managers have found the primary and are recording it")]
+    );
     let found = all(&view(&group, healthy().into_iter().take(2)));
-    assert_eq!(found[0], why("db3 was not reached yet"));
+    assert_eq!(found[0], why("the managers have not reached db3 yet"));
 }
 
 #[test]
@@ -131,8 +134,8 @@ fn last_acker_lost_is_critical_and_the_missing_sides_are_named() {
     }
     let expected = [
         Problem::LastAckerLost { primary: name(1), waiting: 4 },
-        requirement(2, "an active semi-sync replica side"),
-        requirement(3, "an active semi-sync replica side"),
+        requirement(2, "semi-sync active on its replication connection"),
+        requirement(3, "semi-sync active on its replication connection"),
     ];
     assert_eq!(all(&view), expected);
 }
@@ -153,7 +156,7 @@ fn every_requirement_of_quorum_mode_on_the_primary() {
         "rpl_semi_sync_source_wait_no_replica = ON",
         "rpl_semi_sync_source_timeout of a day or more (milliseconds)",
         "rpl_semi_sync_source_enabled = ON",
-        "rpl_semi_sync_source_wait_for_replica_count = 1, as defined (it is 0)",
+        "rpl_semi_sync_source_wait_for_replica_count = 1, as configured (it is 0)",
         "read_only = ON and super_read_only = ON at boot",
         "skip_replica_start = ON at boot",
     ];
@@ -167,15 +170,15 @@ fn requirements_of_quorum_mode_on_a_replica() {
     let found = with(3, |facts| facts.sync_relay_log = 10_000);
     assert_eq!(found, [requirement(3, "sync_relay_log = 1 (it is 10000)")]);
     let found = with(3, |facts| facts.sync_binlog = 1000);
-    let what = "sync_binlog = 1 (it is 1000), for the day it is promoted";
+    let what = "sync_binlog = 1 (it is 1000), needed once it is promoted";
     assert_eq!(found, [requirement(3, what)]);
     let found = with(3, |facts| semi_sync(facts).has_source = false);
-    let what = "the semi-sync source plugin: it could not be promoted";
+    let what = "the semi-sync source plugin (without it the server cannot be promoted)";
     assert_eq!(found, [requirement(3, what)]);
     let found = with(3, |facts| {
         (semi_sync(facts).has_replica, semi_sync(facts).replica_active) = (false, false);
     });
-    let what = "the semi-sync replica plugin: it could not acknowledge";
+    let what = "the semi-sync replica plugin (without it the server cannot acknowledge commits)";
     assert_eq!(found, [requirement(3, what)]);
     // Set at run time, nobody can tell what the file says.
     assert_eq!(with(3, |facts| facts.boot = Boot::Unknown), []);
@@ -196,8 +199,8 @@ fn stranger_among_the_semi_sync_clients_is_named_by_its_account() {
     };
     let what = |account| {
         format!(
-            "no semi-sync client but its ackers (3 are connected, 2 of them known; look at account \
-             {account})"
+            "no semi-sync clients other than the configured ackers (3 are connected, 2 of them \
+             known; check account {account})"
         )
     };
     assert_eq!(connected(3, &["repl2", "repl3", "bi"]), [requirement(1, &what("bi"))]);
@@ -210,7 +213,7 @@ fn stranger_among_the_semi_sync_clients_is_named_by_its_account() {
 #[test]
 fn replica_under_another_account_than_defined_could_not_be_locked_out() {
     let found = with(3, |facts| link(facts).account = "repl".into());
-    let what = "replication under its account as defined, \"repl3\" (it is \"repl\")";
+    let what = "replication with the configured account \"repl3\" (it is \"repl\")";
     assert_eq!(found, [requirement(3, what)]);
 }
 
@@ -233,8 +236,8 @@ fn applications_that_read_only_does_not_stop_are_named_on_the_primary() {
             inbound.privileged = accounts.iter().map(|account| (*account).to_owned()).collect();
         })
     };
-    let what = "applications without SUPER and CONNECTION_ADMIN (logged in with them: batch, shop): \
-                read_only does not stop them";
+    let what = "application accounts without SUPER and CONNECTION_ADMIN (connected with these \
+         privileges: batch, shop): read_only does not stop them";
     assert_eq!(login(1, &["batch", "shop", &admin]), [requirement(1, what)]);
     assert_eq!(login(1, &[&admin]), []);
     assert_eq!(login(2, &["shop"]), []);
@@ -244,8 +247,8 @@ fn applications_that_read_only_does_not_stop_are_named_on_the_primary() {
 fn privileges_that_the_managers_lack_are_named_on_every_server() {
     let admin = definition(3).admin_account;
     let what = format!(
-        "CONNECTION_ADMIN, SYSTEM_VARIABLES_ADMIN for the managers' account {admin}: the server would \
-         refuse steps"
+        "CONNECTION_ADMIN, SYSTEM_VARIABLES_ADMIN for the managers' account {admin}: the server \
+         would refuse failover steps"
     );
     for server in [1, 3] {
         let found = with(server, |facts| {
@@ -267,8 +270,8 @@ fn account_for_several_servers_cannot_be_locked_for_one() {
     let found = all(&view);
     let what = |other| {
         format!(
-            "a replication account of its own (it has \"repl2\" in common with {other}, so that none \
-             of them could be locked out)"
+            "a replication account of its own (it shares \"repl2\" with {other}, so none of them \
+             can be locked out separately)"
         )
     };
     assert_eq!(found, [requirement(2, &what("db3")), requirement(3, &what("db2"))]);
@@ -276,11 +279,11 @@ fn account_for_several_servers_cannot_be_locked_for_one() {
 
 #[test]
 fn each_way_of_not_replicating() {
-    assert_eq!(with(3, |facts| facts.replica = None), [broken("it has no source")]);
+    assert_eq!(with(3, |facts| facts.replica = None), [broken("it has no replication source")]);
     let found = with(3, |facts| link(facts).source_host = "10.0.0.2".into());
-    assert_eq!(found, [broken("it follows 10.0.0.2:3306 instead of db1")]);
+    assert_eq!(found, [broken("it replicates from 10.0.0.2:3306 instead of db1")]);
     let found = with(3, |facts| link(facts).receiver = Receiver::Connecting);
-    assert_eq!(found, [broken("its receiver does not get a connection")]);
+    assert_eq!(found, [broken("its receiver cannot connect to the source")]);
     let found = with(3, |facts| link(facts).receiver = Receiver::Off);
     assert_eq!(found, [broken("its receiver is stopped")]);
     let found = with(3, |facts| link(facts).applier = Applier::Off);
@@ -331,7 +334,7 @@ fn former_that_lacks_what_it_numbered_itself_is_to_be_rebuilt() {
         let problems = all(&view);
         problems.iter().any(|problem| {
             matches!(problem, Problem::ReplicaBroken { server, why }
-            if *server == name(3) && why.contains("numbered itself"))
+            if *server == name(3) && why.contains("originated on it"))
         })
     };
     let theirs = || run(1, 9).union(&run(3, 4));
@@ -359,9 +362,9 @@ fn misplaced_address() {
         all(&view)
     };
     let misplaced = |why: String| [Problem::VipMisplaced { vip: vip().address, why }];
-    let elsewhere = "db3 answers there instead of db1".to_owned();
+    let elsewhere = "db3 answers at that address instead of db1".to_owned();
     assert_eq!(at(Ok(uuid(3))), misplaced(elsewhere));
-    let nobody = "nobody answers there, wanted db1: nobody".to_owned();
+    let nobody = "db1 should answer at that address, but no server does: nobody".to_owned();
     assert_eq!(at(Err("nobody".into())), misplaced(nobody));
 }
 

@@ -149,7 +149,7 @@ fn frozen_and_fenced_attempt_elects() {
     };
     let expected = crate::model::Election {
         ranking: election.ranking.clone(),
-        loss: "nothing that was acknowledged: the stopped servers hold it all".into(),
+        loss: "nothing that was acknowledged: the surviving replicas have it all".into(),
         ..crate::fixture::election()
     };
     assert_eq!(*election, expected);
@@ -239,8 +239,9 @@ fn without_coverage_there_is_no_election_and_in_the_end_an_undo() {
     assert_eq!(short(&next(&view)), ["run stop_receiver db3", "run read_log db1"]);
     seen(&mut view).progress_at = NOW.minus(Millis(30_000));
     let Command::Undo { why, steps, .. } = proposed(&view) else { panic!("an undo") };
-    let expected = "only the receiver(s) of db2 were read back as stopped: that is no coverage, and \
-                    the log of db1 was not read: no time was left";
+    let expected = "only the receiver(s) of db2 were confirmed as stopped, which is too few to \
+         rule out the loss of committed writes, and the binary log of db1 was not read: no time \
+         was left";
     assert_eq!(why, expected);
     let resume = crate::model::StepKind::ResumeReceiver;
     let wake = crate::model::StepKind::Wake;
@@ -343,7 +344,7 @@ fn confirmed_before_its_first_step(term: u64) {
     let mut stuck = unclear;
     seen(&mut stuck).progress_at = NOW.minus(Millis(30_000));
     let Command::Undo { why, .. } = proposed(&stuck) else { panic!("an undo") };
-    assert_eq!(why, "the primary's death was not confirmed");
+    assert_eq!(why, "the managers could not confirm that the primary is down");
     // Ballots of the epoch that it was opened in are as good, while they are young.
     let mut before = told([down, down, up]);
     seen(&mut before).tally = Some(tally(Epoch(0), [down, down, up]));
@@ -392,7 +393,7 @@ fn freeze_waits_for_ballots_again_once_its_leader_has_stalled() {
     let mut stuck = after(4_000, unclear);
     seen(&mut stuck).progress_at = NOW.minus(Millis(30_000));
     let Command::Undo { why, .. } = proposed(&stuck) else { panic!("an undo") };
-    assert_eq!(why, "the primary's death was not confirmed");
+    assert_eq!(why, "the managers could not confirm that the primary is down");
     // Replicas that hear it are the second key: not confirmed either.
     let mut heard = after(4_000, [down, down, unknown]);
     let ballots = seen(&mut heard).tally.iter_mut().flat_map(|tally| tally.ballots.values_mut());
@@ -451,7 +452,7 @@ fn freeze_that_has_stopped_nobody_is_given_up_when_a_replica_hears_the_primary_a
         view
     };
     let Command::Undo { why, .. } = proposed(&heard(&group)) else { panic!("an undo") };
-    assert_eq!(why, "a replica hears the primary again");
+    assert_eq!(why, "a replica is receiving from the primary again");
     let mut striking = heard(&group);
     seen(&mut striking).running.insert(fence, NOW);
     assert_eq!(short(&next(&striking)), ["run stop_receiver db2", "run stop_receiver db3"]);
@@ -488,7 +489,7 @@ fn recovery_that_fails_three_times_or_gets_nowhere_is_undone() {
         group.end(apply, failed());
     }
     let Command::Undo { why, .. } = proposed(&bereft_view(&group)) else { panic!("an undo") };
-    assert_eq!(why, "db2 could not be brought level");
+    assert_eq!(why, "db2 could not catch up");
 }
 
 #[test]

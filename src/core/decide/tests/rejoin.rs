@@ -71,8 +71,8 @@ fn what_is_proved_is_discarded_on_a_word_and_copied_from_a_replica() {
 #[test]
 fn server_that_cannot_be_rebuilt_over_sql_is_left_to_its_operator() {
     let found = asked(&view_of(&quarantined(0), of_mariadb(returned())), Discard::Proved).refusals;
-    let why = "db3 runs MariaDB 11.8.6, which cannot be rebuilt over SQL (CLONE): rebuild it from a \
-               backup of the primary; it is taken back once it is clean";
+    let why = "db3 runs MariaDB 11.8.6, which cannot be rebuilt over SQL (CLONE); rebuild it from \
+         a backup of the primary; it rejoins once it has no errant transactions";
     assert_eq!(found, [why]);
 }
 
@@ -80,8 +80,8 @@ fn server_that_cannot_be_rebuilt_over_sql_is_left_to_its_operator() {
 fn nothing_is_discarded_without_the_word_for_it() {
     let why =
         |doubtful, discard| asked(&view_of(&quarantined(doubtful), returned()), discard).refusals;
-    assert!(why(0, Discard::Nothing)[0].ends_with("--discard-proved lets them go"));
-    assert!(why(1, Discard::Nothing)[0].ends_with("only --discard-all lets them go"));
+    assert!(why(0, Discard::Nothing)[0].ends_with("--discard-proved discards them"));
+    assert!(why(1, Discard::Nothing)[0].ends_with("only --discard-all discards them"));
     let doubt = format!("1 may have been acknowledged (a reason): {}:1", uuid(3));
     assert_eq!(why(1, Discard::Proved), [doubt]);
     assert_eq!(why(1, Discard::All), [""; 0]);
@@ -96,8 +96,8 @@ fn nothing_is_discarded_that_was_not_examined_or_saved() {
     assert_eq!(
         refusals,
         [
-            "what db3 has extra was not examined yet; conclave status shows why",
-            "what it has extra is not saved yet; conclave status shows why",
+            "the errant transactions on db3 have not been examined yet; conclave status shows why",
+            "its errant transactions are not saved yet; conclave status shows why",
         ]
     );
 }
@@ -107,10 +107,10 @@ fn nothing_is_discarded_while_another_server_may_have_some_of_it() {
     let mut view = view_of(&quarantined(0), returned());
     let has = replica_facts(2, 1, run(1, 9).union(&run(3, 1)));
     seen(&mut view).observations.insert(name(2), look(2, has));
-    let why = format!("db2 has some of what is discarded: {}:1", uuid(3));
+    let why = format!("db2 has some of the transactions to be discarded: {}:1", uuid(3));
     assert_eq!(asked(&view, Discard::Proved).refusals, [why]);
     seen(&mut view).observations.insert(name(2), no_look(2));
-    let why = "db2 does not answer, and may have some of what is discarded";
+    let why = "db2 does not answer, and may have some of the transactions to be discarded";
     assert_eq!(asked(&view, Discard::Proved).refusals, [why]);
 }
 
@@ -129,8 +129,8 @@ fn what_another_server_numbered_is_discarded_whoever_has_it() {
 fn primary_member_stranger_and_silent_server_are_not_had_back() {
     let view = view(&Group::adopted(), healthy());
     let why = |server| plan(&view, &"app1".into(), &name(server), Discard::Nothing).refusals;
-    assert_eq!(why(1), ["db1 is not a server beside a primary"]);
-    assert_eq!(why(2), ["db2 is part of the cluster"]);
+    assert_eq!(why(1), ["db1 is the primary, or the cluster has no primary"]);
+    assert_eq!(why(2), ["db2 is already part of the cluster"]);
     assert_eq!(why(9), ["cluster app1 has no server db9"]);
     let mut view = view_of(&quarantined(0), returned());
     seen(&mut view).observations.insert(name(3), no_look(3));

@@ -114,9 +114,9 @@ fn log_that_cannot_be_read_is_given_up_after_three_tries_and_the_loss_is_told() 
         read(&mut group, failed());
     }
     let election = elected(&group);
-    let expected = "what db1 committed and no stopped server received is lost or still on its disk: \
-                    a test";
-    let expected = format!("{expected}; that is all beyond {}", run(1, 9));
+    let expected = "any transactions that db1 committed and no stopped replica received are lost \
+         or still on its disk: a test";
+    let expected = format!("{expected}; this affects only transactions beyond {}", run(1, 9));
     assert_eq!((election.rescues, election.loss), (Vec::new(), expected));
 }
 
@@ -369,9 +369,12 @@ fn copy_of_the_log_is_read_where_the_log_itself_is_not() {
     }
     let goes_on = ["propose pass_point_of_no_return"];
     assert_eq!(moves(&group), goes_on, "nobody knows whether db1 could be fenced again");
-    let expected = "what db1 committed and no stopped server or binlog1 received is lost or still \
-                    on its disk: a test";
-    assert_eq!(election.loss, format!("{expected}; that is all beyond {}", run(1, 12)));
+    let expected = "any transactions that db1 committed and no stopped replica or binlog1 received \
+         are lost or still on its disk: a test";
+    assert_eq!(
+        election.loss,
+        format!("{expected}; this affects only transactions beyond {}", run(1, 12))
+    );
 }
 
 #[test]

@@ -71,9 +71,9 @@ fn primary_that_is_not_up_or_takes_no_writes() {
     let mut view = well(&Group::adopted());
     let refused = |why: &str| vec![Refusal::PrimaryNotWell { server: name(1), why: why.into() }];
     change(&mut view, 1, |facts| facts.read_only = true);
-    assert_eq!(all(&view), refused("takes no writes"));
+    assert_eq!(all(&view), refused("is not writable"));
     seen(&mut view).tally = Some(tally(Epoch(0), [Answer::Up, Answer::Down, Answer::Unknown]));
-    assert_eq!(all(&view), refused("is up for 1 managers, 2 are needed"));
+    assert_eq!(all(&view), refused("is reachable from only 1 managers, and 2 are needed"));
 }
 
 #[test]
@@ -84,13 +84,13 @@ fn server_asked_for_that_is_the_primary_unknown_or_unfit() {
         [Refusal::CandidateRefused { why, .. }] => why.clone(),
         other => panic!("{other:?}"),
     };
-    assert_eq!(why(1), "it is the primary already");
+    assert_eq!(why(1), "it is already the primary");
     assert_eq!(why(9), "it is not a replica of this cluster");
     let mut group = Group::adopted();
     group.cluster_mut().members.get_mut(&name(3)).expect("db3").left_out = Some(ann());
     let view = well(&group);
     let left = refusals(&view, &"app1".into(), Some(&asked(3)));
-    assert!(left[0].sentence().contains("left out by an operator"), "{left:?}");
+    assert!(left[0].sentence().contains("drained by an operator"), "{left:?}");
 }
 
 #[test]
@@ -522,10 +522,10 @@ fn deadline_holds_until_the_point_of_no_return_and_for_leaders_that_did_not_see_
         }
     };
     assert_eq!(why(Some(NOW.minus(Millis(4_999)))), "pass_point_of_no_return");
-    let late = "its deadline of 5000 ms was over, in the decision";
+    let late = "the deadline of 5000 ms expired while waiting for the decision";
     assert_eq!(why(Some(NOW.minus(Millis(5_000)))), late);
-    let unknown = "nobody knows how much of its deadline of 5000 ms is left: no manager that saw it \
-                   begin leads any more";
+    let unknown = "the time left of the deadline of 5000 ms is unknown, because the leader changed \
+         after the switchover began";
     assert_eq!(why(None), unknown);
 }
 

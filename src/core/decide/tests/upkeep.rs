@@ -102,40 +102,45 @@ fn primary_is_adopted_when_one_server_takes_writes_and_all_others_follow_it() {
         looks
     };
     let err = |text: &str| Err(text.to_owned());
-    assert_eq!(why(healthy().into_iter().take(2).collect()), err("db3 was not reached yet"));
+    assert_eq!(
+        why(healthy().into_iter().take(2).collect()),
+        err("the managers have not reached db3 yet")
+    );
     let mut closed = primary_facts(1, run(1, 9));
     closed.read_only = true;
-    let text = "no server takes writes: the others follow db1, which is read-only. If it is to be the \
-                primary, say SET GLOBAL read_only = OFF there";
+    let text = "no server is writable: the other servers replicate from db1, which is read-only. \
+         If it should be the primary, run SET GLOBAL read_only = OFF there";
     assert_eq!(why(but(0, closed)), err(text));
     let ring = but(0, replica_facts(1, 2, run(1, 9)));
-    assert_eq!(why(ring), err("no server takes writes"));
+    assert_eq!(why(ring), err("no server is writable"));
     let with_source = |server: u64, source: u64| {
         let link = replica_facts(server, source, run(1, 9)).replica;
         ServerFacts { replica: link, ..primary_facts(server, run(1, 9)) }
     };
     let pair = but(0, with_source(1, 2));
     assert_eq!(why(pair), Ok(name(1)), "db2 is read-only and follows it");
-    let text = "db1 takes writes and replicates from 10.0.0.9:3306: wanted a primary without a source. If it \
-                needs none, say STOP REPLICA; RESET REPLICA ALL there (STOP SLAVE; RESET SLAVE ALL)";
+    let text = "db1 is writable and replicates from 10.0.0.9:3306, but a primary must have no \
+         source. If it needs none, run STOP REPLICA; RESET REPLICA ALL there (STOP SLAVE; RESET \
+         SLAVE ALL)";
     let mut outside = with_source(1, 2);
     link(&mut outside).source_host = "10.0.0.9".into();
     assert_eq!(why(but(0, outside)), err(text));
     let two = but(2, primary_facts(3, run(1, 9)));
-    assert_eq!(why(two), err("several servers take writes: db1, db3"));
+    assert_eq!(why(two), err("several servers are writable: db1, db3"));
     let astray = but(2, replica_facts(3, 2, run(1, 9)));
-    let text = "db1 takes writes, but db3 follows 10.0.0.2:3306 instead of 10.0.0.1:3306";
+    let text = "db1 is writable, but db3 replicates from 10.0.0.2:3306 instead of 10.0.0.1:3306";
     assert_eq!(why(astray), err(text));
     let same = why(but(2, replica_facts(2, 1, run(1, 9))));
     let text = format!("db2 and db3 are one and the same server: {}", uuid(2));
     assert_eq!(same, Err(text));
     let mixed = why(but(2, of_mariadb(replica_facts(3, 1, run(1, 9)))));
     let text =
-        "db1 runs MySQL 9.7.4 and db3 MariaDB 11.8.6: servers of one cluster are of one family";
+        "db1 runs MySQL 9.7.4 and db3 MariaDB 11.8.6: a cluster cannot mix MySQL and MariaDB";
     assert_eq!(mixed, err(text));
     let mut nameless = replica_facts(3, 1, GtidSet::empty());
     nameless.gtid_mode = false;
-    let text = "db3 runs without gtid_mode = ON: nobody could tell what it has";
+    let text =
+        "db3 runs without gtid_mode = ON, so the managers cannot tell which transactions it has";
     assert_eq!(why(but(2, nameless)), err(text));
 }
 
@@ -173,7 +178,7 @@ fn dead_server_that_all_others_name_is_adopted_in_best_effort_mode_only() {
         let (cluster, seen) = super::parts(&view);
         upkeep::discover(&view, cluster, seen)
     };
-    let silent = |text: &str| Err(format!("{text} was not reached yet"));
+    let silent = |text: &str| Err(format!("the managers have not reached {text} yet"));
     assert_eq!(found(Mode::BestEffort, bereft()), Ok(name(1)));
     assert_eq!(found(Mode::Fenced, bereft()), silent("db1"));
     assert_eq!(found(Mode::Quorum, bereft()), silent("db1"));

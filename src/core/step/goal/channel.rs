@@ -7,14 +7,14 @@ use crate::{
     ports::SqlAction,
 };
 
-/// How long a receiver may go on waiting for the last writes of a primary that is closed: one that lags
-/// far behind is not needed for them, but must not read on. The candidate's waits as long as it takes.
+/// How long a receiver may wait for the last writes of a read-only primary. A replica that lags far behind is not
+/// needed for those writes, but it must stop reading. The candidate's receiver waits without this limit.
 const LAST_WRITES: Micros = Micros(2_000_000);
 
-/// An applier that has said for so long that it has nothing to do has not just been started.
+/// An applier that has reported no work for this long is idle, and has not merely just started.
 const IDLE: Micros = Micros(500_000);
 
-/// Whether it has the last writes of a primary that is being closed, or nobody waits for them.
+/// Whether the replica has the last writes of a primary that is being made read-only, or need not wait for them.
 pub(in crate::step) fn has_last_writes(order: &StepOrder, facts: &ServerFacts, run: &Run) -> bool {
     let is_in = |last: &LastWrites| {
         let mine = if last.executed { facts.executed.clone() } else { facts.received() };
@@ -25,7 +25,7 @@ pub(in crate::step) fn has_last_writes(order: &StepOrder, facts: &ServerFacts, r
     order.last_writes.as_ref().is_none_or(is_in)
 }
 
-/// Waiting for the applier, or starting it.
+/// Waits for the applier, or starts it.
 pub(super) fn applying(replica: &ReplicaFacts) -> Next {
     match &replica.applier {
         Applier::On => Next::Wait,
@@ -36,13 +36,13 @@ pub(super) fn applying(replica: &ReplicaFacts) -> Next {
     }
 }
 
-/// What was brought to a server with one channel is executed there; `None`: nothing was in this run, or all of
-/// it is.
+/// Waits while a server with a single channel executes recovered transactions on that channel. `None`: this run copied
+/// none, or all are executed.
 pub(in crate::step) fn on_its_channel(facts: &ServerFacts, run: &Run) -> Option<Next> {
     let is_brought = matches!(run.last, Some(SqlAction::ApplyRescued { .. }));
     let replica = facts.replica.as_ref().filter(|_| is_brought && facts.has_one_channel())?;
     match &replica.applier {
-        // What comes behind the last transaction it does not execute.
+        // The applier does not execute the events after the last transaction.
         Applier::On if facts.goes_by_place() && !replica.is_untold && run.waited >= IDLE => None,
         Applier::On => Some(Next::Wait),
         Applier::Broken { code, text } => {
@@ -52,9 +52,9 @@ pub(in crate::step) fn on_its_channel(facts: &ServerFacts, run: &Run) -> Option<
     }
 }
 
-/// Every whole transaction in its relay log is executed. MySQL 5.6 counts half a one, too, and tells only
-/// while its applier runs that nothing is left for that, as MariaDB does by file and position: it is stopped when
-/// it is through.
+/// Whether every complete transaction in the relay log is executed. MySQL 5.6 also counts a partial transaction as
+/// received, and shows that no work is left only while its applier runs. So does MariaDB with file and position. These
+/// servers count as caught up once this run has stopped the idle applier.
 pub(super) fn is_level(replica: &ReplicaFacts, facts: &ServerFacts, run: &Run) -> bool {
     let is_vague = match facts.family() {
         Family::Mysql => facts.release() < (5, 7),

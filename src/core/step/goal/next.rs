@@ -5,20 +5,18 @@ use crate::{
     ports::SqlAction,
 };
 
-/// What to do after a look.
+/// What to do after a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
     /// The goal is met.
     Met,
-    /// Act, then look again.
+    /// Execute the action, then probe again.
     Act(SqlAction),
-    /// Bring what is to be rescued from the host of a dead server, or of a witness, have it applied, then
-    /// look again.
+    /// Copy the missing transactions from the host of a dead server or of a witness, apply them, then probe again.
     Carry(Box<Rescue>),
-    /// The server is on its way; look again.
+    /// The server is making progress towards the goal. Probe again.
     Wait,
-    /// It is as good as there; look again, but not for long: nothing that moves on it means that it
-    /// is still on its way.
+    /// The goal should be met in a moment. Probe again, but new transactions on the server do not extend the deadline.
     Settle,
     /// The goal cannot be met by acting here.
     Impossible(String),
@@ -27,18 +25,18 @@ pub enum Next {
 /// How far a run of a step has come.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Run {
-    /// What was done so far.
+    /// The number of actions so far.
     pub acts: usize,
-    /// The last of these.
+    /// The last action.
     pub last: Option<SqlAction>,
-    /// Since then, or since it began.
+    /// The time since the last action, or since the run began.
     pub waited: Micros,
-    /// What the closed primary has executed, and for how long that has been known, if
-    /// [`StepOrder::last_writes`] are waited for.
+    /// The transactions that the read-only old primary has executed, and how long this run has known them. Set only if
+    /// the step waits for [`StepOrder::last_writes`].
     pub closed_with: Option<(GtidSet, Micros)>,
-    /// What this run has brought last to be executed, by GTID.
+    /// The GTIDs that this run last copied to the server for execution.
     pub brought: Option<GtidSet>,
-    /// [`is_applier_held`], by the first look of this run.
+    /// [`super::is_applier_held`], at the first probe of this run.
     pub is_applier_held: bool,
     /// This run has started the receiver. Until then, the receiver's last error may be about another source.
     pub has_started: bool,

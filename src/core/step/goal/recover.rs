@@ -17,8 +17,9 @@ use crate::{
 /// Seconds that a donor may need before its relay logs are read instead.
 const SOON: u64 = 2;
 
-/// A donor that replicates hands on what it has executed. What it will have executed only later, or leaves
-/// out, is taken from its relay logs, as MHA does; if that failed once, a late one is waited for.
+/// Gets `target` from the donor. Replication passes on the transactions that the donor has executed. Transactions that
+/// the donor executes only later, or filters out, are read from its relay logs, as MHA does. If that has failed once,
+/// the step waits for a lagging donor instead.
 /// **Source:** MHA `apply_diff_relay_logs`.
 pub(super) fn catch_up(
     order: &StepOrder,
@@ -61,14 +62,14 @@ pub(super) fn catch_up(
     if lacks.is_empty() {
         return Next::Met;
     }
-    // Nobody knows yet whether it leaves something out.
+    // Until the donor answers, its filters are unknown.
     if theirs.is_none() && order.others.contains_key(donor) {
         return Next::Wait;
     }
     if let Some(filters) = omitted {
         return Next::Impossible(format!(
-            "{donor} alone has {lacks}, hands it on without what it leaves out ({filters}), and its relay \
-             logs were not read"
+            "only {donor} has {lacks}, but it has filters ({filters}), and its relay logs were \
+             not read"
         ));
     }
     let broken = facts.replica.as_ref().filter(|link| link.applier.has_failed());
@@ -94,7 +95,7 @@ fn is_refused_by(order: &StepOrder, facts: &ServerFacts, donor: &ServerName) -> 
     })
 }
 
-/// Whether a replica has received what is wanted, and it may take long until it has executed it.
+/// Whether a replica has received the wanted transactions, but may need a long time to execute them.
 fn holds_back(theirs: &ServerFacts, wanted: &GtidSet) -> bool {
     let is_late = |link: &ReplicaFacts| {
         link.delay_seconds > 0 || link.lag_seconds.is_none_or(|seconds| seconds >= SOON)
@@ -104,7 +105,7 @@ fn holds_back(theirs: &ServerFacts, wanted: &GtidSet) -> bool {
         && theirs.replica.as_ref().is_some_and(is_late)
 }
 
-/// Whether what is brought to a server can be executed beside its own relay log.
+/// Whether the server can execute recovered transactions on a second channel, apart from its own relay log.
 fn has_channels(facts: &ServerFacts) -> bool {
     facts.family() == Family::Mysql && facts.release() >= (5, 7)
 }
@@ -115,23 +116,26 @@ pub(super) fn apply(facts: &ServerFacts, target: &GtidSet) -> Next {
     }
     match &facts.replica {
         Some(replica) => applying(replica),
-        None => Next::Impossible(format!("it has no relay log to get {target} from")),
+        None => Next::Impossible(format!("it has no relay log that contains {target}")),
     }
 }
 
-/// On a channel of its own the server passes over what it has executed already, so that doing it
-/// twice is harmless. A long log comes in parts, each on a new channel. Where a leader was lost while one is
-/// applied, it goes on by itself; what was left of anything else is thrown away and done anew.
+/// Executes recovered transactions on a separate channel. The server skips those that it has already executed, so a
+/// repetition is harmless. A long binlog comes in parts, each on a new channel. A part that is being applied when the
+/// leader is lost continues. Any other leftover channel is dropped, and its work is repeated.
 pub(super) fn rescue(facts: &ServerFacts, wanted: &Rescue, run: &Run) -> Next {
     let is_there = wanted.gtids.is_subset(&facts.executed);
     if let Some(next) = on_its_channel(facts, run).filter(|_| !is_there) {
         return next;
     }
     if may_have_doubled(facts) {
-        return Next::Impossible("its server was restarted while it executed what was rescued, and gtid_strict_mode is off: \
-             the last transaction before that may have been executed twice".into());
+        return Next::Impossible(
+            "the server restarted while it applied recovered transactions, and gtid_strict_mode \
+             is off: the last transaction before the restart may have been executed twice"
+                .into(),
+        );
     }
-    // A restart has started it again, and nobody could tell whether the applier is through.
+    // A restart has started the receiver again. While it runs, the step cannot tell whether the applier has finished.
     if !is_there && !facts.is_receiver_off() {
         return Next::Act(SqlAction::StopReceiver);
     }
@@ -147,8 +151,8 @@ pub(super) fn rescue(facts: &ServerFacts, wanted: &Rescue, run: &Run) -> Next {
         }
         (Some(Applier::Off | Applier::Broken { .. }), false) => Next::Act(SqlAction::DropRescued),
         (None, false) => match &facts.replica {
-            // With half a transaction it would hold that one's number, and the whole one that is
-            // brought would wait for it for ever.
+            // Stop the applier first. With a partial transaction it would own that GTID, and the complete recovered
+            // transaction would wait for it forever.
             Some(replica) if replica.applier == Applier::On => {
                 match replica.is_applied(&facts.executed) {
                     true => Next::Act(SqlAction::StopApplier),
@@ -160,16 +164,16 @@ pub(super) fn rescue(facts: &ServerFacts, wanted: &Rescue, run: &Run) -> Next {
     }
 }
 
-/// MariaDB commits its place in a log behind the transaction, and a server that was killed in between executes
-/// that again. In strict mode it ends with an error then. We switch that on before a rescue, but a restart
-/// forgets it.
+/// Whether a transaction may have been executed twice. MariaDB commits its log position after the transaction, so a
+/// server that is killed in between executes the transaction again. With `gtid_strict_mode` that ends in an error.
+/// Conclave enables the setting before a binlog recovery, but a restart resets it.
 fn may_have_doubled(facts: &ServerFacts) -> bool {
     let has_run = matches!(facts.rescue, Some(Applier::On | Applier::Broken { .. }));
     facts.family() == Family::MariaDb && !facts.gtid_mode && has_run
 }
 
-/// Clients are cut and `read_only` stays on all the time. The server's own stop ends the run that
-/// cloned; the next run finds the copy, which brings its donor's source along.
+/// Clones the donor. Clients are disconnected, and `read_only` stays on throughout. The server shuts down after the
+/// clone, which ends that run. The next run finds the copy, and removes the replication channel that came with it.
 pub(super) fn rebuild(
     order: &StepOrder,
     facts: &ServerFacts,
@@ -191,7 +195,7 @@ pub(super) fn rebuild(
         return Next::Impossible(format!("server {donor} is not defined"));
     };
     if !facts.read_only {
-        return Next::Impossible("it takes writes".into());
+        return Next::Impossible("it is writable".into());
     }
     if facts.replica_is_running() {
         return Next::Act(SqlAction::StopReplica);

@@ -16,11 +16,11 @@ use crate::{
     step::place,
 };
 
-/// Of a closed primary what it has is all there will be, and that comes in first.
+/// Stops the receiver. In a switchover the replica first receives the last writes of the read-only primary.
 ///
-/// MariaDB throws a relay log away when replication is started after both threads had stopped: its
-/// applier runs before its receiver is stopped. And there a killed start of a receiver may take effect
-/// late, but not after another stop (SAFETY section 7): one is always made.
+/// MariaDB discards the relay log when replication starts after both threads were stopped, so its applier is started
+/// before its receiver is stopped. On MariaDB a killed start of a receiver may also take effect late, but not after
+/// another stop (docs/internals/mysql-facts.md). The step therefore always sends one stop.
 pub(super) fn stop_receiver(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Next {
     let applier = facts.replica.as_ref().map(|replica| &replica.applier);
     match (facts.family(), facts.is_receiver_off(), applier) {
@@ -39,8 +39,8 @@ pub(super) fn stop_receiver(order: &StepOrder, facts: &ServerFacts, run: &Run) -
     }
 }
 
-/// Of a server that follows by file and position nobody knows what it has received until that is applied:
-/// then it is what it has executed, and the candidates can be compared.
+/// Waits until the server's received transactions are known. With file and position they are known only once they are
+/// applied. They then equal the executed transactions, and the candidates can be compared.
 fn told(facts: &ServerFacts) -> Next {
     // MySQL 5.6 lists a transaction as retrieved from its first event on, so it may have only half of the last one.
     let is_vague = |link: &ReplicaFacts| {
@@ -55,9 +55,9 @@ fn told(facts: &ServerFacts) -> Next {
     }
 }
 
-/// Judged by looks of this very step, the source's after the server's own: what was planned on rests
-/// on older ones, and a server made harmless meanwhile has committed what waited in it (SAFETY
-/// invariant 11).
+/// Repoints a replica. Errant transactions are judged by this step's own probes, the source's after the replica's. The
+/// plan rests on older probes, and a server that was demoted since has committed its waiting transactions
+/// (safety invariant 11).
 pub(super) fn follow(
     order: &StepOrder,
     facts: &ServerFacts,
@@ -71,15 +71,16 @@ pub(super) fn follow(
     if let Some(next) = unrescue(facts, run) {
         return next;
     }
-    // Until its source answers nobody can tell whether it may follow.
+    // Errant transactions cannot be ruled out until the source answers.
     let Some(theirs) = seen.get(source) else { return Next::Wait };
     let mut errant = member::errant(theirs, facts).minus(&order.leeway.errant);
-    // Behind the candidate of a switchover it may be ahead of it by what the primary writes.
+    // In a switchover the replica may be ahead of the candidate, by transactions that the primary is still writing.
     if let Some(primary) = order.primary.as_ref().filter(|primary| *primary != source)
         && !errant.is_empty()
     {
         let Some(primary) = seen.get(primary) else { return Next::Wait };
-        // It may have written more since it was looked at; what others wrote before it has executed itself.
+        // The primary may have written more since its probe. It has already executed the older transactions of other
+        // servers.
         errant = errant.minus(&errant.of_origins(&[&primary.uuid])).minus(&primary.executed);
         if errant.is_empty() {
             return match facts.is_receiver_off() {
@@ -97,7 +98,7 @@ pub(super) fn follow(
             || Next::Impossible(format!("it lacks {withheld}, which {source} has not logged"));
         return read_on(order, facts, run).unwrap_or_else(refusal);
     }
-    // With a held applier the relay log is thrown away, so the primary in force must be able to send it again.
+    // With a held applier the relay log is discarded, so the current primary must be able to send it again.
     let can_resend =
         order.primary.as_ref() == Some(source) && theirs.purged.is_subset(&facts.executed);
     let run = &Run { is_applier_held: run.is_applier_held && can_resend, ..run.clone() };
@@ -105,11 +106,13 @@ pub(super) fn follow(
         facts.semi_sync.as_ref().is_none_or(|semi_sync| semi_sync.replica_enabled == acker)
     };
     let is_off = facts.is_receiver_off();
-    // Whatever its relay log holds, the primary in force has. Nobody else need have it.
+    // The current primary has every transaction in this relay log. Any other source may lack some.
     if facts.has_lost_its_place() {
         return match order.primary.as_ref() == Some(source) {
             true => Next::Act(SqlAction::ForgetSource),
-            false => Next::Impossible("it lost track of its relay log, which may be needed".into()),
+            false => Next::Impossible(
+                "it lost its position in its relay log, which may still be needed".into(),
+            ),
         };
     }
     if !is_flagged(facts) && is_off {
@@ -135,7 +138,8 @@ pub(super) fn follow(
         {
             Next::Impossible(format!("its receiver stopped with error {code}: {text}"))
         }
-        // Stopped by this very step, perhaps: it waited for the rest of a transaction, which comes now.
+        // This step may have stopped the applier while it waited for the rest of a transaction. The new source sends
+        // that rest.
         (_, _, applier) if applier.is_cut_short() && run.last != Some(SqlAction::StartReplica) => {
             Next::Act(SqlAction::StartReplica)
         }
@@ -156,7 +160,7 @@ pub(super) fn follow(
             let is_active = facts.semi_sync.as_ref().is_some_and(|s| s.replica_active);
             match (acker, is_active, run.acts) {
                 (true, true, _) | (false, false, _) => Next::Met,
-                // The flag was set while it ran: it counts from its next connection on.
+                // The semi-sync flag was changed while the receiver ran. It takes effect at the next connection.
                 (false, true, _) | (true, false, 0) => Next::Act(SqlAction::StopReceiver),
                 (true, false, _) => Next::Settle,
             }
@@ -181,10 +185,10 @@ pub fn is_applier_held(order: &StepOrder, facts: &ServerFacts) -> bool {
         && facts.replica.as_ref().is_some_and(is_held)
 }
 
-/// Towards having `source` as source; `None`: it has. What was received is applied before the source is
-/// changed, because that throws unapplied events away. Not while the applier runs, on servers that let it
-/// run: a replica that is hours behind follows its new source (`options`) at once, as that has all it would
-/// lose if its applier broke just then. A donor may have less.
+/// The next action that makes `source` the server's source; `None`: it already is. A change of source discards
+/// unapplied events, so the relay log is applied first. The exception is a replica that gets its new source (`options`)
+/// on a version that allows the change while the applier runs. It is repointed at once, even if it is hours behind: the
+/// new source has every transaction that it would lose if its applier failed just then. A donor may have fewer.
 /// **Source:** MySQL manual, "CHANGE REPLICATION SOURCE TO Statement".
 pub(super) fn aim(
     order: &StepOrder,
@@ -231,8 +235,8 @@ pub(super) fn aim(
     })
 }
 
-/// Towards having more of its present source's log; `None`: no more will come. Only upkeep knows that this source is
-/// fit to be read from.
+/// The next action that reads more of the present source's binlog; `None`: no more will come. Only a repair task knows
+/// that this source is safe to read from.
 fn read_on(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Option<Next> {
     let replica = facts.replica.as_ref()?;
     let may_start = order.is_chore && run.last != Some(SqlAction::StartReplica);
@@ -257,7 +261,7 @@ pub(super) fn detach(facts: &ServerFacts, run: &Run) -> Next {
             false => Next::Met,
         };
     };
-    // What a donor sent beyond the target is applied, too: forgetting the source throws it away.
+    // Transactions that a donor sent beyond the target are applied too, because removing the channel discards them.
     match (&replica.receiver, &replica.applier) {
         (Receiver::Off, Applier::On | Applier::Off) if !is_level(replica, facts, run) => {
             applying(replica)
@@ -298,7 +302,7 @@ pub(super) fn resume(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Next 
             if let Some(next) = go_on(order, facts, replica) {
                 return next;
             }
-            // A rescue stops the applier, too.
+            // A binlog recovery stops the applier too.
             Next::Act(match replica.applier {
                 Applier::On => SqlAction::StartReceiver,
                 Applier::Off | Applier::Broken { .. } => SqlAction::StartReplica,
@@ -308,8 +312,8 @@ pub(super) fn resume(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Next 
     }
 }
 
-/// A server with one channel has executed there what its receiver never brought: that goes on behind it, or it
-/// would be executed again; by GTID, if there are some.
+/// A server with a single channel has executed recovered transactions that its receiver never fetched. The receiver
+/// must continue after them, by GTID if the server has GTIDs. Otherwise they would be executed again.
 fn go_on(order: &StepOrder, facts: &ServerFacts, replica: &ReplicaFacts) -> Option<Next> {
     let is_ahead = replica.applied_to.is_beyond(&replica.read_to);
     let is_by_place = facts.gtid_mode && !replica.auto_position;
@@ -329,7 +333,7 @@ fn go_on(order: &StepOrder, facts: &ServerFacts, replica: &ReplicaFacts) -> Opti
     }))
 }
 
-/// What a rescue that failed or was given up may have left.
+/// Removes the leftovers of a failed or abandoned binlog recovery.
 pub(super) fn unrescue(facts: &ServerFacts, run: &Run) -> Option<Next> {
     if facts.goes_by_place() {
         return place::fold(facts, run);

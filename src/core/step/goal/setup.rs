@@ -14,7 +14,7 @@ use crate::{
 pub(super) fn lock_out(order: &StepOrder, facts: &ServerFacts, account: &str, acts: usize) -> Next {
     let Some(inbound) = &facts.inbound else { return blind() };
     if !facts.is_writable() {
-        return Next::Impossible("it takes no writes".into());
+        return Next::Impossible("it is not writable".into());
     }
     let is_shut = inbound.locked.contains(account) && !inbound.connected.contains(account);
     match (acts, is_shut) {
@@ -37,8 +37,8 @@ pub(super) fn let_in(facts: &ServerFacts, account: &str) -> Next {
 }
 
 fn blind() -> Next {
-    let why = "the managers' account may not look at accounts and connections (it needs PROCESS, and \
-               SELECT on mysql.user)";
+    let why = "the managers' account cannot read accounts and connections (it needs PROCESS, and \
+         SELECT on mysql.user)";
     Next::Impossible(why.into())
 }
 
@@ -56,7 +56,9 @@ pub(super) fn relink(
     (account, heartbeat_ms): (Option<&str>, u64),
     (acks, ackers): (u32, &BTreeSet<ServerName>),
 ) -> Next {
-    let Some(replica) = &facts.replica else { return Next::Impossible("it has no source".into()) };
+    let Some(replica) = &facts.replica else {
+        return Next::Impossible("it has no replication source".into());
+    };
     let source = (replica.source_host.as_str(), replica.source_port);
     let is_set = account.is_none_or(|account| account == replica.account)
         && replica.options.heartbeat_ms == heartbeat_ms;
@@ -77,14 +79,15 @@ pub(super) fn relink(
             let others = others.filter(|facts| facts.acknowledges_to(source)).count();
             if ackers.contains(here) && others < acks as usize {
                 return Next::Impossible(format!(
-                    "its receiver has to stop for a moment, and {others} other(s) acknowledge: \
-                     commits would wait for {acks}"
+                    "its receiver must stop briefly, but only {others} other replica(s) \
+                     acknowledge, and commits wait for {acks}"
                 ));
             }
             match replica.applier {
                 Applier::On => Next::Act(SqlAction::StopReceiver),
                 Applier::Off | Applier::Broken { .. } => Next::Impossible(
-                    "its applier does not run: what it received would be thrown away".into(),
+                    "its applier is not running, so its unapplied relay log would be discarded"
+                        .into(),
                 ),
             }
         }
@@ -109,9 +112,10 @@ pub(super) fn make_account(
     acts: usize,
 ) -> Next {
     match (facts.is_writable(), acts) {
-        (false, _) => Next::Impossible("it takes no writes".into()),
+        (false, _) => Next::Impossible("it is not writable".into()),
         (true, 0) if !is_enough => Next::Impossible(
-            "too few servers acknowledge: nobody could log in as long as it waits for them".into(),
+            "too few replicas acknowledge, and logins would block while the server waits for them"
+                .into(),
         ),
         (true, 0) => Next::Act(SqlAction::MakeAccount { account: account.into() }),
         (true, _) => Next::Met,

@@ -9,14 +9,14 @@ use crate::{
     ports::SqlAction,
 };
 
-/// The primary goes on writing, and its look is the later one: a difference that is applied within
-/// milliseconds is as level as it gets.
+/// A replica that lacks at most this many transactions counts as caught up. The primary is still writing and is probed
+/// later, so a gap always remains. One of this size is applied within milliseconds.
 const LEVEL: u64 = 200;
 
-/// What is applied or received in the time that ending writes takes in any case; and what is put up
-/// with where that does not come about for `STRICT_FOR`. From then on it is twice as much every `DOUBLES_EVERY`, up
-/// to 32 times: clients wait for as long as that takes to be applied, a second at worst, where the
-/// deadline would find a candidate under heavy load that never came near.
+/// Writes are blocked once the candidate and the ackers lack at most `NEAR` transactions. They catch up on those in the
+/// time that blocking takes anyway. After `STRICT_FOR` the limit is `NEAR_ENOUGH`, and it doubles every
+/// `DOUBLES_EVERY`, up to 32 times that value. Clients wait while the gap is applied, a second at worst. With a fixed
+/// limit, a candidate under heavy load might not get close enough before the deadline.
 const NEAR: u64 = 8;
 
 const NEAR_ENOUGH: u64 = 100;
@@ -25,8 +25,7 @@ const STRICT_FOR: Micros = Micros(700_000);
 
 const DOUBLES_EVERY: Micros = Micros(500_000);
 
-/// How long statements under way may hold up the end of writes: whoever wants to write waits behind
-/// them.
+/// How long running statements may delay the blocking of writes. New writes queue behind them meanwhile.
 const DRAIN: Micros = Micros(100_000);
 
 pub(super) fn level(facts: &ServerFacts, theirs: Option<&ServerFacts>) -> Next {
@@ -41,9 +40,9 @@ pub(super) fn level(facts: &ServerFacts, theirs: Option<&ServerFacts>) -> Next {
     }
 }
 
-/// Whether a primary that is being closed takes no more writes after so many acts of this run, so that what
-/// it has executed is final. With `super_read_only` on it is. Servers without that are locked, and the lock
-/// ends with its session: whoever comes next takes it anew.
+/// Whether the primary takes no more writes after `acts` actions of this run, so that its executed set is final.
+/// `super_read_only` guarantees that. A server without that variable is locked instead. The lock ends with its session,
+/// so each run must take it again.
 pub fn has_ended_writes(facts: &ServerFacts, acts: usize) -> bool {
     facts.super_read_only && (facts.has_super_read_only() || acts > 0)
 }
@@ -58,7 +57,7 @@ pub(super) fn close_for_writes(
     let here = &order.place.server.name;
     let lacks = |of: &GtidSet| facts.executed.minus(of).about();
     if !has_ended_writes(facts, run.acts) {
-        // Whoever acknowledges next has to catch up before it can: that is done while writes go on.
+        // The next ackers must catch up before they can acknowledge. They do so while writes continue.
         let near = match run.waited.0.checked_sub(STRICT_FOR.0) {
             None => NEAR,
             Some(more) => NEAR_ENOUGH << (more / DOUBLES_EVERY.0).min(5),
@@ -83,24 +82,26 @@ pub(super) fn close_for_writes(
     }
 }
 
-/// That ends the replicas' connections, too [ran]: they are of no use any more by then.
+/// Disconnects the clients. This also ends the replicas' connections (verified on a real server), which are no longer
+/// needed by then.
 pub(super) fn cut_clients(facts: &ServerFacts, acts: usize) -> Next {
-    // Where nothing keeps them out, they are cut once.
+    // Without `offline_mode` clients can reconnect, so they are disconnected only once.
     let is_done = if facts.has_offline_mode() { facts.offline } else { acts > 0 };
     match (facts.super_read_only, is_done) {
-        (false, _) => Next::Impossible("it takes writes".into()),
+        (false, _) => Next::Impossible("it is writable".into()),
         (true, true) => Next::Met,
         (true, false) => Next::Act(SqlAction::CutClients),
     }
 }
 
-/// Nobody is waited for: an acker that is missing is a matter of the policies for that.
+/// Makes the old primary writable again, without waiting for ackers. The policy for missing ackers handles their
+/// absence.
 pub(super) fn reopen(facts: &ServerFacts, acks: u32) -> Next {
     let semi_sync = facts.semi_sync.as_ref();
     if acks > 0 && !semi_sync.is_some_and(|it| it.is_armed(acks)) {
         return match semi_sync {
             Some(_) => Next::Act(SqlAction::SetSemiSyncSource { on: true, acks }),
-            None => Next::Impossible("the semi-sync plugins are not there".into()),
+            None => Next::Impossible("the semi-sync plugins are not installed".into()),
         };
     }
     match (facts.read_only || facts.super_read_only, facts.offline) {
@@ -110,7 +111,7 @@ pub(super) fn reopen(facts: &ServerFacts, acks: u32) -> Next {
     }
 }
 
-/// All that has to be so before it takes its first write.
+/// Establishes every precondition for the server's first write.
 pub(super) fn make_ready(
     order: &StepOrder,
     facts: &ServerFacts,
@@ -118,12 +119,12 @@ pub(super) fn make_ready(
     (acks, ackers, recruits): (u32, &BTreeSet<ServerName>, &BTreeSet<ServerName>),
 ) -> Next {
     if let Some(name) = recruits.iter().find(|name| reads_from_revoked(order, name, seen)) {
-        return Next::Impossible(format!("{name} reads from a revoked server again"));
+        return Next::Impossible(format!("{name} replicates from a replaced primary again"));
     }
     if facts.replica_is_running() {
         return Next::Impossible("it still receives from another server".into());
     }
-    // A candidate that could not forget its source is opened once its relay log is applied.
+    // A candidate whose channel could not be removed becomes writable once its relay log is applied.
     let is_applying =
         |link: &ReplicaFacts| link.applier == Applier::On && !link.is_applied(&facts.executed);
     if !order.is_handover && !order.is_chore && facts.replica.as_ref().is_some_and(is_applying) {
@@ -131,7 +132,7 @@ pub(super) fn make_ready(
     }
     if connected(order, seen, ackers) < acks as usize {
         return match facts.offline && facts.super_read_only && !order.is_chore {
-            // Its ackers cannot log in.
+            // `offline_mode` keeps its ackers from logging in.
             true => Next::Act(SqlAction::SetOffline { on: false }),
             false => Next::Wait,
         };
@@ -140,7 +141,7 @@ pub(super) fn make_ready(
         _ if acks == 0 => Next::Met,
         Some(semi_sync) if semi_sync.is_armed(acks) && semi_sync.acks == acks => Next::Met,
         Some(_) => Next::Act(SqlAction::SetSemiSyncSource { on: true, acks }),
-        None => Next::Impossible("the semi-sync plugins are not there".into()),
+        None => Next::Impossible("the semi-sync plugins are not installed".into()),
     }
 }
 
@@ -158,7 +159,7 @@ pub(super) fn open_for_writes(order: &StepOrder, facts: &ServerFacts) -> Next {
     }
 }
 
-/// How many of these servers acknowledge to this one, by their own word.
+/// How many of these servers report that they acknowledge this server's commits.
 pub(super) fn connected(
     order: &StepOrder,
     seen: &BTreeMap<ServerName, ServerFacts>,
@@ -185,8 +186,9 @@ fn reads_from_revoked(
     })
 }
 
-/// The marker's own commit is the proof: acknowledgements are of places in the binary log, so that
-/// its own releases whoever waited before it. Who waits in a later look has come since.
+/// Commits a marker transaction, whose own commit is the proof. An acknowledgement covers the binlog up to a position,
+/// so the marker's releases every session that waited before it. A session that waits at a later probe began to wait
+/// afterwards.
 pub(super) fn wake(order: &StepOrder, facts: &ServerFacts, acts: usize) -> Next {
     match (facts.is_writable(), acts) {
         (true, 0) => Next::Act(SqlAction::WriteMarker { step: order.record.id }),
@@ -194,9 +196,9 @@ pub(super) fn wake(order: &StepOrder, facts: &ServerFacts, acts: usize) -> Next 
     }
 }
 
-/// The number is set, then a marker is committed under it: as acknowledgements are of places in the
-/// binary log, so many servers then hold all that was acknowledged by fewer before (SAFETY section
-/// 3). Only then is a higher number agreed on.
+/// Sets the number of acknowledgements, then commits a marker transaction. An acknowledgement covers the binlog up to a
+/// position, so that many servers then hold every transaction that fewer had acknowledged before (docs/internals/quorum-requirements.md).
+/// Only then is the higher number recorded.
 pub(super) fn arm(
     order: &StepOrder,
     facts: &ServerFacts,
@@ -205,10 +207,10 @@ pub(super) fn arm(
     acts: usize,
 ) -> Next {
     if !facts.is_writable() {
-        return Next::Impossible("it takes no writes, so nothing of it waits".into());
+        return Next::Impossible("it is not writable, so no commit is waiting".into());
     }
     let Some(semi_sync) = facts.semi_sync.as_ref().filter(|semi_sync| semi_sync.has_source) else {
-        return Next::Impossible("the semi-sync source plugin is not there".into());
+        return Next::Impossible("the semi-sync source plugin is not installed".into());
     };
     if acks == 0 {
         return match semi_sync.source_enabled {
@@ -218,24 +220,25 @@ pub(super) fn arm(
     }
     let is_set = semi_sync.is_armed(acks) && semi_sync.acks == acks;
     match (acts, is_set) {
-        // Writes go on meanwhile, and are no sign that anybody else is about to connect.
+        // Writes continue meanwhile. They are no sign that another acker is about to connect.
         (0, _) if connected(order, seen, ackers) < acks as usize => Next::Settle,
         (0, _) => Next::Act(SqlAction::SetSemiSyncSource { on: true, acks }),
         (1, true) => Next::Act(SqlAction::WriteMarker { step: order.record.id }),
         (_, true) => Next::Met,
-        (_, false) => Next::Impossible("somebody else changes its semi-sync settings".into()),
+        (_, false) => {
+            Next::Impossible("another client keeps changing its semi-sync settings".into())
+        }
     }
 }
 
-/// The next act that takes the power to acknowledge from a server that may have clients: they are
-/// cut first, because whoever waits when semi-sync is switched off is answered OK (SAFETY section
-/// 3, measured).
+/// The next action that demotes a server which may have clients. The clients are disconnected first, because a session
+/// that waits for an acknowledgement gets OK when semi-sync is switched off (docs/internals/quorum-requirements.md, measured).
 pub fn harmless(facts: &ServerFacts) -> Option<SqlAction> {
     let is_source = facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.source_enabled);
     if (is_source || !facts.read_only) && !facts.offline && facts.has_offline_mode() {
         return Some(SqlAction::SetOffline { on: true });
     }
-    // Without that, those who are connected are cut as it is made read-only.
+    // Without `offline_mode`, the action that makes the server read-only also disconnects its clients.
     if !facts.read_only && !facts.has_offline_mode() {
         return Some(SqlAction::SetReadOnly);
     }

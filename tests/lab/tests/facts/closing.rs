@@ -1,5 +1,5 @@
 //! What does `super_read_only` show while the statement that switches it on still waits for a commit?
-//! (SAFETY section 1, a planned switchover.)
+//! (docs/internals/safety-argument.md, a planned switchover.)
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,5 @@
 //! Do two stopped ackers together hold every write that the source acknowledged, whatever befalls
-//! the source while they are being stopped? (SAFETY section 1, "covered".)
+//! the source while they are being stopped? (docs/internals/safety-argument.md, "covered".)
 //!
 //! A round: clients on the source's own host write; at moments that chance chooses both receivers
 //! are stopped and the source is struck; what both have received is read back; the

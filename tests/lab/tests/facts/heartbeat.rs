@@ -1,5 +1,5 @@
 //! What moves on a replica while its source lives, and what still moves after it hung, was killed or
-//! was cut off? (SAFETY invariant 3b, `decide::hear`.)
+//! was cut off? (safety invariant 3b, `decide::hear`.)
 
 use std::thread;
 use std::time::{Duration, Instant};

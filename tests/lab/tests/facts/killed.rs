@@ -1,5 +1,5 @@
 //! A session holds the lock and a statement of it hangs. The next holder kills it and waits for the
-//! lock. Does the statement ever take effect after that? (SAFETY invariant 6.)
+//! lock. Does the statement ever take effect after that? (safety invariant 6.)
 
 use std::thread;
 use std::time::{Duration, Instant};

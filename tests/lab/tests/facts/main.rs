@@ -1,4 +1,4 @@
-//! What the argument of SAFETY.md rests on, seen on real servers. Each test prints what it measured
+//! What the argument of the safety argument rests on, seen on real servers. Each test prints what it measured
 //! (`-- --nocapture`).
 
 // Real servers take real time: here the clock is what is waited for.

@@ -1,7 +1,7 @@
 //! Invariant 8: establish in this order: entry 9, acknowledgers, semi-sync, writable, published. An
 //! opening that was on its way for long, to a server that hung or was cut off, is judged by what it
 //! rested on when it was sent; and if its server was revoked meanwhile, nobody may acknowledge what it
-//! lets in (SAFETY section 1, a statement that comes late).
+//! lets in (docs/internals/safety-argument.md, a statement that comes late).
 
 use std::collections::{BTreeMap, BTreeSet};
 

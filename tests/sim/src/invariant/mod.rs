@@ -1,4 +1,4 @@
-//! What must hold at every moment, one file per invariant of SAFETY.md. Each watches everything
+//! What must hold at every moment, one file per invariant of docs/internals/invariants.md. Each watches everything
 //! that happens and knows the whole world, so it judges by what *is*, not by what anybody believes.
 
 mod account;

@@ -24,7 +24,7 @@ pub struct Mutant {
     /// The name of its file, without the ending.
     #[serde(skip)]
     pub name: String,
-    /// What it does wrong, and which rule of SAFETY.md that breaks.
+    /// What it does wrong, and which rule of docs/internals/invariants.md that breaks.
     pub breaks: String,
     /// The scenario that notices it if few seeds do; `None`: it is shown to all of them.
     pub scenario: Option<String>,

@@ -31,7 +31,10 @@ fn orderly_reboot_of_an_isolated_primary_answers_its_clients_and_is_found_at_its
     run.world(|world| world.servers[0].shut_down());
     run.pass(1_000);
     let broken = run.world(|world| world.checker.violations.clone());
-    assert!(!broken.is_empty(), "the limit of the promise is no limit any more: say so in SAFETY");
+    assert!(
+        !broken.is_empty(),
+        "the limit of the promise is no limit any more: say so in the manual"
+    );
     assert!(broken.iter().all(|how| how.starts_with("coverage ")), "{broken:?}");
     run.world(|world| {
         world.network.heal();

@@ -345,7 +345,7 @@ fn switchover_to_the_primary_itself_or_from_a_dead_one_is_refused_with_the_reaso
     let mut run = healthy(&Setup::quorum().policy(|policy| policy.automatic = false).traced());
     switch(&mut run, Some("db1"));
     run.pass(4_000);
-    assert!(run.said()[0].contains("it is the primary already"), "{:?}", run.said());
+    assert!(run.said()[0].contains("it is already the primary"), "{:?}", run.said());
     run.world(|world| world.kill_server(0));
     run.pass(3_000);
     switch(&mut run, Some("db2"));

@@ -1,4 +1,4 @@
-//! Whether the managers' votes still say that the primary of an open failover is dead.
+//! Checks that the managers' votes still say that the primary of an open failover is dead.
 
 use super::Driver;
 use crate::{
@@ -6,7 +6,7 @@ use crate::{
     model::{Attempt, Cause, Hearing, MhaScript, Stage, StepKind, StepRecord, Term},
 };
 
-/// What fresh ballots say of an attempt that is open already.
+/// The verdict of fresh votes on an attempt that is already open.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Confirmation {
     Dead,
@@ -14,24 +14,23 @@ pub(super) enum Confirmation {
     Unclear,
 }
 
-/// Opened on ballots and not begun by this leader. The entry that opened it, or those of its first
-/// steps, may have waited in a log for long, so the ballots it was opened on may be no evidence any
-/// more (SAFETY invariant 3). As a rule those that the leader holds are still young when it sees
-/// the attempt open. A primary that was fenced is dead whatever ballots say.
+/// Whether the attempt rests on votes, and this leader has run none of its steps. The entries that started the attempt
+/// or its first steps may have waited in a log for a long time, so its votes may be out of date (safety invariant 3).
+/// Usually the leader's own votes are still fresh when it sees the attempt begin. A fenced primary is dead whatever the
+/// votes say.
 pub(super) fn is_unconfirmed(attempt: &Attempt, term: Term) -> bool {
     let is_mine = |step: &StepRecord| step.runs.iter().any(|run| run.term == term);
     wants_ballots(attempt) && !attempt.steps.iter().any(is_mine)
 }
 
-/// Whether ballots still matter to an open attempt: until the old primary is fenced or revoked, it
-/// may answer again.
+/// Whether votes still matter to an open attempt. The old primary may answer again until it is fenced or revoked.
 pub fn wants_ballots(attempt: &Attempt) -> bool {
     let is_fenced =
         |step: &StepRecord| matches!(step.goal, StepKind::Fence { .. }) && step.met().is_some();
     is_of_ballots(attempt) && attempt.stage == Stage::Freeze && !attempt.steps.iter().any(is_fenced)
 }
 
-/// Nobody vouches for the death of the old primary but the ballots.
+/// Whether the votes are the only evidence that the old primary is dead.
 fn is_of_ballots(attempt: &Attempt) -> bool {
     match attempt.opening.cause {
         Cause::PrimaryDown | Cause::CandidateLost { .. } => true,
@@ -45,7 +44,7 @@ fn is_of_ballots(attempt: &Attempt) -> bool {
 }
 
 impl Driver<'_> {
-    /// Whether fresh ballots still say what the attempt was opened on.
+    /// Whether fresh votes confirm the verdict that started the attempt.
     pub(super) fn confirmation(&self) -> Confirmation {
         let Some(verdict) = self.verdict() else { return Confirmation::Unclear };
         match verdict.outcome {
@@ -57,21 +56,21 @@ impl Driver<'_> {
         }
     }
 
-    /// The old primary's lease is over: it takes no writes, even if a replica hears it.
+    /// Whether the old primary's lease has expired. It then takes no writes, even if a replica still receives from it.
     fn is_lapsed(&self) -> bool {
         let old = &self.attempt.old_primary;
         self.attempt.lapsed.contains(old) || lease::is_over(self.case(), old)
     }
 
-    /// This leader's own loop stalled since it saw the attempt open, and nothing but ballots says
-    /// that the primary is dead: those that it had are void, however far the freeze has come.
+    /// Whether this leader's loop has stalled since it saw the attempt begin, while only votes say that the primary is
+    /// dead. The earlier votes then no longer count, however far the freeze stage has come.
     pub(super) fn has_stalled(&self) -> bool {
         let opened = self.seen.opened_at.unwrap_or_default();
         wants_ballots(self.attempt) && self.view.stalled.is_some_and(|(at, _)| at >= opened)
     }
 
-    /// The count of fresh ballots. Those of the epoch before are about the same primary, asked for
-    /// until the attempt was seen open.
+    /// Counts the fresh votes. Votes of the previous epoch count too: they are about the same primary, and the leader
+    /// asked for them until it saw the attempt begin.
     fn verdict(&self) -> Option<verdict::Verdict> {
         let primary = self.cluster.primary()?;
         let tally = self.seen.tally.as_ref().filter(|tally| tally.primary == *primary)?;
@@ -82,15 +81,15 @@ impl Driver<'_> {
         Some(verdict::count(tally, epoch, &self.cluster.definition.policy))
     }
 
-    /// Begun long ago perhaps, and meanwhile a majority reaches the primary that was declared dead
-    /// by ballots; no fence has struck or is about to. Replicas that were stopped say nothing.
+    /// Whether a majority now reaches the primary that the votes declared dead, and no fence has killed it or is about
+    /// to. The attempt may have begun long ago. Replicas whose receivers were stopped give no evidence.
     pub(super) fn is_answering_unfenced(&self) -> bool {
         is_of_ballots(self.attempt)
             && !self.attempt.steps.iter().any(|step| self.strikes(step))
             && self.verdict().is_some_and(|verdict| verdict.up >= verdict.needed)
     }
 
-    /// It has killed the old primary, or is about to.
+    /// Whether the step has killed the old primary, or is about to.
     fn strikes(&self, step: &StepRecord) -> bool {
         let script = step.goal.hook().and_then(|call| call.mha).map(|mha| mha.script);
         let kills =
@@ -98,8 +97,8 @@ impl Driver<'_> {
         kills && (step.met().is_some() || self.seen.running.contains_key(&step.id))
     }
 
-    /// A replica came to hear the primary again, while a fence was tried in vain or before anything was
-    /// begun: as none was stopped, what they say counts as it did when the attempt was opened.
+    /// Whether a replica receives from the primary again, after a failed fence or before any step began. No receiver
+    /// was stopped yet, so the replicas' evidence counts as it did when the attempt began.
     pub(super) fn replica_receives_again(&self) -> bool {
         let stops =
             |step: &StepRecord| step.goal == StepKind::StopReceiver && step.may_have_acted();

@@ -16,7 +16,7 @@ use crate::{
 impl Driver<'_> {
     pub(super) fn repoint(&self, candidate: &ServerName) -> Vec<Move> {
         let followers = || self.steps(|goal| matches!(goal, StepKind::Follow { .. }));
-        // What replicas without GTIDs lack of the old primary's log comes before they follow.
+        // A replica without GTIDs gets the rest of the old primary's binlog before it is repointed.
         let rescues = || {
             let of_replicas = self.steps(|goal| matches!(goal, StepKind::Rescue { .. }));
             of_replicas.filter(move |step| {
@@ -28,7 +28,7 @@ impl Driver<'_> {
             && rescues().next().is_none()
             && self.drops().chain(self.cuts()).all(|step| step.met().is_some())
             && self.is_told(&[HookEvent::Opened, HookEvent::Published])
-            // One that was restarted is opened by upkeep, and no script may do that.
+            // A repair task makes a restarted new primary writable. No hook may do that.
             && (self.is_told(&[HookEvent::Promoting]) || self.is_still_ready() == Some(false));
         if is_settled && self.is_told(&[HookEvent::Finished]) {
             return self.close();
@@ -69,12 +69,12 @@ impl Driver<'_> {
         if let Some(step) = wakes().find(|step| !is_over(step)) {
             return self.run(step).into_iter().collect();
         }
-        // A script that was called when it was opened is heard out, so that its end is on record.
+        // Wait for hooks that were called at the start of the attempt, so that their end is recorded.
         let is_running = |step: &StepRecord| self.seen.running.contains_key(&step.id);
         let early = [HookEvent::Opened, HookEvent::Closing];
         let is_busy = early.into_iter().flat_map(|event| self.calls(event)).any(is_running);
         if !self.is_told(&[HookEvent::Undone]) || is_busy {
-            // What takes a primary out of service ends before the primary is put back into it.
+            // An MHA script that takes the primary out of service must end before a script puts the primary back.
             let puts_back = |step: &StepRecord| step.goal.hook().is_some_and(|it| it.mha.is_some());
             let may_call = !is_busy || !self.calls(HookEvent::Undone).any(puts_back);
             return self.call(HookEvent::Undone).filter(|_| may_call).collect();

@@ -23,20 +23,20 @@ use crate::{
     state::Command,
 };
 
-/// How long a stop of a receiver is waited for once nothing depends on it.
+/// How long to wait for a receiver to stop, once the attempt does not depend on that replica.
 const STRAGGLER: Micros = Micros(1_000_000);
 
-/// The same for one without GTIDs that answers: what it lacks may be in relay logs that are gone once their server
-/// is primary.
+/// The same for a reachable replica without GTIDs. Its missing transactions may be in relay logs that are deleted when
+/// their server is promoted.
 const STRAGGLER_WITHOUT_GTIDS: Micros = Micros(5_000_000);
 
-/// How long a look is waited for that a stop has held up.
+/// How long to wait for a probe that was delayed by the stop of a receiver.
 const PROBE_WAIT: Micros = Micros(3_000_000);
 
-/// How long a copy of the binary log is waited for that gives nothing: its host may be lost with the primary's.
+/// How long to wait for a binlog server that makes no progress. Its host may have failed with the primary's.
 const BINLOG_SERVER_WAIT: Micros = Micros(5_000_000);
 
-/// How long a fence is waited for that an operator's word stands in for.
+/// How long to wait for the fence when an operator has asserted that the primary is dead.
 const ASSERTED_FENCE_WAIT: Micros = Micros(3_000_000);
 
 impl Driver<'_> {
@@ -48,10 +48,10 @@ impl Driver<'_> {
                 return vec![self.give_up("the primary answers again".into())];
             }
             Confirmation::Alive | Confirmation::Unclear if self.replica_receives_again() => {
-                return vec![self.give_up("a replica hears the primary again".into())];
+                return vec![self.give_up("a replica is receiving from the primary again".into())];
             }
             Confirmation::Alive | Confirmation::Unclear if is_unconfirmed || self.has_stalled() => {
-                let why = "the primary's death was not confirmed";
+                let why = "the managers could not confirm that the primary is down";
                 return self.is_stuck().then(|| self.give_up(why.into())).into_iter().collect();
             }
             Confirmation::Dead | Confirmation::Alive | Confirmation::Unclear => {}
@@ -78,11 +78,12 @@ impl Driver<'_> {
         let is_settled = stops().all(|step| {
             self.is_settled(step, None) && !self.may_hold_more(step) && !self.is_favourite(step)
         });
-        // In `quorum` mode stopped receivers are the proof; the fence goes on beside the recovery
-        // and is waited for before the candidate is opened; before the election, too, if the
-        // primary answers again: then the fence decides whether to go on or to give up.
+        // In `quorum` mode the stopped receivers are the proof. The fence runs in parallel with the recovery, and must
+        // end before the candidate becomes writable. If the primary answers again, the fence must also end before the
+        // candidate is chosen: it then decides whether the attempt continues or is undone.
         let may_elect = fence.is_enough || !is_fence_first && confirmation != Confirmation::Alive;
-        // Without anybody who was stopped nobody can be elected, nor told what is new in a dead one's log.
+        // At least one stopped server is needed, to choose a candidate and to find the new transactions in a dead
+        // server's binlog.
         let has_frozen = is_settled && !self.attempt.frozen().is_empty();
         let is_frozen = may_elect && has_frozen && self.missed_call(HookEvent::Opened).is_none();
         let unread = self.unread(is_frozen);
@@ -111,7 +112,7 @@ impl Driver<'_> {
         }
         let missed = self.missed_call(HookEvent::Opened);
         if let Some(step) = missed.filter(|step| is_called_out(step)) {
-            return vec![self.give_up(format!("{} failed, and is required", hook_name(step)))];
+            return vec![self.give_up(format!("required {} failed", hook_name(step)))];
         }
         if self.is_stuck() && !fence.is_awaited {
             return vec![self.give_up(self.why_not_elected())];
@@ -131,8 +132,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Clients wait: with nothing to recover entry 9 follows right behind, and is refused if the election
-    /// is.
+    /// Chooses the candidate. Clients are waiting, so with nothing to recover the point of no return is proposed
+    /// directly after the choice. It is rejected if the choice is.
     pub(super) fn elect_and_pass(&self, election: Election) -> Move {
         let executed = self.applied_by(&election.candidate);
         let is_level = stage::recover(&election, &executed).is_empty()
@@ -145,7 +146,7 @@ impl Driver<'_> {
         }
     }
 
-    /// The election, if the freeze is complete and somebody is eligible.
+    /// The choice of the candidate, if the freeze stage is complete and a server is eligible.
     pub(super) fn elected(&self, is_ready: bool) -> Option<Election> {
         if !is_ready || !self.is_covered() {
             return None;
@@ -157,8 +158,8 @@ impl Driver<'_> {
         stage::elect(self.cluster, self.attempt, &field, needs_logs)
     }
 
-    /// The logs of dead primaries that have to be read, or found not to be readable, before anybody
-    /// is elected: in `quorum` mode only if the stopped servers do not hold everything by themselves.
+    /// The binlogs of dead primaries that must be read, or found unreadable, before the candidate is chosen. In
+    /// `quorum` mode they are read only if the stopped servers may lack an acknowledged write.
     fn unread(&self, is_frozen: bool) -> Vec<&StepRecord> {
         let is_wanted = is_frozen
             && match self.attempt.mode {
@@ -175,7 +176,7 @@ impl Driver<'_> {
         let is_copy =
             |step: &&StepRecord| self.cluster.definition.binlog_server(&step.target).is_some();
         let own: Vec<_> = reads().filter(|step| !is_copy(step)).filter(is_open).collect();
-        // A copy has nothing that is not in the log itself.
+        // A binlog server has no transaction that the primary's own binlog lacks.
         if !own.is_empty() || rescue::unknown(self.attempt).is_empty() {
             return own;
         }
@@ -189,8 +190,8 @@ impl Driver<'_> {
         reads().filter(is_copy).filter(is_awaited).collect()
     }
 
-    /// An operator's word stands in for the fence, which may be met all the same in a moment: what
-    /// is not seen dead is not read.
+    /// Whether a binlog may become readable in a moment. A binlog is read only after a fence has confirmed that mysqld
+    /// is dead. An operator's assertion replaces the fence, but the fence may still succeed.
     fn may_be_read(&self, read: &StepRecord) -> bool {
         let mut fences = self.steps(|goal| matches!(goal, StepKind::Fence { .. }));
         let waited = self.view.now.since(self.seen.opened_at.unwrap_or(self.seen.progress_at));
@@ -207,25 +208,30 @@ impl Driver<'_> {
             false => format!("only the receiver(s) of {} were", names.join(", ")),
         };
         if let Some(step) = self.missed_call(HookEvent::Opened) {
-            return format!("{} did not end, and is required", hook_name(step));
+            return format!("required {} did not finish", hook_name(step));
         }
         match self.is_covered() {
-            true => "no frozen server is eligible, or too few could acknowledge its writes".into(),
+            true => {
+                "no stopped replica can be promoted, or too few semi-sync replicas would be left \
+                 to acknowledge its writes"
+                    .into()
+            }
             false => format!(
-                "{stopped} read back as stopped: that is no coverage{}",
+                "{stopped} confirmed as stopped, which is too few to rule out the loss of \
+                 committed writes{}",
                 rescue::why_not_read(self.attempt)
             ),
         }
     }
 
-    /// Met, failed at least once, or not worth waiting for any longer: since it began, or since
-    /// `from` if that was later.
+    /// Whether the step is met, has failed at least once, or has run too long to wait for. The wait counts from the
+    /// step's beginning, or from `from` if that is later.
     pub(super) fn is_settled(&self, step: &StepRecord, from: Option<Mono>) -> bool {
         let began = self.seen.running.get(&step.id).map(|began| from.unwrap_or(*began).max(*began));
         let waited = began.map(|began| self.view.now.since(began));
         let facts = self.case().facts(&step.target);
-        // A run begins under the server's lock. A receiver whose source is silent takes seconds to stop, and no look
-        // gets through meanwhile [ran].
+        // A run begins under the server's lock, so the server has answered. A receiver whose source is silent takes
+        // seconds to stop, and probes are blocked meanwhile (verified on a real server).
         let answers = facts.is_some() || !step.runs.is_empty();
         let longest = if answers && self.is_uncounted() {
             self.cluster.definition.policy.step_deadline_ms.into()
@@ -237,12 +243,13 @@ impl Driver<'_> {
         step.met().is_some() || step.has_failed() || waited.is_some_and(|w| w >= longest)
     }
 
-    /// A failover that does not rest on counting ackers: any one replica may alone have the last writes.
+    /// Whether this is a failover that does not rest on counting ackers. Any single replica may then be the only one
+    /// with the last writes.
     fn is_uncounted(&self) -> bool {
         self.attempt.mode != Mode::Quorum && self.attempt.opening.cause.switchover().is_none()
     }
 
-    /// Its stop has held up the look at it, without which it is not eligible.
+    /// Whether stopping the receiver has delayed the server's probe. Without a fresh probe the server is not eligible.
     fn is_about_to_be_seen(&self, stop: &StepRecord) -> bool {
         let ended = self.seen.ended.get(&stop.id);
         self.is_uncounted()
@@ -251,9 +258,9 @@ impl Driver<'_> {
             && ended.is_some_and(|ended| self.view.now.since(*ended) < PROBE_WAIT)
     }
 
-    /// It follows by file and position, and read more of the old primary's log than anybody else whose
-    /// receiver was stopped. What it has is known only once it has applied that and its step has said
-    /// so, and may be what nobody else has: that is waited for, unless the step fails.
+    /// Whether the replica uses file and position, and has read more of the old primary's binlog than every stopped
+    /// replica. Its transactions are known only after it has applied them and its step has reported them. It may be the
+    /// only server that has them, so the attempt waits for the step unless the step fails.
     fn may_hold_more(&self, stop: &StepRecord) -> bool {
         let link = |name: &ServerName| {
             let facts = self.seen.observations.get(name)?.seen.as_ref().ok()?;

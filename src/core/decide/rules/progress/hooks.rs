@@ -9,7 +9,7 @@ use crate::{
     model::{HookCall, HookEvent, Micros, StepKind, StepRecord},
 };
 
-/// How long the new primary stays closed for a script that is not required and does not end.
+/// How long the new primary stays read-only for an optional hook that does not end.
 const OPTIONAL_HOOK_WAIT: Micros = Micros(3_000_000);
 
 pub(super) fn hook_name(step: &StepRecord) -> String {
@@ -18,8 +18,7 @@ pub(super) fn hook_name(step: &StepRecord) -> String {
 }
 
 impl Driver<'_> {
-    /// Orders to call the scripts of that moment that have not ended for good.
-    /// MHA's are called one after the other.
+    /// Orders to call the hooks of this event that have not finally ended. MHA's scripts are called one at a time.
     pub(super) fn call(&self, event: HookEvent) -> impl Iterator<Item = Move> {
         let calls = self.calls(event).filter(|step| !is_called_out(step));
         let mut is_first = true;
@@ -30,7 +29,7 @@ impl Driver<'_> {
         calls.filter_map(|step| self.run(step))
     }
 
-    /// A required script of that moment that has to end well before anything goes on, and has not.
+    /// A required hook of this event that has not succeeded. The attempt cannot continue until it has.
     pub(super) fn missed_call(&self, event: HookEvent) -> Option<&StepRecord> {
         let is_required = |step: &&StepRecord| step.goal.hook().is_some_and(|call| call.required);
         self.calls(event).filter(is_required).find(|step| step.met().is_none())
@@ -41,13 +40,13 @@ impl Driver<'_> {
         self.steps(move |goal| goal.hook().is_some_and(is_due))
     }
 
-    /// Every script of these moments ended, well or for good.
+    /// Whether every hook of these events has succeeded or finally failed.
     pub(super) fn is_told(&self, events: &[HookEvent]) -> bool {
         events.iter().flat_map(|event| self.calls(*event)).all(is_called_out)
     }
 
-    /// Clients wait for this script: it ended once, well or not, or has had its time. What is tried again is
-    /// tried while they write.
+    /// Whether clients have waited long enough for this hook: it has succeeded, has failed once, or is optional and
+    /// slow. Retries run while the clients write.
     pub(super) fn has_had_its_time(&self, step: &StepRecord) -> bool {
         let is_required = step.goal.hook().is_some_and(|call| call.required);
         let began = self.seen.running.get(&step.id);
@@ -55,13 +54,13 @@ impl Driver<'_> {
         step.met().is_some() || failures(step) > 0 || !is_required && is_slow
     }
 
-    /// Scripts may open the new primary by themselves, so they are called only while its commits wait.
+    /// A hook may make the new primary writable, so these hooks are called only while its commits wait for ackers.
     pub(super) fn call_promoting(&self) -> impl Iterator<Item = Move> {
         self.call(HookEvent::Promoting).filter(|_| self.is_still_ready() == Some(true))
     }
 
-    /// Whether the new primary's commits wait as they were made to: they do not once it was restarted.
-    /// `None`: this leader does not know, and is to look.
+    /// Whether the new primary's commits still wait for acknowledgements. A restart switches that off. `None`: this
+    /// leader needs a new probe to tell.
     pub(super) fn is_still_ready(&self) -> Option<bool> {
         let is_armed = |step: &StepRecord| {
             let StepKind::MakeReady { acks, .. } = step.goal else { return Some(true) };

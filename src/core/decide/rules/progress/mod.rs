@@ -1,9 +1,9 @@
-//! What to do next about an open attempt, from its record alone. A new leader finds the same
-//! record and comes to the same answer: there is no other resume code.
+//! Decides the next moves of an open attempt from its record alone. A new leader finds the same record and makes the
+//! same decision, so there is no other resume code.
 //!
-//! A step not begun is run; begun and lost with its leader, it is run again, and finds its goal
-//! met if it was; failed, it is tried again. Before entry 9 an attempt that gets nowhere is undone;
-//! past it there is only forward, or the next epoch.
+//! A step that has not begun is run. A step whose leader was lost is run again, and ends at once if its goal is met. A
+//! failed step is retried. An attempt without progress is undone before the point of no return. After that point it can
+//! only continue, or be superseded by the next epoch.
 
 mod confirm;
 mod finish;
@@ -66,8 +66,8 @@ impl<'a> Driver<'a> {
         Case { view: self.view, cluster: self.cluster, seen: self.seen }
     }
 
-    /// What a server is known to have applied: after its last step of the recovery, or when it was
-    /// frozen.
+    /// The transactions that a server is known to have applied: after its last recovery step, or else when its receiver
+    /// was stopped.
     fn applied_by(&self, server: &ServerName) -> GtidSet {
         let applies =
             self.steps(|goal| matches!(goal, StepKind::Apply { .. } | StepKind::Rescue { .. }));
@@ -109,7 +109,7 @@ impl<'a> Driver<'a> {
         order::due(self.case(), step, self.term, RETRY)
     }
 
-    /// An order to run a step again whose goal was met and is so no more.
+    /// An order to repeat a step whose goal was met and no longer holds.
     fn run_again(&self, step: &StepRecord) -> Option<Move> {
         let is_running = self.seen.running.contains_key(&step.id);
         let order = || step_order(self.cluster, self.seen, step, self.term);

@@ -48,7 +48,7 @@ impl Promotion<'_> {
     fn next(&self) -> Vec<Move> {
         let driver = self.driver;
         let phase = self.phase();
-        // A primary that is left read-only counts as open: its operators make it writable.
+        // A primary that is left read-only counts as writable here, because its operators make it writable.
         let is_left_read_only =
             phase == Phase::MakeWritable && driver.attempt.opening.leaves_read_only;
         let is_open = self.is_opened() || is_left_read_only;
@@ -200,8 +200,8 @@ impl Promotion<'_> {
         })
     }
 
-    /// The candidate refuses to forget its source, and its receiver is stopped. With GTIDs it can be opened as it
-    /// is, and upkeep removes the link later.
+    /// Whether the candidate's replication channel cannot be removed, while its receiver is stopped. With GTIDs the
+    /// candidate can become writable anyway, and a repair task removes the channel later.
     fn is_left_attached(&self, detach: &StepRecord) -> bool {
         let facts = self.driver.case().facts(&detach.target);
         let is_opened = |step: &StepRecord| {
@@ -214,7 +214,7 @@ impl Promotion<'_> {
                 || self.driver.attempt.steps.iter().any(is_opened))
     }
 
-    /// An acker that followed the candidate, as was read back, and does so no more.
+    /// Whether an acker was read back as replicating from the candidate, and no longer does.
     fn is_lost(&self, step: &StepRecord) -> bool {
         let look = self.driver.seen.observations.get(&step.target);
         let since = self.driver.seen.ended.get(&step.id).copied().unwrap_or_default();

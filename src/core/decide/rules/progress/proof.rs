@@ -1,4 +1,4 @@
-//! Whether the stopped servers hold every write that the old primary can have acknowledged.
+//! Checks that the stopped servers hold every write that the old primary can have acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,8 +36,8 @@ impl Driver<'_> {
         }
     }
 
-    /// The old primary was read back as closed, what it had executed is there, and enough of its
-    /// ackers read from it no more: whoever opens it again by hand gets no acknowledgement.
+    /// Whether the old primary was read back as read-only, the stopped servers have all its transactions, and enough of
+    /// its ackers no longer read from it. If an operator makes it writable by hand, its commits get no acknowledgement.
     fn is_closed_and_revoked(&self) -> bool {
         let received = self.attempt.received();
         let recruits: BTreeSet<ServerName> = received.keys().cloned().collect();
@@ -52,8 +52,8 @@ impl Driver<'_> {
         is_revoked && self.attempt.closed().is_some_and(|closed| closed.is_subset(&union))
     }
 
-    /// It holds what it acknowledged: this manager vouches for it, or another did when the attempt
-    /// was opened and it has not restarted since.
+    /// Whether the server still holds every transaction that it acknowledged. Either this manager knows that its relay
+    /// log is intact, or another manager knew that when the attempt began and the server has not restarted since.
     fn is_intact(&self, server: &ServerName) -> bool {
         if self.attempt.opening.tally.is_unarmed() || self.seen.unarmed.is_some() {
             return false;
@@ -68,8 +68,8 @@ impl Driver<'_> {
         is_older && self.attempt.opening.tally.vouched(limit).any(|name| name == server)
     }
 
-    /// Between the look that it is vouched for by and the look that found its receiver stopped: it
-    /// would not be the server that was seen level any more.
+    /// Whether the server may have restarted between the probe that found its relay log intact and the probe that found
+    /// its receiver stopped. The first probe would then prove nothing.
     fn may_have_restarted(&self, server: &ServerName) -> bool {
         let stops =
             |step: &&StepRecord| step.goal == StepKind::StopReceiver && step.target == *server;

@@ -1,4 +1,5 @@
-//! Stage recover: is the candidate level, who else is waited for, and what if a server cannot get what it lacks?
+//! The recover stage: the candidate catches up, and the attempt waits for replicas that need relay logs. Also handles a
+//! server that cannot get its missing transactions.
 
 use super::Driver;
 use crate::{
@@ -19,13 +20,14 @@ use crate::{
 /// How long the promotion waits for a replica that may be left behind.
 const LEFT_BEHIND: Micros = Micros(10_000_000);
 
-/// Tries at a host that turns them away at once. With the pauses they take six seconds: enough for an sshd to restart.
+/// The number of tries at a host that refuses at once. With the pauses they take six seconds, which is enough for sshd
+/// to restart.
 const QUICK_TRIES: usize = 6;
 
-/// A run that failed within this time has waited for nobody.
+/// A run that fails within this time has not waited for a timeout.
 const QUICK: Micros = Micros(1_000_000);
 
-/// A step that gets transactions has failed as often as it is tried.
+/// Whether a step that fetches transactions has used up its tries.
 pub(super) fn is_tried_out(step: &StepRecord) -> bool {
     let is_quick = |run: &StepRun| {
         matches!(&run.outcome, Some(StepOutcome::Failed { obstacle: Some(Obstacle::Origin), .. }))
@@ -36,7 +38,7 @@ pub(super) fn is_tried_out(step: &StepRecord) -> bool {
 }
 
 impl Driver<'_> {
-    /// Brings replicas level from relay logs, where nothing else can.
+    /// The steps that catch replicas up from relay logs, where no other source has their missing transactions.
     pub(super) fn levels<'s>(
         &'s self,
         election: &'s Election,
@@ -81,8 +83,8 @@ impl Driver<'_> {
                 false => others.into_iter().filter_map(|step| self.run(step)).collect(),
             };
         };
-        // A run ends by its own deadline, and then the attempt goes on without; undone, it would need the dead
-        // primary's host once more, which may be what does not answer.
+        // A running binlog recovery ends by its own deadline, and the attempt then continues without it. After an undo,
+        // the next attempt would need the dead primary's host again, and that host may be the one that does not answer.
         let is_heard_out = self.seen.running.contains_key(&step.id)
             && matches!(&step.goal, StepKind::Rescue { rescue } if !rescue.is_needed);
         if (self.is_stuck() || is_tried_out(step)) && !is_heard_out {
@@ -90,7 +92,7 @@ impl Driver<'_> {
             return vec![self.give_up(
                 match is_rescue && step.obstacle() == Some(Obstacle::Down) {
                     true => Retry::CandidateDown.stored(&election.candidate),
-                    false => format!("{} could not be brought level", election.candidate),
+                    false => format!("{} could not catch up", election.candidate),
                 },
             )];
         }
@@ -110,14 +112,15 @@ impl Driver<'_> {
         ))
     }
 
-    /// Nobody has said that the replica of this step may be left behind.
+    /// Whether the replica of this step must not be left behind. Only an operator can allow that.
     fn must_come_along(&self, step: &StepRecord) -> bool {
         self.view.group.format >= GroupState::LEAVES_NOBODY_BEHIND
             && places::must_come_along(self.cluster, &step.target)
     }
 
-    /// Relay logs go when their server is promoted or repointed: a replica is waited for as long as it gets on with
-    /// them. Clients wait, too: one that may be left behind has one short try.
+    /// Whether the promotion waits for this replica. Relay logs are deleted when their server is promoted or repointed,
+    /// so a replica is awaited while it makes progress with them. Clients are waiting too, so a replica that may be
+    /// left behind gets one short try.
     fn is_awaited(&self, step: &StepRecord) -> bool {
         let began = self.seen.running.get(&step.id);
         let is_slow = began.is_some_and(|began| self.view.now.since(*began) >= LEFT_BEHIND);
@@ -127,7 +130,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Why nobody is moved: nothing is wrong with a replica, and it could never follow the new primary.
+    /// The reason to undo the attempt if a healthy replica could never follow the new primary.
     /// **Source:** MHA refuses, too, unless the slave has `ignore_fail=1`.
     fn stranded(&self, step: &StepRecord) -> Option<String> {
         let StepKind::CatchUp { donor, target } = &step.goal else { return None };
@@ -138,23 +141,25 @@ impl Driver<'_> {
                 return Retry::OtherDonor.stored(donor);
             }
             format!(
-                "{replica} would be left behind: what it lacks is purged from the relay logs of {donor}, \
-                 and the log of {} was not read; to go on without it: conclave drain {cluster} {replica} \
-                 (in MHA's file: ignore_fail=1)",
+                "{replica} would be left behind: the transactions that it lacks are purged from \
+                 the relay logs of {donor}, and the binary log of {} was not read; to continue \
+                 without it, run: conclave drain {cluster} {replica} (in MHA's file: \
+                 ignore_fail=1)",
                 self.attempt.old_primary
             )
         })
     }
 
-    /// A rescue that failed as often as it is tried, or for as long, and that the promise does not
-    /// rest on: what it should have brought is lost, and told.
+    /// Whether a binlog recovery is abandoned: it has used up its tries or its time, and the mode's guarantee does not
+    /// depend on it. Its transactions are reported as lost.
     fn is_given_up(&self, step: &StepRecord, rescue: &Rescue) -> bool {
         let is_over = is_tried_out(step) || self.is_stuck() && step.has_failed();
         !rescue.is_needed && step.has_failed() && is_over && !self.may_come_back(step, rescue)
     }
 
-    /// Its server is down, and perhaps being started: opened when it is back, it would lack all of that. A new
-    /// attempt takes another one, or waits for it; unless it went down with each of the last ones.
+    /// Whether the step's server is down and may be restarting. If it became writable after its return, it would lack
+    /// the recovered transactions. A new attempt chooses another server or waits for this one, unless this one went
+    /// down in each of the last attempts.
     fn may_come_back(&self, step: &StepRecord, rescue: &Rescue) -> bool {
         step.obstacle() == Some(Obstacle::Down)
             && self.is_followed()
@@ -162,7 +167,7 @@ impl Driver<'_> {
             && rescue::failures_on(self.cluster, &step.target) < TRIES
     }
 
-    /// Undone, it is followed by another attempt.
+    /// Whether another attempt starts automatically if this one is undone.
     fn is_followed(&self) -> bool {
         matches!(
             self.attempt.opening.cause,
@@ -171,19 +176,19 @@ impl Driver<'_> {
             && self.cluster.pause.is_none()
     }
 
-    /// The next attempt needs the old primary's host again, to fence it and to read its log: where a copy of that
-    /// had to do, it might end with nobody promoted.
+    /// Whether the next attempt can reach the old primary's host, to fence it and to read its binlog. If this attempt
+    /// had to use a binlog server instead, the next one might promote no server.
     fn may_be_read_again(&self, rescue: &Rescue) -> bool {
         rescue.from == self.attempt.old_primary
             && !matches!(self.seen.logins.get(&rescue.from), Some(Err(_)))
     }
 
-    /// The candidate could not get what this step was to bring, for the first time, and somebody else is eligible who
-    /// might.
+    /// Whether the candidate has failed for the first time to get this step's transactions, and another eligible server
+    /// might succeed.
     fn may_do_better(&self, election: &Election, step: &StepRecord) -> bool {
         let failures = |server| rescue::failures_on(self.cluster, server);
         let is_worth_it = if let StepKind::Rescue { rescue } = &step.goal {
-            // What cannot be done without is tried on each of them; anything else on one more.
+            // A required recovery is tried on every candidate. An optional one is tried on one more.
             let all: usize = election.ranking.iter().map(|it| failures(&it.server)).sum();
             let has_turn = match rescue.is_needed {
                 true => is_tried_out(step) && failures(&step.target) == 1,

@@ -1,4 +1,4 @@
-//! What is particular to a switchover: its freeze, what undoes it, and an old primary that lives.
+//! The rules that only a switchover has: its freeze stage, the reasons to undo it, and its living old primary.
 
 use super::{Driver, hooks::hook_name};
 use crate::{
@@ -13,9 +13,9 @@ use crate::{
 };
 
 impl Driver<'_> {
-    /// The freeze of a switchover: one thing after the other, and the first that does not work undoes
-    /// it all. The receivers' stops wait for the last writes by themselves: they are begun with the
-    /// end of writes, so that no time is lost after it.
+    /// The freeze stage of a switchover. Its phases run in order, and the first failure undoes the switchover. The
+    /// steps that stop the receivers wait for the last writes themselves. They begin together with the step that blocks
+    /// writes, so that no time is lost after it.
     pub(super) fn switch(&self, plan: &Switchover) -> Vec<Move> {
         if let Some(why) = self.obstacle(plan) {
             return vec![self.give_up(why)];
@@ -31,7 +31,7 @@ impl Driver<'_> {
             |goal| matches!(goal, StepKind::CloseForWrites { .. } | StepKind::StopReceiver),
         ];
         let closed = self.steps(|goal| matches!(goal, StepKind::CloseForWrites { .. })).next();
-        // What is agreed may be seen before the step is seen to end.
+        // The record may show the step as met before this manager sees the step end.
         let ended = |step: &StepRecord| self.seen.ended.get(&step.id).copied();
         let closed = closed.filter(|step| step.met().is_some());
         let closed_at = closed.map(|step| ended(step).unwrap_or(self.view.now));
@@ -48,7 +48,7 @@ impl Driver<'_> {
             moves.extend(self.call(HookEvent::Closing).filter(|_| is_call));
             return moves;
         }
-        // Whoever acknowledges to the candidate already must be on record as its acker.
+        // A replica that already acknowledges the candidate's commits must be recorded as its acker.
         let acknowledges =
             |step: &StepRecord| matches!(step.goal, StepKind::Follow { acker: true, .. });
         let is_as_planned = |it: &Election| {
@@ -62,7 +62,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Why a switchover before entry 9 is undone now.
+    /// The reason to undo the switchover now, before the point of no return.
     fn obstacle(&self, plan: &Switchover) -> Option<String> {
         let failed = self.attempt.steps.iter().find(|step| {
             let may_fail = matches!(step.goal, StepKind::StopReceiver | StepKind::Hook { .. });
@@ -80,13 +80,13 @@ impl Driver<'_> {
         let early = [HookEvent::Opened, HookEvent::Closing];
         let mut missed = early.into_iter().filter_map(|event| self.missed_call(event));
         if let Some(step) = missed.find(|step| is_called_out(step)) {
-            return Some(format!("{} failed, and is required", hook_name(step)));
+            return Some(format!("required {} failed", hook_name(step)));
         }
         self.lost_candidate().or_else(|| self.overdue(plan))
     }
 
-    /// It failed on a primary that may be dying. Whether this becomes a failover is for the ballots
-    /// to say: they need a moment, and an undo would only be in its way.
+    /// Whether the step failed on a primary that may be dying. The votes decide whether the switchover becomes a
+    /// failover. They need a moment, and an undo would only delay that failover.
     fn may_be_dying(&self, failed: &StepRecord) -> bool {
         let policy = &self.cluster.definition.policy;
         let notice = Micros(Micros::from(policy.ping_interval_ms).0 * 2);
@@ -96,7 +96,8 @@ impl Driver<'_> {
                 || self.seen.doubt.is_some_and(|age| age < policy.silence_ms.into()))
     }
 
-    /// Nothing that waits for a new primary that is gone can end well, and clients may be waiting.
+    /// The reason to undo if the candidate is unreachable. No step that waits for it can succeed, and clients may be
+    /// waiting.
     fn lost_candidate(&self) -> Option<String> {
         let candidate = self.attempt.opening.wanted.as_ref()?;
         let since = *self.seen.lost.get(&Route::Server(candidate.clone()))?;
@@ -106,14 +107,14 @@ impl Driver<'_> {
         })
     }
 
-    /// Its operator's deadline is over. A leader that did not see it begin cannot tell, and clients
-    /// may be waiting: it gives up.
+    /// The reason to undo if the operator's deadline has passed. A leader that did not see the switchover begin cannot
+    /// measure the deadline. It gives up, because clients may be waiting.
     pub(super) fn overdue(&self, plan: &Switchover) -> Option<String> {
         let limit = plan.deadline_ms;
         let Some(opened) = self.seen.opened_at else {
             return Some(format!(
-                "nobody knows how much of its deadline of {} ms is left: no manager that saw it \
-                 begin leads any more",
+                "the time left of the deadline of {} ms is unknown, because the leader changed \
+                 after the switchover began",
                 limit.0
             ));
         };
@@ -121,26 +122,26 @@ impl Driver<'_> {
         let waited_for = open.next().map(|step| format!("{} on {}", step.goal.code(), step.target));
         (self.view.now.since(opened) >= Micros::from(limit)).then(|| {
             let waited_for = waited_for.unwrap_or_else(|| "the decision".into());
-            format!("its deadline of {} ms was over, in {waited_for}", limit.0)
+            format!("the deadline of {} ms expired while waiting for {waited_for}", limit.0)
         })
     }
 
-    /// The clients of the old primary of a switchover are sent away.
+    /// The steps that disconnect the clients of the old primary of a switchover.
     pub(super) fn cuts(&self) -> impl Iterator<Item = &StepRecord> {
         let cuts = self.steps(|goal| *goal == StepKind::CutClients);
         cuts.filter(|step| failures(step) < TRIES)
     }
 
-    /// The old primary of a switchover has no clients any more when it is made a replica, and unless its
-    /// acknowledgements are needed none can come by: it lets nobody log in for up to a second while it ends
-    /// waiting for acknowledgements [ran].
+    /// Whether this server may be repointed now. The old primary of a switchover must first have disconnected its
+    /// clients. It must also have dropped the VIP, unless its acknowledgements are needed: it blocks logins for up to a
+    /// second while it disables semi-sync (verified on a real server).
     pub(super) fn may_follow(&self, step: &StepRecord, is_needed: bool) -> bool {
         let is_left = || is_needed || self.drops().all(|drop| drop.met().is_some());
         step.target != self.attempt.old_primary
             || self.cuts().all(|cut| cut.met().is_some()) && is_left()
     }
 
-    /// The old primary of a switchover lets go of the address.
+    /// The steps that drop the VIP on the old primary of a switchover.
     pub(super) fn drops(&self) -> impl Iterator<Item = &StepRecord> {
         let drops = self.steps(|goal| matches!(goal.publication(), Some(Publication::Withdraw(_))));
         drops.filter(|step| failures(step) < TRIES)

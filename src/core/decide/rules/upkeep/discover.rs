@@ -12,11 +12,11 @@ use crate::{
     state::Command,
 };
 
-/// Exactly one server takes writes and every other one that is reached follows it.
+/// Finds the primary: the only writable server, from which every other reachable server replicates.
 pub fn discover(case: Case<'_>) -> Result<ServerName, String> {
     let Case { cluster, .. } = case;
     if let Some(who) = &case.seen.rival {
-        return Err(format!("another manager looks after it: {who}"));
+        return Err(format!("another manager monitors the cluster: {who}"));
     }
     if let Some(dead) = dead_primary(case) {
         return Ok(dead.clone());
@@ -24,7 +24,7 @@ pub fn discover(case: Case<'_>) -> Result<ServerName, String> {
     let mut writable = Vec::new();
     for server in &cluster.definition.servers {
         match case.facts(&server.name) {
-            None => return Err(format!("{} was not reached yet", server.name)),
+            None => return Err(format!("the managers have not reached {} yet", server.name)),
             Some(facts) if facts.is_writable() && is_head(case, (server, facts)) => {
                 writable.push(server);
             }
@@ -45,7 +45,10 @@ pub fn discover(case: Case<'_>) -> Result<ServerName, String> {
     if let Some(name) = without {
         return Err(match places::are_all(case) {
             true => places::NO_QUORUM.into(),
-            false => format!("{name} runs without gtid_mode = ON: nobody could tell what it has"),
+            false => format!(
+                "{name} runs without gtid_mode = ON, so the managers cannot tell which \
+                 transactions it has"
+            ),
         });
     }
     let primary = match &writable[..] {
@@ -53,7 +56,7 @@ pub fn discover(case: Case<'_>) -> Result<ServerName, String> {
         [] => return Err(closed(case)),
         many => {
             let names: Vec<&str> = many.iter().map(|server| server.name.as_str()).collect();
-            return Err(format!("several servers take writes: {}", names.join(", ")));
+            return Err(format!("several servers are writable: {}", names.join(", ")));
         }
     };
     for server in cluster.definition.servers.iter().filter(|s| s.name != primary.name) {
@@ -63,7 +66,7 @@ pub fn discover(case: Case<'_>) -> Result<ServerName, String> {
         if source != Some((&*primary.host, primary.port)) {
             let found = source.map_or("nobody".into(), |(host, port)| format!("{host}:{port}"));
             return Err(format!(
-                "{} takes writes, but {} follows {found} instead of {}:{}",
+                "{} is writable, but {} replicates from {found} instead of {}:{}",
                 primary.name, server.name, primary.host, primary.port
             ));
         }
@@ -71,21 +74,22 @@ pub fn discover(case: Case<'_>) -> Result<ServerName, String> {
     Ok(primary.name.clone())
 }
 
-/// In `best_effort` mode a dead server is the primary, too: it does not answer, nobody takes writes, and
-/// all others name it as their source. So MHA finds a master that died before its manager began.
+/// In `best_effort` mode a dead server can be adopted as primary: it is the only server that does not answer, and all
+/// others name it as their source. MHA finds a master that died before its manager started in the same way.
 fn dead_primary<'c>(case: Case<'c>) -> Option<&'c ServerName> {
     let Case { cluster, seen, .. } = case;
     let facts = |server: &ServerDefinition| case.facts(&server.name);
     let servers = &cluster.definition.servers;
     let mut silent = servers.iter().filter(|server| facts(server).is_none());
     let (Some(dead), None) = (silent.next(), silent.next()) else { return None };
-    // A look that has not ended says nothing.
+    // A probe that has not ended is no evidence.
     let is_tried = seen.observations.get(&dead.name).is_some_and(|look| look.seen.is_err());
     let follows = |server: &ServerDefinition| {
         let link = facts(server).and_then(|facts| facts.replica.as_ref());
         link.is_some_and(|link| link.follows(dead))
     };
-    // Without GTIDs all that others have is told by places in its log: whose it is has to be known.
+    // Without GTIDs the replicas are compared by their positions in the dead server's binlog, so its UUID must be
+    // known.
     let is_comparable = servers.iter().filter_map(facts).all(|facts| !facts.has_no_gtids())
         || source_of_all(case.view, seen).is_some();
     let is_followed = servers.iter().filter(|server| server.name != dead.name).all(follows);
@@ -93,7 +97,7 @@ fn dead_primary<'c>(case: Case<'c>) -> Option<&'c ServerName> {
     (is_allowed && is_tried && is_followed && is_comparable).then_some(&dead.name)
 }
 
-/// The identity of the one server that all others follow without GTIDs, by their own word.
+/// The UUID of the one source that all reachable servers report, if they replicate without GTIDs.
 fn source_of_all(view: &View, seen: &ClusterView) -> Option<String> {
     let reached = seen.observations.keys().filter_map(|name| seen.facts(name, view.now, FRESH));
     let mut sources = reached.map(|facts| {
@@ -112,8 +116,8 @@ fn named_source(case: Case<'_>) -> Option<String> {
     named.all(|uuid| uuid == first).then(|| first.clone())
 }
 
-/// It has no source, or one that is closed and follows it in turn: of a pair of primaries it is the one that is
-/// used.
+/// Whether the server has no source, or is the active server of a primary-primary pair: its source is read-only and
+/// replicates from it.
 fn is_head(case: Case<'_>, (server, facts): (&ServerDefinition, &ServerFacts)) -> bool {
     let Some(link) = &facts.replica else { return true };
     let other = case.cluster.definition.server_at(&link.source_host, link.source_port);
@@ -125,7 +129,7 @@ fn is_head(case: Case<'_>, (server, facts): (&ServerDefinition, &ServerFacts)) -
     theirs.is_some_and(|it| !it.is_writable() && follows(it))
 }
 
-/// No server takes writes, or has no source: which one is followed by the others?
+/// Explains why no server qualifies as primary, and names the server that the others replicate from.
 fn closed(case: Case<'_>) -> String {
     let servers = &case.cluster.definition.servers;
     let open = servers.iter().find_map(|server| {
@@ -134,8 +138,9 @@ fn closed(case: Case<'_>) -> String {
     });
     if let Some((name, link)) = open {
         return format!(
-            "{name} takes writes and replicates from {}:{}: wanted a primary without a source. If it needs \
-             none, say STOP REPLICA; RESET REPLICA ALL there (STOP SLAVE; RESET SLAVE ALL)",
+            "{name} is writable and replicates from {}:{}, but a primary must have no source. If \
+             it needs none, run STOP REPLICA; RESET REPLICA ALL there (STOP SLAVE; RESET SLAVE \
+             ALL)",
             link.source_host, link.source_port
         );
     }
@@ -150,15 +155,15 @@ fn closed(case: Case<'_>) -> String {
     };
     match (heads.next(), heads.next()) {
         (Some(head), None) if follows(head) => format!(
-            "no server takes writes: the others follow {name}, which is read-only. If it is to be the \
-             primary, say SET GLOBAL read_only = OFF there",
+            "no server is writable: the other servers replicate from {name}, which is read-only. \
+             If it should be the primary, run SET GLOBAL read_only = OFF there",
             name = head.name
         ),
-        (_, _) => "no server takes writes".into(),
+        (_, _) => "no server is writable".into(),
     }
 }
 
-/// All servers that are reached are of one family, and of one that the mode is for.
+/// Checks that all reachable servers are of one family, MySQL or MariaDB, and that the mode supports that family.
 fn of_one_family(case: Case<'_>) -> Result<(), String> {
     let Case { cluster, .. } = case;
     let servers = cluster.definition.servers.iter().map(|server| &server.name);
@@ -168,7 +173,7 @@ fn of_one_family(case: Case<'_>) -> Result<(), String> {
     if let Some((other, theirs)) = known.find(|(_, theirs)| theirs.family() != family) {
         let (ours, theirs) = (facts.product(), theirs.product());
         return Err(format!(
-            "{first} runs {ours} and {other} {theirs}: servers of one cluster are of one family"
+            "{first} runs {ours} and {other} {theirs}: a cluster cannot mix MySQL and MariaDB"
         ));
     }
     match (cluster.definition.mode, family) {
@@ -181,7 +186,7 @@ pub(super) fn adopt(case: Case<'_>) -> Option<Move> {
     adoption(case).ok().map(Move::propose)
 }
 
-/// The command that makes the primary that is found the agreed one.
+/// The command that records the discovered primary.
 ///
 /// # Errors
 /// As [`discover`].
@@ -192,9 +197,10 @@ pub fn adoption(case: Case<'_>) -> Result<Command, String> {
         .observations
         .iter()
         .filter_map(|(name, look)| Some((name.clone(), look.seen.as_ref().ok()?.uuid.clone())));
-    // What a dead one had nobody knows; it is read from its disk, if that can be.
+    // A dead primary's transactions are unknown. The failover reads them from its disk if it can.
     let executed = case.facts(&primary).map(|facts| {
-        // Without GTIDs one of a pair tells its place in the other's log, which it is about to forget.
+        // Without GTIDs, one server of a primary-primary pair reports its position in the other's binlog. That channel
+        // is about to be removed, so use the position in its own binlog.
         let own = facts.log_end.as_ref().filter(|_| facts.replica.is_some());
         own.and_then(|end| GtidSet::before(&facts.uuid, end))
             .unwrap_or_else(|| facts.executed.clone())
@@ -213,7 +219,7 @@ pub fn adoption(case: Case<'_>) -> Result<Command, String> {
 pub(super) fn identify(case: Case<'_>) -> Option<Move> {
     let Case { cluster, .. } = case;
     let unknown = cluster.members.iter().filter(|(_, member)| member.uuid.is_none());
-    // One at a time: of two that are the same server the first is taken for itself.
+    // One member at a time: if two names lead to the same server, the first name gets the UUID.
     let uuids: BTreeMap<_, _> = unknown
         .filter_map(|(name, _)| Some((name, case.facts(name)?)))
         .filter(|(name, facts)| member::is_itself(cluster, name, facts))

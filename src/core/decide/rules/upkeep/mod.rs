@@ -1,5 +1,5 @@
-//! What is put right outside attempts: returning servers, a restarted primary, misplaced
-//! addresses. One chore per server at a time, each a step in the record like any other.
+//! Repair tasks outside attempts: for returning servers, a restarted primary, and misplaced VIPs. Each server has at
+//! most one repair task at a time, and the task is recorded like any other step.
 
 mod discover;
 mod primary;
@@ -27,7 +27,7 @@ use crate::{
     state::{ClusterState, Command, Planned, Standing},
 };
 
-/// Pause before a failed chore is tried again.
+/// Pause before a failed repair task is tried again.
 const RETRY: Micros = Micros(3_000_000);
 
 /// Moves for a cluster without an open attempt.
@@ -36,7 +36,7 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
     let mut moves = Vec::new();
     match cluster.primary() {
         None => moves.extend(adopt(case)),
-        // What looks astray may be the others' work.
+        // A foreign manager may have made the changes that look like faults.
         Some(_) if case.seen.rival.is_some() => {}
         Some(primary) => {
             moves.extend(identify(case));
@@ -49,7 +49,7 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
     moves
 }
 
-/// The chore that one server needs, planned or run.
+/// Plans or runs the repair task that one server needs.
 fn chore(case: Case<'_>, primary: &ServerName, server: &ServerName, term: Term) -> Option<Move> {
     let Case { cluster, seen, .. } = case;
     let present = cluster.chores.get(server);
@@ -60,7 +60,7 @@ fn chore(case: Case<'_>, primary: &ServerName, server: &ServerName, term: Term) 
                 step: step.id,
             }));
         }
-        // What a person asked for comes last, and is not tried for ever.
+        // A task that an operator requested comes last, and has a limited number of tries.
         let asked = present.filter(|step| harden::is_asked_for(&step.goal));
         let asked = asked.filter(|step| step.runs.len() < harden::RUNS);
         let asked = asked.filter(|step| harden::is_next(cluster, seen, step));
@@ -88,20 +88,20 @@ fn plan(cluster: &ClusterState, server: &ServerName, goal: StepKind) -> Move {
     Move::propose(Command::PlanChore { cluster: name(cluster), epoch: cluster.epoch, planned })
 }
 
-/// It failed, and steps were numbered after it, one of which may have come by at its host, to drop an
-/// address there: what has a lower number is refused from then on (SAFETY invariant 6).
+/// Whether a step on a host has failed, and later steps were numbered since. One of them may have reached the same host
+/// to drop a VIP. The host then refuses every lower step number (safety invariant 6).
 fn is_overtaken(cluster: &ClusterState, step: &StepRecord) -> bool {
     step.goal.is_remote() && step.has_failed() && cluster.next_seq > step.id.seq + 1
 }
 
-/// A chore that nobody needs: its leader was lost in it, or an address that could not be taken stands
-/// elsewhere by now. On record it would look as if it ran, and keep away what a person asks for.
+/// Whether a repair task is obsolete: its leader was lost during the run, or the VIP that it could not take is now on
+/// another host. Left on record, the task would seem to be running, and would block an operator's request.
 fn is_left_over(case: Case<'_>, step: &StepRecord) -> bool {
     let Case { cluster, seen, .. } = case;
     let is_open = step.runs.last().is_none_or(|run| run.outcome.is_none());
     let is_over = match &step.goal {
         StepKind::TakeVip { vip } => seen.vips.contains_key(&vip.address),
-        // Why another one failed is of use to whoever looks.
+        // Any other failed task stays on record, so that an operator can see why it failed.
         goal => is_open && !harden::is_asked_for(goal),
     };
     let member = cluster.members.get(&step.target);
@@ -114,7 +114,7 @@ fn is_left_over(case: Case<'_>, step: &StepRecord) -> bool {
         && !seen.running.contains_key(&step.id)
 }
 
-/// No step has changed a server since it was looked at.
+/// Whether no step has changed the server since its last probe.
 fn is_seen_as_it_is(cluster: &ClusterState, seen: &ClusterView, server: &ServerName) -> bool {
     let is_ending = seen.running.keys().any(|step| cluster.step(*step).is_none());
     let look = seen.observations.get(server);
@@ -142,7 +142,7 @@ fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<W
         let goal = goal.or_else(|| publish::reader_goal(case, server));
         return goal.map(Wanted::Step);
     }
-    // Begun and not ended, its server may be cut off from its clients: it is ended first.
+    // An unfinished demotion may have left the server in `offline_mode`, so it is finished first.
     let is_half_harmless = cluster.chores.get(server).is_some_and(|chore| {
         chore.goal == StepKind::MakeReadOnly && !chore.runs.is_empty() && facts.offline
     });

@@ -10,7 +10,7 @@ use crate::{
     state::{ClusterState, GroupState},
 };
 
-/// What the primary itself needs.
+/// The repair task that the primary needs.
 pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
     let Case { view, cluster, seen } = case;
     let regime = cluster.regime()?;
@@ -23,7 +23,7 @@ pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKi
         // Its promotion was not completed.
         false => facts.read_only && !facts.offline && !facts.replica_is_running(),
     };
-    // One that is to be replaced and cannot be is better opened again than left read-only.
+    // If the policy replaces a restarted primary but the gate refuses, make the primary writable again.
     let is_to_be_kept = || match cluster.definition.policy.primary_restarted {
         RestartPolicy::Reopen => true,
         RestartPolicy::Failover => {
@@ -36,7 +36,7 @@ pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKi
         return Some(StepKind::Reopen { acks: regime.acks });
     }
     if is_to_be_opened && (!regime.is_open || is_to_be_kept()) && cluster.pause.is_none() {
-        // It waits for ackers, and one that asks for it may have been locked out before.
+        // The primary needs ackers, and one that tries to connect may have been locked out earlier.
         let acks = regime.acks.min(ackers::wanted(case));
         let is_short = ackers::present(case) < acks as usize;
         let locked = ackers::let_in(case, &regime.primary, facts);
@@ -59,8 +59,8 @@ pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKi
     takes.or_else(duties).or_else(|| is_of_pair(cluster, facts).then_some(StepKind::Detach))
 }
 
-/// Without GTIDs: its promotion was cut short before it was on record where its log goes on from the old one's,
-/// and perhaps before it forgot its source.
+/// Without GTIDs: whether the promotion was interrupted before it recorded the binlog position at which the new primary
+/// continues the old primary's log. The new primary may also still have its source.
 fn lacks_joint(cluster: &ClusterState, regime: &Regime, facts: &ServerFacts) -> bool {
     facts.goes_by_place()
         && regime.base.is_of_places()
@@ -73,8 +73,8 @@ fn keeps_source(cluster: &ClusterState, facts: &ServerFacts) -> bool {
     policy.keep_source || !policy.repoint && facts.goes_by_place()
 }
 
-/// It replicates from a member, as one of a pair of primaries: as long as it does, nobody could tell it from a
-/// replica once it is restarted.
+/// Whether the primary replicates from a member, as in a primary-primary pair. While it does, it cannot be told from a
+/// replica after a restart.
 fn is_of_pair(cluster: &ClusterState, facts: &ServerFacts) -> bool {
     let is_member = facts.replica.as_ref().is_some_and(|link| {
         cluster.definition.server_at(&link.source_host, link.source_port).is_some()
@@ -82,7 +82,7 @@ fn is_of_pair(cluster: &ClusterState, facts: &ServerFacts) -> bool {
     is_member && facts.is_writable() && cluster.pause.is_none() && !keeps_source(cluster, facts)
 }
 
-/// Its lease had run out, as no majority of the managers was to be reached from its host; now it has one
+/// Whether the guard made the primary read-only because its host reached no majority of the managers, and has a lease
 /// again.
 fn is_closed_by_guard(case: Case<'_>, facts: &ServerFacts) -> bool {
     let Case { cluster, .. } = case;
@@ -90,7 +90,7 @@ fn is_closed_by_guard(case: Case<'_>, facts: &ServerFacts) -> bool {
     guard.is_some_and(|guard| guard.has_closed) && !member::has_lost(case, facts)
 }
 
-/// An undone switchover could not open the primary again, and it was not seen open since.
+/// Whether an undone switchover failed to make the primary writable again, and it was not seen writable since.
 fn is_left_closed(cluster: &ClusterState, seen: &ClusterView) -> bool {
     let last = cluster.last_closed().filter(|attempt| {
         matches!(attempt.outcome, Some(Outcome::Aborted { .. }))

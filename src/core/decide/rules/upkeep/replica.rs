@@ -16,9 +16,8 @@ pub(super) enum Wanted {
     Quarantine(GtidSet),
 }
 
-/// A member that does not replicate as it should: after its restart, which leaves it without
-/// threads, after an undone attempt, or because the definition changed. Pausing the cluster keeps
-/// it as it is.
+/// The repair for a member that does not replicate as configured. The cause may be a restart, which leaves its threads
+/// stopped, an undone attempt, or a changed configuration. A paused cluster is not repaired.
 pub(super) fn repair(
     case: Case<'_>,
     primary: &ServerName,
@@ -27,7 +26,7 @@ pub(super) fn repair(
     let Case { cluster, seen, .. } = case;
     let source = cluster.definition.source_for(server, primary)?;
     let is_misconfigured = match &facts.replica {
-        // A person has pointed it elsewhere.
+        // An operator has pointed it at a source outside the cluster.
         None if !facts.conditions.outside_channels.is_empty() => is_half_linked(cluster, server),
         None => true,
         Some(replica) => {
@@ -54,8 +53,8 @@ pub(super) fn repair(
                     && is_logged == is_acker
                     && !ackers::is_flagged_in_vain(case.view, seen, (server, facts), is_acker);
             let is_shut_out = ackers::is_shut_out(case, primary, (server, facts));
-            // Whatever became of the step that was changing it, the change is finished. A person's own
-            // step stays on record with why it failed.
+            // An interrupted change of the channel is finished, whatever became of its step. A step that an operator
+            // requested stays on record with the reason for its failure.
             let chore = cluster.chores.get(server);
             let is_asked = chore.is_some_and(|chore| harden::is_asked_for(&chore.goal));
             let is_half = is_half_linked(cluster, server) && !is_asked;
@@ -69,8 +68,8 @@ pub(super) fn repair(
     }
 }
 
-/// A server that its operator works on: it acknowledges no more, as long as the others are enough,
-/// and readers are sent elsewhere. Whatever else it lacks waits until it is wanted back.
+/// The next step for a drained server. It stops acknowledging if enough other ackers remain, and its reader addresses
+/// move away. Other repairs wait until the drain ends.
 pub(super) fn drain(
     case: Case<'_>,
     primary: &ServerName,
@@ -91,9 +90,8 @@ pub(super) fn drain(
     publish::reader_goal(case, server)
 }
 
-/// Whether threads that are off may be off because of a restart, because of an attempt of ours that
-/// could not put everything back, or because of a step whose leader was lost in the middle; otherwise a
-/// person stopped them.
+/// Whether the replication threads may be stopped because of a restart, an incomplete undo, or a step whose leader was
+/// lost. Otherwise an operator stopped them.
 fn may_be_ours(cluster: &ClusterState, server: &ServerName, facts: &ServerFacts) -> bool {
     let last = cluster.last_closed().and_then(|attempt| attempt.outcome.as_ref());
     let is_unfinished =
@@ -110,8 +108,8 @@ fn is_half_linked(cluster: &ClusterState, server: &ServerName) -> bool {
     cluster.members.get(server).is_some_and(|member| member.is_half_linked)
 }
 
-/// Whether this server is to acknowledge the primary's commits: by the definition, or because it
-/// does now and without it the others that do would be too few.
+/// Whether this server should acknowledge the primary's commits: the configuration says so, or it is an acker now and
+/// too few would remain without it.
 fn is_acker(case: Case<'_>, primary: &ServerName, server: &ServerName) -> bool {
     let Case { cluster, .. } = case;
     let wanted = cluster.definition.ackers_of(primary);
@@ -126,7 +124,7 @@ fn is_acker(case: Case<'_>, primary: &ServerName, server: &ServerName) -> bool {
     cluster.definition.mode == Mode::Quorum && (is_in && wanted.contains(server) || is_needed())
 }
 
-/// Behind the primary, unless it has transactions that the primary lacks.
+/// Repoints the server to the primary, or quarantines it if it has errant transactions.
 pub(super) fn follow_or_quarantine(
     case: Case<'_>,
     primary: &ServerName,
@@ -137,8 +135,8 @@ pub(super) fn follow_or_quarantine(
     if theirs.has_no_gtids() != facts.has_no_gtids() {
         return None; // they cannot be compared: a person must look
     }
-    // Put back to an older copy, it would never get what it has numbered itself: a server skips
-    // what it finds to be its own. A person must make it anew.
+    // A server that was restored from an older backup never gets its own later transactions back, because it skips
+    // events with its own server id. An operator must rebuild it.
     let own = theirs.executed.of_origins(&[&facts.uuid]);
     if !own.is_subset(&facts.received()) {
         return None;
@@ -160,8 +158,8 @@ pub(super) fn follow_or_quarantine(
     })
 }
 
-/// Why a server that is not behind the primary cannot be put there: it lacks something of a
-/// former primary's log, or nobody knows how that goes on in the primary's. `None`: it can.
+/// Why a server cannot be repointed to the primary; `None`: it can. Either it lacks part of a former primary's binlog,
+/// or the matching position in the current primary's binlog is unknown.
 pub fn has_no_place(case: Case<'_>, facts: &ServerFacts) -> Option<String> {
     let Case { cluster, .. } = case;
     if !facts.goes_by_place() {
@@ -171,8 +169,9 @@ pub fn has_no_place(case: Case<'_>, facts: &ServerFacts) -> Option<String> {
     let theirs = case.facts(primary).filter(|theirs| theirs.goes_by_place())?;
     if is_chained(case, facts, theirs) {
         return Some(format!(
-            "it follows a replica of {primary}, and nobody can tell where in the log of {primary} it stands: it \
-             is left there. To put it behind {primary}, let both come level while nothing is written"
+            "it replicates from a replica of {primary}, and its position in the binary log of \
+             {primary} is unknown, so it is not repointed. To repoint it to {primary}, pause \
+             writes until both replicas have caught up"
         ));
     }
     let is_behind = facts.replica.as_ref().is_some_and(|link| link.source_uuid == theirs.uuid);
@@ -181,15 +180,16 @@ pub fn has_no_place(case: Case<'_>, facts: &ServerFacts) -> Option<String> {
         || can_read_on(case, facts, theirs);
     (!is_told && member::errant(theirs, facts).is_empty()).then(|| {
         format!(
-            "it has the log of a former primary up to {}, and nobody can bring it what {primary} had by \
-             then: make it anew from a copy of {primary}, and put it behind {primary} there",
+            "it has the binary log of a former primary up to {}, and no server can supply the \
+             transactions that it lacks from {primary}; rebuild it from a backup of {primary}, \
+             and make it a replica of {primary} at the backup's binlog position",
             facts.executed
         )
     })
 }
 
-/// Its source was the primary before, runs still with the same log, and had more when the present one took
-/// over.
+/// Whether the replica can continue to read from its source. That source is a former primary which still runs with the
+/// same binlog, and the replica has not reached the position at which the current primary took over.
 fn can_read_on(case: Case<'_>, facts: &ServerFacts, theirs: &ServerFacts) -> bool {
     let Case { seen, .. } = case;
     facts.replica.as_ref().is_some_and(|link| {
@@ -202,8 +202,9 @@ fn can_read_on(case: Case<'_>, facts: &ServerFacts, theirs: &ServerFacts) -> boo
     })
 }
 
-/// Without GTIDs: it follows a former primary that is a clean replica by now, on past where the new one took
-/// over. What it has from that log since is the new primary's, and no transaction of its own.
+/// Without GTIDs: whether the server replicates from a former primary that is now a clean replica, and has read past
+/// the position at which the new primary took over. The later transactions in that binlog are the new primary's, so
+/// they are not errant.
 fn is_chained(case: Case<'_>, facts: &ServerFacts, theirs: &ServerFacts) -> bool {
     facts.replica.as_ref().filter(|_| facts.goes_by_place()).is_some_and(|link| {
         let joint = theirs.executed.place_in(&link.source_uuid);

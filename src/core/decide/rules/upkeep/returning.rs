@@ -10,7 +10,8 @@ use crate::{
     state::{ClusterState, Standing},
 };
 
-/// A former primary, read-only by now: its addresses gone, then a replica if it is clean.
+/// The next step for a former primary that is read-only: drop its VIPs, then make it a replica if it has no errant
+/// transactions.
 pub(super) fn former(
     case: Case<'_>,
     primary: &ServerName,
@@ -19,7 +20,7 @@ pub(super) fn former(
 ) -> Option<Wanted> {
     let Case { cluster, .. } = case;
     let has_ssh = cluster.definition.server(server).is_some_and(|s| s.ssh.is_some());
-    // Tried once; what cannot be dropped does not keep the server out.
+    // One try only. A VIP that cannot be dropped does not keep the server out.
     let was_tried = cluster
         .chores
         .get(server)
@@ -27,7 +28,7 @@ pub(super) fn former(
     if !vips_dropped && has_ssh && !cluster.vips().is_empty() && !was_tried {
         return Some(Wanted::Step(StepKind::DropVips { vips: cluster.vips() }));
     }
-    // One that restarted may wait for this very server to acknowledge before it is opened again.
+    // A restarted primary may need this server's acknowledgements before it becomes writable again.
     let is_open = cluster.regime().is_some_and(|regime| regime.is_open);
     case.facts(primary)
         .filter(|facts| facts.is_writable() || is_open && !member::has_lost(case, facts))?;
@@ -39,8 +40,8 @@ pub(super) fn former(
     }
 }
 
-/// A server that an operator wants back and that does not answer: a fence holds it, or it stopped itself
-/// to be rebuilt and nothing has started it again.
+/// Starts a server that an operator wants to rejoin and that does not answer. Either a fence keeps it down, or it shut
+/// down during a rebuild and was not restarted.
 pub(super) fn start(cluster: &ClusterState, server: &ServerName) -> Option<Wanted> {
     let defined = cluster.definition.server(server)?;
     let member = cluster.members.get(server)?;
@@ -54,8 +55,8 @@ pub(super) fn start(cluster: &ClusterState, server: &ServerName) -> Option<Wante
     (is_down && rejoin::can_start(defined)).then_some(Wanted::Step(StepKind::StartServer))
 }
 
-/// A quarantined server: back in if it is clean by now (rebuilt, or its transactions have found
-/// their way into the primary); what it has is judged, then copied to files.
+/// The next step for a quarantined server. It rejoins if it has no errant transactions any more: it was rebuilt, or the
+/// primary has them now. Otherwise its errant transactions are examined, and then saved to files.
 pub(super) fn quarantined(
     cluster: &ClusterState,
     server: &ServerName,
@@ -63,10 +64,10 @@ pub(super) fn quarantined(
     may: Wanted,
 ) -> Option<Wanted> {
     let has_ssh = cluster.definition.server(server).is_some_and(|s| s.ssh.is_some());
-    // By places nobody tells which transactions these are: they stay where they are, in its own log.
+    // Without GTIDs the errant transactions cannot be identified. They stay in the server's own binlog.
     let findings = findings.filter(|_| !known.is_of_places());
     match (may, findings) {
-        // Rebuilt, its donor's source has to be forgotten first.
+        // A rebuilt server must first drop the replication channel that it copied from its donor.
         (Wanted::Step(_), Some(_)) if is_being_rebuilt(cluster, server) => None,
         (Wanted::Step(goal), _) => Some(Wanted::Step(goal)),
         (Wanted::Quarantine(errant), _) if !errant.is_subset(known) => {
@@ -85,7 +86,7 @@ pub(super) fn quarantined(
     }
 }
 
-/// An operator has agreed to what is discarded, and it is saved.
+/// The step that rebuilds a server, once its errant transactions are saved and an operator has agreed to discard them.
 pub(super) fn rebuild(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
     let wish = case.cluster.members.get(server)?.rejoin.as_ref()?;
     if !rejoin::holders(case, server, &wish.extra).is_empty() {
