@@ -174,7 +174,7 @@ impl ClusterState {
     }
 
     /// The old primary of a switchover past entry 9 whose candidate was lost: closed by its own word,
-    /// with all that it had on record, it takes part in what follows as a replica does (SAFETY
+    /// with all that it had on record, it takes part in what follows as a replica does (safety
     /// invariant 9).
     pub fn stepped_down(&self) -> Option<&ServerName> {
         let is_superseded = |it: &&Attempt| matches!(it.outcome, Some(Outcome::Superseded { .. }));

@@ -76,7 +76,7 @@ fn primary_that_has_just_come_back_is_not_replaced_because_the_others_have_yet_t
         moves(&view)
     };
     let told = moves_with(9);
-    assert!(told[0].contains("no failover: gate.primary_alive"), "{told:?}");
+    assert!(told[0].contains("no failover starts: gate.primary_alive"), "{told:?}");
     assert!(!told.contains(&"propose open_attempt".to_owned()));
     assert_eq!(moves_with(10), ["propose open_attempt"], "nobody but this manager reaches it");
 }
