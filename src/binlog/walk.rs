@@ -403,7 +403,13 @@ impl Walk {
         self.part(at + from, len)
     }
 
+    /// Bytes of the current event. If they are missing, the event is read from its header on: the next step begins
+    /// there again, and a read that goes backwards wastes all that was read ahead.
     fn part(&mut self, at: u64, len: u64) -> Result<&[u8], Stop> {
+        let with_header = (at + len - self.at) as usize;
+        if with_header <= LARGEST_READ {
+            self.bytes(self.at, with_header)?;
+        }
         self.bytes(at, len as usize)
     }
 

@@ -146,6 +146,28 @@ fn a_position_in_the_middle_of_large_files_costs_a_few_reads() {
     }
 }
 
+#[test]
+fn many_small_statements_are_read_forwards_in_a_few_reads() {
+    const QUERY: u8 = 2;
+    let block = one_transaction();
+    let (at, len) = events_of(&block).into_iter().find(|(at, _)| block[at + 4] == QUERY).unwrap();
+    let mut file = golden("mysql97-relay.000002")[..369].to_vec();
+    file.extend(block[at..at + len].repeat(50_000));
+    let (mut walk, mut reads) = (Walk::new(file.len() as u64), Vec::new());
+    let ending = loop {
+        match walk.step().unwrap() {
+            Step::Event(_) => {}
+            Step::End(ending) => break ending,
+            Step::Need(need) => {
+                reads.push(need.at);
+                walk.feed(need, file[need.at as usize..][..need.len].to_vec());
+            }
+        }
+    };
+    assert_eq!(ending, Ending::Clean);
+    assert!(reads.is_sorted() && reads.len() < 20, "{reads:?}");
+}
+
 fn one_transaction() -> Vec<u8> {
     golden("mysql97-relay.000002")[369..1141].to_vec()
 }

@@ -612,6 +612,7 @@ fn ambiguous_or_reset_servers_are_refused_with_a_remedy() {
         ([Some((2, true)), Some((1, true)), Some((1, true))], "Set read_only=0"),
         ([Some((0, false)), Some((RESET + 1, true)), Some((1, true))], "RESET SLAVE"),
         ([Some((0, false)), Some((9, true)), Some((1, true))], "Add that server"),
+        ([Some((0, false)), Some((RESET + 1, true)), None], "RESET SLAVE"),
     ] {
         let why = topology_of("multi_tier_slave=1", &servers).unwrap_err();
         assert!(why.contains(remedy), "{why}");

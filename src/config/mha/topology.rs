@@ -41,7 +41,14 @@ pub fn topology(
         slaves.push((slave, source));
     }
     if slaves.is_empty() {
-        return Ok(None);
+        let reached: Vec<&Server> = servers().filter(|it| facts(it).is_some()).collect();
+        return match reached.len() {
+            0 | 1 => Ok(None),
+            _ => Err(format!(
+                "none of {} is a slave: each has no source, or RESET SLAVE has erased its position. Point the slaves at the master with CHANGE MASTER",
+                list(&reached)
+            )),
+        };
     }
     let named: Vec<&Server> =
         servers().filter(|it| slaves.iter().any(|(_, source)| source.block == it.block)).collect();

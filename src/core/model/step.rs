@@ -204,6 +204,12 @@ pub enum StepKind {
 }
 
 impl StepKind {
+    /// The replica that this step may make its server replicate from.
+    pub(crate) fn donor(&self) -> Option<&ServerName> {
+        let Self::CatchUp { donor, target } = self else { return None };
+        (!target.is_of_places()).then_some(donor)
+    }
+
     /// A stable code. MHA-style log lines and metric labels are also made from it.
     pub fn code(&self) -> &'static str {
         match self {

@@ -208,6 +208,24 @@ fn half_a_transaction_in_the_relay_log_holds_nobody_up_once_the_applier_was_thro
 }
 
 #[test]
+fn writable_mysql_5_6_gives_up_half_a_transaction_before_it_is_made_read_only() {
+    let mut facts = replica(|link| link.receiver = Receiver::Off);
+    (facts.version, facts.read_only) = ("5.6.24".into(), false);
+    let order = StepOrder { primary: Some(name(3)), ..order(2, follow(true)) };
+    let seen = BTreeMap::from([(name(3), primary_facts(3, run(1, 10)))]);
+    assert_eq!(next(&order, &facts, &seen, &Run::default()), Next::Act(SqlAction::StopApplier));
+    facts.read_only = true;
+    let link = facts.replica.as_mut().unwrap();
+    link.retrieved = run(1, 10);
+    link.applier = Applier::Broken { code: 1756, text: "stopped".into() };
+    let closed = Run { acts: 2, last: Some(SqlAction::SetReadOnly), ..Run::default() };
+    assert!(matches!(
+        next(&order, &facts, &seen, &closed),
+        Next::Act(SqlAction::ChangeSource { .. })
+    ));
+}
+
+#[test]
 fn catch_up() {
     let goal = || StepKind::CatchUp { donor: name(3), target: run(1, 12) };
     let got = |link: &mut ReplicaFacts| link.retrieved = run(1, 12);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{errant, filter, forgetful, stage};
+use super::{errant, filter, forgetful};
 use crate::{
     decide::{
         case::Case,
@@ -121,10 +121,7 @@ fn leeway(cluster: &ClusterState, seen: &ClusterView, step: &StepRecord) -> Leew
         errant: errant::allowed(cluster, &step.target),
         keeps_source: policy.keep_source || !policy.repoint && by_place && !is_switchover,
         starts_applier: policy.start_appliers,
-        donor: own
-            .filter(|it| it.may_have_acted())
-            .find_map(|it| stage::donor_of(&it.goal))
-            .cloned(),
+        donor: own.filter(|it| it.may_have_acted()).find_map(|it| it.goal.donor()).cloned(),
         host_seq: host_seq(cluster, step),
     }
 }

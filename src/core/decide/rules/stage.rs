@@ -463,7 +463,7 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
         })
         .collect();
     let stopped = with_taken_over(cluster, attempt).flat_map(|it| &it.steps).filter(|step| {
-        (step.goal == StepKind::StopReceiver || donor_of(&step.goal).is_some())
+        (step.goal == StepKind::StopReceiver || step.goal.donor().is_some())
             && step.may_have_acted()
             && !back.contains_key(&step.target)
     });
@@ -479,12 +479,6 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
     let unfence = is_held(cluster, attempt).then(|| planned(old, StepKind::Unfence));
     let first = reopen.into_iter().chain(unfence);
     first.chain(resumes).chain(back).chain(wake).chain(calls).collect()
-}
-
-/// The replica that this step may make its server replicate from.
-pub(super) fn donor_of(goal: &StepKind) -> Option<&ServerName> {
-    let StepKind::CatchUp { donor, target } = goal else { return None };
-    (!target.is_of_places()).then_some(donor)
 }
 
 /// The primary in force was or may have been fenced, and nothing would start it: neither its host's

@@ -65,6 +65,21 @@ pub(super) fn follow(
     (source, acker, options): (&ServerName, bool, &LinkOptions),
     run: &Run,
 ) -> Next {
+    // Half a transaction in the applier would block `read_only` for ever. MySQL 5.6 has to stop it anyway.
+    let is_new =
+        |link: &ReplicaFacts| order.others.get(source).is_some_and(|to| !link.follows(&to.server));
+    let is_idle = |link: &ReplicaFacts| {
+        link.receiver == Receiver::Off
+            && link.applier == Applier::On
+            && link.is_applied(&facts.executed)
+    };
+    if facts.has_one_channel()
+        && !facts.read_only
+        && !facts.goes_by_place()
+        && facts.replica.as_ref().is_some_and(|link| is_new(link) && is_idle(link))
+    {
+        return Next::Act(SqlAction::StopApplier);
+    }
     if let Some(action) = harmless(facts) {
         return Next::Act(action);
     }
@@ -101,7 +116,11 @@ pub(super) fn follow(
     // With a held applier the relay log is discarded, so the current primary must be able to send it again.
     let can_resend =
         order.primary.as_ref() == Some(source) && theirs.purged.is_subset(&facts.executed);
-    let run = &Run { is_applier_held: run.is_applier_held && can_resend, ..run.clone() };
+    // The same goes for MySQL 5.6 with half a transaction, which it counts as retrieved.
+    let has_half = facts.has_one_channel()
+        && facts.replica.as_ref().is_some_and(|link| is_new(link) && link.applier.is_cut_short());
+    let run =
+        &Run { is_applier_held: (run.is_applier_held || has_half) && can_resend, ..run.clone() };
     let is_flagged = |facts: &ServerFacts| {
         facts.semi_sync.as_ref().is_none_or(|semi_sync| semi_sync.replica_enabled == acker)
     };
