@@ -239,7 +239,7 @@ fn each_mistake_is_named_and_changes_nothing() {
         .unwrap();
     refused(&["10.77.9.9"]);
     db3.sql("STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF").unwrap();
-    refused(&["several servers are writable"]);
+    refused(&["10.77.3.11(10.77.3.11:3306) is neither the master nor a slave"]);
     desk.lab.replicate("db1").unwrap();
     db1.sql("SET GLOBAL super_read_only = ON").unwrap();
     refused(&["writes"]);

@@ -107,7 +107,7 @@ fn new_group_goes_on_with_the_clusters_of_a_lost_one_which_can_do_nothing_when_i
         said = heirs.rebuild(&group, &file);
         said.0 == Some(0)
     });
-    assert!(said.1.contains("it goes on in epoch "), "{said:?}");
+    assert!(said.1.contains("its epoch is now "), "{said:?}");
     stand::wait("a healthy cluster", || is_healthy(&heirs.cluster(&group)));
     let begun = heirs.cluster(&group)["epoch"].as_u64().unwrap();
     assert!(begun >= 1_000_000 && begun.is_multiple_of(1_000_000), "{begun}");
@@ -168,7 +168,7 @@ fn new_group_takes_a_cluster_over_by_its_definition_alone() {
         said = heirs.rebuild(&group, &definition);
         said.0 == Some(0)
     });
-    assert!(said.1.contains("it goes on in epoch "), "{said:?}");
+    assert!(said.1.contains("its epoch is now "), "{said:?}");
     stand::wait("a healthy cluster", || is_healthy(&heirs.cluster(&group)));
     let at = stand::now();
     lab.host("db1").unwrap().kill_mysqld().unwrap();

@@ -115,7 +115,8 @@ fn page_and_prometheus_show_a_switchover_and_a_failover() {
     browser.type_keys("\u{e00c}");
     let second = stand::new_primary(&group, "db1");
     group.wait_healthy(SOON).unwrap();
-    browser.wait_text(&format!("If {second} dies now"));
+    browser.wait_text(&format!("Protected. If {second} dies now"));
+    browser.wait_text("writer address");
     browser.screenshot("protected");
 
     stand::wait("Prometheus to scrape all managers", || {
