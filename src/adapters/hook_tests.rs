@@ -182,7 +182,7 @@ async fn what_is_no_proper_script_is_not_run_and_the_remedy_is_named() {
         ("missing", "needs an executable file of that name"),
         ("plain", "chmod 755"),
         ("open", "chmod o-w"),
-        ("directory", "wanted a file"),
+        ("directory", "this is not a file"),
     ] {
         let error = scripts.call(name, Duration::from_secs(60)).await.unwrap_err();
         assert_eq!((error.trouble, error.certainty), (Trouble::Local, Certainty::NotDone));

@@ -74,7 +74,7 @@ impl Watchdog {
                 format!("{label} waits for {found} s at least: take a lease of {} s", found * 5)
             }
             Err(error) => {
-                format!("{label} is no watchdog that can be told how long to wait: {error}")
+                format!("{label} is not a watchdog device with an adjustable timeout: {error}")
             }
         };
         match armed.disarm() {

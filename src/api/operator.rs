@@ -25,9 +25,11 @@ pub fn only_managers(request: Request<()>) -> Result<Request<()>, Status> {
     match owner {
         Some(Owner { is_manager: true, .. }) => Ok(request),
         Some(Owner { name, .. }) => Err(Status::permission_denied(format!(
-            "wanted a manager's certificate (one made for an address), found that of {name}"
+            "this call needs a manager's certificate, but the caller used the certificate of {name}"
         ))),
-        None => Err(Status::unauthenticated("wanted a manager's certificate, found none")),
+        None => Err(Status::unauthenticated(
+            "this call needs a manager's certificate, but the caller showed none",
+        )),
     }
 }
 

@@ -112,7 +112,7 @@ pub(super) async fn run(args: &Args, is_check: bool) -> Result<Option<Import>, F
         let outlooks = mha::outlooks(&translate(Mode::BestEffort).definition, &found);
         print!("{}", print::outlooks(&outlooks, None));
         return Err(Failure::usage(
-            "wanted --mode quorum, fenced or best_effort: what each would mean is above",
+            "give --mode quorum, fenced or best_effort; the text above describes each mode",
         ));
     };
     let made = translate(mode);

@@ -90,7 +90,7 @@ impl FromStr for Manager {
         let addresses: Vec<String> =
             list.split(',').map(str::trim).filter(|a| !a.is_empty()).map(Into::into).collect();
         match addresses.is_empty() || name.is_empty() {
-            true => Err(format!("wanted NAME=ADDRESS,... such as m1=192.0.2.11, found {text:?}")),
+            true => Err(format!("expected NAME=ADDRESS,... such as m1=192.0.2.11, found {text:?}")),
             false => Ok(Self { name: name.to_owned(), addresses }),
         }
     }
@@ -126,7 +126,7 @@ pub(super) async fn run(reach: &Reach, command: Command) -> Done {
 
 fn make(is_new: bool, Wanted { dir, named, operators, role, guards }: Wanted) -> Done {
     if is_new && named.is_empty() {
-        return Err(Failure::usage("wanted at least one --manager NAME=ADDRESS,..."));
+        return Err(Failure::usage("give at least one --manager NAME=ADDRESS,..."));
     }
     let managers = named.into_iter().map(|Manager { name, addresses }| Subject {
         name,

@@ -19,9 +19,9 @@ use crate::turnstile::{self, PROTOCOL, Request, UNUSABLE};
 #[command(
     verbatim_doc_comment,
     after_help = "\
-Exit codes: the command's own; 113 a newer actor came by, 114 the lock was held all the time or the
-command came too late, 115 the turnstile cannot work on this host (none of these ran the command),
-124 ended at its deadline.
+Exit codes: the command's own; 113 a newer manager has used this host; 114 the lock stayed held, or the
+command arrived too late; 115 the token check cannot work on this host; 124 the command was ended at its
+deadline. With 113 to 115 the command did not run.
 
 Files in /var/lib/conclave, and in /run/conclave where that takes no writes:
 turnstile.CLUSTER (the highest token), .lock, .log"
@@ -42,7 +42,7 @@ pub(super) fn run(args: Args) -> Done {
     }
     if !is_spoken {
         return Err(Failure::usage(format!(
-            "wanted protocol {PROTOCOL}, found {}: install the managers' version on this host, or \
+            "expected protocol {PROTOCOL}, found {}: install the managers' version on this host, or \
              none",
             args.protocol
         )));
@@ -53,8 +53,7 @@ pub(super) fn run(args: Args) -> Done {
     let code = match Request::read(&script) {
         Some(request) => turnstile::pass(&request, out),
         None => {
-            let why =
-                "wanted a manager's whole request on standard input, found none; nothing was done";
+            let why = "expected a manager's whole request on standard input, found none; nothing was done";
             writeln!(out, "turnstile: {why}").map_err(Failure::refused)?;
             UNUSABLE
         }

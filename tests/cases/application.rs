@@ -131,7 +131,7 @@ fn a_group_takes_an_application_over_changes_it_and_replaces_its_dead_masters() 
 
     let remove = ["--remove_dead_master_conf"];
     let (mut manager, log) = desk.start("masterha_manager", &remove, "Ping(SELECT) succeeded");
-    assert!(read(&log).contains("in mode best_effort, as MHA did"), "{}", read(&log));
+    assert!(read(&log).contains("now manages app1 in mode best_effort"), "{}", read(&log));
     desk.expect("masterha_check_status", &[], 0, "is running(0:PING_OK), master:10.77.1.11");
     let delete = ["--command=delete", "--block=server3"];
     desk.expect("masterha_conf_host", &delete, 0, "Deleted server3 entry from");

@@ -242,7 +242,7 @@ fn each_mistake_is_named_and_changes_nothing() {
     refused(&["10.77.3.11(10.77.3.11:3306) is neither the master nor a slave"]);
     desk.lab.replicate("db1").unwrap();
     db1.sql("SET GLOBAL super_read_only = ON").unwrap();
-    refused(&["writes"]);
+    refused(&["no server is writable"]);
     db1.sql("SET GLOBAL read_only = OFF").unwrap();
     desk.expect(&format!("{unasked} --check_only"), &[], 0, &["would work"]);
     assert_eq!(stand::reached_writable(&desk.lab), ["db1"]);

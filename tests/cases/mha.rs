@@ -74,7 +74,7 @@ fn application_of_mha_is_taken_over_and_its_scripts_are_called_in_a_switchover_a
     assert_eq!(undecided.status.code(), Some(2), "the mode is a choice");
     let outlook = String::from_utf8_lossy(&undecided.stdout).into_owned();
     let outlook = outlook.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(outlook.contains("NO failover: nobody can prove that it is dead"), "{outlook}");
+    assert!(outlook.contains("NO failover: the managers cannot prove"), "{outlook}");
     let more = ["--mode", "best_effort", "--files", &files_name];
     let said = group.expect("m1", &[&apply[..], &more[..]].concat()).unwrap();
     assert!(!said.contains(conclave_lab::ADMIN_PASSWORD), "{said}");

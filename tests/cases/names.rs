@@ -233,7 +233,7 @@ fn each_state_of_a_manager_has_its_exit_code_and_what_does_not_end_is_killed_on_
     desk.expect("masterha_stop --app=app1 --status_dir=DIR --abort", 0, &["is not running"]);
     assert!(stubborn.try_wait().unwrap().is_none());
     note(stubborn.id(), "no state").unwrap();
-    desk.expect(check, 1, &["wanted PID, state and master"]);
+    desk.expect(check, 1, &["expected PID, state and master"]);
 
     note(stubborn.id(), "0:PING_OK").unwrap();
     let stop = "masterha_stop --app=app1 --status_dir=DIR --abort_timeout=1";

@@ -302,7 +302,8 @@ async fn operators_certificate_is_no_managers() {
         AdminClient::new(channel).hello(HelloRequest::default()).await
     };
     hello("m2").await.unwrap();
-    let text = "wanted a manager's certificate (one made for an address), found that of alice";
+    let text =
+        "this call needs a manager's certificate, but the caller used the certificate of alice";
     assert_eq!(said(hello("alice").await), (Code::PermissionDenied, text.to_owned()));
 }
 

@@ -311,7 +311,7 @@ fn private(dir: &Path) -> io::Result<()> {
     match about.is_dir() && about.uid() == me && about.mode() & 0o077 == 0 {
         true => Ok(()),
         false => Err(io::Error::other(format!(
-            "wanted a directory that only user {me} can enter; remove it, or name another \
+            "this must be a directory that only user {me} can enter; remove it, or name another \
              manager_workdir"
         ))),
     }

@@ -36,7 +36,7 @@ pub(super) async fn run(given: &Given) -> Done {
         "add" => Change::Add,
         "delete" | "remove" => Change::Delete,
         other => {
-            let text = format!("--command: wanted add, delete or remove, found {other}");
+            let text = format!("--command: expected add, delete or remove, found {other}");
             return Err(Failure::refused(text));
         }
     };
@@ -164,7 +164,7 @@ async fn apply(managers: &Managers, definition: ClusterDefinition, replaces: u64
     println!("cluster {name}: version {} is in force", reply.version);
     if mode == Mode::Quorum {
         println!(
-            "note: conclave cluster harden {name} shows what its servers lack for mode quorum"
+            "note: conclave cluster harden {name} shows the settings that its servers need for mode quorum"
         );
     }
     Ok(0)

@@ -38,8 +38,7 @@ impl Marks {
         if self.error.exists() {
             let file = self.error.display();
             let why = format!(
-                "The last failover ended in an error, as {file} says. Look at the log, put right what \
-                 was wrong, remove the file, and start again."
+                "The last failover ended in an error, as {file} says. Read the log, fix the cause, remove the file, and start again."
             );
             return Ok(Some(Hindrance { why, left: None }));
         }

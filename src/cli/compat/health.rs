@@ -291,7 +291,7 @@ impl StatusFile {
         let text = io::read_to_string(&file)?;
         let age = SystemTime::now().duration_since(file.metadata()?.modified()?);
         let entry = parse(&text, age.map_or(0, |age| age.as_secs()));
-        let odd = || io::Error::other(format!("wanted PID, state and master, found {text:?}"));
+        let odd = || io::Error::other(format!("expected PID, state and master, found {text:?}"));
         entry.map(Some).ok_or_else(odd)
     }
 

@@ -52,7 +52,8 @@ const HOPELESS: Duration = Duration::from_secs(30);
 /// And so long before a group is asked to do it although the last failover is young.
 const UNASKED: Duration = Duration::from_secs(3);
 /// Nobody begins with servers that would spoil a failover.
-const UNFIT: &str = "MySQL Replication Health is NOT OK! The errors above say why, and what to do.";
+const UNFIT: &str =
+    "MySQL Replication Health is NOT OK! The errors above give the reasons and the remedies.";
 /// `masterha_master_monitor`: the master is dead.
 const MASTER_DEAD: u8 = 20;
 
@@ -225,9 +226,9 @@ impl Watch<'_> {
             self.journal.warning(warning);
         }
         self.journal.warning(format!(
-            "The group looks after {name} from now on, in mode best_effort, as MHA did: two masters are \
-             possible, and what no slave has received may be lost. conclave cluster apply --conf {} \
-             --mode quorum (or fenced) makes it promise more. Its managers need the passwords, too: \
+            "The group now manages {name} in mode best_effort. As with MHA, two masters are possible, \
+             and transactions that no slave has received may be lost. conclave cluster apply --conf {} \
+             --mode quorum (or fenced) gives stronger guarantees. Its managers need the passwords, too: \
              conclave status {name} says which lack them.",
             self.site.application.file.display()
         ));
@@ -251,9 +252,8 @@ impl Watch<'_> {
 
     async fn run_alone(&self, start: Start) -> Done {
         self.journal.warning(
-            "No managers are known, so this is one process, as with MHA: mode best_effort. While it does \
-             not run nothing fails over, it may take a broken route for a dead master, and two masters \
-             are possible. With three managers none of that holds: see docs/operating/from-mha.md.",
+            "No managers are known, so this is one process, as with MHA: mode best_effort. No failover happens while this process is down. It may take a broken route for a dead \
+             master, so two masters are possible. Three managers avoid both risks: see docs/operating/from-mha.md.",
         );
         let app = self.site.name();
         let marks = Marks::of(&self.site.workdir, app);
@@ -322,7 +322,9 @@ impl Watch<'_> {
         }
         let is_asked = self.part == Part::Monitor && self.given.number("interactive", 1) == 1;
         if is_dead && is_asked && !talk::is_yes("Master is not currently alive. Proceed?") {
-            return Err(Failure::refused("The master is dead, and nobody said yes."));
+            return Err(Failure::refused(
+                "The master is dead, but the failover was not confirmed.",
+            ));
         }
         Ok(())
     }
@@ -672,7 +674,7 @@ fn against(cluster: &ClusterDocument) -> String {
     let refusals = cluster.forecasts.iter().flat_map(|forecast| &forecast.refusals);
     let mut why: Vec<&str> = refusals.map(|refusal| refusal.sentence.as_str()).collect();
     why.dedup();
-    format!("Master is down, and nobody can replace it: {}", why.join("; "))
+    format!("Master is down, and no slave can replace it: {}", why.join("; "))
 }
 
 /// Takes the old master out of the application's file.

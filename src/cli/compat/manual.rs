@@ -34,12 +34,14 @@ const WORKDIR: Opt =
     text(&["workdir", "manager_workdir"], "DIR", "for this host's files [manager_workdir]");
 const LOG: Opt =
     text(&["log_output", "manager_log"], "FILE", "where to log [manager_log, or the screen]");
-const INTERACTIVE: Opt = number(&["interactive"], "0|1", "ask before anything is done [1]");
+const INTERACTIVE: Opt =
+    number(&["interactive"], "0|1", "ask for confirmation before any change [1]");
 const REMOVE: Opt = flag(
     &["remove_dead_master_conf", "remove_orig_master_conf"],
-    "delete the old master's block from the file once all is well",
+    "delete the old master's block from the file after a success",
 );
-const BEHIND: Opt = number(&["seconds_behind_master"], "N", "a replica may lag so long [30]");
+const BEHIND: Opt =
+    number(&["seconds_behind_master"], "N", "the most seconds that a replica may lag [30]");
 const NEW_HOST: Opt = text(&["new_master_host"], "HOST", "promote this server [the best]");
 const NEW_PORT: Opt = number(&["new_master_port"], "PORT", "its port [3306]");
 const IGNORE_FAIL: Opt =
@@ -49,13 +51,21 @@ const SKIP_SSH: Opt =
 
 /// Options of whatever fails over.
 const FAILOVER: [Opt; 9] = [
-    number(&["last_failover_minute"], "MINUTES", "refuse if the last one is younger [480]"),
-    flag(&["ignore_last_failover"], "do it however young the last one is, and if it failed"),
-    number(&["wait_on_failover_error"], "SECONDS", "wait so long before it ends with an error [0]"),
+    number(
+        &["last_failover_minute"],
+        "MINUTES",
+        "refuse if the last failover is more recent than this [480]",
+    ),
+    flag(&["ignore_last_failover"], "fail over even if the last failover was recent, or failed"),
+    number(
+        &["wait_on_failover_error"],
+        "SECONDS",
+        "wait this long before exiting with an error [0]",
+    ),
     REMOVE,
     flag(
         &["skip_save_master_binlog"],
-        "no effect: what only the dead master's disk holds is brought back if it can be",
+        "no effect: the dead master's binary log is always read if its host is reachable",
     ),
     flag(
         &["skip_change_master"],
@@ -68,7 +78,7 @@ const FAILOVER: [Opt; 9] = [
     number(
         &["wait_until_gtid_in_sync"],
         "0|1",
-        "no effect: slaves catch up behind the new master, and nobody waits for that",
+        "no effect: the failover does not wait for the slaves to catch up",
     ),
     flag(&["ignore_binlog_server_error"], "go on although no [binlogN] host can be read"),
 ];
@@ -76,7 +86,11 @@ const FAILOVER: [Opt; 9] = [
 /// Options of whatever watches a master.
 const MONITOR: [Opt; 4] = [
     LOG,
-    number(&["wait_on_monitor_error"], "SECONDS", "wait so long before it ends with an error [0]"),
+    number(
+        &["wait_on_monitor_error"],
+        "SECONDS",
+        "wait this long before exiting with an error [0]",
+    ),
     IGNORE_FAIL,
     SKIP_SSH,
 ];
@@ -112,10 +126,10 @@ impl Manual {
                     &MONITOR,
                     &[
                         INTERACTIVE,
-                        flag(&["check_only"], "only look whether all is well now"),
-                        flag(&["check_repl_health"], "look at the replicas' health, too"),
+                        flag(&["check_only"], "check the servers once, and exit"),
+                        flag(&["check_repl_health"], "also check the replicas' health"),
                         BEHIND,
-                        flag(&["monitor_only"], "no effect: it never does more"),
+                        flag(&["monitor_only"], "no effect: this command only monitors"),
                     ],
                 ]
                 .concat(),
@@ -132,15 +146,19 @@ impl Manual {
                 ("log in to every host", vec![CONF, GLOBAL, WORKDIR, LOG], "--conf=/etc/app1.cnf")
             }
             Name::CheckRepl => (
-                "look whether a failover would work",
+                "check whether a failover would work",
                 vec![CONF, GLOBAL, BEHIND, SKIP_SSH, IGNORE_FAIL, WORKDIR, LOG],
                 "--conf=/etc/app1.cnf",
             ),
             Name::CheckStatus => (
-                "tell how an application is; the exit code says it, too",
+                "print an application's state, and exit with the state's code",
                 [
                     &SELECT[..],
-                    &[number(&["ping_limit"], "SECONDS", "a good ping may be so old [10]")],
+                    &[number(
+                        &["ping_limit"],
+                        "SECONDS",
+                        "the greatest age of the last successful ping [10]",
+                    )],
                 ]
                 .concat(),
                 "--conf=/etc/app1.cnf",
@@ -150,8 +168,12 @@ impl Manual {
                 [
                     &SELECT[..],
                     &[
-                        flag(&["abort"], "kill it if it does not end"),
-                        number(&["abort_timeout"], "SECONDS", "how long it may take to end [5]"),
+                        flag(&["abort"], "kill the manager if it does not exit"),
+                        number(
+                            &["abort_timeout"],
+                            "SECONDS",
+                            "how long the manager may take to exit [5]",
+                        ),
                     ],
                 ]
                 .concat(),
@@ -160,7 +182,7 @@ impl Manual {
             Name::ConfHost => (
                 "add a server to the application's file, or delete one",
                 vec![
-                    text(&["command"], "add|delete", "what to do (also remove)"),
+                    text(&["command"], "add|delete", "the action; remove is the same as delete"),
                     CONF,
                     GLOBAL,
                     text(&["hostname"], "HOST", "the server's host"),
@@ -207,8 +229,7 @@ impl Manual {
     pub(super) fn text(&self) -> String {
         let name = self.name.as_str();
         format!(
-            "{name}: {}\n\nUsage:\n  {name} {}\n\nOptions, as those of MHA {VERSION}; any beginning \
-             that fits one of them will do:\n{}",
+            "{name}: {}\n\nUsage:\n  {name} {}\n\nOptions, as those of MHA {VERSION}; any unique prefix of an option is accepted:\n{}",
             self.about,
             self.example,
             options::help(&self.options)
@@ -226,7 +247,7 @@ const SWITCH: [Opt; 16] = [
     number(
         &["ssh_reachable"],
         "0|1|2",
-        "no effect: whether its host answers is found out, and written down",
+        "no effect: the command always tests SSH to the dead master's host",
     ),
     flag(&["orig_master_is_new_slave"], "alive: the old master becomes a slave of the new one"),
     number(
@@ -242,25 +263,21 @@ const SWITCH: [Opt; 16] = [
     BEHIND,
     flag(
         &["skip_lock_all_tables"],
-        "alive: lock no table, which is never done here: writes end by super_read_only",
+        "alive: lock no table; this is always so, because super_read_only stops the writes",
     ),
-    number(
-        &["flush_tables"],
-        "0|1|2",
-        "no effect: tables are flushed to lock them sooner, and none is locked",
-    ),
-    flag(&["check_only"], "alive: look whether it would work, and do nothing"),
-    Opt { help: "no effect: nobody logs in to the hosts before it begins", ..SKIP_SSH },
+    number(&["flush_tables"], "0|1|2", "no effect: a switch locks no table, so it flushes none"),
+    flag(&["check_only"], "alive: check whether the switch would work, and do not switch"),
+    Opt { help: "no effect: this command makes no SSH check at the start", ..SKIP_SSH },
     Opt { help: "no effect: servers with ignore_fail=1 may be down", ..IGNORE_FAIL },
 ];
 
 const SECONDARY: [Opt; 11] = [
-    text(&["secondary_host", "s"], "HOST", "a host to ask; again for each"),
+    text(&["secondary_host", "s"], "HOST", "a host to ask; repeat the option for each host"),
     text(&["user"], "NAME", "login name there [root]"),
     number(&["port"], "PORT", "port of ssh there [22]"),
     text(&["options"], "OPTIONS", "more options of ssh"),
     text(&["master_host"], "HOST", "the master"),
-    text(&["master_ip"], "IP", "its address, which is what is connected to"),
+    text(&["master_ip"], "IP", "the master's address, to which the hosts connect"),
     number(&["master_port"], "PORT", "its port [3306]"),
     text(&["master_user"], "NAME", "with ping_type INSERT: account to write as"),
     text(&["master_password"], "PASSWORD", "its password, as MHA's manager escapes it"),

@@ -58,7 +58,7 @@ pub(super) async fn run(given: &Given) -> Done {
     let master = given.text("master_ip").or(given.text("master_host"));
     let (Some(master), [_, ..]) = (master.filter(|master| !master.is_empty()), hosts) else {
         return Err(Failure::refused(
-            "wanted -s HOST for each host to ask, and --master_host or --master_ip",
+            "give -s HOST for each host to ask, and --master_host or --master_ip",
         ));
     };
     let named = given.text("master_host").unwrap_or(master);

@@ -41,7 +41,7 @@ pub(super) async fn unless_ended<T>(
         return Err(ended());
     }
     journal.warning(
-        "Got terminate signal. What is under way is finished first; another signal ends this at once.",
+        "Got terminate signal. The running failover or switch is finished first. A second signal ends this process at once.",
     );
     tokio::select! {
         biased;

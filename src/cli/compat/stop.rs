@@ -53,7 +53,7 @@ async fn stop(subject: &Subject, given: &Given) -> Done {
         let ask = PauseRequest { caller: caller(), cluster, reason };
         ensure(managers, ask, AdminClient::pause).await?;
         if health.state == State::FailoverRunning {
-            println!("The failover under way is finished all the same: half a one helps nobody.");
+            println!("The running failover is still finished, so that the cluster has a master.");
         }
     }
     match end(subject, given)? {

@@ -122,7 +122,7 @@ impl DeadMaster {
 fn port(given: &Given, name: &str) -> Result<u16, Failure> {
     let port = given.number(name, 3306);
     let port = u16::try_from(port).ok().filter(|port| *port > 0);
-    port.ok_or_else(|| Failure::refused(format!("--{name}: wanted 1 to 65535")))
+    port.ok_or_else(|| Failure::refused(format!("--{name}: expected 1 to 65535")))
 }
 
 struct Switch<'a> {
@@ -316,7 +316,7 @@ impl Switch<'_> {
         check::servers(&faces, self.journal);
         let question = format!("Master {} is dead. Proceed?", faces.full(&old));
         if self.is_interactive && !talk::is_yes(&question) {
-            return Err(Failure::refused("Stopped: nobody said yes. Nothing was done."));
+            return Err(Failure::refused("Stopped: the answer was not yes. Nothing was done."));
         }
         let mut ask = FailoverRequest {
             caller: caller(),
@@ -419,7 +419,7 @@ impl Switch<'_> {
             return Ok(None);
         }
         if !talk::is_yes("Continue?") {
-            return Err(Failure::refused("Stopped: nobody said yes. Nothing was done."));
+            return Err(Failure::refused("Stopped: the answer was not yes. Nothing was done."));
         }
         // MHA takes a name with port 3306 only.
         let answer = talk::ask("Enter new master host name: ");
@@ -434,7 +434,7 @@ impl Switch<'_> {
                 self.journal.info(format!("New master decided manually is {new}"));
                 Ok(Some(named))
             }
-            false => Err(Failure::refused("Stopped: nobody said yes. Nothing was done.")),
+            false => Err(Failure::refused("Stopped: the answer was not yes. Nothing was done.")),
         }
     }
 

@@ -158,7 +158,7 @@ fn relay(args: &Args) -> Result<Relay, Failure> {
         (None, Some(info)) => named_in(info, args.datadir.as_deref())?,
         (None, None) => PathBuf::new(),
     };
-    let missing = || Failure::usage("wanted --current-relay-log, such as db2-relay.000009");
+    let missing = || Failure::usage("give --current-relay-log, such as db2-relay.000009");
     let name = one.file_name().and_then(|name| log_name(name.to_str()?)).ok_or_else(missing)?;
     Relay::open(one.parent().unwrap_or(&one), &name.base).map_err(Failure::refused)
 }
@@ -168,7 +168,10 @@ fn relay(args: &Args) -> Result<Relay, Failure> {
 fn named_in(info: &Path, datadir: Option<&Path>) -> Result<PathBuf, Failure> {
     let info = datadir.unwrap_or(Path::new(".")).join(info);
     let failed = |found: String| {
-        Failure::refused(format!("wanted a relay log's name in {}, found {found}", info.display()))
+        Failure::refused(format!(
+            "expected a relay log's name in {}, found {found}",
+            info.display()
+        ))
     };
     let text = crate::input::read_text(&info, crate::input::Limit::Config)
         .map_err(|error| failed(format!("that it cannot be read: {error}")))?;
@@ -189,7 +192,7 @@ fn applier(args: &Args) -> Result<Apply, Failure> {
 fn target(args: &Args) -> Result<SourcePoint, Failure> {
     match (&args.target_mlf, args.target_rmlp) {
         (Some(file), Some(position)) => Ok(SourcePoint { file: file.clone(), position }),
-        (Some(_) | None, _) => Err(Failure::usage("wanted --target-mlf and --target-rmlp")),
+        (Some(_) | None, _) => Err(Failure::usage("give --target-mlf and --target-rmlp")),
     }
 }
 
@@ -220,7 +223,7 @@ async fn find(args: &Args) -> Done {
 /// Whether there is a difference.
 async fn generate(args: &Args) -> Result<bool, Failure> {
     let to = args.diff_file_readtolatest.as_deref();
-    let to = to.ok_or_else(|| Failure::usage("wanted --diff-file-readtolatest"))?;
+    let to = to.ok_or_else(|| Failure::usage("give --diff-file-readtolatest"))?;
     let (relay, target, latest) = (relay(args)?, target(args)?, latest(args));
     if latest.as_ref() == Some(&target) {
         println!("nothing is lacking");
@@ -238,7 +241,7 @@ async fn generate(args: &Args) -> Result<bool, Failure> {
 
 /// Over the system's ssh; the file is there under its name once its checksum was compared.
 fn send(args: &Args) -> Result<(), Failure> {
-    let host = args.scp_host.as_deref().ok_or_else(|| Failure::usage("wanted --scp-host"))?;
+    let host = args.scp_host.as_deref().ok_or_else(|| Failure::usage("give --scp-host"))?;
     let path = args.diff_file_readtolatest.as_deref().unwrap_or(Path::new(""));
     let failed =
         |what: String| Failure::refused(format!("send {} to {host}: {what}", path.display()));
@@ -266,7 +269,7 @@ fn send(args: &Args) -> Result<(), Failure> {
 
 async fn apply(args: &Args) -> Done {
     if args.apply_files.is_empty() {
-        return Err(Failure::usage("wanted --apply-files"));
+        return Err(Failure::usage("give --apply-files"));
     }
     let name = format!("conclave-apply.{}.binlog", std::process::id());
     let apply = applier(args)?;

@@ -128,8 +128,8 @@ fn gtids(text: &str) -> Result<Gtids, String> {
 pub(super) async fn run(args: Args) -> Done {
     if args.ignored.handle_raw_binlog == 0 {
         return Err(Failure::usage(
-            "wanted a file of events, found --handle_raw_binlog 0: save the \
-             events, and make text of them with mysqlbinlog and its options",
+            "--handle_raw_binlog 0 is not supported: save the raw events, and convert them to text with \
+             mysqlbinlog",
         ));
     }
     // MHA removes all blanks.
@@ -138,7 +138,7 @@ pub(super) async fn run(args: Args) -> Done {
     match args.command {
         What::Test => test(dirs, begin, args.output_file.as_deref()).await,
         What::Save => {
-            let to = args.output_file.ok_or_else(|| Failure::usage("wanted --output-file"))?;
+            let to = args.output_file.ok_or_else(|| Failure::usage("give --output-file"))?;
             save(dirs, begin, &to).await
         }
     }
@@ -161,13 +161,13 @@ fn begin(args: &Args) -> Result<Begin, Failure> {
                 }
                 (None, None) => {
                     return Err(Failure::usage(
-                        "wanted --start-file, or --binlog-prefix with --exclude-gtids or \
+                        "give --start-file, or --binlog-prefix with --exclude-gtids or \
                      --include-gtids",
                     ));
                 }
             }
         }
-        (None, None) => return Err(Failure::usage("wanted --start-file or --binlog-prefix")),
+        (None, None) => return Err(Failure::usage("give --start-file or --binlog-prefix")),
     };
     Ok(begin)
 }

@@ -45,7 +45,7 @@ fn say(said: &Said) -> io::Result<()> {
 pub(super) async fn run(args: Args) -> Done {
     if args.protocol != PROTOCOL {
         return Err(Failure::usage(format!(
-            "wanted --protocol {PROTOCOL}, found {}",
+            "expected --protocol {PROTOCOL}, found {}",
             args.protocol
         )));
     }

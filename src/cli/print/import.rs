@@ -51,7 +51,7 @@ pub fn outlooks(outlooks: &[Outlook], chosen: Option<Mode>) -> String {
 pub fn for_managers(files: &Path, made: &Translation) -> String {
     let dir = files.display();
     let mut out = format!(
-        "\nEvery manager needs what is in {dir}: passwords, and your scripts' command lines. For each:\n\
+        "\nEvery manager needs the files in {dir}, with the passwords and your scripts' command lines. Run for each manager:\n\
          \x20 scp -pr {dir}/* root@MANAGER:/etc/conclave/\n\
          \x20 ssh root@MANAGER chown -R conclave: /etc/conclave/secrets.d /etc/conclave/hooks\n"
     );

@@ -108,7 +108,7 @@ pub(super) fn parse(
                 out.add(
                     Some(block.line),
                     format!(
-                        "Block name \"{}\" is invalid: wanted \"{DEFAULTS}\", or server or binlog \
+                        "Block name \"{}\" is invalid: expected \"{DEFAULTS}\", or server or binlog \
                          with something behind it and no blank in between",
                         block.name
                     ),
@@ -209,7 +209,7 @@ impl Notes {
         ini.notes.iter().for_each(|note| self.remark(note.line, note.text.clone()));
         ini.excesses.iter().for_each(|note| self.add(Some(note.line), note.text.clone()));
         for line in &ini.unclear {
-            let text = "wanted [block], key=value, or a comment that begins with # or ;";
+            let text = "expected [block], key=value, or a comment that begins with # or ;";
             self.add(Some(*line), text.to_owned());
         }
         for entry in &ini.homeless {
@@ -254,7 +254,7 @@ impl Notes {
     fn doubts(&mut self, block: &Block, entry: &Entry, parameter: &Parameter) {
         let (key, value) = (parameter.name, entry.value.as_str());
         if value.contains(char::REPLACEMENT_CHARACTER) {
-            self.add(Some(entry.line), format!("{key}: wanted text in UTF-8"));
+            self.add(Some(entry.line), format!("{key}: expected text in UTF-8"));
         }
         if block.name == DEFAULTS && parameter.scope == Scope::Server {
             let text = format!("{key} has no effect in [{DEFAULTS}]: it belongs to a server");
@@ -286,7 +286,7 @@ impl Notes {
         {
             let place = format!("init_conf_load_script, line {} of its output", at + 1);
             let Some((key, value)) = line.split_once('=') else {
-                self.add(None, format!("{place}: wanted name=value"));
+                self.add(None, format!("{place}: expected name=value"));
                 continue;
             };
             let Some(parameter) = Parameter::find(key.trim_ascii()) else {
@@ -337,7 +337,7 @@ impl Notes {
     fn rules(&mut self, ini: &Ini, servers: &[Server]) {
         let is_server = |block: &Block| matches!(kind_of(&block.name), Some(Role::Server));
         if !ini.blocks.iter().any(|block| block.name != DEFAULTS && is_server(block)) {
-            self.add(None, "no server is defined: wanted blocks such as [server1]".into());
+            self.add(None, "no server is defined: add blocks such as [server1]".into());
         }
         let mut places = BTreeSet::new();
         for server in servers {

@@ -32,7 +32,7 @@ pub fn parse_params(text: &str) -> Result<Vec<(String, String)>, String> {
     let items = text.split(';').map(str::trim_ascii).filter(|item| !item.is_empty());
     let read = |item: &str| {
         let (key, value) =
-            item.split_once('=').ok_or("wanted key=value;key=value, found an item without =")?;
+            item.split_once('=').ok_or("expected key=value;key=value, found an item without =")?;
         let (key, value) = (key.trim_ascii(), value.trim_ascii());
         let parameter = Parameter::find(key).ok_or(format!("Parameter name {key} is invalid!"))?;
         parameter.complaint(value).map_or(Ok((key.to_owned(), value.to_owned())), Err)
@@ -56,7 +56,10 @@ pub fn with_block(
         return refuse(Some(line + 1), format!("[{block}] is there already"));
     }
     if block.contains(|c: char| c.is_ascii_whitespace() || matches!(c, '[' | ']')) {
-        return refuse(None, format!("block name {block:?}: wanted no blanks and brackets"));
+        return refuse(
+            None,
+            format!("block name {block:?}: it must not contain blanks or brackets"),
+        );
     }
     let mut out = text;
     if !out.is_empty() {

@@ -33,7 +33,7 @@ fn sentence(written: &Written) -> &'static str {
         }
         "ssh_ip" => "ssh in [[server]], in place of ssh_host",
         "ssh_connection_timeout" => "no effect: every step has a deadline (step_deadline_ms)",
-        "ssh_options" => "told to your scripts; no effect on managers, who do not run ssh",
+        "ssh_options" => "passed to your scripts; the managers use only the key in it",
         "node_label" => "no effect: the server's name is shown",
         "candidate_master" => "promotion = \"prefer\" if it is 1",
         "no_master" => "promotion = \"never\" if it is 1",
@@ -46,9 +46,11 @@ fn sentence(written: &Written) -> &'static str {
         "user" => "admin_account",
         "password" | "repl_password" | "mail_password" => "goes to each manager's secrets",
         "repl_user" => "replication_account",
-        "disable_log_bin" => "no effect: what is recovered is logged, or others could not have it",
+        "disable_log_bin" => {
+            "no effect: recovered transactions are always logged, so that replicas receive them"
+        }
         "handle_raw_binlog" => "no effect: binary logs are read as they are",
-        "master_pid_file" => "pid_file, which your shutdown_script is told",
+        "master_pid_file" => "pid_file, which is passed to your shutdown_script",
         "master_binlog_dir" => "log_bin, where the server does not say it by itself",
         "remote_workdir" | "manager_workdir" => "no effect: managers keep their state in data_dir",
         "manager_log" => {

@@ -39,13 +39,12 @@ pub fn outlooks(definition: &ClusterDefinition, found: &[(String, Found)]) -> Ve
     let whole_host = "failed over in about three seconds; no acknowledged write is lost";
     let cut = match definition.has_power_switch() {
         true => {
-            "failed over once your shutdown_script has cut its power; what no replica had received \
-                 is lost"
+            "failed over once your shutdown_script has cut its power; transactions that no replica had received are lost"
                 .to_owned()
         }
         false => format!(
-            "NO failover: nobody can prove that it is dead. Writes wait for a person: conclave failover \
-             {} --old-primary-is-dead. With a guard on each host (conclave guard --help) they do not",
+            "NO failover: the managers cannot prove that the primary is dead. Writes wait until you run conclave failover \
+             {} --old-primary-is-dead. A guard on each host (conclave guard --help) makes this failover automatic",
             definition.name
         ),
     };
@@ -60,7 +59,7 @@ pub fn outlooks(definition: &ClusterDefinition, found: &[(String, Found)]) -> Ve
             mode: Mode::Fenced,
             process: until(
                 &basics,
-                "failed over once mysqld is seen dead over SSH; what only its disk has is fetched",
+                "failed over once mysqld is seen dead over SSH; unreplicated transactions are read from its binary log",
             ),
             host: until(&basics, &cut),
             missing: basics.clone(),

@@ -149,7 +149,7 @@ impl Parameter {
             true => "; # does not begin a comment behind a value, ' ; ' does",
             false => "",
         };
-        Some(format!("{}: wanted {wanted}, found {value:?}{hint}", self.name))
+        Some(format!("{}: expected {wanted}, found {value:?}{hint}", self.name))
     }
 }
 

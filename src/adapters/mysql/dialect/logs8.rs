@@ -63,7 +63,7 @@ pub(super) fn previous(sets: &[Vec<Row>]) -> Result<GtidSet, Odd> {
             return row.value("Info");
         }
     }
-    Err(Odd("a binary log file does not say what was logged before it".into()))
+    Err(Odd("a binary log file does not list the GTIDs that precede it".into()))
 }
 
 /// The kind of the event, if it is the last one of a file of that size.

@@ -277,7 +277,7 @@ pub(super) fn previous(sets: &[Vec<Row>]) -> Result<GtidSet, Odd> {
             return parse("Gtid_list", list);
         }
     }
-    Err(Odd("a binary log file does not say what was logged before it".into()))
+    Err(Odd("a binary log file does not list the GTIDs that precede it".into()))
 }
 
 /// The files with their sizes; then where they are. Its error log is a file alone.

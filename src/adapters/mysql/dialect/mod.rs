@@ -220,7 +220,7 @@ impl Dialect {
     pub(super) fn tell_half(self, facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result<bool, Odd> {
         let rows: Vec<Named<'_>> = sets.iter().flatten().map(Named).collect();
         let [first, second, executed] = &rows[..] else {
-            return Err(Odd(format!("wanted 3 rows about its appliers, found {}", rows.len())));
+            return Err(Odd(format!("expected 3 rows about its appliers, found {}", rows.len())));
         };
         facts.executed = executed.value("executed")?;
         let is_through = first.flag("is_through")? && second.flag("is_through")?;
