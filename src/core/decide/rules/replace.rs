@@ -32,7 +32,10 @@ pub fn decide(case: Case<'_>, wish: Option<&Wish>) -> Option<Result<Command, Vec
     if may_be_open && !facts.has_super_read_only() {
         return None;
     }
-    let stuck = stuck::find(view, seen, attempt)?;
+    let stuck = match wish {
+        Some(_) => stuck::find_for_operator(view, seen, attempt),
+        None => stuck::find(view, seen, attempt),
+    }?;
     let was_asked_for = attempt.opening.wanted.is_some() && attempt.stage.entry_nine().is_none();
     let ends_in_conflict = cluster.definition.policy.stop_on_conflict
         && stuck.step.runs.iter().any(|run| run.obstacle() == Some(Obstacle::Applier));

@@ -33,7 +33,21 @@ pub struct Stuck<'a> {
 
 /// The stuck step of an attempt, if it has one.
 pub fn find<'a>(view: &View, seen: &ClusterView, attempt: &'a Attempt) -> Option<Stuck<'a>> {
-    let search = Search { view, seen };
+    search(&Search { view, seen, is_for_operator: false }, attempt)
+}
+
+/// The same for an operator's request. The allowances for slow probes and for the leader's own pauses do not apply.
+/// They change from one probe to the next, and must not refuse a request that status has just advised.
+pub fn find_for_operator<'a>(
+    view: &View,
+    seen: &ClusterView,
+    attempt: &'a Attempt,
+) -> Option<Stuck<'a>> {
+    search(&Search { view, seen, is_for_operator: true }, attempt)
+}
+
+fn search<'a>(search: &Search<'_>, attempt: &'a Attempt) -> Option<Stuck<'a>> {
+    let Search { view, seen, .. } = search;
     let mut open = attempt.steps.iter().filter(|step| step.met().is_none());
     let step = match &attempt.stage {
         Stage::Freeze if attempt.opening.cause.switchover().is_none() => {
@@ -67,7 +81,7 @@ pub fn has_had_its_chance<'a>(
 ) -> bool {
     let contacts = servers.filter_map(|server| seen.contacts.get(server));
     let since = contacts.map(|contact| contact.since).max().unwrap_or(view.now);
-    let patience = Search { view, seen }.patience();
+    let patience = Search { view, seen, is_for_operator: false }.patience();
     let has_waited = |began: &Mono| view.now.since(*began) >= patience;
     seen.contacts.contains_key(&step.target)
         && has_waited(&since)
@@ -94,12 +108,14 @@ fn is_awaited(attempt: &Attempt, election: &Election, step: &StepRecord) -> bool
 struct Search<'a> {
     view: &'a View,
     seen: &'a ClusterView,
+    is_for_operator: bool,
 }
 
 impl Search<'_> {
     /// The time for which a step may show no progress.
     fn patience(&self) -> Micros {
         let slowest = self.seen.contacts.values().map(|contact| contact.took.0).max();
+        let slowest = slowest.filter(|_| !self.is_for_operator);
         Micros(STANDSTILL.0 + ROUND_TRIPS * slowest.unwrap_or(0))
     }
 
@@ -136,7 +152,8 @@ impl Search<'_> {
         } else {
             self.seen.progress_at.max(*began)
         };
-        let since = self.view.stalled.map_or(since, |(at, _)| since.max(at));
+        let stalled = self.view.stalled.filter(|_| !self.is_for_operator);
+        let since = stalled.map_or(since, |(at, _)| since.max(at));
         self.view.now.since(since) >= self.patience()
     }
 

@@ -20,6 +20,7 @@ mod problem;
 mod progress;
 mod readiness;
 mod rejoin;
+mod replace;
 mod rescue;
 mod switchover;
 mod tick;

@@ -15,7 +15,7 @@ fn moves(view: &View) -> Vec<String> {
     short(&tick(view))
 }
 
-fn wish() -> Wish {
+pub(super) fn wish() -> Wish {
     Wish {
         actor: ann(),
         wanted: Some(name(3)),

@@ -166,16 +166,8 @@ fn without_a_way_to_any_candidates_host_the_second_attempt_goes_on_and_names_wha
 
 /// Four servers, one acknowledgement; db4 alone has acknowledged what came last, and is lost.
 fn without_its_acker(seed: u64, change: impl FnOnce(&mut conclave_sim::world::World)) -> Run {
-    loses_its_acker(four_servers(seed), change)
-}
-
-fn four_servers(seed: u64) -> Run {
-    let run = Run::new(&Setup::new(Mode::Quorum, 4, 1).seed(seed).aged().traced());
+    let mut run = Run::new(&Setup::new(Mode::Quorum, 4, 1).seed(seed).aged().traced());
     run.world(|world| world.knows_hosts = true);
-    run
-}
-
-fn loses_its_acker(mut run: Run, change: impl FnOnce(&mut conclave_sim::world::World)) -> Run {
     run.pass(3_000);
     run.world(|world| {
         for ix in [1, 2] {
@@ -211,10 +203,7 @@ fn what_a_lost_acker_alone_had_acknowledged_is_read_from_the_dead_primarys_disk(
 
 #[test]
 fn without_a_way_to_the_dead_primarys_host_a_lost_acker_refuses_as_ever() {
-    // SSH fails from the start, so the leader knows of the failure when the primary dies.
-    let run = four_servers(1);
-    run.world(|world| world.hosts[0].has_ssh = false);
-    let mut run = loses_its_acker(run, |_| {});
+    let mut run = without_its_acker(1, |world| world.hosts[0].has_ssh = false);
     run.pass(20_000);
     assert_eq!((run.primary(), run.state().epoch.0), ("db1".into(), 0));
     assert!(refusals(&run).contains(&"gate.no_coverage"), "{:?}", refusals(&run));
