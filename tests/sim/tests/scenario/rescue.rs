@@ -166,6 +166,12 @@ fn without_a_way_to_any_candidates_host_the_second_attempt_goes_on_and_names_wha
 
 /// Four servers, one acknowledgement; db4 alone has acknowledged what came last, and is lost.
 fn without_its_acker(seed: u64, change: impl FnOnce(&mut conclave_sim::world::World)) -> Run {
+    let run = acker_lost(seed);
+    kill_primary(&run, change);
+    run
+}
+
+fn acker_lost(seed: u64) -> Run {
     let mut run = Run::new(&Setup::new(Mode::Quorum, 4, 1).seed(seed).aged().traced());
     run.world(|world| world.knows_hosts = true);
     run.pass(3_000);
@@ -179,11 +185,16 @@ fn without_its_acker(seed: u64, change: impl FnOnce(&mut conclave_sim::world::Wo
         let ahead = world.servers[3].executed().minus(&world.servers[1].received());
         assert!(ahead.count() > 20, "only {} were acknowledged by db4 alone", ahead.count());
         world.power_off(3);
+    });
+    run
+}
+
+fn kill_primary(run: &Run, change: impl FnOnce(&mut conclave_sim::world::World)) {
+    run.world(|world| {
         world.network.heal();
         world.kill_server(0);
         change(world);
     });
-    run
 }
 
 #[test]
@@ -203,13 +214,37 @@ fn what_a_lost_acker_alone_had_acknowledged_is_read_from_the_dead_primarys_disk(
 
 #[test]
 fn without_a_way_to_the_dead_primarys_host_a_lost_acker_refuses_as_ever() {
-    let mut run = without_its_acker(1, |world| world.hosts[0].has_ssh = false);
-    run.pass(20_000);
-    assert_eq!((run.primary(), run.state().epoch.0), ("db1".into(), 0));
-    assert!(refusals(&run).contains(&"gate.no_coverage"), "{:?}", refusals(&run));
-    run.world(|world| world.unmask(0));
-    run.world(|world| world.power_on(3));
-    run.settle(60_000);
+    for seed in 0..8 {
+        let mut run = acker_lost(seed);
+        // The last probe of db4 counts as current for 2.5 s.
+        run.pass(3_000);
+        kill_primary(&run, |world| world.hosts[0].has_ssh = false);
+        run.pass(20_000);
+        assert_eq!((run.primary(), run.state().epoch.0), ("db1".into(), 0), "seed {seed}");
+        assert!(refusals(&run).contains(&"gate.no_coverage"), "{:?}", refusals(&run));
+        run.world(|world| world.unmask(0));
+        run.world(|world| world.power_on(3));
+        run.settle(60_000);
+    }
+}
+
+#[test]
+fn attempt_that_counted_on_an_acker_lost_with_the_primary_is_undone_and_not_repeated() {
+    let mut undone = 0;
+    for seed in 0..8 {
+        let mut run = without_its_acker(seed, |world| world.hosts[0].has_ssh = false);
+        run.pass(60_000);
+        match &outcomes(&run)[..] {
+            [] => {}
+            [Some(Outcome::Aborted { .. })] => undone += 1,
+            other => panic!("seed {seed}: {other:?}"),
+        }
+        assert_eq!((run.primary(), refusals(&run)), ("db1".into(), vec!["gate.no_coverage"]));
+        run.world(|world| world.unmask(0));
+        run.world(|world| world.power_on(3));
+        run.settle(60_000);
+    }
+    assert!(undone > 0, "no attempt began before the managers missed db4");
 }
 
 #[test]
