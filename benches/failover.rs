@@ -5,7 +5,8 @@
 //!
 //! Faults: `kill` (SIGKILL to mysqld), `stop` (SIGSTOP), `poweroff` (the primary's host), `leader`
 //! (primary and leading manager in the same instant), `midway` (the leader in the middle of the
-//! failover), `noise` (no fault: 5 % packet loss, delays of up to 50 ms and pauses of up to 3 s on
+//! failover), `backlog` (SIGKILL while both replicas have `--backlog` transactions to apply),
+//! `noise` (no fault: 5 % packet loss, delays of up to 50 ms and pauses of up to 3 s on
 //! the managers' side for `--minutes`, which must not lead to a failover), `idle` (no fault; with
 //! `--guards` also what leases cost).
 
@@ -13,7 +14,7 @@
 
 use std::{
     fs,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::ExitCode,
     time::{Duration, Instant, SystemTime},
 };
@@ -21,8 +22,8 @@ use std::{
 use anyhow::{Context, bail};
 use clap::{Parser, ValueEnum};
 use conclave_lab::{
-    Group, GroupSpec, Host, Lab, LabSpec, PORT, Process, Signal, Watchdog, Writer, WriterSpec,
-    lost_acked, now_us,
+    Group, GroupSpec, Host, Lab, LabSpec, PORT, Process, Signal, Table, Watchdog, Writer,
+    WriterSpec, lost_acked, now_us,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -50,6 +51,15 @@ struct Args {
     /// Further policy lines; the last-failover interval is 0 in any case.
     #[arg(long)]
     policy: Vec<String>,
+    /// Transactions that the replicas have not applied at the fault `backlog`.
+    #[arg(long, default_value_t = 8_000)]
+    backlog: usize,
+    /// Another `conclave` program, such as the released one. It plays the same runs afterwards.
+    #[arg(long)]
+    against: Option<PathBuf>,
+    /// The managers' log level. With `debug`, the leader's log of each run is printed.
+    #[arg(long, default_value = "info")]
+    log_level: String,
     /// Given by `cargo bench`.
     #[arg(long, hide = true)]
     bench: bool,
@@ -63,6 +73,7 @@ enum Fault {
     Poweroff,
     Leader,
     Midway,
+    Backlog,
     Noise,
     Idle,
 }
@@ -98,6 +109,9 @@ struct Figures {
     leases_bytes_per_s: Vec<f64>,
     settings: Value,
     machine: Value,
+    /// The figures of the program of `--against`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    against: Option<Box<Figures>>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -119,11 +133,29 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args) -> anyhow::Result<()> {
+    let mut figures = measure(args, Path::new(env!("CARGO_BIN_EXE_conclave")))?;
+    if let Some(other) = &args.against {
+        figures.against = Some(Box::new(measure(args, other)?));
+    }
+    let text = serde_json::to_string_pretty(&figures)?;
+    match &args.json {
+        Some(path) => fs::write(path, text).context("write the figures")?,
+        None => println!("{text}"),
+    }
+    let Figures { lost_acked, false_failovers, .. } = figures;
+    if lost_acked > 0 || false_failovers > 0 {
+        bail!("{lost_acked} acknowledged writes lost, {false_failovers} false failovers");
+    }
+    Ok(())
+}
+
+fn measure(args: &Args, program: &Path) -> anyhow::Result<Figures> {
     let lab = Lab::up_replicated(LabSpec::default())?;
     let mut policy = vec!["last_failover_minutes = 0".to_owned()];
     policy.extend(args.policy.iter().cloned());
     let mode = if args.guards { "fenced" } else { "quorum" }.to_owned();
-    let spec = GroupSpec { policy, mode, ..GroupSpec::new(env!("CARGO_BIN_EXE_conclave")) };
+    let spec =
+        GroupSpec { policy, mode, log_level: args.log_level.clone(), ..GroupSpec::new(program) };
     let mut group = Group::start_all(&lab, spec)?;
     let mut writer = lab.write(&WriterSpec::default())?;
     writer.wait_ok_after(0, SOON)?;
@@ -131,9 +163,14 @@ fn run(args: &Args) -> anyhow::Result<()> {
     let mut quietly = Quiet::default();
     match args.fault {
         Fault::Noise | Fault::Idle => quietly = quiet(&lab, &mut group, args)?,
-        Fault::Kill | Fault::Stop | Fault::Poweroff | Fault::Leader | Fault::Midway => {
+        Fault::Kill
+        | Fault::Stop
+        | Fault::Poweroff
+        | Fault::Leader
+        | Fault::Midway
+        | Fault::Backlog => {
             for number in 1..=args.runs {
-                let run = one(&lab, &mut group, &mut writer, args.fault);
+                let run = one(&lab, &mut group, &mut writer, args);
                 let run = run.inspect_err(|_| eprintln!("{}", group.last_words()));
                 let run = run.with_context(|| format!("run {number}"))?;
                 eprintln!("{number:>3}  {:7.0} ms  {} -> {}", run.total_ms, run.from, run.to);
@@ -165,7 +202,7 @@ fn run(args: &Args) -> anyhow::Result<()> {
     }
     let mut totals: Vec<f64> = runs.iter().map(|run| run.total_ms).collect();
     totals.sort_by(f64::total_cmp);
-    let figures = Figures {
+    Ok(Figures {
         fault: args.fault,
         p50_ms: percentile(&totals, 0.50),
         p99_ms: percentile(&totals, 0.99),
@@ -178,32 +215,48 @@ fn run(args: &Args) -> anyhow::Result<()> {
         leases_bytes_per_s: quietly.leases_bytes_per_s,
         settings: settings(&group)?,
         machine: machine(),
-    };
-    let text = serde_json::to_string_pretty(&figures)?;
-    match &args.json {
-        Some(path) => fs::write(path, text).context("write the figures")?,
-        None => println!("{text}"),
+        against: None,
+    })
+}
+
+/// Lets the replicas receive `count` transactions while their appliers are stopped, and starts the appliers again.
+fn build_backlog(lab: &Lab, primary: &str, count: usize) -> anyhow::Result<()> {
+    let executed = lab.host(primary)?.sql_value("SELECT @@global.gtid_executed")?;
+    let mut replicas = lab.servers();
+    replicas.retain(|server| server.name() != primary);
+    for replica in &replicas {
+        let stop = format!("DO WAIT_FOR_EXECUTED_GTID_SET('{executed}'); STOP REPLICA SQL_THREAD");
+        replica.sql_within(SOON, &stop)?;
     }
-    if lost > 0 || false_failovers > 0 {
-        bail!("{lost} acknowledged writes lost, {false_failovers} false failovers");
+    let spec = WriterSpec { connections: 16, interval: Duration::ZERO, ..WriterSpec::default() };
+    let mut burst = lab.write(&WriterSpec { table: Table::W, ..spec })?;
+    let is_built = || burst.acked().is_ok_and(|acked| acked.len() >= count);
+    conclave_lab::wait("a backlog", SOON, Duration::from_millis(20), is_built);
+    burst.stop()?;
+    for replica in &replicas {
+        replica.sql("START REPLICA SQL_THREAD")?;
     }
     Ok(())
 }
 
 /// One fault, its failover, and the way back to three healthy servers.
-fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, fault: Fault) -> anyhow::Result<Run> {
+fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> anyhow::Result<Run> {
+    let fault = args.fault;
     let healthy = group.wait_healthy(SOON)?;
     let from = healthy["primary"].as_str().context("a primary")?.to_owned();
     let epoch = healthy["epoch"].as_u64().context("an epoch")?;
     let leader = group.leader()?.context("a leader")?;
     writer.wait_ok_after(now_us(), SOON)?;
+    if fault == Fault::Backlog {
+        build_backlog(lab, &from, args.backlog)?;
+    }
     let host = lab.host(&from)?;
     let log = group.log(&leader);
     let before = fs::read_to_string(&log)?.len();
     // Time of the fault: the moment before it is injected.
     let (at, wall) = (now_us(), wall_ms());
     match fault {
-        Fault::Kill => host.signal_mysqld(Signal::SIGKILL)?,
+        Fault::Kill | Fault::Backlog => host.signal_mysqld(Signal::SIGKILL)?,
         Fault::Stop => host.signal_mysqld(Signal::SIGSTOP)?,
         Fault::Poweroff => host.power_off()?,
         Fault::Leader => {
@@ -226,11 +279,17 @@ fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, fault: Fault) -> a
     }
     let id = format!("app1-{}", epoch + 1);
     group.wait_cluster("the attempt to close", SOON, |cluster| cluster["attempt"].is_null())?;
+    if args.log_level == "debug" {
+        eprintln!(
+            "fault at {wall} ms\n{}",
+            &fs::read_to_string(&log)?.get(before..).unwrap_or_default()
+        );
+    }
     let report: Value =
         serde_json::from_str(&group.expect("client", &["report", &id, "-o", "json"])?)?;
     match fault {
         Fault::Poweroff => host.power_on(true)?,
-        Fault::Kill | Fault::Stop | Fault::Leader | Fault::Midway => {
+        Fault::Kill | Fault::Stop | Fault::Leader | Fault::Midway | Fault::Backlog => {
             if host.mysqld_pid()?.is_some() {
                 // Stopped, and the fence did not reach it.
                 host.kill_mysqld()?;

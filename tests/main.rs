@@ -7,7 +7,9 @@ mod cases {
     mod adapters;
     mod addresses;
     mod application;
+    mod backlog;
     mod candidate;
+    mod chain;
     mod checks;
     mod clusters;
     mod crowd;
@@ -19,6 +21,7 @@ mod cases {
     mod fence;
     mod field;
     mod guard;
+    mod heal;
     mod hooks;
     mod http;
     mod init;
@@ -27,6 +30,7 @@ mod cases {
     mod local;
     mod login;
     mod mariadb;
+    mod mariadb_quorum;
     mod members;
     mod mha;
     mod midway;
@@ -39,6 +43,7 @@ mod cases {
     mod places;
     mod quorum;
     mod rebuild;
+    mod relay_log;
     mod rescue;
     mod returning;
     mod secrets;

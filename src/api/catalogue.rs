@@ -166,7 +166,7 @@ fn refusal_cause(refusal: &Refusal) -> &'static str {
             "MySQL supports replication from an older version to a newer one, but not the reverse."
         }
         Refusal::Unsupported { .. } => {
-            "Quorum mode needs MySQL with GTIDs, and does not work with MariaDB. Servers with \
+            "Quorum mode needs MySQL with GTIDs, or a recent MariaDB with acks = 1. Servers with \
              GTIDs cannot be compared with servers without them."
         }
         Refusal::OtherManager { .. } => OTHER_MANAGER,
@@ -188,6 +188,13 @@ pub fn problem_remedy(problem: &Problem) -> &'static str {
         }
         Problem::OutsideChannel { .. } => {
             "After a failover or switchover, set up that channel on the new primary."
+        }
+        Problem::RelayBypassed { .. } => {
+            "Repair the relay. The managers move SERVER back once the relay has caught up."
+        }
+        Problem::RowsMayBeLost { .. } => {
+            "If the host of SERVER lost power, restore SERVER from a copy of the primary. Then, or \
+             if only mysqld died, run `conclave undrain CLUSTER SERVER`."
         }
         Problem::EventsNotMoved { .. } => {
             "Remove the cause, and the managers try again. You can also run `ALTER EVENT ... \
@@ -322,6 +329,14 @@ fn problem_cause(problem: &Problem) -> &'static str {
         Problem::OutsideChannel { .. } => {
             "The primary replicates from a server outside the cluster. The managers never change \
              such a channel."
+        }
+        Problem::RelayBypassed { .. } => {
+            "The server's declared source is down, drained or lagging, or a failover has just \
+             repointed the server."
+        }
+        Problem::RowsMayBeLost { .. } => {
+            "A candidate applies a large backlog with innodb_flush_log_at_trx_commit = 2. After a \
+             power loss in that time, its binary log can hold transactions that InnoDB has lost."
         }
         Problem::EventsNotMoved { .. } => {
             "Replication disables scheduled events on replicas. The managers enable the primary's \
@@ -525,6 +540,8 @@ fn problems() -> Vec<Problem> {
             channel: "channel 'feed' from 192.0.2.7:3306".into(),
         },
         Problem::EventsNotMoved { primary: primary(), why: "error 1227 (Access denied)".into() },
+        Problem::RelayBypassed { server: "db5".into(), relay: "db4".into(), source: primary() },
+        Problem::RowsMayBeLost { server: "db2".into() },
     ]
 }
 

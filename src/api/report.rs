@@ -407,7 +407,10 @@ fn rank_of_step(goal: &StepKind) -> u8 {
         | StepKind::StopReceiver
         | StepKind::Fence { .. }
         | StepKind::ReadLog => 1,
-        StepKind::CatchUp { .. } | StepKind::Apply { .. } | StepKind::Rescue { .. } => 3,
+        StepKind::CatchUp { .. }
+        | StepKind::Apply { .. }
+        | StepKind::Rescue { .. }
+        | StepKind::Durability { .. } => 3,
         StepKind::Detach
         | StepKind::MakeReady { .. }
         | StepKind::OpenForWrites { .. }

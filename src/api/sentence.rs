@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use conclave_core::{
     decide::ClusterView,
     model::{
-        Actor, Amount, Answer, Attempt, Cause, ClusterName, DiskLog, Doubt, Evidence, Findings,
-        GtidSet, Hearing, LogPiece, Mono, Outcome, Progress, Refusal, Regime, Retry, ServerName,
-        Stage, StepEvidence, StepKind, StepOutcome, StepRecord, Tally, Unit, Vip,
+        Actor, Amount, Answer, Attempt, Cause, ClusterName, DiskLog, Doubt, Durability, Evidence,
+        Findings, GtidSet, Hearing, LogPiece, Mono, Outcome, Progress, Refusal, Regime, Retry,
+        ServerName, Stage, StepEvidence, StepKind, StepOutcome, StepRecord, Tally, Unit, Vip,
     },
     state::Planned,
 };
@@ -216,6 +216,15 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
         }
         StepKind::Rebuild { donor, extra } => {
             format!("rebuild {target} as a clone of {donor}, which discards {}", extra.amount())
+        }
+        StepKind::Durability { level: Durability::Relaxed } => {
+            format!("flush the logs of {target} less often while it applies its backlog")
+        }
+        StepKind::Durability { level: Durability::Flushed } => {
+            format!("flush the redo log and the binary log of {target}")
+        }
+        StepKind::Durability { level: Durability::Full } => {
+            format!("set sync_binlog back to 1 on {target}")
         }
         StepKind::StartServer => format!("start the service of {target}"),
         StepKind::Unfence => format!("allow the service of {target} to start again"),

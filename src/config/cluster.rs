@@ -7,8 +7,9 @@ use std::{collections::BTreeMap, path::Path};
 
 use conclave_core::model::{
     BinlogServer, ClusterDefinition, DeadAckerPolicy, ErrantPolicy, HookDefinition, HookEvent,
-    LastAckerPolicy, MailDefinition, MailTls, MhaHook, MhaScript, Millis, Mode, PingType, Policy,
-    PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget, StallPolicy, Vip,
+    LastAckerPolicy, Layout, MailDefinition, MailTls, MhaHook, MhaScript, Millis, Mode, PingType,
+    Policy, PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget, StallPolicy,
+    Vip,
 };
 
 use super::{
@@ -86,7 +87,7 @@ fn definition(top: &Section<'_, '_>) -> ClusterDefinition {
         found
     });
     let defaults = defaults.unwrap_or_default();
-    let servers = servers(top, &defaults, &mut subjects);
+    let (servers, layout) = servers(top, &defaults, &mut subjects);
     let binlog_servers = binlog_servers(top, &defaults, &mut subjects);
     let (writer, readers) = vips(top, &mut subjects);
     let definition = ClusterDefinition {
@@ -100,7 +101,7 @@ fn definition(top: &Section<'_, '_>) -> ClusterDefinition {
         readers,
         hooks: hooks(top, &mut subjects),
         mail: mail(top, &mut subjects),
-        policy: policy(top, &mut subjects),
+        policy: Policy { layout, ..policy(top, &mut subjects) },
     };
     if let Some(mistake) = oversize(&definition) {
         top.notes.add(None, mistake);
@@ -145,6 +146,7 @@ fn line_of_subject(sentence: &str, lines: &BTreeMap<String, usize>) -> Option<us
 struct Defaults {
     port: Option<u64>,
     rack: Option<String>,
+    zone: Option<String>,
     promotion: Option<PromotionRule>,
     acker: Option<bool>,
     may_lag: Option<bool>,
@@ -168,20 +170,20 @@ fn servers(
     top: &Section<'_, '_>,
     defaults: &Defaults,
     subjects: &mut Vec<(String, usize)>,
-) -> Vec<ServerDefinition> {
+) -> (Vec<ServerDefinition>, Layout) {
     let sections = top.sections("server");
     if sections.is_empty() && !top.has("server") {
         top.notes.add(None, "no server is defined; add at least two [[server]] sections");
     }
-    let mut out = Vec::new();
+    let (mut out, mut layout) = (Vec::new(), Layout::default());
     for section in within_limit(sections) {
-        let server = server(&section, defaults);
+        let server = server(&section, defaults, &mut layout);
         subjects.push((format!("server {}", server.name), section.line));
         subjects.push((format!("server name {:?}", server.name.0), section.line));
         section.finish();
         out.push(server);
     }
-    out
+    (out, layout)
 }
 
 /// Each server copies `[defaults]`, so the sections past the limit are not read.
@@ -219,6 +221,7 @@ fn common(section: &Section<'_, '_>) -> Defaults {
     Defaults {
         port: section.number("port", 1, 65_535),
         rack: section.text("rack"),
+        zone: section.text("zone"),
         promotion: section.choice("promotion", &PROMOTION_WORDS),
         acker: section.flag("acker"),
         may_lag: section.flag("may_lag"),
@@ -239,7 +242,7 @@ fn login(section: &Section<'_, '_>) -> Option<Ssh> {
     Some(found)
 }
 
-fn server(section: &Section<'_, '_>, defaults: &Defaults) -> ServerDefinition {
+fn server(section: &Section<'_, '_>, defaults: &Defaults, layout: &mut Layout) -> ServerDefinition {
     let name = section.need("name", section.text("name"));
     let host = section.need("host", section.text("host"));
     let own = common(section);
@@ -255,13 +258,20 @@ fn server(section: &Section<'_, '_>, defaults: &Defaults) -> ServerDefinition {
     let has_ssh = own.ssh.is_some() || defaults.ssh.is_some();
     let ssh = has_ssh.then(|| ssh(own.ssh.unwrap_or_default(), defaults.ssh.as_ref(), &host));
     let data_dir = or_default(own.data_dir, &defaults.data_dir).unwrap_or_default();
+    let source = section.text("source");
+    // A server with a source does not replicate from the primary, so `[defaults]` cannot make it an acker.
+    let acker = own.acker.unwrap_or(source.is_none() && defaults.acker.unwrap_or(true));
+    layout.sources.extend(source.map(|source| (name.as_str().into(), source.as_str().into())));
+    layout
+        .zones
+        .extend(or_default(own.zone, &defaults.zone).map(|zone| (name.as_str().into(), zone)));
     ServerDefinition {
         port: u16::try_from(port).unwrap_or(3306),
         rack,
         promotion: own.promotion.or(defaults.promotion).unwrap_or_default(),
         may_lag: own.may_lag.or(defaults.may_lag).unwrap_or(false),
         may_be_left_behind: own.may_be_left_behind.or(defaults.may_be_left_behind).unwrap_or(false),
-        acker: own.acker.or(defaults.acker).unwrap_or(true),
+        acker,
         replication_account: account.unwrap_or_else(|| lacks("replication_account")),
         ssh,
         data_dir,
@@ -484,7 +494,15 @@ fn policy(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Policy 
             .flag("needs_binlog_server")
             .unwrap_or(usual.needs_binlog_server),
         stop_on_conflict: section.flag("stop_on_conflict").unwrap_or(usual.stop_on_conflict),
+        heal: section.flag("heal").unwrap_or(usual.heal),
+        stay_in_zone: section.flag("stay_in_zone").unwrap_or(usual.stay_in_zone),
+        fast_catch_up: section.flag("fast_catch_up").unwrap_or(usual.fast_catch_up),
+        needs_sync_relay_log: section
+            .flag("needs_sync_relay_log")
+            .unwrap_or(usual.needs_sync_relay_log),
+        layout: usual.layout,
     };
+    subjects.push(("policy heal".into(), section.line_of("heal")));
     section.finish();
     policy
 }
@@ -530,6 +548,12 @@ pub fn to_toml(definition: &ClusterDefinition) -> String {
             server.acker,
             quoted(&server.replication_account)
         );
+        if let Some(zone) = definition.policy.layout.zones.get(&server.name) {
+            out += &format!("zone = {}\n", quoted(zone));
+        }
+        if let Some(source) = definition.policy.layout.sources.get(&server.name) {
+            out += &format!("source = {}\n", quoted(source.as_str()));
+        }
         if server.may_lag {
             out += "may_lag = true\n";
         }
@@ -608,7 +632,8 @@ pub fn to_toml(definition: &ClusterDefinition) -> String {
         }
         out += &format!("deadline_ms = {}\n", mail.deadline_ms.0);
     }
-    // A policy is plain keys and values, so its own form is the file's.
-    let policy = toml::to_string(&definition.policy).unwrap_or_default();
+    // Without the layout, a policy is plain keys and values, so its own form is the file's.
+    let policy = Policy { layout: Layout::default(), ..definition.policy.clone() };
+    let policy = toml::to_string(&policy).unwrap_or_default();
     out + "\n[policy]\n" + &policy
 }

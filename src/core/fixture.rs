@@ -444,6 +444,11 @@ pub fn of_mariadb(facts: ServerFacts) -> ServerFacts {
     ServerFacts { version: "11.8.6-MariaDB-log".into(), ..facts }
 }
 
+/// The same server on a release of MariaDB that is too old for mode `quorum`.
+pub fn of_old_mariadb(facts: ServerFacts) -> ServerFacts {
+    ServerFacts { version: "10.6.18-MariaDB-log".into(), ..facts }
+}
+
 /// A guard with a lease of 15 s, and a watchdog behind it or nothing.
 pub fn guard(is_backed: bool) -> Guard {
     let backing = match is_backed {

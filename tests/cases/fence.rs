@@ -1,63 +1,16 @@
 //! The fence ladder of mode `fenced` on real servers, rung by rung. A trusted power switch is in
 //! `mha.rs`, an operator's word in `modes.rs`.
 
-use conclave_lab::{Group, GroupSpec, Host, Lab, Process, WriterSpec};
+use conclave_lab::{Group, GroupSpec, Host, Lab, WriterSpec};
 
 use super::{
     modes::{lab, report, write_and_settle},
     stand::{self, SOON},
 };
 
-/// What `/etc/systemd/system` of the host is, over power cuts: the unit of its mysqld, which comes back
-/// at once however it ended, and what a boot starts. systemd answers nobody outside its own process-id
-/// namespace: its systemctl is called there.
-const UNITS: &str = r#"
-units=/srv/units
-if [ ! -d "$units" ]; then
-  mkdir "$units"
-  cat >"$units/mysql.service" <<END
-[Unit]
-DefaultDependencies=no
-[Service]
-ExecStart=$1 --defaults-file=/srv/my.cnf
-Restart=always
-RestartSec=100ms
-END
-  printf '[Unit]\nDefaultDependencies=no\nWants=mysql.service\n' >"$units/boot.target"
-fi
-mount --bind "$units" /etc/systemd/system
-mount -t tmpfs tmpfs /usr/local/sbin
-cat >/usr/local/sbin/systemctl <<'END'
-#!/bin/sh
-exec nsenter -p -t "$(grep -lsx systemd /proc/[0-9]*/comm | head -n 1 | cut -d/ -f3)" /usr/bin/systemctl "$@"
-END
-chmod 755 /usr/local/sbin/systemctl
-"#;
-
-/// The machine's own systemd, first process of a process-id namespace, with nothing to start but that.
-const SYSTEMD: &str = "mount -t tmpfs tmpfs /sys/fs/cgroup && \
-    mount -t cgroup2 cgroup2 /sys/fs/cgroup && \
-    exec /lib/systemd/systemd --system --unit=boot.target --show-status=no";
-
-/// A host of the lab has no service manager that reads units: this boots one on it, which starts what
-/// its units say. `mysqld`: the program.
-fn boot_systemd(host: &Host, mysqld: &str) -> Process {
-    let made = host.run("sh", &["-c", UNITS, "sh", mysqld], b"").expect("make the units");
-    assert!(made.status.success(), "{made:?}");
-    let mut args = vec!["--pid", "--mount", "--cgroup", "--fork", "--kill-child", "--mount-proc"];
-    args.extend(["sh", "-c", SYSTEMD]);
-    let log = host.dir().join("log/systemd.log");
-    let systemd = host.spawn("unshare", &args, &[("container", "lxc")], &log);
-    let systemd = systemd.expect("start systemd; is it installed?");
-    let is_booted = || said(host, &["is-active", "boot.target"]) == "active";
-    stand::wait("systemd to have booted", is_booted);
-    systemd
-}
-
 /// What systemctl says on that host.
 fn said(host: &Host, args: &[&str]) -> String {
-    let output = host.run("/usr/local/sbin/systemctl", args, b"").expect("run systemctl");
-    String::from_utf8_lossy(&output.stdout).trim().to_owned()
+    host.systemctl(args).expect("run systemctl")
 }
 
 /// Takes writes, or is asked in vain.
@@ -84,9 +37,7 @@ pub fn redefine(group: &Group<'_>, change: impl Fn(&str) -> String) {
 fn fenced_primary_stays_down_over_a_reboot_of_its_host_until_it_is_wanted_back() {
     let lab = lab();
     let db1 = lab.host("db1").unwrap();
-    let pid = db1.mysqld_pid().unwrap().expect("it runs").to_string();
-    let program = db1.run("readlink", &[format!("/proc/{pid}/exe")], b"").unwrap().stdout;
-    let program = String::from_utf8(program).unwrap().trim().to_owned();
+    let program = db1.mysqld_program().unwrap();
     let boots = |from: &str, to: &str| {
         let cnf = db1.srv().join("my.cnf");
         let text = std::fs::read_to_string(&cnf).unwrap();
@@ -95,7 +46,7 @@ fn fenced_primary_stays_down_over_a_reboot_of_its_host_until_it_is_wanted_back()
     };
     boots("read_only=ON\nsuper_read_only=ON", "read_only=OFF\nsuper_read_only=OFF");
     db1.kill_mysqld().unwrap();
-    let mut systemd = boot_systemd(&db1, &program);
+    let mut systemd = db1.boot_systemd(&program).unwrap();
     stand::wait("systemd to start mysqld", || answers(&db1));
     let policy = vec!["last_failover_minutes = 0".to_owned()];
     let group = GroupSpec { mode: "fenced".into(), policy, ..stand::spec() };
@@ -126,7 +77,7 @@ fn fenced_primary_stays_down_over_a_reboot_of_its_host_until_it_is_wanted_back()
     systemd.kill().unwrap();
     db1.power_off().unwrap();
     db1.power_on(false).unwrap();
-    let _systemd = boot_systemd(&db1, &program);
+    let _systemd = db1.boot_systemd(&program).unwrap();
     stand::wait("systemd to refuse to start it at boot", is_held);
     assert_eq!(stand::reached_writable(&lab), [&*primary]);
 

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use conclave_lab::{Group, GroupSpec, Host, Lab, LabSpec, Writer, WriterSpec, lost_acked, mariadb};
+use conclave_lab::{Host, Lab, LabSpec, Writer, WriterSpec, lost_acked, mariadb};
 
 use super::{
     modes,
@@ -62,21 +62,6 @@ fn fenced_mariadb_whose_host_lost_its_power_waits_for_an_operators_word() {
 #[ignore = "needs MariaDB: run it by hand"]
 fn best_effort_mariadb_whose_host_lost_its_power_is_replaced_after_the_tries() {
     modes::powered_off_host_is_replaced_after_the_tries(&lab());
-}
-
-#[test]
-#[ignore = "needs MariaDB: run it by hand"]
-fn mariadb_in_mode_quorum_is_not_adopted_and_status_says_why() {
-    let lab = lab();
-    let group = Group::form(&lab, GroupSpec { mode: "quorum".into(), ..stand::spec() }).unwrap();
-    let file = group.write_cluster("", &[]).unwrap().display().to_string();
-    group.expect("m1", &["cluster", "apply", &file]).unwrap();
-    let says = |cluster: &serde_json::Value| {
-        cluster.to_string().contains("MariaDB cannot run in mode quorum")
-    };
-    let cluster = group.wait_cluster("waiting for the refusal", SOON, says).unwrap();
-    assert!(cluster["primary"].is_null(), "{cluster:#}");
-    assert_eq!(stand::problems(&cluster), ["problem.no_primary"]);
 }
 
 /// Its applier is late when the primary dies: what it had received is applied before it is opened.

@@ -90,6 +90,7 @@ impl MysqlSession {
             | SqlAction::SetReadOnly
             | SqlAction::SetOffline { .. }
             | SqlAction::AllowRebuild
+            | SqlAction::SetLogSync { .. }
             | SqlAction::CloseForWrites { .. }
             | SqlAction::CutClients => {}
         }
@@ -469,6 +470,7 @@ fn account(action: &SqlAction) -> Option<&str> {
         | SqlAction::SetOffline { .. }
         | SqlAction::StopApplier
         | SqlAction::AllowRebuild
+        | SqlAction::SetLogSync { .. }
         | SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
         | SqlAction::WriteMarker { .. }
@@ -505,6 +507,7 @@ fn needs_link(action: &SqlAction) -> bool {
         | SqlAction::SetReadOnly
         | SqlAction::SetOffline { .. }
         | SqlAction::AllowRebuild
+        | SqlAction::SetLogSync { .. }
         | SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
         | SqlAction::Clone { .. }
@@ -558,6 +561,7 @@ pub(super) fn describe(action: &SqlAction) -> String {
         SqlAction::SetOffline { on } => format!("switch offline_mode {}", switch(on)),
         SqlAction::CloseForWrites { .. } => "block writes (super_read_only on)".into(),
         SqlAction::CutClients => "kill the applications' connections".into(),
+        SqlAction::SetLogSync { change } => change.describe().into(),
         SqlAction::AllowRebuild => "switch super_read_only off".into(),
         SqlAction::Clone { host, port, .. } => format!(
             "copy the data of {host}:{port} (both need the clone plugin: INSTALL PLUGIN clone \

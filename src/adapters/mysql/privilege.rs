@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use conclave_core::ports::SqlAction;
+use conclave_core::{model::LogSync, ports::SqlAction};
 
 use super::dialect::quote;
 
@@ -77,7 +77,8 @@ impl Purpose {
     /// The group of an action's statements.
     pub(super) fn of(action: &SqlAction) -> Self {
         match action {
-            SqlAction::StopReceiver
+            SqlAction::SetLogSync { change: LogSync::Flush }
+            | SqlAction::StopReceiver
             | SqlAction::StartReceiver
             | SqlAction::StartApplier
             | SqlAction::StopReplica
@@ -99,6 +100,7 @@ impl Purpose {
             | SqlAction::SetWritable
             | SqlAction::SetReadOnly
             | SqlAction::CloseForWrites { .. }
+            | SqlAction::SetLogSync { .. }
             | SqlAction::AllowRebuild => Purpose::Set,
             SqlAction::CutClients | SqlAction::SetOffline { .. } => Purpose::Kill,
             SqlAction::Persist { .. } => Purpose::Persist,

@@ -153,6 +153,7 @@ fn forecast(cluster: &ClusterName, forecast: &Forecast) -> ForecastDocument {
         fault: forecast.fault.clone(),
         code: forecast.code.clone(),
         to: forecast.to.as_ref().map(ToString::to_string),
+        catch_up_ms: Some(forecast.catch_up_ms.0 / 100 * 100).filter(|ms| *ms > 0),
         refusals: refusals(cluster, &forecast.refusals),
     }
 }

@@ -43,9 +43,10 @@ impl Protection {
             let failover = if to.is_some() { "has started yet" } else { "is possible" };
             return (Self::Missing, format!("{primary} is down, and no failover {failover}"));
         }
+        let backlog = cluster.forecasts.first().map(backlog).unwrap_or_default();
         match (to, refused) {
             (Some(to), None) => {
-                (Self::Full, format!("if {primary} fails, Conclave fails over to {to}"))
+                (Self::Full, format!("if {primary} fails, Conclave fails over to {to}{backlog}"))
             }
             (Some(_), Some(refused)) => {
                 (Self::Partial, format!("no failover if {}", refused.fault))
@@ -73,6 +74,12 @@ impl Protection {
             Self::Full => paint.good(text),
         }
     }
+}
+
+/// The clause about the candidate's backlog; empty if the backlog is too small to matter.
+fn backlog(forecast: &ForecastDocument) -> String {
+    let clause = |ms: u64| format!(" (about {}.{} s of backlog)", ms / 1000, ms % 1000 / 100);
+    forecast.catch_up_ms.map(clause).unwrap_or_default()
 }
 
 fn has_problem(cluster: &ClusterDocument, code: &str) -> bool {
@@ -117,7 +124,10 @@ pub(super) fn forecasts(forecasts: &[ForecastDocument], paint: Paint) -> String 
         let gap = " ".repeat(widest - width_of(&forecast.fault) + 2);
         let head = format!("  if {}:{gap}", forecast.fault);
         match &forecast.to {
-            Some(to) => format!("{head}{}\n", paint.good(&format!("fails over to {to}"))),
+            Some(to) => format!(
+                "{head}{}\n",
+                paint.good(&format!("fails over to {to}{}", backlog(forecast)))
+            ),
             None if do_reasons_differ => {
                 let codes = once(forecast.refusals.iter().map(|it| it.code.as_str())).join(", ");
                 let first = format!("{head}{} ", paint.odd("no failover"));

@@ -1,7 +1,8 @@
 //! Which modes the discovered servers allow, and the changes that each other mode needs.
 
-use conclave_core::model::{
-    Boot, ClusterDefinition, Family, Mode, ServerDefinition, ServerFacts, Setting,
+use conclave_core::{
+    decide::mariadb,
+    model::{Boot, ClusterDefinition, Family, Mode, ServerDefinition, ServerFacts, Setting},
 };
 use serde::Serialize;
 
@@ -34,7 +35,7 @@ impl Need {
             Self::Gtids => "gtid_mode = ON",
             Self::AutoPosition => "SOURCE_AUTO_POSITION = 1",
             Self::Ssh => "SSH (--new-ssh-key or --ssh-key)",
-            Self::Mysql57 => "MySQL 5.7 or newer",
+            Self::Mysql57 => "MySQL 5.7, MariaDB 10.11.9 or MariaDB 11.4.3, or a newer release",
             Self::ThreeServers => "a third server, so that the new primary has a semi-sync replica",
             Self::StaysDown => "a systemd unit for mysqld, or super_read_only = ON at startup",
             Self::SemiSync => "semi-synchronous replication",
@@ -79,7 +80,8 @@ pub(super) struct Assessment {
 pub(super) fn assess(definition: &ClusterDefinition, facts: &[&ServerFacts]) -> Vec<Assessment> {
     let assess = |mode| {
         let mut needs: Vec<Lack> = Vec::new();
-        let lack = |code: Need, servers| Lack { code, text: code.text(), servers };
+        let text = |code: Need| mariadb::in_its_terms(facts[0], &code.text());
+        let lack = |code: Need, servers| Lack { code, text: text(code), servers };
         if mode == Mode::Quorum && facts.len() < 3 {
             needs.push(lack(Need::ThreeServers, Vec::new()));
         }
@@ -135,7 +137,11 @@ fn of_fenced(server: &ServerDefinition, facts: &ServerFacts) -> Vec<Need> {
 }
 
 fn of_quorum(definition: &ClusterDefinition, facts: &ServerFacts, at: usize) -> Vec<Need> {
-    if !facts.has_super_read_only() {
+    let is_supported = match facts.family() {
+        Family::Mysql => facts.has_super_read_only(),
+        Family::MariaDb => mariadb::is_new_enough(facts),
+    };
+    if !is_supported {
         return vec![Need::Mysql57];
     }
     let is_primary = at == 0;

@@ -3,7 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use conclave_core::model::{ClusterDefinition, Family, Mode, ServerFacts};
+use conclave_core::{
+    decide::mariadb,
+    model::{ClusterDefinition, Family, Mode, ServerFacts},
+};
 
 use super::Found;
 
@@ -119,8 +122,9 @@ fn basics(
 /// What the promise of `quorum` needs beside that.
 fn quorum(definition: &ClusterDefinition, facts: &BTreeMap<&str, &ServerFacts>) -> Vec<String> {
     let mut out = Vec::new();
-    if let Some(on) = on(facts, |it| it.family() == Family::MariaDb) {
-        return vec![format!("MySQL in place of MariaDB {on}")];
+    if let Some(on) = on(facts, |it| it.family() == Family::MariaDb && !mariadb::is_new_enough(it))
+    {
+        return vec![format!("MariaDB 10.11.9, or 11.4.3 or newer, {on}")];
     }
     let ackers = definition.servers.iter().filter(|server| server.acker).count();
     if ackers < 3 {

@@ -552,6 +552,8 @@ fn policy(application: &Application, mode: Mode) -> Policy {
         candidate_lag_seconds: 0,
         candidate_lag_bytes: CANDIDATE_LAG_BYTES,
         start_appliers: true,
+        // MHA promotes the replica that has received most, whatever its backlog is.
+        fast_catch_up: false,
         keep_source: mode != Mode::Quorum
             && application.servers.iter().any(|it| it.skip_reset_slave && !it.no_master),
         ..usual

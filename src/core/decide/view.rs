@@ -8,9 +8,9 @@ use std::{
 
 use crate::{
     model::{
-        Actor, Audit, BinlogServer, ClusterName, GtidSet, Hearing, Known, Logs, ManagerId, Micros,
-        Mono, Observation, Progress, Route, ServerFacts, ServerName, StepId, StepRecord, Survey,
-        Switchover, Tally, Term, Token,
+        Actor, ApplyRate, Audit, BinlogServer, ClusterName, GtidSet, Hearing, Known, Logs,
+        ManagerId, Micros, Mono, Observation, Progress, Route, ServerFacts, ServerName, StepId,
+        StepRecord, Survey, Switchover, Tally, Term, Token,
     },
     ports::Place,
     state::{ClusterState, Command, GroupState},
@@ -103,6 +103,8 @@ pub struct ClusterView {
     pub lost: BTreeMap<Route, Mono>,
     /// The servers that answered this manager's newest probe.
     pub contacts: BTreeMap<ServerName, Contact>,
+    /// How fast each replica applies its backlog.
+    pub apply_rates: BTreeMap<ServerName, ApplyRate>,
 }
 
 /// How a server answers this manager's probes.
@@ -216,6 +218,10 @@ pub struct Leeway {
     pub donor: Option<ServerName>,
     /// The step number that the host's turnstile is shown for relay logs; `None`: the step's own.
     pub host_seq: Option<u64>,
+    /// The server's declared relays that are healthy members. It may go on replicating from one of them.
+    pub relays: BTreeSet<ServerName>,
+    /// See [`crate::state::Member::is_unflushed`].
+    pub is_unflushed: bool,
 }
 
 /// An action that a tick asks for. `run` performs it, in one `match`.
@@ -315,6 +321,7 @@ impl ClusterView {
         if look.seen.is_ok() {
             self.contacts.insert(server.clone(), Contact { since, took: now.since(look.at) });
         }
+        self.apply_rates.entry(server.clone()).or_default().record(&look);
         self.observations.insert(server, look);
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ClusterName, HookDefinition, HookEvent, MailDefinition, MhaScript, Millis, ServerName,
+    ClusterName, HookDefinition, HookEvent, Layout, MailDefinition, MhaScript, Millis, ServerName,
 };
 
 /// The promise a cluster is run under; chosen by the operator, never by default (docs/internals/safety-argument.md).
@@ -388,6 +388,24 @@ pub struct Policy {
     /// A failover is undone if its candidate fails to apply a missing transaction. Otherwise another replica is tried.
     #[serde(skip_serializing_if = "super::is_no")]
     pub stop_on_conflict: bool,
+    /// The managers start a fenced former primary, and rebuild it if all its errant transactions are proved never
+    /// acknowledged.
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub heal: bool,
+    /// A server outside the primary's zone is promoted only if an operator names it.
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub stay_in_zone: bool,
+    /// The candidate is chosen by its expected time to writable, and flushes its logs less often while it applies a
+    /// backlog.
+    #[serde(skip_serializing_if = "is_yes")]
+    pub fast_catch_up: bool,
+    /// Mode `quorum` asks for `sync_relay_log = 1` on each acker.
+    #[serde(skip_serializing_if = "is_yes")]
+    pub needs_sync_relay_log: bool,
+    /// The servers' sources and zones. They are here so that programs can still build a [`ServerDefinition`] from
+    /// its fields.
+    #[serde(skip_serializing_if = "Layout::is_empty")]
+    pub layout: Layout,
 }
 
 impl Default for Policy {
@@ -432,6 +450,11 @@ impl Default for Policy {
             start_appliers: false,
             needs_binlog_server: false,
             stop_on_conflict: false,
+            heal: false,
+            stay_in_zone: false,
+            fast_catch_up: true,
+            needs_sync_relay_log: true,
+            layout: Layout::default(),
         }
     }
 }
@@ -469,14 +492,31 @@ pub struct ClusterDefinition {
 }
 
 impl ClusterDefinition {
-    /// The source that `server` should replicate from while `primary` is the primary. Every rule that repoints or
-    /// judges a replica asks this function. `None`: `server` is the primary, or the primary is not defined.
+    /// The declared source of `server` while `primary` is the primary. `None`: `server` is the primary, or the source
+    /// is not defined.
     pub fn source_for(
         &self,
         server: &ServerName,
         primary: &ServerName,
     ) -> Option<&ServerDefinition> {
-        self.server(primary).filter(|source| source.name != *server)
+        let source = self.policy.layout.sources.get(server).unwrap_or(primary);
+        self.server(source).filter(|_| server != primary)
+    }
+
+    /// The declared relays between `server` and `primary`, the nearest one first.
+    pub fn relays_of(&self, server: &ServerName, primary: &ServerName) -> Vec<&ServerDefinition> {
+        let names = self.policy.layout.relays(server, primary);
+        names.into_iter().filter_map(|name| self.server(name)).collect()
+    }
+
+    /// Whether it has chains, zones or healing, which came with [`crate::state::GroupState::HAS_PUBLISHERS`].
+    pub fn has_layout_or_healing(&self) -> bool {
+        self.policy.heal || self.policy.stay_in_zone || !self.policy.layout.is_empty()
+    }
+
+    /// Whether it has settings that came with [`crate::state::GroupState::RELAXES_FLUSHING`].
+    pub fn has_flush_choices(&self) -> bool {
+        !self.policy.fast_catch_up || !self.policy.needs_sync_relay_log
     }
 
     /// Whether managers that know only the first formats of the log take it as it is meant.
@@ -583,6 +623,7 @@ impl ClusterDefinition {
         self.mistakes_of_names(&mut out);
         self.mistakes_of_numbers(&mut out);
         self.mistakes_of_hooks(&mut out);
+        self.mistakes_of_layout(&mut out);
         out.extend(self.mail.iter().flat_map(MailDefinition::mistakes));
         out
     }
@@ -700,6 +741,9 @@ impl ClusterDefinition {
                 out.push(format!("policy {key} is not possible in mode quorum: no server may keep a replaced primary as its source"));
             }
         }
+        if policy.heal && !(policy.rejoin && policy.repair) {
+            out.push("policy heal = true needs rejoin = true and repair = true".into());
+        }
         let ranges = [
             ("ping_interval_ms", policy.ping_interval_ms.0, 20, 10_000),
             ("connect_deadline_ms", policy.connect_deadline_ms.0, 50, 60_000),
@@ -730,6 +774,24 @@ impl ClusterDefinition {
 }
 
 impl ClusterDefinition {
+    fn mistakes_of_layout(&self, out: &mut Vec<String>) {
+        let layout = &self.policy.layout;
+        out.extend(layout.mistakes(|name| self.server(name).is_some()));
+        for ServerDefinition { name, acker, .. } in &self.servers {
+            if *acker && self.mode == Mode::Quorum && layout.sources.contains_key(name) {
+                out.push(format!(
+                    "server {name}: a server with a source cannot acknowledge the primary's commits; \
+                     set acker = false"
+                ));
+            }
+            if self.policy.stay_in_zone && !layout.zones.contains_key(name) {
+                out.push(format!(
+                    "server {name}: policy stay_in_zone needs a zone for each server"
+                ));
+            }
+        }
+    }
+
     fn mistakes_of_hooks(&self, out: &mut Vec<String>) {
         let budget = self.policy.progress_budget_ms;
         let mut names = BTreeSet::new();

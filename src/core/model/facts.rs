@@ -359,6 +359,12 @@ pub struct Conditions {
     /// A session holds the global read lock, so no transaction can commit. Only a step asks this,
     /// and only of a writable server.
     pub is_read_locked: bool,
+    /// MariaDB: the connection ids of its SQL threads. A thread that is started again gets a new id.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub applier_ids: Vec<u64>,
+    /// MariaDB: it runs with `init_rpl_role = SLAVE`, so crash recovery truncates its binary log.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub truncates_binlog: bool,
 }
 
 /// Everything looked at on one server, at one moment.
@@ -472,7 +478,8 @@ impl ServerFacts {
         (major, minor)
     }
 
-    fn numbers(&self) -> (u32, u32, u32) {
+    /// Major, minor and patch version.
+    pub(crate) fn numbers(&self) -> (u32, u32, u32) {
         let mut parts = self.version.split(['.', '-']).map(|part| part.parse().unwrap_or(0));
         let mut next = || parts.next().unwrap_or(0);
         (next(), next(), next())
@@ -600,6 +607,11 @@ impl ServerFacts {
     /// replication, too).
     pub fn has_persist(&self) -> bool {
         self.family() == Family::Mysql && self.numbers() >= (8, 0, 26)
+    }
+
+    /// Each commit is flushed to the binary log and to the redo log.
+    pub fn is_flushed_at_commit(&self) -> bool {
+        self.sync_binlog == 1 && self.flush_log == 1
     }
 
     /// An application could commit here.

@@ -1,9 +1,11 @@
 //! Values: the words of the product. No behaviour beyond arithmetic and formatting.
 
+mod apply_rate;
 pub mod audit;
 pub mod ballot;
 pub mod channel;
 pub mod definition;
+mod durability;
 pub mod endpoint;
 pub mod escape;
 pub mod extra;
@@ -12,6 +14,7 @@ pub mod gtid;
 pub mod hindrance;
 pub mod hook;
 pub mod id;
+mod layout;
 pub mod lease;
 pub mod mail;
 mod opening;
@@ -26,6 +29,7 @@ pub mod switchover;
 mod tests;
 pub mod time;
 
+pub use apply_rate::ApplyRate;
 pub use audit::{
     Account, Audit, Blockage, Duties, Event, Files, HostFault, HostReport, Lock, LockKind,
     Password, Setup,
@@ -37,6 +41,7 @@ pub use definition::{
     PingType, Policy, PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget,
     StallPolicy, Vip,
 };
+pub use durability::{Durability, LogSync};
 pub use endpoint::{Endpoint, Publication};
 pub use extra::{
     Discard, Doubt, FileEnd, Findings, LogFile, LogMark, Rejoin, Saved, Suspicion, Trail,
@@ -49,6 +54,7 @@ pub use gtid::{GtidSet, Interval, Joint, Logs, Origin};
 pub use hindrance::{Hindrance, LoginFault};
 pub use hook::{HookCall, HookDefinition, HookEvent, MhaHook, MhaScript};
 pub use id::{ClusterName, Epoch, FailoverId, ManagerId, Nonce, ServerName, StepId, Term, Token};
+pub use layout::Layout;
 pub use lease::{Backing, Charge, Guard, Lease};
 pub use mail::{MailDefinition, MailTls};
 pub use reason::{Problem, Refusal, Rejection};

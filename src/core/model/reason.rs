@@ -499,6 +499,10 @@ pub enum Problem {
     OutsideChannel { primary: ServerName, channel: String },
     /// The scheduled events of the former primary do not run on the present one.
     EventsNotMoved { primary: ServerName, why: String },
+    /// A replica does not use its declared source now.
+    RelayBypassed { server: ServerName, relay: ServerName, source: ServerName },
+    /// A server restarted while a catch-up had relaxed its flushing.
+    RowsMayBeLost { server: ServerName },
 }
 
 impl Problem {
@@ -535,6 +539,8 @@ impl Problem {
             Problem::AttemptStuck { .. } => "problem.attempt_stuck",
             Problem::OutsideChannel { .. } => "problem.outside_channel",
             Problem::EventsNotMoved { .. } => "problem.events_not_moved",
+            Problem::RelayBypassed { .. } => "problem.relay_bypassed",
+            Problem::RowsMayBeLost { .. } => "problem.rows_may_be_lost",
         }
     }
 
@@ -570,6 +576,8 @@ impl Problem {
             | Problem::NoGtids { server }
             | Problem::NotReady { server, .. }
             | Problem::AttemptStuck { server, .. }
+            | Problem::RelayBypassed { server, .. }
+            | Problem::RowsMayBeLost { server }
             | Problem::Requirement { server, .. } => Some(server),
         }
     }
@@ -607,6 +615,8 @@ impl Problem {
             | Problem::NotReady { .. }
             | Problem::OutsideChannel { .. }
             | Problem::EventsNotMoved { .. }
+            | Problem::RelayBypassed { .. }
+            | Problem::RowsMayBeLost { .. }
             | Problem::ManagerLacks { .. } => false,
         }
     }
@@ -714,6 +724,13 @@ impl Problem {
             Problem::EventsNotMoved { primary, why } => {
                 format!("the scheduled events of the former primary do not run on {primary}: {why}")
             }
+            Problem::RelayBypassed { server, relay, source } => {
+                format!("{server} replicates from {source} until its source {relay} is healthy")
+            }
+            Problem::RowsMayBeLost { server } => format!(
+                "{server} restarted while a failover had relaxed its flushing; if its host lost \
+                 power, it may lack rows, so it is not promoted"
+            ),
             Problem::VipMisplaced { vip, why } => {
                 format!("VIP {vip} is not on the right server: {why}")
             }

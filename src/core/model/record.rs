@@ -158,7 +158,7 @@ impl Stage {
             StepKind::Fence { .. } => is_forward,
             StepKind::ReadLog => *self == Stage::Freeze,
             StepKind::TakeDuties { .. } => matches!(self, Stage::Repoint { .. }),
-            StepKind::CatchUp { .. } | StepKind::Apply { .. } => {
+            StepKind::CatchUp { .. } | StepKind::Apply { .. } | StepKind::Durability { .. } => {
                 matches!(self, Stage::Recover { .. })
             }
             // Replicas without GTIDs get their missing transactions before they are repointed.

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Actor, Applied, Closing, DiskLog, Duties, Endpoint, Findings, GtidSet, HookCall, LinkOptions,
-    Micros, Millis, Obstacle, Publication, Rescue, ServerName, Setting, StepId, Suspicion, Term,
-    Vip,
+    Actor, Applied, Closing, DiskLog, Durability, Duties, Endpoint, Findings, GtidSet, HookCall,
+    LinkOptions, Micros, Millis, Obstacle, Publication, Rescue, ServerName, Setting, StepId,
+    Suspicion, Term, Vip,
 };
 
 /// The goal of a step on its target server. If the goal is already met, the step records that and changes nothing.
@@ -196,6 +196,11 @@ pub enum StepKind {
         /// The former primary's scheduled events.
         duties: Duties,
     },
+    /// The server flushes its logs as `level` says.
+    Durability {
+        /// How often the logs are flushed.
+        level: Durability,
+    },
     /// An operator's script has run successfully on the leader's host.
     Hook {
         /// The call.
@@ -231,6 +236,9 @@ impl StepKind {
             StepKind::DropVips { .. } => "drop_vips",
             StepKind::ResumeReceiver => "resume_receiver",
             StepKind::Wake => "wake",
+            StepKind::Durability { level: Durability::Relaxed } => "relax_flushing",
+            StepKind::Durability { level: Durability::Flushed } => "flush_logs",
+            StepKind::Durability { level: Durability::Full } => "restore_flushing",
             StepKind::TakeDuties { .. } => "take_duties",
             StepKind::MakeReadOnly => "make_read_only",
             StepKind::Examine { .. } => "examine",
@@ -278,6 +286,7 @@ impl StepKind {
             | StepKind::MakeReady { .. }
             | StepKind::ResumeReceiver
             | StepKind::Wake
+            | StepKind::Durability { .. }
             | StepKind::TakeDuties { .. }
             | StepKind::MakeReadOnly
             | StepKind::Examine { .. }
@@ -466,6 +475,11 @@ pub struct StepRecord {
 impl StepRecord {
     /// How many runs are kept per step.
     pub const RUNS: usize = 8;
+
+    /// Whether the step only saves time, and has failed. The attempt goes on without it.
+    pub fn is_skipped(&self) -> bool {
+        self.goal == StepKind::Durability { level: Durability::Relaxed } && self.has_failed()
+    }
 
     /// The obstacle on which the last run failed.
     pub fn obstacle(&self) -> Option<Obstacle> {

@@ -117,7 +117,11 @@ impl Watch {
         let Some(source) = definition.server(primary) else { return BTreeMap::new() };
         let judge = |server: &ServerDefinition| {
             let look = self.view.observations.get(&server.name);
-            let tracker = self.trackers.get(&server.name);
+            // A replica of a relay is no witness of the primary.
+            let link = self.view.last_facts(&server.name).and_then(|facts| facts.replica.as_ref());
+            let relays = definition.relays_of(&server.name, primary);
+            let is_chained = link.is_some_and(|link| relays.iter().any(|it| link.follows(it)));
+            let tracker = self.trackers.get(&server.name).filter(|_| !is_chained);
             let heard = tracker.map(|tracker| tracker.judge(look, source, &definition.policy, now));
             (server.name.clone(), heard.unwrap_or(Hearing::Unknown))
         };

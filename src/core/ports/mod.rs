@@ -10,19 +10,20 @@
 //! ```
 //! Nobody sends a free string to a server: a dry run prints these enums, a fake matches on them.
 
+mod action;
+mod publisher;
+
+pub use self::publisher::{Publisher, VipPublisher};
+
 use std::{fmt, future::Future};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-mod action;
-mod publisher;
-
-pub use self::publisher::{Publisher, VipPublisher};
 use crate::{
     model::{
         Amount, ClusterName, DiskLog, Duties, Family, GtidSet, HookCall, Known, LinkOptions,
-        LogPiece, LogPoint, Micros, Mono, Obstacle, Rejection, Rescue, ServerDefinition,
+        LogPiece, LogPoint, LogSync, Micros, Mono, Obstacle, Rejection, Rescue, ServerDefinition,
         ServerFacts, Setting, StepId, Survey, Token, Trail, Vip,
     },
     state::{Command, Reply},
@@ -239,6 +240,11 @@ pub enum SqlAction {
     EnableEvents {
         /// The events.
         duties: Duties,
+    },
+    /// Change how often the redo log and the binary log are flushed, until the next restart.
+    SetLogSync {
+        /// The change.
+        change: LogSync,
     },
     /// Set it for good.
     Persist {

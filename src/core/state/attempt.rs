@@ -89,8 +89,13 @@ impl ClusterState {
             let why = format!("{} has been drained in the meantime", election.candidate);
             return Err(Rejection::NotNow { why });
         }
+        // Only a candidate that may lose unflushed rows is replaced, and the replacement must get as much.
+        let replaces = self.attempt.as_ref().is_some_and(|attempt| {
+            matches!(&attempt.stage, Stage::Recover { election: earlier }
+                if self.is_unflushed(&earlier.candidate) && earlier.target.is_subset(&election.target))
+        });
         let attempt = self.open_attempt(epoch)?;
-        if attempt.stage != Stage::Freeze {
+        if attempt.stage != Stage::Freeze && !replaces {
             return Err(wrong_stage(attempt, "a candidate can be chosen only in stage freeze"));
         }
         let frozen = attempt.frozen();
@@ -110,10 +115,15 @@ impl ClusterState {
         clock_ms: u64,
         (at_us, term): (Option<Micros>, Term),
     ) -> Applied {
+        let candidate = self.attempt.as_ref().and_then(Attempt::replaceable_candidate);
+        let is_unflushed = candidate.is_some_and(|name| self.is_unflushed(name));
         let attempt = self.open_attempt(epoch)?;
         let Stage::Recover { election } = &attempt.stage else {
             return Err(wrong_stage(attempt, "the promotion can be decided only in stage recover"));
         };
+        if is_unflushed {
+            return Err(wrong_stage(attempt, "the candidate's logs were not confirmed as flushed"));
+        }
         if !election.target.is_subset(&executed) {
             let why = format!(
                 "{} has not executed {}",

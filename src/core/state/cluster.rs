@@ -70,6 +70,10 @@ pub struct Member {
     /// Where its files are, as found on its host while it ran; `None` until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
+    /// Its commits may not be on disk: it has reached [`crate::model::Durability::Relaxed`], and has not been flushed,
+    /// rebuilt or accepted by an operator since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unflushed: bool,
 }
 
 /// Automatic failover is switched off by a person.
@@ -230,6 +234,11 @@ impl ClusterState {
         regimes
     }
 
+    /// See [`Member::is_unflushed`].
+    pub fn is_unflushed(&self, server: &ServerName) -> bool {
+        self.members.get(server).is_some_and(|member| member.is_unflushed)
+    }
+
     /// Servers that wait for readmission.
     pub fn formers(&self) -> BTreeSet<&ServerName> {
         let is_former = |member: &Member| matches!(member.standing, Standing::Former { .. });
@@ -292,6 +301,7 @@ impl Member {
             guard: None,
             guards: Runs::default(),
             files: None,
+            is_unflushed: false,
         }
     }
 }

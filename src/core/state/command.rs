@@ -20,6 +20,12 @@ pub struct Planned {
     pub goal: StepKind,
 }
 
+impl Planned {
+    fn changes_durability(&self) -> bool {
+        matches!(self.goal, StepKind::Durability { .. })
+    }
+}
+
 /// A change of the replicated state.
 ///
 /// Tagged from the outside: within an inside tag serde reads no map with numbers for keys, and the
@@ -343,6 +349,18 @@ impl Command {
     /// too.
     pub fn since(&self) -> u32 {
         match self {
+            Command::ApplyDefinition { definition, .. } if definition.has_flush_choices() => {
+                GroupState::RELAXES_FLUSHING
+            }
+            Command::Elect { steps, .. } if steps.iter().any(Planned::changes_durability) => {
+                GroupState::RELAXES_FLUSHING
+            }
+            Command::PlanChore { planned, .. } if planned.changes_durability() => {
+                GroupState::RELAXES_FLUSHING
+            }
+            Command::ApplyDefinition { definition, .. } if definition.has_layout_or_healing() => {
+                GroupState::HAS_PUBLISHERS
+            }
             Command::ApplyDefinition { definition, .. } if definition.has_mha_choices() => {
                 GroupState::TOLERATES_ERRANT
             }

@@ -181,6 +181,29 @@ fn commands_of_format_10_are_written_as_they_were_and_read_back() {
 }
 
 #[test]
+fn commands_of_formats_12_and_13_are_written_as_they_were_and_read_back() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_formats_12_13.json");
+    let define = |change: fn(&mut crate::model::Policy)| {
+        let mut definition = Box::new(definition(2));
+        change(&mut definition.policy);
+        Command::ApplyDefinition { definition, actor: ann(), replaces: None }
+    };
+    let goal = crate::model::StepKind::Durability { level: crate::model::Durability::Flushed };
+    let planned = super::Planned { target: name(2), goal };
+    let commands = vec![
+        define(|policy| {
+            (policy.heal, policy.stay_in_zone) = (true, true);
+            policy.layout.sources.insert(name(2), name(1));
+            policy.layout.zones.insert(name(1), "east".into());
+        }),
+        define(|policy| (policy.fast_catch_up, policy.needs_sync_relay_log) = (false, false)),
+        Command::PlanChore { cluster: "app1".into(), epoch: Epoch(1), planned },
+    ];
+    assert_eq!(commands.iter().map(Command::since).collect::<Vec<_>>(), [12, 13, 13]);
+    assert_eq!(compared(&path, &commands), commands);
+}
+
+#[test]
 fn commands_of_format_9_are_written_as_they_were_and_read_back() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_format_9.json");
     let cluster = ClusterName::from("app1");

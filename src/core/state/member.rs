@@ -253,7 +253,10 @@ impl ClusterState {
             ));
         }
         match self.members.get_mut(server) {
-            Some(member) => member.left_out = by,
+            Some(member) => {
+                member.is_unflushed &= by.is_some();
+                member.left_out = by;
+            }
             None => return refused(format!("server {server} is not defined")),
         }
         self.chores.remove(server);

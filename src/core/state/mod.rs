@@ -89,8 +89,9 @@ impl GroupState {
     /// [`crate::model::StepKind::MakeReady`], 5 accounts of the managers that differ between servers,
     /// and joints of logs that are remembered late, 6 [`crate::model::BinlogServer`], 7
     /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`], 9 [`Self::AUDITS`], 10
-    /// [`Self::TOLERATES_ERRANT`], 11 [`Self::HAS_ACCESS`].
-    pub const FORMAT: u32 = 11;
+    /// [`Self::TOLERATES_ERRANT`], 11 [`Self::HAS_ACCESS`], 12 [`Self::HAS_PUBLISHERS`], 13
+    /// [`Self::RELAXES_FLUSHING`].
+    pub const FORMAT: u32 = 13;
 
     /// The format that came with failovers that leave the new primary read-only.
     pub const LEAVES_READ_ONLY: u32 = 3;
@@ -124,6 +125,12 @@ impl GroupState {
 
     /// The format that came with [`Access`].
     pub const HAS_ACCESS: u32 = 11;
+
+    /// The format that came with publishers, chains, zones and healing.
+    pub const HAS_PUBLISHERS: u32 = 12;
+
+    /// The format that came with [`crate::model::Durability`], and with the optional `sync_relay_log`.
+    pub const RELAXES_FLUSHING: u32 = 13;
 
     /// The format that every group begins with.
     pub const OLDEST: u32 = 1;

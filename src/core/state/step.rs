@@ -5,8 +5,8 @@ use super::{
     apply::{Applied, wrong_stage},
 };
 use crate::model::{
-    Attempt, GtidSet, HookCall, HookEvent, Micros, Regime, Rejection, Saved, ServerName,
-    StepEvidence, StepId, StepKind, StepOutcome, StepRecord, StepRun, Term,
+    Attempt, Durability, GtidSet, HookCall, HookEvent, Micros, Regime, Rejection, Saved,
+    ServerName, StepEvidence, StepId, StepKind, StepOutcome, StepRecord, StepRun, Term,
 };
 
 impl ClusterState {
@@ -118,6 +118,7 @@ impl ClusterState {
             | StepKind::Rebuild { .. }
             | StepKind::StartServer
             | StepKind::Unfence
+            | StepKind::Durability { .. }
             | StepKind::Harden { .. }
             | StepKind::Relink { .. }
             | StepKind::MakeAccount { .. }
@@ -184,6 +185,7 @@ impl ClusterState {
             | StepKind::Rebuild { .. }
             | StepKind::StartServer
             | StepKind::Unfence
+            | StepKind::Durability { .. }
             | StepKind::Harden { .. }
             | StepKind::Relink { account: None, .. }
             | StepKind::MakeAccount { .. }
@@ -235,6 +237,11 @@ impl ClusterState {
         if is_met && matches!(goal, StepKind::TakeDuties { .. }) {
             self.took_duties(&target);
         }
+        if let StepKind::Durability { level } = goal
+            && let Some(member) = self.members.get_mut(&target).filter(|_| is_met)
+        {
+            member.is_unflushed = level == Durability::Relaxed;
+        }
         if is_chore && is_met {
             self.chores.remove(&target);
             self.settle_after(&target, &goal, &received);
@@ -278,7 +285,10 @@ impl Member {
                 self.left_out = self.left_out.take().filter(|_| self.rejoin.is_none());
                 self.rejoined = self.rejoin.take().or(self.rejoined.take());
             }
-            StepKind::Rebuild { .. } => self.standing = Standing::Former { vips_dropped: true },
+            StepKind::Rebuild { .. } => {
+                (self.standing, self.is_unflushed) =
+                    (Standing::Former { vips_dropped: true }, false);
+            }
             StepKind::MakeReadOnly => {
                 if let Some(StepEvidence::Server { waited_for, .. }) = evidence {
                     let waited_for = waited_for.unwrap_or(0);
@@ -314,6 +324,7 @@ impl Member {
             | StepKind::Wake
             | StepKind::TakeDuties { .. }
             | StepKind::Unfence
+            | StepKind::Durability { .. }
             | StepKind::Arm { .. }
             | StepKind::LockOut { .. }
             | StepKind::LetIn { .. }

@@ -4,6 +4,7 @@
 //! all. A new leader that repeats a step probes the server to find where the old leader stopped.
 
 pub(super) mod channel;
+mod durability;
 pub(super) mod next;
 mod recover;
 mod replication;
@@ -19,6 +20,7 @@ pub use self::{
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::{
+    durability::{durability, hurried},
     recover::{apply, catch_up, rebuild, rescue},
     replication::{detach, follow, resume, stop_receiver},
     setup::{harden, let_in, lock_out, make_account, relink, take_duties},
@@ -75,6 +77,7 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
         | StepKind::DropVips { .. }
         | StepKind::ResumeReceiver
         | StepKind::Wake
+        | StepKind::Durability { .. }
         | StepKind::TakeDuties { .. }
         | StepKind::MakeReadOnly
         | StepKind::Examine { .. }
@@ -149,10 +152,11 @@ pub fn next(
         StepKind::Reopen { acks } => reopen(facts, *acks),
         StepKind::StopReceiver => stop_receiver(order, facts, run),
         StepKind::CatchUp { donor, target } => {
-            catch_up(order, facts, (donor, seen.get(donor)), target, run)
+            hurried(order, facts, catch_up(order, facts, (donor, seen.get(donor)), target, run))
         }
-        StepKind::Apply { target } => apply(facts, target),
-        StepKind::Rescue { rescue: wanted } => rescue(facts, wanted, run),
+        StepKind::Apply { target } => hurried(order, facts, apply(facts, target)),
+        StepKind::Rescue { rescue: wanted } => hurried(order, facts, rescue(facts, wanted, run)),
+        StepKind::Durability { level } => durability(order, facts, *level, acts),
         StepKind::Detach => match detach(facts, run) {
             Next::Act(SqlAction::ForgetSource) if order.leeway.keeps_source => Next::Met,
             next => next,

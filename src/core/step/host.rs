@@ -170,6 +170,7 @@ fn remote_commands(order: &StepOrder) -> Vec<RemoteCommand> {
         | StepKind::MakeReady { .. }
         | StepKind::ResumeReceiver
         | StepKind::Wake
+        | StepKind::Durability { .. }
         | StepKind::TakeDuties { .. }
         | StepKind::MakeReadOnly
         | StepKind::Examine { .. }

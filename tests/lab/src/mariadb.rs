@@ -106,6 +106,21 @@ pub fn up_replicated(spec: LabSpec) -> Result<Lab> {
     Ok(lab)
 }
 
+/// As [`up_replicated`], with semi-synchronous replication as mode `quorum` needs it.
+///
+/// # Errors
+/// As [`up_replicated`].
+pub fn up_semi_sync(mut spec: LabSpec) -> Result<Lab> {
+    spec.my_cnf.insert(0, "rpl_semi_sync_slave_kill_conn_timeout=1".into());
+    let lab = up(spec)?;
+    lab.host("db1")?.sql("SET GLOBAL rpl_semi_sync_master_enabled = ON")?;
+    for replica in &lab.servers()[1..] {
+        replica.sql("SET GLOBAL rpl_semi_sync_slave_enabled = ON")?;
+    }
+    replicate(&lab, change_source)?;
+    Ok(lab)
+}
+
 /// All others follow `db1`, which gets the writer's address. `change` tells the statement for a replica.
 pub(crate) fn replicate(lab: &Lab, change: fn(&str, &Host) -> String) -> Result<()> {
     let source = lab.host("db1")?;

@@ -446,6 +446,7 @@ impl State {
             SqlAction::SetWritable => server.is_writable = true,
             SqlAction::SetReadOnly | SqlAction::CloseForWrites { .. } => server.is_writable = false,
             SqlAction::StartApplier
+            | SqlAction::SetLogSync { .. }
             | SqlAction::ApplyRescued { .. }
             | SqlAction::DropRescued
             | SqlAction::Renumber { .. }

@@ -98,7 +98,10 @@ impl World {
             let is_astray = self.errant.iter().any(|trx| {
                 self.servers[ix].has_logged(*trx) && !self.servers[primary].has_logged(*trx)
             });
-            if is_astray && matches!(standing, Some(Standing::Quarantined { .. })) {
+            // A server that is no acker stays a member, and the managers leave its stopped threads alone.
+            let is_out = matches!(standing, Some(Standing::Quarantined { .. }))
+                || standing.is_some() && told.contains(&self.names[ix]);
+            if is_astray && is_out {
                 self.note(|world| format!("FAULT {} is made anew", world.names[ix]));
                 let (executed, binlog, _) = self.servers[primary].copy();
                 self.servers[ix].replace_data(executed, binlog, None);
@@ -162,11 +165,16 @@ impl World {
     /// Comes back later if a failover is under way; nothing to do if it replicates from elsewhere by
     /// then.
     fn start_by_hand(&mut self, ix: Ix) {
-        let source = self.servers[self.primary()].address.clone();
-        let is_stopped = self.servers[ix]
-            .link
-            .as_ref()
-            .is_some_and(|link| link.receiver == Receiver::Off && link.source == source);
+        let mut sources = vec![self.primary()];
+        if let Some(state) = self.state() {
+            let (name, primary) = (&self.names[ix], &self.names[self.primary()]);
+            let relays = state.definition.policy.layout.relays(name, primary);
+            sources.extend(relays.into_iter().filter_map(|relay| self.ix(relay)));
+        }
+        let is_stopped = self.servers[ix].link.as_ref().is_some_and(|link| {
+            link.receiver == Receiver::Off
+                && sources.iter().any(|source| self.servers[*source].address == link.source)
+        });
         if !is_stopped {
             return;
         }

@@ -392,7 +392,7 @@ impl Thread {
                 let is_empty = !me.link.as_ref().is_some_and(Link::has_work);
                 // [semi-sync source on, on a replica: its own applier waits.]
                 let is_stuck = me.waits.iter().any(|wait| wait.is_applier);
-                (me.apply_us, is_empty || is_stuck || me.is_hung)
+                (me.apply_us / u64::from(me.flush_log), is_empty || is_stuck || me.is_hung)
             };
             if is_waiting {
                 let of = [(self.me, Watch::Queue), (self.me, Watch::State)];

@@ -5,7 +5,7 @@
 //! cargo run --release -p conclave-sim -- --mutants [--only NAME] [--seeds N] [--json FILE]
 //! cargo run -p conclave-sim -- --seed S [--trace]
 //! ```
-//! With `--by-place` the servers have no GTIDs.
+//! With `--by-place` the servers have no GTIDs. With `--chained` two of five servers form a chain, and healing is on.
 
 use std::{collections::BTreeMap, process::ExitCode, sync::Mutex, time::Instant};
 
@@ -17,9 +17,9 @@ use conclave_sim::{
 use serde::Serialize;
 
 const USAGE: &str = "usage: conclave-sim --seeds N [--from S] [--jobs N] [--json FILE] \
-                     [--until-broken] [--by-place]\n       conclave-sim --mutants [--only NAME,...] [--seeds N] \
+                     [--until-broken] [--by-place | --chained]\n       conclave-sim --mutants [--only NAME,...] [--seeds N] \
                      [--seeds-only] [--root DIR] [--jobs N] [--json FILE]\n       conclave-sim --seed S \
-                     [--by-place] [--trace]";
+                     [--by-place | --chained] [--trace]";
 
 /// Most seeds for each mutant, unless said otherwise.
 const MUTANT_SEEDS: u64 = 1000;
@@ -32,6 +32,7 @@ struct Wanted {
     seed: Option<u64>,
     trace: bool,
     by_place: bool,
+    chained: bool,
     mutants: bool,
     seeds_only: bool,
     only: Option<String>,
@@ -48,6 +49,7 @@ fn wanted(arguments: impl Iterator<Item = String>) -> Result<Wanted, String> {
         let flag = match argument.as_str() {
             "--trace" => Some(&mut wanted.trace),
             "--by-place" => Some(&mut wanted.by_place),
+            "--chained" => Some(&mut wanted.chained),
             "--mutants" => Some(&mut wanted.mutants),
             "--seeds-only" => Some(&mut wanted.seeds_only),
             "--until-broken" => Some(&mut wanted.until_broken),
@@ -75,7 +77,11 @@ fn wanted(arguments: impl Iterator<Item = String>) -> Result<Wanted, String> {
 
 impl Wanted {
     fn kind(&self) -> Kind {
-        if self.by_place { Kind::ByPlace } else { Kind::ByGtid }
+        match (self.by_place, self.chained) {
+            (true, _) => Kind::ByPlace,
+            (false, true) => Kind::Chained,
+            (false, false) => Kind::ByGtid,
+        }
     }
 
     fn jobs(&self) -> usize {

@@ -99,6 +99,8 @@ pub enum Kind {
     ByGtid,
     /// Without: there is no mode `quorum`, and nothing that needs GTIDs befalls them.
     ByPlace,
+    /// With GTIDs, a chain of replicas, and the policy `heal`.
+    Chained,
 }
 
 impl Kind {
@@ -110,6 +112,11 @@ impl Kind {
         };
         match self {
             Self::ByGtid => setup,
+            Self::Chained => {
+                let servers = Setup::new(mode, 5, 1).definition.servers;
+                let definition = ClusterDefinition { servers, acks: 1, ..setup.definition.clone() };
+                Setup { definition, ..setup }.chained().policy(|policy| policy.heal = true)
+            }
             Self::ByPlace => {
                 let definition = ClusterDefinition { mode, ..setup.definition.clone() };
                 Setup { definition, ..setup }.by_place()
@@ -125,7 +132,12 @@ impl Kind {
             // Of those who acknowledge.
             Fault::Redefine,
         ];
-        self == Self::ByGtid || !needs_gtids.contains(&fault)
+        match self {
+            Self::ByGtid => true,
+            Self::ByPlace => !needs_gtids.contains(&fault),
+            // It would make an acker of a server with a source.
+            Self::Chained => fault != Fault::Redefine,
+        }
     }
 }
 

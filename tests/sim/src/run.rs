@@ -228,11 +228,13 @@ impl World {
     fn start_servers(&mut self) {
         let definition = self.definition.clone();
         let acks = if definition.mode == Mode::Quorum { definition.acks } else { 0 };
-        let source = self.servers[0].address.clone();
         for ix in 1..self.servers.len() {
+            let declared = definition.policy.layout.sources.get(&self.names[ix]);
+            let source =
+                self.servers[declared.and_then(|it| self.ix(it)).unwrap_or(0)].address.clone();
             let track =
                 self.servers[ix].goes_by_place.then(|| Track::new(self.servers[0].log_end()));
-            let link = Link::new(source.clone(), LinkOptions::default());
+            let link = Link::new(source, LinkOptions::default());
             self.servers[ix].link = Some(Link { track, ..link });
             self.servers[ix].semi.replica = acks > 0 && definition.servers[ix].acker;
             self.start_receiver(ix);
@@ -287,6 +289,9 @@ impl World {
         if server.is_writable() {
             return Some(format!("{name} takes writes"));
         }
+        if (server.sync_binlog, server.flush_log) != (1, 1) {
+            return Some(format!("{name} does not flush its logs at each commit"));
+        }
         let standing = &state.members.get(name)?.standing;
         if server.goes_by_place && matches!(standing, Standing::Quarantined { .. }) {
             return Some(format!("{name} was not made anew"));
@@ -307,7 +312,13 @@ impl World {
             return Some(format!("{name} was not readmitted"));
         }
         let Some(link) = &server.link else { return Some(format!("{name} has no source")) };
-        if link.source != source.address {
+        let relays = state.definition.policy.layout.relays(name, &self.names[primary]);
+        let works = |ix: &Ix| {
+            self.servers[*ix].is_serving()
+                && state.members[&self.names[*ix]].standing == Standing::Member
+        };
+        let relay = relays.into_iter().filter_map(|name| self.ix(name)).find(works);
+        if link.source != self.servers[relay.unwrap_or(primary)].address {
             return Some(format!("{name} follows {:?}", link.source));
         }
         if link.receiver != Receiver::On || link.applier != Applier::On {
@@ -374,6 +385,7 @@ impl World {
         if self.network.announced == Some(ix) {
             self.network.announced = None;
         }
+        self.servers[ix].has_lost_rows |= self.servers[ix].has_unflushed;
         self.servers[ix].crash();
     }
 

@@ -10,8 +10,8 @@ use std::{
 };
 
 use conclave_core::model::{
-    Applier, Boot, FileEnd, GtidSet, Inbound, LinkOptions, LogFile, LogMark, LogPoint, Receiver,
-    ReplicaFacts, SemiSync, ServerFacts, Token, Trail,
+    Applier, Boot, Durability, FileEnd, GtidSet, Inbound, LinkOptions, LogFile, LogMark, LogPoint,
+    LogSync, Receiver, ReplicaFacts, SemiSync, ServerFacts, Token, Trail,
 };
 
 use crate::{
@@ -202,6 +202,14 @@ pub struct Server {
     pub clients: BTreeSet<u64>,
     /// How long applying one transaction takes.
     pub apply_us: Micros,
+    /// `sync_binlog`.
+    pub sync_binlog: u32,
+    /// `innodb_flush_log_at_trx_commit`.
+    pub flush_log: u32,
+    /// It has committed transactions that a loss of power would take from InnoDB.
+    pub has_unflushed: bool,
+    /// Its host lost power while it had such transactions.
+    pub has_lost_rows: bool,
     /// The configuration file says `read_only` and `super_read_only`.
     pub boots_read_only: bool,
     /// `relay_log_recovery`: a restart throws away what was received and not applied.
@@ -254,6 +262,10 @@ impl Server {
             holder: None,
             clients: BTreeSet::new(),
             apply_us: 300,
+            sync_binlog: 1,
+            flush_log: 1,
+            has_unflushed: false,
+            has_lost_rows: false,
             boots_read_only: true,
             relay_log_recovery: false,
             ends: Vec::new(),
@@ -355,6 +367,7 @@ impl Server {
 
     /// Writes a transaction received from elsewhere; true: it is committed.
     pub fn apply(&mut self, trx: Trx) -> bool {
+        self.has_unflushed |= self.flush_log != 1;
         self.append(trx, None, true);
         !self.waits.iter().any(|wait| wait.is_applier)
     }
@@ -371,6 +384,16 @@ impl Server {
         }
         self.release();
         self.grew(Watch::Log);
+    }
+
+    /// Changes how often the logs are flushed.
+    pub fn set_log_sync(&mut self, change: LogSync) {
+        match change {
+            LogSync::DeferBinlog => self.sync_binlog = Durability::MARK,
+            LogSync::DeferRedoLog => self.flush_log = 2,
+            LogSync::Flush => (self.flush_log, self.has_unflushed) = (1, false),
+            LogSync::Restore => self.sync_binlog = 1,
+        }
     }
 
     /// [ACCOUNT LOCK and KILL of its connections: nothing that it sends is taken any more.]
@@ -520,7 +543,7 @@ impl Server {
         let own = self.binlog.iter().filter(|trx| trx.origin == self.ix);
         self.next = own.map(|trx| trx.number + 1).max().unwrap_or(1);
         self.ends = vec![(self.binlog.len(), true)];
-        (self.older_files, self.is_copy) = (0, true);
+        (self.older_files, self.is_copy, self.has_lost_rows) = (0, true, false);
     }
 
     /// Starts mysqld: recovery commits what is in the binary log [kill -9, restart]; the
@@ -535,6 +558,7 @@ impl Server {
         self.read_only = self.boots_read_only;
         self.super_read_only = self.boots_read_only;
         self.offline = false;
+        (self.sync_binlog, self.flush_log, self.has_unflushed) = (1, 1, false);
         self.semi = Semi::default();
         let executed = self.executed.clone();
         let forgets = self.relay_log_recovery;
@@ -571,8 +595,8 @@ impl Server {
             gtid_mode: true,
             log_bin: true,
             log_replica_updates: true,
-            sync_binlog: 1,
-            flush_log: 1,
+            sync_binlog: self.sync_binlog,
+            flush_log: self.flush_log,
             sync_relay_log: 1,
             stop_timeout_s: Some(31_536_000),
             skips_replica_start: true,

@@ -70,6 +70,18 @@ impl Setup {
         Self::new(Mode::Quorum, 5, 2)
     }
 
+    /// The last two servers are a chain behind the one before them.
+    #[must_use]
+    pub fn chained(mut self) -> Self {
+        let definition = &mut self.definition;
+        for ix in definition.servers.len() - 2..definition.servers.len() {
+            definition.servers[ix].acker = false;
+            let [server, source] = [ix, ix - 1].map(|ix| definition.servers[ix].name.clone());
+            definition.policy.layout.sources.insert(server, source);
+        }
+        self
+    }
+
     /// Another seed.
     #[must_use]
     pub fn seed(self, seed: u64) -> Self {

@@ -385,6 +385,10 @@ impl World {
                 self.servers[at].set_offline(true);
                 Ok(())
             }
+            SqlAction::SetLogSync { change } => {
+                self.servers[at].set_log_sync(*change);
+                Ok(())
+            }
             SqlAction::AllowRebuild => {
                 self.servers[at].super_read_only = false;
                 Ok(())

@@ -195,6 +195,7 @@ pub(super) fn verb(action: &SqlAction, named: impl Fn(&str, &str) -> String) -> 
         | SqlAction::StartRescued
         | SqlAction::StopRescued
         | SqlAction::AllowRebuild
+        | SqlAction::SetLogSync { .. }
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
         | SqlAction::EnableEvents { .. }

@@ -3,7 +3,8 @@
 
 use conclave_core::{
     model::{
-        Applier, Boot, Family, GtidSet, ReplicaFacts, SemiSync, ServerFacts, gtid::server_identity,
+        Applier, Boot, Conditions, Family, GtidSet, ReplicaFacts, SemiSync, ServerFacts,
+        gtid::server_identity,
     },
     ports::SqlAction,
 };
@@ -28,6 +29,8 @@ pub(super) const LOOK: &str = "SHOW ALL SLAVES STATUS; SELECT @@version AS versi
     (SELECT COALESCE(SUM(COMMAND LIKE 'Slave%') > 0 AND SUM(COMMAND = 'Slave_worker' \
     AND COALESCE(STATE, '') NOT LIKE 'Waiting for work%') = 0, 0) \
     FROM information_schema.processlist) AS workers_idle, \
+    (SELECT GROUP_CONCAT(ID ORDER BY ID) FROM information_schema.processlist \
+    WHERE COMMAND = 'Slave_SQL') AS appliers, \
     @@rpl_semi_sync_master_enabled AS source_enabled, \
     @@rpl_semi_sync_master_timeout AS timeout, \
     @@rpl_semi_sync_master_wait_point AS wait_point, \
@@ -36,7 +39,7 @@ pub(super) const LOOK: &str = "SHOW ALL SLAVES STATUS; SELECT @@version AS versi
     SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', 'Rpl_semi_sync_master_clients', \
     'Rpl_semi_sync_master_wait_sessions', 'Rpl_semi_sync_slave_status', \
      'Rpl_semi_sync_master_status', 'Com_start_slave', 'Com_stop_slave', 'Com_start_all_slaves', \
-     'Com_stop_all_slaves')";
+     'Com_stop_all_slaves', 'Rpl_status')";
 
 /// Semi-sync is built in.
 pub(super) const PLUGINS: Plugins = Plugins::both(Naming::Old);
@@ -59,6 +62,7 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
     let (logged, applied): (GtidSet, GtidSet) = (row.value("logged")?, row.value("applied")?);
     let server_id = row.value("server_id")?;
     let read_only = is_on(&row.text("read_only")?);
+    let appliers = row.text("appliers").unwrap_or_default();
     let facts = ServerFacts {
         uuid: server_identity(server_id),
         version: row.text("version")?,
@@ -81,7 +85,11 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
         purged: GtidSet::empty(),
         replica: replica(replicas, row.flag("workers_idle")?)?,
         rescue: rescue(replicas, row.flag("strict")? && row.flag("workers_idle")?)?,
-        conditions: Default::default(),
+        conditions: Conditions {
+            applier_ids: appliers.split(',').filter_map(|id| id.parse().ok()).collect(),
+            truncates_binlog: status("Rpl_status").is_ok_and(|role| role != "AUTH_MASTER"),
+            ..Conditions::default()
+        },
         rescued_to: None,
         settings: Default::default(),
         log_end: None,
@@ -184,6 +192,12 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         SqlAction::SetSemiSyncReplica { on: wanted } => {
             Some(format!("SET GLOBAL rpl_semi_sync_slave_enabled = {}", on(wanted)))
         }
+        SqlAction::SetSemiSyncSource { on: true, acks: 1 } => Some(format!(
+            "SET GLOBAL rpl_semi_sync_master_wait_point = 'AFTER_SYNC', \
+             GLOBAL rpl_semi_sync_master_wait_no_slave = ON, \
+             GLOBAL rpl_semi_sync_master_timeout = {}, GLOBAL rpl_semi_sync_master_enabled = ON",
+            SemiSync::LONGEST_MS
+        )),
         SqlAction::SetSemiSyncSource { on: false, acks: _ } => {
             Some("SET GLOBAL rpl_semi_sync_master_enabled = OFF".into())
         }
@@ -213,6 +227,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         | SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
         | SqlAction::AllowRebuild
+        | SqlAction::SetLogSync { .. }
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
         | SqlAction::EnableEvents { .. }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use conclave_core::{
     model::{
-        Applier, Boot, Inbound, LinkOptions, LogPoint, Receiver, ReplicaFacts, SemiSync,
-        ServerFacts, StepId,
+        Applier, Boot, Durability, Inbound, LinkOptions, LogPoint, LogSync, Receiver, ReplicaFacts,
+        SemiSync, ServerFacts, StepId,
     },
     ports::SqlAction,
 };
@@ -533,6 +533,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         SqlAction::SetOffline { on: wanted } => {
             format!("SET GLOBAL offline_mode = {}", on(wanted))
         }
+        SqlAction::SetLogSync { change } => log_sync(*change),
         SqlAction::AllowRebuild => "SET GLOBAL super_read_only = OFF".into(),
         SqlAction::Clone { host, port, account } => clone(host, *port, account, terms),
         SqlAction::Persist { setting } => setting.statements().join("; "),
@@ -551,6 +552,18 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. } => return None,
     })
+}
+
+/// The server syncs a binary log file when it closes the file.
+fn log_sync(change: LogSync) -> String {
+    match change {
+        LogSync::DeferBinlog => format!("SET GLOBAL sync_binlog = {}", Durability::MARK),
+        LogSync::DeferRedoLog => "SET GLOBAL innodb_flush_log_at_trx_commit = 2".into(),
+        LogSync::Flush => "SET GLOBAL innodb_flush_log_at_trx_commit = 1; \
+            FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS, BINARY LOGS"
+            .into(),
+        LogSync::Restore => "SET GLOBAL sync_binlog = 1".into(),
+    }
 }
 
 /// The hosts that an account may come from.

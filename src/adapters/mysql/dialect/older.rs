@@ -366,6 +366,7 @@ impl Age {
             | SqlAction::CloseForWrites { .. }
             | SqlAction::CutClients
             | SqlAction::AllowRebuild
+            | SqlAction::SetLogSync { .. }
             | SqlAction::Clone { .. }
             | SqlAction::WriteMarker { .. }
             | SqlAction::EnableEvents { .. }

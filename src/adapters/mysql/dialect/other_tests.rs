@@ -366,7 +366,7 @@ fn what_a_server_cannot_do_has_no_statement() {
     let can = |dialect| {
         [&clone, &offline, &wait, &persist].map(|action| of(dialect, action, &link()).is_some())
     };
-    assert_eq!(can(Dialect::MariaDb), [false; 4]);
+    assert_eq!(can(Dialect::MariaDb), [false, false, true, false]);
     assert_eq!(can(OLDER[0]), [false; 4]);
     assert_eq!(can(OLDER[1]), [false, true, true, false]);
     assert_eq!(can(Dialect::Mysql8 { has_log_status: true }), [true; 4]);

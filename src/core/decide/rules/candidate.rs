@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{errant, filter, forgetful, lag, places, readiness, requirement, rescue};
+use super::{
+    backlog, chain, durability, errant, filter, forgetful, lag, mariadb, places, readiness,
+    requirement, rescue,
+};
 use crate::{
     decide::{case::Case, view::ClusterView},
     model::{
@@ -81,6 +84,9 @@ pub fn rank(
         let is_purged =
             own.zip(facts).is_some_and(|(own, facts)| !own.common(&facts.purged).is_empty());
         let is_far_behind = !server.may_lag && lag::is_far_behind(case, &server.name, &all);
+        let catch_up = backlog::estimate(case, &server.name, &all);
+        let is_timed = cluster.definition.policy.fast_catch_up;
+        let other_zone = other_zone(cluster, &server.name);
         let keys = Keys {
             is_eligible: std::cmp::Reverse(true),
             is_wanted: std::cmp::Reverse(wanted == Some(&server.name)),
@@ -94,6 +100,10 @@ pub fn rank(
             refuses: facts
                 .is_some_and(|facts| requirement::of_managers(cluster, server, facts).is_some()),
             failures: rescue::failures_on(cluster, &server.name),
+            is_unflushed: cluster.is_unflushed(&server.name),
+            is_in_other_zone: other_zone.is_some(),
+            slowness: if is_timed { catch_up.0 / backlog::PRECISION.0 } else { 0 },
+            is_chained: chain::member_relays(cluster, &server.name).next().is_some(),
             is_late: !server.may_lag && lag.is_some_and(|lag| lag.is_over(longest)),
             is_far_behind,
             rule: server.promotion,
@@ -118,12 +128,22 @@ pub fn rank(
         partial
             .extend(filter::is_partial(cluster, seen, &server.name).then(|| server.name.clone()));
         against.extend(readers(cluster, &server.name, received));
+        against.extend(incomplete(case, &server.name));
+        let must_stay = cluster.definition.policy.stay_in_zone && !keys.is_wanted.0;
+        against.extend(other_zone.filter(|_| must_stay).map(|(its, primarys)| {
+            format!("it is in zone {its}, and stay_in_zone keeps the primary in zone {primarys} (--to overrides this)")
+        }));
         let others = received.keys().filter(|other| **other != server.name);
         let others = others.filter_map(|other| Some((other, case.facts(other)?)));
         against
             .extend(facts.into_iter().flat_map(|facts| unfollowed(cluster, facts, others.clone())));
         let keys = Keys { is_eligible: std::cmp::Reverse(against.is_empty()), ..keys };
         let mut named = keys.named(server, facts, (lacks.as_ref(), lag));
+        named.extend(
+            (catch_up >= backlog::PRECISION).then(|| {
+                format!("needs about {} to apply its backlog", backlog::in_words(catch_up))
+            }),
+        );
         named.splice(
             0..0,
             hindrances.iter().map(|it| format!("ranked last because {}", it.sentence())),
@@ -202,18 +222,25 @@ struct Keys {
     is_hindered: bool,
     /// In so many attempts it could not execute what others had.
     failures: usize,
+    /// An earlier attempt could not flush its logs.
+    is_unflushed: bool,
     /// It would take long to apply what it has received.
     is_late: bool,
     /// See [`lag::is_far_behind`].
     is_far_behind: bool,
     rule: PromotionRule,
+    is_in_other_zone: bool,
     /// It leaves out what others have.
     is_filtered: bool,
     /// Whoever is not reached now could not come level behind it.
     is_forgetful: bool,
     /// Its place in the definition, if policy puts that before what follows.
     turn: Option<usize>,
+    /// The expected time to apply its backlog, in units of [`backlog::PRECISION`].
+    slowness: u64,
     missing: u64,
+    /// It replicates from a relay.
+    is_chained: bool,
     is_far: bool,
     version: (u32, u32),
     order: usize,
@@ -251,6 +278,8 @@ impl Keys {
             PromotionRule::Avoid => "rule avoid".into(),
             PromotionRule::Never => "rule never".into(),
         });
+        out.extend(self.is_in_other_zone.then(|| "outside the old primary's zone".into()));
+        out.extend(self.is_chained.then(|| "replicates from a relay".into()));
         out.extend(self.is_filtered.then(|| "its replication or binlog filters differ".into()));
         out.extend(self.is_forgetful.then(|| "does not log replicated transactions".into()));
         out.extend(
@@ -345,7 +374,9 @@ fn reasons_against(
         }
         let has_source = facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.has_source);
         match (cluster.definition.mode, facts.family()) {
-            (Mode::Quorum, Family::MariaDb) => out.push(requirement::NO_QUORUM.into()),
+            (Mode::Quorum, Family::MariaDb) => {
+                out.extend(mariadb::no_quorum(&cluster.definition, facts).map(str::to_owned));
+            }
             (Mode::Quorum, Family::Mysql) if !has_source => out.push(
                 "the semi-sync source plugin is not installed, so its commits could not wait for \
                  acknowledgements"
@@ -370,6 +401,25 @@ fn reasons_against(
         }
     }
     out
+}
+
+/// The zones of the server and of the primary, if both have one and they differ.
+fn other_zone<'a>(cluster: &'a ClusterState, server: &ServerName) -> Option<(&'a str, &'a str)> {
+    let zones = &cluster.definition.policy.layout.zones;
+    let (its, primarys) = (zones.get(server)?, zones.get(cluster.primary()?)?);
+    (its != primarys).then_some((its, primarys))
+}
+
+/// Why the server may lack rows although it has their GTIDs.
+fn incomplete(case: Case<'_>, server: &ServerName) -> Option<String> {
+    if durability::may_have_lost_rows(case, server) {
+        return Some(
+            "it restarted while its commits were not flushed, and may have lost rows".into(),
+        );
+    }
+    let relay = chain::filtering_relay(case, server);
+    let relay = relay.filter(|_| !case.cluster.definition.lets_filters_differ())?;
+    Some(format!("its relay {relay} has replication or binlog filters"))
 }
 
 /// A former primary's old replicas that did not come along and were not reached now may still have it
@@ -443,7 +493,8 @@ fn errants(
     let known = seen_on_primaries.chain(bases).fold(GtidSet::empty(), |sum, set| sum.union(set));
     let mut out = BTreeMap::new();
     for (name, set) in received {
-        let others = received.iter().filter(|(other, _)| *other != name);
+        let others =
+            received.iter().filter(|(other, _)| !chain::share_a_branch(cluster, name, other));
         let baseline = others.fold(known.clone(), |sum, (_, set)| sum.union(set));
         if baseline.is_empty() {
             continue;

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    candidate,
+    backlog, candidate,
     gate::{self, Fault},
     prospect, request, stage, switchover,
 };
@@ -13,7 +13,7 @@ use crate::{
         case::Case,
         view::{View, Wish},
     },
-    model::{ClusterName, Election, GtidSet, Ranked, Refusal, ServerName, StepKind},
+    model::{ClusterName, Election, GtidSet, Millis, Ranked, Refusal, ServerName, StepKind},
     state::Planned,
 };
 
@@ -27,6 +27,9 @@ pub struct Forecast {
     pub code: String,
     /// Who would be promoted, if anybody.
     pub to: Option<ServerName>,
+    /// How long that server would apply its backlog before it takes writes.
+    #[serde(default)]
+    pub catch_up_ms: Millis,
     /// Why nobody would.
     pub refusals: Vec<Refusal>,
 }
@@ -49,6 +52,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
     let Some(primary) = cluster.primary() else { return Vec::new() };
     let field = prospect::field(case, None);
     let (to, not_ready) = (&field.best, prospect::not_ready(case, &field));
+    let catch_up = to.as_ref().map(|to| backlog::estimate(case, to, &field.target));
     let outlook = |code: &str, fault: String, against: Vec<Refusal>| {
         let mut refusals = gate::standing(case);
         refusals.extend(against);
@@ -57,6 +61,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
             code: code.into(),
             fault,
             to: to.clone().filter(|_| refusals.is_empty()),
+            catch_up_ms: catch_up.filter(|_| refusals.is_empty()).unwrap_or_default(),
             refusals,
         }
     };

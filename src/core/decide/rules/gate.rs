@@ -1,10 +1,11 @@
 //! Every reason not to open an attempt, all at once.
 
+pub use super::fault::Fault;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use super::fault::Fault;
 use super::{
-    ackers, candidate, coverage, fence, lease, member, places, requirement, rescue,
+    ackers, candidate, coverage, fence, lease, mariadb, member, places, rescue,
     verdict::{self, Verdict},
     vouch,
 };
@@ -13,7 +14,7 @@ use crate::{
         case::Case,
         view::{ClusterView, View, Wish},
     },
-    model::{Applier, Family, GtidSet, Micros, Mode, Refusal, ServerName, Tally},
+    model::{Applier, GtidSet, Micros, Mode, Refusal, ServerName, Tally},
     state::ClusterState,
 };
 
@@ -302,17 +303,15 @@ pub fn leaderless(view: &View, seen: &ClusterView) -> Option<Refusal> {
     (left < needed).then_some(Refusal::NoMajority { left, needed, voters })
 }
 
-/// What was acknowledged cannot be collected from servers of MariaDB (docs/internals/mysql-facts.md), nor told without
-/// GTIDs.
+/// The acknowledged writes cannot be identified without GTIDs, and cannot be collected from every MariaDB server.
 fn no_quorum(case: Case<'_>) -> Option<Refusal> {
-    let servers = case.cluster.definition.servers.iter().map(|server| &server.name);
-    let mut known = servers.filter_map(|name| Some((name, case.facts(name)?)));
-    let (by_place, why) = match places::are_all(case) {
-        true => (true, places::NO_QUORUM),
-        false => (false, requirement::NO_QUORUM),
-    };
-    let (server, _) = known.find(|(_, facts)| by_place || facts.family() == Family::MariaDb)?;
-    Some(Refusal::Unsupported { server: server.clone(), what: why.into() })
+    let definition = &case.cluster.definition;
+    let by_place = places::are_all(case).then_some(places::NO_QUORUM);
+    definition.servers.iter().find_map(|server| {
+        let facts = case.facts(&server.name)?;
+        let why = by_place.or_else(|| mariadb::no_quorum(definition, facts))?;
+        Some(Refusal::Unsupported { server: server.name.clone(), what: why.into() })
+    })
 }
 
 /// Primaries whose own logs may give what their ackers do not (docs/internals/safety-argument.md): this leader is

@@ -1,9 +1,12 @@
 //! The rules behind [`super::tick`], one module for each question. No two modules import each other.
 
 pub mod ackers;
+pub mod backlog;
 pub mod candidate;
+pub mod chain;
 pub mod classify;
 pub mod coverage;
+pub mod durability;
 pub mod errant;
 pub mod fault;
 pub mod fence;
@@ -13,11 +16,13 @@ pub mod forgetful;
 pub mod gate;
 pub mod handover;
 pub mod harden;
+pub mod heal;
 pub mod hear;
 pub mod lag;
 pub mod learn;
 pub mod lease;
 pub mod mail;
+pub mod mariadb;
 pub mod member;
 pub mod order;
 pub mod places;

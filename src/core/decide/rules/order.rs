@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{errant, filter, forgetful};
+use super::{chain, errant, filter, forgetful};
 use crate::{
     decide::{
         case::Case,
@@ -123,6 +123,8 @@ fn leeway(cluster: &ClusterState, seen: &ClusterView, step: &StepRecord) -> Leew
         starts_applier: policy.start_appliers,
         donor: own.filter(|it| it.may_have_acted()).find_map(|it| it.goal.donor()).cloned(),
         host_seq: host_seq(cluster, step),
+        relays: chain::member_relays(cluster, &step.target).map(|it| it.name.clone()).collect(),
+        is_unflushed: cluster.is_unflushed(&step.target),
     }
 }
 

@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ackers, lease, member, places, publish, readiness, requirement, stuck, upkeep,
+    ackers, chain, durability, lease, member, places, publish, readiness, requirement, stuck,
+    upkeep,
     verdict::{self, Outcome},
 };
 use crate::{
@@ -214,6 +215,10 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     } else if let Some((_, Err(why))) = seen.disks.get(name) {
         out.push(Problem::NoRescue { server: name.clone(), why: why.clone() });
     }
+    // During an attempt the last probe may be older than the step that relaxed the flushing.
+    if cluster.attempt.is_none() && durability::may_have_lost_rows(case, name) {
+        out.push(Problem::RowsMayBeLost { server: name.clone() });
+    }
     if places::is_odd(case, facts) {
         out.push(Problem::NoGtids { server: name.clone() });
     }
@@ -283,11 +288,24 @@ fn of_replica(
         })];
     };
     let mut out = Vec::new();
-    let source = cluster.definition.server(primary);
-    if source.is_none_or(|s| (&*s.host, s.port) != (&*replica.source_host, replica.source_port)) {
-        let found = format!("{}:{}", replica.source_host, replica.source_port);
-        out.push(broken(format!("it replicates from {found} instead of {primary}")));
+    let declared = cluster.definition.source_for(name, primary).map_or(primary, |it| &it.name);
+    let direct = cluster.definition.server(primary).filter(|it| replica.follows(it));
+    match chain::relay_in_use(cluster, primary, (name, facts)).or(direct) {
+        Some(source) if source.name == *declared => {}
+        Some(source) => out.push(Problem::RelayBypassed {
+            server: name.clone(),
+            relay: declared.clone(),
+            source: source.name.clone(),
+        }),
+        None => {
+            let found = format!("{}:{}", replica.source_host, replica.source_port);
+            out.push(broken(format!("it replicates from {found} instead of {declared}")));
+        }
     }
+    let is_relay = cluster.definition.policy.layout.sources.values().any(|it| it == name);
+    out.extend(chain::unfit_relay(facts).filter(|_| is_relay).map(|need| {
+        requirement(name, format!("{need}, because other servers name it as their source"))
+    }));
     out.extend(requirement::of_link(facts).map(|need| requirement(name, need.what)));
     match replica.receiver {
         Receiver::On => {}

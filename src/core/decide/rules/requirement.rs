@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::ackers;
+pub use super::mariadb::NO_QUORUM;
+use super::{ackers, mariadb};
 use crate::{
     decide::case::Case,
     model::{
@@ -12,11 +13,6 @@ use crate::{
     },
     state::{ClusterState, Standing},
 };
-
-/// Why mode `quorum` is refused for servers of MariaDB (docs/internals/mysql-facts.md).
-pub const NO_QUORUM: &str = "MariaDB cannot run in mode quorum: a semi-sync replica discards its \
-     unapplied relay log after both replication threads were stopped, so an acknowledgement \
-     proves nothing";
 
 /// Something missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,9 +69,9 @@ pub fn of(case: Case<'_>, server: &ServerDefinition) -> Vec<Need> {
     if cluster.primary().is_none() || standing != Some(&Standing::Member) {
         return Vec::new();
     }
-    if facts.family() == Family::MariaDb {
-        let text = "set mode = \"fenced\" in the cluster configuration, or use MySQL".into();
-        return vec![hand(format!("MySQL: {NO_QUORUM}"), text)];
+    if let Some(why) = mariadb::no_quorum(&cluster.definition, facts) {
+        let text = "-- correct this, or set mode = \"fenced\" in the cluster configuration".into();
+        return vec![hand(why.into(), text)];
     }
     let mut out = Vec::new();
     if is_primary || server.promotion != PromotionRule::Never {
@@ -89,8 +85,44 @@ pub fn of(case: Case<'_>, server: &ServerDefinition) -> Vec<Need> {
             out.extend(under_another(cluster, server, facts));
         }
     }
-    out.extend(of_boot(facts));
+    match facts.family() {
+        Family::Mysql => out.extend(of_boot(facts)),
+        Family::MariaDb => out = of_mariadb(facts, out),
+    }
     out.extend(of_account(cluster, server, facts));
+    out
+}
+
+/// MariaDB cannot persist a setting, so each of the `needs` becomes an operator's task. MariaDB has needs of its own too.
+fn of_mariadb(facts: &ServerFacts, needs: Vec<Need>) -> Vec<Need> {
+    let by_hand = |need: Need| {
+        let mut lines = need.remedy.lines();
+        lines.retain(|line| !line.contains("wait_for_replica_count"));
+        if matches!(need.remedy, Remedy::Set(_)) {
+            lines.push("-- and put the same setting into my.cnf".into());
+        }
+        let [what, text] =
+            [need.what, lines.join("\n")].map(|it| mariadb::in_its_terms(facts, &it));
+        Need { what, remedy: Remedy::Hand { text }, ..need }
+    };
+    let mut out: Vec<Need> = needs.into_iter().map(by_hand).collect();
+    out.extend(facts.conditions.truncates_binlog.then(|| {
+        let what = "init_rpl_role = MASTER (with SLAVE, crash recovery truncates the binary log)";
+        hand(what.into(), "-- remove init_rpl_role from my.cnf, and restart the server".into())
+    }));
+    let unchecked = [
+        (
+            "read_only = ON and skip_slave_start at boot (MariaDB does not report its boot settings)",
+            "-- put both settings into my.cnf",
+        ),
+        (
+            "no KILL of a commit (MariaDB then answers OK without an acknowledgement)",
+            "-- replace the applications' query timeouts and pt-kill with max_statement_time",
+        ),
+    ];
+    out.extend(
+        unchecked.map(|(what, text)| Need { is_certain: false, ..hand(what.into(), text.into()) }),
+    );
     out
 }
 
@@ -236,7 +268,9 @@ fn of_replica(cluster: &ClusterState, server: &ServerDefinition, facts: &ServerF
     }
     let mut out = Vec::new();
     if is_acker {
-        out.extend(settings(facts, &[Setting::SyncRelayLog], false));
+        if cluster.definition.policy.needs_sync_relay_log {
+            out.extend(settings(facts, &[Setting::SyncRelayLog], false));
+        }
         if facts.semi_sync.as_ref().is_some_and(|it| it.has_replica && !it.replica_active) {
             let text = "SET GLOBAL rpl_semi_sync_replica_enabled = ON\nSTOP REPLICA IO_THREAD\n\
                         START REPLICA IO_THREAD";

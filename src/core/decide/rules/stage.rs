@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    candidate::Field, coverage, errant, forgetful, gate, mail, member, places, publish, rescue,
+    candidate::Field, chain, coverage, errant, forgetful, gate, mail, member, places, publish,
+    rescue,
 };
 use crate::{
     decide::view::{ClusterView, Wish},
@@ -70,7 +71,12 @@ pub fn switch(
     let Some(primary) = cluster.primary() else { return Vec::new() };
     let look = |name: &ServerName| view.observations.get(name)?.seen.as_ref().ok();
     let answers = |name: &&ServerName| look(name).is_some();
-    let replicas: Vec<&ServerName> = replicas(cluster).filter(answers).collect();
+    // A replica of a relay needs no change, unless it passes the last writes on to the candidate.
+    let above = cluster.definition.policy.layout.relays(candidate, primary);
+    let is_moved = |name: &&ServerName| {
+        above.contains(name) || chain::kept_relay(cluster, view, (name, candidate)).is_none()
+    };
+    let replicas: Vec<&ServerName> = replicas(cluster).filter(answers).filter(is_moved).collect();
     // Without GTIDs there is no way back from a server that may not be promoted after all; and behind a
     // forgetful one nothing comes of what the primary writes meanwhile.
     let ahead = match look(candidate).is_some_and(|it| it.goes_by_place() || it.is_forgetful()) {
@@ -86,6 +92,7 @@ pub fn switch(
     };
     let ahead: Vec<_> =
         ahead.into_iter().filter(|name| !is_errant(candidate) && !is_errant(name)).collect();
+    let ahead: Vec<_> = ahead.into_iter().filter(|name| !above.contains(name)).collect();
     let mut out = vec![planned(candidate, StepKind::Level { source: primary.clone() })];
     let wanted = cluster.definition.ackers_of(candidate);
     let acks = gate::wanted_acks(cluster);
@@ -102,7 +109,7 @@ pub fn switch(
     out.push(planned(primary, close));
     let others = cluster.definition.servers.iter().map(|server| &server.name);
     let others = others.filter(|name| *name != primary && !ahead.contains(name)).filter(answers);
-    out.extend(others.map(|name| planned(name, StepKind::StopReceiver)));
+    out.extend(others.filter(is_moved).map(|name| planned(name, StepKind::StopReceiver)));
     out.extend(hooks(cluster, &Moment::of(HookEvent::Opened, Some(plan), primary)));
     let closing = Moment::of(HookEvent::Closing, Some(plan), primary);
     out.extend(hooks(cluster, &Moment { new: Some(candidate), ..closing }));
@@ -411,7 +418,8 @@ pub fn repoint(cluster: &ClusterState, view: &ClusterView, election: &Election) 
             false => places::rescue_of_replica(cluster, name),
         };
         let rescue = rescue.map(|rescue| planned(name, StepKind::Rescue { rescue }));
-        let follow = follow(cluster, view, (name, &election.candidate), false);
+        let relay = chain::kept_relay(cluster, view, (name, &election.candidate));
+        let follow = follow(cluster, view, (name, relay.unwrap_or(&election.candidate)), false);
         rescue.into_iter().chain(is_repointed.then(|| planned(name, follow)))
     });
     let is_uncalled = |attempt: &&Attempt| {
@@ -512,7 +520,12 @@ pub fn outcome(cluster: &ClusterState, attempt: &Attempt) -> Option<Outcome> {
                     is_follow && step.target == *name && step.met().is_some()
                 })
             };
-            let unreached = all.filter(|name| {
+            let is_chained = |name: &ServerName| {
+                cluster.definition.policy.layout.sources.contains_key(name)
+                    && attempt.steps.iter().all(|step| step.target != *name)
+                    && attempt.revokes.iter().all(|regime| !regime.ackers.contains(name))
+            };
+            let unreached = all.filter(|name| !is_chained(name)).filter(|name| {
                 !entry.election.recruits.contains(*name) && *name != old && !follows(name)
             });
             Some(Outcome::Promoted { left_behind: behind.chain(unreached).cloned().collect() })
@@ -558,15 +571,14 @@ fn is_closed(cluster: &ClusterState, attempt: &Attempt) -> bool {
     steps.any(|step| closes(&step.goal) && step.may_have_acted())
 }
 
-/// The goal that `server` replicates from its source under `primary`. Options are those of its own link, or, if it has
+/// The goal that `server` replicates from `source`. Options are those of its own link, or, if it has
 /// none, of any link seen in the cluster: it gets what its peers have, or else what the primary had.
 pub fn follow(
     cluster: &ClusterState,
     view: &ClusterView,
-    (server, primary): (&ServerName, &ServerName),
+    (server, source): (&ServerName, &ServerName),
     acker: bool,
 ) -> StepKind {
-    let source = cluster.definition.source_for(server, primary).map_or(primary, |it| &it.name);
     let looks = view.observations.get(server).into_iter().chain(view.observations.values());
     let mut links =
         looks.filter_map(|look| Some(&look.seen.as_ref().ok()?.replica.as_ref()?.options));

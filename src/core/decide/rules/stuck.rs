@@ -48,7 +48,7 @@ pub fn find_for_operator<'a>(
 
 fn search<'a>(search: &Search<'_>, attempt: &'a Attempt) -> Option<Stuck<'a>> {
     let Search { view, seen, .. } = search;
-    let mut open = attempt.steps.iter().filter(|step| step.met().is_none());
+    let mut open = attempt.steps.iter().filter(|step| step.met().is_none() && !step.is_skipped());
     let step = match &attempt.stage {
         Stage::Freeze if attempt.opening.cause.switchover().is_none() => {
             let is_idle = view.now.since(seen.progress_at) >= search.patience();
@@ -133,6 +133,7 @@ impl Search<'_> {
                     && link.is_none_or(|link| link.receiver != Receiver::On)
                     && self.seen.last_facts(&step.target).is_some_and(is_level)
             }
+            StepKind::Durability { .. } => false,
             _ => return self.blockage(step).is_some() && self.stands_still(step),
         };
         failures(step) >= FAILURES

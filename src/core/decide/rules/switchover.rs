@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    candidate, coverage, errant, gate, member, places, prospect, requirement, stage, verdict,
+    candidate, chain, coverage, errant, gate, member, places, prospect, requirement, stage, verdict,
 };
 use crate::{
     decide::{
@@ -197,7 +197,9 @@ fn behind(
     let facts = |name| case.facts(name);
     let Some((theirs, facts)) = facts(primary).zip(facts(candidate)) else { return out };
     let refuse = |why: String| Refusal::CandidateRefused { server: candidate.clone(), why };
-    let source = case.cluster.definition.server(primary);
+    let relay = chain::relay_in_use(case.cluster, primary, (candidate, facts));
+    let relay = relay.filter(|relay| chain::path(case, &relay.name).is_some());
+    let source = relay.or_else(|| case.cluster.definition.server(primary));
     let link = facts.replica.as_ref().filter(|replica| {
         source
             .is_some_and(|it| (&*it.host, it.port) == (&*replica.source_host, replica.source_port))

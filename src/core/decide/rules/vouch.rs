@@ -11,11 +11,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::mariadb;
 use crate::{
     decide::view::{FRESH, StepOrder},
     model::{
-        GtidSet, Micros, Mono, Observation, Receiver, Regime, ServerFacts, ServerName,
-        StepEvidence, StepKind, StepOutcome,
+        Applier, Family, GtidSet, Micros, Mono, Observation, Receiver, Regime, ServerFacts,
+        ServerName, StepEvidence, StepKind, StepOutcome,
     },
 };
 
@@ -47,6 +48,8 @@ pub struct Vouches {
     /// The same of those that were put behind the candidate of a switchover, which was not primary
     /// yet.
     ahead: BTreeMap<ServerName, Boots>,
+    /// MariaDB: the applier threads of each acker, and since when they have been seen.
+    appliers: BTreeMap<ServerName, (Vec<u64>, Mono)>,
 }
 
 /// When a server booted, on the observer's clock, and what it had received.
@@ -78,12 +81,32 @@ impl Vouches {
             return;
         }
         self.strangers.remove(&look.server);
-        let before = |(at, _): &&(Mono, GtidSet)| at.plus(HEAD_START) <= look.at;
+        let Some(since) = self.kept_since(look, facts) else { return };
+        let before = |(at, _): &&(Mono, GtidSet)| at.plus(HEAD_START) <= look.at && *at >= since;
         let theirs = self.executed.iter().rev().find(before).map(|(_, executed)| executed);
         let received = facts.received();
         if acknowledges && theirs.is_some_and(|theirs| theirs.is_subset(&received)) {
             let booted = boot(look.at, facts.uptime_seconds);
             self.boots.insert(look.server.clone(), (booted, received));
+        }
+    }
+
+    /// A time after which the acker has not discarded its relay log without a restart; `None`: it may do so now.
+    /// MariaDB discards the relay log once both threads have stopped, so it counts only while the same applier runs.
+    fn kept_since(&mut self, look: &Observation, facts: &ServerFacts) -> Option<Mono> {
+        if facts.family() == Family::Mysql {
+            return Some(Mono::default());
+        }
+        let ids = &facts.conditions.applier_ids;
+        let applies = facts.replica.as_ref().is_some_and(|link| link.applier == Applier::On);
+        let known = self.appliers.get(&look.server).filter(|(known, _)| known == ids);
+        match known.filter(|_| applies && !ids.is_empty()) {
+            Some((_, since)) => Some(since.plus(HEAD_START)),
+            None => {
+                self.boots.remove(&look.server);
+                self.appliers.insert(look.server.clone(), (ids.clone(), look.at));
+                None
+            }
         }
     }
 
@@ -208,6 +231,7 @@ fn unarmed(regime: &Regime, facts: &ServerFacts) -> Option<String> {
     let slack = semi_sync.slack(regime.acks);
     if !slack.is_empty() {
         let (acks, why) = (regime.acks, slack.join(", "));
+        let why = mariadb::in_its_terms(facts, &why);
         return Some(format!("its commits did not wait for {acks} acknowledgement(s): {why}"));
     }
     let (clients, ackers) = (semi_sync.clients, regime.ackers.len());
@@ -217,9 +241,11 @@ fn unarmed(regime: &Regime, facts: &ServerFacts) -> Option<String> {
 }
 
 /// Whether a server was up before any ballot that counted when an attempt was opened `since` ago: it
-/// did not restart after another manager vouched for it.
+/// did not restart after another manager vouched for it. On MariaDB the uptime does not prove that the relay log is
+/// intact.
 pub fn is_older(facts: &ServerFacts, since: Micros) -> bool {
-    facts.uptime_seconds.saturating_mul(1_000_000) > since.plus(FRESH).plus(FRESH).0
+    facts.family() == Family::Mysql
+        && facts.uptime_seconds.saturating_mul(1_000_000) > since.plus(FRESH).plus(FRESH).0
 }
 
 /// When a server booted, on the observer's clock.

@@ -64,10 +64,10 @@ fn another_manager_on_the_primary_stands_in_the_way_until_somebody_vouches() {
 }
 
 #[test]
-fn what_mariadb_acknowledged_is_not_counted_on() {
+fn acknowledgements_of_an_old_mariadb_are_not_counted_on() {
     let mut view = bereft_view(&Group::adopted());
     for server in [2, 3] {
-        let facts = of_mariadb(replica_facts(server, 1, run(1, 9)));
+        let facts = of_old_mariadb(replica_facts(server, 1, run(1, 9)));
         seen(&mut view).observations.insert(name(server), look(server, facts));
     }
     let codes: Vec<_> = all(&view).iter().map(Refusal::code).collect();

@@ -1,7 +1,9 @@
 //! Tests of the decisions, one file per question.
 
 mod ackers;
+mod backlog;
 mod candidate;
+mod chain;
 mod choices;
 mod classify;
 mod errant;
@@ -10,10 +12,12 @@ mod forgetful;
 mod gate;
 mod handover;
 mod harden;
+mod heal;
 mod hear;
 mod hook;
 mod lease;
 mod mail;
+mod mariadb;
 mod places;
 mod preflight;
 mod problem;
@@ -76,6 +80,24 @@ fn short(moves: &[Move]) -> Vec<String> {
         Move::HandOver { to, why } => format!("hand over to {to}: {why}"),
     };
     moves.iter().map(short).collect()
+}
+
+/// The moves of the leader outside an attempt.
+fn repairs(view: &View) -> Vec<Move> {
+    let (cluster, seen) = parts(view);
+    crate::decide::upkeep::next(view, cluster, seen, crate::model::Term(TERM))
+}
+
+/// The state of a server in a view, to be changed.
+fn facts_of(view: &mut View, server: u64) -> &mut crate::model::ServerFacts {
+    let look = seen(view).observations.get_mut(&name(server)).expect("it was probed");
+    look.seen.as_mut().expect("it answered")
+}
+
+/// The candidates of a view, the best one first.
+fn ranking(view: &View, wanted: Option<u64>) -> Vec<crate::model::Ranked> {
+    let field = crate::decide::forecast::rank(view, &"app1".into(), wanted.map(name).as_ref());
+    field.expect("app1 is defined").ranking
 }
 
 /// An attempt in stage Freeze, opened in this term.

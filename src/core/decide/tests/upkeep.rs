@@ -197,14 +197,14 @@ fn dead_server_that_all_others_name_is_adopted_in_best_effort_mode_only() {
 }
 
 #[test]
-fn cluster_of_mariadb_is_adopted_in_the_modes_that_do_not_rest_on_acknowledgements() {
+fn cluster_of_old_mariadb_is_adopted_in_the_modes_that_do_not_rest_on_acknowledgements() {
     let found = |mode: Mode| {
         let mut group = Group::empty();
         let definition = Box::new(ClusterDefinition { mode, ..definition(3) });
         group.apply(Command::ApplyDefinition { definition, replaces: None, actor: ann() });
         let mut looks = healthy();
         for look in &mut looks {
-            look.seen = look.seen.clone().map(of_mariadb);
+            look.seen = look.seen.clone().map(of_old_mariadb);
         }
         moves(&view(&group, looks))
     };

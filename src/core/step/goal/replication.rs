@@ -89,7 +89,7 @@ pub(super) fn follow(
     // Errant transactions cannot be ruled out until the source answers.
     let Some(theirs) = seen.get(source) else { return Next::Wait };
     let mut errant = member::errant(theirs, facts).minus(&order.leeway.errant);
-    // In a switchover the replica may be ahead of the candidate, by transactions that the primary is still writing.
+    // The replica may be ahead of a relay or of the candidate of a switchover, by transactions that the primary is still writing.
     if let Some(primary) = order.primary.as_ref().filter(|primary| *primary != source)
         && !errant.is_empty()
     {
@@ -97,7 +97,12 @@ pub(super) fn follow(
         // The primary may have written more since its probe. It has already executed the older transactions of other
         // servers.
         errant = errant.minus(&errant.of_origins(&[&primary.uuid])).minus(&primary.executed);
-        if errant.is_empty() {
+        // A source sends a transaction a moment before it shows the transaction as executed.
+        let is_connected = facts
+            .replica
+            .as_ref()
+            .is_some_and(|link| !is_new(link) && link.receiver == Receiver::On);
+        if errant.is_empty() && !is_connected {
             return match facts.is_receiver_off() {
                 true => Next::Wait,
                 false => Next::Act(SqlAction::StopReceiver),
@@ -119,8 +124,9 @@ pub(super) fn follow(
     // The same goes for MySQL 5.6 with half a transaction, which it counts as retrieved.
     let has_half = facts.has_one_channel()
         && facts.replica.as_ref().is_some_and(|link| is_new(link) && link.applier.is_cut_short());
-    let run =
-        &Run { is_applier_held: (run.is_applier_held || has_half) && can_resend, ..run.clone() };
+    let stays = order.leeway.relays.contains(source) && !facts.replica.as_ref().is_some_and(is_new);
+    let is_applier_held = (run.is_applier_held || has_half) && (can_resend || stays);
+    let run = &Run { is_applier_held, ..run.clone() };
     let is_flagged = |facts: &ServerFacts| {
         facts.semi_sync.as_ref().is_none_or(|semi_sync| semi_sync.replica_enabled == acker)
     };
@@ -191,10 +197,13 @@ pub(super) fn follow(
 /// instance for a dump. The applier then stays stopped, and the receiver fetches its relay log again.
 pub fn is_applier_held(order: &StepOrder, facts: &ServerFacts) -> bool {
     let StepKind::Follow { source, .. } = &order.record.goal else { return false };
+    // No step stops the applier of a replica that stays behind its relay.
+    let is_relay = order.leeway.relays.contains(source)
+        && order.primary.as_ref().is_some_and(|it| !order.revoked.contains(it));
     let source = order.others.get(source).map(|place| (&*place.server.host, place.server.port));
     let is_held = |link: &ReplicaFacts| {
         let is_repointed = source == Some((&*link.source_host, link.source_port));
-        link.applier == Applier::Off && link.auto_position && !is_repointed
+        link.applier == Applier::Off && link.auto_position && (!is_repointed || is_relay)
     };
     !order.leeway.starts_applier
         && !order.is_chore
@@ -304,17 +313,17 @@ fn leave_donor(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Option<Next
     aim(order, facts, order.primary.as_ref()?, Some(&link.options), run)
 }
 
-/// Only from the primary in force: one that reads from a server which is revoked for good is left as it is until it
+/// Only from the primary in force, or from a relay: one that reads from a server which is revoked for good is left as it is until it
 /// is repointed.
 pub(super) fn resume(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Next {
     if let Some(next) = unrescue(facts, run).or_else(|| leave_donor(order, facts, run)) {
         return next;
     }
-    let primary = order.primary.as_ref().and_then(|name| order.others.get(name));
-    let is_of = |replica: &ReplicaFacts, place: &Place| {
-        (&*place.server.host, place.server.port) == (&*replica.source_host, replica.source_port)
-    };
-    match (&facts.replica, primary) {
+    let is_of = |replica: &ReplicaFacts, place: &Place| replica.follows(&place.server);
+    let mut relays = order.leeway.relays.iter().filter_map(|name| order.others.get(name));
+    let relay = relays.find(|relay| facts.replica.as_ref().is_some_and(|link| is_of(link, relay)));
+    let source = relay.or_else(|| order.others.get(order.primary.as_ref()?));
+    match (&facts.replica, source) {
         (Some(replica), Some(place))
             if replica.receiver == Receiver::Off && is_of(replica, place) =>
         {

@@ -6,6 +6,7 @@
 
 mod closing;
 mod coverage;
+mod flush;
 mod half;
 mod heartbeat;
 mod killed;

@@ -2,8 +2,10 @@
 //! are fetched first: `cargo test -p conclave-lab --test facts mariadb -- --ignored --nocapture`.
 
 mod acker;
+mod coverage;
 mod heard;
 mod killed;
+mod waiting;
 
 use std::thread;
 use std::time::{Duration, Instant};

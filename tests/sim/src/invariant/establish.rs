@@ -109,10 +109,16 @@ impl Establish {
         if !(is_logged || is_late && self.primaries.contains(&(token.epoch, ix))) {
             return Err(format!("{name} is opened without entry 9"));
         }
+        let server = &world.servers[ix];
+        if (server.sync_binlog, server.flush_log) != (1, 1) || server.has_unflushed {
+            return Err(format!("{name} is opened before its logs are flushed at each commit"));
+        }
+        if server.has_lost_rows {
+            return Err(format!("{name} is opened although a loss of power took rows from it"));
+        }
         if cluster.definition.mode != Mode::Quorum {
             return Ok(());
         }
-        let server = &world.servers[ix];
         let is_lowered = cluster.definition.policy.last_acker == LastAckerPolicy::Lower
             && cluster.regime().is_some_and(|regime| regime.primary == *name && regime.acks == 0);
         if *acks == 0 && is_lowered {

@@ -121,6 +121,7 @@ fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
         | StepKind::Follow { .. }
         | StepKind::ResumeReceiver
         | StepKind::Wake
+        | StepKind::Durability { .. }
         | StepKind::TakeDuties { .. }
         | StepKind::Examine { .. }
         | StepKind::SaveExtra { .. }

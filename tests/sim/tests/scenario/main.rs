@@ -1,12 +1,15 @@
 //! Scenarios: one story each, told in virtual time, ended by the checks of every invariant.
 
 mod ackers;
+mod backlog;
+mod chain;
 mod fault;
 mod fence;
 mod foolish;
 mod freeze;
 mod guard;
 mod handover;
+mod heal;
 mod hook;
 mod leader;
 mod liveness;

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     decide::{
         rules::{
-            candidate, fence, lag,
+            candidate, durability, fence, lag,
             order::{TRIES, failures, is_called_out},
             rescue, stage,
         },
@@ -20,7 +20,7 @@ use crate::{
         Election, Family, HookEvent, Micros, Mode, Mono, PromotionRule, ServerFacts, ServerName,
         StepKind, StepRecord,
     },
-    state::Command,
+    state::{Command, Planned},
 };
 
 /// How long to wait for a receiver to stop, once the attempt does not depend on that replica.
@@ -120,9 +120,17 @@ impl Driver<'_> {
         moves
     }
 
-    fn elect(&self, election: Election) -> Command {
-        let mut steps = stage::recover(&election, &self.applied_by(&election.candidate));
-        steps.extend(self.levels(&election));
+    /// The steps of the recover stage.
+    fn recovery(&self, election: &Election) -> Vec<Planned> {
+        let executed = self.applied_by(&election.candidate);
+        let own = stage::recover(election, &executed);
+        let mut steps = durability::around(self.case(), (election, &executed), own);
+        steps.extend(self.levels(election));
+        steps
+    }
+
+    pub(super) fn elect(&self, election: Election) -> Command {
+        let steps = self.recovery(&election);
         Command::Elect {
             cluster: self.attempt.cluster().clone(),
             epoch: self.attempt.epoch(),
@@ -135,9 +143,7 @@ impl Driver<'_> {
     /// Chooses the candidate. Clients are waiting, so with nothing to recover the point of no return is proposed
     /// directly after the choice. It is rejected if the choice is.
     pub(super) fn elect_and_pass(&self, election: Election) -> Move {
-        let executed = self.applied_by(&election.candidate);
-        let is_level = stage::recover(&election, &executed).is_empty()
-            && self.levels(&election).next().is_none();
+        let is_level = self.recovery(&election).is_empty();
         let pass = is_level.then(|| self.pass(&election));
         let elect = self.elect(election);
         match pass {

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Driver;
 use crate::{
     decide::rules::{coverage, rescue, vouch},
-    model::{DiskLog, GtidSet, Micros, Mode, ServerName, StepEvidence, StepKind, StepRecord},
+    model::{
+        DiskLog, Family, GtidSet, Micros, Mode, ServerName, StepEvidence, StepKind, StepRecord,
+    },
 };
 
 impl Driver<'_> {
@@ -81,6 +83,10 @@ impl Driver<'_> {
         };
         let Some(look) = self.seen.observations.get(server) else { return true };
         let stopped = self.seen.ended.get(&stop.id).copied().unwrap_or(self.seen.progress_at);
+        // MariaDB can discard its relay log without a restart, so only a later probe shows that it has not.
+        if look.seen.as_ref().is_ok_and(|facts| facts.family() == Family::MariaDb) {
+            return look.at < stopped;
+        }
         let was_up = look.seen.as_ref().map_or(0, |facts| facts.uptime_seconds);
         look.at < stopped && *uptime < was_up
     }

@@ -5,8 +5,9 @@ use super::Driver;
 use crate::{
     decide::{
         rules::{
+            candidate, durability,
             order::{TRIES, failures},
-            places, rescue,
+            places, rescue, stage,
         },
         view::Move,
     },
@@ -60,12 +61,18 @@ impl Driver<'_> {
         let gets = |goal: &StepKind| {
             matches!(
                 goal,
-                StepKind::CatchUp { .. } | StepKind::Apply { .. } | StepKind::Rescue { .. }
+                StepKind::CatchUp { .. }
+                    | StepKind::Apply { .. }
+                    | StepKind::Rescue { .. }
+                    | StepKind::Durability { .. }
             )
         };
-        let open = self.steps(gets).filter(|step| step.met().is_none());
+        let open = self.steps(gets).filter(|step| step.met().is_none() && !step.is_skipped());
         let (mine, mut others): (Vec<_>, Vec<_>) =
             open.partition(|step| step.target == election.candidate);
+        if let Some(other) = self.replacement(election, &mine) {
+            return vec![Move::propose(self.elect(other))];
+        }
         if let Some(why) = mine.iter().find_map(|step| self.conflict(step)) {
             return vec![self.give_up(why)];
         }
@@ -100,6 +107,23 @@ impl Driver<'_> {
         fences.chain([step]).chain(others).filter_map(|step| self.run(step)).collect()
     }
 
+    /// Another candidate for one that restarted while its commits were not flushed. A new attempt could not begin:
+    /// the restarted server no longer counts as a copy of the acknowledged writes. This attempt has recorded them.
+    fn replacement(&self, election: &Election, open: &[&StepRecord]) -> Option<Election> {
+        // A probe may be older than the step that relaxed the flushing, so a step must have noticed the restart too.
+        let is_interrupted = open.iter().flat_map(|step| &step.runs).any(|it| it.outcome.is_some());
+        let has_restarted =
+            is_interrupted && durability::may_have_lost_rows(self.case(), &election.candidate);
+        if !has_restarted || !election.rescues.is_empty() {
+            return None;
+        }
+        let wanted = self.attempt.opening.wanted.as_ref();
+        let field = candidate::rank(self.case(), &self.attempt.received(), wanted);
+        stage::elect(self.cluster, self.attempt, &field, false).filter(|other| {
+            other.candidate != election.candidate && election.target.is_subset(&other.target)
+        })
+    }
+
     /// Why policy `stop_on_conflict` ends the attempt at this step of the candidate.
     fn conflict(&self, step: &StepRecord) -> Option<String> {
         let is_final = self.cluster.definition.policy.stop_on_conflict
@@ -122,6 +146,9 @@ impl Driver<'_> {
     /// so a replica is awaited while it makes progress with them. Clients are waiting too, so a replica that may be
     /// left behind gets one short try.
     fn is_awaited(&self, step: &StepRecord) -> bool {
+        if self.cluster.is_unflushed(&step.target) {
+            return false;
+        }
         let began = self.seen.running.get(&step.id);
         let is_slow = began.is_some_and(|began| self.view.now.since(*began) >= LEFT_BEHIND);
         match self.must_come_along(step) {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use crate::{
     decide::{
         case::Case,
-        rules::{member, places, requirement},
+        rules::{chain, mariadb, member, places},
         view::{ClusterView, FRESH, Move, View},
     },
-    model::{Family, GtidSet, Mode, ServerDefinition, ServerFacts, ServerName},
+    model::{GtidSet, Mode, ServerDefinition, ServerFacts, ServerName},
     state::Command,
 };
 
@@ -63,7 +63,9 @@ pub fn discover(case: Case<'_>) -> Result<ServerName, String> {
         let facts = case.facts(&server.name);
         let source = facts.and_then(|facts| facts.replica.as_ref());
         let source = source.map(|replica| (replica.source_host.as_str(), replica.source_port));
-        if source != Some((&*primary.host, primary.port)) {
+        let relay =
+            facts.and_then(|it| chain::relay_in_use(cluster, &primary.name, (&server.name, it)));
+        if source != Some((&*primary.host, primary.port)) && relay.is_none() {
             let found = source.map_or("nobody".into(), |(host, port)| format!("{host}:{port}"));
             return Err(format!(
                 "{} is writable, but {} replicates from {found} instead of {}:{}",
@@ -86,7 +88,8 @@ fn dead_primary<'c>(case: Case<'c>) -> Option<&'c ServerName> {
     let is_tried = seen.observations.get(&dead.name).is_some_and(|look| look.seen.is_err());
     let follows = |server: &ServerDefinition| {
         let link = facts(server).and_then(|facts| facts.replica.as_ref());
-        link.is_some_and(|link| link.follows(dead))
+        let relays = cluster.definition.relays_of(&server.name, &dead.name);
+        link.is_some_and(|link| relays.into_iter().chain([dead]).any(|it| link.follows(it)))
     };
     // Without GTIDs the replicas are compared by their positions in the dead server's binlog, so its UUID must be
     // known.
@@ -110,7 +113,9 @@ fn source_of_all(view: &View, seen: &ClusterView) -> Option<String> {
 
 /// The identity that the replicas give their source, if they agree. A replica that never connected gives none.
 fn named_source(case: Case<'_>) -> Option<String> {
-    let links = case.seen.observations.keys().filter_map(|name| case.facts(name)?.replica.as_ref());
+    let sources = &case.cluster.definition.policy.layout.sources;
+    let direct = case.seen.observations.keys().filter(|name| !sources.contains_key(*name));
+    let links = direct.filter_map(|name| case.facts(name)?.replica.as_ref());
     let mut named = links.map(|link| &link.source_uuid).filter(|uuid| !uuid.is_empty());
     let first = named.next()?;
     named.all(|uuid| uuid == first).then(|| first.clone())
@@ -176,10 +181,9 @@ fn of_one_family(case: Case<'_>) -> Result<(), String> {
             "{first} runs {ours} and {other} {theirs}: a cluster cannot mix MySQL and MariaDB"
         ));
     }
-    match (cluster.definition.mode, family) {
-        (Mode::Quorum, Family::MariaDb) => Err(requirement::NO_QUORUM.into()),
-        (Mode::Quorum | Mode::Fenced | Mode::BestEffort, _) => Ok(()),
-    }
+    let mut all = cluster.definition.servers.iter().filter_map(|server| case.facts(&server.name));
+    let refusal = all.find_map(|facts| mariadb::no_quorum(&cluster.definition, facts));
+    refusal.map_or(Ok(()), |why| Err(why.into()))
 }
 
 pub(super) fn adopt(case: Case<'_>) -> Option<Move> {

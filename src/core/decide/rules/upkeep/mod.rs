@@ -20,7 +20,7 @@ use self::{
 use crate::{
     decide::{
         case::Case,
-        rules::{ackers, harden, lease, member, order, publish},
+        rules::{ackers, durability, harden, heal, lease, mariadb, member, order, publish},
         view::{ClusterView, Move},
     },
     model::{ClusterName, Micros, ServerName, StepKind, StepRecord, Term},
@@ -44,6 +44,7 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
             for server in cluster.definition.servers.iter().map(|server| &server.name) {
                 moves.extend(chore(case, primary, server, term));
             }
+            moves.extend(heal::next(case));
         }
     }
     moves
@@ -142,12 +143,20 @@ fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<W
         let goal = goal.or_else(|| publish::reader_goal(case, server));
         return goal.map(Wanted::Step);
     }
+    if mariadb::must_be_fenced(cluster, server, facts) {
+        // Without SSH its commits go on waiting, and status reports two writable servers.
+        cluster.definition.server(server)?.ssh.as_ref()?;
+        return Some(Wanted::Step(StepKind::Fence { vips: cluster.vips() }));
+    }
     // An unfinished demotion may have left the server in `offline_mode`, so it is finished first.
     let is_half_harmless = cluster.chores.get(server).is_some_and(|chore| {
         chore.goal == StepKind::MakeReadOnly && !chore.runs.is_empty() && facts.offline
     });
     if facts.is_writable() || is_half_harmless {
         return Some(Wanted::Step(StepKind::MakeReadOnly));
+    }
+    if let Some(goal) = durability::goal(cluster, server, facts) {
+        return Some(Wanted::Step(goal));
     }
     if member.left_out.is_some() {
         return drain(case, primary, (server, facts)).map(Wanted::Step);

@@ -3,7 +3,7 @@
 use crate::{
     decide::{
         case::Case,
-        rules::{ackers, errant, forgetful, harden, member, order, publish, stage},
+        rules::{ackers, chain, errant, forgetful, harden, member, order, publish, stage},
     },
     model::{
         Applier, GtidSet, Mode, Outcome, Receiver, ReplicaFacts, ServerFacts, ServerName, StepKind,
@@ -24,24 +24,40 @@ pub(super) fn repair(
     (server, facts): (&ServerName, &ServerFacts),
 ) -> Option<Wanted> {
     let Case { cluster, seen, .. } = case;
-    let source = cluster.definition.source_for(server, primary)?;
+    let source = chain::source(case, primary, (server, facts))?;
     let is_misconfigured = match &facts.replica {
         // An operator has pointed it at a source outside the cluster.
         None if !facts.conditions.outside_channels.is_empty() => is_half_linked(cluster, server),
         None => true,
         Some(replica) => {
             let is_behind_it = replica.follows(source);
+            // A move within a chain does not start a thread that an error or an operator has stopped.
+            let is_in_chain = is_behind_it
+                || chain::relay_in_use(cluster, primary, (server, facts)).is_some()
+                || cluster.definition.server(primary).is_some_and(|it| replica.follows(it));
             let is_lost = facts.has_lost_its_place();
             let is_broken = matches!(replica.applier, Applier::Broken { .. }) && !is_lost
                 || replica
                     .receiver_error
                     .as_ref()
                     .is_some_and(|(code, _)| ReplicaFacts::is_fatal(*code));
-            if is_behind_it && is_broken {
+            if is_behind_it && is_broken || is_in_chain && replica.applier.has_failed() && !is_lost
+            {
                 return None; // a person must look
             }
             let is_stopped = replica.receiver == Receiver::Off || replica.applier != Applier::On;
-            if is_stopped && is_behind_it && !is_lost && !may_be_ours(cluster, server, facts) {
+            let has_given_up = !is_behind_it
+                && replica.applier == Applier::On
+                && replica
+                    .receiver_error
+                    .as_ref()
+                    .is_some_and(|(code, _)| ReplicaFacts::is_fatal(*code));
+            if is_stopped
+                && is_in_chain
+                && !has_given_up
+                && !is_lost
+                && !may_be_ours(cluster, server, facts)
+            {
                 return None; // somebody stopped it on purpose
             }
             let is_running = !is_stopped;
@@ -76,7 +92,7 @@ pub(super) fn drain(
     (server, facts): (&ServerName, &ServerFacts),
 ) -> Option<StepKind> {
     let Case { cluster, seen, .. } = case;
-    let source = cluster.definition.source_for(server, primary)?;
+    let source = cluster.definition.server(primary)?;
     let is_behind_it = facts
         .replica
         .as_ref()
@@ -124,7 +140,7 @@ fn is_acker(case: Case<'_>, primary: &ServerName, server: &ServerName) -> bool {
     cluster.definition.mode == Mode::Quorum && (is_in && wanted.contains(server) || is_needed())
 }
 
-/// Repoints the server to the primary, or quarantines it if it has errant transactions.
+/// Repoints the server to its source, or quarantines it if it has errant transactions.
 pub(super) fn follow_or_quarantine(
     case: Case<'_>,
     primary: &ServerName,
@@ -153,7 +169,8 @@ pub(super) fn follow_or_quarantine(
         false => Wanted::Quarantine(errant),
         true => {
             let is_acker = is_acker(case, primary, server);
-            Wanted::Step(stage::follow(case.cluster, seen, (server, primary), is_acker))
+            let source = chain::source(case, primary, (server, facts))?;
+            Wanted::Step(stage::follow(case.cluster, seen, (server, &source.name), is_acker))
         }
     })
 }

@@ -50,7 +50,7 @@ pub(super) fn start(cluster: &ClusterState, server: &ServerName) -> Option<Wante
     let is_down = match chore.map(|chore| &chore.goal) {
         Some(StepKind::Rebuild { .. }) => chore.is_some_and(StepRecord::has_failed),
         Some(StepKind::StartServer) => true,
-        Some(_) | None => matches!(member.standing, Standing::Former { .. }) && !wish.is_started,
+        Some(_) | None => member.standing != Standing::Member && !wish.is_started,
     };
     (is_down && rejoin::can_start(defined)).then_some(Wanted::Step(StepKind::StartServer))
 }

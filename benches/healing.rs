@@ -1,0 +1,25 @@
+//! Kills the primary again and again under sysbench, with the policy `heal` and without an operator.
+//!
+//! `cargo bench --bench healing -- --kills 20`
+
+use anyhow::ensure;
+use clap::Parser;
+use conclave_lab::{GroupSpec, healing};
+
+#[derive(Parser)]
+struct Args {
+    /// How many primaries are killed.
+    #[arg(long, default_value_t = 20)]
+    kills: usize,
+    /// Given by `cargo bench`.
+    #[arg(long, hide = true)]
+    bench: bool,
+}
+
+fn main() -> anyhow::Result<()> {
+    let played =
+        healing::play(GroupSpec::new(env!("CARGO_BIN_EXE_conclave")), Args::parse().kills)?;
+    println!("{}", serde_json::to_string_pretty(&played)?);
+    ensure!(played.lost == 0, "{} acknowledged writes were lost", played.lost);
+    Ok(())
+}

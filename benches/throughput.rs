@@ -1,0 +1,106 @@
+//! The write throughput of mode `quorum`, compared with semi-synchronous replication without managers. The variants
+//! take turns on the same servers, under sysbench `oltp_write_only`.
+//!
+//! `cargo bench --bench throughput -- --runs 3`
+
+use std::{collections::BTreeMap, time::Duration};
+
+use anyhow::ensure;
+use clap::Parser;
+use conclave_lab::{Group, GroupSpec, Lab, LabSpec, sysbench::Sysbench};
+use serde::Serialize;
+
+const SOON: Duration = Duration::from_secs(180);
+
+#[derive(Parser)]
+struct Args {
+    /// Runs of each variant.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    runs: u32,
+    /// Length of a run.
+    #[arg(long, default_value_t = 10)]
+    seconds: u64,
+    /// sysbench's threads.
+    #[arg(long, default_value_t = 16)]
+    threads: u32,
+    /// Given by `cargo bench`.
+    #[arg(long, hide = true)]
+    bench: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Variant {
+    PlainSemiSync,
+    Quorum,
+    QuorumWithSyncRelayLog,
+}
+
+#[derive(Serialize)]
+struct Figures {
+    transactions_per_s: Vec<f64>,
+    median: f64,
+    percent_of_plain: f64,
+}
+
+fn main() -> anyhow::Result<()> {
+    let args = Args::parse();
+    let my_cnf = ["innodb_buffer_pool_size=128M", "innodb_redo_log_capacity=100M"];
+    let lab = Lab::up_replicated(LabSpec {
+        my_cnf: my_cnf.map(Into::into).into(),
+        ..LabSpec::default()
+    })?;
+    let policy = vec!["needs_sync_relay_log = false".to_owned()];
+    let spec = GroupSpec { policy, ..GroupSpec::new(env!("CARGO_BIN_EXE_conclave")) };
+    let mut group = Group::start_all(&lab, spec)?;
+    let sysbench = Sysbench::prepare(&lab, 4, 10_000)?;
+    let mut rates: BTreeMap<Variant, Vec<f64>> = BTreeMap::new();
+    for _ in 0..args.runs {
+        for variant in [Variant::PlainSemiSync, Variant::Quorum, Variant::QuorumWithSyncRelayLog] {
+            prepare(&lab, &mut group, variant)?;
+            let rate = sysbench.measure(args.threads, Duration::from_secs(args.seconds))?;
+            eprintln!("{rate:7.0} transactions/s  {variant:?}");
+            rates.entry(variant).or_default().push(rate);
+        }
+    }
+    let plain = median(&rates[&Variant::PlainSemiSync]);
+    let figures = |(variant, rates): (Variant, Vec<f64>)| {
+        let median = median(&rates);
+        (
+            variant,
+            Figures { transactions_per_s: rates, median, percent_of_plain: median / plain * 100.0 },
+        )
+    };
+    let figures: BTreeMap<_, _> = rates.into_iter().map(figures).collect();
+    println!("{}", serde_json::to_string_pretty(&figures)?);
+    Ok(())
+}
+
+/// Sets the servers and managers up for a variant, and waits until the replicas have caught up.
+fn prepare(lab: &Lab, group: &mut Group<'_>, variant: Variant) -> anyhow::Result<()> {
+    for name in group.names() {
+        match (variant, group.manager(&name)?.is_running()) {
+            (Variant::PlainSemiSync, true) => group.kill(&name)?,
+            (Variant::Quorum | Variant::QuorumWithSyncRelayLog, false) => group.start(&name)?,
+            _ => {}
+        }
+    }
+    let sync = if variant == Variant::QuorumWithSyncRelayLog { "1" } else { "DEFAULT" };
+    let executed = lab.host("db1")?.sql_value("SELECT @@global.gtid_executed")?;
+    for server in lab.servers() {
+        let sql = format!(
+            "SET GLOBAL sync_relay_log = {sync}; SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', 170)"
+        );
+        ensure!(server.sql_within(SOON, &sql)? == [["0"]], "{} did not catch up", server.name());
+    }
+    if variant != Variant::PlainSemiSync {
+        group.wait_healthy(SOON)?;
+    }
+    Ok(())
+}
+
+fn median(rates: &[f64]) -> f64 {
+    let mut sorted = rates.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    sorted[sorted.len() / 2]
+}

@@ -1,0 +1,41 @@
+//! How long a candidate would need to apply the transactions that it has not executed.
+
+use crate::{
+    decide::case::Case,
+    model::{GtidSet, Millis, ServerName},
+};
+
+/// Transactions per second that are assumed for a replica whose speed was not measured.
+const USUAL_RATE: u64 = 1_000;
+
+/// Smaller differences between two estimates do not decide between candidates.
+pub const PRECISION: Millis = Millis(250);
+
+/// The time until `server` has executed `all`. Zero without GTIDs, where transactions cannot be counted.
+pub fn estimate(case: Case<'_>, server: &ServerName, all: &GtidSet) -> Millis {
+    let Some(facts) = case.facts(server).filter(|facts| !facts.goes_by_place()) else {
+        return Millis(0);
+    };
+    let lacks = all.beyond(&facts.received());
+    // A donor sends only the transactions that it has executed, unless its relay logs can be read over SSH.
+    let donors = case.cluster.definition.servers.iter().filter(|donor| {
+        !case.cluster.is_primary(&donor.name)
+            && case.facts(&donor.name).is_some_and(|theirs| lacks.is_subset(&theirs.received()))
+    });
+    let waits = donors.map(|donor| {
+        let has_executed = case.facts(&donor.name).is_some_and(|it| lacks.is_subset(&it.executed));
+        if has_executed || donor.ssh.is_some() { Millis(0) } else { own(case, &donor.name, all) }
+    });
+    own(case, server, all).max(waits.min().unwrap_or(Millis(0)))
+}
+
+fn own(case: Case<'_>, server: &ServerName, all: &GtidSet) -> Millis {
+    let backlog = case.facts(server).map_or(0, |facts| all.beyond(&facts.executed).about());
+    let rate = case.seen.apply_rates.get(server).and_then(|rate| rate.per_second());
+    Millis(backlog.saturating_mul(1_000) / rate.unwrap_or(USUAL_RATE))
+}
+
+/// An estimate for a sentence: `3.5 s`.
+pub fn in_words(estimate: Millis) -> String {
+    format!("{}.{} s", estimate.0 / 1_000, estimate.0 % 1_000 / 100)
+}

@@ -1,0 +1,160 @@
+//! Chains of replicas. A relay is a replica that another server names as its `source`.
+//!
+//! A replica follows its nearest declared relay that works, or else the primary. It leaves a relay soon after the relay
+//! has failed, and returns only when the relay has been healthy for a while.
+
+use super::member;
+use crate::{
+    decide::{case::Case, view::ClusterView},
+    model::{Applier, Micros, Receiver, Route, ServerDefinition, ServerFacts, ServerName},
+    state::ClusterState,
+};
+
+/// How long a relay must have answered before its replicas return to it.
+const STEADY: Micros = Micros(5_000_000);
+
+/// The greatest lag of a relay at which its replicas return to it.
+const LAG_SECONDS: u64 = 2;
+
+/// The server that `server` should replicate from now. `None`: `server` is the primary.
+pub fn source<'a>(
+    case: Case<'a>,
+    primary: &ServerName,
+    (server, facts): (&ServerName, &ServerFacts),
+) -> Option<&'a ServerDefinition> {
+    let definition = &case.cluster.definition;
+    let direct = definition.server(primary).filter(|_| server != primary)?;
+    // An acker first stops acknowledging, which it does as a replica of the primary.
+    if is_acker(case.cluster, server) || facts.goes_by_place() {
+        return Some(direct);
+    }
+    let works = |relay: &&ServerDefinition| match follows(facts, relay) {
+        true => !has_failed(case, &relay.name),
+        false => can_take(case, &relay.name, (server, facts)),
+    };
+    Some(definition.relays_of(server, primary).into_iter().find(works).unwrap_or(direct))
+}
+
+/// The declared relay that `server` replicates from.
+pub fn relay_in_use<'a>(
+    cluster: &'a ClusterState,
+    primary: &ServerName,
+    (server, facts): (&ServerName, &ServerFacts),
+) -> Option<&'a ServerDefinition> {
+    let relays = cluster.definition.relays_of(server, primary);
+    relays.into_iter().find(|relay| follows(facts, relay))
+}
+
+/// The relay behind which `server` stays while `candidate` is promoted.
+pub fn kept_relay<'a>(
+    cluster: &'a ClusterState,
+    seen: &ClusterView,
+    (server, candidate): (&ServerName, &ServerName),
+) -> Option<&'a ServerName> {
+    let facts = seen.last_facts(server).filter(|facts| !facts.goes_by_place())?;
+    let relay = &relay_in_use(cluster, candidate, (server, facts))?.name;
+    let takes_part = member_relays(cluster, server).any(|it| it.name == *relay)
+        && seen.last_facts(relay).is_some();
+    (takes_part && !is_acker(cluster, server)).then_some(relay)
+}
+
+/// The declared relays of `server` that are full members, and are not being replaced as primary.
+pub fn member_relays<'a>(
+    cluster: &'a ClusterState,
+    server: &ServerName,
+) -> impl Iterator<Item = &'a ServerDefinition> + use<'a> {
+    let ancestors = cluster.definition.policy.layout.ancestors(server);
+    let members = ancestors.filter(|it| member::is_member(cluster, it) && !cluster.is_primary(it));
+    members.filter_map(|name| cluster.definition.server(name))
+}
+
+/// Whether two replicas get the primary's transactions through the same server. A transaction that is written on a
+/// relay reaches the replicas of that relay, and is still errant.
+pub fn share_a_branch(cluster: &ClusterState, one: &ServerName, other: &ServerName) -> bool {
+    let layout = &cluster.definition.policy.layout;
+    let top = |server| {
+        let relays = cluster.primary().and_then(|primary| layout.relays(server, primary).pop());
+        relays.unwrap_or(server)
+    };
+    top(one) == top(other)
+}
+
+/// The relays through which `server` receives the primary's transactions now. `None`: replication is not running on
+/// one of the servers, or does not lead to the primary.
+pub fn path<'a>(case: Case<'a>, server: &ServerName) -> Option<Vec<&'a ServerName>> {
+    let definition = &case.cluster.definition;
+    let mut relays: Vec<&ServerName> = Vec::new();
+    while relays.len() < definition.servers.len() {
+        let link = case.facts(relays.last().copied().unwrap_or(server))?.replica.as_ref()?;
+        if link.receiver != Receiver::On || link.applier != Applier::On {
+            return None;
+        }
+        let source = &definition.server_at(&link.source_host, link.source_port)?.name;
+        if case.cluster.primary() == Some(source) {
+            return Some(relays);
+        }
+        relays.push(source);
+    }
+    None
+}
+
+/// Why a server cannot serve as a relay, as the setting that it needs.
+pub fn unfit_relay(facts: &ServerFacts) -> Option<&'static str> {
+    let link = facts.replica.as_ref();
+    let faults = [
+        (facts.goes_by_place(), "gtid_mode = ON"),
+        (facts.not_logging().is_some(), "log_bin and log_replica_updates"),
+        (link.is_some_and(|it| !it.filters.is_empty()), "no replication filters"),
+        (!facts.settings.binlog_filters.is_empty(), "no binlog filters"),
+        (link.is_some_and(|it| it.delay_seconds > 0), "no SOURCE_DELAY"),
+    ];
+    faults.into_iter().find_map(|(is_so, need)| is_so.then_some(need))
+}
+
+/// The relay of `server` that filters rows out. `server` then has the GTIDs of those rows, but not the rows.
+pub fn filtering_relay<'a>(case: Case<'a>, server: &ServerName) -> Option<&'a ServerName> {
+    let filters = |facts: &ServerFacts| {
+        !facts.settings.binlog_filters.is_empty()
+            || facts.replica.as_ref().is_some_and(|link| !link.filters.is_empty())
+    };
+    let mut relays = member_relays(case.cluster, server).map(|relay| &relay.name);
+    relays.find(|relay| case.facts(relay).is_some_and(filters))
+}
+
+fn follows(facts: &ServerFacts, source: &ServerDefinition) -> bool {
+    facts.replica.as_ref().is_some_and(|link| link.follows(source))
+}
+
+fn is_acker(cluster: &ClusterState, server: &ServerName) -> bool {
+    cluster.regimes.iter().any(|regime| regime.ackers.contains(server))
+}
+
+/// A relay that only this manager cannot reach counts as failed too. Moving its replicas loses nothing.
+fn has_failed(case: Case<'_>, relay: &ServerName) -> bool {
+    let Case { view, cluster, seen } = case;
+    let silence = Micros::from(cluster.definition.policy.silence_ms);
+    let lost = seen.lost.get(&Route::Server(relay.clone()));
+    let is_useless = |facts: &ServerFacts| {
+        !member::is_itself(cluster, relay, facts) || facts.not_logging().is_some()
+    };
+    !member::is_member(cluster, relay)
+        || lost.is_some_and(|since| view.now.since(*since) >= silence)
+        || case.facts(relay).is_some_and(is_useless)
+}
+
+fn can_take(
+    case: Case<'_>,
+    relay: &ServerName,
+    (server, facts): (&ServerName, &ServerFacts),
+) -> bool {
+    let Some(theirs) = case.facts(relay) else { return false };
+    let contact = case.seen.contacts.get(relay);
+    let lag = theirs.replica.as_ref().and_then(|link| link.lag_seconds);
+    !has_failed(case, relay)
+        && contact.is_some_and(|contact| case.view.now.since(contact.since) >= STEADY)
+        && theirs.read_only
+        && unfit_relay(theirs).is_none()
+        && lag.is_some_and(|seconds| seconds <= LAG_SECONDS)
+        && path(case, relay).is_some_and(|path| !path.contains(&server))
+        && theirs.purged.is_subset(&facts.received())
+}

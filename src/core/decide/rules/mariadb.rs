@@ -1,0 +1,56 @@
+//! How `quorum` mode differs on MariaDB (docs/internals/safety-argument.md, "On MariaDB").
+
+use crate::{
+    model::{ClusterDefinition, Family, Mode, ServerFacts, ServerName},
+    state::{ClusterState, Standing},
+};
+
+/// Why mode `quorum` is refused for older releases of MariaDB.
+pub const NO_QUORUM: &str = "this MariaDB cannot run in mode quorum: releases before 10.11.9 and \
+    11.4.3 can truncate the binary log of a semi-sync server during crash recovery";
+
+/// Whether crash recovery keeps the binary log of a semi-sync server whole.
+/// **Source:** MariaDB, MDEV-33465.
+pub fn is_new_enough(facts: &ServerFacts) -> bool {
+    matches!(facts.numbers(), (10, 11, 9..)) || facts.numbers() >= (11, 4, 3)
+}
+
+/// Why this server cannot take part in a cluster in `quorum` mode. `None`: it can, or the mode is another one.
+pub fn no_quorum(definition: &ClusterDefinition, facts: &ServerFacts) -> Option<&'static str> {
+    let faults = [
+        (!is_new_enough(facts), NO_QUORUM),
+        (definition.acks > 1, "MariaDB waits for one acknowledgement only; set acks = 1"),
+        (
+            facts.not_logging().is_some(),
+            "in mode quorum, each MariaDB server needs log_bin and log_slave_updates",
+        ),
+    ];
+    let applies = definition.mode == Mode::Quorum && facts.family() == Family::MariaDb;
+    faults.into_iter().find_map(|(is_so, why)| (applies && is_so).then_some(why))
+}
+
+/// Whether a former primary that is still writable must be fenced, because no statement can demote it safely. `KILL`
+/// ends the wait for an acknowledgement on MariaDB, and the other commits of the same group would then get OK.
+pub fn must_be_fenced(cluster: &ClusterState, server: &ServerName, facts: &ServerFacts) -> bool {
+    let standing = cluster.members.get(server).map(|member| &member.standing);
+    cluster.definition.mode == Mode::Quorum
+        && facts.family() == Family::MariaDb
+        && facts.is_writable()
+        && facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.source_enabled)
+        && matches!(standing, Some(Standing::Former { .. }))
+}
+
+/// A text about MySQL's settings and statements, with the names that this server uses. For display only.
+pub fn in_its_terms(facts: &ServerFacts, text: &str) -> String {
+    const NAMES: [(&str, &str); 7] = [
+        ("_semi_sync_source_", "_semi_sync_master_"),
+        ("_semi_sync_replica_", "_semi_sync_slave_"),
+        ("wait_no_replica", "wait_no_slave"),
+        ("SET PERSIST", "SET GLOBAL"),
+        ("CHANGE REPLICATION SOURCE", "CHANGE MASTER"),
+        ("SOURCE_", "MASTER_"),
+        (" REPLICA ", " SLAVE "),
+    ];
+    let names = NAMES.iter().filter(|_| facts.family() == Family::MariaDb);
+    names.fold(text.to_owned(), |text, (mysql, mariadb)| text.replace(mysql, mariadb))
+}

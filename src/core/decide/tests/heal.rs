@@ -1,0 +1,86 @@
+//! The requests that the policy `heal` makes.
+
+use std::collections::BTreeSet;
+
+use super::{facts_of, repairs, seen};
+use crate::{
+    decide::{Move, View},
+    fixture::*,
+    model::{Discard, Doubt, Epoch, Findings, Micros, Outcome, Saved},
+    state::{Command, Standing},
+};
+
+/// db2 has replaced db1, which is down.
+fn replaced() -> Group {
+    let mut group = Group::repointing();
+    let outcome = Outcome::Promoted { left_behind: BTreeSet::new() };
+    group.apply(Command::CloseAttempt {
+        cluster: "app1".into(),
+        epoch: Epoch(1),
+        outcome,
+        at_us: None,
+    });
+    let definition = &mut group.cluster_mut().definition;
+    definition.policy.heal = true;
+    definition.servers.iter_mut().for_each(|server| server.service = Some("mysql".into()));
+    group
+}
+
+fn view_of(group: &Group) -> View {
+    let db3 = replica_facts(3, 2, run(1, 9));
+    view(group, [no_look(1), look(2, primary_facts(2, run(1, 9))), look(3, db3)])
+}
+
+fn request(view: &View) -> Option<Discard> {
+    repairs(view).into_iter().find_map(|each| {
+        let Move::Propose { command } = each else { return None };
+        let Command::Rejoin { rejoin, .. } = *command else { return None };
+        Some(rejoin.discard)
+    })
+}
+
+#[test]
+fn replaced_primary_is_started_unless_that_is_unsafe_or_unwanted() {
+    assert_eq!(request(&view_of(&replaced())), Some(Discard::Nothing));
+    let in_state: [fn(&mut Group); 4] = [
+        |group| group.cluster_mut().definition.policy.heal = false,
+        |group| group.cluster_mut().definition.servers[0].service = None,
+        |group| group.cluster_mut().members.get_mut(&name(1)).unwrap().left_out = Some(ann()),
+        |group| group.cluster_mut().history.clear(),
+    ];
+    for (number, change) in in_state.into_iter().enumerate() {
+        let mut group = replaced();
+        change(&mut group);
+        assert_eq!(request(&view_of(&group)), None, "change {number} of the state");
+    }
+    let in_view: [fn(&mut View); 3] = [
+        |view| seen(view).start_open = names(&[1]),
+        |view| drop(seen(view).logins.insert(name(1), Err("no route".into()))),
+        |view| seen(view).doubt = Some(Micros(1)),
+    ];
+    for (number, change) in in_view.into_iter().enumerate() {
+        let mut view = view_of(&replaced());
+        change(&mut view);
+        assert_eq!(request(&view), None, "change {number} of the view");
+    }
+}
+
+#[test]
+fn quarantined_server_is_rebuilt_only_if_all_is_saved_and_proved_never_acknowledged() {
+    let errant = run(1, 10).minus(&run(1, 9));
+    let asked = |doubts: Vec<Doubt>, is_saved: bool| {
+        let mut group = replaced();
+        group.cluster_mut().members.get_mut(&name(1)).unwrap().standing = Standing::Quarantined {
+            errant: errant.clone(),
+            findings: Some(Findings { doubts, ..Findings::default() }),
+            saved: is_saved.then(|| Saved { path: "/srv".into(), sha256: "ab".repeat(32) }),
+        };
+        let mut view = view_of(&group);
+        seen(&mut view).observations.insert(name(1), look(1, replica_facts(1, 2, run(1, 10))));
+        facts_of(&mut view, 1).replica = None;
+        request(&view)
+    };
+    let doubt = Doubt { set: errant.clone(), why: "a shutdown".into() };
+    let found = [asked(vec![], true), asked(vec![], false), asked(vec![doubt], true)];
+    assert_eq!(found, [Some(Discard::Proved), None, None]);
+}

@@ -1,0 +1,46 @@
+//! How fast a replica applies its backlog, as one manager has seen it.
+
+use super::{Micros, Mono, Observation};
+
+/// A replica with fewer unapplied transactions may have been idle, so its progress does not show its speed.
+const BUSY: u64 = 50;
+
+/// Older progress counts half after this time.
+const WINDOW: Micros = Micros(4_000_000);
+
+/// A shorter observation gives no rate.
+const ENOUGH: Micros = Micros(300_000);
+
+/// The progress of one replica during its present backlog.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ApplyRate {
+    /// The time of the last probe, and the number of transactions that the replica had executed.
+    last: Option<(Mono, u64)>,
+    applied: u64,
+    span: Micros,
+}
+
+impl ApplyRate {
+    /// Takes a probe into account. The end of the backlog ends the measurement.
+    pub fn record(&mut self, look: &Observation) {
+        let Ok(facts) = &look.seen else { return };
+        let backlog = facts.replica.as_ref().map(|link| link.retrieved.beyond(&facts.executed));
+        if backlog.is_none_or(|backlog| backlog.about() < BUSY) {
+            *self = Self::default();
+            return;
+        }
+        let executed = facts.executed.count();
+        if let Some((at, before)) = self.last.replace((look.at, executed)) {
+            if self.span > WINDOW {
+                (self.applied, self.span) = (self.applied / 2, Micros(self.span.0 / 2));
+            }
+            self.applied += executed.saturating_sub(before);
+            self.span = self.span.plus(look.at.since(at));
+        }
+    }
+
+    /// Transactions per second, at least 1. `None`: the replica has not been seen with a backlog for long enough.
+    pub fn per_second(&self) -> Option<u64> {
+        (self.span >= ENOUGH).then(|| (self.applied.saturating_mul(1_000_000) / self.span.0).max(1))
+    }
+}
