@@ -38,6 +38,20 @@ groups:
           severity: warning
         annotations:
           summary: "A failover of {{ $labels.cluster }} has ended as {{ $labels.outcome }}. Run: conclave report {{ $labels.cluster }}"
+      - alert: ConclavePublisherDown
+        expr: max by (cluster, publisher) (conclave_publisher_up) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Publisher {{ $labels.publisher }} would not get a new primary of {{ $labels.cluster }}. Run: conclave status {{ $labels.cluster }}"
+      - alert: ConclavePublisherDrift
+        expr: max by (cluster, publisher) (increase(conclave_publisher_drifts_total[10m])) > 0
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Another client has changed the values of {{ $labels.cluster }} in publisher {{ $labels.publisher }}. The managers have repaired them."
       - alert: ConclaveNoLeader
         expr: max(conclave_raft_has_leader) == 0
         for: 30s

@@ -9,6 +9,9 @@
 //! password = "..."
 //! [smtp.conclave]                   # the user that mail is sent as; [cluster.app1.smtp.conclave], too
 //! password = "..."
+//! [publisher.consul]                # a token, key or password; [cluster.app1.publisher.consul], too
+//! password = "..."
+//! ca_file = "/etc/consul/ca.pem"    # optional, as are cert_file and key_file
 //! [ssh]
 //! key_file = "/etc/conclave/id_ed25519"
 //! known_hosts = "/etc/conclave/known_hosts"
@@ -18,7 +21,8 @@
 //! The first of these that is there wins: environment (`CONCLAVE_CLUSTER_APP1_MYSQL_CONCLAVE_PASSWORD`,
 //! `CONCLAVE_MYSQL_CONCLAVE_PASSWORD`, `CONCLAVE_SSH_PASSPHRASE`), systemd credentials (files
 //! `cluster.app1.mysql.conclave`, `mysql.conclave`, `ssh.passphrase` in `$CREDENTIALS_DIRECTORY`; with
-//! `SMTP` and `smtp` for mail; with `CLUSTER_APP1_SERVER_DB2` and `cluster.app1.server.db2` for one server),
+//! `SMTP` and `smtp` for mail, `PUBLISHER` and `publisher` for a publisher;
+//! with `CLUSTER_APP1_SERVER_DB2` and `cluster.app1.server.db2` for one server),
 //! the file, the files `*.toml` in the directory beside it (`secrets.d` for `secrets.toml`). In each
 //! of them an entry of the server goes before one of the cluster, and that before a general one. The directory is read whenever nothing
 //! else has a password, so that one can be put there without a restart.
@@ -96,6 +100,17 @@ pub struct SshSecrets {
     pub accept_any_host_key: bool,
 }
 
+/// The TLS files for the connections to one publisher.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PublisherTls {
+    /// The authorities that sign its certificate; `None`: those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// The manager's client certificate.
+    pub cert_file: Option<PathBuf>,
+    /// The key of that certificate.
+    pub key_file: Option<PathBuf>,
+}
+
 /// All secrets of this manager. `Debug` shows none of them. Clones follow each other's [`Self::reload`].
 #[derive(Clone, Default)]
 pub struct Secrets {
@@ -152,6 +167,11 @@ impl File {
             Of::Mysql => {
                 on_server().or_else(|| own?.mysql.get(account)).or_else(|| self.mysql.get(account))
             }
+            Of::Publisher => {
+                let of_cluster = own.and_then(|own| own.publisher.get(account));
+                let general = || self.publisher.get(account)?.password.as_ref();
+                return of_cluster.map(|it| &it.password).or_else(general);
+            }
             Of::Smtp => {
                 own.and_then(|own| own.smtp.get(account)).or_else(|| self.smtp.get(account))
             }
@@ -185,6 +205,7 @@ impl Whose<'_> {
 enum Of {
     Mysql,
     Smtp,
+    Publisher,
 }
 
 impl Of {
@@ -192,6 +213,7 @@ impl Of {
         match self {
             Self::Mysql => "mysql",
             Self::Smtp => "smtp",
+            Self::Publisher => "publisher",
         }
     }
 }
@@ -302,6 +324,18 @@ impl Secrets {
         self.password(&Whose { of: Of::Smtp, cluster, server: None, account: user })
     }
 
+    /// The token, key or password of a cluster's publisher; `None`: this manager has none.
+    pub fn publisher_password(&self, cluster: &ClusterName, name: &str) -> Option<SecretString> {
+        self.password(&Whose { of: Of::Publisher, cluster, server: None, account: name })
+    }
+
+    /// The TLS files for the publishers of that name.
+    pub fn publisher_tls(&self, name: &str) -> PublisherTls {
+        let of_file = |file: &File| file.publisher.get(name).and_then(file::Publisher::tls);
+        let of_directory = || self.files_of_directory().ok()?.iter().find_map(of_file);
+        of_file(&self.content().file).or_else(of_directory).unwrap_or_default()
+    }
+
     fn password(&self, whose: &Whose<'_>) -> Option<SecretString> {
         let (names, content) = (whose.names(), self.content());
         let variable = |name: &String| format!("CONCLAVE_{}_PASSWORD", shout(name));
@@ -374,8 +408,9 @@ fn read_credentials(
     for entry in fs::read_dir(directory).map_err(failed)? {
         let entry = entry.map_err(failed)?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        let is_ours =
-            ["mysql.", "smtp.", "cluster.", "ssh."].iter().any(|head| name.starts_with(head));
+        let is_ours = ["mysql.", "smtp.", "publisher.", "cluster.", "ssh."]
+            .iter()
+            .any(|head| name.starts_with(head));
         if is_ours {
             let path = entry.path();
             let shown = path.display().to_string();

@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use conclave_core::{
     model::{Amount, ClusterName, GtidSet, Mono, Rejection, StepId},
-    ports::{Clock, Consensus, Ports, ProposeError},
+    ports::{Clock, Consensus, Destinations, Ports, ProposeError},
     state::{Command, Reply},
 };
 
 use super::live::Live;
 use crate::{
-    adapters::{clock::SystemClock, hook::HookPort, mysql::MysqlPort, ssh::SshPort},
+    adapters::{
+        clock::SystemClock, hook::HookPort, mysql::MysqlPort, publisher::PublisherPort,
+        ssh::SshPort,
+    },
     raft::{self, Node},
 };
 
@@ -62,6 +65,7 @@ pub struct World {
     mysql: Arc<MysqlPort>,
     remote: Arc<SshPort>,
     hooks: HookPort,
+    publishers: PublisherPort,
     log: Log,
     live: Live,
 }
@@ -75,7 +79,14 @@ impl World {
         node: Node,
         live: Live,
     ) -> Self {
-        Self { mysql, remote, hooks, log: Log { node, live: live.clone() }, live }
+        let publishers = PublisherPort::default();
+        Self { mysql, remote, hooks, publishers, log: Log { node, live: live.clone() }, live }
+    }
+
+    /// Uses these adapters for publishers. The default ones have no secrets.
+    #[must_use]
+    pub fn with_publishers(self, publishers: PublisherPort) -> Self {
+        Self { publishers, ..self }
     }
 }
 
@@ -109,6 +120,10 @@ impl Ports for World {
 
     fn clock(&self) -> &SystemClock {
         &SystemClock
+    }
+
+    fn destinations(&self) -> impl Destinations {
+        &self.publishers
     }
 
     fn progressed(&self, cluster: &ClusterName) {

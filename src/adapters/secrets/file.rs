@@ -6,13 +6,18 @@ use secrecy::SecretString;
 use serde::Deserialize;
 use toml::de::{DeTable, DeValue};
 
-use super::SshSecrets;
+use super::{PublisherTls, SshSecrets};
 use crate::input::{self, Note, expand_home, nearest, toml::Lines};
 
-/// Every key of the file. `*` stands for the name of an account, a cluster or a server.
-pub(crate) const KEYS: [(&str, Kind); 10] = [
+/// Every key of the file. `*` stands for the name of an account, a publisher, a cluster or a server.
+pub(crate) const KEYS: [(&str, Kind); 15] = [
     ("mysql.*.password", Kind::Text),
     ("smtp.*.password", Kind::Text),
+    ("publisher.*.password", Kind::Text),
+    ("publisher.*.ca_file", Kind::Text),
+    ("publisher.*.cert_file", Kind::Text),
+    ("publisher.*.key_file", Kind::Text),
+    ("cluster.*.publisher.*.password", Kind::Text),
     ("cluster.*.mysql.*.password", Kind::Text),
     ("cluster.*.smtp.*.password", Kind::Text),
     ("cluster.*.server.*.mysql.*.password", Kind::Text),
@@ -36,6 +41,7 @@ pub(crate) enum Kind {
 pub(super) struct File {
     pub(super) mysql: BTreeMap<String, Account>,
     pub(super) smtp: BTreeMap<String, Account>,
+    pub(super) publisher: BTreeMap<String, Publisher>,
     pub(super) cluster: BTreeMap<String, Cluster>,
     pub(super) ssh: SshSecrets,
 }
@@ -45,6 +51,7 @@ pub(super) struct File {
 pub(super) struct Cluster {
     pub(super) mysql: BTreeMap<String, Account>,
     pub(super) smtp: BTreeMap<String, Account>,
+    pub(super) publisher: BTreeMap<String, Account>,
     pub(super) server: BTreeMap<String, Server>,
 }
 
@@ -58,6 +65,25 @@ pub(super) struct Server {
 #[serde(deny_unknown_fields)]
 pub(super) struct Account {
     pub(super) password: SecretString,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Publisher {
+    pub(super) password: Option<SecretString>,
+    ca_file: Option<PathBuf>,
+    cert_file: Option<PathBuf>,
+    key_file: Option<PathBuf>,
+}
+
+impl Publisher {
+    /// `None`: the section names no file.
+    pub(super) fn tls(&self) -> Option<PublisherTls> {
+        let [ca_file, cert_file, key_file] = [&self.ca_file, &self.cert_file, &self.key_file]
+            .map(|path| path.as_deref().map(expand_home));
+        Some(PublisherTls { ca_file, cert_file, key_file })
+            .filter(|tls| *tls != PublisherTls::default())
+    }
 }
 
 const NOT_TOML: &str = "this is not valid TOML. Write a password as password = \"...\", with \\\\ for a \

@@ -1,4 +1,4 @@
-//! `/metrics`. Labels hold only codes and the names of clusters, servers and managers.
+//! `/metrics`. Labels hold only codes and the names of clusters, servers, publishers and managers.
 //!
 //! The metrics of a cluster are the leader's view, whichever manager is scraped. The metrics of probes, of Raft
 //! and of HTTP are the scraped manager's own.
@@ -229,6 +229,28 @@ impl Sheet {
         }
     }
 
+    fn publishers(&mut self, status: &StatusDocument) {
+        let drifts = Family::<Labels, Counter>::default();
+        for cluster in &status.clusters {
+            for publisher in &cluster.publishers {
+                let at = [("cluster", &*cluster.name), ("publisher", &*publisher.name)];
+                let Some(is_working) = publisher.is_working else { continue };
+                self.set(
+                    "publisher_up",
+                    "1 if the leader's last comparison or repair of the publisher succeeded",
+                    &at,
+                    is_working,
+                );
+                drifts.get_or_create(&labels(&at)).inc_by(publisher.drifts);
+            }
+        }
+        self.registry.register(
+            "publisher_drifts",
+            "Changes by other clients that the present leader has repaired",
+            drifts,
+        );
+    }
+
     fn manager(&mut self, Snapshot { view, raft }: &Snapshot, has_leader: bool) {
         let me = raft.id.to_string();
         for (cluster, seen) in &view.clusters {
@@ -332,6 +354,7 @@ pub(super) async fn metrics<D: Desk>(
         sheet.forecasts(status, cluster);
         sheet.cluster(cluster);
     }
+    sheet.publishers(status);
     sheet.group(status);
     sheet.manager(&snapshot, site.service.has_leader());
     sheet.counters(&site);

@@ -1,4 +1,5 @@
-//! The port through which clients are led to a server.
+//! The port that moves an address from one server to another. Systems that store the primary and the readers are
+//! behind [`super::Destinations`].
 
 use std::future::Future;
 

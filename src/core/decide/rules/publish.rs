@@ -1,10 +1,10 @@
 //! Decides where the cluster's addresses belong: the writer address on the primary, and each reader address
-//! on a healthy replica.
+//! on a healthy replica. Also plans the steps of an attempt that write to publishers.
 
 use super::member;
 use crate::{
-    decide::case::Case,
-    model::{Applier, Receiver, ServerFacts, ServerName, StepKind},
+    decide::{case::Case, view::ClusterView},
+    model::{Applier, Attempt, Destination, Receiver, ServerFacts, ServerName, StepKind},
     state::{ClusterState, Planned, Standing},
 };
 
@@ -37,18 +37,8 @@ pub(super) fn reader_goal(case: Case<'_>, server: &ServerName) -> Option<StepKin
 pub fn reader_homes<'a>(case: Case<'a>) -> Vec<&'a ServerName> {
     let Case { cluster, .. } = case;
     let names = || cluster.definition.servers.iter().map(|server| &server.name);
-    let is_member = |name: &&ServerName| {
-        let member = cluster.members.get(*name);
-        member.is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none())
-    };
-    let replicates = |name: &&ServerName| {
-        let replica = case.facts(name).and_then(|facts| facts.replica.as_ref());
-        replica.is_some_and(|replica| {
-            replica.receiver == Receiver::On
-                && replica.applier == Applier::On
-                && replica.lag_seconds.is_some_and(|lag| lag <= READER_LAG_SECONDS)
-        })
-    };
+    let is_member = |name: &&ServerName| may_serve_reads(cluster, name);
+    let replicates = |name: &&ServerName| case.facts(name).is_some_and(is_replicating);
     let primary = cluster.primary();
     let replicas = names().filter(|name| Some(*name) != primary);
     let healthy: Vec<_> = replicas.filter(is_member).filter(replicates).collect();
@@ -59,9 +49,72 @@ pub fn reader_homes<'a>(case: Case<'a>) -> Vec<&'a ServerName> {
     names().filter(|name| Some(*name) == primary).filter(is_open).collect()
 }
 
+/// Whether the server is a member that no operator has drained.
+pub(super) fn may_serve_reads(cluster: &ClusterState, server: &ServerName) -> bool {
+    let member = cluster.members.get(server);
+    member.is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none())
+}
+
+/// Whether both replication threads run, and the lag is known and small enough for readers.
+pub(super) fn is_replicating(facts: &ServerFacts) -> bool {
+    let runs = facts.replica.as_ref().is_some_and(|replica| {
+        replica.receiver == Receiver::On
+            && replica.applier == Applier::On
+            && replica.lag_seconds.is_some()
+    });
+    runs && !lags(facts)
+}
+
+/// Whether the replica is known to lag too much for readers.
+pub(super) fn lags(facts: &ServerFacts) -> bool {
+    let lag = facts.replica.as_ref().and_then(|replica| replica.lag_seconds);
+    lag.is_some_and(|lag| lag > READER_LAG_SECONDS)
+}
+
+/// The steps that lead clients to the candidate: through the writer address, and through each publisher.
+pub(super) fn promotion_steps(
+    cluster: &ClusterState,
+    candidate: &ServerName,
+    stepped_down: Option<&ServerName>,
+) -> Vec<Planned> {
+    let mut steps = writer_steps(cluster, candidate, stepped_down);
+    steps.extend(cluster.definition.destinations().map(|it| publish(candidate, it.name)));
+    steps
+}
+
+/// The steps that drain the primary in each proxy before a switchover blocks writes. A proxy that is known to fail is
+/// left out, because the clients of the other proxies would wait for it.
+pub(super) fn drain_steps(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    primary: &ServerName,
+) -> Vec<Planned> {
+    let is_drained = |it: &Destination| {
+        let fails = seen.publishers.get(&it.name).is_some_and(|status| status.error.is_some());
+        it.publisher.kind.drain_time().is_some() && !fails
+    };
+    let drain = |it: Destination| Planned {
+        target: primary.clone(),
+        goal: StepKind::Drain { destination: it.name },
+    };
+    cluster.definition.destinations().filter(is_drained).map(drain).collect()
+}
+
+/// The steps that put the primary back into the proxies of an undone switchover.
+pub(super) fn undo_steps(attempt: &Attempt) -> impl Iterator<Item = Planned> {
+    attempt.steps.iter().filter_map(|step| {
+        let StepKind::Drain { destination } = &step.goal else { return None };
+        Some(publish(&step.target, destination.clone()))
+    })
+}
+
+fn publish(primary: &ServerName, destination: String) -> Planned {
+    Planned { target: primary.clone(), goal: StepKind::Publish { destination } }
+}
+
 /// The steps that move the writer address to the candidate. `stepped_down` is the old primary of a switchover:
 /// no fence has taken the address from it, so it drops the address itself.
-pub(super) fn promotion_steps(
+fn writer_steps(
     cluster: &ClusterState,
     candidate: &ServerName,
     stepped_down: Option<&ServerName>,

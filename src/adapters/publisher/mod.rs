@@ -1,0 +1,193 @@
+//! The adapters behind [`Destinations`]: one file for each kind of publisher.
+//!
+//! ```text
+//!   PublisherPort --- consul, etcd ---> kv (the keys) ---> http
+//!         |---------- webhook --------------------------> http
+//!         |---------- dns         signed messages over TCP
+//!         `---------- proxysql    the admin interface
+//! ```
+
+mod consul;
+mod dns;
+mod etcd;
+mod http;
+mod kv;
+mod proxysql;
+mod resolver;
+mod webhook;
+
+use std::{
+    collections::BTreeMap,
+    future::Future,
+    sync::{Arc, Mutex, MutexGuard},
+};
+
+use conclave_core::{
+    model::{
+        ClusterName, Micros, Mono, PublishError, PublishOrder, PublisherDefinition, PublisherFault,
+        PublisherKind, Reading, Stamp, publisher::host_and_port,
+    },
+    ports::{Clock, Destinations},
+};
+use secrecy::SecretString;
+
+use super::{clock::SystemClock, secrets::Secrets};
+
+type Result<T> = std::result::Result<T, PublishError>;
+
+/// The most characters of another system's message that an error quotes.
+const QUOTED: usize = 200;
+
+/// An adapter's own timeout gets this head start, because its error names the address.
+const GRACE: Micros = Micros(5_000);
+
+/// Reads and writes every kind of publisher. Clones share their connections.
+#[derive(Clone, Default)]
+pub struct PublisherPort {
+    secrets: Arc<Secrets>,
+    resolver: Arc<resolver::Resolver>,
+    links: Arc<Mutex<Links>>,
+}
+
+/// By cluster and destination.
+type Links = BTreeMap<(ClusterName, String), Arc<Link>>;
+
+/// The connections and the memory of one destination.
+struct Link {
+    publisher: PublisherDefinition,
+    http: http::Http,
+    etcd: etcd::Login,
+    webhook: webhook::Outbox,
+    proxysql: proxysql::Spare,
+}
+
+/// The inputs of one read or write.
+struct Call<'a> {
+    port: &'a PublisherPort,
+    link: Arc<Link>,
+    order: &'a PublishOrder,
+    deadline: Mono,
+}
+
+impl PublisherPort {
+    /// Opens no connection.
+    pub fn new(secrets: Arc<Secrets>) -> Self {
+        Self { secrets, ..Self::default() }
+    }
+
+    /// Closes the connections to a destination that this manager no longer writes.
+    pub fn forget(&self, cluster: &ClusterName, destination: &str) {
+        lock(&self.links).remove(&(cluster.clone(), destination.to_owned()));
+    }
+
+    fn call<'a>(&'a self, order: &'a PublishOrder, deadline: Mono) -> Call<'a> {
+        let publisher = &order.destination.publisher;
+        let key = (order.cluster.clone(), order.destination.name.clone());
+        let mut links = lock(&self.links);
+        let link = links.remove(&key).filter(|link| link.publisher == *publisher);
+        let link = link.unwrap_or_else(|| {
+            Arc::new(Link {
+                publisher: publisher.clone(),
+                http: http::Http::default(),
+                etcd: etcd::Login::default(),
+                webhook: webhook::Outbox::default(),
+                proxysql: proxysql::Spare::default(),
+            })
+        });
+        links.insert(key, link.clone());
+        Call { port: self, link, order, deadline }
+    }
+}
+
+impl Destinations for PublisherPort {
+    async fn read(&self, order: &PublishOrder, deadline: Mono) -> Result<Reading> {
+        let call = &self.call(order, deadline);
+        let read = async {
+            match &order.destination.publisher.kind {
+                PublisherKind::Consul { key } => consul::read(call, key).await,
+                PublisherKind::Etcd { key, user } => etcd::read(call, key, user.as_deref()).await,
+                PublisherKind::Dns(records) => dns::read(call, records).await,
+                PublisherKind::Webhook { repeat_ms } => Ok(webhook::read(call, *repeat_ms)),
+                PublisherKind::Proxysql(groups) => proxysql::read(call, groups).await,
+            }
+        };
+        call.in_time(Box::pin(read)).await
+    }
+
+    async fn write(
+        &self,
+        order: &PublishOrder,
+        reading: &Reading,
+        stamp: &Stamp,
+        deadline: Mono,
+    ) -> Result<()> {
+        let call = &self.call(order, deadline);
+        let write = async {
+            match &order.destination.publisher.kind {
+                PublisherKind::Consul { key } => consul::write(call, key, reading, stamp).await,
+                PublisherKind::Etcd { key, user } => {
+                    etcd::write(call, (key, user.as_deref()), reading, stamp).await
+                }
+                PublisherKind::Dns(records) => dns::write(call, records, reading, stamp).await,
+                PublisherKind::Webhook { .. } => webhook::write(call, stamp).await,
+                PublisherKind::Proxysql(groups) => {
+                    proxysql::write(call, groups, reading, stamp).await
+                }
+            }
+        };
+        call.in_time(Box::pin(write)).await
+    }
+
+    async fn connections_in_use(&self, order: &PublishOrder, deadline: Mono) -> Result<u64> {
+        let PublisherKind::Proxysql(groups) = &order.destination.publisher.kind else {
+            return Err(PublisherFault::Failed.because("only ProxySQL can be drained"));
+        };
+        let call = &self.call(order, deadline);
+        call.in_time(Box::pin(proxysql::connections_in_use(call, groups))).await
+    }
+}
+
+impl Call<'_> {
+    fn publisher(&self) -> &PublisherDefinition {
+        &self.order.destination.publisher
+    }
+
+    async fn in_time<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let left = self.deadline.since(SystemClock.now());
+        let late = |_| PublisherFault::Slow.because(format!("no answer within {left}"));
+        tokio::time::timeout(left.plus(GRACE).into(), work).await.map_err(late)?
+    }
+
+    fn optional_secret(&self) -> Option<SecretString> {
+        self.port.secrets.publisher_password(&self.order.cluster, &self.publisher().name)
+    }
+
+    fn secret(&self) -> Result<SecretString> {
+        self.optional_secret().ok_or_else(|| {
+            let name = &self.publisher().name;
+            PublisherFault::Denied
+                .because(format!("the leader's secrets file has no password in [publisher.{name}]"))
+        })
+    }
+
+    /// The address of a destination that is not reached by a URL.
+    fn host_and_port(&self) -> Result<(&str, u16)> {
+        let PublisherDefinition { addresses, kind, .. } = self.publisher();
+        let address = addresses.first().zip(kind.usual_port());
+        let found = address.and_then(|(address, usual)| host_and_port(address, usual));
+        found.ok_or_else(|| PublisherFault::Failed.because("its address is not HOST:PORT"))
+    }
+
+    /// Another system's message as one short line. A server may repeat a secret that it has refused.
+    fn quote(&self, message: &str) -> String {
+        use secrecy::ExposeSecret;
+        let secret = self.optional_secret().filter(|secret| !secret.expose_secret().is_empty());
+        let masked = secret.map(|secret| message.replace(secret.expose_secret(), "***"));
+        let words: Vec<&str> = masked.as_deref().unwrap_or(message).split_whitespace().collect();
+        words.join(" ").chars().filter(|c| !c.is_control()).take(QUOTED).collect()
+    }
+}
+
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().expect("no panic under this lock")
+}

@@ -1,0 +1,160 @@
+//! Reads and writes the `[[publisher]]` tables of a cluster file.
+
+use conclave_core::model::{
+    DnsRecords, Hostgroups, Millis, PublisherDefinition, PublisherKind, TsigAlgorithm,
+};
+
+use super::reader::Section;
+
+/// Reads the keys of one kind. The second argument is the cluster's name.
+type Reader = fn(&Section<'_, '_>, &str) -> PublisherKind;
+
+const KINDS: [(&str, Reader); 5] = [
+    ("consul", consul),
+    ("etcd", etcd),
+    ("dns", dns),
+    ("webhook", webhook),
+    ("proxysql", proxysql),
+];
+
+const ALGORITHMS: [(&str, TsigAlgorithm); 3] = [
+    ("hmac-sha256", TsigAlgorithm::Sha256),
+    ("hmac-sha384", TsigAlgorithm::Sha384),
+    ("hmac-sha512", TsigAlgorithm::Sha512),
+];
+
+/// ProxySQL stores a hostgroup in a C `int`.
+const LAST_HOSTGROUP: u64 = i32::MAX as u64;
+
+/// A table with a mistake is left out, so that a missing key is reported only once.
+pub(super) fn read(
+    top: &Section<'_, '_>,
+    subjects: &mut Vec<(String, usize)>,
+) -> Vec<PublisherDefinition> {
+    // A wrong cluster name is reported by itself, and must not also spoil the default key.
+    let is_plain =
+        |name: &String| name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
+    let cluster = top.text("name").filter(is_plain).unwrap_or_else(|| "CLUSTER".into());
+    let one = |section: Section<'_, '_>| {
+        let mistakes_before = section.notes.count();
+        let reader = section.choice("kind", &KINDS);
+        if !section.has("kind") {
+            let kinds = KINDS.map(|(kind, _)| kind).join(", ");
+            section
+                .blame("kind", format!("kind is missing in [[publisher]]; the kinds are {kinds}"));
+        }
+        let kind = reader?(&section, &cluster);
+        let name = section.text("name").unwrap_or_else(|| kind.as_str().to_owned());
+        subjects.push((format!("publisher {name}"), section.line));
+        subjects.push((format!("publisher {name:?}"), section.line));
+        for key in ["password", "secret", "token", "tsig_secret"] {
+            if section.line_of(key) != section.line {
+                let text = format!(
+                    "a secret must not stand in the cluster file; write it as password in \
+                     [publisher.{name}] of each manager's secrets file"
+                );
+                section.blame(key, text);
+            }
+        }
+        let publisher = PublisherDefinition {
+            name,
+            addresses: section.need("addresses", section.texts("addresses")),
+            deadline_ms: section
+                .number("deadline_ms", 100, 10_000)
+                .map_or(PublisherDefinition::DEADLINE, Millis),
+            kind,
+        };
+        let is_complete = section.notes.count() == mistakes_before;
+        section.finish();
+        is_complete.then_some(publisher)
+    };
+    top.sections("publisher").into_iter().filter_map(one).collect()
+}
+
+/// The default is the key of orchestrator's default settings.
+fn key(section: &Section<'_, '_>, cluster: &str) -> String {
+    section.text("key").unwrap_or_else(|| format!("mysql/master/{cluster}"))
+}
+
+fn consul(section: &Section<'_, '_>, cluster: &str) -> PublisherKind {
+    PublisherKind::Consul { key: key(section, cluster) }
+}
+
+fn etcd(section: &Section<'_, '_>, cluster: &str) -> PublisherKind {
+    PublisherKind::Etcd { key: key(section, cluster), user: section.text("user") }
+}
+
+fn dns(section: &Section<'_, '_>, _: &str) -> PublisherKind {
+    let name =
+        |key| section.text(key).map(|it| it.strip_suffix('.').unwrap_or(&it).to_ascii_lowercase());
+    PublisherKind::Dns(DnsRecords {
+        zone: section.need("zone", name("zone")),
+        writer_name: section.need("writer_name", name("writer_name")),
+        reader_name: name("reader_name"),
+        ttl_seconds: section.number("ttl_seconds", 0, 86_400).map_or(5, |ttl| ttl as u32),
+        tsig_key: section.need("tsig_key", name("tsig_key")),
+        tsig_algorithm: section
+            .choice("tsig_algorithm", &ALGORITHMS)
+            .unwrap_or(TsigAlgorithm::Sha256),
+    })
+}
+
+fn webhook(section: &Section<'_, '_>, _: &str) -> PublisherKind {
+    PublisherKind::Webhook {
+        repeat_ms: Millis(section.number("repeat_ms", 0, u64::MAX).unwrap_or(3000)),
+    }
+}
+
+fn proxysql(section: &Section<'_, '_>, _: &str) -> PublisherKind {
+    let hostgroup = |key| section.number(key, 0, LAST_HOSTGROUP).map(|id| id as u32);
+    PublisherKind::Proxysql(Hostgroups {
+        user: section.need("user", section.text("user")),
+        writer: section.need("writer_hostgroup", hostgroup("writer_hostgroup")),
+        reader: hostgroup("reader_hostgroup"),
+        drain_ms: Millis(section.number("drain_ms", 0, 10_000).unwrap_or(500)),
+    })
+}
+
+/// The table that [`read`] reads back to the same. `quoted` makes a TOML string.
+pub(super) fn to_toml(publisher: &PublisherDefinition, quoted: fn(&str) -> String) -> String {
+    let addresses: Vec<String> = publisher.addresses.iter().map(|it| quoted(it)).collect();
+    let text = |text: &str| Some(quoted(text));
+    let mut keys = vec![
+        ("kind", text(publisher.kind.as_str())),
+        ("name", text(&publisher.name)),
+        ("addresses", Some(format!("[{}]", addresses.join(", ")))),
+        ("deadline_ms", Some(publisher.deadline_ms.0.to_string())),
+    ];
+    match &publisher.kind {
+        PublisherKind::Consul { key } => keys.push(("key", text(key))),
+        PublisherKind::Etcd { key, user } => {
+            keys.extend([("key", text(key)), ("user", user.as_deref().map(quoted))]);
+        }
+        PublisherKind::Dns(records) => {
+            let algorithm = ALGORITHMS.iter().find(|(_, it)| *it == records.tsig_algorithm);
+            keys.extend([
+                ("zone", text(&records.zone)),
+                ("writer_name", text(&records.writer_name)),
+                ("reader_name", records.reader_name.as_deref().map(quoted)),
+                ("ttl_seconds", Some(records.ttl_seconds.to_string())),
+                ("tsig_key", text(&records.tsig_key)),
+                ("tsig_algorithm", algorithm.map(|(word, _)| quoted(word))),
+            ]);
+        }
+        PublisherKind::Webhook { repeat_ms } => {
+            keys.push(("repeat_ms", Some(repeat_ms.0.to_string())))
+        }
+        PublisherKind::Proxysql(groups) => keys.extend([
+            ("user", text(&groups.user)),
+            ("writer_hostgroup", Some(groups.writer.to_string())),
+            ("reader_hostgroup", groups.reader.map(|id| id.to_string())),
+            ("drain_ms", Some(groups.drain_ms.0.to_string())),
+        ]),
+    }
+    let lines = keys.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}\n", value?)));
+    format!("\n[[publisher]]\n{}", lines.collect::<String>())
+}
+
+#[cfg(test)]
+#[path = "publisher_tests.rs"]
+mod tests;
