@@ -27,6 +27,7 @@ case ${1:-} in
 --tests)
     needs+=(shellcheck:shellcheck openssl:openssl sysbench:sysbench sudo:sudo script:bsdutils strip:binutils)
     needs+=(curl:curl prometheus:prometheus promtool:prometheus chromium:chromium chromedriver:chromium-driver)
+    needs+=(haproxy:haproxy etcd:etcd-server named:bind9 nsupdate:bind9-dnsutils sqlite3:sqlite3)
     crates=(cargo-deb) ;;
 --package)
     needs=(cc:gcc cc:libc6-dev strip:binutils)
@@ -102,10 +103,16 @@ try "${apt[@]}" update
 try "${apt[@]}" install -y --no-install-recommends "${missing[@]}"
 
 # Nor does it start at the next boot, if it was we who brought it.
-case " ${missing[*]} " in
-    *" openssh-server "*)
-        if command -v systemctl >/dev/null 2>&1; then
-            "${as_root[@]}" systemctl disable ssh.service ssh.socket >/dev/null 2>&1 || true
-        fi ;;
-esac
+for package in "${missing[@]}"; do
+    case $package in
+        openssh-server) units=(ssh.service ssh.socket) ;;
+        haproxy) units=(haproxy.service) ;;
+        etcd-server) units=(etcd.service) ;;
+        bind9) units=(named.service) ;;
+        *) continue ;;
+    esac
+    if command -v systemctl >/dev/null 2>&1; then
+        "${as_root[@]}" systemctl disable "${units[@]}" >/dev/null 2>&1 || true
+    fi
+done
 install_crates

@@ -41,6 +41,7 @@ mod cases {
     mod names;
     mod operator;
     mod places;
+    mod publishers;
     mod quorum;
     mod rebuild;
     mod relay_log;

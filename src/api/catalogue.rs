@@ -2,6 +2,7 @@
 //! `conclave explain CODE` and of docs/reference/codes.md.
 
 mod page;
+mod publisher;
 pub mod remedy;
 
 use conclave_core::model::{Blockage, Epoch, Hindrance, Lock, LockKind, Micros, Problem, Refusal};
@@ -196,6 +197,7 @@ pub fn problem_remedy(problem: &Problem) -> &'static str {
             "If the host of SERVER lost power, restore SERVER from a copy of the primary. Then, or \
              if only mysqld died, run `conclave undrain CLUSTER SERVER`."
         }
+        Problem::Publisher { fault, .. } => publisher::remedy(*fault),
         Problem::EventsNotMoved { .. } => {
             "Remove the cause, and the managers try again. You can also run `ALTER EVENT ... \
              ENABLE` on SERVER."
@@ -338,6 +340,7 @@ fn problem_cause(problem: &Problem) -> &'static str {
             "A candidate applies a large backlog with innodb_flush_log_at_trx_commit = 2. After a \
              power loss in that time, its binary log can hold transactions that InnoDB has lost."
         }
+        Problem::Publisher { fault, .. } => publisher::cause(*fault),
         Problem::EventsNotMoved { .. } => {
             "Replication disables scheduled events on replicas. The managers enable the primary's \
              events on its successor, and that step has not succeeded yet."
@@ -543,6 +546,9 @@ fn problems() -> Vec<Problem> {
         Problem::RelayBypassed { server: "db5".into(), relay: "db4".into(), source: primary() },
         Problem::RowsMayBeLost { server: "db2".into() },
     ]
+    .into_iter()
+    .chain(publisher::examples())
+    .collect()
 }
 
 fn read_lock() -> Blockage {

@@ -3,8 +3,10 @@
 //! microseconds (`_us`) or seconds (`_s`) unless they say otherwise.
 
 mod access;
+mod publisher;
 
 pub use self::access::{AccessDocument, AuditDocument, AuditLine, RevokedLine, TokenLine};
+pub use self::publisher::PublisherDocument;
 use conclave_core::model::GtidSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -219,6 +221,9 @@ pub struct ForecastDocument {
     pub catch_up_ms: Option<u64>,
     /// The reasons against a failover; empty: the failover would run.
     pub refusals: Vec<ReasonDocument>,
+    /// The publishers that do not work now, and would not get the new primary.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failing_publishers: Vec<String>,
 }
 
 /// One database cluster.
@@ -249,6 +254,9 @@ pub struct ClusterDocument {
     pub servers: Vec<ServerDocument>,
     /// The cluster's VIPs.
     pub vips: Vec<VipDocument>,
+    /// The destinations of the cluster's publishers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub publishers: Vec<PublisherDocument>,
     /// The managers' newest health votes on the primary; empty: no vote was requested.
     pub ballots: Vec<BallotDocument>,
     /// The cluster's current problems.

@@ -403,6 +403,7 @@ fn rank_of_mark(what: &str) -> u8 {
 fn rank_of_step(goal: &StepKind) -> u8 {
     match goal {
         StepKind::Level { .. }
+        | StepKind::Drain { .. }
         | StepKind::CloseForWrites { .. }
         | StepKind::StopReceiver
         | StepKind::Fence { .. }
@@ -414,6 +415,7 @@ fn rank_of_step(goal: &StepKind) -> u8 {
         StepKind::Detach
         | StepKind::MakeReady { .. }
         | StepKind::OpenForWrites { .. }
+        | StepKind::Publish { .. }
         | StepKind::TakeVip { .. } => 5,
         StepKind::Follow { .. }
         | StepKind::CutClients

@@ -207,6 +207,12 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
         StepKind::TakeVip { vip } => format!("add VIP {} on {target}", vip.address),
         StepKind::DropVips { vips } => format!("remove VIP {} from {target}", list(vips)),
         StepKind::ResumeReceiver => format!("restart the receiver (I/O thread) on {target}"),
+        StepKind::Publish { destination } => {
+            format!("publish {target} as the primary in {destination}")
+        }
+        StepKind::Drain { destination } => format!(
+            "stop new transactions to {target} in {destination}, and wait for the running ones"
+        ),
         StepKind::TakeDuties { duties } => take_duties(target, duties),
         StepKind::Wake => {
             format!("release the sessions on {target} that wait for a semi-sync acknowledgement")

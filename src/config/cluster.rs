@@ -13,7 +13,7 @@ use conclave_core::model::{
 };
 
 use super::{
-    ConfigError, read,
+    ConfigError, publisher, read,
     reader::{self, Section},
 };
 use crate::{
@@ -99,6 +99,7 @@ fn definition(top: &Section<'_, '_>) -> ClusterDefinition {
         binlog_servers,
         writer,
         readers,
+        publishers: publisher::read(top, &mut subjects),
         hooks: hooks(top, &mut subjects),
         mail: mail(top, &mut subjects),
         policy: Policy { layout, ..policy(top, &mut subjects) },
@@ -600,6 +601,7 @@ pub fn to_toml(definition: &ClusterDefinition) -> String {
             quoted(&vip.interface)
         );
     }
+    out.extend(definition.publishers.iter().map(|it| publisher::to_toml(it, quoted)));
     for hook in &definition.hooks {
         let on: Vec<String> = hook.on.iter().map(|event| quoted(event.as_str())).collect();
         let when = match &hook.mha {

@@ -10,6 +10,7 @@ pub mod client;
 pub mod cluster;
 pub mod manager;
 pub mod mha;
+mod publisher;
 mod reader;
 #[cfg(test)]
 mod reference_tests;

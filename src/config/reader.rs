@@ -37,6 +37,11 @@ impl Notes {
         self.lines.at(offset)
     }
 
+    /// How many mistakes are noted.
+    pub(super) fn count(&self) -> usize {
+        self.mistakes.borrow().len()
+    }
+
     /// Notes a mistake.
     pub(super) fn add(&self, line: Option<usize>, text: impl Into<String>) {
         self.mistakes.borrow_mut().push(Mistake { line, text: text.into() });

@@ -68,6 +68,12 @@ const FILES: [File; 4] = [
             binlog_server = [{ name = "c", host = "c", log_bin = "/", ssh = {} }]
             vip.writer = { address = "192.0.2.1/24", interface = "e" }
             vip.reader = [{ address = "192.0.2.2/24", interface = "e" }]
+            publisher = [
+                { kind = "etcd", name = "e", addresses = ["http://a"], key = "k", user = "u" },
+                { kind = "webhook", addresses = ["http://a"], repeat_ms = 3000 },
+                { kind = "proxysql", addresses = ["a"], user = "u", writer_hostgroup = 1, reader_hostgroup = 2, drain_ms = 500 },
+                { kind = "dns", addresses = ["a"], zone = "z", writer_name = "z", reader_name = "r.z", tsig_key = "k", tsig_algorithm = "hmac-sha256", ttl_seconds = 5 },
+            ]
             hook = [{ name = "h", mha = "report" }]
             mail = { to = ["a@b"], from = "a@b", server = "s" }
             policy = {}"#,
@@ -108,8 +114,8 @@ const FILES: [File; 4] = [
     File {
         title: "secrets.toml",
         sample: include_str!("../../deploy/samples/secrets.toml"),
-        smallest: "mysql.'*'.password = 'p'\nsmtp.'*'.password = 'p'\nssh = {}",
-        named: &["mysql", "smtp", "cluster", "server"],
+        smallest: "mysql.'*'.password = 'p'\nsmtp.'*'.password = 'p'\npublisher.'*' = { password = 'p', ca_file = '/a' }\nssh = {}",
+        named: &["mysql", "smtp", "publisher", "cluster", "server"],
         parse: |text| shown(Secrets::of_text(&text.into()).map(|it| it.current_ssh())),
     },
 ];
@@ -172,7 +178,11 @@ fn with(file: &File, path: &str, value: Option<Value>) -> Result<String, String>
     let (sections, key) = path.rsplit_once('.').unwrap_or(("", path));
     let table = sections.split_terminator('.').fold(&mut root, |table, name| {
         match table.get_mut(name).unwrap_or_else(|| panic!("the smallest file lacks {path}")) {
-            Value::Array(tables) => tables[0].as_table_mut().unwrap(),
+            Value::Array(tables) => {
+                // Each kind of publisher has its own keys.
+                let at = tables.iter().position(|table| table.get(key).is_some());
+                tables[at.unwrap_or(0)].as_table_mut().unwrap()
+            }
             table => table.as_table_mut().unwrap(),
         }
     });

@@ -508,7 +508,7 @@ impl Live {
         observer.view(frame)
     }
 
-    fn with(&self, cluster: &ClusterName, change: impl FnOnce(&mut ClusterView)) {
+    pub(super) fn with(&self, cluster: &ClusterName, change: impl FnOnce(&mut ClusterView)) {
         if let Some(seen) = self.held().observer.seen_mut(cluster) {
             change(seen);
         }

@@ -21,6 +21,7 @@ pub mod notify;
 pub mod pace;
 pub mod ports;
 pub mod probe;
+mod publish;
 mod reload;
 mod serve;
 pub mod stock;
@@ -44,6 +45,7 @@ use crate::{
         clock::SystemClock,
         hook::HookPort,
         mysql::MysqlPort,
+        publisher::PublisherPort,
         secrets::Secrets,
         ssh::{SshPort, SshPortOptions},
     },
@@ -96,6 +98,8 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let booths = ballot::Booths::new(node.clone(), node.tls());
     let world =
         ports::World::new(mysql.clone(), remote.clone(), hooks.clone(), node.clone(), live.clone());
+    let port = PublisherPort::new(secrets.clone());
+    let world = world.with_publishers(port.clone());
 
     let (stopper, stop) = watch::channel(false);
     let leader = leader::Loop::new(node.clone(), live.clone(), booths.clone(), world);
@@ -123,6 +127,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     // These tasks end when the set is dropped.
     let mut background = JoinSet::new();
     background.spawn(certificates.clone().collect(node.clone(), booths.clone()));
+    background.spawn(publish::Publishers { port, node: node.clone(), live: live.clone() }.run());
     if let Some(hangups) = hangups {
         let (keyring, node, mysql) = (keyring.clone(), node.clone(), mysql.clone());
         background.spawn(

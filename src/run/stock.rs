@@ -112,7 +112,12 @@ impl Stock {
         let user = definition.mail.as_ref().and_then(|mail| mail.user.as_ref());
         let mute = user.filter(|user| self.secrets.smtp_password(&definition.name, user).is_none());
         let mute = mute.map(|user| format!("the SMTP password of user {user:?}"));
-        unknown.chain(unfit).chain(mute).chain(self.secrets.trouble()).collect()
+        let locked = definition.publishers.iter().filter(|it| {
+            it.kind.needs_secret()
+                && self.secrets.publisher_password(&definition.name, &it.name).is_none()
+        });
+        let locked = locked.map(|it| format!("the password in [publisher.{}]", it.name));
+        unknown.chain(unfit).chain(mute).chain(locked).chain(self.secrets.trouble()).collect()
     }
 
     /// The replication passwords with which no replica could log in to the primary.

@@ -6,7 +6,7 @@ use conclave_core::{
     state::ClusterState,
 };
 
-use super::{forecast, server};
+use super::{forecast, publisher, server};
 use crate::api::{
     catalogue,
     desk::Findings,
@@ -30,6 +30,8 @@ pub(super) fn document(
     let primary = cluster.primary();
     let regime_acks = cluster.regime().map_or(0, |regime| regime.acks);
     let step = |record| sentence::live_step(record, seen, view.now);
+    let publishers = publisher::documents(cluster, seen);
+    let failing = publisher::failing(&publishers);
     Some(ClusterDocument {
         name: name.to_string(),
         health: health(cluster, findings),
@@ -43,6 +45,7 @@ pub(super) fn document(
         pause_reason: cluster.pause.as_ref().map(|pause| pause.reason.clone()),
         servers: server::tree(view, cluster, seen),
         vips: vips(cluster, seen),
+        publishers,
         ballots: match &seen.tally {
             Some(tally) if is_current(tally, cluster) => sentence::ballots(tally),
             Some(_) | None => Vec::new(),
@@ -52,7 +55,7 @@ pub(super) fn document(
         last_attempt: cluster.last_closed().map(last_attempt),
         interval_left_s: left_ms.div_ceil(1000),
         chores: cluster.chores.values().map(step).collect(),
-        forecasts: findings.forecasts.iter().map(|found| forecast(name, found)).collect(),
+        forecasts: findings.forecasts.iter().map(|found| forecast(name, found, &failing)).collect(),
     })
 }
 

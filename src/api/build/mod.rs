@@ -4,6 +4,7 @@ mod cluster;
 pub(super) mod extra;
 mod group;
 mod harden;
+mod publisher;
 mod server;
 
 use std::collections::BTreeMap;
@@ -148,12 +149,13 @@ fn refusals(cluster: &ClusterName, found: &[Refusal]) -> Vec<ReasonDocument> {
     found.iter().map(|refusal| sentence::refusal_in(cluster, refusal)).collect()
 }
 
-fn forecast(cluster: &ClusterName, forecast: &Forecast) -> ForecastDocument {
+fn forecast(cluster: &ClusterName, forecast: &Forecast, failing: &[String]) -> ForecastDocument {
     ForecastDocument {
         fault: forecast.fault.clone(),
         code: forecast.code.clone(),
         to: forecast.to.as_ref().map(ToString::to_string),
         catch_up_ms: Some(forecast.catch_up_ms.0 / 100 * 100).filter(|ms| *ms > 0),
         refusals: refusals(cluster, &forecast.refusals),
+        failing_publishers: failing.to_vec(),
     }
 }

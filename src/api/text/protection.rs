@@ -45,6 +45,11 @@ impl Protection {
         }
         let backlog = cluster.forecasts.first().map(backlog).unwrap_or_default();
         match (to, refused) {
+            (Some(to), None)
+                if cluster.publishers.iter().any(|it| it.is_working == Some(false)) =>
+            {
+                (Self::Partial, format!("a failover to {to} would not reach every publisher"))
+            }
             (Some(to), None) => {
                 (Self::Full, format!("if {primary} fails, Conclave fails over to {to}{backlog}"))
             }
@@ -124,6 +129,11 @@ pub(super) fn forecasts(forecasts: &[ForecastDocument], paint: Paint) -> String 
         let gap = " ".repeat(widest - width_of(&forecast.fault) + 2);
         let head = format!("  if {}:{gap}", forecast.fault);
         match &forecast.to {
+            Some(to) if !forecast.failing_publishers.is_empty() => {
+                let first = format!("{head}{} ", paint.odd(&format!("fails over to {to},")));
+                let failing = forecast.failing_publishers.join(", ");
+                wrap(&first, width_of(&head), &format!("but cannot update publisher {failing}"))
+            }
             Some(to) => format!(
                 "{head}{}\n",
                 paint.good(&format!("fails over to {to}{}", backlog(forecast)))

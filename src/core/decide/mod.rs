@@ -16,6 +16,6 @@ pub use public::{
     hear, learn, lease, mail, order, places, preflight, problem, progress, readiness, rejoin,
     replace, requirement, rescue, stage, stuck, suspect, switchover, upkeep, verdict, vouch,
 };
-pub use rules::{errant, mariadb};
+pub use rules::{errant, listing, mariadb};
 pub use tick::{refusals_of_wish, tick};
 pub use view::{ClusterView, LastWrites, Leeway, Move, StepOrder, View, Wish};

@@ -2,7 +2,8 @@
 
 use super::{
     rules::{
-        gate, handover, learn, mail, member, progress, replace, request, stage, switchover, upkeep,
+        gate, handover, learn, mail, member, progress, publisher, replace, request, stage,
+        switchover, upkeep,
     },
     view,
 };
@@ -72,6 +73,7 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
     }
     moves.extend(switchover::survey(case));
     moves.extend(answer_wish(case));
+    moves.extend(publisher::next(case, term));
     match &cluster.attempt {
         Some(attempt) => moves.extend(progress::next(case, attempt, term)),
         None => {

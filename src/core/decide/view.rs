@@ -9,8 +9,8 @@ use std::{
 use crate::{
     model::{
         Actor, ApplyRate, Audit, BinlogServer, ClusterName, GtidSet, Hearing, Known, Logs,
-        ManagerId, Micros, Mono, Observation, Progress, Route, ServerFacts, ServerName, StepId,
-        StepRecord, Survey, Switchover, Tally, Term, Token,
+        ManagerId, Micros, Mono, Observation, Progress, PublishOrder, PublisherStatus, Route,
+        ServerFacts, ServerName, StepId, StepRecord, Survey, Switchover, Tally, Term, Token,
     },
     ports::Place,
     state::{ClusterState, Command, GroupState},
@@ -90,6 +90,8 @@ pub struct ClusterView {
     pub rival: Option<String>,
     /// The UUID of the server that answers at each VIP, or why no server answers; missing: not probed.
     pub vips: BTreeMap<String, Result<String, String>>,
+    /// The leader's comparisons of each publisher's destination; missing: not compared yet.
+    pub publishers: BTreeMap<String, PublisherStatus>,
     /// When each server's host was checked for the prerequisites of binlog recovery, and which are absent; missing: not
     /// checked yet.
     pub disks: BTreeMap<ServerName, (Mono, Result<(), String>)>,
@@ -203,6 +205,8 @@ pub struct StepOrder {
     pub was_replaced: bool,
     /// What policy and the record allow this step.
     pub leeway: Leeway,
+    /// The listing, for a step that writes to a publisher.
+    pub publish: Option<Box<PublishOrder>>,
 }
 
 /// Where a step may differ from its usual course.

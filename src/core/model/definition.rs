@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ClusterName, HookDefinition, HookEvent, Layout, MailDefinition, MhaScript, Millis, ServerName,
+    ClusterName, Destination, HookDefinition, HookEvent, Layout, MailDefinition, MhaScript, Millis,
+    PublisherDefinition, ServerName,
 };
 
 /// The promise a cluster is run under; chosen by the operator, never by default (docs/internals/safety-argument.md).
@@ -481,6 +482,9 @@ pub struct ClusterDefinition {
     pub writer: Option<Vip>,
     /// Addresses for reading; each stands on a healthy replica where there is one.
     pub readers: Vec<Vip>,
+    /// The systems in which the primary and the readers are published.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub publishers: Vec<PublisherDefinition>,
     /// Scripts that are called during attempts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hooks: Vec<HookDefinition>,
@@ -577,6 +581,11 @@ impl ClusterDefinition {
         server.admin_account.as_ref().unwrap_or(&self.admin_account)
     }
 
+    /// The destinations of all publishers.
+    pub fn destinations(&self) -> impl Iterator<Item = Destination> {
+        self.publishers.iter().flat_map(PublisherDefinition::destinations)
+    }
+
     /// The server of that name.
     pub fn server(&self, name: &ServerName) -> Option<&ServerDefinition> {
         self.servers.iter().find(|server| server.name == *name)
@@ -624,6 +633,7 @@ impl ClusterDefinition {
         self.mistakes_of_numbers(&mut out);
         self.mistakes_of_hooks(&mut out);
         self.mistakes_of_layout(&mut out);
+        out.extend(PublisherDefinition::mistakes_of(&self.publishers));
         out.extend(self.mail.iter().flat_map(MailDefinition::mistakes));
         out
     }

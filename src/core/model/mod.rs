@@ -18,6 +18,8 @@ mod layout;
 pub mod lease;
 pub mod mail;
 mod opening;
+pub mod published;
+pub mod publisher;
 pub mod reason;
 pub mod record;
 pub mod rescue;
@@ -57,6 +59,13 @@ pub use id::{ClusterName, Epoch, FailoverId, ManagerId, Nonce, ServerName, StepI
 pub use layout::Layout;
 pub use lease::{Backing, Charge, Guard, Lease};
 pub use mail::{MailDefinition, MailTls};
+pub use published::{
+    Comparison, Entries, Listed, Listing, PublishError, PublishOrder, PublisherFault,
+    PublisherStatus, Reading, Stamp,
+};
+pub use publisher::{
+    Destination, DnsRecords, Hostgroups, PublisherDefinition, PublisherKind, TsigAlgorithm,
+};
 pub use reason::{Problem, Refusal, Rejection};
 pub use record::{
     Actor, Attempt, Cause, Election, EntryNine, Mark, Opening, Outcome, Ranked, Regime, Stage,

@@ -503,6 +503,8 @@ pub enum Problem {
     RelayBypassed { server: ServerName, relay: ServerName, source: ServerName },
     /// A server restarted while a catch-up had relaxed its flushing.
     RowsMayBeLost { server: ServerName },
+    /// A publisher does not work, or another client has changed its values.
+    Publisher { publisher: String, fault: super::PublisherFault, why: String, is_behind: bool },
 }
 
 impl Problem {
@@ -541,6 +543,7 @@ impl Problem {
             Problem::EventsNotMoved { .. } => "problem.events_not_moved",
             Problem::RelayBypassed { .. } => "problem.relay_bypassed",
             Problem::RowsMayBeLost { .. } => "problem.rows_may_be_lost",
+            Problem::Publisher { fault, .. } => fault.code(),
         }
     }
 
@@ -549,6 +552,7 @@ impl Problem {
         match self {
             Problem::NoPrimary { .. }
             | Problem::VipMisplaced { .. }
+            | Problem::Publisher { .. }
             | Problem::ManagerLacks { .. } => None,
             Problem::PrimaryDown { primary }
             | Problem::PrimaryUnreachable { primary, .. }
@@ -600,6 +604,7 @@ impl Problem {
             | Problem::WrongIdentity { .. } => true,
             // Without any, what is acknowledged may be lost.
             Problem::AcksLowered { acks, .. } => *acks == 0,
+            Problem::Publisher { is_behind, .. } => *is_behind,
             Problem::PrimaryDoubtful { .. }
             | Problem::AckerDropped { .. }
             | Problem::ReplicaBroken { .. }
@@ -731,6 +736,9 @@ impl Problem {
                 "{server} restarted while a failover had relaxed its flushing; if its host lost \
                  power, it may lack rows, so it is not promoted"
             ),
+            Problem::Publisher { publisher, fault, why, is_behind } => {
+                fault.sentence(publisher, why, *is_behind)
+            }
             Problem::VipMisplaced { vip, why } => {
                 format!("VIP {vip} is not on the right server: {why}")
             }

@@ -156,7 +156,8 @@ impl Stage {
                 *self == Stage::Freeze
             }
             StepKind::Fence { .. } => is_forward,
-            StepKind::ReadLog => *self == Stage::Freeze,
+            StepKind::ReadLog | StepKind::Drain { .. } => *self == Stage::Freeze,
+            StepKind::Publish { .. } => self.entry_nine().is_some() || !is_forward,
             StepKind::TakeDuties { .. } => matches!(self, Stage::Repoint { .. }),
             StepKind::CatchUp { .. } | StepKind::Apply { .. } | StepKind::Durability { .. } => {
                 matches!(self, Stage::Recover { .. })

@@ -102,6 +102,16 @@ pub enum StepKind {
         /// The addresses.
         vips: Vec<Vip>,
     },
+    /// A publisher holds this server as the primary.
+    Publish {
+        /// The name of the [`super::Destination`].
+        destination: String,
+    },
+    /// A proxy sends no new transactions to this primary, and the running ones have ended.
+    Drain {
+        /// The name of the [`super::Destination`].
+        destination: String,
+    },
     /// The receiver runs again, after an undone attempt.
     ResumeReceiver,
     /// Sessions that wait for lost acknowledgements are released by one more transaction.
@@ -234,6 +244,8 @@ impl StepKind {
             StepKind::MakeReady { .. } => "make_ready",
             StepKind::TakeVip { .. } => "take_vip",
             StepKind::DropVips { .. } => "drop_vips",
+            StepKind::Publish { .. } => "publish",
+            StepKind::Drain { .. } => "drain",
             StepKind::ResumeReceiver => "resume_receiver",
             StepKind::Wake => "wake",
             StepKind::Durability { level: Durability::Relaxed } => "relax_flushing",
@@ -288,6 +300,8 @@ impl StepKind {
             | StepKind::Wake
             | StepKind::Durability { .. }
             | StepKind::TakeDuties { .. }
+            | StepKind::Publish { .. }
+            | StepKind::Drain { .. }
             | StepKind::MakeReadOnly
             | StepKind::Examine { .. }
             | StepKind::Rebuild { .. }
@@ -308,6 +322,19 @@ impl StepKind {
         }
         let StepKind::DropVips { vips } = self else { return None };
         Some(Publication::Withdraw(vips.iter().map(Endpoint::Vip).collect()))
+    }
+
+    /// The name of the publisher's destination that the step writes to.
+    pub fn destination(&self) -> Option<&str> {
+        let (StepKind::Publish { destination } | StepKind::Drain { destination }) = self else {
+            return None;
+        };
+        Some(destination)
+    }
+
+    /// Whether the step may begin and end after its attempt has ended.
+    pub fn outlives_attempt(&self) -> bool {
+        self.is_mail() || matches!(self, StepKind::Publish { .. })
     }
 
     /// Whether the step makes a reachable old primary read-only, now or at its next start.

@@ -10,16 +10,19 @@
 //! ```
 //! Nobody sends a free string to a server: a dry run prints these enums, a fake matches on them.
 
-mod action;
-mod publisher;
-
-pub use self::publisher::{Publisher, VipPublisher};
-
 use std::{fmt, future::Future};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+mod action;
+mod destination;
+mod publisher;
+
+pub use self::{
+    destination::Destinations,
+    publisher::{Publisher, VipPublisher},
+};
 use crate::{
     model::{
         Amount, ClusterName, DiskLog, Duties, Family, GtidSet, HookCall, Known, LinkOptions,
@@ -671,6 +674,11 @@ pub trait Ports: Send + Sync {
     /// The cluster's published addresses.
     fn publisher(&self) -> impl Publisher {
         VipPublisher(self.remote())
+    }
+
+    /// The systems behind the cluster's `[[publisher]]` tables.
+    fn destinations(&self) -> impl Destinations {
+        destination::Unsupported
     }
 
     /// A step of this cluster moves on, although its goal is not met yet: its attempt is not

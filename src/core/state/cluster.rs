@@ -261,12 +261,12 @@ impl ClusterState {
         self.closed().next_back()
     }
 
-    /// A step of the open attempt, a chore, or the mail about an attempt that is closed.
+    /// A step of the open attempt, a chore, or a step that outlives its closed attempt.
     pub fn step(&self, id: StepId) -> Option<&StepRecord> {
         let planned = self.attempt.iter().flat_map(|attempt| &attempt.steps);
         let closed = self.history.iter().rev().flat_map(|attempt| &attempt.steps);
-        let mails = closed.filter(|step| step.goal.is_mail());
-        planned.chain(self.chores.values()).chain(mails).find(|step| step.id == id)
+        let late = closed.filter(|step| step.goal.outlives_attempt());
+        planned.chain(self.chores.values()).chain(late).find(|step| step.id == id)
     }
 
     /// The attempt of that epoch, open or closed and still kept.

@@ -358,7 +358,9 @@ impl Command {
             Command::PlanChore { planned, .. } if planned.changes_durability() => {
                 GroupState::RELAXES_FLUSHING
             }
-            Command::ApplyDefinition { definition, .. } if definition.has_layout_or_healing() => {
+            Command::ApplyDefinition { definition, .. }
+                if definition.has_layout_or_healing() || !definition.publishers.is_empty() =>
+            {
                 GroupState::HAS_PUBLISHERS
             }
             Command::ApplyDefinition { definition, .. } if definition.has_mha_choices() => {

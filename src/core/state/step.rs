@@ -112,6 +112,8 @@ impl ClusterState {
             | StepKind::ResumeReceiver
             | StepKind::Wake
             | StepKind::TakeDuties { .. }
+            | StepKind::Publish { .. }
+            | StepKind::Drain { .. }
             | StepKind::MakeReadOnly
             | StepKind::Examine { .. }
             | StepKind::SaveExtra { .. }
@@ -179,6 +181,8 @@ impl ClusterState {
             | StepKind::ResumeReceiver
             | StepKind::Wake
             | StepKind::TakeDuties { .. }
+            | StepKind::Publish { .. }
+            | StepKind::Drain { .. }
             | StepKind::MakeReadOnly
             | StepKind::Examine { .. }
             | StepKind::SaveExtra { .. }
@@ -270,8 +274,8 @@ impl ClusterState {
         let has_it = |attempt: &Attempt| attempt.steps.iter().any(|step| step.id == id);
         let closed = self.history.iter_mut().filter(|attempt| has_it(attempt));
         let closed = closed.flat_map(|attempt| &mut attempt.steps);
-        let mails = closed.filter(|step| step.goal.is_mail());
-        planned.chain(self.chores.values_mut()).chain(mails).find(|step| step.id == id)
+        let late = closed.filter(|step| step.goal.outlives_attempt());
+        planned.chain(self.chores.values_mut()).chain(late).find(|step| step.id == id)
     }
 }
 
@@ -323,6 +327,8 @@ impl Member {
             | StepKind::ResumeReceiver
             | StepKind::Wake
             | StepKind::TakeDuties { .. }
+            | StepKind::Publish { .. }
+            | StepKind::Drain { .. }
             | StepKind::Unfence
             | StepKind::Durability { .. }
             | StepKind::Arm { .. }

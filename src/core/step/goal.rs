@@ -79,6 +79,8 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
         | StepKind::Wake
         | StepKind::Durability { .. }
         | StepKind::TakeDuties { .. }
+        | StepKind::Publish { .. }
+        | StepKind::Drain { .. }
         | StepKind::MakeReadOnly
         | StepKind::Examine { .. }
         | StepKind::SaveExtra { .. }
@@ -200,6 +202,9 @@ pub fn next(
             Next::Impossible("this step only reads".into())
         }
         StepKind::Rebuild { donor, extra } => rebuild(order, facts, donor, extra),
+        StepKind::Publish { .. } | StepKind::Drain { .. } => {
+            Next::Impossible("this step acts on a publisher, not on the server".into())
+        }
         StepKind::Hook { .. } => Next::Impossible("this step runs a script, not SQL".into()),
     }
 }

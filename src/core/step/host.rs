@@ -172,6 +172,8 @@ fn remote_commands(order: &StepOrder) -> Vec<RemoteCommand> {
         | StepKind::Wake
         | StepKind::Durability { .. }
         | StepKind::TakeDuties { .. }
+        | StepKind::Publish { .. }
+        | StepKind::Drain { .. }
         | StepKind::MakeReadOnly
         | StepKind::Examine { .. }
         | StepKind::Rebuild { .. }

@@ -11,6 +11,7 @@ mod join;
 mod journal;
 mod look;
 mod place;
+pub mod publish;
 mod pursue;
 mod rescue;
 #[cfg(test)]
@@ -41,6 +42,9 @@ pub async fn run<P: Ports>(ports: &P, order: &StepOrder) -> End {
     }
     if let Some(call) = order.record.goal.hook() {
         return run_hook(ports, order, call, began).await;
+    }
+    if order.record.goal.destination().is_some() {
+        return publish::run(ports, order, began).await;
     }
     let deadline = began.plus(LOCK);
     if order.record.goal == StepKind::ReadLog {

@@ -505,6 +505,7 @@ mod tests {
             is_on_other_host: false,
             was_replaced: false,
             leeway: Default::default(),
+            publish: None,
             donor_filters: None,
             readable: BTreeSet::new(),
             is_new: false,

@@ -40,6 +40,7 @@ fn order(target: u64, goal: StepKind) -> StepOrder {
         is_on_other_host: false,
         was_replaced: false,
         leeway: Default::default(),
+        publish: None,
         donor_filters: None,
     }
 }

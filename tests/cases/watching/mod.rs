@@ -13,9 +13,9 @@ use super::{
     stand::{self, SOON},
 };
 
-const PORT: u16 = 7380;
+pub(super) const PORT: u16 = 7380;
 
-fn group_with_http(lab: &Lab) -> Group<'_> {
+pub(super) fn group_with_http(lab: &Lab) -> Group<'_> {
     let mut group = stand::group(lab, &[]);
     for name in group.names() {
         let file = group.dir().join(format!("{name}.toml"));

@@ -37,6 +37,7 @@ pub mod mariadb;
 mod mysql;
 pub mod mysql5;
 mod ns;
+pub mod publishers;
 pub mod relay;
 mod release;
 mod session;

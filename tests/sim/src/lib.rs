@@ -30,6 +30,7 @@ pub mod network;
 pub mod obstacle;
 pub mod places;
 pub mod ports;
+pub mod publisher;
 pub mod random;
 pub mod rng;
 pub mod run;

@@ -88,6 +88,10 @@ impl Ports for SimPorts {
         self
     }
 
+    fn destinations(&self) -> impl conclave_core::ports::Destinations {
+        self
+    }
+
     fn progressed(&self, _: &ClusterName) {
         let now = self.now();
         let mut world = self.ctx.world();

@@ -75,6 +75,9 @@ fn setup(rng: &mut Rng, seed: u64) -> Setup {
     if seed % 2 == 1 {
         setup = setup.aged();
     }
+    if seed % 7 == 6 {
+        setup = setup.published();
+    }
     let policy = &mut setup.definition.policy;
     if rng.chance(30) {
         (policy.dead_acker, policy.dead_acker_ms) = (DeadAckerPolicy::Drop, Millis(2_000));
@@ -149,6 +152,7 @@ pub fn play(seed: u64, kind: Kind, trace: bool) -> (Report, Run) {
     let mut run = Run::new(&setup);
     run.world(|world| {
         world.hook_trouble = (10, 5);
+        world.trouble_publishers(seed, 60_000_000);
         world.scripts_open = seed % 5 < 2;
         world.knows_hosts = seed % 4 < 2;
         if setup.definition.mode == Mode::Fenced && !seed.is_multiple_of(3) {

@@ -1,8 +1,9 @@
 //! What a run starts with.
 
 use conclave_core::model::{
-    ClusterDefinition, HookDefinition, HookEvent, MailDefinition, MailTls, Mode, Policy,
-    PromotionRule, ServerDefinition, SshTarget, Vip,
+    ClusterDefinition, HookDefinition, HookEvent, Hostgroups, MailDefinition, MailTls, Millis,
+    Mode, Policy, PromotionRule, PublisherDefinition, PublisherKind, ServerDefinition, SshTarget,
+    Vip,
 };
 
 use crate::server::account;
@@ -41,6 +42,7 @@ impl Setup {
             admin_account: "conclave".into(),
             servers: (1..=servers).map(server).collect(),
             binlog_servers: Vec::new(),
+            publishers: Vec::new(),
             writer: Some(vip("10.0.0.100")),
             readers: Vec::new(),
             hooks: Vec::new(),
@@ -138,6 +140,28 @@ impl Setup {
             user: None,
             deadline_ms: MailDefinition::DEADLINE,
         });
+        self
+    }
+
+    /// The primary is published in `consul`, and in the proxies `proxysql@a` and `proxysql@b`.
+    #[must_use]
+    pub fn published(mut self) -> Self {
+        let publisher = |kind: PublisherKind, addresses: &[&str]| PublisherDefinition {
+            name: kind.as_str().into(),
+            addresses: addresses.iter().map(|it| (*it).to_owned()).collect(),
+            deadline_ms: PublisherDefinition::DEADLINE,
+            kind,
+        };
+        let groups = Hostgroups {
+            user: "conclave".into(),
+            writer: 10,
+            reader: Some(20),
+            drain_ms: Millis(500),
+        };
+        self.definition.publishers = vec![
+            publisher(PublisherKind::Consul { key: "app1".into() }, &["http://consul"]),
+            publisher(PublisherKind::Proxysql(groups), &["a", "b"]),
+        ];
         self
     }
 

@@ -68,6 +68,8 @@ pub struct World {
     pub hosts: Vec<Host>,
     /// Their guards, in runs that have some.
     pub guards: BTreeMap<Ix, Warden>,
+    /// The destinations of publishers, by name.
+    pub stores: BTreeMap<String, crate::publisher::Store>,
     /// Wires.
     pub network: Network,
     /// The managers' log.
@@ -132,6 +134,7 @@ impl World {
             servers: definition.servers.iter().enumerate().map(server).collect(),
             hosts: names.iter().map(|_| Host::default()).collect(),
             guards: BTreeMap::new(),
+            stores: BTreeMap::new(),
             network: Network::default(),
             consensus: Consensus::new(1..=managers),
             managers: (1..=managers)

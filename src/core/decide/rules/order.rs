@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{chain, errant, filter, forgetful};
+use super::{chain, errant, filter, forgetful, listing};
 use crate::{
     decide::{
         case::Case,
@@ -99,6 +99,7 @@ pub(super) fn step_order(
         is_chore,
         was_replaced: cluster.was_replaced(&step.target),
         leeway: leeway(cluster, seen, step),
+        publish: listing::for_step(cluster, seen, step, term),
         is_on_other_host: seen
             .audits
             .get(&step.target)

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ackers, chain, durability, lease, member, places, publish, readiness, requirement, stuck,
-    upkeep,
+    ackers, chain, durability, lease, member, places, publish, publisher, readiness, requirement,
+    stuck, upkeep,
     verdict::{self, Outcome},
 };
 use crate::{
@@ -50,6 +50,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
     }
     out.extend(of_copies(cluster, seen));
     out.extend(of_vips(case));
+    out.extend(publisher::problems(case));
     out.extend(of_managers(view, seen));
     out.sort_by_key(|problem| !problem.is_critical());
     out

@@ -101,6 +101,7 @@ pub fn switch(
         planned(name, follow(cluster, view, (name, candidate), acker))
     }));
     let able = replicas.iter().copied().chain((!plan.leaves_old).then_some(primary));
+    out.extend(publish::drain_steps(cluster, view, primary));
     let close = StepKind::CloseForWrites {
         candidate: candidate.clone(),
         ackers: able.filter(|name| wanted.contains(*name)).cloned().collect(),
@@ -485,7 +486,7 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
     let calls =
         undone(cluster, attempt, why).into_iter().chain(mail::plan(cluster, attempt, None, why));
     let unfence = is_held(cluster, attempt).then(|| planned(old, StepKind::Unfence));
-    let first = reopen.into_iter().chain(unfence);
+    let first = reopen.into_iter().chain(unfence).chain(publish::undo_steps(attempt));
     first.chain(resumes).chain(back).chain(wake).chain(calls).collect()
 }
 

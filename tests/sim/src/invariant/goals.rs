@@ -123,6 +123,8 @@ fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
         | StepKind::Wake
         | StepKind::Durability { .. }
         | StepKind::TakeDuties { .. }
+        | StepKind::Publish { .. }
+        | StepKind::Drain { .. }
         | StepKind::Examine { .. }
         | StepKind::SaveExtra { .. }
         | StepKind::Rebuild { .. }

@@ -18,6 +18,7 @@ mod one_primary;
 mod places;
 mod proved;
 mod publication;
+mod published;
 mod readmission;
 mod recruited;
 mod stale;
@@ -148,6 +149,7 @@ impl Checker {
             Box::new(time::Time::default()),
             Box::new(goals::Goals::default()),
             Box::new(publication::Publication::default()),
+            Box::new(published::Published::default()),
             Box::new(places::Places),
         ];
         match mode {

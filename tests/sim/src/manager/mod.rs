@@ -224,6 +224,7 @@ impl World {
             self.sim.spawn(owner, ctx.clone().look_loop(id, ix));
         }
         self.sim.spawn(owner, ctx.tick_loop(id));
+        self.watch_publishers(id);
     }
 
     /// Starts a killed manager after a while, as a service manager does.

@@ -14,6 +14,7 @@ mod hook;
 mod leader;
 mod liveness;
 mod operator;
+mod publisher;
 mod random;
 mod rescue;
 mod returning;

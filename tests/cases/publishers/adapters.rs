@@ -1,0 +1,249 @@
+//! Each adapter against its server, with two leaders whose reads and writes are interleaved by hand.
+
+use std::{future::Future, sync::Arc, time::Duration};
+
+use conclave::{
+    adapters::{clock::SystemClock, publisher::PublisherPort, secrets::Secrets},
+    config::cluster,
+};
+use conclave_core::{
+    model::{
+        Comparison, Epoch, Listed, Listing, PublishError, PublishOrder, PublisherFault, Stamp,
+        Term, Token,
+    },
+    ports::Destinations,
+    step::publish::repair,
+};
+use conclave_lab::{
+    Lab, LabSpec,
+    publishers::{Bind, Consul, Etcd, Proxysql, Publisher, SECRET, Webhook, secrets, table},
+};
+
+/// No MySQL server runs, and no connection is made to the published addresses.
+fn lab() -> Lab {
+    Lab::up(LabSpec { servers: 1, managers: 0, start_mysqld: false, ..LabSpec::default() }).unwrap()
+}
+
+fn on_client(lab: &Lab, test: impl Future<Output = ()> + Send) {
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    lab.host("client").unwrap().within(|| runtime().block_on(test)).unwrap();
+}
+
+/// The adapters of one manager.
+fn manager(publisher: &dyn Publisher, password: &str) -> PublisherPort {
+    PublisherPort::new(Arc::new(Secrets::of_text(&secrets(&[publisher], password).into()).unwrap()))
+}
+
+/// The order of a leader of this epoch, with `primary` as its primary and 192.0.2.9 as its reader.
+fn order(table: &str, epoch: u64, primary: &str) -> PublishOrder {
+    let file = format!("{}\n{table}", include_str!("../../../deploy/samples/app1.toml"));
+    let definition = cluster::parse("app1.toml", &file).unwrap();
+    let listed = |host: &str| Listed { name: "db".into(), host: host.into(), port: 3306 };
+    let destination = definition.destinations().next().unwrap();
+    PublishOrder {
+        cluster: definition.name,
+        destination,
+        listing: Listing {
+            primary: listed(primary),
+            readers: vec![listed("192.0.2.9")],
+            is_draining: false,
+        },
+        token: Token { epoch: Epoch(epoch), term: Term(epoch), seq: 1 },
+    }
+}
+
+async fn compare(port: &PublisherPort, order: &PublishOrder) -> Comparison {
+    repair((port, &SystemClock), order, async { true }).await.unwrap()
+}
+
+async fn fault(port: &PublisherPort, order: &PublishOrder) -> Option<PublisherFault> {
+    compare(port, order).await.error.inspect(|error| eprintln!("{error}")).map(|error| error.fault)
+}
+
+/// The old leader reads and is stopped. The new one publishes. The old one then sends its write, and tries again.
+async fn stale_write_is_refused(publisher: &dyn Publisher, epoch: u64, refusal: PublisherFault) {
+    let (old, new) = (manager(publisher, SECRET), manager(publisher, SECRET));
+    let stale = order(&table(publisher), epoch, "192.0.2.1");
+    let soon = || SystemClock.after(Duration::from_secs(30));
+    let reading = old.read(&stale, soon()).await.unwrap();
+    assert_eq!(fault(&new, &order(&table(publisher), epoch + 1, "192.0.2.2")).await, None);
+    let stamp = Stamp { cluster: stale.cluster.clone(), token: stale.token, write: 9 };
+    assert_eq!(
+        old.write(&stale, &reading, &stamp, soon()).await.map_err(|it| it.fault),
+        Err(refusal)
+    );
+    assert_eq!(fault(&old, &stale).await, Some(PublisherFault::Superseded));
+    assert_eq!([publisher.writers(), publisher.readers()], [["192.0.2.2"], ["192.0.2.9"]]);
+}
+
+/// The faults that every publisher must name. It ends in epoch 6, with 192.0.2.3 as the primary.
+async fn faults_are_named(publisher: &dyn Publisher, refusal: PublisherFault) {
+    eprintln!("{}", publisher.name());
+    // First without an epoch record, then with one.
+    stale_write_is_refused(publisher, 1, refusal).await;
+    stale_write_is_refused(publisher, 3, refusal).await;
+    let (port, table) = (manager(publisher, SECRET), table(publisher));
+    let newest = order(&table, 5, "192.0.2.3");
+    assert_eq!(fault(&manager(publisher, "d3Jvbmc="), &newest).await, Some(PublisherFault::Denied));
+    let closed = order(&table.replace("10.77.0.50", "127.0.0.1"), 5, "192.0.2.3");
+    assert_eq!(fault(&port, &closed).await, Some(PublisherFault::Unreachable));
+    publisher.freeze(true);
+    let hasty = order(&format!("{table}deadline_ms = 300"), 5, "192.0.2.3");
+    let silent = fault(&port, &hasty).await;
+    publisher.freeze(false);
+    // A TLS handshake that does not end counts as a failed connection.
+    assert!(
+        matches!(silent, Some(PublisherFault::Slow | PublisherFault::Unreachable)),
+        "{silent:?}"
+    );
+    assert_eq!(fault(&manager(publisher, SECRET), &order(&table, 6, "192.0.2.3")).await, None);
+    assert_eq!(publisher.writers(), ["192.0.2.3"]);
+}
+
+async fn drift_is_repaired(publisher: &dyn Publisher) {
+    let (port, order) = (manager(publisher, SECRET), order(&table(publisher), 6, "192.0.2.3"));
+    let unconfirmed =
+        repair((&port, &SystemClock), &order, async { panic!("nothing is to be written") });
+    assert_eq!(unconfirmed.await, Some(Comparison { difference: None, error: None }));
+    publisher.overwrite([192, 0, 2, 7].into());
+    let Comparison { difference, error } = compare(&port, &order).await;
+    assert!(
+        error.is_none() && difference.as_ref().unwrap().contains("192.0.2.7"),
+        "{difference:?} {error:?}"
+    );
+    assert_eq!(publisher.writers(), ["192.0.2.3"]);
+    let foreign = PublishOrder { cluster: "app2".into(), ..order };
+    assert_eq!(fault(&port, &foreign).await, Some(PublisherFault::Superseded));
+}
+
+async fn store_works(publisher: &dyn Publisher) {
+    faults_are_named(publisher, PublishError::conflict().fault).await;
+    drift_is_repaired(publisher).await;
+}
+
+/// The values of the keys that orchestrator writes.
+fn keys(get: impl Fn(&str) -> Option<String>) -> [String; 5] {
+    ["", "/hostname", "/port", "/ipv4", "/ipv6"].map(|suffix| get(suffix).unwrap())
+}
+
+#[test]
+fn consul_refuses_a_stale_leader_and_holds_the_keys_of_orchestrator() {
+    let lab = lab();
+    let consul = Consul::start(&lab).unwrap();
+    on_client(&lab, async {
+        store_works(&consul).await;
+        assert_eq!(
+            keys(|it| consul.get(it)),
+            ["192.0.2.3:3306", "192.0.2.3", "3306", "192.0.2.3", ""]
+        );
+        let token_with = |policy: &str| {
+            let rules = format!("key_prefix \"mysql/master/app1\" {{ policy = \"{policy}\" }}");
+            consul
+                .ask(
+                    "PUT /v1/acl/policy",
+                    &serde_json::json!({ "Name": policy, "Rules": rules }).to_string(),
+                )
+                .unwrap();
+            let token = consul
+                .ask("PUT /v1/acl/token", &format!(r#"{{"Policies": [{{"Name": "{policy}"}}]}}"#));
+            let token: serde_json::Value = serde_json::from_str(&token.unwrap()).unwrap();
+            manager(&consul, token["SecretID"].as_str().unwrap())
+        };
+        let next = order(&table(&consul), 7, "192.0.2.4");
+        assert_eq!(fault(&token_with("read"), &next).await, Some(PublisherFault::Denied));
+        assert_eq!(fault(&token_with("write"), &next).await, None);
+    });
+}
+
+#[test]
+fn etcd_refuses_a_stale_leader_and_holds_the_keys_of_orchestrator() {
+    let lab = lab();
+    let etcd = Etcd::start(&lab).unwrap();
+    on_client(&lab, async {
+        store_works(&etcd).await;
+        let port = manager(&etcd, SECRET);
+        assert_eq!(fault(&port, &order(&table(&etcd), 7, "2001:db8::1")).await, None);
+        assert_eq!(
+            keys(|it| etcd.get(it)),
+            ["[2001:db8::1]:3306", "2001:db8::1", "3306", "", "2001:db8::1"]
+        );
+        assert_eq!(fault(&port, &order(&table(&etcd), 8, "localhost")).await, None);
+        assert_eq!(
+            keys(|it| etcd.get(it))[..4],
+            ["localhost:3306", "localhost", "3306", "127.0.0.1"]
+        );
+        let anonymous = order(&table(&etcd).replace("user = \"root\"", ""), 9, "192.0.2.1");
+        assert_eq!(fault(&port, &anonymous).await, Some(PublisherFault::Denied));
+    });
+}
+
+#[test]
+fn bind_refuses_a_stale_leader_and_an_alias_is_replaced() {
+    let lab = lab();
+    let bind = Bind::start(&lab).unwrap();
+    on_client(&lab, async {
+        store_works(&bind).await;
+        let (port, table) = (manager(&bind, SECRET), table(&bind));
+        bind.update(
+            "update delete app1.db.example\nupdate add app1.db.example 5 CNAME ns.db.example\n\
+             update add _conclave.app1.db.example 5 TXT one two",
+        );
+        assert_eq!(fault(&port, &order(&table, 7, "192.0.2.4")).await, None);
+        assert_eq!(bind.writers(), ["192.0.2.4"]);
+        assert_eq!(fault(&port, &order(&table, 8, "2001:db8::1")).await, None);
+        assert_eq!(bind.writers(), [""; 0]);
+        for (right, wrong, wanted) in [
+            ("app1.", "app2.", PublisherFault::Denied),
+            ("\"conclave\"", "\"other\"", PublisherFault::Denied),
+            ("db.example", "other.example", PublisherFault::Failed),
+        ] {
+            assert_eq!(
+                fault(&port, &order(&table.replace(right, wrong), 9, "192.0.2.5")).await,
+                Some(wanted)
+            );
+        }
+    });
+}
+
+#[test]
+fn proxy_refuses_a_stale_leader_and_its_own_monitor_is_named() {
+    let lab = lab();
+    let proxy = Proxysql::start(&lab, 6032).unwrap();
+    on_client(&lab, async {
+        store_works(&proxy).await;
+        let (port, order) = (manager(&proxy, SECRET), order(&table(&proxy), 6, "192.0.2.3"));
+        proxy.sql("UPDATE runtime_mysql_servers SET status = 'SHUNNED'");
+        assert_eq!(compare(&port, &order).await, Comparison { difference: None, error: None });
+        // A leader was lost between its UPDATE and its LOAD.
+        proxy.sql("DELETE FROM runtime_mysql_servers");
+        assert_eq!(
+            (fault(&port, &order).await, proxy.writers()),
+            (None, vec!["192.0.2.3".to_owned()])
+        );
+        proxy.sql("INSERT INTO runtime_mysql_replication_hostgroups VALUES (10, 20)");
+        assert_eq!(fault(&port, &order).await, Some(PublisherFault::Failed));
+    });
+}
+
+#[test]
+fn webhook_is_signed_and_keeps_its_number_until_the_listing_changes() {
+    let lab = lab();
+    let webhook = Webhook::start(&lab).unwrap();
+    on_client(&lab, async {
+        faults_are_named(&webhook, PublisherFault::Superseded).await;
+        let (port, table) = (manager(&webhook, SECRET), table(&webhook) + "repeat_ms = 1000");
+        let same = order(&table, 7, "192.0.2.4");
+        assert_eq!(fault(&port, &same).await, None);
+        let first = webhook.newest().take();
+        for _ in 0..600 {
+            assert_eq!(fault(&port, &same).await, None);
+            if !webhook.newest().is_null() {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        assert_eq!(*webhook.newest(), first, "the repetition is the same message");
+        assert_eq!(fault(&port, &order(&table, 7, "192.0.2.5")).await, None);
+        assert!(webhook.newest()["sequence"].as_u64() > first["sequence"].as_u64());
+    });
+}

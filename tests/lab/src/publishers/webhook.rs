@@ -1,0 +1,106 @@
+//! A receiver of webhooks that does what the manual asks: it checks the signature, and refuses an older message.
+
+use std::{
+    collections::BTreeMap,
+    io::{self, BufRead, BufReader, Read, Write},
+    net::{Ipv4Addr, TcpStream},
+    sync::{Arc, Mutex, MutexGuard},
+};
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use hmac::{Hmac, KeyInit, Mac};
+use serde_json::Value;
+use sha2::Sha256;
+
+use super::{
+    Publisher, SECRET,
+    serve::{Gate, Port},
+};
+use crate::{Lab, Result};
+
+const PORT: u16 = 8080;
+
+/// The receiver.
+pub struct Webhook {
+    ip: Ipv4Addr,
+    port: Port,
+    newest: Arc<Mutex<Value>>,
+}
+
+impl Webhook {
+    /// # Errors
+    /// Its port is in use.
+    pub fn start(lab: &Lab) -> Result<Self> {
+        let (host, newest) = (lab.host("client")?, Arc::<Mutex<Value>>::default());
+        let shared = newest.clone();
+        let port = Port::serve(&host, PORT, move |stream, gate| receive(stream, gate, &shared))?;
+        Ok(Self { ip: host.ip(), port, newest })
+    }
+
+    /// The newest message that it has accepted.
+    pub fn newest(&self) -> MutexGuard<'_, Value> {
+        self.newest.lock().expect("no panic while held")
+    }
+}
+
+fn receive(mut stream: &TcpStream, gate: &Gate, newest: &Mutex<Value>) -> io::Result<()> {
+    let mut reader = BufReader::new(stream);
+    let mut headers = BTreeMap::new();
+    for line in reader.by_ref().lines().skip(1) {
+        let line = line?;
+        let Some((name, value)) = line.split_once(": ") else { break };
+        headers.insert(name.to_lowercase(), value.to_owned());
+    }
+    let header = |name: &str| headers.get(name).map_or("", String::as_str);
+    let mut body = vec![0; header("content-length").parse().map_err(io::Error::other)?];
+    reader.read_exact(&mut body)?;
+    gate.pass();
+    let mut mac = Hmac::<Sha256>::new_from_slice(SECRET.as_bytes()).map_err(io::Error::other)?;
+    mac.update(format!("{}.{}.", header("webhook-id"), header("webhook-timestamp")).as_bytes());
+    mac.update(&body);
+    let signature = format!("v1,{}", BASE64_STANDARD.encode(mac.finalize().into_bytes()));
+    let message: Value = serde_json::from_slice(&body)?;
+    let rank = |message: &Value| ["epoch", "term", "sequence"].map(|key| message[key].as_u64());
+    let mut newest = newest.lock().expect("no panic while held");
+    let status = if header("webhook-signature") != signature {
+        "401 Unauthorized"
+    } else if rank(&message) < rank(&newest) {
+        "409 Conflict"
+    } else {
+        *newest = message;
+        "200 OK"
+    };
+    stream.write_all(
+        format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").as_bytes(),
+    )
+}
+
+fn host(server: &Value) -> Option<String> {
+    server["host"].as_str().map(str::to_owned)
+}
+
+impl Publisher for Webhook {
+    fn name(&self) -> String {
+        "webhook".into()
+    }
+
+    fn keys(&self) -> String {
+        format!("kind = \"webhook\"\naddresses = [\"http://{}:{PORT}/mysql\"]", self.ip)
+    }
+
+    fn writers(&self) -> Vec<String> {
+        Vec::from_iter(host(&self.newest()["primary"]))
+    }
+
+    fn readers(&self) -> Vec<String> {
+        self.newest()["readers"].as_array().into_iter().flatten().filter_map(host).collect()
+    }
+
+    fn overwrite(&self, primary: Ipv4Addr) {
+        self.newest()["primary"]["host"] = primary.to_string().into();
+    }
+
+    fn freeze(&self, is_frozen: bool) {
+        self.port.freeze(is_frozen);
+    }
+}
