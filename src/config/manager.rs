@@ -9,7 +9,8 @@ use std::{
 };
 
 use conclave_core::{
-    model::{ClusterName, ManagerId},
+    balancer::CutOff,
+    model::{ClusterName, ManagerId, Millis},
     state::Role,
 };
 
@@ -52,6 +53,8 @@ pub struct HttpConfig {
     pub is_insecure: bool,
     /// The role of a request without a token or a certificate; `None`: it is refused.
     pub anonymous: Option<Role>,
+    /// How load balancer checks are answered without a majority.
+    pub cut_off: CutOff,
 }
 
 /// A checked `manager.toml`.
@@ -199,8 +202,17 @@ fn http(
     // Without [tls], gRPC already lets every client do everything.
     let anonymous =
         http.choice("anonymous", &roles).unwrap_or((!has_certificate).then_some(Role::Operator));
+    let limit = http.number("cut_off_ms", 1000, 3_600_000);
+    let stop = CutOff::StopAfter(Millis(limit.unwrap_or(3000)).into());
+    let cut_off = http.choice("cut_off", &[("stop", stop), ("keep", CutOff::Keep)]).unwrap_or(stop);
+    if cut_off == CutOff::Keep && limit.is_some() {
+        http.blame(
+            "cut_off_ms",
+            "cut_off_ms has no effect with cut_off = \"keep\"; remove one of the two keys",
+        );
+    }
     http.finish();
-    Some(HttpConfig { listen: listen?, is_insecure, anonymous })
+    Some(HttpConfig { listen: listen?, is_insecure, anonymous, cut_off })
 }
 
 /// A section that names neither a mode nor an authority takes both from `[mysql]`.
@@ -303,6 +315,22 @@ fn log(top: &Section<'_, '_>) -> (LogFormat, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn checks_stop_after_three_seconds_without_a_majority_unless_the_file_says_otherwise() {
+        let cut_off = |keys: &str| {
+            let text = "id = 1\nrack = 'r'\nlisten = '127.0.0.1:7300'\ndata_dir = '/d'\nsecrets = '/s'\ninsecure = true\n\
+                [http]\nlisten = '127.0.0.1:7380'\n";
+            let config = ManagerConfig::parse("manager.toml", &format!("{text}{keys}"));
+            config.map(|it| it.http.unwrap().cut_off).map_err(|error| error.to_string())
+        };
+        assert_eq!(cut_off(""), Ok(CutOff::StopAfter(Millis(3000).into())));
+        assert_eq!(cut_off("cut_off_ms = 1500"), Ok(CutOff::StopAfter(Millis(1500).into())));
+        assert_eq!(cut_off("cut_off = 'keep'"), Ok(CutOff::Keep));
+        assert!(
+            cut_off("cut_off = 'keep'\ncut_off_ms = 1500").unwrap_err().contains("has no effect")
+        );
+    }
 
     #[test]
     fn client_certificate_for_one_cluster_does_not_switch_verification_off() {

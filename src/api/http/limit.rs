@@ -14,9 +14,24 @@ use std::{
 const CONNECTIONS: usize = 512;
 const CONNECTIONS_PER_CLIENT: usize = 256;
 
-/// Each address may make this many requests in a second, and save up for [`BURST`].
-pub(super) const REQUESTS_PER_SECOND: u32 = 100;
+/// An address may save up its unused requests for this long.
 const BURST: Duration = Duration::from_secs(4);
+
+/// Each address has two budgets, so that its API calls cannot make its load balancer's checks fail.
+#[derive(Clone, Copy)]
+pub(super) enum Rate {
+    Api,
+    Checks,
+}
+
+impl Rate {
+    pub(super) fn per_second(self) -> u32 {
+        match self {
+            Self::Api => 100,
+            Self::Checks => 5000,
+        }
+    }
+}
 
 /// The most reads and dry runs under way at once, apart from the shared status. Further ones wait.
 pub(super) const READS: usize = 4;
@@ -36,17 +51,18 @@ pub(super) struct Limits {
 
 struct Client {
     connections: usize,
-    /// When the client's requests so far would have been made at the allowed rate.
-    paid_until: Instant,
+    /// When the client's requests so far would have been made at the allowed rate, for each [`Rate`].
+    paid_until: [Instant; 2],
 }
 
 impl Limits {
     /// `true`: the connection is counted until [`Limits::disconnect`].
     pub(super) fn connect(&self, ip: IpAddr, now: Instant) -> bool {
         let mut clients = self.clients();
-        clients.retain(|_, it| it.connections > 0 || it.paid_until > now);
+        clients
+            .retain(|_, it| it.connections > 0 || it.paid_until.iter().any(|until| *until > now));
         let all: usize = clients.values().map(|it| it.connections).sum();
-        let client = clients.entry(ip).or_insert(Client { connections: 0, paid_until: now });
+        let client = clients.entry(ip).or_insert(Client { connections: 0, paid_until: [now; 2] });
         let is_allowed = all < CONNECTIONS && client.connections < CONNECTIONS_PER_CLIENT;
         client.connections += usize::from(is_allowed);
         self.count(is_allowed)
@@ -57,11 +73,11 @@ impl Limits {
     }
 
     /// Whether a connected client may make a request now.
-    pub(super) fn request(&self, ip: IpAddr, now: Instant) -> bool {
+    pub(super) fn request(&self, ip: IpAddr, rate: Rate, now: Instant) -> bool {
         let mut clients = self.clients();
-        let client = clients.get_mut(&ip).filter(|it| it.paid_until < now + BURST);
-        let paid = client.map(|it| {
-            it.paid_until = it.paid_until.max(now) + Duration::from_secs(1) / REQUESTS_PER_SECOND
+        let until = clients.get_mut(&ip).map(|it| &mut it.paid_until[rate as usize]);
+        let paid = until.filter(|until| **until < now + BURST).map(|until| {
+            *until = now.max(*until) + Duration::from_secs(1) / rate.per_second();
         });
         self.count(paid.is_some())
     }
@@ -96,11 +112,19 @@ mod tests {
     #[test]
     fn rate_is_limited_for_each_client_and_reconnecting_does_not_reset_it() {
         let (limits, now) = (Limits::default(), Instant::now());
-        let made = |last, at| (0..1000).filter(|_| limits.request(ip(last), at)).count();
+        let made = |last, at| (0..1000).filter(|_| limits.request(ip(last), Rate::Api, at)).count();
         assert!(limits.connect(ip(1), now) && limits.connect(ip(2), now));
         assert_eq!([made(1, now), made(2, now)], [400, 400]);
         limits.disconnect(ip(1));
         assert!(limits.connect(ip(1), now));
         assert_eq!([made(1, now), made(1, now + Duration::from_secs(1))], [0, 100]);
+    }
+
+    #[test]
+    fn checks_pass_after_the_same_address_has_used_up_its_api_calls() {
+        let (limits, now) = (Limits::default(), Instant::now());
+        let made = |rate| (0..30_000).filter(|_| limits.request(ip(1), rate, now)).count();
+        assert!(limits.connect(ip(1), now));
+        assert_eq!([made(Rate::Api), made(Rate::Checks)], [400, 20_000]);
     }
 }

@@ -7,6 +7,8 @@
 
 mod act;
 mod auth;
+mod checks;
+mod contact;
 mod error;
 mod events;
 mod limit;
@@ -20,7 +22,7 @@ mod status;
 
 use std::sync::Arc;
 
-use conclave_core::state::Role;
+use conclave_core::{balancer::CutOff, state::Role};
 
 pub use self::server::{Http, listen};
 use super::service::Service;
@@ -29,6 +31,8 @@ use super::service::Service;
 struct Site<D> {
     service: Service<D>,
     anonymous: Option<Role>,
+    cut_off: CutOff,
+    contact: contact::Contact,
     limits: limit::Limits,
     /// Limits the reads and dry runs that the leader works on for this manager's clients.
     turns: tokio::sync::Semaphore,

@@ -5,10 +5,10 @@ use std::cell::RefCell;
 use schemars::{JsonSchema, SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
 
-use super::error::HttpError;
+use super::{checks, error::HttpError};
 
 /// The paths that need no token.
-const PUBLIC: [&str; 2] = ["/livez", "/readyz"];
+const PUBLIC: [&str; 4] = ["/livez", "/readyz", checks::PRIMARY, checks::REPLICA];
 
 const ERRORS: [(&str, &str); 11] = [
     ("400", "An argument is wrong."),
@@ -56,10 +56,18 @@ impl Spec {
             parameters.push(json!({"name": "cluster", "in": "query", "description": "Only this cluster.", "schema": {"type": "string"}}));
             parameters.push(json!({"name": "summary", "in": "query", "description": "A few fields of each cluster.", "schema": {"type": "boolean"}}));
         }
+        if path == checks::REPLICA {
+            parameters.push(json!({"name": "max_lag", "in": "query", "description": "The greatest replication lag that passes, in seconds. Without it any lag passes.", "schema": {"type": "integer", "minimum": 0, "maximum": u32::MAX}}));
+        }
         let error = json!({"application/json": {"schema": self.schema::<HttpError>()}});
         let mut responses = json!({"200": {"description": "Done.", "content": answer}});
         for (status, description) in ERRORS {
             responses[status] = json!({"description": description, "content": error});
+        }
+        if checks::is_check(path) {
+            responses["200"]["description"] = "Send clients to the server.".into();
+            responses["503"]["description"] =
+                "Send no clients to the server. The code gives the reason.".into();
         }
         let mut operation =
             json!({"summary": summary, "parameters": parameters, "responses": responses});
@@ -84,5 +92,25 @@ impl Spec {
                 "schemas": self.generator.into_inner().take_definitions(true),
             },
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checks_need_no_token_and_only_the_replica_check_has_max_lag() {
+        let mut spec = Spec::new();
+        let paths = [checks::PRIMARY, checks::REPLICA, "/v1/status"];
+        for path in paths {
+            spec.add(Operation { path, summary: "", body: None, answer: json!({}) });
+        }
+        let document = spec.finish();
+        let of = |path: &str| {
+            let get = &document["paths"][path]["get"];
+            (get["security"] == json!([]), get["parameters"][2]["name"] == "max_lag")
+        };
+        assert_eq!(paths.map(of), [(true, false), (true, true), (false, false)]);
     }
 }

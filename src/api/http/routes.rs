@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde_json::{Value, json};
 
 use super::{
-    Site, act,
+    Site, act, checks,
     error::HttpError,
     events, metrics,
     openapi::{Operation, Spec},
@@ -69,6 +69,18 @@ pub(super) fn router<D: Desk>(site: Arc<Site<D>>) -> Router {
         "Answers 200 while the manager knows a leader with a majority",
         text("text/plain"),
         read::ready,
+    );
+    api.get(
+        checks::PRIMARY,
+        "For load balancers: answers 200 while the server is the writable primary",
+        text("text/plain"),
+        checks::primary,
+    );
+    api.get(
+        checks::REPLICA,
+        "For load balancers: answers 200 while the server is a replica that can serve reads",
+        text("text/plain"),
+        checks::replica,
     );
     api.get(
         "/metrics",

@@ -27,7 +27,14 @@ use tokio::{
     sync::watch,
 };
 
-use super::{Site, auth::ClientCertificate, error::HttpError, limit, routes};
+use super::{
+    Site,
+    auth::ClientCertificate,
+    checks,
+    error::HttpError,
+    limit::{self, Rate},
+    routes,
+};
 use crate::{
     api::{desk::Desk, service::Service},
     config::HttpConfig,
@@ -73,6 +80,8 @@ impl Http {
         let site = Arc::new(Site {
             service,
             anonymous: self.config.anonymous,
+            cut_off: self.config.cut_off,
+            contact: Default::default(),
             limits: Default::default(),
             turns: tokio::sync::Semaphore::new(limit::READS),
             status: Default::default(),
@@ -87,9 +96,10 @@ impl Http {
         tracing::info!("the web page and the API are at {scheme}://{}/", self.config.listen);
         let run = async move {
             tokio::select! {
-                () = accept(listener, site, keyring) => {}
-                _ = stop.changed() => {}
-            }
+                            () = accept(listener, site.clone(), keyring) => {}
+            () = site.contact.keep(site.service.desk()) => {}
+                            _ = stop.changed() => {}
+                        }
         };
         std::thread::Builder::new().name("http".into()).spawn(move || runtime.block_on(run))?;
         Ok(())
@@ -151,12 +161,17 @@ impl<D: Desk> Connection<D> {
         let router = TowerToHyperService::new(self.router.clone());
         let handle = service_fn(|mut request: Request<Incoming>| {
             request.extensions_mut().insert(ClientCertificate(holder.clone()));
-            let answer =
-                self.site.limits.request(self.ip, Instant::now()).then(|| router.call(request));
+            let rate =
+                if checks::is_check(request.uri().path()) { Rate::Checks } else { Rate::Api };
+            let answer = self
+                .site
+                .limits
+                .request(self.ip, rate, Instant::now())
+                .then(|| router.call(request));
             async move {
                 let mut response = match answer {
                     Some(answer) => answer.await?,
-                    None => too_many_requests().await.into_response(),
+                    None => too_many_requests(rate).await.into_response(),
                 };
                 let headers = [
                     (header::CONTENT_SECURITY_POLICY, POLICY),
@@ -179,9 +194,8 @@ impl<D: Desk> Connection<D> {
 }
 
 /// The answer waits, so that a client which asks again at once cannot keep a core busy.
-async fn too_many_requests() -> HttpError {
+async fn too_many_requests(rate: Rate) -> HttpError {
     tokio::time::sleep(Duration::from_millis(250)).await;
-    let message =
-        format!("one address may make {} requests in a second", limit::REQUESTS_PER_SECOND);
+    let message = format!("one address may make {} such requests in a second", rate.per_second());
     HttpError::new(StatusCode::TOO_MANY_REQUESTS, "too_many_requests", message)
 }
