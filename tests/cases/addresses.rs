@@ -1,6 +1,6 @@
-//! The readers' address stands on a replica that replicates.
+//! The reader VIP stays on a healthy replica, and the writer VIP moves without needless waits.
 
-use conclave_lab::{Group, Lab, READER_VIP};
+use conclave_lab::{Group, Lab, READER_VIP, WRITER_VIP};
 use serde_json::Value;
 
 use super::stand::{self, SOON};
@@ -68,4 +68,25 @@ fn readers_address_leaves_a_replica_that_was_made_primary() {
         })
         .unwrap();
     assert_eq!(carriers(&lab), [reader_home(&moved).unwrap()]);
+}
+
+#[test]
+fn new_primary_announces_the_vip_and_asks_for_no_other_holder_after_a_fence() {
+    // The mount exists only in the host's own mount namespace.
+    const RECORD_ARPING: &str = "real=$(command -v arping); mount -t tmpfs tmpfs /usr/local/sbin; cd /usr/local/sbin
+        printf '#!/bin/sh\\necho \"$*\" >>/srv/arping\\nexec %s \"$@\"\\n' \"$real\" >arping; chmod 755 arping";
+    let lab = stand::lab();
+    for server in lab.servers() {
+        assert!(server.run("sh", &["-ec", RECORD_ARPING], b"").unwrap().status.success());
+    }
+    // The failover waits for the fence in this mode.
+    let group = stand::group_in(&lab, "fenced", &[]);
+    lab.host("db1").unwrap().kill_mysqld().unwrap();
+    let primary = lab.host(&stand::new_primary(&group, "db1")).unwrap();
+    let was_sent = |flag: &str| {
+        let calls = std::fs::read_to_string(primary.srv().join("arping")).unwrap_or_default();
+        calls.lines().any(|it| it.contains(flag) && it.ends_with(&WRITER_VIP.to_string()))
+    };
+    stand::wait("both announcements", || was_sent("-U") && was_sent("-A"));
+    assert!(!was_sent("-D"));
 }

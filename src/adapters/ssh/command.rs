@@ -1,7 +1,7 @@
 //! What runs on a database host: shell scripts made from [`RemoteCommand`]s by pure functions.
 //!
-//! POSIX sh, as root, with procps-free `/proc` reading, iproute2, and iputils' arping where it is
-//! there. A script prints one line per fact and exits with 0 only if it has proved its goal by
+//! POSIX sh, as root, with procps-free `/proc` reading, iproute2, and iputils' arping or libndp's ndptool
+//! where it is there. A script prints one line per fact and exits with 0 only if it has proved its goal by
 //! looking again after the act. Every parameter goes through [`quote`].
 
 use conclave_core::{model::Vip, ports::RemoteCommand};
@@ -110,48 +110,59 @@ exit "$unproved"
 /// **Source:** ss(8), `--kill`; a kernel without it does without.
 const DROP_VIP: &str = r#"
 drop_vip() {
-  held=$(ip -4 -o addr show to "$1/32" 2>&1) || { echo "vip $1: $held"; return 1; }
+  held=$(ip -o addr show to "$1" 2>&1) || { echo "vip $1: $held"; return 1; }
   if [ -z "$held" ]; then echo "vip $1 is not here"; return 0; fi
-  ss -K state connected src "$1" >/dev/null 2>&1
+  case $1 in *:*) local_end="[$1]" ;; *) local_end=$1 ;; esac
+  ss -K state connected src "$local_end" >/dev/null 2>&1
   echo "$held" | while read -r _ device _ with_prefix _; do
     ip addr del "$with_prefix" dev "$device" && echo "vip $1 dropped from $device"
   done
-  held=$(ip -4 -o addr show to "$1/32" 2>&1)
+  held=$(ip -o addr show to "$1" 2>&1)
   if [ -z "$held" ]; then return 0; fi
   echo "vip $1 is still here: $held"
   return 1
 }
 "#;
 
-/// The address is taken and announced at once, as clients wait for it: who else has it is asked after
-/// that, and one that is found is reported but does not stop us, as the old primary may be hung, and the
-/// announcement takes the address from it. Where it is handed over nobody is asked for. What goes on behind
-/// our back holds no lock of the turnstile (8 and 9): the next command on this host would wait for it. It ends
-/// once a shell waits here for the address to be dropped: one announcement too many would lead clients back.
+/// Adds the address and announces it at once, because clients are waiting. All checks come after that.
+///
+/// * With `asks`, ARP then asks for another holder. One that answers is reported and stops nothing: the old primary may
+///   hang, and the announcement takes the address from it.
+/// * An IPv6 address skips duplicate address detection, which takes a second and fails while the old host holds the
+///   address. It is deprecated from the start, so the host never uses it for outgoing connections such as replication.
+/// * The repeated announcements run in the background without the turnstile's locks (8 and 9). They end once a shell
+///   waits here to drop the address, because one more announcement would send clients back.
 const TAKE_VIP: &str = r#"
+case $address in
+  *:*) announcer=ndptool flags='nodad preferred_lft 0' asks=
+    request='ndptool -t na -U -i "$1" -T "$2" send' reply=$request ;;
+  *) announcer=arping flags=
+    request='arping -q -U -c 1 -w 1 -I "$1" "$2"' reply='arping -q -A -c 1 -w 1 -I "$1" "$2"' ;;
+esac
 announce() {
-  arping -q -U -c 1 -w 1 -I "$device" "$address" </dev/null >/dev/null 2>&1 8>&- 9>&- &
+  set -- "$device" "$address"
+  eval "$request </dev/null >/dev/null 2>&1 8>&- 9>&- &"
   setsid sh -c 'mark=/run/conclave/announcing.$2 is_marked=
     echo $$ >"$mark" && is_marked=1
     for pause in 0.05 0.2 0.5 1 2; do
-      arping -q -A -c 1 -w 1 -I "$1" "$2" &
+      '"$reply"' &
       sleep "$pause"
       [ -z "$is_marked" ] || { read -r by <"$mark" && [ "$by" = $$ ]; } || exit 0
-      [ -n "$(ip -4 -o addr show dev "$1" to "$2/32")" ] || exit 0
-      arping -q -U -c 1 -w 1 -I "$1" "$2" &
+      [ -n "$(ip -o addr show dev "$1" to "$2")" ] || exit 0
+      '"$request"' &
     done' announce "$device" "$address" </dev/null >/dev/null 2>&1 8>&- 9>&- &
 }
-if command -v arping >/dev/null 2>&1; then has_arping=1; else has_arping=; fi
-if refused=$(ip addr add "$address/$prefix" dev "$device" 2>&1); then was_here=; else was_here=1; fi
-if [ -n "$has_arping" ]; then announce; else echo "vip $address: not announced, because arping is not installed"; fi
-[ -z "$was_here" ] && [ -n "$has_arping" ] || asks=
+if command -v "$announcer" >/dev/null 2>&1; then can_announce=1; else can_announce=; fi
+if refused=$(ip addr add "$address/$prefix" dev "$device" $flags 2>&1); then was_here=; else was_here=1; fi
+if [ -n "$can_announce" ]; then announce; else echo "vip $address: not announced, because $announcer is not installed"; fi
+[ -z "$was_here" ] && [ -n "$can_announce" ] || asks=
 if [ -n "$asks" ]; then
   answer=$(mktemp) || answer=/dev/null
   timeout 0.03 arping -D -c 1 -w 1 -I "$device" "$address" >"$answer" 2>&1 8>&- 9>&- &
   asked=$!
 fi
 is_here=
-found=$(ip -4 -o addr show to "$address/32" 2>&1)
+found=$(ip -o addr show to "$address" 2>&1)
 while read -r _ other _ with_prefix _; do
   case $other in
     "$device") is_here=1 ;;
@@ -170,7 +181,7 @@ if [ -z "$(ip -o link show dev "$device" up)" ]; then
 fi
 if [ -n "$was_here" ]; then
   echo "vip $address is on $device already"
-  echo "vip $address announced"
+  [ -z "$can_announce" ] || echo "vip $address announced"
 else
   echo "vip $address taken on $device"
 fi

@@ -3,6 +3,8 @@
 //! The manager holds a connection to the server open meanwhile. The right mysqld is the one whose network has
 //! that connection, or whose `auto.cnf` has the server's identity.
 
+use std::collections::BTreeSet;
+
 use conclave_core::{
     model::{Files, HostFault, HostReport, Micros, Vip},
     ports::{Place, PortError, Trouble},
@@ -42,11 +44,20 @@ if [ -n "$found" ] && [ -n "$unit" ] && [ "$found/root" -ef / ]; then
     ControlGroup=*) grep -qsF "/${group##*/}" "$found/cgroup" || echo "other_unit $unit" ;;
   esac
 fi
-for program in flock timeout ${interfaces:+ip arping}; do
+for program in flock timeout ${interfaces:+ip} ${ipv4:+arping} ${ipv6:+ndptool}; do
   command -v "$program" >/dev/null 2>&1 || echo "no_program $program"
 done
-if [ -n "$interfaces" ] && command -v arping >/dev/null 2>&1; then
+if [ -n "$ipv4" ] && command -v arping >/dev/null 2>&1; then
   case $(arping -V 2>&1) in *iputils*) ;; *) echo "no_program arping of iputils" ;; esac
+fi
+if [ -n "$ipv6" ] && command -v ndptool >/dev/null 2>&1; then
+  case $(ndptool --help 2>&1) in *--target*) ;; *) echo "no_program ndptool 1.8 or newer" ;; esac
+fi
+for interface in $ipv6; do
+  [ "$(cat "/proc/sys/net/ipv6/conf/$interface/disable_ipv6" 2>/dev/null)" = 0 ] || echo "no_ipv6 $interface"
+done
+if [ -n "$ipv6" ] && [ -n "$found" ]; then
+  grep -qs "$listener" "$found/net/tcp6" || echo not_listening_on_ipv6
 fi
 for interface in $interfaces; do
   [ -n "$(ip -o link show dev "$interface" up 2>/dev/null)" ] || echo "no_interface $interface"
@@ -92,9 +103,13 @@ impl SshPort {
 }
 
 fn script(place: &Place, server: &Whereabouts, vips: &[Vip]) -> String {
-    let mut interfaces: Vec<&str> = vips.iter().map(|vip| vip.interface.as_str()).collect();
-    interfaces.sort_unstable();
-    interfaces.dedup();
+    let interfaces = |is_wanted: fn(&&Vip) -> bool| {
+        let names: BTreeSet<&str> =
+            vips.iter().filter(is_wanted).map(|vip| &*vip.interface).collect();
+        Vec::from_iter(names).join(" ")
+    };
+    // As /proc/net/tcp6 shows a socket that listens on all addresses.
+    let listener = format!(" 0\\{{32\\}}:{:04X} 0*:0000 0A ", server.port);
     // As /proc/net/tcp shows an established connection.
     let connection = format!(":{:04X} [0-9A-F]*:{:04X} 01 ", server.port, server.peer_port);
     let values = [
@@ -105,7 +120,10 @@ fn script(place: &Place, server: &Whereabouts, vips: &[Vip]) -> String {
         ("log_bin", server.files.log_bin.as_deref().unwrap_or_default()),
         ("pid_file", server.files.pid_file.as_deref().unwrap_or_default()),
         ("unit", place.server.service.as_deref().unwrap_or_default()),
-        ("interfaces", &interfaces.join(" ")),
+        ("interfaces", &interfaces(|_| true)),
+        ("ipv4", &interfaces(|vip| !vip.is_ipv6())),
+        ("ipv6", &interfaces(|vip| vip.is_ipv6())),
+        ("listener", &listener),
     ];
     values.map(|(name, value)| format!("{name}={}\n", quote(value))).concat() + CHECK
 }
@@ -126,6 +144,8 @@ fn read(printed: &str, own: &Files, defined_dir: &str) -> Option<HostReport> {
             "other_unit" => faults.push(HostFault::OtherUnit { unit: value }),
             "no_program" => faults.push(HostFault::NoProgram { program: value }),
             "no_interface" => faults.push(HostFault::NoInterface { interface: value }),
+            "no_ipv6" => faults.push(HostFault::NoIpv6 { interface: value }),
+            "not_listening_on_ipv6" => faults.push(HostFault::NotListeningOnIpv6),
             "no_capability" => faults.push(HostFault::NoCapability { capability: value }),
             // A login script may print anything.
             _ => {}
