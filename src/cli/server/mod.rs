@@ -1,0 +1,352 @@
+//! `conclave server add`.
+//!
+//! The command clones first and changes the cluster's configuration last. Until then the managers know nothing of the
+//! server, so a failure leaves the cluster as it was. The managers then start its replication, as for any member.
+
+mod bar;
+mod copy;
+
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+
+use clap::{Subcommand, ValueEnum};
+use conclave_core::{
+    model::{
+        ClusterDefinition, Mode, PromotionRule, ServerDefinition, ServerFacts, ServerName,
+        SshTarget,
+    },
+    newcomer::{self, Plan},
+    ports::{Mysql, Place},
+};
+use tokio::time::{Instant, sleep};
+
+use self::copy::deadline;
+use super::{
+    Done, Failure, cluster,
+    reach::{Managers, Reach, caller, read},
+    ssl::Ssl,
+};
+use crate::{
+    adapters::{mysql::MysqlPort, secrets::Secrets},
+    api::{
+        document::{ClusterDocument, ClusterShowDocument, ServerDocument, StatusDocument},
+        kind::Role,
+        pb::{ClusterRequest, StatusRequest, TryAccountRequest, try_account_reply::Found},
+    },
+};
+
+/// The longest wait for a failover to end, and for the managers to start the server's replication.
+const PATIENCE: Duration = Duration::from_secs(120);
+const PAUSE: Duration = Duration::from_millis(250);
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    Add(Args),
+}
+
+/// Make an empty MySQL server a replica, with the clone plugin
+///
+/// The command clones a healthy replica, or else the primary, into the new server. It then adds the
+/// server to the cluster's configuration, and waits until it replicates. It refuses a server that is
+/// not empty. After an interruption, run the same command again.
+///
+/// The new server needs the managers' account, with the privileges of conclave grants --all. Its SSH
+/// user, systemd unit and paths are taken from the primary's entry in the configuration.
+#[derive(Debug, clap::Args)]
+#[command(
+    verbatim_doc_comment,
+    after_help = "\
+Example:
+  conclave server add app1 db4 --host 192.0.2.14 --rack r1 --replication-account repl_db4 \\
+      --secrets /etc/conclave/secrets.toml
+
+The variable CONCLAVE_MYSQL_<ACCOUNT>_PASSWORD gives the password instead of --secrets."
+)]
+pub struct Args {
+    /// Cluster name
+    cluster: String,
+    /// The new server's name
+    server: String,
+    /// The host name or address that managers and replicas connect to
+    #[arg(long)]
+    host: String,
+    /// The MySQL port [default: the primary's]
+    #[arg(long)]
+    port: Option<u16>,
+    /// The server's failure domain
+    #[arg(long)]
+    rack: String,
+    /// The account with which the server replicates; quorum mode needs a new one [default: the primary's]
+    #[arg(long, value_name = "ACCOUNT")]
+    replication_account: Option<String>,
+    /// The server's rank as a candidate
+    #[arg(long, value_enum, default_value = "allow")]
+    promotion: Promotion,
+    /// The server does not acknowledge commits
+    #[arg(long)]
+    no_acker: bool,
+    /// The server to clone
+    #[arg(long, value_name = "SERVER")]
+    donor: Option<String>,
+    /// Secrets file with the password of the managers' MySQL account
+    #[arg(long, value_name = "FILE")]
+    secrets: Option<PathBuf>,
+    /// Run all checks, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    ssl: Ssl,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Promotion {
+    Prefer,
+    Allow,
+    Avoid,
+    Never,
+}
+
+pub(super) async fn run(reach: &Reach, Command::Add(args): Command) -> Done {
+    let managers = reach.managers()?;
+    let definition = show(&managers, &args.cluster).await?.definition;
+    let status = status(&managers, &args.cluster).await?;
+    let primary = status.primary.as_deref().and_then(|name| definition.server(&name.into()));
+    let primary =
+        primary.ok_or_else(|| refused(["the cluster has no primary; see conclave status"]))?;
+    let server = args.entry(primary);
+    if let Some(known) = definition.server(&server.name) {
+        if (&known.host, known.port) != (&server.host, server.port) {
+            return Err(refused([format!(
+                "{} is the name of {}:{}; choose another name",
+                known.name, known.host, known.port
+            )]));
+        }
+        println!("{} is in the configuration already", known.name);
+        return if args.dry_run { Ok(0) } else { await_replication(&managers, &args).await };
+    }
+    check_cluster(&definition, &status, &server)?;
+    check_account(reach, &status, &server.replication_account).await?;
+
+    let secrets = Secrets::load(args.secrets.as_deref()).map_err(Failure::usage)?;
+    let (new, account) = (place(&definition, &server), definition.admin_account_on(&server));
+    if secrets.admin_password(&new).is_none() {
+        return Err(Failure::usage(format!(
+            "the password of the account {account} is needed; pass the managers' secrets file with --secrets"
+        )));
+    }
+    let mysql =
+        args.ssl.port(&definition.name, args.ssl.mode(), secrets).map_err(Failure::usage)?;
+    let members = probe(&mysql, &definition).await;
+    let source = mysql
+        .look(&place(&definition, primary), deadline())
+        .await
+        .map_err(|error| refused([error]))?;
+    let donor = donor(&definition, &status, &members, args.donor.as_deref())?;
+    let found = mysql.newcomer(&new, deadline()).await.map_err(|error| {
+        refused([format!("{error}; start its mysqld, and create the account {account} there with the privileges of conclave grants --all")])
+    })?;
+    let plan = newcomer::plan(&definition, &source, &members, &found).map_err(refused)?;
+    match (plan, args.dry_run) {
+        (Plan::Clone, true) => println!(
+            "{} is empty, and would be cloned from {}; nothing was changed",
+            server.name, donor.name
+        ),
+        (Plan::Clone, false) => copy::clone(&mysql, &new, donor).await?,
+        (Plan::UseClone, _) => {
+            println!("{} holds a complete clone of this cluster already", server.name)
+        }
+    }
+    if args.dry_run {
+        return Ok(0);
+    }
+    let again = |failure: Failure| Failure {
+        text: format!(
+            "{}\nThe clone is complete. Run the same command again to add the server.",
+            failure.text
+        ),
+        ..failure
+    };
+    copy::remove_donors_channel(&mysql, &new).await.map_err(again)?;
+    define(reach, &managers, &args.cluster, server).await.map_err(again)?;
+    println!(
+        "note: add {} to your copy of the cluster file; conclave cluster show {} prints its entry",
+        args.server, args.cluster
+    );
+    await_replication(&managers, &args).await
+}
+
+impl Args {
+    /// The server's entry in the configuration.
+    fn entry(&self, primary: &ServerDefinition) -> ServerDefinition {
+        let account = self.replication_account.as_ref().unwrap_or(&primary.replication_account);
+        ServerDefinition {
+            name: self.server.as_str().into(),
+            host: self.host.clone(),
+            port: self.port.unwrap_or(primary.port),
+            rack: self.rack.clone(),
+            promotion: match self.promotion {
+                Promotion::Prefer => PromotionRule::Prefer,
+                Promotion::Allow => PromotionRule::Allow,
+                Promotion::Avoid => PromotionRule::Avoid,
+                Promotion::Never => PromotionRule::Never,
+            },
+            acker: !self.no_acker,
+            replication_account: account.clone(),
+            ssh: primary.ssh.clone().map(|ssh| SshTarget { host: self.host.clone(), ..ssh }),
+            may_lag: false,
+            may_be_left_behind: false,
+            script_host: None,
+            pid_file: None,
+            ..primary.clone()
+        }
+    }
+}
+
+fn refused(reasons: impl IntoIterator<Item = impl ToString>) -> Failure {
+    let list: String = reasons.into_iter().map(|it| format!("\n  {}", it.to_string())).collect();
+    Failure::refused(format!("the server was not added, and nothing was changed:{list}"))
+}
+
+fn place(definition: &ClusterDefinition, server: &ServerDefinition) -> Place {
+    let admin_account = definition.admin_account_on(server).clone();
+    Place { cluster: definition.name.clone(), admin_account, server: server.clone() }
+}
+
+/// Refuses before the clone if the managers would reject the entry, or would not start the server's replication.
+fn check_cluster(
+    definition: &ClusterDefinition,
+    status: &ClusterDocument,
+    server: &ServerDefinition,
+) -> Result<(), Failure> {
+    let mut wanted = definition.clone();
+    wanted.servers.push(server.clone());
+    let mut reasons = wanted.mistakes();
+    let mut refuse = |is_so: bool, reason: &str| reasons.extend(is_so.then(|| reason.to_owned()));
+    refuse(server.rack.is_empty(), "--rack is empty");
+    refuse(
+        definition.mode == Mode::Quorum && !wanted.sharing_account(&server.name).is_empty(),
+        "quorum mode needs a separate replication account for each server; create one on the primary, and pass --replication-account",
+    );
+    refuse(
+        !definition.policy.rejoin || !definition.policy.repair,
+        "the managers start no replication while the policy has rejoin = false or repair = false",
+    );
+    refuse(
+        status.paused.is_some(),
+        "the cluster is paused, so the managers start no replication; run conclave resume",
+    );
+    refuse(status.attempt.is_some(), "a failover or switchover is running; wait for its end");
+    if reasons.is_empty() { Ok(()) } else { Err(refused(reasons)) }
+}
+
+/// Any manager may have to start the server's replication, so each one that answers must have the password.
+async fn check_account(
+    reach: &Reach,
+    status: &ClusterDocument,
+    account: &str,
+) -> Result<(), Failure> {
+    let (managers, (addresses, _)) = (reach.managers()?, reach.managers()?.into_parts());
+    let ask = TryAccountRequest {
+        caller: caller(),
+        cluster: status.name.clone(),
+        account: account.into(),
+    };
+    let mut reasons = Vec::new();
+    for address in addresses {
+        let question = |mut there: crate::api::pb::admin_client::AdminClient<_>| {
+            let ask = ask.clone();
+            async move { there.try_account(ask).await }
+        };
+        match managers.only(&address).ask(question).await.map(|reply| reply.found()) {
+            Ok(Found::NoPassword) => reasons.push(format!("the manager at {address} has no password for {account}; add [mysql.{account}] to its secrets file")),
+            Ok(Found::Refused) => reasons.push(format!("the primary refuses {account} with the password of the manager at {address}; create the account on the primary, with REPLICATION SLAVE")),
+            Ok(Found::LetIn | Found::Unknown) => {}
+            // The manager has answered, for example that the caller is no admin.
+            Err(failure) if failure.exit_code == 1 => return Err(failure),
+            Err(_) => println!("note: the manager at {address} does not answer; it needs the password of {account} too"),
+        }
+    }
+    if reasons.is_empty() { Ok(()) } else { Err(refused(reasons)) }
+}
+
+/// The members that answer.
+async fn probe(
+    mysql: &MysqlPort,
+    definition: &ClusterDefinition,
+) -> BTreeMap<ServerName, ServerFacts> {
+    let probes = definition.servers.iter().map(|server| async move {
+        Some((server.name.clone(), mysql.look(&place(definition, server), deadline()).await.ok()?))
+    });
+    futures::future::join_all(probes).await.into_iter().flatten().collect()
+}
+
+/// A replica spares the primary the load. A clone of a replica with filters would lack data.
+fn donor<'a>(
+    definition: &'a ClusterDefinition,
+    status: &ClusterDocument,
+    members: &BTreeMap<ServerName, ServerFacts>,
+    wanted: Option<&str>,
+) -> Result<&'a ServerDefinition, Failure> {
+    let is_fit = |server: &&ServerDocument| {
+        let facts = members.get(&server.name.as_str().into());
+        let link = facts.and_then(|facts| facts.replica.as_ref());
+        let is_whole = link.is_some_and(|it| it.filters.is_empty() && it.delay_seconds == 0);
+        let is_healthy = server.is(Role::Replica)
+            && is_whole
+            && server.errant.is_none()
+            && server.lag_s.is_some();
+        wanted.is_none_or(|name| name == server.name) && (server.is(Role::Primary) || is_healthy)
+    };
+    let best =
+        status.servers.iter().filter(is_fit).min_by_key(|it| (it.is(Role::Primary), it.lag_s));
+    best.and_then(|it| definition.server(&it.name.as_str().into())).ok_or_else(|| {
+        refused(["the donor must be the primary, or a healthy replica without filters, delay or errant transactions"])
+    })
+}
+
+/// Adds the entry to the newest configuration. The clone may have taken hours.
+async fn define(reach: &Reach, managers: &Managers, name: &str, server: ServerDefinition) -> Done {
+    let until = Instant::now() + PATIENCE;
+    while status(managers, name).await?.attempt.is_some() && Instant::now() < until {
+        sleep(PAUSE).await;
+    }
+    let ClusterShowDocument { version, mut definition, .. } = show(managers, name).await?;
+    definition.servers.push(server);
+    cluster::send(reach, &definition, Some(version)).await
+}
+
+async fn await_replication(managers: &Managers, args: &Args) -> Done {
+    let (until, Args { cluster, server, .. }) = (Instant::now() + PATIENCE, args);
+    loop {
+        let status = status(managers, cluster).await?;
+        let found = status.servers.iter().find(|it| it.name == *server);
+        let is_repaired = status.chores.iter().all(|step| step.target != *server);
+        // A lag is known only while both replication threads run.
+        let replica = found.filter(|it| it.is(Role::Replica) && is_repaired);
+        if let Some((source, lag)) = replica.and_then(|it| it.source.as_ref().zip(it.lag_s)) {
+            println!("{server} replicates from {source}, with a lag of {lag} s");
+            return Ok(0);
+        }
+        if found.is_some_and(|it| it.is(Role::Primary)) {
+            println!("{server} is the primary");
+            return Ok(0);
+        }
+        if Instant::now() > until {
+            return Err(Failure::refused(format!(
+                "{server} is in the configuration, and does not replicate yet. The managers keep trying; conclave status {cluster} shows the reason"
+            )));
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+async fn show(managers: &Managers, cluster: &str) -> Result<ClusterShowDocument, Failure> {
+    let ask = || ClusterRequest { caller: caller(), cluster: cluster.into() };
+    read(&managers.ask(|mut there| async move { there.cluster_show(ask()).await }).await?)
+}
+
+async fn status(managers: &Managers, cluster: &str) -> Result<ClusterDocument, Failure> {
+    let ask = || StatusRequest { caller: caller(), cluster: cluster.into() };
+    let mut all: StatusDocument =
+        read(&managers.ask(|mut there| async move { there.status(ask()).await }).await?)?;
+    all.clusters.pop().ok_or_else(|| Failure::refused(format!("there is no cluster {cluster}")))
+}
