@@ -2,17 +2,20 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use conclave_lab::{Host, now_us};
 use serde_json::Value;
 
 use crate::record::{Deed, Ending, Quarantined, Rows};
+use crate::servers;
 use crate::stage::Stage;
 
 /// How long everything may take to come right. Generous: the machine is loaded.
 pub const PATIENCE: Duration = Duration::from_secs(180);
 /// How long a replica may take to apply what the primary has.
-const CATCH_UP_S: u64 = 120;
+const CATCH_UP: Duration = Duration::from_secs(120);
+/// How long the managers may take to heal a server.
+const HEALING: Duration = Duration::from_secs(90);
 
 /// Heals, waits, makes new what is quarantined, waits again, ends the clients and reads. What does
 /// not come right is written down in the ending; it is not the harness that failed.
@@ -52,15 +55,10 @@ pub fn end(stage: &mut Stage<'_>, ending: &mut Ending) -> anyhow::Result<()> {
 /// A server does not answer, or does not apply what the primary has.
 pub fn read(stage: &mut Stage<'_>, primary: &str) -> anyhow::Result<Vec<Rows>> {
     let first = stage.lab.host(primary)?;
-    let executed = first.sql_value("SELECT @@global.gtid_executed")?;
     let mut all = vec![rows(&first)?];
     for name in stage.others(primary) {
         let host = stage.lab.host(&name)?;
-        let wait = format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', {CATCH_UP_S})");
-        let waited = host.sql_within(Duration::from_secs(CATCH_UP_S + 10), &wait)?;
-        if waited != [["0"]] {
-            bail!("{name} did not catch up with {primary} within {CATCH_UP_S} s");
-        }
+        servers::catch_up(stage.terms.variant, &host, &first, CATCH_UP)?;
         all.push(rows(&host)?);
     }
     Ok(all)
@@ -87,7 +85,22 @@ pub type Waited = Result<Value, String>;
 /// # Errors
 /// The lab could not do its part.
 pub fn settle(stage: &mut Stage<'_>, limit: Duration) -> anyhow::Result<Waited> {
+    if stage.terms.variant.heals
+        && wait(stage, HEALING, |it| unsettled(it).or_else(|| healable(it).pop()))?.is_err()
+    {
+        stage.unhealed.extend(healable(&stage.group.cluster()?));
+    }
     wait(stage, limit, unsettled)
+}
+
+/// The quarantined servers that need no operator: none of their errant transactions may have been acknowledged.
+fn healable(cluster: &Value) -> Vec<String> {
+    let servers = cluster["servers"].as_array().into_iter().flatten();
+    let needs_operator = |extra: &Value| {
+        extra["is_examined"] == true && extra["doubts"].as_array().is_some_and(|it| !it.is_empty())
+    };
+    let found = servers.filter(|it| it["role"] == "quarantined" && !needs_operator(&it["extra"]));
+    found.filter_map(|server| server["name"].as_str().map(str::to_owned)).collect()
 }
 
 /// Waits until there is nothing to say about the cluster, and a write is acknowledged.
@@ -116,7 +129,7 @@ fn wait(
     let until = Instant::now() + limit;
     let mut last = Value::Null;
     while Instant::now() < until {
-        if let Ok(cluster) = stage.group.cluster() {
+        if let Some(cluster) = stage.cluster() {
             if missing(&cluster).is_none() {
                 stage.look();
                 return Ok(Ok(cluster));
@@ -126,7 +139,7 @@ fn wait(
         // The fence of an attempt that is still open kills what was started; then it is for an
         // operator to start it again.
         stage.repair(0)?;
-        stage.pass(Duration::from_millis(200));
+        stage.pass(Duration::from_millis(100));
     }
     let why = missing(&last).unwrap_or_else(|| "nobody answers".into());
     Ok(Err(format!("after {} s {why}; the last status: {last}", limit.as_secs())))
@@ -168,11 +181,10 @@ fn unhealthy(cluster: &Value) -> Option<String> {
 /// The quarantined servers, with what they have and the primary has not.
 fn quarantined(stage: &Stage<'_>, cluster: &Value) -> anyhow::Result<Vec<Quarantined>> {
     let primary = cluster["primary"].as_str().context("a primary")?;
-    let executed = stage.lab.host(primary)?.sql_value("SELECT @@global.gtid_executed")?;
+    let primary = stage.lab.host(primary)?;
     let mut all = Vec::new();
     for server in in_quarantine(cluster) {
-        let subtract = format!("SELECT GTID_SUBTRACT(@@global.gtid_executed, '{executed}')");
-        let errant = stage.lab.host(&server)?.sql_value(&subtract)?.replace('\n', "");
+        let errant = servers::errant(stage.terms.variant, &stage.lab.host(&server)?, &primary)?;
         let mut problems = cluster["problems"].as_array().into_iter().flatten();
         let is_shown = problems.any(|problem| {
             problem["sentence"].as_str().is_some_and(|sentence| sentence.contains(&server))

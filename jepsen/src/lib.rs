@@ -16,14 +16,20 @@
 // Real servers take real time: here the clock is what is waited for.
 #![allow(clippy::disallowed_methods)]
 
+pub mod bank;
+pub mod campaign;
 pub mod checker;
 pub mod edn;
 pub mod ending;
+pub mod ledger;
 pub mod nemesis;
+pub mod picture;
 pub mod programs;
 pub mod pulse;
 pub mod record;
 pub mod run;
+pub mod servers;
 pub mod soak;
 pub mod stage;
+pub mod variant;
 pub mod world;

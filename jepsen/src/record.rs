@@ -8,6 +8,8 @@ use conclave_lab::Op;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::bank::Bank;
+
 /// What one action of the nemesis, or of the repair after it, does.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
@@ -318,6 +320,11 @@ pub struct Sighting {
 }
 
 impl Sighting {
+    /// Whether the attempt is a switchover.
+    pub fn is_switchover(&self) -> bool {
+        self.is_asked_for && self.cause.contains("planned switchover")
+    }
+
     /// From `conclave report ID -o json`.
     ///
     /// # Errors
@@ -417,6 +424,9 @@ pub struct Ending {
 pub struct Record {
     /// The nemesis.
     pub nemesis: String,
+    /// The kind of cluster; empty in older records.
+    #[serde(default)]
+    pub variant: String,
     /// All its choices come from this.
     pub seed: u64,
     /// Whether the nemesis is to lead to a failover.
@@ -434,6 +444,15 @@ pub struct Record {
     pub clocks: Vec<Reading>,
     /// What the clients saw.
     pub clients: Vec<Client>,
+    /// The bank workload; `None` in older records.
+    #[serde(default)]
+    pub bank: Option<Bank>,
+    /// When status first named each leader. The name is empty while no manager names one.
+    #[serde(default)]
+    pub leaders: Vec<(u64, String)>,
+    /// Servers that the managers should have healed, and did not.
+    #[serde(default)]
+    pub unhealed: Vec<String>,
     /// What the nemesis did.
     pub actions: Vec<Action>,
     /// When the harness itself did not run.
@@ -485,6 +504,15 @@ impl Record {
             }
         }
         newest.into_values().collect()
+    }
+
+    /// Each primary, with the earliest time at which its attempt can have passed the point of no return.
+    pub fn primaries(&self) -> Vec<(u64, &str)> {
+        let promoted = self.attempts().into_iter().filter_map(|attempt| {
+            let opened = self.monotonic(attempt.opened_wall_ms)?;
+            Some((opened + attempt.promoted_after_us.unwrap_or(0), attempt.new_primary.as_deref()?))
+        });
+        self.servers.first().map(|name| (0, name.as_str())).into_iter().chain(promoted).collect()
     }
 
     /// The server with that `server_id`, which is its place in the list, from 1.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use conclave_lab::{Lab, LabSpec, Outcome, now_us};
+use conclave_lab::{Outcome, now_us};
 use conclave_sim::rng::Rng;
 use serde::{Deserialize, Serialize};
 
@@ -14,8 +14,9 @@ use crate::checker::{self, Finding, Verdict};
 use crate::nemesis::Nemesis;
 use crate::pulse::Pulse;
 use crate::record::{Aim, Ending, Record};
-use crate::stage::Stage;
-use crate::{edn, ending};
+use crate::stage::{Stage, Terms};
+use crate::variant::{Mode, Variant};
+use crate::{bank, edn, ending, picture, servers};
 
 /// What to run.
 #[derive(Debug, Clone)]
@@ -30,6 +31,18 @@ pub struct Plan {
     pub seed: u64,
     /// The `conclave` program.
     pub program: PathBuf,
+    /// The kind of cluster.
+    pub variant: Variant,
+    /// The connections that insert through the writer VIP, each up to 50 times a second.
+    pub connections: u32,
+}
+
+impl Plan {
+    /// The nemesis `guard` always runs in `fenced` mode.
+    fn variant(&self) -> Variant {
+        let mode = if self.nemesis == Nemesis::Guard { Mode::Fenced } else { self.variant.mode };
+        Variant { mode, ..self.variant }
+    }
 }
 
 /// What came of a run.
@@ -37,6 +50,9 @@ pub struct Plan {
 pub struct Results {
     /// The nemesis.
     pub nemesis: String,
+    /// The kind of cluster.
+    #[serde(default)]
+    pub variant: String,
     /// The seed.
     pub seed: u64,
     /// All in all.
@@ -64,6 +80,18 @@ pub struct Counts {
     pub attempts: BTreeMap<String, u64>,
     /// Servers found quarantined at the end of a run, or made new between two rounds.
     pub quarantined: u64,
+    /// Failovers that promoted a server.
+    #[serde(default)]
+    pub failovers: u64,
+    /// Switchovers that promoted a server.
+    #[serde(default)]
+    pub switchovers: u64,
+    /// The bank's transfers, by how they ended.
+    #[serde(default)]
+    pub transfers: BTreeMap<String, u64>,
+    /// The bank's reads that were answered.
+    #[serde(default)]
+    pub reads: u64,
 }
 
 /// Adds one more of this kind.
@@ -71,7 +99,20 @@ fn count(into: &mut BTreeMap<String, u64>, kind: &str) {
     *into.entry(kind.to_owned()).or_default() += 1;
 }
 
+fn kind(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Ok => "acknowledged",
+        Outcome::Fail => "refused",
+        Outcome::Unknown => "unknown",
+    }
+}
+
 impl Counts {
+    /// The acknowledged inserts and transfers through the writer VIP.
+    pub fn writes(&self) -> u64 {
+        [&self.inserts, &self.transfers].iter().filter_map(|it| it.get(kind(Outcome::Ok))).sum()
+    }
+
     /// The numbers of a run.
     pub fn of(record: &Record) -> Counts {
         let us = record.ending.healed_us.saturating_sub(record.began_us);
@@ -81,14 +122,11 @@ impl Counts {
                 Aim::Address => &mut counts.inserts,
                 Aim::Server { .. } => &mut counts.watched,
             };
-            for op in &client.ops {
-                let kind = match op.outcome {
-                    Outcome::Ok => "acknowledged",
-                    Outcome::Fail => "refused",
-                    Outcome::Unknown => "unknown",
-                };
-                count(into, kind);
-            }
+            client.ops.iter().for_each(|op| count(into, kind(op.outcome)));
+        }
+        if let Some(bank) = &record.bank {
+            bank.transfers.iter().for_each(|it| count(&mut counts.transfers, kind(it.outcome)));
+            counts.reads = bank.reads.len() as u64;
         }
         for action in &record.actions {
             let code = action.deed.code();
@@ -101,6 +139,12 @@ impl Counts {
         }
         for attempt in record.attempts() {
             count(&mut counts.attempts, &attempt.outcome);
+            let kind = if attempt.is_switchover() {
+                &mut counts.switchovers
+            } else {
+                &mut counts.failovers
+            };
+            *kind += u64::from(attempt.outcome == "promoted");
         }
         counts
     }
@@ -109,7 +153,11 @@ impl Counts {
     pub fn add(&mut self, other: &Counts) {
         self.seconds += other.seconds;
         self.quarantined += other.quarantined;
+        self.failovers += other.failovers;
+        self.switchovers += other.switchovers;
+        self.reads += other.reads;
         let pairs = [
+            (&mut self.transfers, &other.transfers),
             (&mut self.inserts, &other.inserts),
             (&mut self.watched, &other.watched),
             (&mut self.faults, &other.faults),
@@ -153,6 +201,7 @@ pub fn judge(record: &Record) -> Results {
     let findings = checker::check(record);
     Results {
         nemesis: record.nemesis.clone(),
+        variant: record.variant.clone(),
         seed: record.seed,
         verdict: checker::verdict(&findings),
         findings,
@@ -166,7 +215,11 @@ pub fn fresh(plan: &Plan) -> Record {
         nemesis: plan.name.clone(),
         seed: plan.seed,
         expects: plan.nemesis.expects(),
-        may_lose: plan.nemesis.scene().1.is_guarded,
+        may_lose: plan.variant().may_lose(plan.nemesis),
+        variant: plan.variant().to_string(),
+        bank: None,
+        leaders: Vec::new(),
+        unhealed: Vec::new(),
         servers: Vec::new(),
         managers: Vec::new(),
         began_us: 0,
@@ -182,14 +235,11 @@ pub fn fresh(plan: &Plan) -> Record {
 
 fn play(plan: &Plan, record: &mut Record, out: Option<&Path>) -> anyhow::Result<()> {
     let (servers, terms) = plan.nemesis.scene();
-    let wait = format!("rpl_semi_sync_source_wait_for_replica_count={}", terms.acks);
-    let spec = LabSpec { servers, my_cnf: vec![wait], ..LabSpec::default() };
-    let lab = Lab::up_replicated(spec).context("bring the lab up")?;
-    if terms.is_guarded {
-        wait_for_nobody(&lab)?;
-    }
+    let terms = Terms { variant: plan.variant(), ..terms };
+    let lab = servers::up(terms.variant, servers, terms.acks, &plan.program)
+        .context("bring the lab up")?;
     let mut stage = Stage::set(&lab, plan.program.clone(), terms, Rng::new(plan.seed))?;
-    begin(&mut stage, record)?;
+    begin(&mut stage, record, plan.connections)?;
     let played = plan.nemesis.play(&mut stage, plan.time).context("play the nemesis");
     record.failures.extend(played.err().map(|error| format!("{error:#}")));
     let ended = conclude(&mut stage, record);
@@ -199,25 +249,15 @@ fn play(plan: &Plan, record: &mut Record, out: Option<&Path>) -> anyhow::Result<
     ended
 }
 
-/// Replication becomes asynchronous.
-fn wait_for_nobody(lab: &Lab) -> anyhow::Result<()> {
-    lab.host("db1")?.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")?;
-    for replica in &lab.servers()[1..] {
-        let off = "SET GLOBAL rpl_semi_sync_replica_enabled = OFF; STOP REPLICA IO_THREAD; \
-                   START REPLICA IO_THREAD";
-        replica.sql(off)?;
-    }
-    Ok(())
-}
-
 /// Starts the clients, and writes down who takes part.
 ///
 /// # Errors
 /// Nobody can write.
-pub fn begin(stage: &mut Stage<'_>, record: &mut Record) -> anyhow::Result<()> {
+pub fn begin(stage: &mut Stage<'_>, record: &mut Record, connections: u32) -> anyhow::Result<()> {
     record.servers = stage.servers();
     record.managers = stage.managers();
-    stage.start_clients().context("start the clients")?;
+    stage.start_clients(connections, record.seed).context("start the clients")?;
+    stage.look();
     record.began_us = now_us();
     Ok(())
 }
@@ -231,11 +271,14 @@ pub fn conclude(stage: &mut Stage<'_>, record: &mut Record) -> anyhow::Result<()
     record.actions = std::mem::take(&mut stage.actions);
     record.sightings = std::mem::take(&mut stage.sightings);
     record.clocks = std::mem::take(&mut stage.clocks);
+    record.leaders = std::mem::take(&mut stage.leaders);
+    record.unhealed = std::mem::take(&mut stage.unhealed);
     ended
 }
 
 fn finish(stage: &mut Stage<'_>, record: &mut Record) -> anyhow::Result<()> {
     let ended = ending::end(stage, &mut record.ending).context("heal");
+    record.bank = stage.bank.take().map(bank::Workload::stop);
     record.clients = stage.stop_clients()?;
     ended?;
     stage.read_clocks();
@@ -244,6 +287,11 @@ fn finish(stage: &mut Stage<'_>, record: &mut Record) -> anyhow::Result<()> {
     }
     if let Some(primary) = record.ending.primary.clone() {
         record.ending.rows = ending::read(stage, &primary).context("read what is there")?;
+        if let Some(bank) = &mut record.bank {
+            let books =
+                record.ending.rows.iter().map(|rows| bank::books(&stage.lab.host(&rows.server)?));
+            bank.books = books.collect::<anyhow::Result<_>>().context("read the bank's tables")?;
+        }
     }
     Ok(())
 }
@@ -271,14 +319,29 @@ fn save(record: &Record, results: &Results, out: &Path) -> anyhow::Result<()> {
     };
     write("record.json", serde_json::to_string(record)?)?;
     write("history.edn", edn::history(record))?;
+    write("timeline.svg", draw(record, results))?;
     write("results.json", serde_json::to_string_pretty(results)?)?;
     write("results.txt", tell(results))
 }
 
+/// The run's time line, as SVG.
+pub fn draw(record: &Record, results: &Results) -> String {
+    let Counts { failovers, switchovers, .. } = results.counts;
+    let numbers = format!(
+        "{failovers} failovers, {switchovers} switchovers, {} acknowledged writes",
+        results.counts.writes()
+    );
+    picture::time_line(record, &format!("{}: {numbers}", headline(results)))
+}
+
+fn headline(Results { nemesis, variant, seed, verdict, .. }: &Results) -> String {
+    format!("{}  nemesis {nemesis}, seed {seed}, {variant}", verdict.word())
+}
+
 /// Results for people.
 pub fn tell(results: &Results) -> String {
-    let Results { nemesis, seed, verdict, findings, counts } = results;
-    let mut text = format!("{}  nemesis {nemesis}, seed {seed}\n", verdict.word());
+    let Results { findings, counts, .. } = results;
+    let mut text = headline(results) + "\n";
     for finding in findings {
         let (word, checker) = (finding.verdict.word(), &finding.checker);
         text.push_str(&format!("  {checker:13} {word:9} {}\n", finding.looked_at));
@@ -298,11 +361,12 @@ pub fn tell_counts(counts: &Counts) -> String {
         if pairs.is_empty() { "none".into() } else { pairs.join(", ") }
     };
     format!(
-        "  {} s under faults\n  inserts: {}\n  of watchers: {}\n  faults: {}\n  not proved: {}\n  \
+        "  {} s under faults\n  inserts: {}\n  of watchers: {}\n  transfers: {}\n  faults: {}\n  not proved: {}\n  \
          attempts: {}\n  servers made new: {}\n",
         counts.seconds,
         list(&counts.inserts),
         list(&counts.watched),
+        list(&counts.transfers),
         list(&counts.faults),
         list(&counts.unproved),
         list(&counts.attempts),

@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 
 use crate::checker::Verdict;
+use crate::ledger::{Entry, Ledger};
 use crate::run::{self, Counts, Plan, Results};
 
 /// The totals of many runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Totals {
-    /// Seconds from the first run's start to the last one's end.
+    /// The length of all runs, with their setup.
     pub wall_seconds: u64,
     /// Number of runs by verdict.
     pub runs: BTreeMap<Verdict, u64>,
@@ -25,6 +26,16 @@ pub struct Totals {
 }
 
 impl Totals {
+    /// The totals of these runs.
+    pub fn of(entries: &[Entry]) -> Self {
+        let mut totals = Self {
+            wall_seconds: entries.iter().map(|it| it.wall_seconds).sum(),
+            ..Self::default()
+        };
+        entries.iter().for_each(|entry| totals.take(&entry.results));
+        totals
+    }
+
     fn take(&mut self, results: &Results) {
         *self.runs.entry(results.verdict).or_default() += 1;
         if results.verdict != Verdict::Valid {
@@ -50,8 +61,8 @@ impl Totals {
     }
 }
 
-/// Runs `plan` again and again, each time with the next seed, until `length` is over. Every run has
-/// its own folder below `out`; the totals are written there after each. `told` hears of each run.
+/// Runs `plan` again and again, each time with the next seed, until all runs in `out` add up to
+/// `length`. The totals are written there after each run. `told` gets the results of each run.
 ///
 /// # Errors
 /// The files cannot be written.
@@ -61,25 +72,15 @@ pub fn soak(
     out: &Path,
     mut told: impl FnMut(&Results),
 ) -> anyhow::Result<Totals> {
-    let began = Instant::now();
-    let mut totals = Totals::default();
-    let mut plan = plan.clone();
-    while began.elapsed() < length {
-        let dir = out.join(format!("seed-{}", plan.seed));
-        let results = run::run(&plan, Some(&dir))?;
-        told(&results);
-        totals.take(&results);
-        totals.wall_seconds = began.elapsed().as_secs();
+    let mut ledger = Ledger::open(out)?;
+    loop {
+        let totals = Totals::of(&ledger.entries);
         let path = out.join("totals.json");
         fs::write(&path, serde_json::to_string_pretty(&totals)?)
             .with_context(|| format!("write {}", path.display()))?;
-        if results.verdict == Verdict::Valid {
-            // Green histories are many and large; a seed that is wanted again is run again.
-            for name in ["record.json", "history.edn"] {
-                fs::remove_file(dir.join(name)).with_context(|| format!("remove {name}"))?;
-            }
+        if totals.wall_seconds >= length.as_secs() {
+            return Ok(totals);
         }
-        plan.seed += 1;
+        told(&ledger.play(&Plan { seed: ledger.next_seed(plan.seed), ..plan.clone() })?);
     }
-    Ok(totals)
 }

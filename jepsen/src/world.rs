@@ -138,6 +138,14 @@ impl World {
         !self.down.contains(name) && !self.stopped.contains(name) && !self.off.contains(name)
     }
 
+    /// Whether the network has no fault.
+    pub fn is_network_whole(&self) -> bool {
+        self.isolated.is_empty()
+            && self.cuts.is_empty()
+            && self.loss.is_empty()
+            && self.delay.is_empty()
+    }
+
     /// How many things are broken.
     pub fn size(&self) -> usize {
         let stopped = self.stopped.len();

@@ -19,7 +19,15 @@ const SEED: u64 = 7;
 
 fn plan(nemesis: Nemesis, name: &str) -> Plan {
     let program = programs::built().expect("the program to test");
-    Plan { nemesis, name: name.into(), time: Duration::from_secs(20), seed: SEED, program }
+    Plan {
+        nemesis,
+        name: name.into(),
+        time: Duration::from_secs(20),
+        seed: SEED,
+        program,
+        variant: Default::default(),
+        connections: 4,
+    }
 }
 
 #[test]
@@ -33,6 +41,7 @@ fn short_run_of_mixed_faults_is_valid() {
         Verdict::Unknown | Verdict::Invalid => late(&told, SOON),
     }
     assert!(results.counts.inserts["acknowledged"] > 0, "{told}");
+    assert!(results.counts.transfers["acknowledged"] > 0 && results.counts.reads > 0, "{told}");
     let history = std::fs::read_to_string(dir.path().join("history.edn")).expect("the history");
     let last = history.lines().last().expect("a line");
     assert!(last.contains(":type :ok, :f :read, :value #{"), "{last}");
@@ -48,7 +57,7 @@ fn two_primaries_that_a_person_made_are_found() {
     let lab = Lab::up_replicated(LabSpec::default()).expect("a lab");
     let terms = Terms { acks: 1, ..Terms::default() };
     let mut stage = Stage::set(&lab, plan.program, terms, Rng::new(SEED)).expect("a group");
-    run::begin(&mut stage, &mut record).expect("clients");
+    run::begin(&mut stage, &mut record, plan.connections).expect("clients");
     let kill = Deed::KillServer { server: "db1".into() };
     stage.perform(kill).expect("kill db1");
     let is_replaced =

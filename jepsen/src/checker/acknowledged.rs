@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use conclave_lab::{Op, Outcome};
+use conclave_lab::Outcome;
 
 use super::Finding;
 use crate::record::{Aim, Record, Rows};
@@ -52,7 +52,7 @@ impl Wanted {
         for op in clients.flat_map(|client| &client.ops) {
             wanted.all.insert(op.id);
             match op.outcome {
-                Outcome::Ok if may_be_lost(record, op) => false,
+                Outcome::Ok if may_be_lost(record, op.server_id, op.completed_us) => false,
                 Outcome::Ok => wanted.acked.insert(op.id),
                 Outcome::Fail => wanted.refused.insert(op.id),
                 Outcome::Unknown => false,
@@ -85,13 +85,13 @@ impl Wanted {
 }
 
 /// Whether it waited for nobody, and was acknowledged about when its server was replaced.
-fn may_be_lost(record: &Record, op: &Op) -> bool {
+pub(super) fn may_be_lost(record: &Record, server_id: u32, completed_us: u64) -> bool {
     record.may_lose
         && record.attempts().iter().any(|attempt| {
             let opened = record.monotonic(attempt.opened_wall_ms);
-            record.server(op.server_id) == Some(&attempt.old_primary)
+            record.server(server_id) == Some(&attempt.old_primary)
                 && attempt.new_primary.is_some()
-                && opened.is_some_and(|opened| op.completed_us.abs_diff(opened) < LATE_US)
+                && opened.is_some_and(|opened| completed_us.abs_diff(opened) < LATE_US)
         })
 }
 

@@ -29,7 +29,7 @@ pub fn check(record: &Record) -> Finding {
     if record.expects == Expect::Failover && promoted == 0 {
         because.push("it is to lead to a failover, and led to none".into());
     }
-    let is_planned = |it: &&Sighting| it.is_asked_for && it.cause.contains("planned switchover");
+    let is_planned = |it: &&Sighting| it.is_switchover();
     let planned = record.attempts().into_iter().filter(is_planned);
     if record.nemesis == "switchover" && !planned.into_iter().any(|it| is_promoted(&it.outcome)) {
         because.push("no planned switchover came through".into());

@@ -14,6 +14,7 @@ pub fn check(record: &Record) -> Finding {
     let mut wrong: Vec<String> = Vec::new();
     wrong.extend(ending.unsettled.iter().map(|why| format!("not settled: {why}")));
     wrong.extend(ending.unhealthy.iter().map(|why| format!("not healthy: {why}")));
+    wrong.extend(record.unhealed.iter().map(|server| format!("{server} was not healed, although it has no errant transaction that may have been acknowledged")));
     for kept in &ending.quarantined {
         let server = &kept.server;
         if kept.errant.is_empty() {

@@ -4,8 +4,10 @@
 
 mod acknowledged;
 mod attempts;
+mod bank;
 mod bite;
 mod converged;
+mod reads;
 mod reason;
 mod revoked;
 
@@ -90,7 +92,7 @@ impl Finding {
 
 /// What all checkers found.
 pub fn check(record: &Record) -> Vec<Finding> {
-    vec![
+    let mut findings = vec![
         harness(record),
         bite::check(record),
         acknowledged::check(record),
@@ -98,7 +100,11 @@ pub fn check(record: &Record) -> Vec<Finding> {
         attempts::check(record),
         reason::check(record),
         converged::check(record),
-    ]
+    ];
+    findings.extend(
+        record.bank.iter().flat_map(|it| [bank::check(record, it), reads::check(record, it)]),
+    );
+    findings
 }
 
 /// The verdict on a run.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use conclave_lab::{Op, Outcome};
 
 use super::{Finding, Verdict, check, verdict};
+use crate::bank::{ACCOUNTS, BALANCE, Bank, Books, Read, Transfer};
 use crate::record::{
     Action, Aim, Client, Deed, Ending, Expect, Quarantined, Reading, Record, Rows, Sighting, Stall,
 };
@@ -40,6 +41,48 @@ fn sighting(manager: &str, seen_us: u64) -> Sighting {
     }
 }
 
+const TOTAL: i64 = BALANCE * ACCOUNTS as i64;
+
+fn read(server_id: u32, invoked_us: u64, last: u64) -> Read {
+    Read { is_at_writer: true, invoked_us, server_id, total: TOTAL, last: vec![last] }
+}
+
+/// Each of four transfers moves 10. The first and the last one are committed.
+fn bank() -> Bank {
+    let transfer = |number, server_id, completed_us, outcome| Transfer {
+        teller: 0,
+        number,
+        from: 0,
+        to: 1,
+        amount: 10,
+        completed_us,
+        outcome,
+        server_id,
+    };
+    let mut balances = vec![BALANCE; ACCOUNTS];
+    (balances[0], balances[1]) = (BALANCE - 20, BALANCE + 20);
+    let books = |server: &str| Books {
+        server: server.into(),
+        balances: balances.clone(),
+        transfers: vec![(0, 1), (0, 4)],
+    };
+    Bank {
+        transfers: vec![
+            transfer(1, 1, 5_000_000, Outcome::Ok),
+            transfer(2, 1, KILLED, Outcome::Unknown),
+            transfer(3, 2, 10_500_000, Outcome::Fail),
+            transfer(4, 2, 11_000_000, Outcome::Ok),
+        ],
+        reads: vec![
+            read(1, 4_000_000, 0),
+            read(1, 6_000_000, 1),
+            read(2, 12_000_000, 4),
+            Read { is_at_writer: false, ..read(3, 12_000_000, 1) },
+        ],
+        books: vec![books("db2"), books("db1"), books("db3")],
+    }
+}
+
 /// db1 is killed and db2 takes over; nothing is wrong.
 fn sound() -> Record {
     let names = |names: [&str; 3]| names.map(str::to_owned).to_vec();
@@ -54,6 +97,10 @@ fn sound() -> Record {
     let rows = |server: &str| Rows { server: server.into(), t: vec![1, 3], w: vec![11] };
     Record {
         nemesis: "kill".into(),
+        variant: "quorum".into(),
+        bank: Some(bank()),
+        leaders: vec![(0, "m1".into()), (KILLED, "m3".into())],
+        unhealed: Vec::new(),
         seed: 1,
         expects: Expect::Failover,
         may_lose: false,
@@ -108,9 +155,9 @@ fn is_violation(finding: &Finding, checker: &str, says: &str) {
 fn sound_run_is_valid() {
     let findings = check(&sound());
     assert_eq!(verdict(&findings), Verdict::Valid, "{findings:#?}");
-    assert_eq!(findings.len(), 7);
+    assert_eq!(findings.len(), 9);
     let names: BTreeSet<&str> = findings.iter().map(|finding| finding.checker.as_str()).collect();
-    assert_eq!(names.len(), 7);
+    assert_eq!(names.len(), 9);
 }
 
 #[test]
@@ -387,4 +434,94 @@ fn saved_record_is_judged_as_the_fresh_one() {
     let record = sound();
     let text = serde_json::to_string(&record).unwrap();
     assert_eq!(serde_json::from_str::<Record>(&text).unwrap(), record);
+}
+
+fn in_bank(plant: impl FnOnce(&mut Bank)) -> Finding {
+    found(|record| plant(record.bank.as_mut().unwrap()))
+}
+
+#[test]
+fn half_a_transfer_is_found_in_a_read_and_in_the_final_balances() {
+    is_violation(&in_bank(|bank| bank.reads[3].total -= 10), "bank", "total of 7990");
+    let half = |bank: &mut Bank| bank.books.iter_mut().for_each(|it| it.balances[0] -= 10);
+    is_violation(&in_bank(half), "bank", "its transfers give");
+    is_violation(&in_bank(|bank| bank.books[2].balances.swap(0, 1)), "bank", "on db3 differ");
+}
+
+#[test]
+fn lost_uncommitted_and_invented_transfers_are_found() {
+    let add = |number| {
+        move |bank: &mut Bank| bank.books.iter_mut().for_each(|it| it.transfers.push((0, number)))
+    };
+    is_violation(
+        &in_bank(|bank| bank.transfers[1].outcome = Outcome::Ok),
+        "bank",
+        "transfer 2 of teller 0 was acknowledged",
+    );
+    is_violation(&in_bank(add(3)), "bank", "was never committed");
+    is_violation(&in_bank(add(9)), "bank", "never sent transfer 9");
+}
+
+#[test]
+fn stale_read_on_the_primary_or_on_a_replica_behind_the_writer_vip_is_found() {
+    is_violation(
+        &in_bank(|bank| bank.reads.push(read(2, 11_000_001, 1))),
+        "reads",
+        "lacks transfer 4",
+    );
+    is_violation(
+        &in_bank(|bank| bank.reads.push(read(2, 10_900_000, 0))),
+        "reads",
+        "lacks transfer 1",
+    );
+    is_violation(&in_bank(|bank| bank.reads.push(read(3, 11_000_001, 1))), "reads", "on db3");
+    is_violation(
+        &in_bank(|bank| bank.reads.push(read(2, 10_900_000, 3))),
+        "reads",
+        "never committed",
+    );
+}
+
+#[test]
+fn replaced_primary_may_serve_stale_reads_only_briefly_or_while_the_managers_are_hindered() {
+    let verdict_of = |invoked_us, faults: &[Action]| {
+        let mut record = sound();
+        record.actions.extend_from_slice(faults);
+        record.bank.as_mut().unwrap().reads.push(read(1, invoked_us, 1));
+        verdict(&check(&record))
+    };
+    let faults = [
+        action(KILLED + 1, Deed::Isolate { host: "db1".into() }),
+        action(40_000_000, Deed::HealNetwork),
+    ];
+    assert_eq!(
+        [verdict_of(15_000_000, &[]), verdict_of(17_000_000, &[])],
+        [Verdict::Valid, Verdict::Violation]
+    );
+    assert_eq!(
+        [30, 50, 60].map(|s| verdict_of(s * 1_000_000, &faults)),
+        [Verdict::Valid, Verdict::Valid, Verdict::Violation]
+    );
+}
+
+#[test]
+fn server_that_was_not_healed_is_found() {
+    is_violation(
+        &found(|record| record.unhealed.push("db1".into())),
+        "converged",
+        "db1 was not healed",
+    );
+}
+
+#[test]
+fn picture_shows_the_fault_the_outage_and_each_primary_and_leader() {
+    let mut record = sound();
+    record.actions.push(action(10_500_000, Deed::Split { a: "m1".into(), b: "m2".into() }));
+    let svg = crate::picture::time_line(&record, "a run");
+    for tooltip in
+        ["kill-server db1", "down", "5.6 s", "db1", "db2", "m1", "m3", "split m1 &lt;-&gt; m2"]
+    {
+        assert!(svg.contains(&format!("<title>{tooltip}</title>")), "{tooltip}: {svg}");
+    }
+    assert!(!svg.contains("<title>db3</title>") && !svg.contains("NaN"), "{svg}");
 }

@@ -102,6 +102,12 @@ pub enum Nemesis {
 }
 
 impl Nemesis {
+    /// Its name on the command line.
+    pub fn name(self) -> String {
+        let value = clap::ValueEnum::to_possible_value(&self).expect("no nemesis is hidden");
+        value.get_name().to_owned()
+    }
+
     /// What a run of it is to lead to.
     pub fn expects(self) -> Expect {
         match self {
@@ -241,7 +247,7 @@ const FAILOVER: Duration = Duration::from_secs(60);
 /// Repairs everything, makes new what was quarantined, and waits until all is well; `false`: it
 /// does not become well.
 fn restore(stage: &mut Stage<'_>) -> anyhow::Result<bool> {
-    stage.repair(1000)?;
+    stage.repair(if stage.world.size() > 1 { 1000 } else { 0 })?;
     if ending::settle(stage, ending::PATIENCE)?.is_err() {
         return Ok(false);
     }

@@ -12,6 +12,7 @@ use conclave_lab::{Host, MYSQL_PORT, Process, Role, Signal, change_source, now_u
 
 use super::{CLUSTER, DISK, SOON, Stage};
 use crate::record::{Action, Deed, HookDoes};
+use crate::servers;
 
 /// How often a server is made new before that counts as a failure of the harness.
 const REBUILDS: u32 = 3;
@@ -150,12 +151,20 @@ impl Stage<'_> {
                 self.end_guard(server)?;
                 // Out of the managers' sight: one that is empty and clean they would take in at once.
                 self.managers().iter().try_for_each(|manager| lab.split(manager, server))?;
-                // It is in nobody's way, but a fence may still be, or the donor's end.
-                while let Err(error) = host(server)?.rebuild_mysqld(&donor) {
-                    tries -= 1;
+                let (variant, target) = (self.terms.variant, host(server)?);
+                let mut rebuilt = servers::rebuild_in_place(variant, &target, &donor);
+                // A fence may still kill the server, or the donor may fail.
+                while let Err(error) = rebuilt {
                     if tries == 0 {
-                        return Err(error.into());
+                        return Err(error);
                     }
+                    tries -= 1;
+                    rebuilt = match variant.is_mariadb {
+                        true => self
+                            .start_server(server)
+                            .and_then(|()| servers::rebuild_in_place(variant, &target, &donor)),
+                        false => target.rebuild_mysqld(&donor).map_err(Into::into),
+                    };
                 }
                 lab.heal()?;
                 self.start_guard(server)?;
@@ -365,6 +374,7 @@ impl Stage<'_> {
         host.power_on(false)?;
         match host.place().role {
             Role::Server => {
+                servers::after_boot(self.terms.variant, &host)?;
                 self.start_server(name)?;
                 self.start_guard(name)?;
                 self.start_watcher(name)
@@ -443,12 +453,7 @@ impl Stage<'_> {
     /// # Errors
     /// The lab could not.
     pub fn repair_network(&mut self) -> anyhow::Result<bool> {
-        let world = &self.world;
-        let is_whole = world.isolated.is_empty()
-            && world.cuts.is_empty()
-            && world.loss.is_empty()
-            && world.delay.is_empty();
-        if is_whole {
+        if self.world.is_network_whole() {
             return Ok(false);
         }
         self.perform(Deed::HealNetwork)?;

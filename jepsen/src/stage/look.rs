@@ -15,13 +15,29 @@ impl Stage<'_> {
     pub fn look(&mut self) {
         self.looked = Instant::now();
         self.read_clocks();
-        let Ok(cluster) = self.group.cluster() else { return };
+        let Some(cluster) = self.cluster() else { return };
         let epoch = cluster["epoch"].as_u64().unwrap_or(0);
         for epoch in self.first_open()..=epoch {
             if let Ok(output) = self.group.cli("client", &report(&id(epoch))) {
                 self.note("any", &output.stdout);
             }
         }
+    }
+
+    /// The cluster's status, if a manager answers. Notes a change of the leader.
+    pub fn cluster(&mut self) -> Option<Value> {
+        let mut status = self.group.status().unwrap_or_default();
+        let group = &status["group"];
+        let mut members = group["managers"].as_array().into_iter().flatten();
+        let leader = members.find(|it| group["leader"].is_u64() && it["id"] == group["leader"]);
+        // A manager that was set up again has a new id and its old address.
+        let address = leader.and_then(|it| it["address"].as_str()?.split(':').next()?.parse().ok());
+        let host = self.lab.hosts().into_iter().find(|host| Some(host.ip()) == address);
+        let name = host.map(|host| host.name()).unwrap_or_default();
+        if self.leaders.last().is_none_or(|(_, last)| *last != name) {
+            self.leaders.push((now_us(), name));
+        }
+        status.pointer_mut("/clusters/0").map(Value::take)
     }
 
     /// Asks each manager for each attempt.

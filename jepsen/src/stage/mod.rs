@@ -17,7 +17,10 @@ use conclave_lab::{
 use conclave_sim::rng::Rng;
 use serde_json::Value;
 
+use crate::bank::Workload;
 use crate::record::{Action, Aim, Client, Reading, Sighting};
+use crate::servers;
+use crate::variant::{Mode, Variant};
 use crate::world::World;
 
 /// Where a manager's log is, on a disk of its own if it has one.
@@ -65,6 +68,8 @@ pub struct Terms {
     pub disks: Disks,
     /// Mode `fenced`: commits wait for nobody, and each server has a guard with a watchdog.
     pub is_guarded: bool,
+    /// The kind of cluster.
+    pub variant: Variant,
 }
 
 /// Where a run takes place.
@@ -85,6 +90,12 @@ pub struct Stage<'a> {
     pub sightings: Vec<Sighting>,
     /// Both clocks.
     pub clocks: Vec<Reading>,
+    /// When status first named each leader.
+    pub leaders: Vec<(u64, String)>,
+    /// Servers that the managers should have healed, and did not.
+    pub unhealed: Vec<String>,
+    /// The bank's clients, while they run.
+    pub bank: Option<Workload>,
     running: Vec<Running>,
     ended: Vec<Client>,
     /// Operators' commands that may still go on.
@@ -107,7 +118,8 @@ impl<'a> Stage<'a> {
     pub fn set(lab: &'a Lab, program: PathBuf, terms: Terms, rng: Rng) -> anyhow::Result<Self> {
         let mut policy = vec!["last_failover_minutes = 0".to_owned()];
         policy.extend(terms.policy.iter().cloned());
-        let mode = if terms.is_guarded { "fenced" } else { "quorum" }.to_owned();
+        policy.extend(terms.variant.heals.then(|| "heal = true".to_owned()));
+        let mode = terms.variant.mode.as_str().to_owned();
         let spec = GroupSpec { policy, mode, ..GroupSpec::new(program) };
         let managers = lab.hosts().into_iter().filter(|host| host.place().role == Role::Manager);
         let mut disks = BTreeMap::new();
@@ -130,6 +142,9 @@ impl<'a> Stage<'a> {
             world: World::default(),
             sightings: Vec::new(),
             clocks: Vec::new(),
+            leaders: Vec::new(),
+            unhealed: Vec::new(),
+            bank: None,
             running: Vec::new(),
             ended: Vec::new(),
             asked: Vec::new(),
@@ -156,9 +171,10 @@ impl<'a> Stage<'a> {
     /// It is not taken for a minute.
     pub fn define(&self) -> anyhow::Result<()> {
         let acks = format!("acks = {}", self.terms.acks);
-        let top = if self.terms.is_guarded { "" } else { &acks };
+        let top = if self.terms.variant.mode == Mode::Quorum { &acks } else { "" };
         let file = self.group.write_cluster(top, &[])?;
         let text = fs::read_to_string(&file).context("read the definition")?;
+        let text = servers::definition(self.terms.variant, self.lab, text);
         let is_known = |block: &&str| {
             let strangers = self.strangers();
             !strangers.iter().any(|name| block.contains(&format!("name = \"{name}\"\n")))
@@ -178,14 +194,15 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Starts the clients: four connections through the address, and a watcher on each server's
+    /// Starts the clients: the bank, connections that insert through the address, and a watcher on each server's
     /// own host, where no fault of the network keeps it from trying to commit.
     ///
     /// # Errors
     /// A host is off.
-    pub fn start_clients(&mut self) -> anyhow::Result<()> {
+    pub fn start_clients(&mut self, connections: u32, seed: u64) -> anyhow::Result<()> {
+        self.bank = Some(Workload::start(&self.lab.host("db1")?, &self.lab.host("client")?, seed)?);
         let spec = WriterSpec {
-            connections: 4,
+            connections,
             interval: Duration::from_millis(20),
             op_deadline: OP_DEADLINE,
             connect_deadline: Duration::from_millis(500),
@@ -323,7 +340,7 @@ impl<'a> Stage<'a> {
     pub fn pass_until(&mut self, limit: Duration, is_so: impl Fn(&Value) -> bool) -> bool {
         let until = Instant::now() + limit;
         while Instant::now() < until {
-            if self.group.cluster().is_ok_and(|cluster| is_so(&cluster)) {
+            if self.cluster().is_some_and(|cluster| is_so(&cluster)) {
                 self.look();
                 return true;
             }
