@@ -6,18 +6,19 @@
 //! cargo run -p conclave-sim -- --seed S [--trace]
 //! ```
 //! With `--by-place` the servers have no GTIDs. With `--chained` two of five servers form a chain, and healing is on.
+//! With `--totals FILE` the same command continues after a stop.
 
-use std::{collections::BTreeMap, process::ExitCode, sync::Mutex, time::Instant};
+use std::{collections::BTreeMap, hash::Hasher, process::ExitCode, sync::Mutex, time::Instant};
 
 use conclave_sim::{
     clock::lock,
     mutant::hunt::{self, Hunt},
     random::{self, Kind, Many, Report},
 };
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 const USAGE: &str = "usage: conclave-sim --seeds N [--from S] [--jobs N] [--json FILE] \
-                     [--until-broken] [--by-place | --chained]\n       conclave-sim --mutants [--only NAME,...] [--seeds N] \
+                     [--totals FILE] [--until-broken] [--by-place | --chained]\n       conclave-sim --mutants [--only NAME,...] [--seeds N] \
                      [--seeds-only] [--root DIR] [--jobs N] [--json FILE]\n       conclave-sim --seed S \
                      [--by-place | --chained] [--trace]";
 
@@ -40,6 +41,7 @@ struct Wanted {
     until_broken: bool,
     jobs: Option<usize>,
     json: Option<String>,
+    totals: Option<String>,
 }
 
 fn wanted(arguments: impl Iterator<Item = String>) -> Result<Wanted, String> {
@@ -68,6 +70,7 @@ fn wanted(arguments: impl Iterator<Item = String>) -> Result<Wanted, String> {
             "--jobs" => wanted.jobs = Some(number()? as usize),
             "--root" => wanted.root = Some(value),
             "--only" => wanted.only = Some(value),
+            "--totals" => wanted.totals = Some(value),
             "--json" => wanted.json = Some(value),
             _ => return Err(format!("unknown argument {argument}")),
         }
@@ -121,8 +124,11 @@ fn one(seed: u64, kind: Kind, trace: bool) -> ExitCode {
 }
 
 /// The sum of many seeds.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Sum {
+    /// Identifies the build and the kind of servers, with `--totals`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    build: String,
     seeds: u64,
     first_seed: u64,
     violations: Vec<(u64, Vec<String>)>,
@@ -135,7 +141,7 @@ struct Sum {
     elections: u64,
     most_entries: u64,
     slowest_settled_ms: u64,
-    faults: BTreeMap<&'static str, u64>,
+    faults: BTreeMap<String, u64>,
 }
 
 impl Sum {
@@ -150,7 +156,7 @@ impl Sum {
         self.most_entries = self.most_entries.max(report.entries);
         self.slowest_settled_ms = self.slowest_settled_ms.max(report.settled_ms);
         for (kind, count) in report.faults {
-            *self.faults.entry(kind).or_default() += count;
+            *self.faults.entry(kind.into()).or_default() += count;
         }
         if !report.violations.is_empty() {
             println!("seed {}: {}", report.seed, report.violations.join("; "));
@@ -159,19 +165,81 @@ impl Sum {
     }
 }
 
-/// Plays many seeds on all processors.
-#[allow(clippy::disallowed_methods)] // How long it took is measured on the wall.
+/// With `--totals`, the totals are saved after this many seeds.
+const BATCH: u64 = 200;
+
 fn many(wanted: &Wanted) -> ExitCode {
     let (first, count) = (wanted.from, wanted.seeds.unwrap_or(0));
     println!("seeds {first} to {}", first + count.saturating_sub(1));
-    let began = Instant::now();
-    let sum = Mutex::new(Sum { first_seed: first, ..Sum::default() });
+    match play(wanted) {
+        Ok(sum) => finish(wanted, &sum),
+        Err(why) => {
+            eprintln!("{why}");
+            ExitCode::from(2)
+        }
+    }
+}
+
+/// Plays the seeds that the totals lack, on all processors.
+#[allow(clippy::disallowed_methods)] // How long it took is measured on the wall.
+fn play(wanted: &Wanted) -> Result<Sum, String> {
+    let (first_seed, all) = (wanted.from, wanted.seeds.unwrap_or(0));
     let (kind, jobs, until_broken) = (wanted.kind(), wanted.jobs(), wanted.until_broken);
-    Many { first, count, kind, jobs, until_broken }.play(|report| lock(&sum).add(report));
-    let mut sum = std::mem::take(&mut *lock(&sum));
-    sum.violations.sort();
-    sum.wall_seconds = began.elapsed().as_secs_f64();
-    finish(wanted, &sum)
+    let (mut sum, batch) = match &wanted.totals {
+        Some(path) => (Sum::resume(path, build(wanted)?, first_seed)?, BATCH),
+        None => (Sum { first_seed, ..Sum::default() }, all),
+    };
+    while sum.seeds < all && (!until_broken || sum.violations.is_empty()) {
+        let (first, count, began) =
+            (first_seed + sum.seeds, batch.min(all - sum.seeds), Instant::now());
+        // Totals that are continued must have no gap in their seeds.
+        let until_broken = until_broken && wanted.totals.is_none();
+        let shared = Mutex::new(&mut sum);
+        Many { first, count, kind, jobs, until_broken }.play(|report| lock(&shared).add(report));
+        sum.violations.sort();
+        sum.wall_seconds += began.elapsed().as_secs_f64();
+        if let Some(path) = &wanted.totals {
+            sum.save(path).map_err(|error| format!("write {path}: {error}"))?;
+        }
+    }
+    Ok(sum)
+}
+
+/// A checksum of this program, so that totals never mix two versions of the code.
+fn build(wanted: &Wanted) -> Result<String, String> {
+    let program = std::env::current_exe().and_then(std::fs::read);
+    let mut hasher = std::hash::DefaultHasher::new();
+    hasher.write(&program.map_err(|error| format!("read this program: {error}"))?);
+    Ok(format!("{:016x}{}", hasher.finish(), if wanted.by_place { " --by-place" } else { "" }))
+}
+
+impl Sum {
+    fn resume(path: &str, build: String, first_seed: u64) -> Result<Self, String> {
+        let sum: Self = match std::fs::read(path) {
+            Ok(bytes) => {
+                serde_json::from_slice(&bytes).map_err(|error| format!("read {path}: {error}"))?
+            }
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+                return Ok(Self { build, first_seed, ..Self::default() });
+            }
+            Err(error) => return Err(format!("read {path}: {error}")),
+        };
+        match (&sum.build, sum.first_seed) == (&build, first_seed) {
+            true => Ok(sum),
+            false => Err(format!(
+                "{path} has the totals of another build, or of other --from or --by-place options; name a new file"
+            )),
+        }
+    }
+
+    /// A stop in the middle leaves the previous totals.
+    fn save(&self, path: &str) -> std::io::Result<()> {
+        let new = format!("{path}.new");
+        let file = std::fs::File::create(&new)?;
+        serde_json::to_writer_pretty(&file, self)?;
+        file.sync_all()?;
+        std::fs::rename(new, path)
+    }
 }
 
 fn finish(wanted: &Wanted, sum: &Sum) -> ExitCode {
@@ -239,5 +307,25 @@ impl Wanted {
             true => ExitCode::SUCCESS,
             false => ExitCode::FAILURE,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn continued_totals_equal_those_of_one_run_and_refuse_other_options() {
+        let path = std::env::temp_dir().join(format!("conclave-sim-totals-{}", std::process::id()));
+        let played = |words: &str| play(&wanted(words.split(' ').map(str::to_owned)).unwrap());
+        let continued = |words: &str| played(&format!("{words} --totals {}", path.display()));
+        let numbers = |sum: Sum| (sum.seeds, sum.acknowledged, sum.faults);
+        let (first, second, other) =
+            (continued("--seeds 1"), continued("--seeds 2"), continued("--seeds 3 --from 1"));
+        let again = continued("--seeds 1");
+        std::fs::remove_file(&path).unwrap();
+        assert_eq!([first.unwrap().seeds, again.unwrap().seeds], [1, 2]);
+        assert_eq!(numbers(second.unwrap()), numbers(played("--seeds 2").unwrap()));
+        assert!(other.unwrap_err().contains("name a new file"));
     }
 }
