@@ -292,7 +292,7 @@ fn donor<'a>(
         let is_whole = link.is_some_and(|it| it.filters.is_empty() && it.delay_seconds == 0);
         let is_healthy = server.is(Role::Replica)
             && is_whole
-            && server.errant.is_none()
+            && server.errant.as_ref().is_none_or(|it| it.count == 0)
             && server.lag_s.is_some();
         wanted.is_none_or(|name| name == server.name) && (server.is(Role::Primary) || is_healthy)
     };
