@@ -5,9 +5,11 @@
 
 mod cases {
     mod adapters;
+    mod add_server;
     mod addresses;
     mod application;
     mod backlog;
+    mod balancer;
     mod candidate;
     mod chain;
     mod checks;
@@ -26,6 +28,7 @@ mod cases {
     mod http;
     mod init;
     mod input;
+    mod ipv6;
     mod leader;
     mod local;
     mod login;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, future::Future, sync::Arc};
 
 use conclave_core::{
     decide::{
-        View, Wish,
+        ClusterView, View, Wish,
         forecast::{self, DryRun, Forecast},
         gate,
         harden::Admission,
@@ -52,6 +52,21 @@ pub trait Desk: Send + Sync + 'static {
 
     /// The agreed state. Must not wait.
     fn group(&self) -> Arc<GroupState>;
+
+    /// Returns `true` once [`Desk::group`] holds every entry that was committed before this call.
+    fn catch_up(&self, _within: std::time::Duration) -> impl Future<Output = bool> + Send {
+        async { false }
+    }
+
+    /// Reads this manager's probes of one cluster. Must not wait.
+    fn with_probes<T>(&self, cluster: &ClusterName, read: impl FnOnce(&ClusterView) -> T) -> T {
+        read(&self.snapshot().view.clusters.remove(cluster).unwrap_or_default())
+    }
+
+    /// Whether another group has taken the cluster over. Must not wait.
+    fn is_taken_over(&self, _cluster: &ClusterName) -> bool {
+        false
+    }
 
     /// Commits a command; on the leader only. A rejection by the state is an error.
     fn propose(&self, command: Command)

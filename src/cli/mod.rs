@@ -27,6 +27,7 @@ mod rebuild;
 mod rejoin;
 mod report;
 mod rolling;
+mod server;
 mod ssl;
 mod status;
 mod switchover;
@@ -93,6 +94,9 @@ enum Command {
     /// Define, list, show and remove database clusters
     #[command(subcommand)]
     Cluster(cluster::Command),
+    /// Add a replica to a cluster
+    #[command(subcommand)]
+    Server(server::Command),
     /// Form the group of managers, and change its members
     #[command(subcommand)]
     Group(group::Command),
@@ -210,6 +214,7 @@ fn run(cli: Cli, start: Start) -> Done {
             Command::Init(args) => init::run(args).await,
             Command::Join(args) => init::join(args).await,
             Command::Cluster(command) => cluster::run(&reach, command).await,
+            Command::Server(command) => server::run(&reach, command).await,
             Command::Group(command) => group::run(&reach, command).await,
             Command::Grants(args) => grants::run(&args),
             Command::Tls(command) => tls::run(&reach, command).await,

@@ -5,11 +5,13 @@
 //!
 //! Start reading at [`decide::tick`]; then [`state::GroupState::apply`]; then [`step::run`].
 
+pub mod balancer;
 pub mod decide;
 #[cfg(test)]
 mod fixture;
 pub mod guard;
 pub mod model;
+pub mod newcomer;
 pub mod observe;
 pub mod ports;
 pub mod state;

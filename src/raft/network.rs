@@ -244,7 +244,7 @@ impl Peer {
         Ok(link.client.get_or_insert_with(reconnect).clone())
     }
 
-    fn packet(&self, payload: Vec<u8>) -> Packet {
+    pub(super) fn packet(&self, payload: Vec<u8>) -> Packet {
         let group = self.group.get().map(|group| group.to_bytes()).unwrap_or_default();
         let Acked { term, index } = self.link().acked;
         let (target, from) = (self.id, self.me);

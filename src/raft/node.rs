@@ -1,5 +1,7 @@
 //! One manager's place in the group: start it, propose to it, watch what is agreed.
 
+mod current;
+
 use std::{
     collections::BTreeMap,
     path::PathBuf,

@@ -214,6 +214,12 @@ impl raft_server::Raft for Service {
         self.answer(self.raft.handle_transfer_leader(self.open(request.get_ref())?).await)
     }
 
+    async fn read_index(&self, request: Request<Packet>) -> Result<Response<Answer>, Status> {
+        self.admit(request.get_ref())?;
+        let read = self.raft.ensure_linearizable(openraft::ReadPolicy::ReadIndex).await;
+        self.answer(read.map(|read| read.log_id().index))
+    }
+
     async fn snapshot(
         &self,
         request: Request<Streaming<Packet>>,

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use conclave_core::{
-    decide::{Wish, harden::Admission, view::place},
+    decide::{ClusterView, Wish, harden::Admission, view::place},
     model::{ClusterName, Epoch, ManagerId, Mono, Refusal, ServerName, Term},
     ports::{Clock, ProposeError, Trouble},
     state::{Command, GroupState, Reply, Word},
@@ -134,6 +134,18 @@ impl Desk for Office {
 
     fn group(&self) -> Arc<GroupState> {
         self.node.state().borrow().clone()
+    }
+
+    async fn catch_up(&self, within: std::time::Duration) -> bool {
+        self.node.catch_up(within).await
+    }
+
+    fn with_probes<T>(&self, cluster: &ClusterName, read: impl FnOnce(&ClusterView) -> T) -> T {
+        self.live.with_probes(cluster, read)
+    }
+
+    fn is_taken_over(&self, cluster: &ClusterName) -> bool {
+        self.live.is_taken_over(cluster)
     }
 
     async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {

@@ -332,14 +332,16 @@ impl Loop {
 
     /// Opens what later steps of a switchover need while nobody waits for it: connections to each server,
     /// and shells on the hosts that hand the address over; the candidate's is looked after once more as
-    /// writes end, since it does not stand for long. In a failover everybody waits already.
+    /// writes end, since it does not stand for long. In a failover the candidate's shell opens while its replication is reset.
     fn stand_by(&mut self, order: &StepOrder) {
         let cluster = self.group.clusters.get(&order.place.cluster);
         let has_writer = cluster.is_some_and(|cluster| cluster.definition.writer.is_some());
         let is_first = matches!(order.record.goal, StepKind::Level { .. });
         let is_candidate = is_first || order.last_writes.is_some_and(|last| last.executed);
         let old = cluster.and_then(|cluster| order.others.get(cluster.primary()?));
-        let takes = is_candidate.then_some((&order.place, Wait::Take));
+        let is_promoted =
+            order.record.goal == StepKind::Detach && !order.is_chore && !order.is_handover;
+        let takes = (is_candidate || is_promoted).then_some((&order.place, Wait::Take));
         let drops = old.filter(|_| is_first).map(|old| (old, Wait::Drop));
         for (place, wait) in takes.into_iter().chain(drops).filter(|_| has_writer) {
             let (world, place) = (self.world.clone(), place.clone());

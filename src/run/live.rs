@@ -187,6 +187,11 @@ impl Live {
         });
     }
 
+    /// Reads the observations of one cluster, without a copy.
+    pub fn with_probes<T>(&self, cluster: &ClusterName, read: impl FnOnce(&ClusterView) -> T) -> T {
+        read(self.held().observer.seen(cluster).unwrap_or(&ClusterView::default()))
+    }
+
     /// A server's uptime in seconds, if it answered the last probe.
     pub fn uptime(&self, cluster: &ClusterName, server: &ServerName) -> Option<u64> {
         Some(self.held().observer.seen(cluster)?.last_facts(server)?.uptime_seconds)

@@ -226,6 +226,8 @@ pub struct Leeway {
     pub relays: BTreeSet<ServerName>,
     /// See [`crate::state::Member::is_unflushed`].
     pub is_unflushed: bool,
+    /// The fence has confirmed that the old primary's host holds no VIP, so no step waits to find another holder.
+    pub are_vips_released: bool,
 }
 
 /// An action that a tick asks for. `run` performs it, in one `match`.

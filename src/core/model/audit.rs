@@ -167,6 +167,10 @@ pub enum HostFault {
     NoCapability { capability: String },
     /// The VIP's interface is missing or down.
     NoInterface { interface: String },
+    /// IPv6 is disabled on the interface of an IPv6 VIP.
+    NoIpv6 { interface: String },
+    /// mysqld accepts no connections at an IPv6 VIP.
+    NotListeningOnIpv6,
 }
 
 impl HostFault {
@@ -181,6 +185,8 @@ impl HostFault {
             HostFault::NoProgram { program } => format!("its host lacks the program {program}"),
             HostFault::NoCapability { capability } => format!("its SSH user lacks {capability}"),
             HostFault::NoInterface { interface } => format!("its host has no interface {interface} that is up"),
+            HostFault::NoIpv6 { interface } => format!("IPv6 is disabled on its interface {interface}"),
+            HostFault::NotListeningOnIpv6 => "its mysqld does not listen on all IPv6 addresses".into(),
         }
     }
 }

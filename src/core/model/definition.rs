@@ -272,9 +272,9 @@ impl ServerDefinition {
 /// A floating address that moves with a role.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Vip {
-    /// IPv4 address without prefix length.
+    /// IPv4 or IPv6 address without prefix length.
     pub address: String,
-    /// Prefix length, 1 to 32.
+    /// Prefix length: 1 to 32 for IPv4, 1 to 128 for IPv6.
     pub prefix: u8,
     /// Interface on the database hosts that carries it.
     pub interface: String,
@@ -709,24 +709,7 @@ impl ClusterDefinition {
                 "every server has promotion = \"never\", so no server could be promoted".into(),
             );
         }
-        for vip in self.writer.iter().chain(&self.readers) {
-            if vip.address.parse::<std::net::Ipv4Addr>().is_err() {
-                out.push(format!("vip {:?}: expected an IPv4 address", vip.address));
-            }
-            if !(1..=32).contains(&vip.prefix) {
-                out.push(format!(
-                    "vip {}: prefix {} is not between 1 and 32",
-                    vip.address, vip.prefix
-                ));
-            }
-            let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '@');
-            if vip.interface.is_empty() || !vip.interface.chars().all(plain) {
-                out.push(format!(
-                    "vip {}: {:?} is not an interface name",
-                    vip.address, vip.interface
-                ));
-            }
-        }
+        out.extend(self.writer.iter().chain(&self.readers).flat_map(Vip::mistakes));
     }
 
     fn mistakes_of_numbers(&self, out: &mut Vec<String>) {

@@ -110,7 +110,13 @@ impl Hindrance {
                 }
                 HostFault::NoProgram { .. } => {
                     "Install the program on the host of SERVER. arping must come from iputils \
-                     (package iputils-arping)."
+                     (package iputils-arping). ndptool is in the package libndp-tools or libndp."
+                }
+                HostFault::NoIpv6 { .. } => {
+                    "Set the sysctl net.ipv6.conf.INTERFACE.disable_ipv6 to 0 on the host of SERVER."
+                }
+                HostFault::NotListeningOnIpv6 => {
+                    "Set bind_address = * on SERVER, and restart mysqld."
                 }
                 HostFault::NoCapability { .. } => {
                     "Set the SSH user of SERVER to root, or to a user with passwordless sudo."

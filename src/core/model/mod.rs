@@ -30,6 +30,7 @@ pub mod switchover;
 #[cfg(test)]
 mod tests;
 pub mod time;
+mod vip;
 
 pub use apply_rate::ApplyRate;
 pub use audit::{

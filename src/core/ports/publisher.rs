@@ -8,7 +8,7 @@ use crate::model::{Endpoint, Mono, Token};
 
 /// Changes where an [`Endpoint`] leads. Each call returns a line or two for the report.
 pub trait Publisher: Send + Sync {
-    /// Leads the endpoint to the server. `is_handover`: the previous holder is alive and read-only.
+    /// Leads the endpoint to the server. `is_handover`: the previous holder is read-only or fenced.
     ///
     /// # Errors
     /// `Superseded` if a higher token has been seen.

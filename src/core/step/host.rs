@@ -197,8 +197,8 @@ async fn perform<P: Ports>(
     let (publisher, place, token) = (ports.publisher(), &order.place, order.token);
     match order.record.goal.publication() {
         Some(Publication::Publish(endpoint)) => {
-            *text +=
-                &publisher.publish(endpoint, place, token, order.is_handover, deadline).await?;
+            let is_released = order.is_handover || order.leeway.are_vips_released;
+            *text += &publisher.publish(endpoint, place, token, is_released, deadline).await?;
         }
         Some(Publication::Withdraw(endpoints)) => {
             for endpoint in endpoints {

@@ -4,23 +4,11 @@
 
 use std::fs;
 
-use conclave_lab::{ADMIN_USER, Group, GroupSpec, Host, Lab, LabSpec};
+use conclave_lab::{ADMIN_USER, Group, GroupSpec, Host, Lab, LabSpec, production};
 use serde_json::Value;
 
 use super::sql;
 use crate::cases::stand::{self, SOON};
-
-/// Adds the user `dba` with sudo, and resolves names without DNS, as the lab has no name server. The mounts exist
-/// only in the host's own mount namespace.
-const SET_UP: &str = "sed 's/^hosts:.*/hosts: files/' /etc/nsswitch.conf >/run/nsswitch.conf
-    mount --bind /run/nsswitch.conf /etc/nsswitch.conf
-    mkdir /run/sudoers.d
-    echo 'dba ALL=(root) NOPASSWD: ALL' >/run/sudoers.d/dba
-    chmod 440 /run/sudoers.d/dba
-    { grep -v '^dba:' /etc/passwd; echo 'dba:*:4711:4711::/:/bin/sh'; } >/run/passwd
-    chmod 644 /run/passwd
-    mount --bind /run/sudoers.d /etc/sudoers.d
-    mount --bind /run/passwd /etc/passwd";
 
 /// The profile's three servers.
 pub fn lab() -> Lab {
@@ -29,11 +17,9 @@ pub fn lab() -> Lab {
 
 /// The profile, on top of `spec`.
 pub fn lab_of(spec: LabSpec) -> Lab {
-    let unset = ["skip_name_resolve", "report_host", "replica_net_timeout", "max_connections"];
-    let spec = LabSpec { performance_schema: true, unset: unset.map(Into::into).into(), ..spec };
-    let lab = Lab::up_replicated(spec).unwrap();
+    let lab = Lab::up_replicated(production::spec(spec)).unwrap();
     for server in lab.servers() {
-        shell(&server, SET_UP);
+        shell(&server, production::SET_UP);
         if server.name() != "db1" {
             relink(&lab, &server.name(), "SOURCE_HEARTBEAT_PERIOD = 30");
         }

@@ -17,6 +17,7 @@
 // Real hosts take real time: here the clock is what is tested.
 #![allow(clippy::disallowed_methods)]
 
+mod application;
 mod error;
 mod fault;
 mod forward;
@@ -24,6 +25,7 @@ pub mod freeze;
 mod garp;
 pub mod group;
 pub mod guest;
+pub mod haproxy;
 pub mod healing;
 pub mod history;
 mod host;
@@ -37,6 +39,7 @@ pub mod mariadb;
 mod mysql;
 pub mod mysql5;
 mod ns;
+pub mod production;
 pub mod publishers;
 pub mod relay;
 mod release;
@@ -52,6 +55,7 @@ mod template;
 mod watchdog;
 mod writer;
 
+pub use application::Application;
 pub use error::{Error, Result};
 pub use fault::Faults;
 pub use group::{Group, GroupSpec, PORT};

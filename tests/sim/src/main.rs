@@ -210,7 +210,12 @@ fn build(wanted: &Wanted) -> Result<String, String> {
     let program = std::env::current_exe().and_then(std::fs::read);
     let mut hasher = std::hash::DefaultHasher::new();
     hasher.write(&program.map_err(|error| format!("read this program: {error}"))?);
-    Ok(format!("{:016x}{}", hasher.finish(), if wanted.by_place { " --by-place" } else { "" }))
+    let kind = match wanted.kind() {
+        Kind::ByGtid => "",
+        Kind::ByPlace => " --by-place",
+        Kind::Chained => " --chained",
+    };
+    Ok(format!("{:016x}{kind}", hasher.finish()))
 }
 
 impl Sum {
