@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use conclave_core::{
-    model::{ManagerId, Mono, PingType},
+    model::{ManagerId, Micros, Mono, PingType},
     ports::Trouble,
 };
 use mysql_async::Error;
 
 use super::{
     fault::Fault,
+    hangup::Hangup,
     wire::{Target, Wire},
 };
 
@@ -52,7 +53,7 @@ pub enum PingOutcome {
 pub struct Pinger {
     target: Arc<Target>,
     manager: ManagerId,
-    standing: Option<Wire>,
+    standing: Option<(Wire, Option<Hangup>)>,
 }
 
 impl Pinger {
@@ -70,10 +71,13 @@ impl Pinger {
         if kind == PingType::Connect {
             return self.ping_fresh(deadline).await;
         }
-        let mut wire = match self.standing.take() {
-            Some(wire) => wire,
+        let (mut wire, hangup) = match self.standing.take() {
+            Some(standing) => standing,
             None => match Wire::open(&self.target, deadline).await {
-                Ok(wire) => wire,
+                Ok(wire) => {
+                    let hangup = wire.hangup();
+                    (wire, hangup)
+                }
                 Err(fault) => return outcome(&fault, &self.target.label),
             },
         };
@@ -89,9 +93,31 @@ impl Pinger {
             Err(fault) => outcome(&fault, &self.target.label),
         };
         if !wire.is_broken() {
-            self.standing = Some(wire);
+            self.standing = Some((wire, hangup));
         }
         found
+    }
+
+    /// Whether there is a standing connection.
+    pub fn is_connected(&self) -> bool {
+        self.standing.is_some()
+    }
+
+    /// Returns when the server closes the standing connection. Without one it never returns.
+    pub async fn closed(&self) {
+        match &self.standing {
+            Some((_, Some(hangup))) => hangup.wait().await,
+            Some((_, None)) | None => std::future::pending().await,
+        }
+    }
+
+    /// The time that `count` round trips to the server take; zero before the first connection.
+    pub fn round_trips(&self, count: u64) -> Micros {
+        let mut target = &self.target;
+        while let Some(newer) = target.successor.get() {
+            target = newer;
+        }
+        target.round_trips(count)
     }
 
     /// Pings over a new connection: TCP, greeting, TLS, authentication.

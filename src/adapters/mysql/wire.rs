@@ -22,6 +22,7 @@ use super::{
     dial::Dialer,
     dialect::Dialect,
     fault::{self, Fault},
+    hangup::Hangup,
     tls::Tls,
 };
 use crate::adapters::clock::SystemClock;
@@ -266,6 +267,11 @@ impl Wire {
     pub(super) fn take(&mut self) -> Self {
         let (target, id, version) = (self.target.clone(), self.id, self.version);
         Self { target, conn: self.conn.take(), id, version }
+    }
+
+    /// A watch for the end of this connection; `None`: its socket cannot be watched.
+    pub(super) fn hangup(&self) -> Option<Hangup> {
+        Hangup::of(self.conn.as_ref()?)
     }
 
     pub(super) fn is_broken(&self) -> bool {

@@ -3,6 +3,7 @@
 //! "Receiver running" proves nothing: over a cut line it says so for minutes. What counts is
 //! movement, of heartbeats or of what is received, as this manager sees it.
 
+use super::peak::Peak;
 use crate::model::{
     GtidSet, Hearing, LogPoint, Micros, Millis, Mono, Observation, Policy, Receiver, ReplicaFacts,
     ServerDefinition,
@@ -11,6 +12,9 @@ use crate::model::{
 /// Heartbeats, the received set, and the position up to which events were received.
 type Movement = (u64, GtidSet, LogPoint);
 
+/// The least margin for a heartbeat. It covers one retransmission of TCP.
+const MARGIN: Micros = Micros(250_000);
+
 /// Movement on one replica's link, as one manager saw it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tracker {
@@ -18,11 +22,22 @@ pub struct Tracker {
     last: Option<(Movement, String)>,
     /// When a look last showed movement.
     moved: Option<Mono>,
+    /// When that look ended.
+    moved_by: Mono,
+    /// For how long the later looks prove that nothing has moved; `None`: there is no later look.
+    still: Option<Micros>,
+    /// The recent times without movement that were followed by movement.
+    gaps: Peak,
 }
 
 impl Tracker {
     /// Takes a look into account.
     pub fn record(&mut self, look: &Observation) {
+        self.record_ended(look, look.at);
+    }
+
+    /// Takes a look into account that ended at `now`.
+    pub fn record_ended(&mut self, look: &Observation, now: Mono) {
         let Ok(facts) = &look.seen else { return };
         let Some(replica) = &facts.replica else {
             *self = Self::default();
@@ -32,13 +47,13 @@ impl Tracker {
         // Within a large transaction nothing moves but the position [ran].
         let movement = (replica.heartbeats, replica.retrieved.clone(), replica.read_to.clone());
         let seen = (movement, source);
-        match &self.last {
-            Some(before) if *before == seen => {}
-            Some(before) if before.1 == seen.1 => self.moved = Some(look.at),
-            // A first look shows no movement; grant it the benefit of being heard until the
-            // next ones tell.
-            Some(_) | None => self.moved = Some(look.at),
+        if self.last.as_ref() == Some(&seen) {
+            self.still = Some(look.at.since(self.moved_by));
+            return;
         }
+        // A first look counts as movement, until the next ones tell.
+        self.gaps.record(self.still.take().unwrap_or_default(), now);
+        (self.moved, self.moved_by) = (Some(look.at), now);
         self.last = Some(seen);
     }
 
@@ -59,6 +74,13 @@ impl Tracker {
             None => Hearing::NotListening,
             Some(replica) => self.judge_link(replica, primary, policy, now),
         }
+    }
+
+    /// The time without movement after which a heartbeat is overdue: one period, or the longest recent gap of this
+    /// link, and half a period more.
+    fn overdue(&self, period: Millis) -> Micros {
+        let period = Micros::from(period);
+        period.max(self.gaps.longest()).plus(Micros(period.0 / 2).max(MARGIN))
     }
 
     fn judge_link(
@@ -83,6 +105,12 @@ impl Tracker {
                 // Two periods, plus the pause between our own looks.
                 let patience =
                     Micros::from(period).0 * 2 + Micros::from(policy.watch_interval_ms).0;
+                let patience = match self.still {
+                    // The age of a look that showed movement is no evidence of silence.
+                    None => u64::MAX,
+                    Some(still) if policy.adaptive_silence && still >= self.overdue(period) => 0,
+                    Some(_) => patience,
+                };
                 match age.0 < patience {
                     true => Hearing::Hears { age },
                     false => Hearing::Silent { age },

@@ -3,11 +3,26 @@
 //! *Refused or reset* means the kernel lives and the process is gone: strong evidence, so a few
 //! repeats are enough. *Silence* may be lost packets: it needs time. An error that only the living
 //! give is an answer. A ping that overlaps a stall of our own loop counts for nothing.
+//!
+//! With `adaptive_silence`, the time that silence needs follows from the round trips of recent pings.
 
-use crate::model::{Answer, Evidence, Micros, Millis, Mono, Policy};
+use super::peak::Peak;
+use crate::model::{Answer, Evidence, Micros, Millis, Mono, PingType, Policy};
 
 /// Pause between pings of a server that is known to be down.
 const SURE: Millis = Millis(100);
+
+/// The shortest adaptive deadline. A primary that pauses for half a second answers within it.
+const LEAST_SILENCE: Micros = Micros(700_000);
+
+/// The adaptive deadline is this many times the slowest recent ping.
+const ROUND_TRIPS: u64 = 3;
+
+/// The adaptive deadline applies after this many answered pings.
+const SAMPLES: u32 = 10;
+
+/// While the primary is healthy, new connections are made this many times less often than pings.
+pub const FRESH_EVERY: u64 = 10;
 
 /// How one ping ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +52,11 @@ pub struct PingHistory {
     unanswered_since: Option<Mono>,
     /// When our own loop stalled last.
     stalled: Option<Mono>,
+    /// When the first silent ping began that is newer than the last answered one.
+    silent_since: Option<Mono>,
+    /// The durations of recent answered pings, and their number.
+    round_trips: Peak,
+    samples: u32,
 }
 
 impl PingHistory {
@@ -49,6 +69,9 @@ impl PingHistory {
             silences: 0,
             unanswered_since: None,
             stalled: None,
+            silent_since: None,
+            round_trips: Peak::default(),
+            samples: 0,
         }
     }
 
@@ -64,6 +87,7 @@ impl PingHistory {
                     self.refusals = 0;
                     self.silences = 0;
                     self.unanswered_since = None;
+                    self.silent_since = None;
                 }
             }
             Ping::Refused => {
@@ -72,10 +96,40 @@ impl PingHistory {
             }
             Ping::Silent => {
                 self.silences = self.silences.saturating_add(1);
+                if self.answered.is_none_or(|answered| began >= answered) {
+                    self.silent_since = Some(self.silent_since.map_or(began, |it| it.min(began)));
+                }
                 self.unanswered_since.get_or_insert(began);
             }
             Ping::Void => {}
         }
+    }
+
+    /// Takes the duration of a ping that was answered at `now`.
+    pub fn time(&mut self, began: Mono, now: Mono) {
+        if self.stalled.is_none_or(|stalled| began > stalled) {
+            self.round_trips.record(now.since(began), now);
+            self.samples = self.samples.saturating_add(1);
+        }
+    }
+
+    /// How long a ping may stay unanswered before the vote is down; `None`: only `silence_ms` counts.
+    pub fn deadline(&self, policy: &Policy) -> Option<Micros> {
+        let derived = LEAST_SILENCE.max(Micros(self.round_trips.longest().0 * ROUND_TRIPS));
+        (policy.adaptive_silence && self.samples >= SAMPLES).then_some(derived)
+    }
+
+    /// Whether the server has been silent for long enough. A pause between two pings is no silence where it exceeds
+    /// the policy's interval, as it does on a manager that stretches its probes.
+    fn is_silent(&self, policy: &Policy, span: Micros, now: Mono) -> bool {
+        let silence = Micros::from(policy.silence_ms);
+        let Some(waited) = self.silent_since.map(|since| now.since(since)) else {
+            return span >= silence && self.silences >= 1;
+        };
+        let pings = if policy.ping == PingType::Connect { FRESH_EVERY } else { 1 };
+        let pause = Micros::from(Millis(policy.ping_interval_ms.0 * pings));
+        span.min(waited.plus(pause)) >= silence
+            || self.deadline(policy).is_some_and(|deadline| waited >= deadline)
     }
 
     /// Our own loop stalled until `now`: all that was seen before is void.
@@ -110,7 +164,7 @@ impl PingHistory {
         if self.refusals >= policy.refusals {
             return (Answer::Down, Evidence::Refused { times: self.refusals, span });
         }
-        if span >= silence && self.silences >= 1 {
+        if self.is_silent(policy, span, now) {
             return (Answer::Down, Evidence::Silent { span });
         }
         let is_quiet = self.unanswered_since.is_none();
@@ -181,6 +235,57 @@ mod tests {
         let pings = [(0, Ping::Answered), (100, Ping::Silent), (600, Ping::Silent)];
         assert_eq!(answer(&after(&pings), 1999), Answer::Unknown);
         assert_eq!(answer(&after(&pings), 2000), Answer::Down);
+    }
+
+    fn adaptive() -> Policy {
+        Policy { adaptive_silence: true, ..Policy::default() }
+    }
+
+    /// Ten pings are answered, the slowest in this time. The ping at 1,000 ms is not.
+    fn silent_after(slowest: u64) -> PingHistory {
+        let mut history = PingHistory::new(ms(0));
+        for began in (0..10).map(|number| number * 100) {
+            history.record(ms(began), Ping::Answered);
+            history.time(ms(began), ms(began + if began == 0 { slowest } else { 1 }));
+        }
+        history.record(ms(1000), Ping::Silent);
+        history
+    }
+
+    fn down_at(history: &PingHistory, policy: &Policy) -> Option<u64> {
+        (1000..4000).find(|at| history.judge(policy, ms(*at)).0 == Answer::Down)
+    }
+
+    #[test]
+    fn adaptive_deadline_grows_with_the_slowest_ping_up_to_silence_ms() {
+        assert_eq!(down_at(&silent_after(1), &adaptive()), Some(1700));
+        assert_eq!(down_at(&silent_after(400), &adaptive()), Some(2200));
+        assert_eq!(down_at(&silent_after(900), &adaptive()), Some(2900));
+        assert_eq!(down_at(&silent_after(1), &Policy::default()), Some(2900));
+    }
+
+    #[test]
+    fn silence_ms_applies_until_enough_pings_were_timed_and_again_after_a_stall() {
+        let new = after(&[(900, Ping::Answered), (1000, Ping::Silent)]);
+        assert_eq!(down_at(&new, &adaptive()), Some(2900));
+        let mut stalled = silent_after(1);
+        stalled.stall(ms(1100));
+        stalled.record(ms(1101), Ping::Silent);
+        assert_eq!(down_at(&stalled, &adaptive()), Some(3100));
+    }
+
+    #[test]
+    fn one_hanging_connection_is_no_silence_while_a_newer_one_is_answered() {
+        let mut history = silent_after(1);
+        history.record(ms(1350), Ping::Answered);
+        history.record(ms(1000), Ping::Silent);
+        assert_eq!(down_at(&history, &adaptive()), Some(3350));
+    }
+
+    #[test]
+    fn stretched_pause_before_a_ping_is_no_silence() {
+        let history = after(&[(500, Ping::Answered), (1000, Ping::Silent)]);
+        assert_eq!(down_at(&history, &Policy::default()), Some(2900));
     }
 
     #[test]

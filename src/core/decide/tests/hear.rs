@@ -18,10 +18,14 @@ fn beats(millis: u64, heartbeats: u64) -> Observation {
 }
 
 fn judge(looks: &[Observation], now: u64) -> Hearing {
+    judge_by(&Policy::default(), looks, now)
+}
+
+fn judge_by(policy: &Policy, looks: &[Observation], now: u64) -> Hearing {
     let mut tracker = Tracker::default();
     looks.iter().for_each(|look| tracker.record(look));
     let primary = definition(3).servers.remove(0);
-    tracker.judge(looks.last(), &primary, &Policy::default(), Mono(now * 1000))
+    tracker.judge(looks.last(), &primary, policy, Mono(now * 1000))
 }
 
 #[test]
@@ -86,4 +90,28 @@ fn old_or_failed_look_says_nothing() {
     assert_eq!(judge(&[beats(0, 1)], 2501), Hearing::Unknown);
     assert_eq!(judge(&[no_look(2)], NOW.0 / 1000), Hearing::Unknown);
     assert_eq!(judge(&[], 0), Hearing::Unknown);
+}
+
+#[test]
+fn replica_that_was_not_polled_since_its_last_movement_still_hears() {
+    assert_eq!(judge(&[beats(0, 1)], 2400), Hearing::Hears { age: Micros(2_400_000) });
+}
+
+fn is_silent_adaptively(looks: &[Observation], now: u64) -> bool {
+    let policy = Policy { adaptive_silence: true, ..Policy::default() };
+    matches!(judge_by(&policy, looks, now), Hearing::Silent { .. })
+}
+
+#[test]
+fn adaptive_silence_needs_polls_that_prove_a_missed_heartbeat() {
+    assert!(is_silent_adaptively(&[beats(0, 1), beats(750, 1)], 750));
+    assert!(!is_silent_adaptively(&[beats(0, 1), beats(749, 1)], 1400));
+    assert!(matches!(judge(&[beats(0, 1), beats(750, 1)], 750), Hearing::Hears { .. }));
+}
+
+#[test]
+fn link_whose_heartbeats_were_late_gets_more_time() {
+    let looks = |last| [beats(0, 1), beats(900, 1), beats(1000, 2), beats(last, 2)];
+    assert!(!is_silent_adaptively(&looks(2149), 2149));
+    assert!(is_silent_adaptively(&looks(2150), 2150));
 }

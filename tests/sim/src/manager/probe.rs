@@ -1,5 +1,7 @@
 //! Pings of the primary and looks at every server, each over this manager's own route.
 
+use std::pin::pin;
+
 use conclave_core::{
     decide::suspect::Ping,
     model::{Mono, Observation},
@@ -29,7 +31,19 @@ impl Ctx {
                 continue;
             };
             let began = self.sim.now();
-            let ping = self.ping(id, ix, began + deadline).await;
+            let overdue = self.world().overdue(id, ix).filter(|span| *span < deadline);
+            let mut answer = pin!(self.ping(id, ix, began + deadline));
+            let early = match overdue {
+                Some(span) => self.sim.within(began + span, &mut answer).await,
+                None => Some((&mut answer).await),
+            };
+            let ping = match early {
+                Some(ping) => ping,
+                None => {
+                    self.world().pinged(id, ix, began, Ping::Silent);
+                    answer.await
+                }
+            };
             let pause = self.world().pinged(id, ix, began, ping);
             self.sim.sleep(pause).await;
         }
@@ -106,6 +120,13 @@ impl World {
         let cluster = manager.view.group.clusters.get(&self.cluster)?;
         let deadline = cluster.definition.policy.connect_deadline_ms.0 * 1000;
         Some((self.ix(cluster.primary()?)?, deadline))
+    }
+
+    /// After this time a ping is recorded as silent, while it goes on.
+    fn overdue(&self, id: u64, ix: Ix) -> Option<u64> {
+        let manager = &self.managers[&id];
+        let policy = &manager.view.group.get(&self.cluster)?.definition.policy;
+        Some(manager.observer.overdue(&self.cluster, &self.names[ix], policy)?.0)
     }
 
     /// Records a ping; how long to wait until the next one.
