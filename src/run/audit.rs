@@ -1,28 +1,27 @@
 //! The audit loops of one manager. For each server they ask for its blockages every second, for its setup
 //! every five seconds, and check its host now and then.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::collections::BTreeSet;
 
 use conclave_core::{
     decide::view::place,
     model::{ClusterName, HostFault, HostReport, Micros, Millis, ServerName},
     ports::{Clock, Place},
-    state::{ClusterState, GroupState},
+    state::ClusterState,
 };
-use tokio::sync::watch;
 
-use super::probe::Supervisor;
+use super::probe::{State, Supervisor};
 use crate::adapters::clock::SystemClock;
 
 const PAUSE: Millis = Millis(1000);
+/// The longest stretched pause. A server with a blockage is audited at the usual rate.
+const STRETCHED: Millis = Millis(10_000);
 /// The setup is asked for in one of so many audits.
 const SETUP_EVERY: u64 = 5;
 const PATIENCE: Micros = Micros(3_000_000);
 /// Pause after a check of a host that found nothing wrong, and after any other.
 const HOST_AGAIN: Micros = Micros(600_000_000);
 const HOST_SOON: Micros = Micros(5_000_000);
-
-type State = watch::Receiver<Arc<GroupState>>;
 
 impl Supervisor {
     pub(super) async fn audits(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
@@ -33,15 +32,16 @@ impl Supervisor {
     }
 
     async fn audit_server(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
+        let mut alarm = self.live.alarm(cluster, SystemClock.now());
+        let mut is_woken = false;
         for round in 0.. {
-            let group = state.borrow().clone();
-            let Some((agreed, at)) =
-                group.get(cluster).and_then(|it| Some((it, place(it, server)?)))
-            else {
-                return;
-            };
+            let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
+            let Some(at) = place(&agreed, server) else { return };
+            let turn = self.turn(&at).await;
             let began = SystemClock.now();
-            match self.mysql.blockages(&at, began.plus(PATIENCE)).await {
+            let found = Box::pin(self.mysql.blockages(&at, began.plus(PATIENCE))).await;
+            let is_blocked = found.as_ref().is_ok_and(|found| !found.is_empty());
+            match found {
                 Ok(found) => self.live.audited(cluster, server, |audit| audit.record(began, found)),
                 Err(error) => tracing::debug!(%cluster, %server, %error, "no audit"),
             }
@@ -53,12 +53,21 @@ impl Supervisor {
                     .map(|it| it.replication_account.as_str())
                     .collect();
                 let began = SystemClock.now();
-                if let Ok(setup) = self.mysql.setup(&at, &accounts, began.plus(PATIENCE)).await {
+                if let Ok(setup) =
+                    Box::pin(self.mysql.setup(&at, &accounts, began.plus(PATIENCE))).await
+                {
                     self.live.audited(cluster, server, |audit| audit.setup = Some((began, setup)));
                 }
             }
-            drop(group);
-            self.pace.rest(PAUSE).await;
+            drop((turn, agreed));
+            // An alarm ends a stretched pause, because a failover ranks the candidates by their audits.
+            let pause = self.pace.stretched_far(PAUSE, STRETCHED);
+            if pause > PAUSE && !is_blocked && !is_woken {
+                is_woken = self.pace.is_woken(&mut alarm, pause).await;
+            } else {
+                self.pace.routine(PAUSE).await;
+                is_woken = false;
+            }
         }
     }
 
@@ -68,22 +77,21 @@ impl Supervisor {
         // This loop begins anew with each definition, which may have corrected the earlier findings.
         self.live.audited(cluster, server, |audit| audit.host = None);
         loop {
-            let group = state.borrow().clone();
-            let Some(agreed) = group.get(cluster) else { return };
-            let Some(at) = defined(agreed, server) else { return };
+            let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
+            let Some(at) = defined(&agreed, server) else { return };
             let now = self.live.uptime(cluster, server).filter(|_| agreed.attempt.is_none());
             if let Some(now) = now
                 && (std::mem::replace(&mut uptime, now) > now || SystemClock.now() >= due)
             {
-                let report = self.check_host(agreed, &at).await;
+                let report = Box::pin(self.check_host(&agreed, &at)).await;
                 let is_fine = report.as_ref().is_some_and(|report| report.faults.is_empty());
                 due = SystemClock.now().plus(if is_fine { HOST_AGAIN } else { HOST_SOON });
                 if report.is_some() {
                     self.live.audited(cluster, server, |audit| audit.host = report);
                 }
             }
-            drop(group);
-            tokio::time::sleep(Duration::from_millis(PAUSE.0 / 4)).await;
+            drop(agreed);
+            self.pace.routine(self.pace.stretched(Millis(PAUSE.0 / 4), STRETCHED)).await;
         }
     }
 

@@ -32,6 +32,7 @@ use tonic::{
 use super::live::{Live, Question};
 use crate::{
     adapters::clock::SystemClock,
+    api::desk::Pacing,
     raft::{self, Node},
     tls::Keyring,
 };
@@ -133,7 +134,10 @@ impl Ballots for Booth {
         let asked = request.into_inner();
         self.check(&asked.group, asked.target)?;
         let ballots = asked.questions.into_iter().map(|asked| self.answer(asked));
-        Ok(Response::new(BallotAnswers { ballots: ballots.collect::<Result<_, _>>()? }))
+        let ballots = ballots.collect::<Result<_, _>>()?;
+        let own = self.live.pacing(SystemClock.now()).remove(&self.node.id());
+        let Pacing { stretch_percent, delay_us } = own.unwrap_or_default();
+        Ok(Response::new(BallotAnswers { ballots, stretch_percent, delay_us }))
     }
 
     async fn nudge_all(
@@ -216,10 +220,12 @@ impl Booths {
                     nonce: question.nonce.0,
                     urgent: question.is_urgent,
                 });
-                let Ok(Ok(ballots)) = timeout(PATIENCE, ask_all(client, asked.collect())).await
+                let Ok(Ok(answers)) = timeout(PATIENCE, ask_all(client, asked.collect())).await
                 else {
                     return booths.forget(&member.addr);
                 };
+                let BallotAnswers { ballots, stretch_percent, delay_us } = answers;
+                live.paced(id, Pacing { stretch_percent, delay_us }, SystemClock.now());
                 for (question, ballot) in questions.iter().zip(ballots) {
                     let parsed: Result<Ballot, _> = serde_json::from_slice(&ballot);
                     let is_its_own = |ballot: &Ballot| ballot.manager == ManagerId(id);
@@ -274,20 +280,21 @@ impl Booths {
 async fn ask_all(
     mut client: BallotsClient<Channel>,
     questions: Vec<Asked>,
-) -> Result<Vec<Vec<u8>>, Status> {
+) -> Result<BallotAnswers, Status> {
     let Some(Asked { group, target, from, .. }) = questions.first().cloned() else {
-        return Ok(Vec::new());
+        return Ok(BallotAnswers::default());
     };
     let all = Questions { group, target, from, questions: questions.clone() };
     match client.ask_all(all).await {
         Err(status) if status.code() == Code::Unimplemented => {}
-        other => return other.map(|answers| answers.into_inner().ballots),
+        other => return other.map(Response::into_inner),
     }
     let one = |asked| {
         let mut client = client.clone();
         async move { client.ask(asked).await.map(|answer| answer.into_inner().ballot) }
     };
-    try_join_all(questions.into_iter().map(one)).await
+    let ballots = try_join_all(questions.into_iter().map(one)).await?;
+    Ok(BallotAnswers { ballots, ..BallotAnswers::default() })
 }
 
 async fn nudge_all(

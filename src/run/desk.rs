@@ -21,7 +21,7 @@ use crate::{
     adapters::{clock::SystemClock, hook::HookPort, mysql::MysqlPort, ssh::SshPort},
     api::{
         admission::{self, Entries},
-        desk::{Desk, ManagerCertificate, Snapshot, Told, Tried},
+        desk::{Desk, ManagerCertificate, Pacing, Snapshot, Told, Tried},
     },
     clock::wall_ms,
     raft::{Change, FormError, Leader, MemberNode, Node},
@@ -84,6 +84,22 @@ impl Office {
         Self { certificates, ..self }
     }
 
+    fn frame(&self, raft: &crate::raft::Status) -> Frame {
+        let now = SystemClock.now();
+        let leadership = self.node.leadership().borrow().clone();
+        Frame {
+            term: leadership.is_me.then_some(Term(leadership.term)),
+            voters: raft.voters.keys().map(|id| ManagerId(*id)).collect(),
+            format: raft.common_format(),
+            group: self.group(),
+            now,
+            advanced_at: now,
+            leads_since: now,
+            handed_at: None,
+            wall_ms: wall_ms(),
+        }
+    }
+
     /// A majority has confirmed this leader since then. Whoever asks while a round goes on shares the next.
     async fn confirmed(&self, since: Mono) -> Result<(), String> {
         let mut last = self.confirmed.lock().await;
@@ -100,20 +116,16 @@ impl Office {
 impl Desk for Office {
     fn snapshot(&self) -> Snapshot {
         let raft = self.node.status();
-        let now = SystemClock.now();
-        let leadership = self.node.leadership().borrow().clone();
-        let view = self.live.view(Frame {
-            term: leadership.is_me.then_some(Term(leadership.term)),
-            voters: raft.voters.keys().map(|id| ManagerId(*id)).collect(),
-            format: raft.common_format(),
-            group: self.group(),
-            now,
-            advanced_at: now,
-            leads_since: now,
-            handed_at: None,
-            wall_ms: wall_ms(),
-        });
-        Snapshot { view, raft }
+        Snapshot { view: self.live.view(self.frame(&raft)), raft }
+    }
+
+    fn snapshot_of(&self, cluster: &ClusterName) -> Snapshot {
+        let raft = self.node.status();
+        Snapshot { view: self.live.view_of(self.frame(&raft), std::slice::from_ref(cluster)), raft }
+    }
+
+    fn pacing(&self) -> BTreeMap<u64, Pacing> {
+        self.live.pacing(SystemClock.now())
     }
 
     fn raft(&self) -> crate::raft::Status {

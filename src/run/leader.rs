@@ -1,5 +1,5 @@
 //! Carries values between the decisions and the world: builds the view, asks the core what to do,
-//! and does it. Decides nothing.
+//! and does it. Decides nothing. A view has only the clusters that have changed or whose timer is due.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,8 +8,9 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{self, Move, StepOrder, View},
+    decide::{self, Move, StepOrder, View, handover},
     model::{ClusterName, ManagerId, Micros, Mono, StepId, StepKind, StepOutcome, Term},
+    observe::change::{self, Due},
     ports::{Clock, Mysql, Place, PortError, Ports, ProposeError},
     state::{Command, GroupState},
     step,
@@ -22,7 +23,9 @@ use tokio::{
 };
 
 use super::{
+    agenda::{Agenda, SOON},
     ballot::Booths,
+    changes::changed,
     live::{Frame, Live, Question},
     ports::{self, World},
 };
@@ -32,13 +35,11 @@ use crate::{
     raft::{Leadership, Node},
 };
 
-/// Longest pause between two ticks while something is going on, and while nothing is.
-const BUSY: Duration = Duration::from_millis(10);
-const CALM: Duration = Duration::from_millis(250);
+/// The most clusters in one tick.
+const BATCH: usize = 32;
 
-/// With hundreds of clusters in trouble every answer would lead to a tick over all of them: one that takes so
-/// long is followed by as long a rest, in which answers gather.
-const LONG_TICK: Micros = Micros(2_000);
+/// The rule for a transfer of leadership needs all observations. It is applied once in this many times its duration.
+const TRANSFER_SHARE: u64 = 20;
 
 /// Pause after a proposal that was not agreed: the next tick would say it again at once.
 const UNAGREED: Duration = Duration::from_millis(100);
@@ -71,6 +72,12 @@ pub struct Loop {
     /// Those of this tick.
     questions: Vec<Question>,
     handed_at: Option<Mono>,
+    agenda: Agenda,
+    /// The clusters in which another manager reaches a route that this one has lost.
+    out_of_reach: BTreeSet<ClusterName>,
+    /// When the rules for the whole group are due, and when the rule for a transfer of leadership is.
+    group_due: Mono,
+    transfer_due: Mono,
 }
 
 /// This manager leads, confirmed by a majority at the beginning of the term.
@@ -105,6 +112,10 @@ impl Loop {
             said: BTreeMap::new(),
             questions: Vec::new(),
             handed_at: None,
+            agenda: Agenda::default(),
+            out_of_reach: BTreeSet::new(),
+            group_due: Mono::default(),
+            transfer_due: Mono::default(),
         }
     }
 
@@ -112,11 +123,11 @@ impl Loop {
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
         let mut state = self.node.state();
         let mut leadership = self.node.leadership();
-        let mut pause = CALM;
+        let mut pause = SOON;
         loop {
             tokio::select! {
                 () = self.live.wake.notified() => {}
-                () = tokio::time::sleep(pause) => {}
+                () = rest(pause) => {}
                 _ = leadership.changed() => {}
                 changed = state.changed() => if changed.is_err() { break },
                 Some(done) = self.tasks.join_next() => self.joined(done),
@@ -128,12 +139,9 @@ impl Loop {
             let now = leadership.borrow_and_update().clone();
             self.follow_leadership(&now).await;
             self.absorb(state.borrow_and_update().clone());
-            let began = SystemClock.now();
             pause = self.tick();
-            let took = SystemClock.now().since(began);
-            if took >= LONG_TICK {
-                SystemClock.sleep(took).await;
-            }
+            // Raft, steps and probes get their turn between two batches.
+            tokio::task::yield_now().await;
         }
         self.tasks.shutdown().await;
     }
@@ -141,8 +149,12 @@ impl Loop {
     /// Takes note of what is agreed, if it is news.
     fn absorb(&mut self, group: Arc<GroupState>) {
         if !Arc::ptr_eq(&group, &self.group) {
-            self.live.agreed(&group, SystemClock.now());
-            self.end_stray_steps(&group);
+            let changed = changed(&self.group, &group);
+            self.live.agreed_on(&group, &changed, SystemClock.now());
+            self.end_stray_steps(&group, &changed);
+            if group.format != self.group.format {
+                group.clusters.keys().for_each(|name| self.agenda.add(name.clone()));
+            }
             self.group = group;
         }
     }
@@ -151,6 +163,7 @@ impl Loop {
         match done {
             Ok(Done::Proposed(cluster)) => {
                 self.proposing.remove(&cluster);
+                cluster.into_iter().for_each(|cluster| self.agenda.add(cluster));
             }
             Ok(Done::Step(cluster, id)) => {
                 self.steps.remove(&(cluster, id));
@@ -181,14 +194,22 @@ impl Loop {
                 let (at, clock_ms) = (SystemClock.now(), self.group.clock_ms);
                 // What moved while another one led was told to that one.
                 self.group.clusters.keys().for_each(|cluster| self.live.progressed(cluster, at));
+                // Suspected clusters are not kept waiting behind the others.
+                for name in self.group.clusters.keys() {
+                    match self.live.trouble(name, at) {
+                        Some(_) => self.agenda.add(name.clone()),
+                        None => self.agenda.plan(name, Due::Votes(Mono::default()), at),
+                    }
+                }
+                self.group_due = at;
                 self.leading = Some(Leading { term, since: at, advanced_at: at, clock_ms });
             }
             Ok(Ok(_)) | Ok(Err(_)) | Err(_) => {}
         }
     }
 
-    /// What decisions may look at, now.
-    fn view(&mut self) -> View {
+    /// What decisions may look at now, apart from the observations.
+    fn frame(&mut self) -> Frame {
         let now = SystemClock.now();
         let group = self.group.clone();
         let (mut advanced_at, mut leads_since) = (now, now);
@@ -203,7 +224,7 @@ impl Loop {
         let voters = raft.voters.keys().map(|id| ManagerId(*id)).collect();
         let term = self.leading.as_ref().map(|leading| leading.term);
         let (handed_at, wall_ms) = (self.handed_at, wall_ms());
-        self.live.view(Frame {
+        Frame {
             term,
             voters,
             format: raft.common_format(),
@@ -213,25 +234,63 @@ impl Loop {
             leads_since,
             handed_at,
             wall_ms,
-        })
+        }
     }
 
     /// One tick; returns how long to wait for the next one at most.
-    fn tick(&mut self) -> Duration {
+    fn tick(&mut self) -> Micros {
+        let changed = self.live.take_changed();
         if self.leading.is_none() {
-            return CALM;
+            return SOON;
         }
-        let view = self.view();
-        for next in decide::tick(&view) {
+        changed.into_iter().for_each(|name| self.agenda.add(name));
+        let frame = self.frame();
+        let now = frame.now;
+        let mut due = self.agenda.take(BATCH, now);
+        due.retain(|name| {
+            self.out_of_reach.remove(name);
+            let waits = self.live.awaits_polls(name, now);
+            if waits {
+                self.agenda.plan(name, Due::Urgent, now);
+            }
+            !waits
+        });
+        let view = self.live.view_of(frame, &due);
+        let mut moves = Vec::new();
+        if now >= self.group_due {
+            self.group_due = now.plus(SOON);
+            moves = decide::tick_group(&view);
+        }
+        // A cluster with work to do is decided again soon, whatever becomes of that work.
+        let mut busy = BTreeSet::new();
+        for next in moves.into_iter().chain(decide::tick_clusters(&view)) {
+            busy.extend(worked_on(&next).cloned());
             self.perform(&view, next);
         }
         self.booths.ask(&self.live, std::mem::take(&mut self.questions));
-        let is_busy = view.clusters.iter().any(|(name, seen)| {
-            let open = view.group.clusters.get(name).and_then(|c| c.attempt.as_ref());
-            let is_asked = seen.wish.is_some() || seen.is_survey_wanted;
-            seen.doubt.is_some() || is_asked || open.is_some()
-        });
-        if is_busy { BUSY } else { CALM }
+        for (name, seen) in &view.clusters {
+            let Some(cluster) = view.group.get(name) else { continue };
+            let due = self.live.decided(cluster, seen, busy.contains(name), now);
+            self.agenda.plan(name, due, now);
+            if change::is_reached_by_others(view.me, seen, now) {
+                self.out_of_reach.insert(name.clone());
+            }
+        }
+        self.consider_transfer();
+        let now = SystemClock.now();
+        self.agenda.pause(now).unwrap_or(SOON).min(self.group_due.since(now))
+    }
+
+    fn consider_transfer(&mut self) {
+        let began = SystemClock.now();
+        if self.out_of_reach.is_empty() || began < self.transfer_due {
+            return;
+        }
+        let frame = self.frame();
+        let view = self.live.view(frame);
+        handover::next(&view).into_iter().for_each(|next| self.perform(&view, next));
+        drop(view);
+        self.transfer_due = began.plus(Micros(SystemClock.now().since(began).0 * TRANSFER_SHARE));
     }
 
     fn perform(&mut self, view: &View, next: Move) {
@@ -289,10 +348,9 @@ impl Loop {
         if !self.proposing.insert(cluster.clone()) {
             return;
         }
-        let (node, live) = (self.node.clone(), self.live.clone());
+        let node = self.node.clone();
         self.tasks.spawn(async move {
             join_all(commands.into_iter().map(|command| propose(&node, command))).await;
-            live.wake.notify_one();
             Done::Proposed(cluster)
         });
     }
@@ -364,10 +422,11 @@ impl Loop {
     /// Ends steps that are no longer in the record: their attempt is over, or their chore was
     /// replaced. A fence that still waits for a dead host must not strike when it comes back. One
     /// that has acted is left to say so: a chore leaves the record with its end.
-    fn end_stray_steps(&mut self, group: &GroupState) {
+    fn end_stray_steps(&mut self, group: &GroupState, changed: &[ClusterName]) {
         let live = &self.live;
         self.steps.retain(|(cluster, id), handle| {
-            let is_wanted = group.clusters.get(cluster).is_some_and(|c| c.step(*id).is_some());
+            let is_wanted = changed.binary_search(cluster).is_err()
+                || group.clusters.get(cluster).is_some_and(|c| c.step(*id).is_some());
             let is_kept = is_wanted || live.has_acted(cluster, *id);
             if !is_kept {
                 handle.abort();
@@ -375,6 +434,23 @@ impl Loop {
             }
             is_kept
         });
+    }
+}
+
+/// The cluster whose state or servers a move changes.
+fn worked_on(next: &Move) -> Option<&ClusterName> {
+    match next {
+        Move::Propose { command } => command.cluster(),
+        Move::ProposeInTurn { commands } => commands.first()?.cluster(),
+        Move::Run { order } => Some(&order.place.cluster),
+        Move::Ask { .. } | Move::Survey { .. } | Move::Say { .. } | Move::HandOver { .. } => None,
+    }
+}
+
+/// A timer would round a pause of zero up to a millisecond.
+async fn rest(pause: Micros) {
+    if pause > Micros(0) {
+        SystemClock.sleep(pause).await;
     }
 }
 

@@ -10,15 +10,20 @@
 // Loops rest and look at the clock; decisions get the time as a value.
 #![allow(clippy::disallowed_methods)]
 
+mod agenda;
 mod audit;
 pub mod ballot;
 mod certificates;
+mod changes;
 pub mod desk;
 pub mod leader;
 pub mod live;
+mod load;
 pub mod mail;
 pub mod notify;
 pub mod pace;
+mod ping;
+mod poll;
 pub mod ports;
 pub mod probe;
 mod publish;
@@ -34,6 +39,7 @@ use conclave_core::{
     model::{ManagerId, Micros},
     ports::{Clock, HookOrder},
 };
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::{
     signal::unix::{SignalKind, signal},
     sync::watch,
@@ -58,11 +64,19 @@ use crate::{
 /// How long opening a session to a host may take.
 const WARM: Micros = Micros(3_000_000);
 
+/// This many sessions are checked at once, with this pause in between.
+const WARM_BATCH: usize = 32;
+const WARM_PAUSE: Duration = Duration::from_millis(20);
+
+/// The limit on open files that a manager asks for. It is enough for the most clusters of a group.
+const FILES: u64 = 65_536;
+
 /// Runs a manager until it is told to stop or must stop.
 ///
 /// # Errors
 /// It could not start, or its storage failed: one sentence with what to do.
 pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
+    allow_many_files();
     let secrets = Arc::new(Secrets::load(Some(&config.secrets))?);
     let keyring = match &config.security {
         Security::Insecure => None,
@@ -162,6 +176,16 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     end
 }
 
+/// A cluster of three servers takes up to a dozen file descriptors, and the usual soft limit is 1,024.
+fn allow_many_files() {
+    let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(soft, hard)| {
+        setrlimit(Resource::RLIMIT_NOFILE, hard.min(FILES).max(soft), hard)
+    });
+    if let Err(error) = raised {
+        tracing::warn!(%error, "cannot raise the limit on open files");
+    }
+}
+
 /// Waits for a signal, or for the log to fail.
 async fn until_told(node: &Node, is_part: bool) -> anyhow::Result<()> {
     if is_part {
@@ -207,7 +231,9 @@ async fn warm(remote: Arc<SshPort>, node: Node, live: live::Live, mut stop: watc
                 let at = conclave_core::decide::view::place(cluster, host);
                 if let Some(at) = at {
                     let (remote, live) = (remote.clone(), live.clone());
+                    let delay = WARM_PAUSE * (warming.len() / WARM_BATCH) as u32;
                     warming.spawn(async move {
+                        tokio::time::sleep(delay).await;
                         let deadline = SystemClock.now().plus(WARM);
                         let login = remote.warm(&at, deadline).await;
                         let login = login.map_err(|error| error.to_string());

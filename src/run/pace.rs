@@ -2,7 +2,8 @@
 //!
 //! One that cannot keep up takes its own delay for the servers' silence, and doubt makes it probe more
 //! often still. So its pauses grow with how late they end: what hundreds of clusters in trouble ask for at
-//! once levels off below what the machine can do.
+//! once levels off below what the machine can do. The routine probes of a large group are also stretched and batched;
+//! see `load.rs`.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
@@ -11,6 +12,8 @@ use std::{
 
 use conclave_core::model::{Micros, Millis};
 use tokio::{sync::watch, time::Instant};
+
+use super::load::Load;
 
 /// So late a pause may end on a machine that has enough to do, µs.
 const USUAL: u64 = 20_000;
@@ -21,11 +24,26 @@ const WEIGHT: u64 = 16;
 /// The longest that is added to a pause, µs: `silence_ms` is not less than that.
 const MOST: u64 = 500_000;
 
+/// This many servers are polled at the full rate of a suspicion. More of them share that rate.
+const CROWD: u64 = 24;
+
+/// Counts a server among those with urgent polls, until it is dropped.
+pub(super) struct Urgency<'a>(&'a AtomicU64);
+
+impl Drop for Urgency<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 /// Shared by all probe tasks of a manager.
 #[derive(Debug, Default)]
 pub struct Pace {
     /// How late pauses have ended lately, µs.
     late_us: AtomicU64,
+    /// The servers with urgent polls.
+    urgent: AtomicU64,
+    pub(super) load: Load,
 }
 
 impl Pace {
@@ -62,6 +80,67 @@ impl Pace {
             () = self.rest(span) => {}
         }
     }
+
+    /// Waits for a bell.
+    pub(super) async fn until(&self, bell: &mut watch::Receiver<u64>) {
+        if bell.changed().await.is_err() {
+            // The cluster was removed, and this task is about to be ended.
+            self.rest(Millis(1000)).await;
+        }
+    }
+
+    /// The pause before a routine probe.
+    pub(super) async fn routine(&self, span: Millis) {
+        match self.load.is_large() {
+            true => self.load.wait(Duration::from_millis(span.0)).await,
+            false => self.rest(span).await,
+        }
+    }
+
+    /// The same, unless the bell rings first. Returns whether it did.
+    pub(super) async fn is_woken(&self, bell: &mut watch::Receiver<u64>, span: Millis) -> bool {
+        tokio::select! {
+            biased;
+            () = self.until(bell) => true,
+            () = self.routine(span) => false,
+        }
+    }
+
+    pub(super) async fn routine_unless(&self, bell: &mut watch::Receiver<u64>, span: Millis) {
+        self.is_woken(bell, span).await;
+    }
+
+    /// Keeps the first probes of many clusters from starting at once.
+    pub(super) async fn first(&self) {
+        if self.load.is_large() {
+            self.load.wait(Duration::ZERO).await;
+        }
+    }
+
+    pub(super) fn is_stretched(&self) -> bool {
+        self.load.pacing().stretch_percent > 0
+    }
+
+    /// A routine pause, stretched up to `most`.
+    pub(super) fn stretched(&self, span: Millis, most: Millis) -> Millis {
+        let percent = 100 + u64::from(self.load.pacing().stretch_percent);
+        Millis(span.0 * percent / 100).min(most).max(span)
+    }
+
+    /// The pause of a costly probe that a failover does not wait for. It is stretched twice, up to `most`.
+    pub(super) fn stretched_far(&self, span: Millis, most: Millis) -> Millis {
+        self.stretched(self.stretched(span, most), most)
+    }
+
+    pub(super) fn urgency(&self) -> Urgency<'_> {
+        self.urgent.fetch_add(1, Ordering::Relaxed);
+        Urgency(&self.urgent)
+    }
+
+    /// A pause under suspicion. It grows up to `most` while many clusters are suspected.
+    pub(super) fn crowded(&self, span: Millis, most: Millis) -> Millis {
+        Millis(span.0 * self.urgent.load(Ordering::Relaxed).div_ceil(CROWD)).min(most).max(span)
+    }
 }
 
 #[cfg(test)]
@@ -72,6 +151,18 @@ mod tests {
         let pace = Pace::default();
         (0..pauses).for_each(|_| pace.note(Micros(late_ms * 1000)));
         pace.more()
+    }
+
+    #[test]
+    fn many_suspected_servers_share_the_rate_of_a_few() {
+        let pace = Pace::default();
+        let pause = || pace.crowded(Millis(20), Millis(250)).0;
+        let mut urgent: Vec<_> = (0..CROWD * 20).map(|_| pace.urgency()).collect();
+        assert_eq!(pause(), 250);
+        urgent.truncate(CROWD as usize * 3);
+        assert_eq!(pause(), 60);
+        urgent.clear();
+        assert_eq!(pause(), 20);
     }
 
     #[test]

@@ -69,6 +69,7 @@ impl Stock {
                     let mut lacks = self.lacks(cluster, &words);
                     lacks.extend(self.useless_passwords(cluster, &live));
                     live.lacks(&cluster.definition.name, lacks);
+                    tokio::task::coop::consume_budget().await;
                 }
                 let mut heard = Vec::new();
                 for cluster in group.clusters.values() {

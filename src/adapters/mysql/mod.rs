@@ -19,6 +19,7 @@ mod errant;
 mod events;
 mod fault;
 mod filters;
+mod hangup;
 mod home;
 mod neighbours;
 mod newcomer;
@@ -48,7 +49,7 @@ pub use sentry::{MhaLock, Sentry};
 pub use session::MysqlSession;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     path::PathBuf,
     sync::{Arc, Mutex},
     time::Duration,
@@ -134,7 +135,7 @@ struct Shared {
     secrets: Arc<Secrets>,
     tls: Mutex<TlsTable>,
     /// One per server that was ever named; bounded by the definitions.
-    targets: Mutex<BTreeMap<Key, Arc<Target>>>,
+    targets: Mutex<HashMap<Key, Arc<Target>>>,
     /// The targets from before a reload. A pinger may still hold one.
     outdated: Mutex<BTreeMap<Key, Arc<Target>>>,
     /// The servers of each cluster.
@@ -146,7 +147,7 @@ struct Shared {
     /// Outside channels of each server whose receivers have to be reconnected; see [`outside`].
     disturbed: Mutex<BTreeMap<Key, BTreeSet<String>>>,
     /// At most [`IDLE_MOST`] idle connections per server, between two looks or steps.
-    idle: Mutex<BTreeMap<Key, Vec<Idle>>>,
+    idle: Mutex<HashMap<Key, Vec<Idle>>>,
     /// Connections that keep a server closed between two steps, with the cluster's lock on it: whoever
     /// comes from elsewhere ends them, and the server does after a minute.
     closing: Mutex<BTreeMap<Key, (Wire, Eye)>>,
@@ -260,6 +261,14 @@ impl MysqlPort {
             self.shared.put_idle(place, wire, eye);
         }
         Ok(())
+    }
+
+    /// Closes all idle connections to a server but the newest.
+    pub fn trim(&self, place: &Place) {
+        let mut all = self.shared.idle.lock().expect("no panic under this lock");
+        if let Some(idle) = all.get_mut(&Shared::key(place)) {
+            idle.drain(..idle.len().saturating_sub(1));
+        }
     }
 
     /// A connection that holds no lock, for the guard on the server's own host: that only ever closes it.

@@ -10,10 +10,14 @@
 
 use std::sync::Arc;
 
-use conclave_core::{model::Mono, ports::PortError};
+use conclave_core::{
+    model::Mono,
+    ports::{Place, PortError},
+};
 use mysql_async::Row;
 
 use super::{
+    MysqlPort,
     dialect::{Dialect, quote},
     fault::Fault,
     reply::Named,
@@ -88,6 +92,25 @@ impl Sentry {
         }
         let what = || format!("ask {} which session holds {}", self.target.label, self.lock.name());
         found.map_err(|fault| fault.not_done(&what()))
+    }
+
+    /// [`Sentry::look_out`] without taking the lock, over one of the port's idle connections. It saves a connection
+    /// to each server.
+    ///
+    /// # Errors
+    /// The server did not answer.
+    pub async fn look_out_over(
+        &mut self,
+        (port, place): (&MysqlPort, &Place),
+        deadline: Mono,
+    ) -> Result<Option<String>, PortError> {
+        let (wire, eye) = port.shared.take_idle(place).map(|idle| (idle.wire, idle.eye)).unzip();
+        (self.wire, self.marker, self.has_taken) = (wire, None, false);
+        let found = self.look_out(false, deadline).await;
+        if let Some(wire) = self.wire.take() {
+            port.shared.put_idle(place, wire, eye.unwrap_or_default());
+        }
+        found
     }
 
     async fn ask(&mut self, takes: bool, deadline: Mono) -> Result<Option<String>, Fault> {

@@ -1,16 +1,31 @@
 //! The calls that change nothing.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Mutex};
 
-use conclave_core::model::ClusterName;
+use conclave_core::model::{ClusterName, Micros};
+use tokio::runtime::{Handle, RuntimeFlavor};
 
-use super::{Service, document, error::ApiError};
+use super::{Service, access::warn, document, error::ApiError};
 use crate::api::{
     build, check,
-    desk::{Desk, Findings},
+    desk::{Desk, Findings, Pacing, Snapshot},
+    document::StatusDocument,
     pb::{CheckRequest, CheckWhat, ClusterRequest, Document, StatusRequest},
     report,
 };
+
+/// Runs work that grows with the number of clusters. The manager's other tasks move to another thread meanwhile, and
+/// callers take turns, so that together they use one core at most.
+fn aside<T>(work: impl FnOnce() -> T) -> T {
+    static TURN: Mutex<()> = Mutex::new(());
+    if !Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread) {
+        return work();
+    }
+    tokio::task::block_in_place(|| {
+        let _turn = TURN.lock();
+        work()
+    })
+}
 
 impl<D: Desk> Service<D> {
     pub(super) fn local_status(
@@ -18,18 +33,48 @@ impl<D: Desk> Service<D> {
         ask: &StatusRequest,
         notice: &str,
     ) -> Result<Document, ApiError> {
-        let snapshot = self.desk.snapshot();
-        let wanted = (!ask.cluster.is_empty()).then(|| ClusterName::from(ask.cluster.as_str()));
-        if let Some(name) = &wanted {
-            self.known(name)?;
+        if ask.cluster.is_empty() {
+            return aside(|| self.status_of(&self.desk.snapshot(), None, notice));
         }
+        let name = ClusterName::from(ask.cluster.as_str());
+        self.known(&name)?;
+        self.status_of(&self.desk.snapshot_of(&name), Some(&name), notice)
+    }
+
+    fn status_of(
+        &self,
+        snapshot: &Snapshot,
+        wanted: Option<&ClusterName>,
+        notice: &str,
+    ) -> Result<Document, ApiError> {
         let names = snapshot.view.group.clusters.keys();
-        let names = names.filter(|name| wanted.as_ref().is_none_or(|wanted| wanted == *name));
+        let names = names.filter(|name| wanted.is_none_or(|wanted| wanted == *name));
         let findings: BTreeMap<ClusterName, Findings> =
             names.map(|name| (name.clone(), Findings::of(&snapshot.view, name))).collect();
-        let mut status = build::status(&snapshot, &findings, notice);
+        let mut status = build::status(snapshot, &findings, notice);
         self.add_expiries(&mut status);
+        self.add_pacing(&mut status);
         document(&status, status.exit_code)
+    }
+
+    /// Stretched probes are normal in a large group. Late ones are a warning.
+    fn add_pacing(&self, status: &mut StatusDocument) {
+        for (id, Pacing { stretch_percent, delay_us }) in self.desk.pacing() {
+            let Some(manager) = status.group.managers.iter_mut().find(|it| it.id == id) else {
+                continue;
+            };
+            let factor = f64::from(100 + stretch_percent) / 100.0;
+            manager.probe_stretch = (stretch_percent > 0).then_some(factor);
+            manager.probe_delay_us = (delay_us > 0).then_some(delay_us);
+            if delay_us > 0 {
+                let warning = format!(
+                    "manager {id} is overloaded, and its routine probes are {} late; give it more \
+                     CPU, or move clusters to another group",
+                    Micros(delay_us)
+                );
+                warn(status, warning);
+            }
+        }
     }
 
     pub(super) fn local_report(&self, what: &str) -> Result<Document, ApiError> {
@@ -43,7 +88,7 @@ impl<D: Desk> Service<D> {
     pub(super) fn explain(&self, ask: ClusterRequest, notice: &str) -> Result<Document, ApiError> {
         let name = ClusterName::from(ask.cluster.as_str());
         self.known(&name)?;
-        let snapshot = self.desk.snapshot();
+        let snapshot = self.desk.snapshot_of(&name);
         let findings = Findings::of(&snapshot.view, &name);
         let explained = build::explain(&snapshot, &name, &findings, notice);
         let explained = explained.ok_or_else(|| ApiError::not_found("the cluster was removed"))?;
@@ -69,12 +114,17 @@ impl<D: Desk> Service<D> {
             CheckWhat::Hosts => {
                 self.known(&name)?;
                 let tried = self.desk.try_out(&name).await;
-                check::audited_hosts(&self.desk.snapshot().view, &name, &tried)
+                check::audited_hosts(&self.desk.snapshot_of(&name).view, &name, &tried)
             }
             CheckWhat::Replication => {
                 self.known(&name)?;
                 let entries = self.desk.entries(&name).await;
-                check::replication(&self.desk.snapshot().view, &name, ask.lag_s.into(), &entries)
+                check::replication(
+                    &self.desk.snapshot_of(&name).view,
+                    &name,
+                    ask.lag_s.into(),
+                    &entries,
+                )
             }
         };
         document(&found, found.health.exit_code())

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Observer;
+use super::{Observer, change};
 use crate::{
     decide::{readiness, upkeep},
     model::{
-        Answer, Ballot, ClusterName, Epoch, Evidence, ManagerId, Micros, Mono, Nonce, ServerName,
-        Tally,
+        Answer, Ballot, ClusterName, Epoch, Evidence, Hearing, ManagerId, Micros, Mono, Nonce,
+        ServerName, Tally,
     },
     state::ClusterState,
 };
@@ -126,6 +126,29 @@ impl Observer {
             watch.counted.insert(ballot.manager, (ballot, question.sent));
         }
         counts
+    }
+
+    /// Whether this vote calls for a decision.
+    pub fn is_notable(&self, cluster: &ClusterName, ballot: &Ballot) -> bool {
+        let watch = self.clusters.get(cluster);
+        watch.is_some_and(|watch| change::is_notable(ballot, &watch.view, watch.is_semi_sync))
+    }
+
+    /// Whether a replica still receives from the primary, by this manager's polls.
+    pub fn is_heard(&self, state: &ClusterState, now: Mono) -> bool {
+        let watch = self.clusters.get(&state.definition.name);
+        watch.zip(state.primary()).is_some_and(|(watch, primary)| {
+            let hearing = watch.hearing(&state.definition, primary, now);
+            hearing.values().any(|heard| matches!(heard, Hearing::Hears { .. }))
+        })
+    }
+
+    /// Makes the next decision ask for votes, because a manager may have changed its vote. An open attempt asks at its
+    /// own pace.
+    pub fn ask_again(&mut self, cluster: &ClusterName) {
+        if let Some(watch) = self.clusters.get_mut(cluster).filter(|it| !it.has_open_attempt()) {
+            watch.view.last_ask = None;
+        }
     }
 
     /// Every voter has answered a question that was sent at `since` or later.

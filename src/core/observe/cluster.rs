@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::change;
 use crate::{
     decide::{
         ClusterView, ackers::Attendance, hear::Tracker, suspect::PingHistory, vouch::Vouches,
@@ -32,6 +33,8 @@ pub(super) struct Watch {
     pub(super) nudged: Option<(Mono, Mono)>,
     /// When the last secondary check began, and whether it confirmed the outage.
     pub(super) checked: Option<(Mono, bool)>,
+    /// The primary's commits wait for acknowledgements.
+    pub(super) is_semi_sync: bool,
     record: Option<Record>,
 }
 
@@ -61,6 +64,10 @@ impl Watch {
         self.counted.clear();
     }
 
+    pub(super) fn has_open_attempt(&self) -> bool {
+        self.record.is_some_and(|record| record.is_open)
+    }
+
     pub(super) fn own_trouble(&self) -> Option<Mono> {
         self.pings.as_ref()?.1.trouble()
     }
@@ -79,12 +86,12 @@ impl Watch {
         !is_asked || self.checked.is_some_and(|(began, confirmed)| confirmed && began >= since)
     }
 
-    /// Records a probe, unless a newer one of that server has ended first.
-    pub(super) fn record(&mut self, state: &ClusterState, look: Observation, now: Mono) {
+    /// Records a probe, unless a newer one of that server has ended first. Returns whether it shows a change.
+    pub(super) fn record(&mut self, state: &ClusterState, look: Observation, now: Mono) -> bool {
         if self.view.observations.get(&look.server).is_some_and(|old| look.at < old.at) {
-            return;
+            return false;
         }
-        self.trackers.entry(look.server.clone()).or_default().record(&look);
+        self.trackers.entry(look.server.clone()).or_default().record_ended(&look, now);
         if let Ok(facts) = &look.seen {
             if state.primary() == Some(&look.server) && facts.is_writable() {
                 self.view.seen_writable = Some(look.at);
@@ -95,6 +102,7 @@ impl Watch {
             };
         }
         if let Some(regime) = state.regime() {
+            self.is_semi_sync = regime.acks > 0;
             self.vouches.record(regime, &look);
             if let Some(primary) = state.definition.server(&regime.primary) {
                 self.attendance.record(regime, (&primary.host, primary.port), &look);
@@ -102,9 +110,11 @@ impl Watch {
                 self.view.stuck = self.attendance.stuck();
             }
         }
+        let is_news = change::is_news(self.view.observations.remove(&look.server), &look);
         self.view.observe(look, now);
         self.view.vouched = self.vouches.standing(self.view.observations.values());
         self.view.unarmed = self.vouches.unarmed();
+        is_news
     }
 
     /// Whether each other server still receives from the primary.

@@ -2,6 +2,7 @@
 //! [`Observer`], and take their votes and their [`View`] from it.
 
 mod ballot;
+pub mod change;
 mod cluster;
 #[cfg(test)]
 mod tests;
@@ -83,6 +84,11 @@ impl Observer {
         Self { me, beat: now, stalled: None, patience: STALL, nonce: 0, clusters: BTreeMap::new() }
     }
 
+    /// The manager whose observations these are.
+    pub fn me(&self) -> ManagerId {
+        self.me
+    }
+
     /// Notes that the process runs. After a stall it discards all pings and votes, and returns the stall's length.
     /// Every method that records or judges evidence calls this first.
     pub fn beat(&mut self, now: Mono) -> Option<Micros> {
@@ -132,6 +138,9 @@ impl Observer {
             watch.pings.get_or_insert_with(|| (server.clone(), PingHistory::new(began)));
         let was_suspect = pings.trouble().is_some();
         pings.record(began, ping);
+        if ping == Ping::Answered {
+            pings.time(began, now);
+        }
         Pinged {
             was_suspect,
             is_suspect: pings.trouble().is_some(),
@@ -151,14 +160,32 @@ impl Observer {
         self.clusters.get(cluster)?.own_trouble().map(|since| now.since(since))
     }
 
+    /// This manager's pings of a server; `None`: it pings another server of the cluster, or none.
+    pub fn pings(&self, cluster: &ClusterName, server: &ServerName) -> Option<&PingHistory> {
+        let (name, pings) = self.clusters.get(cluster)?.pings.as_ref()?;
+        (name == server).then_some(pings)
+    }
+
+    /// How long a ping of the primary may be under way before it is recorded as silent: half the adaptive deadline.
+    /// The other half is for new connections and polls, which may still clear the primary. `None`: the ping runs to
+    /// its own deadline.
+    pub fn overdue(
+        &self,
+        cluster: &ClusterName,
+        server: &ServerName,
+        policy: &Policy,
+    ) -> Option<Micros> {
+        Some(Micros(self.pings(cluster, server)?.deadline(policy)?.0 / 2))
+    }
+
     /// Another manager has suspected the primary for `span`.
     pub fn nudged(&mut self, cluster: &ClusterName, span: Micros, now: Mono) {
         self.watch(cluster, now).nudged = Some((now, now.minus(span)));
     }
 
-    /// Records a probe of a server.
-    pub fn looked(&mut self, state: &ClusterState, look: Observation, now: Mono) {
-        self.watch(&state.definition.name, now).record(state, look, now);
+    /// Records a probe of a server. Returns whether it shows a change that may call for a decision.
+    pub fn looked(&mut self, state: &ClusterState, look: Observation, now: Mono) -> bool {
+        self.watch(&state.definition.name, now).record(state, look, now)
     }
 
     /// An acker's relay log is about to be known as intact. Until then a failover would be refused.
@@ -241,18 +268,51 @@ impl Observer {
 
     /// Takes a new replicated state, and returns the attempts that have started since the last one.
     pub fn agreed(&mut self, group: &GroupState, now: Mono) -> Vec<FailoverId> {
+        self.agreed_on(group, group.clusters.keys(), now)
+    }
+
+    /// [`Observer::agreed`], where only these clusters were added, changed or removed.
+    pub fn agreed_on<'a>(
+        &mut self,
+        group: &GroupState,
+        changed: impl IntoIterator<Item = &'a ClusterName>,
+        now: Mono,
+    ) -> Vec<FailoverId> {
         self.beat(now);
-        self.clusters.retain(|name, _| group.clusters.contains_key(name));
+        let mut started = Vec::new();
+        for name in changed {
+            match group.get(name) {
+                Some(cluster) => started.extend(self.watch(name, now).follow_record(cluster, now)),
+                None => drop(self.clusters.remove(name)),
+            }
+        }
+        // A probe may have ended after its cluster was removed.
+        if self.clusters.len() > group.clusters.len() {
+            self.clusters.retain(|name, _| group.clusters.contains_key(name));
+        }
         let stalls = group.iter().map(|(_, it)| Micros::from(it.definition.policy.stall_ms));
         self.patience = stalls.min().unwrap_or(STALL);
-        group
-            .iter()
-            .filter_map(|(name, cluster)| self.watch(name, now).follow_record(cluster, now))
-            .collect()
+        started
     }
 
     /// A copy of all observations, for one decision.
     pub fn view(&mut self, frame: Frame) -> View {
+        let group = frame.group.clone();
+        let mut view = self.empty_view(frame);
+        group.clusters.keys().for_each(|name| self.add_to(&mut view, name));
+        view
+    }
+
+    /// Copies the observations of one cluster into a view.
+    pub fn add_to(&mut self, view: &mut View, name: &ClusterName) {
+        if let Some(cluster) = view.group.get(name) {
+            view.clusters
+                .insert(name.clone(), self.watch(name, view.now).snapshot(cluster, view.now));
+        }
+    }
+
+    /// A view without the observations of any cluster.
+    pub fn empty_view(&mut self, frame: Frame) -> View {
         let Frame {
             term,
             voters,
@@ -265,10 +325,7 @@ impl Observer {
             wall_ms,
         } = frame;
         self.beat(now);
-        let clusters = group
-            .iter()
-            .map(|(name, cluster)| (name.clone(), self.watch(name, now).snapshot(cluster, now)));
-        let clusters = clusters.collect();
+        let clusters = BTreeMap::new();
         let (me, stalled) = (self.me, self.stalled);
         View {
             me,

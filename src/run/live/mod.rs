@@ -1,19 +1,23 @@
 //! Shares one manager's [`Observer`] between its tasks, and wakes the tasks that wait for an observation. The lock
 //! is never held across an await.
 
+mod attention;
+
 pub use conclave_core::observe::{Frame, PULSE, Question};
 
+pub(super) use self::attention::{Attention, Bell};
+
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, Mutex, MutexGuard},
 };
 
 use conclave_core::{
     decide::{ClusterView, StepOrder, View, Wish, suspect::Ping},
     model::{
-        Amount, Answer, Audit, Ballot, ClusterName, Family, GtidSet, ManagerId, Micros, Millis,
-        Mono, Nonce, Observation, Policy, Progress, Refusal, Route, ServerName, StepId,
-        StepOutcome, Survey, Vip,
+        Amount, Audit, Ballot, ClusterName, Family, GtidSet, ManagerId, Micros, Millis, Mono,
+        Nonce, Observation, Policy, Progress, Refusal, Route, ServerName, StepId, StepOutcome,
+        Survey, Vip,
     },
     observe::{Observer, Pinged},
     ports::Place,
@@ -21,10 +25,14 @@ use conclave_core::{
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
-use crate::adapters::mysql::MhaLock;
+use self::attention::{Bells, Vote};
+use crate::{adapters::mysql::MhaLock, api::desk::Pacing};
 
 /// Shortest pause between two alarms for one cluster.
 const ALARM: Micros = Micros(250_000);
+
+/// The most clusters whose observations are copied while the lock is held.
+const COPIED: usize = 32;
 
 /// How often a host is checked for the prerequisites of binlog recovery, and how often after a failed check.
 const INSPECTION: Micros = Micros(600_000_000);
@@ -40,15 +48,28 @@ pub struct Live {
 
 struct Inner {
     observer: Observer,
-    signals: BTreeMap<ClusterName, Signals>,
+    signals: HashMap<ClusterName, Signals>,
+    /// The clusters that have changed since the decision loop last asked.
+    changed: BTreeSet<ClusterName>,
+    wake: Arc<Notify>,
+    /// The pace of each manager's probes, and when it was reported.
+    pacing: BTreeMap<u64, (Pacing, Mono)>,
 }
 
 /// The signals between the tasks of one cluster.
 #[derive(Default)]
 struct Signals {
-    /// Counts the beginnings of a suspicion. A probe that waits for its turn then goes at once.
-    alarm: watch::Sender<u64>,
+    bells: Bells,
+    /// When the alarm last rang for another manager's suspicion, and for this manager's own.
     alarmed_at: Option<Mono>,
+    suspected_at: Option<Mono>,
+    vote: Vote,
+    /// The leader waits for more than the next round of votes, so every poll calls for a decision.
+    is_unsettled: bool,
+    /// A poll is followed by a stretched pause.
+    is_resting: bool,
+    /// An operator's request waits for polls that begin after this time.
+    awaits_polls: Option<Mono>,
     /// The group that has taken the cluster over.
     claimed: Option<String>,
     /// The foreign managers that hold MHA's locks.
@@ -70,7 +91,17 @@ struct Requester {
 
 impl Inner {
     fn signals(&mut self, cluster: &ClusterName) -> &mut Signals {
-        self.signals.entry(cluster.clone()).or_default()
+        if !self.signals.contains_key(cluster) {
+            self.signals.insert(cluster.clone(), Signals::default());
+        }
+        self.signals.get_mut(cluster).expect("it was just inserted")
+    }
+
+    /// Calls for a decision on a cluster.
+    fn touch(&mut self, cluster: &ClusterName) {
+        if self.changed.insert(cluster.clone()) {
+            self.wake.notify_one();
+        }
     }
 
     /// Sends the probes out now, unless they were sent a moment ago.
@@ -78,7 +109,7 @@ impl Inner {
         let signals = self.signals(cluster);
         if signals.alarmed_at.is_none_or(|at| now.since(at) >= ALARM) {
             signals.alarmed_at = Some(now);
-            signals.alarm.send_modify(|count| *count += 1);
+            signals.ring_alarm();
         }
     }
 
@@ -92,8 +123,15 @@ impl Inner {
 impl Live {
     /// Starts without observations.
     pub fn new(me: ManagerId, now: Mono) -> Self {
-        let inner = Inner { observer: Observer::new(me, now), signals: BTreeMap::new() };
-        Self { inner: Arc::new(Mutex::new(inner)), wake: Arc::new(Notify::new()) }
+        let wake = Arc::new(Notify::new());
+        let inner = Inner {
+            observer: Observer::new(me, now),
+            signals: HashMap::new(),
+            changed: BTreeSet::new(),
+            wake: wake.clone(),
+            pacing: BTreeMap::new(),
+        };
+        Self { inner: Arc::new(Mutex::new(inner)), wake }
     }
 
     /// Takes the lock, and first checks whether this manager has stalled. A stall discards the earlier observations.
@@ -122,12 +160,11 @@ impl Live {
         let mut inner = self.lock(now);
         let Pinged { was_suspect, is_suspect, again } =
             inner.observer.pinged(cluster, server, began, (ping, policy), now);
-        if is_suspect && !was_suspect {
-            inner.raise_alarm(cluster, now);
+        if was_suspect != is_suspect {
+            inner.suspicion_changed(cluster, is_suspect, now);
         }
-        drop(inner);
-        if was_suspect != is_suspect || ping != Ping::Answered {
-            self.wake.notify_one();
+        if is_suspect {
+            inner.follow_vote((cluster, server), policy, None, now);
         }
         again
     }
@@ -144,9 +181,11 @@ impl Live {
 
     /// Records that another manager suspects the primary.
     pub fn nudged(&self, cluster: &ClusterName, span: Micros, now: Mono) {
-        self.lock(now).observer.nudged(cluster, span, now);
-        self.alarmed(cluster, now);
-        self.wake.notify_one();
+        let mut inner = self.lock(now);
+        inner.observer.nudged(cluster, span, now);
+        inner.observer.ask_again(cluster);
+        inner.raise_alarm(cluster, now);
+        inner.touch(cluster);
     }
 
     /// Probes at once, because the leader suspects the primary and needs a fresh vote.
@@ -159,13 +198,12 @@ impl Live {
 
     /// A channel that changes whenever a suspicion of the cluster's primary begins or is reported.
     pub fn alarm(&self, cluster: &ClusterName, now: Mono) -> watch::Receiver<u64> {
-        self.lock(now).signals(cluster).alarm.subscribe()
+        self.bell(cluster, Bell::Alarm, now)
     }
 
     /// Records a probe of a server.
     pub fn looked(&self, state: &ClusterState, look: Observation, now: Mono) {
-        self.lock(now).observer.looked(state, look, now);
-        self.wake.notify_one();
+        self.polled(state, look, now);
     }
 
     /// An audit of a server has ended, and `note` puts its findings in.
@@ -175,15 +213,20 @@ impl Live {
         server: &ServerName,
         note: impl FnOnce(&mut Audit),
     ) {
-        self.with(cluster, |seen| {
+        self.change(cluster, |seen| {
             let audit = seen.audits.entry(server.clone()).or_default();
+            let (host, setup) = (audit.host.clone(), audit.setup.clone());
             let files = |audit: &Audit| audit.host.as_ref().and_then(|host| host.files.clone());
             let before = files(audit);
             note(audit);
+            let is_news = audit.host != host
+                || audit.setup.as_ref().map(|(_, it)| it) != setup.as_ref().map(|(_, it)| it)
+                || audit.lasting(Micros(0), Mono::default()).next().is_some();
             // A failed check for binlog recovery may have used the wrong directory, so it is repeated.
             if files(audit) != before {
                 seen.disks.retain(|name, (_, found)| name != server || found.is_ok());
             }
+            is_news
         });
     }
 
@@ -216,7 +259,11 @@ impl Live {
         began: Mono,
         who: Result<String, String>,
     ) {
-        self.held().observer.saw_vip(cluster, address, began, who);
+        let mut inner = self.held();
+        if inner.observer.seen(cluster).is_some_and(|seen| seen.vips.get(address) != Some(&who)) {
+            inner.touch(cluster);
+        }
+        inner.observer.saw_vip(cluster, address, began, who);
     }
 
     /// Records which foreign manager holds this MHA lock.
@@ -228,15 +275,18 @@ impl Live {
             None => rivals.remove(&lock),
         };
         let rival = inner.rival(cluster);
-        if let Some(seen) = inner.observer.seen_mut(cluster) {
+        if let Some(seen) = inner.observer.seen_mut(cluster).filter(|seen| seen.rival != rival) {
             seen.rival = rival;
+            inner.touch(cluster);
         }
     }
 
     /// Records which group has taken the cluster over from this one; `None`: no group has.
     pub fn saw_claim(&self, cluster: &ClusterName, by: Option<String>, now: Mono) {
         let mut inner = self.lock(now);
-        inner.signals(cluster).claimed = by;
+        if std::mem::replace(&mut inner.signals(cluster).claimed, by.clone()) != by {
+            inner.touch(cluster);
+        }
         inner.observer.notes(cluster, now).rival = inner.rival(cluster);
     }
 
@@ -253,9 +303,10 @@ impl Live {
         login: Result<(), String>,
         now: Mono,
     ) {
-        self.with(cluster, |seen| {
-            seen.tried(Route::Host(server.clone()), login.is_ok(), now);
-            seen.logins.insert(server.clone(), login);
+        self.change(cluster, |seen| {
+            let is_in = login.is_ok();
+            seen.tried(Route::Host(server.clone()), is_in, now);
+            seen.logins.insert(server.clone(), login).is_none_or(|before| before.is_ok() != is_in)
         });
     }
 
@@ -272,8 +323,9 @@ impl Live {
 
     /// Records the result of a secondary check that started at `began`.
     pub fn checked(&self, cluster: &ClusterName, began: Mono, is_confirmed: bool) {
-        self.held().observer.checked(cluster, began, is_confirmed);
-        self.wake.notify_one();
+        let mut inner = self.held();
+        inner.observer.checked(cluster, began, is_confirmed);
+        inner.touch(cluster);
     }
 
     /// Whether the secondary check has confirmed the suspicion that began `span` ago.
@@ -332,10 +384,11 @@ impl Live {
 
     /// Records a vote that answers this manager's request.
     pub fn counted(&self, question: &Question, ballot: Ballot, now: Mono) {
-        let is_up = ballot.answer == Answer::Up;
-        let counts = self.lock(now).observer.counted(question, ballot, now);
-        if counts && !is_up {
-            self.wake.notify_one();
+        let (mut inner, cluster) = (self.lock(now), &question.cluster);
+        let is_notable =
+            inner.observer.is_notable(cluster, &ballot) || inner.signals(cluster).is_unsettled;
+        if inner.observer.counted(question, ballot, now) && is_notable {
+            inner.touch(cluster);
         }
     }
 
@@ -366,8 +419,7 @@ impl Live {
         let mut inner = self.held();
         inner.observer.step_ended(cluster, step, now);
         inner.signals(cluster).acted.remove(&step);
-        drop(inner);
-        self.wake.notify_one();
+        inner.touch(cluster);
     }
 
     /// The VIPs that a server held and has just dropped. No server holds them now, so they need no probe.
@@ -385,7 +437,7 @@ impl Live {
         let nobody =
             |address| (address, Err("the server that held the VIP has released it".to_owned()));
         self.with(cluster, |seen| seen.vips.extend(addresses.into_iter().map(nobody)));
-        self.wake.notify_one();
+        self.held().touch(cluster);
     }
 
     /// Records that a step has made progress.
@@ -444,7 +496,9 @@ impl Live {
     /// A dry run waits for the list of the primary's busy sessions, until it calls [`Live::surveyed_enough`].
     pub fn want_survey(&self, cluster: &ClusterName) {
         self.count_dry_runs(cluster, 1);
-        self.wake.notify_one();
+        let mut inner = self.held();
+        inner.signals(cluster).end_rest();
+        inner.touch(cluster);
     }
 
     fn count_dry_runs(&self, cluster: &ClusterName, more: isize) {
@@ -465,7 +519,7 @@ impl Live {
     /// Records the result of a session check that started at `began`.
     pub fn surveyed(&self, cluster: &ClusterName, began: Mono, answer: Result<Survey, String>) {
         self.with(cluster, |seen| seen.survey = Some((began, answer)));
-        self.wake.notify_one();
+        self.held().touch(cluster);
     }
 
     /// Stops the session checks, and keeps the last result.
@@ -489,33 +543,66 @@ impl Live {
 
     /// Updates the observations that depend on an attempt's record, after the replicated state has changed.
     pub fn agreed(&self, group: &GroupState, now: Mono) {
+        let all: Vec<ClusterName> = group.clusters.keys().cloned().collect();
+        self.agreed_on(group, &all, now);
+    }
+
+    /// [`Live::agreed`], where only these clusters were added, changed or removed.
+    pub(super) fn agreed_on(&self, group: &GroupState, changed: &[ClusterName], now: Mono) {
         let mut inner = self.lock(now);
-        inner.signals.retain(|name, _| group.clusters.contains_key(name));
-        for id in inner.observer.agreed(group, now) {
+        for name in changed {
+            inner.signals(name).state_changed();
+            inner.touch(name);
+        }
+        if inner.signals.len() > group.clusters.len()
+            || changed.iter().any(|it| group.get(it).is_none())
+        {
+            inner.signals.retain(|name, _| group.clusters.contains_key(name));
+        }
+        for id in inner.observer.agreed_on(group, changed, now) {
             if let Some(requester) = inner.signals(&id.cluster).requester.take() {
                 let _ = requester.sentences.send(format!("opened {id}"));
             }
         }
-        drop(inner);
-        self.wake.notify_one();
     }
 
-    /// A copy of everything, for one tick.
+    /// A copy of all observations.
     pub fn view(&self, frame: Frame) -> View {
+        let all: Vec<ClusterName> = frame.group.clusters.keys().cloned().collect();
+        self.view_of(frame, &all)
+    }
+
+    /// A copy of the observations of these clusters.
+    pub(super) fn view_of(&self, frame: Frame, clusters: &[ClusterName]) -> View {
         let mut inner = self.lock(frame.now);
-        let Inner { observer, signals } = &mut *inner;
-        for (cluster, signals) in signals {
+        let mut view = inner.observer.empty_view(frame);
+        for (count, cluster) in (1..).zip(clusters) {
             // An operator who has gone away must not keep the next one waiting.
-            if signals.requester.take_if(|it| it.sentences.is_closed()).is_some() {
-                observer.end_wish(cluster);
+            let requester = inner.signals.get_mut(cluster).map(|it| &mut it.requester);
+            if requester.and_then(|it| it.take_if(|it| it.sentences.is_closed())).is_some() {
+                inner.observer.end_wish(cluster);
+            }
+            inner.observer.add_to(&mut view, cluster);
+            if count % COPIED == 0 {
+                drop(inner);
+                std::thread::yield_now();
+                inner = self.held();
             }
         }
-        observer.view(frame)
+        view
     }
 
     pub(super) fn with(&self, cluster: &ClusterName, change: impl FnOnce(&mut ClusterView)) {
         if let Some(seen) = self.held().observer.seen_mut(cluster) {
             change(seen);
+        }
+    }
+
+    /// `change` returns whether it calls for a decision.
+    fn change(&self, cluster: &ClusterName, change: impl FnOnce(&mut ClusterView) -> bool) {
+        let mut inner = self.held();
+        if inner.observer.seen_mut(cluster).is_some_and(change) {
+            inner.touch(cluster);
         }
     }
 
@@ -536,9 +623,10 @@ impl Live {
             return Err(format!("another operator's request for {cluster} is in progress"));
         }
         inner.observer.wish(cluster, wish, now);
-        inner.signals(cluster).requester = Some(Requester { sentences, refusals });
-        drop(inner);
-        self.wake.notify_one();
+        let signals = inner.signals(cluster);
+        signals.requester = Some(Requester { sentences, refusals });
+        signals.awaits_polls = signals.end_rest().then_some(now);
+        inner.touch(cluster);
         Ok(())
     }
 

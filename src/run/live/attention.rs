@@ -1,0 +1,269 @@
+//! Tells the probes and the decision loop which clusters need them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use conclave_core::{
+    decide::ClusterView,
+    model::{Answer, ClusterName, Micros, Mono, Observation, Policy, Receiver, ServerName},
+    observe::change::{self, Due},
+    ports::Place,
+    state::ClusterState,
+};
+use tokio::sync::{Mutex, watch};
+
+use super::{ALARM, Inner, Live, Signals};
+use crate::api::desk::Pacing;
+
+/// How long an operator's request waits for the polls that it has woken.
+const POLLS: Micros = Micros(1_000_000);
+
+/// How long status shows the pace that a manager has reported.
+const PACING: Micros = Micros(10_000_000);
+
+/// A signal to the tasks of one cluster.
+#[derive(Clone, Copy)]
+pub(in crate::run) enum Bell {
+    /// A suspicion has begun or was reported, or stretched pauses must end.
+    Alarm,
+    /// The same, or a ping is slow.
+    Poll,
+    /// This manager has begun to suspect the primary, or its vote now allows a failover.
+    Vote,
+    /// The cluster's replicated state has changed.
+    State,
+}
+
+#[derive(Default)]
+pub(super) struct Bells {
+    rings: [watch::Sender<u64>; 4],
+    /// The routine probes of each server take turns.
+    turns: BTreeMap<ServerName, Arc<Mutex<()>>>,
+    /// When a slow ping last rang for a poll.
+    slow_at: Mono,
+}
+
+impl Bells {
+    fn ring(&self, bell: Bell) {
+        self.rings[bell as usize].send_modify(|count| *count += 1);
+    }
+}
+
+/// The two conditions of a failover, by this manager's probes during a suspicion.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Vote {
+    is_down: bool,
+    is_unheard: bool,
+}
+
+/// Why a server is polled next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::run) enum Attention {
+    /// The primary has been suspected for this long.
+    Suspected(Micros),
+    /// A failover is open. In a switchover the servers are healthy, and its steps poll them.
+    Failover,
+    /// An acker's relay log is about to be confirmed as intact.
+    Vouching,
+    Usual,
+    /// The next poll can wait. Until then, this one holds a failover up or counts for nothing: its server failed to
+    /// answer, is the primary, or receives from its source.
+    Unchanged,
+}
+
+impl Signals {
+    pub(super) fn ring_alarm(&mut self) {
+        self.is_resting = false;
+        self.bells.ring(Bell::Alarm);
+        self.bells.ring(Bell::Poll);
+    }
+
+    /// Ends stretched pauses. Returns whether there were any.
+    pub(super) fn end_rest(&mut self) -> bool {
+        let was_resting = self.is_resting;
+        if was_resting {
+            self.ring_alarm();
+        }
+        was_resting
+    }
+
+    pub(super) fn state_changed(&mut self) {
+        self.end_rest();
+        self.bells.ring(Bell::State);
+    }
+}
+
+impl Inner {
+    /// This manager has begun or ceased to suspect the primary. Another manager's report may have rung the alarm a
+    /// moment ago, before the probes could see anything, so that alarm does not count.
+    pub(super) fn suspicion_changed(&mut self, cluster: &ClusterName, is_suspect: bool, now: Mono) {
+        self.touch(cluster);
+        let signals = self.signals(cluster);
+        signals.vote = Vote::default();
+        if is_suspect {
+            signals.bells.ring(Bell::Vote);
+            if signals.suspected_at.is_none_or(|at| now.since(at) >= ALARM) {
+                (signals.suspected_at, signals.alarmed_at) = (Some(now), Some(now));
+                signals.ring_alarm();
+            }
+        }
+    }
+
+    /// Has the leader ask again as soon as this manager's vote allows a failover. `is_unheard`: `None` after a ping.
+    pub(super) fn follow_vote(
+        &mut self,
+        (cluster, primary): (&ClusterName, &ServerName),
+        policy: &Policy,
+        is_unheard: Option<bool>,
+        now: Mono,
+    ) {
+        let pings = self.observer.pings(cluster, primary);
+        let is_down = pings.is_some_and(|pings| pings.judge(policy, now).0 == Answer::Down);
+        let signals = self.signals(cluster);
+        let vote = Vote { is_down, is_unheard: is_unheard.unwrap_or(signals.vote.is_unheard) };
+        if std::mem::replace(&mut signals.vote, vote) != vote && vote.is_down && vote.is_unheard {
+            signals.bells.ring(Bell::Vote);
+            self.observer.ask_again(cluster);
+            self.touch(cluster);
+        }
+    }
+
+    fn is_stretched(&self) -> bool {
+        let own = self.pacing.get(&self.observer.me().0);
+        own.is_some_and(|(pacing, _)| pacing.stretch_percent > 0)
+    }
+}
+
+impl Live {
+    pub(in crate::run) fn bell(
+        &self,
+        cluster: &ClusterName,
+        bell: Bell,
+        now: Mono,
+    ) -> watch::Receiver<u64> {
+        self.lock(now).signals(cluster).bells.rings[bell as usize].subscribe()
+    }
+
+    pub(in crate::run) fn turns(&self, place: &Place) -> Arc<Mutex<()>> {
+        let mut inner = self.held();
+        inner
+            .signals(&place.cluster)
+            .bells
+            .turns
+            .entry(place.server.name.clone())
+            .or_default()
+            .clone()
+    }
+
+    /// For how long this manager's pings of this very server have failed.
+    pub(in crate::run) fn suspicion(&self, place: &Place, now: Mono) -> Option<Micros> {
+        let inner = self.lock(now);
+        Some(now.since(inner.observer.pings(&place.cluster, &place.server.name)?.trouble()?))
+    }
+
+    /// A ping of the primary is slow. Returns the duration after which it is to be recorded as silent.
+    pub(in crate::run) fn slow_ping(
+        &self,
+        (place, policy): (&Place, &Policy),
+        may_poll: bool,
+        now: Mono,
+    ) -> Option<Micros> {
+        let mut inner = self.lock(now);
+        let bells = &mut inner.signals(&place.cluster).bells;
+        if may_poll && now.since(bells.slow_at) >= policy.watch_interval_ms.into() {
+            bells.slow_at = now;
+            bells.ring(Bell::Poll);
+        }
+        inner.observer.overdue(&place.cluster, &place.server.name, policy)
+    }
+
+    /// Records a poll.
+    pub(in crate::run) fn polled(
+        &self,
+        state: &ClusterState,
+        look: Observation,
+        now: Mono,
+    ) -> Attention {
+        let cluster = &state.definition.name;
+        let may_wait = look.seen.as_ref().map_or(true, |facts| {
+            state.is_primary(&look.server)
+                || facts.replica.as_ref().is_some_and(|link| link.receiver == Receiver::On)
+        });
+        let mut inner = self.lock(now);
+        let is_news = inner.observer.looked(state, look, now);
+        if is_news || inner.signals(cluster).is_unsettled {
+            inner.touch(cluster);
+        }
+        if let Some(age) = inner.observer.trouble(cluster, now) {
+            if let Some(primary) = state.primary().filter(|_| state.attempt.is_none()) {
+                let is_unheard = Some(!inner.observer.is_heard(state, now));
+                inner.follow_vote((cluster, primary), &state.definition.policy, is_unheard, now);
+            }
+            return Attention::Suspected(age);
+        }
+        if state.attempt.as_ref().is_some_and(|it| it.opening.cause.switchover().is_none()) {
+            return Attention::Failover;
+        }
+        if inner.observer.awaits_vouching(state) {
+            return Attention::Vouching;
+        }
+        let is_idle = inner.observer.seen(cluster).is_some_and(|seen| {
+            seen.wish.is_none() && !seen.is_survey_wanted && seen.running.is_empty()
+        });
+        if is_news || !may_wait || !is_idle || state.attempt.is_some() || state.primary().is_none()
+        {
+            return Attention::Usual;
+        }
+        inner.signals(cluster).is_resting = inner.is_stretched();
+        Attention::Unchanged
+    }
+
+    /// The clusters that have changed since the last call.
+    pub(in crate::run) fn take_changed(&self) -> BTreeSet<ClusterName> {
+        std::mem::take(&mut self.held().changed)
+    }
+
+    /// Whether an operator's request still waits for polls to replace those from before a stretched pause.
+    pub(in crate::run) fn awaits_polls(&self, cluster: &ClusterName, now: Mono) -> bool {
+        let inner = self.held();
+        let since = inner.signals.get(cluster).and_then(|it| it.awaits_polls);
+        let waiting =
+            since.filter(|since| now.since(*since) < POLLS).zip(inner.observer.seen(cluster));
+        waiting.is_some_and(|(since, seen)| {
+            seen.observations.values().any(|look| look.seen.is_ok() && look.at < since)
+        })
+    }
+
+    /// The leader has decided on a cluster, and found work there if `is_busy`. Returns when the next decision is due.
+    pub(in crate::run) fn decided(
+        &self,
+        state: &ClusterState,
+        seen: &ClusterView,
+        is_busy: bool,
+        now: Mono,
+    ) -> Due {
+        let (mut inner, cluster) = (self.held(), &state.definition.name);
+        // The decision may have asked for votes.
+        let asked = inner.observer.seen(cluster).and_then(|seen| seen.last_ask);
+        let due = match change::due(state, seen, asked, now) {
+            Due::Votes(_) if is_busy => Due::Soon,
+            due => due,
+        };
+        inner.signals(cluster).is_unsettled = !matches!(due, Due::Votes(_));
+        due
+    }
+
+    /// Records the pace of a manager's probes.
+    pub(in crate::run) fn paced(&self, manager: u64, pacing: Pacing, now: Mono) {
+        self.held().pacing.insert(manager, (pacing, now));
+    }
+
+    /// The pace of this manager's probes, and of those that it has asked for votes recently.
+    pub(in crate::run) fn pacing(&self, now: Mono) -> BTreeMap<u64, Pacing> {
+        let inner = self.held();
+        let recent = inner.pacing.iter().filter(|(_, (_, at))| now.since(*at) < PACING);
+        recent.map(|(manager, (pacing, _))| (*manager, *pacing)).collect()
+    }
+}

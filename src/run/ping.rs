@@ -1,0 +1,223 @@
+//! Pings a primary over a standing connection and over new ones, and reports a suspicion to the leader.
+
+use std::{pin::pin, time::Duration};
+
+use conclave_core::{
+    decide::suspect::{FRESH_EVERY, Ping},
+    model::{ClusterName, MhaHook, MhaScript, Micros, Millis, Mono, PingType, Policy, ServerName},
+    ports::{Clock, Place},
+};
+use tokio::time::timeout;
+
+use super::{
+    live::Bell,
+    probe::{State, Supervisor, target},
+};
+use crate::adapters::{
+    clock::SystemClock,
+    mysql::{PingOutcome, Pinger},
+};
+
+/// Pause between two reports of a suspicion to the leader, and the longest one while many clusters are suspected.
+const NUDGE: Millis = Millis(50);
+const CROWDED_NUDGE: Millis = Millis(200);
+
+/// The longest pause between pings of a suspected primary while many clusters are suspected.
+const CROWDED_PING: Millis = Millis(250);
+
+/// The longest stretched pauses between pings over the standing connection, and between new connections.
+const STRETCHED_PING: Millis = Millis(500);
+const STRETCHED_FRESH: Millis = Millis(10_000);
+
+/// A ping that takes this long makes the manager poll the replicas, so that their silence is measured from then on.
+const SLOW: Micros = Micros(50_000);
+
+/// A lost standing connection is acted on without a pause at most this often.
+const HASTE: Micros = Micros(1_000_000);
+
+/// Pause between two checks for a missing password.
+const PASSWORD: Duration = Duration::from_secs(2);
+
+impl Supervisor {
+    /// Pings a primary in two ways at once, and reports trouble.
+    pub(super) async fn pings(&self, state: &State, cluster: &ClusterName, primary: &ServerName) {
+        let Some((place, policy)) = target(state, cluster, primary) else { return };
+        tokio::join!(
+            self.standing(&place, &policy),
+            self.fresh(&place, &policy),
+            self.tell(&place),
+            self.second(state, &place, &policy),
+        );
+    }
+
+    /// As long as this manager suspects the primary, runs its secondary check, if the cluster has one.
+    async fn second(&self, state: &State, place: &Place, policy: &Policy) {
+        let cluster = &place.cluster;
+        let hook = state.borrow().clusters.get(cluster).and_then(|agreed| {
+            let is_it = |mha: MhaHook| mha.script == MhaScript::SecondaryCheck;
+            let mut hooks = agreed.definition.hooks.iter();
+            hooks.find(|hook| hook.mha.is_some_and(is_it)).cloned()
+        });
+        let Some(hook) = hook else { return };
+        let mut vote = self.live.bell(cluster, Bell::Vote, SystemClock.now());
+        loop {
+            let began = SystemClock.now();
+            let Some(span) = self.live.suspicion(place, began) else {
+                self.pace.until(&mut vote).await;
+                continue;
+            };
+            if self.live.has_confirmed(cluster, span, began) {
+                self.pace.rest_unless(&mut vote, NUDGE).await;
+                continue;
+            }
+            let deadline = began.plus(hook.deadline_ms);
+            let end =
+                Box::pin(self.hooks.secondary_check(&hook, place, policy.ping, deadline)).await;
+            if let Err(error) = &end {
+                tracing::error!(%cluster, "secondary check: {error}");
+            }
+            let is_confirmed = matches!(end, Ok(0));
+            self.live.checked(cluster, began, is_confirmed);
+            // It logs in to other hosts: not too often.
+            self.pace.rest(if is_confirmed { NUDGE } else { Millis(1000) }).await;
+        }
+    }
+
+    /// A connection that the server closes is pinged at once. That ping fails, and the next one connects at once.
+    async fn standing(&self, place: &Place, policy: &Policy) {
+        if policy.ping == PingType::Connect {
+            return;
+        }
+        let mut alarm = self.live.alarm(&place.cluster, SystemClock.now());
+        let mut pinger = self.pinger(place).await;
+        // A vote is up only while the last answer is younger than silence_ms.
+        let longest = STRETCHED_PING.min(Millis(policy.silence_ms.0 / 4));
+        let mut hurried_at = Mono::default();
+        loop {
+            let (began, was_connected) = (SystemClock.now(), pinger.is_connected());
+            let (deadline, slow) = limits(&pinger, policy, began);
+            let ping = pinger.ping_standing(policy.ping, deadline);
+            let outcome = self.unless_overdue((place, policy), (began, slow), ping).await;
+            let may_hurry = began.since(hurried_at) >= HASTE;
+            let is_lost = was_connected && matches!(outcome, PingOutcome::Refused { .. });
+            match self.note(place, policy, (began, &outcome)) {
+                Some(_) if is_lost && may_hurry => hurried_at = began,
+                Some(soon) => self.pace.rest(self.pace.crowded(soon, CROWDED_PING)).await,
+                None => {
+                    let pause = self.pace.stretched(policy.ping_interval_ms, longest);
+                    tokio::select! {
+                        () = self.pace.routine_unless(&mut alarm, pause) => {}
+                        () = pinger.closed(), if may_hurry => {}
+                    }
+                }
+            }
+        }
+    }
+
+    async fn fresh(&self, place: &Place, policy: &Policy) {
+        let mut alarm = self.live.alarm(&place.cluster, SystemClock.now());
+        let pinger = self.pinger(place).await;
+        let calm = Millis(policy.ping_interval_ms.0 * FRESH_EVERY);
+        loop {
+            let began = SystemClock.now();
+            let (deadline, slow) = limits(&pinger, policy, began);
+            let ping = Box::pin(pinger.ping_fresh(deadline));
+            let (outcome, longest) = match policy.ping {
+                // These are the only pings.
+                PingType::Connect => {
+                    (self.unless_overdue((place, policy), (began, slow), ping).await, calm)
+                }
+                PingType::Select | PingType::Insert => (ping.await, STRETCHED_FRESH),
+            };
+            match self.note(place, policy, (began, &outcome)) {
+                Some(soon) => self.pace.rest(self.pace.crowded(soon, CROWDED_PING)).await,
+                None => {
+                    self.pace
+                        .routine_unless(&mut alarm, self.pace.stretched_far(calm, longest))
+                        .await
+                }
+            }
+        }
+    }
+
+    /// Waits for a ping. An overdue one is recorded as silent while it goes on, so a late answer still counts.
+    async fn unless_overdue(
+        &self,
+        (place, policy): (&Place, &Policy),
+        (began, slow): (Mono, Mono),
+        ping: impl Future<Output = PingOutcome>,
+    ) -> PingOutcome {
+        let mut ping = pin!(ping);
+        if let Ok(outcome) = timeout(SystemClock.left(slow), &mut ping).await {
+            return outcome;
+        }
+        let may_poll = self.pace.load.note_slow();
+        let Some(overdue) = self.live.slow_ping((place, policy), may_poll, SystemClock.now())
+        else {
+            return ping.await;
+        };
+        if let Ok(outcome) = timeout(SystemClock.left(began.plus(overdue)), &mut ping).await {
+            return outcome;
+        }
+        let silent = PingOutcome::Silent { what: format!("no answer within {overdue}") };
+        self.note(place, policy, (began, &silent));
+        ping.await
+    }
+
+    /// Waits until this manager has a password for the account.
+    async fn pinger(&self, place: &Place) -> Pinger {
+        let mut said = String::new();
+        loop {
+            match self.mysql.pinger(place, self.me) {
+                Ok(pinger) => return pinger,
+                Err(error) => {
+                    let why = error.to_string();
+                    if why != said {
+                        tracing::error!(cluster = %place.cluster, "cannot ping: {why}");
+                        said = why;
+                    }
+                }
+            }
+            tokio::time::sleep(PASSWORD).await;
+        }
+    }
+
+    /// Records a ping; returns how soon to ping again, if sooner than usual.
+    fn note(
+        &self,
+        place: &Place,
+        policy: &Policy,
+        (began, outcome): (Mono, &PingOutcome),
+    ) -> Option<Millis> {
+        let ping = match outcome {
+            PingOutcome::Answered | PingOutcome::AliveError { .. } => Ping::Answered,
+            PingOutcome::Refused { .. } => Ping::Refused,
+            PingOutcome::Silent { .. } => Ping::Silent,
+            PingOutcome::Broken { .. } => Ping::Void,
+        };
+        let (cluster, server) = (&place.cluster, &place.server.name);
+        if ping != Ping::Answered {
+            tracing::debug!(%cluster, %server, ?outcome, "ping");
+        }
+        self.live.pinged(cluster, server, began, (ping, policy), SystemClock.now())
+    }
+
+    /// Reports a suspicion when it begins, when this manager's vote allows a failover, and regularly in between.
+    async fn tell(&self, place: &Place) {
+        let mut vote = self.live.bell(&place.cluster, Bell::Vote, SystemClock.now());
+        loop {
+            let Some(span) = self.live.suspicion(place, SystemClock.now()) else {
+                self.pace.until(&mut vote).await;
+                continue;
+            };
+            Box::pin(self.booths.nudge(&place.cluster, &place.server.name, span)).await;
+            self.pace.rest_unless(&mut vote, self.pace.crowded(NUDGE, CROWDED_NUDGE)).await;
+        }
+    }
+}
+
+/// The deadline of a ping, and the time from which it is slow. A new connection takes up to ten round trips.
+fn limits(pinger: &Pinger, policy: &Policy, began: Mono) -> (Mono, Mono) {
+    let deadline = began.plus(policy.connect_deadline_ms).plus(pinger.round_trips(10));
+    (deadline, began.plus(SLOW.max(pinger.round_trips(2))))
+}
