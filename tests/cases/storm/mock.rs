@@ -10,7 +10,7 @@ use std::{
 };
 
 use tokio::{
-    io::AsyncWriteExt,
+    io::{AsyncWriteExt, BufReader},
     net::{TcpListener, TcpStream},
     runtime::Runtime,
     sync::watch,
@@ -36,6 +36,10 @@ const FIXED: [(&str, &str); 12] = [
     ("global.gtid_purged", ""),
     ("rpl_semi_sync_source_timeout", "18446744073709551615"),
 ];
+
+/// The audits for waiting sessions, locks and events. They find nothing.
+const EMPTY_AUDITS: [&str; 4] =
+    ["SELECT ID AS id, USER = ", "SELECT m.OBJECT_TYPE", "SELECT t.trx_id", "SELECT EVENT_SCHEMA"];
 
 /// The account that a server replicates with.
 pub fn account(server: usize) -> String {
@@ -85,11 +89,15 @@ struct Server {
     pinged: BTreeMap<u32, Instant>,
     /// The longest pause between two pings of one of them.
     unpinged: Duration,
+    /// When a statement last made it writable.
+    opened: Option<Instant>,
 }
 
 /// The servers of one cluster, which know each other.
 pub struct Cluster {
     servers: Vec<Server>,
+    /// An application commits a transaction on the primary before each query of a manager.
+    is_busy: bool,
 }
 
 /// Clusters of servers on the loopback interface. They end with it.
@@ -148,6 +156,18 @@ impl Mocks {
         std::mem::take(&mut lock(&self.clusters[cluster]).servers[0].unpinged)
     }
 
+    /// From now on, applications write to every primary.
+    pub fn start_writes(&self) {
+        self.clusters.iter().for_each(|cluster| lock(cluster).is_busy = true);
+    }
+
+    /// The time from the death of the first server until another one was made writable.
+    pub fn outage(&self, cluster: usize) -> Option<Duration> {
+        let cluster = lock(&self.clusters[cluster]);
+        let opened = cluster.servers[1..].iter().find_map(|server| server.opened)?;
+        Some(opened.duration_since(cluster.servers[0].died?))
+    }
+
     /// The servers that run and take writes.
     pub fn writable(&self, cluster: usize) -> Vec<usize> {
         let cluster = lock(&self.clusters[cluster]);
@@ -196,9 +216,10 @@ async fn talk(
     cluster: &Mutex<Cluster>,
     at: usize,
     id: u32,
-    mut stream: TcpStream,
+    stream: TcpStream,
 ) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
+    let mut stream = BufReader::with_capacity(512, stream);
     packet::greet(&mut stream, id, FIXED[0].1).await?;
     while let Some(sql) = packet::query(&mut stream).await? {
         let replies = {
@@ -251,6 +272,7 @@ impl Server {
             died: None,
             pinged: BTreeMap::new(),
             unpinged: Duration::ZERO,
+            opened: None,
         }
     }
 
@@ -262,6 +284,9 @@ impl Server {
         let value = if is_on(value) { "1" } else { value };
         let value = if value.eq_ignore_ascii_case("OFF") { "0" } else { value };
         self.variables.insert(name.to_owned(), value.trim_matches('\'').to_owned());
+        if (name, value) == ("read_only", "0") {
+            self.opened = Some(Instant::now());
+        }
         // One takes the other along, as in the real ones.
         match (name, value) {
             ("super_read_only", "1") => self.variables.insert("read_only".into(), "1".into()),
@@ -317,7 +342,7 @@ impl Cluster {
             let since = Instant::now();
             server.link = Some(Link { clauses, receives: true, applies: true, since });
         }
-        Self { servers }
+        Self { servers, is_busy: false }
     }
 
     /// The server that this one reads from, if it runs.
@@ -328,15 +353,22 @@ impl Cluster {
 
     /// What a source has its replicas have, as soon as somebody looks.
     fn flow(&mut self) {
-        for _ in 0..self.servers.len() {
+        let is_writable = |server: &&mut Server| server.died.is_none() && !server.is("read_only");
+        if self.is_busy {
+            self.servers.iter_mut().filter(is_writable).for_each(Server::commit);
+        }
+        let mut has_moved = true;
+        while std::mem::take(&mut has_moved) {
             for at in 0..self.servers.len() {
                 let link = self.servers[at].link.as_ref();
                 let link = link.filter(|link| link.receives && link.applies);
                 let Some(source) = link.and_then(|link| self.source(link)) else { continue };
-                for (origin, last) in source.executed.clone() {
-                    let known = self.servers[at].executed.entry(origin).or_default();
-                    *known = last.max(*known);
-                }
+                let has = &self.servers[at].executed;
+                let is_new = |(origin, last): &(&String, &u64)| has.get(*origin) < Some(last);
+                let new = source.executed.iter().filter(is_new);
+                let new: Vec<_> = new.map(|(origin, last)| (origin.clone(), *last)).collect();
+                has_moved |= !new.is_empty();
+                self.servers[at].executed.extend(new);
             }
         }
     }
@@ -384,6 +416,14 @@ impl Cluster {
             let columns = ["datadir", "relay_log", "relay_index", "purges", "workers", "in_order"];
             let values = ["/data/", "relay", "/data/relay.index", "1", "4", "1"];
             rows(&columns, vec![values.map(|it| Some(it.into())).into()])
+        } else if starts("SELECT @@performance_schema") {
+            let read_only = if self.servers[at].is("read_only") { "1" } else { "0" };
+            let values = ["1", read_only, "151", "9"].map(|it| Some(it.into()));
+            rows(&["is_instrumented", "read_only", "most", "used"], vec![values.into()])
+        } else if EMPTY_AUDITS.into_iter().any(starts) {
+            rows(&["none"], Vec::new())
+        } else if starts("SELECT @@GLOBAL.event_scheduler") {
+            rows(&["scheduler"], vec![vec![Some("ON".into())]])
         } else if starts("SELECT @@") {
             self.variables(at, sql)
         } else if sql.contains("conclave.no_such_table") {

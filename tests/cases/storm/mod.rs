@@ -2,11 +2,7 @@
 //! holds three hundred real ones. `cargo bench --bench storm` plays it with a hundred clusters, this test with as
 //! many as three managers with debug code can look after on two cores.
 
-use std::{
-    fs,
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::{fs, path::Path, time::Duration};
 
 use serde_json::Value;
 
@@ -77,10 +73,14 @@ fn is_well(cluster: &Value) -> bool {
     is_empty(&cluster["problems"]) && faults.all(|fault| is_empty(&fault["refusals"]))
 }
 
-fn memory_mb(pid: u32) -> u64 {
+pub fn memory_mb(pid: u32) -> u64 {
     let text = fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
     let line = text.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a peak");
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") / 1024
+}
+
+pub fn count_well(status: &Value) -> usize {
+    clusters(status).filter(|cluster| is_well(cluster)).count()
 }
 
 fn bytes(dir: &Path) -> u64 {
@@ -97,6 +97,7 @@ impl Storm {
     /// Plays it. Panics if a cluster gets no new primary, or one gets one that had lost none.
     pub fn play(self) -> Seen {
         let mocks = Mocks::start(self.clusters, 3);
+        mocks.start_writes();
         let mut local = self.managers(&mocks, |_| self.managers);
         let unpinged = || (self.losers..self.clusters).map(|it| mocks.take_unpinged(it)).max();
         let before = unpinged().unwrap_or_default();
@@ -117,6 +118,13 @@ impl Storm {
 
     /// Three managers that find all clusters well. `more` gives more of each one's configuration.
     pub fn managers(self, mocks: &Mocks, more: impl Fn(u64) -> &'static str) -> Local {
+        let mut local = self.group(more);
+        self.add_clusters(&mut local, mocks);
+        local
+    }
+
+    /// Three managers with a leader, and without clusters.
+    pub fn group(self, more: impl Fn(u64) -> &'static str) -> Local {
         let mut local = Local::new();
         let accounts = (0..3).map(account).chain(["conclave".into()]);
         let secrets = accounts.map(|it| format!("[mysql.{it}]\npassword = \"hunter2\"\n"));
@@ -127,31 +135,31 @@ impl Storm {
         }
         assert_eq!(local.init(1..=3).code, Some(0));
         local.wait_leader();
+        local
+    }
+
+    /// Applies the definitions, and waits until all clusters are well.
+    pub fn add_clusters(self, local: &mut Local, mocks: &Mocks) {
         for cluster in 0..self.clusters {
             let text = definition(mocks, cluster, self.policy);
             let file = local.file(&format!("{}.toml", name(cluster)), &text);
             let said = local.ask(&[1, 2, 3], &["cluster", "apply", &file]);
             assert_eq!(said.code, Some(0), "{said:?}");
         }
-        wait("all clusters to be well", || {
-            clusters(&local.status()).filter(|cluster| is_well(cluster)).count() == self.clusters
+        // The status of many clusters is work for the managers, too.
+        let pause = Duration::from_millis(20.max(self.clusters as u64));
+        conclave_lab::wait("all clusters to be well", Duration::from_secs(60), pause, || {
+            count_well(&local.status()) == self.clusters
         });
-        local
     }
 
     /// Kills the primaries and waits for new ones.
     fn strike(self, mocks: &Mocks) -> Vec<Duration> {
-        let began = Instant::now();
         (0..self.losers).for_each(|cluster| mocks.kill(cluster, 0));
-        let mut opened = vec![None; self.losers];
         wait("new primaries that take writes", || {
-            for (cluster, opened) in opened.iter_mut().enumerate().filter(|(_, at)| at.is_none()) {
-                let is_open = mocks.writable(cluster).len() == 1;
-                *opened = is_open.then(|| began.elapsed());
-            }
-            opened.iter().all(Option::is_some)
+            (0..self.losers).all(|cluster| mocks.writable(cluster).len() == 1)
         });
-        opened.into_iter().flatten().collect()
+        (0..self.losers).filter_map(|cluster| mocks.outage(cluster)).collect()
     }
 }
 

@@ -4,9 +4,12 @@
 use std::io;
 
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::{AsyncReadExt, AsyncWriteExt, BufReader},
     net::TcpStream,
 };
+
+/// A client's connection. The buffer saves a system call for each query.
+pub type Stream = BufReader<TcpStream>;
 
 /// Protocol 4.1, several statements and results, authentication plugins.
 const CAPABILITIES: u32 = 0x001f_a20d;
@@ -51,7 +54,7 @@ pub fn table<const N: usize>(row: Option<[(&str, String); N]>) -> Reply {
 }
 
 /// Greets a client and lets it in, whoever it says it is.
-pub async fn greet(stream: &mut TcpStream, id: u32, version: &str) -> io::Result<()> {
+pub async fn greet(stream: &mut Stream, id: u32, version: &str) -> io::Result<()> {
     let mut body = vec![10];
     body.extend(version.as_bytes());
     body.push(0);
@@ -74,7 +77,7 @@ pub async fn greet(stream: &mut TcpStream, id: u32, version: &str) -> io::Result
 }
 
 /// The next query; `None`: the client says goodbye.
-pub async fn query(stream: &mut TcpStream) -> io::Result<Option<String>> {
+pub async fn query(stream: &mut Stream) -> io::Result<Option<String>> {
     let (_, body) = read(stream).await?;
     match body.split_first() {
         Some((&QUERY, sql)) => Ok(Some(String::from_utf8_lossy(sql).into_owned())),
@@ -85,7 +88,7 @@ pub async fn query(stream: &mut TcpStream) -> io::Result<Option<String>> {
 
 /// The answers to the statements of one query.
 pub fn encode(replies: &[Reply]) -> Vec<u8> {
-    let (mut out, mut number) = (Vec::new(), 1);
+    let (mut out, mut number) = (Vec::with_capacity(4096), 1);
     for (at, reply) in replies.iter().enumerate() {
         let more = if at + 1 < replies.len() { MORE_RESULTS } else { 0 };
         let status = AUTOCOMMIT | more;
@@ -98,18 +101,18 @@ pub fn encode(replies: &[Reply]) -> Vec<u8> {
             Reply::Rows { columns, rows } => {
                 push(&mut out, &mut number, &[columns.len() as u8]);
                 for name in columns {
-                    push(&mut out, &mut number, &column(name));
+                    push_with(&mut out, &mut number, |out| column(out, name));
                 }
                 push(&mut out, &mut number, &end(status));
                 for row in rows {
-                    let mut body = Vec::new();
-                    for value in row {
-                        match value {
-                            Some(text) => string(&mut body, text),
-                            None => body.push(0xfb),
+                    push_with(&mut out, &mut number, |out| {
+                        for value in row {
+                            match value {
+                                Some(text) => string(out, text),
+                                None => out.push(0xfb),
+                            }
                         }
-                    }
-                    push(&mut out, &mut number, &body);
+                    });
                 }
                 push(&mut out, &mut number, &end(status));
             }
@@ -118,7 +121,7 @@ pub fn encode(replies: &[Reply]) -> Vec<u8> {
     out
 }
 
-async fn read(stream: &mut TcpStream) -> io::Result<(u8, Vec<u8>)> {
+async fn read(stream: &mut Stream) -> io::Result<(u8, Vec<u8>)> {
     let mut head = [0; 4];
     stream.read_exact(&mut head).await?;
     let [a, b, c, number] = head;
@@ -128,9 +131,15 @@ async fn read(stream: &mut TcpStream) -> io::Result<(u8, Vec<u8>)> {
 }
 
 fn push(out: &mut Vec<u8>, number: &mut u8, body: &[u8]) {
-    out.extend(&(body.len() as u32).to_le_bytes()[..3]);
-    out.push(*number);
-    out.extend(body);
+    push_with(out, number, |out| out.extend(body));
+}
+
+fn push_with(out: &mut Vec<u8>, number: &mut u8, body: impl FnOnce(&mut Vec<u8>)) {
+    let head = out.len();
+    out.extend([0, 0, 0, *number]);
+    body(out);
+    let length = (out.len() - head - 4) as u32;
+    out[head..head + 3].copy_from_slice(&length.to_le_bytes()[..3]);
     *number = number.wrapping_add(1);
 }
 
@@ -154,11 +163,9 @@ fn string(out: &mut Vec<u8>, text: &str) {
     out.extend(text.as_bytes());
 }
 
-fn column(name: &str) -> Vec<u8> {
-    let mut out = Vec::new();
+fn column(out: &mut Vec<u8>, name: &str) {
     for text in ["def", "", "", "", name, name] {
-        string(&mut out, text);
+        string(out, text);
     }
     out.extend([0x0c, 0xff, 0, 0xff, 0xff, 0, 0, VAR_STRING, 0, 0, 0, 0, 0]);
-    out
 }
