@@ -18,17 +18,17 @@ use crate::api::desk::Pacing;
 const FEW: u64 = 60;
 
 /// The servers per core that are probed at the configured intervals.
-const SERVERS_PER_CORE: u64 = 300;
+const SERVERS_PER_CORE: u64 = 150;
 
 /// The time between two batches.
 const SLOT: Duration = Duration::from_millis(10);
 
 /// The most probes in a batch, per core, and the fewest in all.
-const BATCH_PER_CORE: u64 = 100;
-const LEAST_BATCH: u64 = 16;
+const BATCH_PER_CORE: u64 = 60;
+const LEAST_BATCH: u64 = 8;
 
 /// A batch that starts later than this makes the next one smaller.
-const LATE: Duration = Duration::from_millis(5);
+const LATE: Duration = Duration::from_millis(10);
 
 /// So do this many slow pings in one slot: their cause is this machine or its network, and not their servers.
 const SLOW_PINGS: u64 = 2;
@@ -85,7 +85,12 @@ impl Load {
     /// A ping is slow. Returns whether there is room for extra polls of its cluster.
     pub(super) fn note_slow(&self) -> bool {
         let is_alone = self.slow.fetch_add(1, Relaxed) + 1 < SLOW_PINGS;
-        !self.is_large() || is_alone && self.batch.load(Relaxed) >= BATCH_PER_CORE * self.cores / 2
+        !self.is_large() || is_alone && !self.is_congested()
+    }
+
+    /// The batches have shrunk, so a slow ping says little about its server.
+    pub(super) fn is_congested(&self) -> bool {
+        self.is_large() && self.batch.load(Relaxed) < BATCH_PER_CORE * self.cores / 2
     }
 
     /// Delays stretch the pauses further, so that the probes that can wait make room for the others.
@@ -152,8 +157,8 @@ mod tests {
     #[test]
     fn pauses_are_stretched_by_the_servers_per_core() {
         let stretch = |cores, servers| with(cores, servers).pacing().stretch_percent;
-        assert_eq!([stretch(2, 3), stretch(2, 600), stretch(16, 3000)], [0; 3]);
-        assert_eq!([stretch(2, 900), stretch(2, 3000)], [50, 400]);
+        assert_eq!([stretch(2, 3), stretch(2, 300), stretch(20, 3000)], [0; 3]);
+        assert_eq!([stretch(2, 450), stretch(2, 3000)], [50, 900]);
     }
 
     #[test]
@@ -189,9 +194,9 @@ mod tests {
             }
             count
         };
-        assert_eq!(started(Duration::ZERO, 100).await, 200);
-        assert_eq!(started(LATE * 2, 1).await, 150);
+        assert_eq!(started(Duration::ZERO, 100).await, 120);
+        assert_eq!(started(LATE * 2, 1).await, 90);
         assert_eq!([load.note_slow(), load.note_slow()], [true, false]);
-        assert_eq!(started(Duration::ZERO, 1).await, 112);
+        assert_eq!(started(Duration::ZERO, 1).await, 67);
     }
 }

@@ -29,8 +29,9 @@ const CROWDED_PING: Millis = Millis(250);
 const STRETCHED_PING: Millis = Millis(500);
 const STRETCHED_FRESH: Millis = Millis(10_000);
 
-/// A ping that takes this long makes the manager poll the replicas, so that their silence is measured from then on.
-const SLOW: Micros = Micros(50_000);
+/// A ping is slow if it takes this much longer than twice the fastest one. The manager then polls the replicas, so that
+/// their silence is measured from then on.
+const SLOW: Micros = Micros(30_000);
 
 /// A lost standing connection is acted on without a pause at most this often.
 const HASTE: Micros = Micros(1_000_000);
@@ -93,11 +94,11 @@ impl Supervisor {
         // A vote is up only while the last answer is younger than silence_ms.
         let longest = STRETCHED_PING.min(Millis(policy.silence_ms.0 / 4));
         let mut hurried_at = Mono::default();
+        let mut fastest = None;
         loop {
             let (began, was_connected) = (SystemClock.now(), pinger.is_connected());
-            let (deadline, slow) = limits(&pinger, policy, began);
-            let ping = pinger.ping_standing(policy.ping, deadline);
-            let outcome = self.unless_overdue((place, policy), (began, slow), ping).await;
+            let ping = pinger.ping_standing(policy.ping, deadline(&pinger, policy, began));
+            let outcome = self.unless_overdue((place, policy), began, &mut fastest, ping).await;
             let may_hurry = began.since(hurried_at) >= HASTE;
             let is_lost = was_connected && matches!(outcome, PingOutcome::Refused { .. });
             match self.note(place, policy, (began, &outcome)) {
@@ -118,14 +119,14 @@ impl Supervisor {
         let mut alarm = self.live.alarm(&place.cluster, SystemClock.now());
         let pinger = self.pinger(place).await;
         let calm = Millis(policy.ping_interval_ms.0 * FRESH_EVERY);
+        let mut fastest = None;
         loop {
             let began = SystemClock.now();
-            let (deadline, slow) = limits(&pinger, policy, began);
-            let ping = Box::pin(pinger.ping_fresh(deadline));
+            let ping = Box::pin(pinger.ping_fresh(deadline(&pinger, policy, began)));
             let (outcome, longest) = match policy.ping {
                 // These are the only pings.
                 PingType::Connect => {
-                    (self.unless_overdue((place, policy), (began, slow), ping).await, calm)
+                    (self.unless_overdue((place, policy), began, &mut fastest, ping).await, calm)
                 }
                 PingType::Select | PingType::Insert => (ping.await, STRETCHED_FRESH),
             };
@@ -144,11 +145,17 @@ impl Supervisor {
     async fn unless_overdue(
         &self,
         (place, policy): (&Place, &Policy),
-        (began, slow): (Mono, Mono),
+        began: Mono,
+        fastest: &mut Option<Micros>,
         ping: impl Future<Output = PingOutcome>,
     ) -> PingOutcome {
         let mut ping = pin!(ping);
-        if let Ok(outcome) = timeout(SystemClock.left(slow), &mut ping).await {
+        let slow = fastest.map_or(policy.connect_deadline_ms.into(), |it| SLOW.plus(it).plus(it));
+        if let Ok(outcome) = timeout(slow.into(), &mut ping).await {
+            let took = SystemClock.now().since(began);
+            if outcome == PingOutcome::Answered {
+                *fastest = Some(fastest.map_or(took, |it| it.min(took)));
+            }
             return outcome;
         }
         let may_poll = self.pace.load.note_slow();
@@ -159,8 +166,10 @@ impl Supervisor {
         if let Ok(outcome) = timeout(SystemClock.left(began.plus(overdue)), &mut ping).await {
             return outcome;
         }
-        let silent = PingOutcome::Silent { what: format!("no answer within {overdue}") };
-        self.note(place, policy, (began, &silent));
+        if !self.pace.load.is_congested() {
+            let silent = PingOutcome::Silent { what: format!("no answer within {overdue}") };
+            self.note(place, policy, (began, &silent));
+        }
         ping.await
     }
 
@@ -216,8 +225,7 @@ impl Supervisor {
     }
 }
 
-/// The deadline of a ping, and the time from which it is slow. A new connection takes up to ten round trips.
-fn limits(pinger: &Pinger, policy: &Policy, began: Mono) -> (Mono, Mono) {
-    let deadline = began.plus(policy.connect_deadline_ms).plus(pinger.round_trips(10));
-    (deadline, began.plus(SLOW.max(pinger.round_trips(2))))
+/// A new connection takes up to ten round trips.
+fn deadline(pinger: &Pinger, policy: &Policy, began: Mono) -> Mono {
+    began.plus(policy.connect_deadline_ms).plus(pinger.round_trips(10))
 }

@@ -24,11 +24,15 @@ const YOUNG_WITHOUT_ATTEMPT: Micros = Micros(1_500_000);
 const FIRST: Millis = Millis(4);
 
 /// The longest stretched pause between two polls of a replica. A poll counts as fresh for 2.5 s.
-const STRETCHED_REPLICA: Millis = Millis(1500);
+const STRETCHED_REPLICA: Millis = Millis(2000);
 
-/// The longest stretched pause between two full polls of a primary. Brief ones keep the configured interval, because
-/// an acker counts as intact only while the primary is seen to wait for acknowledgements.
-const STRETCHED_FULL: Millis = Millis(2500);
+/// The longest stretched pause between two full polls of a primary. Brief ones take place in between.
+const STRETCHED_FULL: Millis = Millis(5000);
+
+/// An acker counts as intact only while the primary is seen to wait for acknowledgements. So the brief polls are
+/// stretched this many times less than other probes, and by no more than an overloaded manager adds to any pause.
+const PRIMARY_LAST: u64 = 5;
+const PRIMARY_MORE: Millis = Millis(500);
 
 impl Supervisor {
     pub(super) async fn polls(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
@@ -60,7 +64,7 @@ impl Supervisor {
             let has_attempt = agreed.attempt.is_some();
             drop(group);
             full.take_if(|_| attention != Attention::Unchanged);
-            if is_routine && attention == Attention::Unchanged && self.pace.is_stretched() {
+            if is_routine && attention == Attention::Unchanged && self.pace.load.is_large() {
                 self.mysql.trim(&place);
             }
             let suspected = Millis(calm.0 / SUSPECTED);
@@ -74,7 +78,11 @@ impl Supervisor {
                 Attention::Unchanged if !is_primary => {
                     (self.pace.stretched(calm, STRETCHED_REPLICA), false)
                 }
-                Attention::Usual | Attention::Unchanged => (calm, false),
+                Attention::Unchanged => {
+                    let most = Millis(calm.0 + PRIMARY_MORE.0);
+                    (self.pace.stretched(Millis(calm.0 / PRIMARY_LAST), most).max(calm), false)
+                }
+                Attention::Usual => (calm, false),
             };
             urgency = is_urgent.then(|| urgency.take().unwrap_or_else(|| self.pace.urgency()));
             match is_urgent {

@@ -188,9 +188,9 @@ impl Supervisor {
         }
     }
 
-    /// While probes are stretched, the routine ones of a server take turns, so that they share one connection.
+    /// In a large group, the routine probes of a server take turns, so that they share one connection.
     pub(super) async fn turn(&self, place: &Place) -> Option<OwnedMutexGuard<()>> {
-        let turns = self.pace.is_stretched().then(|| self.live.turns(place))?;
+        let turns = self.pace.load.is_large().then(|| self.live.turns(place))?;
         timeout(TURN, turns.lock_owned()).await.ok()
     }
 
@@ -276,7 +276,7 @@ impl Supervisor {
         loop {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let (agreed, is_acting) = (&*agreed, agreed.attempt.is_some());
-            let shares = !is_acting && self.pace.is_stretched();
+            let shares = !is_acting && self.pace.load.is_large();
             let patience = agreed.definition.policy.connect_deadline_ms;
             let others = agreed.definition.servers.iter().map(|server| &server.name);
             let others = others.filter(|name| agreed.primary() != Some(*name));
