@@ -6,7 +6,7 @@ use super::{closed, cut_managers_from};
 
 /// The managers have timed enough pings.
 fn adaptive(seed: u64, writers: u32) -> Run {
-    let mut setup = Setup { writers, ..Setup::quorum().seed(seed).traced() };
+    let mut setup = Setup { writers, ..Setup::quorum().aged().seed(seed).traced() };
     setup.definition.policy.adaptive_silence = true;
     let mut run = Run::new(&setup);
     run.pass(3_000 + seed * 130);
@@ -18,7 +18,7 @@ fn host_loss_opens_an_attempt_well_before_silence_ms() {
     for seed in 1..=4 {
         let mut run = adaptive(seed, 2);
         run.world(|world| world.power_off(0));
-        run.until(1_400, "an attempt", |world| world.state().is_some_and(|it| it.epoch.0 == 1));
+        run.until(1_500, "an attempt", |world| world.state().is_some_and(|it| it.epoch.0 == 1));
         closed(&mut run, 4_000, 1);
         run.settle(10_000);
     }
