@@ -16,6 +16,7 @@ mod cases {
     mod clusters;
     mod crowd;
     mod data;
+    mod detection;
     mod disk;
     mod drop_in;
     mod exits;

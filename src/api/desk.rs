@@ -34,6 +34,16 @@ pub trait Desk: Send + Sync + 'static {
     /// What this manager knows now. Must not wait.
     fn snapshot(&self) -> Snapshot;
 
+    /// A snapshot that may lack the observations of all other clusters. Must not wait.
+    fn snapshot_of(&self, _cluster: &ClusterName) -> Snapshot {
+        self.snapshot()
+    }
+
+    /// This manager's pace of probes, and on the leader that of the others. Must not wait.
+    fn pacing(&self) -> BTreeMap<u64, Pacing> {
+        BTreeMap::new()
+    }
+
     /// The Raft group alone, which costs less than a snapshot. Must not wait.
     fn raft(&self) -> raft::Status {
         self.snapshot().raft
@@ -165,6 +175,15 @@ pub trait Desk: Send + Sync + 'static {
         &self,
         change: raft::Change,
     ) -> impl Future<Output = Result<BTreeMap<u64, raft::MemberNode>, raft::FormError>> + Send;
+}
+
+/// How far a manager's routine probes are from the configured intervals.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Pacing {
+    /// How much longer the pauses are, in percent.
+    pub stretch_percent: u32,
+    /// How late the probes are after those pauses, in microseconds; zero: the manager keeps up.
+    pub delay_us: u64,
 }
 
 /// The certificate that a manager uses.

@@ -183,6 +183,12 @@ pub struct ManagerDocument {
     /// When its certificate or the authority expires, in seconds since 1970; missing: not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_expires_s: Option<u64>,
+    /// The factor by which it stretches the pauses between routine probes; missing: it does not, or this is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probe_stretch: Option<f64>,
+    /// Microseconds by which its routine probes are late although they are stretched; missing: it keeps up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probe_delay_us: Option<u64>,
 }
 
 /// A reason, with its code and its remedy.

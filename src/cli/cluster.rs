@@ -134,7 +134,24 @@ pub(super) async fn send(
     }
     let json = serde_json::to_string(definition).map_err(Failure::refused)?;
     let ask = ClusterApplyRequest { caller: caller(), definition: json, replaces };
-    let reply = ensure(&reach.managers()?, ask, AdminClient::cluster_apply).await?;
+    // An older leader cannot read adaptive_silence, which is a default.
+    let mut older = definition.clone();
+    older.policy.adaptive_silence = false;
+    let older = serde_json::to_string(&older).map_err(Failure::refused)?;
+    let reply = ensure(&reach.managers()?, ask, async |there, ask| {
+        match there.cluster_apply(ask.clone()).await {
+            Err(status)
+                if status.code() == tonic::Code::InvalidArgument && older != ask.definition =>
+            {
+                let ask = ClusterApplyRequest { definition: older.clone(), ..ask };
+                let mut reply = there.cluster_apply(ask).await?;
+                reply.get_mut().warnings.push(advice::FIXED_SILENCE.into());
+                Ok(reply)
+            }
+            other => other,
+        }
+    })
+    .await?;
     for warning in reply.warnings {
         println!("note: {}", crate::api::text::safe(&warning));
     }

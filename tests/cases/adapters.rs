@@ -582,6 +582,11 @@ async fn ping_on(world: &World, server: &str) -> PingOutcome {
 }
 
 async fn until_refused(world: &World) {
+    let mut idle = world.mysql.pinger(&place("db2"), ManagerId(7)).unwrap();
+    if idle.ping_standing(PingType::Select, within(400)).await == PingOutcome::Answered {
+        let closed = tokio::time::timeout(STEP_LIMIT, idle.closed()).await;
+        closed.expect("the end of an idle TLS connection is noticed");
+    }
     let found = ping_on(world, "db2").await;
     assert!(matches!(found, PingOutcome::Refused { .. }), "{found:?}");
 }

@@ -61,7 +61,8 @@ pub(super) struct Named<'a>(pub(super) &'a Row);
 impl Named<'_> {
     /// A value that may be NULL.
     pub(super) fn maybe(&self, column: &str) -> Result<Option<String>, Odd> {
-        let found = self.0.columns_ref().iter().position(|found| found.name_str() == column);
+        let found =
+            self.0.columns_ref().iter().position(|found| found.name_ref() == column.as_bytes());
         let value = found.and_then(|index| self.0.as_ref(index));
         match value {
             None => Err(Odd(format!("the server's reply lacks column {column}"))),

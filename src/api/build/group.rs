@@ -70,6 +70,8 @@ fn manager(raft: &Status, id: u64, node: &MemberNode, is_voter: bool) -> Manager
             false => follower.and_then(|follower| follower.matched),
         },
         certificate_expires_s: None,
+        probe_stretch: None,
+        probe_delay_us: None,
         heard_us: heard.map(micros),
     }
 }

@@ -24,7 +24,7 @@ fn is_soon(expires_s: u64) -> bool {
     expires_s <= wall_s() + WARNING_S
 }
 
-fn warn(status: &mut StatusDocument, warning: String) {
+pub(super) fn warn(status: &mut StatusDocument, warning: String) {
     status.group.warnings.push(warning);
     status.group.health = status.group.health.max(Health::Warning);
     status.health = status.health.max(Health::Warning);

@@ -6,7 +6,7 @@ use conclave_core::{
         ClusterDefinition, ClusterName, Discard, Epoch, GtidSet, Rejoin, ServerName,
         gtid::ParseError,
     },
-    state::{Command, Reply},
+    state::{Command, GroupState, Reply},
 };
 
 use super::{
@@ -14,6 +14,7 @@ use super::{
     call::{Asker, Call},
     document,
     error::ApiError,
+    route,
 };
 use crate::api::{
     advice, build,
@@ -53,12 +54,18 @@ impl<D: Desk> Service<D> {
         ask: ClusterApplyRequest,
     ) -> Result<ClusterApplyReply, ApiError> {
         let parsed: Result<ClusterDefinition, _> = serde_json::from_str(&ask.definition);
-        let definition = parsed.map_err(|error| {
+        let mut definition = parsed.map_err(|error| {
             let text =
                 format!("this manager's version cannot read the cluster configuration: {error}");
             ApiError::invalid_argument(text)
         })?;
-        let warnings = advice::on_definition(&definition);
+        let mut warnings = advice::on_definition(&definition);
+        // It is a default, so it must not make a file fail during an upgrade.
+        if definition.policy.adaptive_silence && !self.has_format(GroupState::ADAPTS_SILENCE).await
+        {
+            definition.policy.adaptive_silence = false;
+            warnings.push(advice::FIXED_SILENCE.into());
+        }
         let command = Command::ApplyDefinition {
             definition: Box::new(definition),
             replaces: ask.replaces,
@@ -72,6 +79,19 @@ impl<D: Desk> Service<D> {
                 )))
             }
         }
+    }
+
+    /// Whether the group uses this format. A new group adopts it as soon as the leader knows each manager's version.
+    async fn has_format(&self, format: u32) -> bool {
+        let until = tokio::time::Instant::now() + route::PATIENCE;
+        while self.desk.group().format < format {
+            let has_older = self.desk.raft().formats.values().any(|known| *known < format);
+            if has_older || tokio::time::Instant::now() >= until {
+                return false;
+            }
+            tokio::time::sleep(route::PAUSE).await;
+        }
+        true
     }
 
     pub(super) async fn cluster_remove(&self, ask: ClusterRequest) -> Result<Done, ApiError> {

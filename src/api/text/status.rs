@@ -149,6 +149,11 @@ fn group(group: &GroupDocument, paint: Paint) -> String {
         out += &line;
         out += "\n";
     }
+    let stretch = |it: &ManagerDocument| Some(format!("{:.1}x on m{}", it.probe_stretch?, it.id));
+    let stretched: Vec<String> = group.managers.iter().filter_map(stretch).collect();
+    if !stretched.is_empty() {
+        out += &wrap("  routine probes are stretched: ", 4, &stretched.join(", "));
+    }
     for warning in &group.warnings {
         out += &wrap(&format!("  {} ", paint.odd("!")), 4, warning);
     }

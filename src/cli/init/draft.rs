@@ -83,7 +83,7 @@ pub(super) fn definition(
         readers: Vec::new(),
         hooks: Vec::new(),
         mail: None,
-        policy: Policy::default(),
+        policy: Policy { adaptive_silence: true, ..Policy::default() },
     }
 }
 

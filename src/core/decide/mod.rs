@@ -17,5 +17,5 @@ pub use public::{
     replace, requirement, rescue, stage, stuck, suspect, switchover, upkeep, verdict, vouch,
 };
 pub use rules::{errant, listing, mariadb};
-pub use tick::{refusals_of_wish, tick};
+pub use tick::{CALM_ASK, refusals_of_wish, tick, tick_clusters, tick_group};
 pub use view::{ClusterView, LastWrites, Leeway, Move, StepOrder, View, Wish};

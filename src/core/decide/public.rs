@@ -492,7 +492,7 @@ pub mod stuck {
 }
 
 pub mod suspect {
-    pub use crate::decide::rules::suspect::{Ping, PingHistory};
+    pub use crate::decide::rules::suspect::{FRESH_EVERY, Ping, PingHistory};
 }
 
 pub mod switchover {

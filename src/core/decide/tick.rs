@@ -20,21 +20,35 @@ use crate::{
 };
 
 /// Pause between two rounds of votes while the primary is healthy. Status shows these votes.
-const CALM_ASK: Micros = Micros(2_000_000);
+pub const CALM_ASK: Micros = Micros(2_000_000);
 
 /// Group time is advanced this often while a last-failover interval runs.
 const TIME_STEP: Micros = Micros(60_000_000);
 
 /// One pass of the loop: returns the moves to make now. Only the leader gets any.
 pub fn tick(view: &View) -> Vec<Move> {
-    let Some(term) = view.term else { return Vec::new() };
-    let mut moves: Vec<Move> = upgrade(view).into_iter().chain(advance_time(view)).collect();
-    for name in view.group.clusters.keys() {
-        if let Some(case) = Case::of(view, name) {
-            moves.extend(tick_cluster(case, term));
-        }
+    let mut moves = tick_group(view);
+    moves.extend(tick_clusters(view));
+    if view.term.is_some() {
+        moves.extend(handover::next(view));
     }
-    moves.extend(handover::next(view));
+    moves
+}
+
+/// The part of [`tick`] that looks at the replicated state alone.
+pub fn tick_group(view: &View) -> Vec<Move> {
+    let moves = upgrade(view).into_iter().chain(advance_time(view));
+    known_to_all(view, moves.filter(|_| view.term.is_some()).collect())
+}
+
+/// The part of [`tick`] for the clusters whose observations the view has. No cluster depends on another one.
+pub fn tick_clusters(view: &View) -> Vec<Move> {
+    let Some(term) = view.term else { return Vec::new() };
+    let cases = view.clusters.keys().filter_map(|name| Case::of(view, name));
+    known_to_all(view, cases.flat_map(|case| tick_cluster(case, term)).collect())
+}
+
+fn known_to_all(view: &View, mut moves: Vec<Move>) -> Vec<Move> {
     moves.retain(|each| match each {
         Move::Propose { command } => view.group.is_known_to_all(command),
         Move::ProposeInTurn { commands } => {

@@ -298,6 +298,10 @@ pub struct Policy {
     pub doubt_interval_ms: Millis,
     /// Silence that means "down". Under 1,500 ms it counts lost packets; 500 is the least allowed.
     pub silence_ms: Millis,
+    /// A shorter silence is enough where the observed round trips and heartbeats allow it. A file that does not set
+    /// `silence_ms` switches this on.
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub adaptive_silence: bool,
     /// Oldest ballot that counts.
     pub ballot_age_ms: Millis,
     /// A probe that overlaps a stall of our own loop of this length is void.
@@ -419,6 +423,7 @@ impl Default for Policy {
             refusals: 3,
             doubt_interval_ms: Millis(20),
             silence_ms: Millis(2000),
+            adaptive_silence: false,
             ballot_age_ms: Millis(1000),
             stall_ms: Millis(250),
             watch_interval_ms: Millis(500),

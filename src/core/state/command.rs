@@ -349,6 +349,9 @@ impl Command {
     /// too.
     pub fn since(&self) -> u32 {
         match self {
+            Command::ApplyDefinition { definition, .. } if definition.policy.adaptive_silence => {
+                GroupState::ADAPTS_SILENCE
+            }
             Command::ApplyDefinition { definition, .. } if definition.has_flush_choices() => {
                 GroupState::RELAXES_FLUSHING
             }

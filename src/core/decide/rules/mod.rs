@@ -26,6 +26,7 @@ pub mod mail;
 pub mod mariadb;
 pub mod member;
 pub mod order;
+pub mod peak;
 pub mod places;
 pub mod preflight;
 pub mod problem;

@@ -19,6 +19,7 @@ mod random;
 mod rescue;
 mod returning;
 mod second;
+mod silence;
 mod step;
 mod switchover;
 
