@@ -90,6 +90,7 @@ fn definition(top: &Section<'_, '_>) -> ClusterDefinition {
     let (servers, layout) = servers(top, &defaults, &mut subjects);
     let binlog_servers = binlog_servers(top, &defaults, &mut subjects);
     let (writer, readers) = vips(top, &mut subjects);
+    let publishers = publisher::read(top, &mut subjects);
     let definition = ClusterDefinition {
         name: top.need("name", top.text("name")).as_str().into(),
         mode: mode.unwrap_or(Mode::Quorum),
@@ -99,10 +100,9 @@ fn definition(top: &Section<'_, '_>) -> ClusterDefinition {
         binlog_servers,
         writer,
         readers,
-        publishers: publisher::read(top, &mut subjects),
         hooks: hooks(top, &mut subjects),
         mail: mail(top, &mut subjects),
-        policy: Policy { layout, ..policy(top, &mut subjects) },
+        policy: Policy { layout, publishers, ..policy(top, &mut subjects) },
     };
     if let Some(mistake) = oversize(&definition) {
         top.notes.add(None, mistake);
@@ -503,6 +503,7 @@ fn policy(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Policy 
             .flag("needs_sync_relay_log")
             .unwrap_or(usual.needs_sync_relay_log),
         layout: usual.layout,
+        publishers: usual.publishers,
     };
     subjects.push(("policy heal".into(), section.line_of("heal")));
     section.finish();
@@ -602,7 +603,7 @@ pub fn to_toml(definition: &ClusterDefinition) -> String {
             quoted(&vip.interface)
         );
     }
-    out.extend(definition.publishers.iter().map(|it| publisher::to_toml(it, quoted)));
+    out.extend(definition.policy.publishers.iter().map(|it| publisher::to_toml(it, quoted)));
     for hook in &definition.hooks {
         let on: Vec<String> = hook.on.iter().map(|event| quoted(event.as_str())).collect();
         let when = match &hook.mha {
@@ -635,8 +636,9 @@ pub fn to_toml(definition: &ClusterDefinition) -> String {
         }
         out += &format!("deadline_ms = {}\n", mail.deadline_ms.0);
     }
-    // Without the layout, a policy is plain keys and values, so its own form is the file's.
-    let policy = Policy { layout: Layout::default(), ..definition.policy.clone() };
+    // Without the layout and the publishers, a policy is plain keys and values, so its own form is the file's.
+    let policy =
+        Policy { layout: Layout::default(), publishers: Vec::new(), ..definition.policy.clone() };
     let policy = toml::to_string(&policy).unwrap_or_default();
     out + "\n[policy]\n" + &policy
 }

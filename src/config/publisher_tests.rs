@@ -17,17 +17,19 @@ fn parse(table: &str) -> Result<ClusterDefinition, ConfigError> {
 fn every_kind_is_read_back_from_its_own_output() {
     let sample = uncommented(include_str!("../../deploy/samples/app1.toml"));
     let definition = cluster::parse("f", &sample).unwrap();
-    let kinds: Vec<&str> = definition.publishers.iter().map(|it| it.kind.as_str()).collect();
+    let kinds: Vec<&str> = definition.policy.publishers.iter().map(|it| it.kind.as_str()).collect();
     assert_eq!(kinds, ["proxysql", "consul", "etcd", "dns", "webhook"]);
     assert_eq!(cluster::parse("f", &cluster::to_toml(&definition)).unwrap(), definition);
 }
 
 #[test]
 fn key_defaults_to_that_of_orchestrator_and_the_group_must_know_publishers() {
-    let definition =
+    let mut definition =
         parse("kind = 'consul'; addresses = ['http://a:8500', 'http://[::1]:8500/']").unwrap();
+    // This default needs a later format.
+    definition.policy.adaptive_silence = false;
     assert_eq!(
-        definition.publishers[0].kind,
+        definition.policy.publishers[0].kind,
         PublisherKind::Consul { key: "mysql/master/app1".into() }
     );
     assert_eq!(definition.destinations().map(|it| it.name).collect::<Vec<_>>(), ["consul"]);

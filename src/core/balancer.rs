@@ -9,7 +9,7 @@ mod tests;
 use std::fmt;
 
 use crate::{
-    decide::{ClusterView, view::FRESH},
+    decide::{ClusterView, rules::chain, view::FRESH},
     model::{Applier, Attempt, Micros, Mono, Receiver, ServerFacts, ServerName, Stage, StepKind},
     state::{ClusterState, Standing},
 };
@@ -139,11 +139,18 @@ impl Knowledge<'_> {
     pub fn replica(&self, server: &ServerName, max_lag: Option<u64>) -> Result<(), Failure> {
         self.may_answer()?;
         let member = self.cluster.members.get(server);
-        let is_in_service =
-            member.is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none());
+        let is_in_service = member.is_some_and(|it| {
+            it.standing == Standing::Member && it.left_out.is_none() && !it.is_unflushed
+        });
         if !is_in_service || self.cluster.is_primary(server) {
             return Err(Failure::NotReplica);
         }
+        // A replica reports no lag while its relay has stopped, so each relay must pass too.
+        let relays = chain::relays_in_use(self.cluster, self.seen, server);
+        relays.into_iter().chain([server]).try_for_each(|it| self.replicates(it, max_lag))
+    }
+
+    fn replicates(&self, server: &ServerName, max_lag: Option<u64>) -> Result<(), Failure> {
         let facts = self.seen.facts(server, self.now, FRESH).ok_or(Failure::Unreachable)?;
         self.is_itself(server, facts)?;
         if !facts.read_only || facts.offline {

@@ -81,7 +81,6 @@ pub fn definition(servers: u64) -> ClusterDefinition {
         admin_account: "conclave".into(),
         servers: (1..=servers).map(server).collect(),
         binlog_servers: Vec::new(),
-        publishers: Vec::new(),
         writer: Some(vip()),
         readers: Vec::new(),
         hooks: Vec::new(),

@@ -113,7 +113,7 @@ impl Stock {
         let user = definition.mail.as_ref().and_then(|mail| mail.user.as_ref());
         let mute = user.filter(|user| self.secrets.smtp_password(&definition.name, user).is_none());
         let mute = mute.map(|user| format!("the SMTP password of user {user:?}"));
-        let locked = definition.publishers.iter().filter(|it| {
+        let locked = definition.policy.publishers.iter().filter(|it| {
             it.kind.needs_secret()
                 && self.secrets.publisher_password(&definition.name, &it.name).is_none()
         });

@@ -78,7 +78,6 @@ pub(super) fn definition(
         admin_account: login.user.clone(),
         servers: servers.collect(),
         binlog_servers: Vec::new(),
-        publishers: Vec::new(),
         writer: None,
         readers: Vec::new(),
         hooks: Vec::new(),

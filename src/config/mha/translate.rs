@@ -165,7 +165,6 @@ pub fn translate(
         hooks: scripts.iter().map(|script| maker.hook(script)).collect(),
         servers,
         binlog_servers: maker.binlog_servers(),
-        publishers: Vec::new(),
         writer: None,
         readers: Vec::new(),
         mail: application.mail.as_ref().map(|mail| mail.definition.clone()),

@@ -411,6 +411,9 @@ pub struct Policy {
     /// its fields.
     #[serde(skip_serializing_if = "Layout::is_empty")]
     pub layout: Layout,
+    /// The systems in which the primary and the readers are published. They are here for the same reason.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub publishers: Vec<PublisherDefinition>,
 }
 
 impl Default for Policy {
@@ -461,6 +464,7 @@ impl Default for Policy {
             fast_catch_up: true,
             needs_sync_relay_log: true,
             layout: Layout::default(),
+            publishers: Vec::new(),
         }
     }
 }
@@ -487,9 +491,6 @@ pub struct ClusterDefinition {
     pub writer: Option<Vip>,
     /// Addresses for reading; each stands on a healthy replica where there is one.
     pub readers: Vec<Vip>,
-    /// The systems in which the primary and the readers are published.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub publishers: Vec<PublisherDefinition>,
     /// Scripts that are called during attempts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hooks: Vec<HookDefinition>,
@@ -588,7 +589,7 @@ impl ClusterDefinition {
 
     /// The destinations of all publishers.
     pub fn destinations(&self) -> impl Iterator<Item = Destination> {
-        self.publishers.iter().flat_map(PublisherDefinition::destinations)
+        self.policy.publishers.iter().flat_map(PublisherDefinition::destinations)
     }
 
     /// The server of that name.
@@ -638,7 +639,7 @@ impl ClusterDefinition {
         self.mistakes_of_numbers(&mut out);
         self.mistakes_of_hooks(&mut out);
         self.mistakes_of_layout(&mut out);
-        out.extend(PublisherDefinition::mistakes_of(&self.publishers));
+        out.extend(PublisherDefinition::mistakes_of(&self.policy.publishers));
         out.extend(self.mail.iter().flat_map(MailDefinition::mistakes));
         out
     }

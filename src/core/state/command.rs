@@ -362,7 +362,8 @@ impl Command {
                 GroupState::RELAXES_FLUSHING
             }
             Command::ApplyDefinition { definition, .. }
-                if definition.has_layout_or_healing() || !definition.publishers.is_empty() =>
+                if definition.has_layout_or_healing()
+                    || !definition.policy.publishers.is_empty() =>
             {
                 GroupState::HAS_PUBLISHERS
             }

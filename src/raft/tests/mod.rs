@@ -41,7 +41,6 @@ pub fn put(key: &str, value: &str) -> Command {
         acks: 0,
         admin_account: value.to_owned(),
         binlog_servers: Vec::new(),
-        publishers: Vec::new(),
         servers: vec![server("a", "10.0.0.1"), server("b", "10.0.0.2")],
         writer: None,
         readers: Vec::new(),

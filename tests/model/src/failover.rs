@@ -245,7 +245,6 @@ fn definition() -> ClusterDefinition {
         admin_account: "conclave".into(),
         servers: (0..SERVERS).map(server).collect(),
         binlog_servers: Vec::new(),
-        publishers: Vec::new(),
         writer: None,
         readers: Vec::new(),
         hooks: Vec::new(),

@@ -42,7 +42,6 @@ impl Setup {
             admin_account: "conclave".into(),
             servers: (1..=servers).map(server).collect(),
             binlog_servers: Vec::new(),
-            publishers: Vec::new(),
             writer: Some(vip("10.0.0.100")),
             readers: Vec::new(),
             hooks: Vec::new(),
@@ -158,7 +157,7 @@ impl Setup {
             reader: Some(20),
             drain_ms: Millis(500),
         };
-        self.definition.publishers = vec![
+        self.definition.policy.publishers = vec![
             publisher(PublisherKind::Consul { key: "app1".into() }, &["http://consul"]),
             publisher(PublisherKind::Proxysql(groups), &["a", "b"]),
         ];

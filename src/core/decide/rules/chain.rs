@@ -45,6 +45,18 @@ pub fn relay_in_use<'a>(
     relays.into_iter().find(|relay| follows(facts, relay))
 }
 
+/// The relays through which `server` is configured to replicate now, the nearest one first.
+pub fn relays_in_use<'a>(
+    cluster: &'a ClusterState,
+    seen: &ClusterView,
+    server: &ServerName,
+) -> Vec<&'a ServerName> {
+    let above = |name: &ServerName| {
+        Some(&relay_in_use(cluster, cluster.primary()?, (name, seen.last_facts(name)?))?.name)
+    };
+    std::iter::successors(above(server), |relay| above(relay)).collect()
+}
+
 /// The relay behind which `server` stays while `candidate` is promoted.
 pub fn kept_relay<'a>(
     cluster: &'a ClusterState,

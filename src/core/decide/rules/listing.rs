@@ -86,8 +86,9 @@ fn listing(cluster: &ClusterState, seen: &ClusterView, is_changing: bool) -> Opt
         let applies = facts.replica.as_ref().is_some_and(|link| link.applier == Applier::On);
         // A probe from before the end of an attempt shows the receiver that the attempt had stopped.
         let is_excused = is_changing || look.at < seen.progress_at;
-        let is_fit =
-            publish::is_replicating(facts) || is_excused && applies && !publish::lags(facts);
+        let is_fit = publish::is_replicating(facts)
+            && publish::are_relays_replicating(cluster, seen, name)
+            || is_excused && applies && !publish::lags(facts);
         is_fit
             && !cluster.is_primary(name)
             && publish::may_serve_reads(cluster, name)

@@ -1,7 +1,7 @@
 //! Decides where the cluster's addresses belong: the writer address on the primary, and each reader address
 //! on a healthy replica. Also plans the steps of an attempt that write to publishers.
 
-use super::member;
+use super::{chain, member};
 use crate::{
     decide::{case::Case, view::ClusterView},
     model::{Applier, Attempt, Destination, Receiver, ServerFacts, ServerName, StepKind},
@@ -38,7 +38,10 @@ pub fn reader_homes<'a>(case: Case<'a>) -> Vec<&'a ServerName> {
     let Case { cluster, .. } = case;
     let names = || cluster.definition.servers.iter().map(|server| &server.name);
     let is_member = |name: &&ServerName| may_serve_reads(cluster, name);
-    let replicates = |name: &&ServerName| case.facts(name).is_some_and(is_replicating);
+    let replicates = |name: &&ServerName| {
+        case.facts(name).is_some_and(is_replicating)
+            && are_relays_replicating(cluster, case.seen, name)
+    };
     let primary = cluster.primary();
     let replicas = names().filter(|name| Some(*name) != primary);
     let healthy: Vec<_> = replicas.filter(is_member).filter(replicates).collect();
@@ -49,10 +52,22 @@ pub fn reader_homes<'a>(case: Case<'a>) -> Vec<&'a ServerName> {
     names().filter(|name| Some(*name) == primary).filter(is_open).collect()
 }
 
-/// Whether the server is a member that no operator has drained.
+/// Whether the server is a member that no operator has drained, and that cannot have lost rows.
 pub(super) fn may_serve_reads(cluster: &ClusterState, server: &ServerName) -> bool {
     let member = cluster.members.get(server);
-    member.is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none())
+    member.is_some_and(|it| {
+        it.standing == Standing::Member && it.left_out.is_none() && !it.is_unflushed
+    })
+}
+
+/// A replica reports no lag while its relay has stopped, so every relay above it must replicate too.
+pub(super) fn are_relays_replicating(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    server: &ServerName,
+) -> bool {
+    let relays = chain::relays_in_use(cluster, seen, server);
+    relays.into_iter().all(|relay| seen.last_facts(relay).is_some_and(is_replicating))
 }
 
 /// Whether both replication threads run, and the lag is known and small enough for readers.

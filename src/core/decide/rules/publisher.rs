@@ -16,7 +16,7 @@ const DRIFT_SHOWN: Micros = Micros(60_000_000);
 /// The orders for the steps that publish the primary now.
 pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
     let Case { cluster, .. } = case;
-    if cluster.definition.publishers.is_empty() || !listing::is_open_to_clients(cluster) {
+    if cluster.definition.policy.publishers.is_empty() || !listing::is_open_to_clients(cluster) {
         return Vec::new();
     }
     let due = |step| order::due(case, step, term, Micros(0));

@@ -2,7 +2,7 @@
 
 use super::{facts_of, ranking, repairs, seen};
 use crate::{
-    decide::{Move, View, problem, view::Contact},
+    decide::{Move, View, case::Case, problem, rules::publish, view::Contact},
     fixture::*,
     model::{
         Applier, ClusterDefinition, Micros, Millis, Problem, Receiver, Route, SemiSync, ServerName,
@@ -142,4 +142,17 @@ fn unknown_source_circle_chained_acker_and_missing_zone_are_mistakes() {
     assert!(circle.contains("leads back to db4"), "{circle}");
     assert!(first(|it| it.servers[4].acker = true).ends_with("set acker = false"));
     assert!(first(|it| it.policy.stay_in_zone = true).ends_with("a zone for each server"));
+}
+
+#[test]
+fn replica_of_a_relay_that_has_stopped_gets_no_readers() {
+    let readers = |view: &View| {
+        let (cluster, seen) = (view.group.clusters.values().next(), view.clusters.values().next());
+        let case = Case { view, cluster: cluster.unwrap(), seen: seen.unwrap() };
+        publish::reader_homes(case).into_iter().cloned().collect::<Vec<_>>()
+    };
+    let mut view = view_with(4);
+    assert_eq!(readers(&view), [2, 3, 4, 5].map(name));
+    facts_of(&mut view, 3).replica.as_mut().unwrap().applier = Applier::Off;
+    assert_eq!(readers(&view), [name(2)]);
 }
