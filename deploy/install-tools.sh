@@ -27,7 +27,7 @@ case ${1:-} in
 --tests)
     needs+=(shellcheck:shellcheck openssl:openssl sysbench:sysbench sudo:sudo script:bsdutils strip:binutils)
     needs+=(curl:curl prometheus:prometheus promtool:prometheus chromium:chromium chromedriver:chromium-driver)
-    needs+=(haproxy:haproxy etcd:etcd-server named:bind9 nsupdate:bind9-dnsutils sqlite3:sqlite3)
+    needs+=(haproxy:haproxy ndptool:libndp-tools etcd:etcd-server named:bind9 nsupdate:bind9-dnsutils sqlite3:sqlite3)
     crates=(cargo-deb) ;;
 --package)
     needs=(cc:gcc cc:libc6-dev strip:binutils)

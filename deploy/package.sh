@@ -67,7 +67,7 @@ gather() {
     bin/conclave completions zsh >share/zsh/site-functions/_conclave
     bin/conclave completions fish >share/fish/vendor_completions.d/conclave.fish
     cp -r "$repo"/{LICENSE,README.md,CHANGELOG.md,docs} $doc
-    cp "$repo"/deploy/samples/*.toml $doc/examples
+    cp "$repo"/deploy/samples/*.toml "$repo"/deploy/samples/haproxy.cfg $doc/examples
     cp "$repo"/deploy/samples/*.service systemd
     install -m 755 "$repo"/deploy/package/*.sh .
     cp after-install.sh debian/postinst

@@ -19,24 +19,21 @@ use crate::variant::{Mode, Variant};
 /// The lab could not do it.
 pub fn up(variant: Variant, servers: usize, acks: usize, program: &Path) -> anyhow::Result<Lab> {
     let spec = LabSpec { servers, ..LabSpec::default() };
-    let lab = if variant.is_mariadb {
+    let lab = if variant.is_mariadb && variant.mode == Mode::Quorum {
+        mariadb::up_semi_sync(spec)?
+    } else if variant.is_mariadb {
         mariadb::up_replicated(spec)?
     } else {
         let my_cnf = vec![format!("rpl_semi_sync_source_wait_for_replica_count={acks}")];
         let spec = LabSpec { my_cnf, ..spec };
         Lab::up_replicated(if variant.is_production { production::spec(spec) } else { spec })?
     };
-    // The lab starts MySQL with semi-sync, and MariaDB without it.
-    let switch = match (variant.is_mariadb, variant.mode == Mode::Quorum) {
-        (false, false) => Some(("source", "replica", "OFF")),
-        (true, true) => Some(("master", "slave", "ON")),
-        (false, true) | (true, false) => None,
-    };
     let db1 = lab.host("db1")?;
-    if let Some((source, replica, value)) = switch {
-        db1.sql(&format!("SET GLOBAL rpl_semi_sync_{source}_enabled = {value}"))?;
+    // The lab starts MySQL with semi-sync.
+    if !variant.is_mariadb && variant.mode != Mode::Quorum {
+        db1.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")?;
         for host in &lab.servers()[1..] {
-            host.sql(&format!("SET GLOBAL rpl_semi_sync_{replica}_enabled = {value}; STOP REPLICA IO_THREAD; START REPLICA IO_THREAD"))?;
+            host.sql("SET GLOBAL rpl_semi_sync_replica_enabled = OFF; STOP REPLICA IO_THREAD; START REPLICA IO_THREAD")?;
         }
     }
     if variant.is_production {

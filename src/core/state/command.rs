@@ -363,6 +363,7 @@ impl Command {
             }
             Command::ApplyDefinition { definition, .. }
                 if definition.has_layout_or_healing()
+                    || definition.has_ipv6_vip()
                     || !definition.policy.publishers.is_empty() =>
             {
                 GroupState::HAS_PUBLISHERS

@@ -126,7 +126,7 @@ impl GroupState {
     /// The format that came with [`Access`].
     pub const HAS_ACCESS: u32 = 11;
 
-    /// The format that came with publishers, chains, zones and healing.
+    /// The format that came with publishers, IPv6 VIPs, chains, zones and healing.
     pub const HAS_PUBLISHERS: u32 = 12;
 
     /// The format that came with [`crate::model::Durability`], and with the optional `sync_relay_log`.
