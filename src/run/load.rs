@@ -25,13 +25,25 @@ const SLOT: Duration = Duration::from_millis(10);
 
 /// The most probes in a batch, per core, and the fewest in all.
 const BATCH_PER_CORE: u64 = 60;
-const LEAST_BATCH: u64 = 8;
+const LEAST_BATCH: u64 = 4;
 
 /// A batch that starts later than this makes the next one smaller.
 const LATE: Duration = Duration::from_millis(10);
 
 /// So do this many slow pings in one slot: their cause is this machine or its network, and not their servers.
 const SLOW_PINGS: u64 = 2;
+
+/// So does one unanswered slow ping for this many servers. With three servers each, that is an eighth of the primaries.
+const SERVERS_PER_HANGING: u64 = 24;
+
+/// Counts a slow ping as unanswered, until it is dropped.
+pub(super) struct Hanging<'a>(&'a AtomicU64);
+
+impl Drop for Hanging<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}
 
 /// The manager is overloaded if its routine probes are this late on average, in microseconds.
 const OVERLOAD: u64 = 100_000;
@@ -51,6 +63,8 @@ pub(super) struct Load {
     batch: AtomicU64,
     /// The pings that became slow in this slot.
     slow: AtomicU64,
+    /// The slow pings that are still unanswered.
+    hanging: AtomicU64,
     admitted: Semaphore,
 }
 
@@ -70,6 +84,7 @@ impl Load {
             delay: AtomicU64::new(0),
             batch: AtomicU64::new(LEAST_BATCH),
             slow: AtomicU64::new(0),
+            hanging: AtomicU64::new(0),
             admitted: Semaphore::new(0),
         }
     }
@@ -86,6 +101,11 @@ impl Load {
     pub(super) fn note_slow(&self) -> bool {
         let is_alone = self.slow.fetch_add(1, Relaxed) + 1 < SLOW_PINGS;
         !self.is_large() || is_alone && !self.is_congested()
+    }
+
+    pub(super) fn hanging(&self) -> Hanging<'_> {
+        self.hanging.fetch_add(1, Relaxed);
+        Hanging(&self.hanging)
     }
 
     /// The batches have shrunk, so a slow ping says little about its server.
@@ -129,7 +149,9 @@ impl Load {
     }
 
     fn open_slot(&self, late: Duration) {
-        let is_busy = self.slow.swap(0, Relaxed) >= SLOW_PINGS || late > LATE;
+        let many_hang =
+            self.hanging.load(Relaxed) * SERVERS_PER_HANGING > self.servers.load(Relaxed);
+        let is_busy = self.slow.swap(0, Relaxed) >= SLOW_PINGS || many_hang || late > LATE;
         let batch = match (self.batch.load(Relaxed), is_busy) {
             (batch, true) => (batch * 3 / 4).max(LEAST_BATCH),
             (batch, false) => (batch + 2 * self.cores).min(BATCH_PER_CORE * self.cores),

@@ -158,6 +158,7 @@ impl Supervisor {
             }
             return outcome;
         }
+        let _hanging = self.pace.load.hanging();
         let may_poll = self.pace.load.note_slow();
         let Some(overdue) = self.live.slow_ping((place, policy), may_poll, SystemClock.now())
         else {
