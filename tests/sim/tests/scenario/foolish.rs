@@ -186,7 +186,8 @@ fn frozen_replica_that_a_person_starts_again_keeps_the_candidate_closed() {
 #[test]
 fn undone_attempt_wakes_a_primary_whose_acknowledgements_were_lost() {
     // The one that will be lost is chosen, although it is far behind.
-    let mut setup = Setup::quorum().policy(|policy| policy.candidate_lag_seconds = 0);
+    let mut setup = Setup::quorum()
+        .policy(|policy| (policy.candidate_lag_seconds, policy.fast_catch_up) = (0, false));
     setup.writers = 1;
     let mut run = Run::new(&setup.traced());
     // Whoever waits goes on waiting, and nobody else comes.

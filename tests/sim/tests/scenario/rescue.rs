@@ -172,6 +172,12 @@ fn without_its_acker(seed: u64, change: impl FnOnce(&mut conclave_sim::world::Wo
 }
 
 fn acker_lost(seed: u64) -> Run {
+    let run = acknowledged_by_db4_alone(seed);
+    run.world(|world| world.power_off(3));
+    run
+}
+
+fn acknowledged_by_db4_alone(seed: u64) -> Run {
     let mut run = Run::new(&Setup::new(Mode::Quorum, 4, 1).seed(seed).aged().traced());
     run.world(|world| world.knows_hosts = true);
     run.pass(3_000);
@@ -184,7 +190,6 @@ fn acker_lost(seed: u64) -> Run {
     run.world(|world| {
         let ahead = world.servers[3].executed().minus(&world.servers[1].received());
         assert!(ahead.count() > 20, "only {} were acknowledged by db4 alone", ahead.count());
-        world.power_off(3);
     });
     run
 }
@@ -229,22 +234,42 @@ fn without_a_way_to_the_dead_primarys_host_a_lost_acker_refuses_as_ever() {
 }
 
 #[test]
-fn attempt_that_counted_on_an_acker_lost_with_the_primary_is_undone_and_not_repeated() {
-    let mut undone = 0;
+fn acker_lost_with_the_primary_leads_to_no_promotion() {
     for seed in 0..8 {
         let mut run = without_its_acker(seed, |world| world.hosts[0].has_ssh = false);
         run.pass(60_000);
-        match &outcomes(&run)[..] {
-            [] => {}
-            [Some(Outcome::Aborted { .. })] => undone += 1,
-            other => panic!("seed {seed}: {other:?}"),
-        }
-        assert_eq!((run.primary(), refusals(&run)), ("db1".into(), vec!["gate.no_coverage"]));
-        run.world(|world| world.unmask(0));
-        run.world(|world| world.power_on(3));
-        run.settle(60_000);
+        let outcomes = outcomes(&run);
+        assert!(
+            matches!(outcomes[..], [] | [Some(Outcome::Aborted { .. })]),
+            "{seed}: {outcomes:?}"
+        );
+        refuses_until_both_are_back(run);
     }
-    assert!(undone > 0, "no attempt began before the managers missed db4");
+}
+
+#[test]
+fn attempt_that_counted_on_an_acker_that_is_then_lost_is_undone_and_not_repeated() {
+    for seed in 0..4 {
+        let mut run = acknowledged_by_db4_alone(seed);
+        kill_primary(&run, |world| {
+            world.hosts[0].has_ssh = false;
+            // The statement that stops its receiver is still on its way when db4 loses power.
+            world.network.slow(Node::Host(3), 30_000);
+        });
+        run.until(10_000, "the freeze", |world| world.epoch() == 1);
+        run.world(|world| world.power_off(3));
+        run.pass(60_000);
+        let outcomes = outcomes(&run);
+        assert!(matches!(outcomes[..], [Some(Outcome::Aborted { .. })]), "{seed}: {outcomes:?}");
+        refuses_until_both_are_back(run);
+    }
+}
+
+fn refuses_until_both_are_back(mut run: Run) {
+    assert_eq!((run.primary(), refusals(&run)), ("db1".into(), vec!["gate.no_coverage"]));
+    run.world(|world| world.unmask(0));
+    run.world(|world| world.power_on(3));
+    run.settle(60_000);
 }
 
 #[test]

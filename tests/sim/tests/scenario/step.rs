@@ -57,6 +57,11 @@ fn stories() -> Vec<Story> {
         story("fence", HOST, failover, 1),
         story("catch_up", SERVER, failover, 1),
         story("apply", SERVER, failover_with_a_stopped_applier, 1),
+        story("relax_flushing", SERVER, failover_with_a_backlog, 1),
+        story("flush_logs", SERVER, failover_with_a_backlog, 1),
+        story("restore_flushing", SERVER, failover_with_a_backlog, 1),
+        story("publish", SERVER, switchover_with_publishers, 1),
+        story("drain", SERVER, switchover_with_publishers, 1),
         story("detach", SERVER, failover, 1),
         story("follow", SERVER, failover, 1),
         story("open_for_writes", SERVER, failover, 1),
@@ -117,6 +122,30 @@ fn failover_with_a_stopped_applier(ambush: Ambush) -> Run {
     run.pass(500);
     lay(&run, ambush);
     run.world(|world| world.kill_server(0));
+    run
+}
+
+/// The candidate has enough to apply for its flushing to be relaxed.
+fn failover_with_a_backlog(ambush: Ambush) -> Run {
+    let mut setup = Setup::quorum().aged().prefer(1).traced();
+    setup.write_every_us = 2_000;
+    let mut run = Run::new(&setup);
+    run.world(|world| world.servers[1].apply_us = 8_000);
+    run.until(20_000, "a backlog", |world| {
+        world.servers[1].link.as_ref().is_some_and(|link| link.queue.len() > 700)
+    });
+    lay(&run, ambush);
+    run.world(|world| world.kill_server(0));
+    run.until(10_000, "the freeze", |world| world.epoch() == 1);
+    run.world(|world| world.servers[1].apply_us = 1_000);
+    run
+}
+
+fn switchover_with_publishers(ambush: Ambush) -> Run {
+    let mut run = Run::new(&Setup::quorum().published().traced());
+    run.pass(3_000);
+    lay(&run, ambush);
+    switch(&mut run, Switchover::DEADLINE);
     run
 }
 
