@@ -25,8 +25,8 @@ use std::{
 use fuser::{
     BackgroundSession, BsdFileFlags, Config, Errno, FileAttr, FileHandle, FileType, Filesystem,
     FopenFlags, Generation, INodeNo, LockOwner, MountOption, OpenFlags, RenameFlags, ReplyAttr,
-    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyWrite, Request,
-    TimeOrNow, WriteFlags, spawn_mount,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs,
+    ReplyWrite, Request, TimeOrNow, WriteFlags, spawn_mount,
 };
 use nix::mount::{MntFlags, umount2};
 
@@ -332,6 +332,12 @@ fn text(name: &OsStr) -> String {
 struct Served(Arc<Mutex<State>>);
 
 impl Filesystem for Served {
+    /// The disk always reports a gigabyte as free.
+    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
+        let pages = (1 << 30) / PAGE as u64;
+        reply.statfs(pages, pages, pages, pages, pages, PAGE as u32, 255, PAGE as u32);
+    }
+
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let state = lock(&self.0);
         let found =
