@@ -48,7 +48,9 @@ pub fn play(spec: GroupSpec, kills: usize) -> Result<Healing> {
     let _systemds = servers.iter().map(|it| it.move_to_systemd()).collect::<Result<Vec<_>>>()?;
     lab.replicate("db1")?;
     let group = Group::form(&lab, spec)?;
-    let file = group.write_cluster("", &["heal = true", "last_failover_minutes = 0"])?;
+    // systemd may restart mysqld before the replicas have noticed its death.
+    let policy = ["heal = true", "last_failover_minutes = 0", "primary_restarted = \"failover\""];
+    let file = group.write_cluster("", &policy)?;
     let text = std::fs::read_to_string(&file).context(|| "read the definition".into())?;
     let text = text.replace("[defaults]\n", "[defaults]\nservice = \"mysql\"\n");
     std::fs::write(&file, text).context(|| "write the definition".into())?;

@@ -12,10 +12,11 @@ pub(super) const LIST: &str = "SHOW BINARY LOGS; SELECT @@log_bin_basename AS ba
     @@performance_schema AS readable";
 
 /// The table holds what was in the file when the server started, too [ran]. Rows come in the order
-/// of the file; the time in them is a wall clock's.
+/// of the file; the time in them is a wall clock's. `CONCAT` keeps the optimizer from using the index on `ERROR_CODE`,
+/// which would sort the rows of a longer log by their codes.
 /// **Source:** MySQL manual, "The error_log Table"; error reference for the codes.
 pub(super) const MARKS: &str = "SELECT ERROR_CODE AS code FROM performance_schema.error_log \
-    WHERE ERROR_CODE IN ('MY-010116', 'MY-010931', 'MY-013172')";
+    WHERE CONCAT(ERROR_CODE) IN ('MY-010116', 'MY-010931', 'MY-013172')";
 
 /// A binary log file as it is listed.
 #[derive(Debug, PartialEq, Eq)]
