@@ -211,6 +211,14 @@ fn reference_has_a_row_for_every_key_and_for_no_other() {
     }
 }
 
+/// Setting `silence_ms` also changes `adaptive_silence`, so the next test cannot compare this default.
+#[test]
+fn reference_gives_the_default_of_silence_ms() {
+    let row = FILES.iter().flat_map(rows).find(|row| row.path == "policy.silence_ms").unwrap();
+    let default = conclave_core::model::Policy::default().silence_ms.0;
+    assert!(row.default.starts_with(&format!("`{default}`")), "{row:?}");
+}
+
 #[test]
 fn reference_gives_the_defaults_of_the_parsers() {
     let mut wrong = Vec::new();
