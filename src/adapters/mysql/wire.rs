@@ -382,13 +382,15 @@ async fn read_all(conn: &mut Conn, sql: &str) -> mysql_async::Result<Vec<Vec<Row
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        io::{Read, Write},
-        net::TcpListener,
-        sync::atomic::{AtomicUsize, Ordering},
+    use std::cell::Cell;
+
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::{TcpListener, TcpStream},
     };
 
     use super::*;
+    use crate::adapters::mysql::{MysqlTls, TlsSettings, tls::TlsTable};
 
     /// A greeting of MySQL 9.7 that offers TLS.
     fn greeting() -> Vec<u8> {
@@ -399,51 +401,54 @@ mod tests {
         [&[body.len() as u8, 0, 0, 0], body.as_slice()].concat()
     }
 
-    /// A server that greets, waits for the client to begin with TLS, and then does nothing more
-    /// (`hangs`) or sends what is no TLS.
-    fn server(hangs: bool) -> u16 {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        std::thread::spawn(move || {
-            let (mut socket, _) = listener.accept().unwrap();
-            socket.write_all(&greeting()).unwrap();
-            let mut begun = [0; 64];
-            socket.read_exact(&mut begun).unwrap();
-            if !hangs {
-                socket.write_all(&[b'x'; 64]).unwrap();
-            }
-            std::io::copy(&mut socket, &mut std::io::sink()).ok();
-        });
-        port
+    /// Greets a client, and waits until it has begun with TLS.
+    async fn greet(listener: &TcpListener) -> TcpStream {
+        let (mut socket, _) = listener.accept().await.unwrap();
+        socket.write_all(&greeting()).await.unwrap();
+        socket.read_exact(&mut [0; 64]).await.unwrap();
+        socket
+    }
+
+    thread_local! {
+        /// Other tests panic on purpose, on their own threads. All tasks of one test run on one thread.
+        static PANICS: Cell<usize> = const { Cell::new(0) };
     }
 
     /// A panic in a task of the driver would end a process built with `panic = "abort"`.
-    static PANICS: AtomicUsize = AtomicUsize::new(0);
-
     #[tokio::test]
     async fn a_tls_handshake_that_is_cut_short_panics_nowhere() {
         rustls::crypto::ring::default_provider().install_default().ok();
-        std::panic::set_hook(Box::new(|_| {
-            PANICS.fetch_add(1, Ordering::SeqCst);
+        let usual = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            PANICS.set(PANICS.get() + 1);
+            usual(panic);
         }));
-        let open = async |port| {
-            let password = "x".to_owned().into();
-            let target = Target::new(
-                "db".into(),
-                "127.0.0.1",
-                port,
-                "a",
-                &password,
-                &Tls::load(&Default::default()).unwrap(),
-            );
-            let deadline = SystemClock.after(Duration::from_millis(300));
-            Wire::open(&Arc::new(target), deadline).await.err().unwrap()
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let required = TlsSettings { usual: MysqlTls::Required, clusters: Default::default() };
+        let tls = TlsTable::load(&required).unwrap().of(&"app1".into());
+        let password = "x".to_owned().into();
+        let target = Arc::new(Target::new("db".into(), "127.0.0.1", port, "a", &password, &tls));
+        let handshake = || tokio::spawn(target.clone().handshake([127, 0, 0, 1].into()));
+        let until_closed = async |mut socket: TcpStream| {
+            tokio::io::copy(&mut socket, &mut tokio::io::sink()).await.ok();
+            let runtime = tokio::runtime::Handle::current();
+            while runtime.metrics().num_alive_tasks() > 0 {
+                tokio::task::yield_now().await;
+            }
         };
-        assert!(matches!(open(server(true)).await, Fault::Late));
-        assert!(matches!(open(server(false)).await, Fault::Error(_)));
-        tokio::time::sleep(Duration::from_millis(200)).await;
-        drop(std::panic::take_hook());
-        assert_eq!(PANICS.load(Ordering::SeqCst), 0);
+
+        let hanging = handshake();
+        let socket = greet(&listener).await;
+        hanging.abort();
+        until_closed(socket).await;
+
+        let garbled = handshake();
+        let mut socket = greet(&listener).await;
+        socket.write_all(&[b'x'; 64]).await.unwrap();
+        assert!(garbled.await.unwrap().is_err_and(|error| fault::is_of_tls(&error)));
+        until_closed(socket).await;
+        assert_eq!(PANICS.get(), 0);
     }
 
     const SQL: &str = "SET SESSION lock_wait_timeout = 3; SELECT @@server_uuid; DO SLEEP(9)";
