@@ -188,7 +188,13 @@ pub fn problem_remedy(problem: &Problem) -> &'static str {
              instead, run `conclave failover CLUSTER` with --to and its name."
         }
         Problem::OutsideChannel { .. } => {
-            "After a failover or switchover, set up that channel on the new primary."
+            "Add the channel's name to moved_channels in the [policy] of CLUSTER, and its password to each \
+             manager's secrets file. The channel needs SOURCE_AUTO_POSITION = 1 and MySQL 8.0.26 or newer. \
+             Otherwise set the channel up yourself on each new primary."
+        }
+        Problem::ChannelBroken { .. } => {
+            "Correct the cause of the error. If the channel's threads have stopped, run START REPLICA FOR \
+             CHANNEL with its name on SERVER."
         }
         Problem::RelayBypassed { .. } => {
             "Repair the relay. The managers move SERVER back once the relay has caught up."
@@ -329,8 +335,11 @@ fn problem_cause(problem: &Problem) -> &'static str {
              otherwise keep trying this step."
         }
         Problem::OutsideChannel { .. } => {
-            "The primary replicates from a server outside the cluster. The managers never change \
-             such a channel."
+            "The primary replicates from a server outside the cluster. The managers move only \
+             the channels that moved_channels names."
+        }
+        Problem::ChannelBroken { .. } => {
+            "A channel that moved_channels names has an error on the primary, or is not set up there yet."
         }
         Problem::RelayBypassed { .. } => {
             "The server's declared source is down, drained or lagging, or a failover has just \
@@ -541,6 +550,11 @@ fn problems() -> Vec<Problem> {
         Problem::OutsideChannel {
             primary: primary(),
             channel: "channel 'feed' from 192.0.2.7:3306".into(),
+        },
+        Problem::ChannelBroken {
+            primary: primary(),
+            channel: "channel 'feed' from 192.0.2.7:3306".into(),
+            why: "error 1045 (Access denied)".into(),
         },
         Problem::EventsNotMoved { primary: primary(), why: "error 1227 (Access denied)".into() },
         Problem::RelayBypassed { server: "db5".into(), relay: "db4".into(), source: primary() },

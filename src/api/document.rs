@@ -812,6 +812,9 @@ pub struct Moment {
     pub term: u64,
     /// What happened; one sentence.
     pub what: String,
+    /// The code of the stage that begins here, such as `recover`; absent for all other moments.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<String>,
 }
 
 /// How writes were stopped in a planned switchover.

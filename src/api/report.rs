@@ -338,7 +338,8 @@ fn timeline(attempt: &Attempt) -> Vec<Moment> {
     let mut before = |us: u64, what: &str| {
         let at = -(i64::try_from(us).unwrap_or(i64::MAX));
         if us > 0 {
-            let moment = Moment { at_us: Some(at), term: first_term, what: what.into() };
+            let moment =
+                Moment { at_us: Some(at), term: first_term, what: what.into(), stage: None };
             rows.push(((Some(at), 0, 0), moment));
         }
     };
@@ -349,7 +350,7 @@ fn timeline(attempt: &Attempt) -> Vec<Moment> {
         let what = sentence::stage(&mark.what).to_owned();
         rows.push((
             (at, rank_of_mark(&mark.what), 0),
-            Moment { at_us: at, term: mark.term.0, what },
+            Moment { at_us: at, term: mark.term.0, what, stage: Some(mark.what.clone()) },
         ));
     }
     for step in &attempt.steps {
@@ -357,7 +358,7 @@ fn timeline(attempt: &Attempt) -> Vec<Moment> {
             let at = run.ended_at_us.and_then(|at| i64::try_from(at.0).ok());
             let what = format!("{}: {}", sentence::goal(&step.target, &step.goal), ending(run));
             let key = (at, rank_of_step(&step.goal), run.begun);
-            rows.push((key, Moment { at_us: at, term: run.term.0, what }));
+            rows.push((key, Moment { at_us: at, term: run.term.0, what, stage: None }));
         }
     }
     // A mark at the same microsecond as the step that led to it comes after it.

@@ -570,5 +570,6 @@ fn take_duties(target: &ServerName, duties: &conclave_core::model::Duties) -> St
         .channels
         .iter()
         .map(|channel| format!("{channel} is not moved: set it up on {target}"));
-    enabled.into_iter().chain(left).collect::<Vec<_>>().join("; ")
+    let moved = duties.moved.iter().map(|it| format!("move {} to {target}", it.label()));
+    enabled.into_iter().chain(moved).chain(left).collect::<Vec<_>>().join("; ")
 }

@@ -502,6 +502,7 @@ fn policy(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Policy 
         needs_sync_relay_log: section
             .flag("needs_sync_relay_log")
             .unwrap_or(usual.needs_sync_relay_log),
+        moved_channels: section.texts("moved_channels").into_iter().flatten().collect(),
         layout: usual.layout,
         publishers: usual.publishers,
     };

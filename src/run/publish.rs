@@ -1,12 +1,15 @@
 //! The leader's continuous comparison of publishers with the agreed state. Each destination has a task of its own, so a
-//! slow one delays no other. A cluster without publishers has no task.
+//! slow one delays no other. A cluster without publishers has no task. A follower only tries its secret by a read.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use conclave_core::{
     decide::listing,
-    model::{ClusterName, Comparison, Destination, PublishOrder, PublisherStatus, Term, Token},
-    ports::Clock,
+    model::{
+        ClusterName, Comparison, Destination, PublishOrder, PublisherFault, PublisherStatus, Term,
+        Token,
+    },
+    ports::{Clock, Destinations},
     step,
 };
 use tokio::task::{AbortHandle, JoinSet};
@@ -19,6 +22,9 @@ use crate::{
 
 /// How often a task looks for a new listing, and the shortest pause between two searches for new publishers.
 const PAUSE: Duration = Duration::from_millis(250);
+
+/// The pause between two reads of a follower.
+const TRIAL: Duration = Duration::from_secs(10);
 
 /// How long a confirmation of leadership may take.
 const CONFIRM: Duration = Duration::from_secs(1);
@@ -37,10 +43,11 @@ struct Duty {
     cluster: ClusterName,
     destination: Destination,
     term: Term,
+    is_leader: bool,
 }
 
 impl Publishers {
-    /// Keeps one task for each destination while this manager leads. The tasks end with this future.
+    /// Keeps one task for each destination. The tasks end with this future.
     pub(super) async fn run(self) {
         let (mut state, mut leadership) = (self.node.state(), self.node.leadership());
         let mut tasks = JoinSet::new();
@@ -50,10 +57,13 @@ impl Publishers {
             let leader = leadership.borrow_and_update().clone();
             let term = Term(leader.term);
             let mut duties = BTreeMap::new();
-            for (name, cluster) in group.iter().take_while(|_| leader.is_me) {
+            for (name, cluster) in group.iter() {
                 for destination in cluster.definition.destinations() {
                     let key = (name.clone(), destination.name.clone());
-                    duties.insert(key, Duty { cluster: name.clone(), destination, term });
+                    duties.insert(
+                        key,
+                        Duty { cluster: name.clone(), destination, term, is_leader: leader.is_me },
+                    );
                 }
             }
             drop(group);
@@ -63,6 +73,7 @@ impl Publishers {
                     task.abort();
                     self.port.forget(&key.0, &key.1);
                     self.live.with(&key.0, |seen| drop(seen.publishers.remove(&key.1)));
+                    self.live.publisher_denies(&key.0, &key.1, false);
                 }
                 is_kept
             });
@@ -74,7 +85,7 @@ impl Publishers {
             while tasks.try_join_next().is_some() {}
             tokio::time::sleep(PAUSE).await;
             let changed = tokio::select! {
-                changed = state.changed(), if leader.is_me => changed,
+                changed = state.changed() => changed,
                 changed = leadership.changed() => changed,
             };
             if changed.is_err() {
@@ -84,9 +95,33 @@ impl Publishers {
     }
 
     async fn watch(self, duty: Duty) {
+        match duty.is_leader {
+            true => self.compare(&duty).await,
+            false => self.try_secret(&duty).await,
+        }
+    }
+
+    /// A wrong secret would otherwise show only once this manager leads, which may be during a failover.
+    async fn try_secret(&self, duty: &Duty) {
+        let Duty { cluster, destination, .. } = duty;
+        loop {
+            let Some(order) = self.order(duty) else {
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            };
+            let deadline = SystemClock.now().plus(destination.publisher.deadline_ms);
+            let read = self.port.read(&order, deadline).await;
+            let is_denied = read.is_err_and(|error| error.fault == PublisherFault::Denied);
+            self.live.publisher_denies(cluster, &destination.name, is_denied);
+            self.port.forget(cluster, &destination.name);
+            tokio::time::sleep(TRIAL).await;
+        }
+    }
+
+    async fn compare(&self, duty: &Duty) {
         let mut status = PublisherStatus::default();
         loop {
-            if let Some(order) = self.order(&duty).filter(|it| status.is_due(it, SystemClock.now()))
+            if let Some(order) = self.order(duty).filter(|it| status.is_due(it, SystemClock.now()))
             {
                 let ports = (&self.port, &SystemClock);
                 let confirm = self.confirm(&duty.cluster, order.token);
@@ -102,7 +137,7 @@ impl Publishers {
         }
     }
 
-    fn order(&self, Duty { cluster, destination, term }: &Duty) -> Option<PublishOrder> {
+    fn order(&self, Duty { cluster, destination, term, .. }: &Duty) -> Option<PublishOrder> {
         let group = self.node.state().borrow().clone();
         let state = group.get(cluster)?;
         let is_suspected = self.live.trouble(cluster, SystemClock.now()).is_some();

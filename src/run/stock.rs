@@ -68,6 +68,10 @@ impl Stock {
                 for cluster in group.clusters.values() {
                     let mut lacks = self.lacks(cluster, &words);
                     lacks.extend(self.useless_passwords(cluster, &live));
+                    let denying = live.denying_publishers(&cluster.definition.name);
+                    lacks.extend(
+                        denying.iter().map(|it| format!("a secret that publisher {it} accepts")),
+                    );
                     live.lacks(&cluster.definition.name, lacks);
                     tokio::task::coop::consume_budget().await;
                 }
@@ -100,7 +104,11 @@ impl Stock {
                 .filter(|account| self.secrets.mysql_password(&place.cluster, account).is_none());
             own.into_iter().chain(link)
         });
-        let unknown = unknown.map(|account| format!("the password of account {account:?}"));
+        let moved = cluster.duties.iter().flat_map(|held| &held.duties.moved);
+        let moved = moved.map(|channel| channel.account.clone());
+        let moved = moved.filter(|it| self.secrets.mysql_password(&definition.name, it).is_none());
+        let unknown =
+            unknown.chain(moved).map(|account| format!("the password of account {account:?}"));
         let word = |hook: &HookDefinition| {
             let word = words.get(&(definition.name.clone(), hook.name.clone()))?;
             word.found.clone().err()

@@ -3,7 +3,7 @@
 use std::{pin::pin, time::Duration};
 
 use conclave_core::{
-    model::{Applier, Channel, Family, Mono, Setting, StepId},
+    model::{Applier, Channel, ChannelChange, Family, Mono, Setting, StepId},
     ports::{PortError, Session, SqlAction, Trouble},
 };
 use mysql_async::Row;
@@ -43,6 +43,9 @@ impl MysqlSession {
             SqlAction::EnableEvents { duties } => {
                 let enabled = self.enable_events(duties, deadline).await;
                 return enabled.map_err(|fault| self.failed(&fault, &describe(action)));
+            }
+            SqlAction::ChangeChannel { change } => {
+                return self.change_channel(change, deadline).await;
             }
             SqlAction::LockAccount { account } => {
                 return self.lock_account(account, deadline).await;
@@ -474,6 +477,7 @@ fn account(action: &SqlAction) -> Option<&str> {
         | SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
         | SqlAction::WriteMarker { .. }
+        | SqlAction::ChangeChannel { .. }
         | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. }
@@ -512,6 +516,7 @@ fn needs_link(action: &SqlAction) -> bool {
         | SqlAction::CutClients
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
+        | SqlAction::ChangeChannel { .. }
         | SqlAction::EnableEvents { .. }
         | SqlAction::MakeAccount { .. }
         | SqlAction::LockAccount { .. }
@@ -568,6 +573,12 @@ pub(super) fn describe(action: &SqlAction) -> String {
              SONAME 'mysql_clone.so')"
         ),
         SqlAction::WriteMarker { step } => format!("write the marker row of step {step}"),
+        SqlAction::ChangeChannel { change } => match change {
+            ChannelChange::Create(settings) => format!("set up {}", settings.label()),
+            ChannelChange::Start(name) => format!("start channel '{name}'"),
+            ChannelChange::Stop(name) => format!("stop channel '{name}'"),
+            ChannelChange::Remove(name) => format!("remove channel '{name}'"),
+        },
         SqlAction::EnableEvents { .. } => "enable the scheduled events".into(),
         SqlAction::MakeAccount { account } => format!("create account {account}"),
         SqlAction::LockAccount { account } => {

@@ -249,6 +249,7 @@ fn duties(sets: &[Vec<Row>]) -> Result<Duties, Odd> {
     let events: BTreeSet<_> = enabled.map(|listed| listed.event).collect();
     let is_on = set(sets, 1).first().map(|row| Named(row).flag("scheduler")).transpose()?;
     Ok(Duties {
+        moved: Vec::new(),
         runs_scheduler: is_on == Some(true) && !events.is_empty(),
         events,
         channels: BTreeSet::new(),

@@ -2,11 +2,14 @@
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use conclave_core::model::{Channel, ServerFacts, Source, channel, gtid::server_identity};
+use conclave_core::model::{
+    Channel, ChannelSettings, ServerFacts, Source, channel, gtid::server_identity,
+};
 use mysql_async::Row;
 
 use super::{
     RESCUE_CHANNEL,
+    dialect::link_options,
     reply::{Named, Odd},
 };
 
@@ -78,8 +81,9 @@ impl Sources {
             |it: &&Channel| is_read_only && Source::of(it, &known.removed).is_some();
         let own =
             channel::own(&channels, sources, is_read_only).or(channels.iter().find(is_left_behind));
+        let outside = channels.iter().filter(|it| Some(*it) != own);
         let outside: Vec<Channel> =
-            channels.iter().filter(|it| Some(*it) != own).cloned().collect();
+            outside.map(|it| Channel { settings: settings(it, sets), ..it.clone() }).collect();
         let is_outside = |row: &Row| {
             name(&Named(row)).is_some_and(|name| outside.iter().any(|it| it.name == name))
         };
@@ -127,5 +131,31 @@ fn read(name: String, row: &Named<'_>) -> Result<Channel, Odd> {
             .or_else(by_number)
             .unwrap_or_default(),
         retrieved: row.value("Retrieved_Gtid_Set").unwrap_or_default(),
+        settings: None,
+        has_threads: threads(row).contains(&true),
+        error: ["Last_SQL_Error", "Last_IO_Error"]
+            .iter()
+            .find_map(|column| row.text(column).ok().filter(|text| !text.is_empty())),
+    })
+}
+
+/// Whether the receiver and the applier run.
+fn threads(row: &Named<'_>) -> [bool; 2] {
+    [["Replica_IO_Running", "Slave_IO_Running"], ["Replica_SQL_Running", "Slave_SQL_Running"]]
+        .map(|columns| any(row, &columns).is_some_and(|state| state != "No"))
+}
+
+/// `None`: the channel replicates by file and position, or the release is older than MySQL 8.0.26.
+fn settings(channel: &Channel, sets: &[Vec<Row>]) -> Option<ChannelSettings> {
+    let row = |at: usize| {
+        sets.get(at)?.iter().map(Named).find(|row| name(row).as_ref() == Some(&channel.name))
+    };
+    let status = row(0).filter(|row| row.flag("Auto_Position").unwrap_or(false))?;
+    Some(ChannelSettings {
+        host: channel.host.clone(),
+        port: channel.port,
+        account: status.text("Source_User").ok()?,
+        options: link_options(&row(3)?, channel.name.clone()).ok()?,
+        is_started: !threads(&status).contains(&false),
     })
 }

@@ -21,6 +21,7 @@ mod fault;
 mod filters;
 mod hangup;
 mod home;
+mod moved;
 mod neighbours;
 mod newcomer;
 mod outside;

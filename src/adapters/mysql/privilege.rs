@@ -91,6 +91,7 @@ impl Purpose {
             | SqlAction::SkipTo { .. }
             | SqlAction::ReadUntil { .. }
             | SqlAction::ChangeLink { .. }
+            | SqlAction::ChangeChannel { .. }
             | SqlAction::ApplyRescued { .. }
             | SqlAction::StartRescued
             | SqlAction::StopRescued

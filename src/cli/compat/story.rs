@@ -110,7 +110,7 @@ pub(super) fn failover(report: &ReportDocument, faces: &Faces<'_>, journal: &Jou
     journal.info("Starting master failover.");
     let new = report.election.as_ref().map(|election| election.candidate.as_str());
     for moment in report.timeline.iter().filter(|moment| moment.at_us.is_none_or(|us| us >= 0)) {
-        let stage = stage_of(&moment.what);
+        let stage = moment.stage.as_deref();
         if stage.is_none() {
             journal.info(at(moment.at_us, &moment.what));
             continue;
@@ -175,13 +175,6 @@ pub(super) fn from_to(report: &ReportDocument, faces: &Faces<'_>, new: &str) -> 
         faces.drawing(old, "current master", &[]),
         faces.drawing(new, "new master", &[gone])
     )
-}
-
-/// The mark of a stage behind a line of the report's time line.
-fn stage_of(what: &str) -> Option<&'static str> {
-    let marks = ["opened", "freeze", "recover", "promote", "repoint", "undo", "finished", "undone"];
-    // Another leader's mark says so behind it.
-    marks.into_iter().find(|mark| what.starts_with(crate::api::sentence::stage(mark)))
 }
 
 fn at(us: Option<i64>, what: &str) -> String {

@@ -118,14 +118,17 @@ pub struct Duties {
     pub events: BTreeSet<Event>,
     /// There are such events, and `event_scheduler` is not OFF.
     pub runs_scheduler: bool,
-    /// Its channels from outside the cluster, by [`super::Channel::label`]. They are not moved.
+    /// Its channels from outside the cluster that are not moved, by [`super::Channel::label`].
     pub channels: BTreeSet<String>,
+    /// Those that are moved; see [`super::Policy::moved_channels`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moved: Vec<super::ChannelSettings>,
 }
 
 impl Duties {
     /// Whether there is nothing to move or to report.
     pub fn is_empty(&self) -> bool {
-        self.events.is_empty() && self.channels.is_empty()
+        self.events.is_empty() && self.channels.is_empty() && self.moved.is_empty()
     }
 }
 

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::GtidSet;
+use super::{GtidSet, LinkOptions, Policy};
 
 /// One replication channel of a server. MariaDB calls it a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +20,43 @@ pub struct Channel {
     pub source_uuid: String,
     /// `Retrieved_Gtid_Set`; empty where the server has none.
     pub retrieved: GtidSet,
+    /// Its settings, if they are enough to set it up on another server: it uses GTID auto-positioning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<ChannelSettings>,
+    /// Its receiver or its applier runs.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub has_threads: bool,
+    /// The last error of its applier or receiver.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// An outside channel of the primary, as a new primary gets it. The password is each manager's own secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChannelSettings {
+    /// `Source_Host`.
+    pub host: String,
+    /// `Source_Port`.
+    pub port: u16,
+    /// `Source_User`.
+    pub account: String,
+    /// The channel's name and its other options.
+    pub options: LinkOptions,
+    /// Both threads run. Otherwise a new primary gets the channel with both threads stopped.
+    pub is_started: bool,
+}
+
+/// A change of one outside channel that moves with the primary's role.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ChannelChange {
+    /// Set it up, with both threads stopped.
+    Create(Box<ChannelSettings>),
+    /// Start both threads of the channel with this name.
+    Start(String),
+    /// Stop both threads.
+    Stop(String),
+    /// Remove it with its relay log.
+    Remove(String),
 }
 
 impl Channel {
@@ -32,10 +69,26 @@ impl Channel {
         if is_taken { Self::SPARE_NAME } else { wanted }
     }
 
+    /// The settings with which it moves to a new primary; `None`: it does not move.
+    pub fn moved(&self, policy: &Policy) -> Option<&ChannelSettings> {
+        self.settings.as_ref().filter(|_| policy.moved_channels.contains(&self.name))
+    }
+
     /// `channel 'feed' from 192.0.2.7:3306`, for sentences.
     pub fn label(&self) -> String {
-        format!("channel '{}' from {}:{}", self.name, self.host, self.port)
+        label(&self.name, &self.host, self.port)
     }
+}
+
+impl ChannelSettings {
+    /// As [`Channel::label`].
+    pub fn label(&self) -> String {
+        label(&self.options.channel, &self.host, self.port)
+    }
+}
+
+fn label(name: &str, host: &str, port: u16) -> String {
+    format!("channel '{name}' from {host}:{port}")
 }
 
 /// One of the cluster's servers, as a source of replication.
@@ -83,7 +136,7 @@ mod tests {
 
     fn channel(name: &str, host: &str, uuid: &str) -> Channel {
         let (name, host, source_uuid) = (name.into(), host.into(), uuid.into());
-        Channel { name, host, port: 3306, source_uuid, retrieved: GtidSet::empty() }
+        Channel { name, host, port: 3306, source_uuid, ..Channel::default() }
     }
 
     fn sources() -> Vec<Source> {

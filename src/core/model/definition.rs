@@ -407,6 +407,9 @@ pub struct Policy {
     /// Mode `quorum` asks for `sync_relay_log = 1` on each acker.
     #[serde(skip_serializing_if = "is_yes")]
     pub needs_sync_relay_log: bool,
+    /// The names of the primary's channels from outside the cluster that move to a new primary.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub moved_channels: BTreeSet<String>,
     /// The servers' sources and zones. They are here so that programs can still build a [`ServerDefinition`] from
     /// its fields.
     #[serde(skip_serializing_if = "Layout::is_empty")]
@@ -463,6 +466,7 @@ impl Default for Policy {
             stay_in_zone: false,
             fast_catch_up: true,
             needs_sync_relay_log: true,
+            moved_channels: BTreeSet::new(),
             layout: Layout::default(),
             publishers: Vec::new(),
         }

@@ -38,7 +38,7 @@ pub use audit::{
     Password, Setup,
 };
 pub use ballot::{Answer, Ballot, CountedBallot, Evidence, Hearing, Route, Tally};
-pub use channel::{Channel, Source};
+pub use channel::{Channel, ChannelChange, ChannelSettings, Source};
 pub use definition::{
     BinlogServer, ClusterDefinition, DeadAckerPolicy, ErrantPolicy, LastAckerPolicy, Mode,
     PingType, Policy, PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget,

@@ -497,6 +497,8 @@ pub enum Problem {
     AttemptStuck { server: ServerName, step: String, why: String },
     /// The primary replicates from outside the cluster, and a new primary would not.
     OutsideChannel { primary: ServerName, channel: String },
+    /// An outside channel that moves with the primary's role does not work.
+    ChannelBroken { primary: ServerName, channel: String, why: String },
     /// The scheduled events of the former primary do not run on the present one.
     EventsNotMoved { primary: ServerName, why: String },
     /// A replica does not use its declared source now.
@@ -540,6 +542,7 @@ impl Problem {
             Problem::CannotCommit { .. } => "problem.cannot_commit",
             Problem::AttemptStuck { .. } => "problem.attempt_stuck",
             Problem::OutsideChannel { .. } => "problem.outside_channel",
+            Problem::ChannelBroken { .. } => "problem.channel_broken",
             Problem::EventsNotMoved { .. } => "problem.events_not_moved",
             Problem::RelayBypassed { .. } => "problem.relay_bypassed",
             Problem::RowsMayBeLost { .. } => "problem.rows_may_be_lost",
@@ -565,6 +568,7 @@ impl Problem {
             | Problem::OtherManager { primary, .. }
             | Problem::CannotCommit { primary, .. }
             | Problem::OutsideChannel { primary, .. }
+            | Problem::ChannelBroken { primary, .. }
             | Problem::EventsNotMoved { primary, .. }
             | Problem::AcksLowered { primary, .. } => Some(primary),
             Problem::TwoWritable { other, .. } => Some(other),
@@ -619,6 +623,7 @@ impl Problem {
             | Problem::VipMisplaced { .. }
             | Problem::NotReady { .. }
             | Problem::OutsideChannel { .. }
+            | Problem::ChannelBroken { .. }
             | Problem::EventsNotMoved { .. }
             | Problem::RelayBypassed { .. }
             | Problem::RowsMayBeLost { .. }
@@ -726,6 +731,9 @@ impl Problem {
                 "primary {primary} replicates over {channel}; a failover or switchover does not \
                  move that channel"
             ),
+            Problem::ChannelBroken { primary, channel, why } => {
+                format!("primary {primary} does not replicate over {channel}: {why}")
+            }
             Problem::EventsNotMoved { primary, why } => {
                 format!("the scheduled events of the former primary do not run on {primary}: {why}")
             }

@@ -37,6 +37,7 @@ impl fmt::Display for SqlAction {
             Self::LockAccount { .. } => "lock the replication account",
             Self::UnlockAccount { .. } => "unlock the replication account",
             Self::ApplyRescued { .. } => "apply the recovered transactions",
+            Self::ChangeChannel { .. } => "move an outside channel",
             Self::EnableEvents { .. } => "enable the scheduled events",
             Self::SetLogSync { change } => change.describe(),
             Self::Persist { .. } => "persist a setting",

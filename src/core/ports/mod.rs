@@ -244,6 +244,11 @@ pub enum SqlAction {
         /// The events.
         duties: Duties,
     },
+    /// Change an outside channel that moves with the primary's role.
+    ChangeChannel {
+        /// The change.
+        change: crate::model::ChannelChange,
+    },
     /// Change how often the redo log and the binary log are flushed, until the next restart.
     SetLogSync {
         /// The change.

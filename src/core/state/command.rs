@@ -352,6 +352,11 @@ impl Command {
             Command::ApplyDefinition { definition, .. } if definition.policy.adaptive_silence => {
                 GroupState::ADAPTS_SILENCE
             }
+            Command::ApplyDefinition { definition, .. }
+                if !definition.policy.moved_channels.is_empty() =>
+            {
+                GroupState::MOVES_CHANNELS
+            }
             Command::ApplyDefinition { definition, .. } if definition.has_flush_choices() => {
                 GroupState::RELAXES_FLUSHING
             }

@@ -216,7 +216,12 @@ fn commands_of_format_9_are_written_as_they_were_and_read_back() {
     let files =
         Files { data_dir: "/data".into(), log_bin: Some("/logs/bin".into()), pid_file: None };
     let events = [Event { schema: "app".into(), name: "ticker".into() }].into();
-    let duties = Duties { events, runs_scheduler: true, channels: ["feed".to_owned()].into() };
+    let duties = Duties {
+        events,
+        runs_scheduler: true,
+        channels: ["feed".to_owned()].into(),
+        moved: Vec::new(),
+    };
     let superseded = Group::elected().attempt().id.clone();
     let mut stalling = definition(3);
     stalling.policy.stalled_primary = StallPolicy::Failover;

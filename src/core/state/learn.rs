@@ -60,7 +60,7 @@ impl ClusterState {
         Ok(Reply::Ok)
     }
 
-    /// The step that enables the events has ended well on `server`. The channels were not moved.
+    /// The step that takes the duties has ended well on `server`. The channels that do not move are forgotten.
     pub(super) fn took_duties(&mut self, server: &ServerName) {
         let duties =
             self.duties.take().map(|held| Duties { channels: Default::default(), ..held.duties });

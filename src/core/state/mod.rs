@@ -132,6 +132,9 @@ impl GroupState {
     /// The format that came with [`crate::model::Durability`], and with the optional `sync_relay_log`.
     pub const RELAXES_FLUSHING: u32 = 13;
 
+    /// The format that came with [`crate::model::Policy::moved_channels`].
+    pub const MOVES_CHANNELS: u32 = 13;
+
     /// The format that came with [`crate::model::Policy::adaptive_silence`].
     pub const ADAPTS_SILENCE: u32 = 13;
 

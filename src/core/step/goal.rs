@@ -6,6 +6,7 @@
 pub(super) mod channel;
 mod durability;
 pub(super) mod next;
+mod outside;
 mod recover;
 mod replication;
 mod setup;
@@ -133,6 +134,11 @@ pub fn next(
 ) -> Next {
     let acts = run.acts;
     let by_place = facts.goes_by_place();
+    let moved = &order.leeway.moved_channels;
+    let then_act = |next: Next, action: Option<SqlAction>| match next {
+        Next::Met => action.map_or(Next::Met, Next::Act),
+        next => next,
+    };
     match &order.record.goal {
         StepKind::StopReceiver if order.was_replaced && harmless(facts).is_some() => {
             harmless(facts).map_or(Next::Wait, Next::Act)
@@ -147,11 +153,12 @@ pub fn next(
             }
         }
         StepKind::Level { source } => level(facts, seen.get(source)),
-        StepKind::CloseForWrites { candidate, ackers, acks } => {
-            close_for_writes(order, facts, seen, (candidate, ackers, *acks), run)
-        }
+        StepKind::CloseForWrites { candidate, ackers, acks } => match outside::stop(facts, moved) {
+            Some(stop) => Next::Act(stop),
+            None => close_for_writes(order, facts, seen, (candidate, ackers, *acks), run),
+        },
         StepKind::CutClients => cut_clients(facts, acts),
-        StepKind::Reopen { acks } => reopen(facts, *acks),
+        StepKind::Reopen { acks } => then_act(reopen(facts, *acks), outside::start(facts, moved)),
         StepKind::StopReceiver => stop_receiver(order, facts, run),
         StepKind::CatchUp { donor, target } => {
             hurried(order, facts, catch_up(order, facts, (donor, seen.get(donor)), target, run))
@@ -164,20 +171,27 @@ pub fn next(
             next => next,
         },
         StepKind::Follow { source, acker, options } => {
-            follow(order, facts, seen, (source, *acker, options), run)
+            let next = follow(order, facts, seen, (source, *acker, options), run);
+            // The primary of a switchover that is being undone keeps its channels.
+            let is_primary = order.primary.as_ref() == Some(&order.place.server.name);
+            then_act(next, outside::remove(facts, moved).filter(|_| !is_primary))
         }
         StepKind::MakeReady { acks, ackers, recruits } => {
             make_ready(order, facts, seen, (*acks, ackers, recruits))
         }
         StepKind::OpenForWrites { acks, ackers, recruits } => {
             match make_ready(order, facts, seen, (*acks, ackers, recruits)) {
-                Next::Met => open_for_writes(order, facts),
+                // A primary that has restarted gets its running channels back.
+                Next::Met => then_act(
+                    open_for_writes(order, facts),
+                    outside::start(facts, moved).filter(|_| order.is_chore),
+                ),
                 next => next,
             }
         }
         StepKind::ResumeReceiver => resume(order, facts, run),
         StepKind::Wake => wake(order, facts, acts),
-        StepKind::TakeDuties { duties } => take_duties(facts, duties, acts),
+        StepKind::TakeDuties { duties } => take_duties(facts, duties, run),
         StepKind::MakeReadOnly => harmless(facts).map_or(Next::Met, Next::Act),
         StepKind::Arm { acks, ackers, by: _ } => arm(order, facts, seen, (*acks, ackers), acts),
         StepKind::LockOut { account, .. } => lock_out(order, facts, account, acts),

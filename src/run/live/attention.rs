@@ -192,7 +192,14 @@ impl Live {
                 || facts.replica.as_ref().is_some_and(|link| link.receiver == Receiver::On)
         });
         let mut inner = self.lock(now);
+        let unarmed = |inner: &Inner| inner.observer.seen(cluster)?.unarmed.clone();
+        let before = unarmed(&inner);
         let is_news = inner.observer.looked(state, look, now);
+        match unarmed(&inner) {
+            after if after == before => {}
+            Some(why) => tracing::warn!(%cluster, "semi-sync does not protect the primary: {why}"),
+            None => tracing::info!(%cluster, "semi-sync protects the primary again"),
+        }
         if is_news || inner.signals(cluster).is_unsettled {
             inner.touch(cluster);
         }

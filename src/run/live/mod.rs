@@ -74,6 +74,8 @@ struct Signals {
     claimed: Option<String>,
     /// The foreign managers that hold MHA's locks.
     rivals: BTreeMap<MhaLock, String>,
+    /// The publishers that refuse this follower's secret.
+    denying: BTreeSet<String>,
     requester: Option<Requester>,
     /// The dry runs of a switchover that are waiting.
     dry_runs: usize,
@@ -319,6 +321,21 @@ impl Live {
     /// Records the passwords and scripts that this manager lacks for a cluster.
     pub fn lacks(&self, cluster: &ClusterName, lacks: BTreeSet<String>) {
         self.with(cluster, |seen| seen.lacks = lacks);
+    }
+
+    /// Records whether a publisher refuses this follower's secret.
+    pub(super) fn publisher_denies(&self, cluster: &ClusterName, publisher: &str, denies: bool) {
+        let mut inner = self.held();
+        let Some(signals) = inner.signals.get_mut(cluster) else { return };
+        match denies {
+            true => signals.denying.insert(publisher.to_owned()),
+            false => signals.denying.remove(publisher),
+        };
+    }
+
+    /// The publishers that refuse this follower's secret.
+    pub(super) fn denying_publishers(&self, cluster: &ClusterName) -> BTreeSet<String> {
+        self.held().signals.get(cluster).map(|it| it.denying.clone()).unwrap_or_default()
     }
 
     /// Records the result of a secondary check that started at `began`.

@@ -98,3 +98,40 @@ fn applier_that_a_person_stopped_on_a_young_server_stays_stopped_through_a_failo
     assert_eq!(sql(&lab, "db3", applier), "OFF");
     assert_eq!(sql(&lab, "db3", "SHOW TABLES FROM app LIKE 'later'"), "");
 }
+
+#[test]
+fn declared_channel_of_the_primary_moves_in_a_switchover_and_in_a_failover() {
+    let lab = lab_with_outsider();
+    let declare = |text| text + "moved_channels = [\"feed\"]\nlast_failover_minutes = 0\n";
+    let group = profile::group_with(&lab, "quorum", declare);
+    profile::wait_ready(&group);
+    add_channel(&lab, "db1", "db4", "feed");
+    let wait_recorded_on = |server: &str| {
+        stand::wait("the channel to be recorded", || {
+            let held = &profile::state(&group)["duties"];
+            held["server"] == server && held["duties"]["moved"][0]["is_started"] == true
+        });
+    };
+    wait_recorded_on("db1");
+    wait_fed(&lab, "db2", 1);
+
+    let said = group.expect("client", &["switchover", "app1", "--to", "db3"]).unwrap();
+    assert!(said.contains("move channel 'feed'"), "{said}");
+    wait_fed(&lab, "db1", 2);
+    let names = "SELECT GROUP_CONCAT(channel_name) \
+                 FROM performance_schema.replication_connection_configuration";
+    stand::wait("db1 to lose the channel", || sql(&lab, "db1", names).is_empty());
+    assert_eq!(sql(&lab, "db3", names), "feed");
+    assert_eq!(sql(&lab, "db3", "SELECT @@rpl_semi_sync_replica_enabled"), "0");
+
+    wait_recorded_on("db3");
+    profile::wait_ready(&group);
+    lab.host("db3").unwrap().kill_mysqld().unwrap();
+    assert_eq!(stand::new_primary(&group, "db3"), "db2");
+    wait_fed(&lab, "db1", 3);
+    assert_eq!(sql(&lab, "db2", "SELECT COUNT(*) FROM other.t"), "3");
+
+    sql(&lab, "db2", "INSERT INTO other.t VALUES (4)");
+    sql(&lab, "db4", "INSERT INTO other.t VALUES (4)");
+    wait_told(&group, "problem.channel_broken", "feed");
+}

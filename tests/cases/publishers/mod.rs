@@ -172,6 +172,8 @@ fn wrong_secrets_are_named_and_a_stopped_leader_does_not_bring_its_primary_back(
     group.set_publisher_secrets(&secrets(&all, WRONG)).unwrap();
     group.apply_with(&all.map(table).concat()).unwrap();
     let denied = wait_problems(&group, "problem.publisher_denied", 5);
+    let followers = wait_problems(&group, "problem.manager_lacks", 2)["problems"].to_string();
+    assert!(followers.contains("a secret that publisher proxysql accepts"), "{followers}");
     group.set_publisher_secrets(&secrets(&all, SECRET)).unwrap();
     wait_held(&lab, &all, "db1", &["db2", "db3"]);
     group.wait_healthy(SOON).unwrap();

@@ -463,6 +463,7 @@ impl State {
             | SqlAction::Persist { .. }
             | SqlAction::StopApplier
             | SqlAction::AllowRebuild
+            | SqlAction::ChangeChannel { .. }
             | SqlAction::EnableEvents { .. }
             | SqlAction::CutClients
             | SqlAction::Clone { .. } => {}

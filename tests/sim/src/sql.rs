@@ -412,6 +412,7 @@ impl World {
             // They are transactions.
             SqlAction::WriteMarker { .. }
             | SqlAction::MakeAccount { .. }
+            | SqlAction::ChangeChannel { .. }
             | SqlAction::EnableEvents { .. } => Ok(()),
         }
     }

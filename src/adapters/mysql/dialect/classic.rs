@@ -198,6 +198,7 @@ pub(super) fn verb(action: &SqlAction, named: impl Fn(&str, &str) -> String) -> 
         | SqlAction::SetLogSync { .. }
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
+        | SqlAction::ChangeChannel { .. }
         | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. }

@@ -230,6 +230,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         | SqlAction::SetLogSync { .. }
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
+        | SqlAction::ChangeChannel { .. }
         | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. }

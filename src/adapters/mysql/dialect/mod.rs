@@ -15,6 +15,7 @@ mod settings;
 mod terms;
 
 pub(super) use self::{
+    mysql8::options as link_options,
     release::Dialect,
     terms::{Link, Terms, quote},
 };

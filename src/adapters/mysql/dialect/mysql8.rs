@@ -440,7 +440,10 @@ fn error(row: &Named<'_>, code: &str, text: &str) -> Result<Option<(u32, String)
     Ok(if code == 0 { None } else { Some((code, row.text(text)?)) })
 }
 
-fn options(link: &Named<'_>, channel: String) -> Result<LinkOptions, Odd> {
+pub(in crate::adapters::mysql) fn options(
+    link: &Named<'_>,
+    channel: String,
+) -> Result<LinkOptions, Odd> {
     let heartbeat: f64 = link.value("heartbeat")?;
     let security: Result<Vec<_>, _> =
         LinkOptions::SECURITY.iter().map(|it| link.text(it)).collect();
@@ -548,6 +551,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
         | SqlAction::WriteMarker { .. }
+        | SqlAction::ChangeChannel { .. }
         | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. } => return None,

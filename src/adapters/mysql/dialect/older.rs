@@ -369,6 +369,7 @@ impl Age {
             | SqlAction::SetLogSync { .. }
             | SqlAction::Clone { .. }
             | SqlAction::WriteMarker { .. }
+            | SqlAction::ChangeChannel { .. }
             | SqlAction::EnableEvents { .. }
             | SqlAction::LockAccount { .. }
             | SqlAction::UnlockAccount { .. }

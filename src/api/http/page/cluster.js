@@ -74,6 +74,13 @@ function routes(cluster, group) {
     el("tbody", {}, group.managers.map(row)));
 }
 
+function publishers(cluster) {
+  const state = (it) => (it.is_working === null ? badge("unknown", "not checked yet") : it.is_working ? badge("ok", "working") : badge("critical", "not working"));
+  const row = (it) => el("tr", {}, el("th", { scope: "row" }, it.name), el("td", {}, state(it)), el("td", {}, it.primary ?? ""), el("td", {}, it.readers.join(", ")));
+  return el("div", { class: "scroll" }, el("table", {}, el("thead", {}, el("tr", {}, el("td"), ["State", "Primary", "Readers"].map((it) => el("th", {}, it)))),
+    el("tbody", {}, cluster.publishers.map(row))));
+}
+
 function verdict(cluster, status) {
   if (cluster.attempt) return note("warning", el("b", {}, "The primary is being changed."));
   if (isDown(cluster)) return note("critical", el("b", {}, `${cluster.primary} is down.`), " No failover has started.");
@@ -87,6 +94,7 @@ function verdict(cluster, status) {
 export function clusterView(name, session) {
   const [title, buttons, notes, running] = [el("div", { class: "buttons" }), el("div", { class: "buttons" }), el("div", { "aria-live": "polite" }), el("div")];
   const [rackList, faults, matrix, history] = [el("div", { class: "racks", onscroll: () => redraw() }), el("div"), el("div", { class: "scroll" }), el("div")];
+  const published = el("div");
   const topology = el("div", { class: "topology" }, rackList, el("svg", { "aria-hidden": "true" }));
   const section = (heading, ...children) => el("section", {}, el("h2", {}, heading), children);
   let last;
@@ -116,6 +124,7 @@ export function clusterView(name, session) {
     drawChannels(topology, cluster);
     show(faults, forecasts(cluster));
     show(matrix, routes(cluster, last.group));
+    show(published, cluster.publishers?.length > 0 && section("Publishers", publishers(cluster)));
     if (reported !== (cluster.last_attempt?.id ?? null)) loadHistory(cluster.last_attempt?.id ?? null);
   }
 
@@ -123,6 +132,6 @@ export function clusterView(name, session) {
   const element = el("div", {}, el("div", { class: "title" }, title, buttons), notes, running,
     section("Servers", topology, el("p", { class: "muted" }, "A solid arrow is semi-sync replication, and a dashed arrow is asynchronous.")),
     el("div", { class: "pair" }, section("Forecast", faults), section("Servers that each manager reaches", matrix)),
-    section("Past failovers and switchovers", history));
+    published, section("Past failovers and switchovers", history));
   return { element, redraw, update: (status) => { last = status; redraw(); } };
 }

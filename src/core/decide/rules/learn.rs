@@ -37,14 +37,19 @@ fn duties(case: Case<'_>) -> Option<Command> {
     let primary = cluster.primary().filter(|primary| cluster.duties_due(primary).is_none())?;
     let facts = case.facts(primary).filter(|facts| facts.is_writable())?;
     let (asked, setup) = seen.audits.get(primary)?.setup.as_ref()?;
-    // An older audit may show the events as they were before they were enabled.
+    // An older audit or probe may show the events and channels as they were before they were moved.
+    let asked = asked.min(&seen.observations.get(primary)?.at);
     let mut changes = seen.ended.values().chain([&seen.progress_at, &case.view.leads_since]);
     if !seen.running.is_empty() || changes.any(|at| at > asked) {
         return None;
     }
     let known = cluster.duties.as_ref().map(|held| held.duties.clone()).unwrap_or_default();
-    let channels = facts.conditions.outside_channels.iter().map(Channel::label).collect();
-    let duties = Duties { channels, ..setup.duties.clone().unwrap_or_else(|| known.clone()) };
+    let all = facts.conditions.outside_channels.iter();
+    let policy = &cluster.definition.policy;
+    let moved = all.clone().filter_map(|channel| channel.moved(policy)).cloned().collect();
+    let channels = all.filter(|it| it.moved(policy).is_none()).map(Channel::label).collect();
+    let duties =
+        Duties { channels, moved, ..setup.duties.clone().unwrap_or_else(|| known.clone()) };
     let (cluster, epoch) = (cluster.definition.name.clone(), cluster.epoch);
     (duties != known).then_some(Command::LearnDuties { cluster, epoch, duties })
 }

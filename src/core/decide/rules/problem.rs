@@ -130,14 +130,20 @@ fn of_role(case: Case<'_>, name: &ServerName) -> Vec<Problem> {
         .collect();
     let facts = case.facts(name);
     let channels = facts.into_iter().flat_map(|facts| &facts.conditions.outside_channels);
-    out.extend(
-        channels.map(|channel| Problem::OutsideChannel {
-            primary: primary(),
-            channel: channel.label(),
-        }),
-    );
+    out.extend(channels.filter_map(|it| {
+        let (primary, channel) = (primary(), it.label());
+        match it.moved(&cluster.definition.policy) {
+            None => Some(Problem::OutsideChannel { primary, channel }),
+            Some(_) => Some(Problem::ChannelBroken { primary, channel, why: it.error.clone()? }),
+        }
+    }));
+    let failed = cluster.chores.get(name).and_then(|chore| chore.outcome()?.why());
+    for due in cluster.duties_due(name).into_iter().flat_map(|duties| &duties.moved) {
+        let why =
+            failed.unwrap_or("the managers set it up once the primary is writable").to_owned();
+        out.push(Problem::ChannelBroken { primary: primary(), channel: due.label(), why });
+    }
     if cluster.duties_due(name).is_some_and(|duties| !duties.events.is_empty()) {
-        let failed = cluster.chores.get(name).and_then(|chore| chore.outcome()?.why());
         let why = failed.unwrap_or("the managers enable them once it is writable").to_owned();
         out.push(Problem::EventsNotMoved { primary: primary(), why });
     }

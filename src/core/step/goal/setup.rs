@@ -2,7 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{channel::applying, next::Next};
+use super::{
+    channel::applying,
+    next::{Next, Run},
+    outside,
+};
 use crate::{
     decide::StepOrder,
     model::{Applier, Duties, Receiver, ServerFacts, ServerName, Setting},
@@ -122,12 +126,14 @@ pub(super) fn make_account(
     }
 }
 
-/// The act skips events that are enabled already, so it is done once in each run.
-pub(super) fn take_duties(facts: &ServerFacts, duties: &Duties, acts: usize) -> Next {
-    match (facts.is_writable(), acts) {
-        _ if duties.events.is_empty() => Next::Met,
-        (false, _) => Next::Impossible("it is read-only".into()),
-        (true, 0) => Next::Act(SqlAction::EnableEvents { duties: duties.clone() }),
-        (true, _) => Next::Met,
+/// The channels come first. The action for the events skips those that are enabled already, so it is done once in each
+/// run.
+pub(super) fn take_duties(facts: &ServerFacts, duties: &Duties, run: &Run) -> Next {
+    let enable = SqlAction::EnableEvents { duties: duties.clone() };
+    let is_due = !duties.events.is_empty() && run.last.as_ref() != Some(&enable);
+    match outside::take(facts, &duties.moved).or(is_due.then_some(enable)) {
+        None => Next::Met,
+        Some(_) if !facts.is_writable() => Next::Impossible("it is read-only".into()),
+        Some(action) => Next::Act(action),
     }
 }
