@@ -106,12 +106,12 @@ fn admit(request: &Request) -> Result<(Vec<File>, Mono), Refused> {
         uptime_cs().map_err(|error| (format!("cannot read the uptime: {error}"), UNUSABLE));
     if uptime? >= request.start_by_cs {
         request.log("late");
-        return Err(("it comes too late, refused".into(), BUSY));
+        return Err(("the command arrived too late and was refused".into(), BUSY));
     }
     for lock in &locks {
         while lock.try_lock().is_err() {
             if SystemClock.left(end).is_zero() {
-                return Err(("another command held it all the time".into(), BUSY));
+                return Err(("another command held the lock until the deadline".into(), BUSY));
             }
             std::thread::sleep(POLL);
         }
@@ -126,8 +126,8 @@ fn admit(request: &Request) -> Result<(Vec<File>, Mono), Refused> {
     {
         request.log("refused");
         let why = format!(
-            "{} is lower than {highest} (of {}; if the managers' group was lost and formed anew: conclave \
-             cluster take-over {}), refused",
+            "the command was refused: its fencing token {} is lower than {highest} (stored in {}); if the group of \
+             managers was lost and created again, run: conclave cluster take-over {}",
             request.token,
             request.file(home, "").display(),
             request.cluster
@@ -209,8 +209,8 @@ impl Request {
     fn unusable(&self, what: &str, errors: &[io::Error]) -> Refused {
         let files = self.homes.each_ref().map(|home| self.file(home, "").display().to_string());
         let errors: Vec<String> = errors.iter().map(io::Error::to_string).collect();
-        let (files, errors) = (files.join(" nor "), errors.join("; "));
-        (format!("cannot {what} {files}, nothing was done: {errors}"), UNUSABLE)
+        let (files, errors) = (files.join(" or "), errors.join("; "));
+        (format!("cannot {what} {files}, so nothing was done: {errors}"), UNUSABLE)
     }
 
     /// The files to lock. One that cannot be written any more may be locked by somebody all the same.
@@ -235,7 +235,7 @@ impl Request {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => {
-                let why = format!("cannot read {}, nothing was done: {error}", path.display());
+                let why = format!("cannot read {}, so nothing was done: {error}", path.display());
                 return Err((why, UNUSABLE));
             }
         };
@@ -306,7 +306,9 @@ fn shorten(path: &Path, new: &Path) -> io::Result<()> {
 fn uptime_cs() -> io::Result<u64> {
     let text = fs::read_to_string("/proc/uptime")?;
     let digits: String = text.split(' ').next().unwrap_or_default().replace('.', "");
-    digits.parse().map_err(|_| io::Error::other(format!("/proc/uptime says {text:?}")))
+    digits
+        .parse()
+        .map_err(|_| io::Error::other(format!("unexpected content in /proc/uptime: {text:?}")))
 }
 
 #[cfg(test)]

@@ -109,9 +109,9 @@ fn the_same_or_a_higher_token_passes_and_a_lower_one_is_refused() {
         for lower in [(2, 3, 3), (2, 2, 9), (1, 9, 9)] {
             let (status, said) = host.run(lower, "echo never");
             assert_eq!(status, SUPERSEDED, "{said}");
-            assert!(said.contains("is lower than 2:3:4 (of "), "{said}");
-            assert!(said.contains("formed anew: conclave cluster take-over "), "{said}");
-            assert!(said.ends_with("), refused\n"), "{said}");
+            assert!(said.contains("is lower than 2:3:4 (stored in "), "{said}");
+            assert!(said.contains("again, run: conclave cluster take-over "), "{said}");
+            assert!(said.contains("the command was refused: "), "{said}");
         }
         for higher in [(2, 3, 10), (2, 4, 1), (3, 1, 1)] {
             assert_eq!(host.run(higher, "echo next"), (0, "next\n".into()));
@@ -164,7 +164,10 @@ fn a_command_that_comes_after_its_time_by_the_hosts_clock_is_refused() {
             ..host.request((1, 1, 1), body, Duration::from_secs(5))
         };
         let (status, said) = host.ask(&by(now - 1, "echo never"));
-        assert_eq!((status, &*said), (BUSY, "turnstile: it comes too late, refused\n"));
+        assert_eq!(
+            (status, &*said),
+            (BUSY, "turnstile: the command arrived too late and was refused\n")
+        );
         assert!(!host.path("turnstile.app1").exists());
         assert_eq!(host.ask(&by(now + 100_000, "echo in time")), (0, "in time\n".into()));
     }
@@ -200,7 +203,7 @@ fn a_held_turnstile_is_busy_and_runs_nothing() {
         let held = File::create(host.path("turnstile.app1.lock")).unwrap();
         held.lock().unwrap();
         let short = host.request((1, 1, 1), "echo never", Duration::from_millis(200));
-        let busy = (BUSY, "turnstile: another command held it all the time\n".into());
+        let busy = (BUSY, "turnstile: another command held the lock until the deadline\n".into());
         assert_eq!(host.ask(&short), busy);
         assert!(!host.path("turnstile.app1").exists());
     }

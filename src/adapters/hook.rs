@@ -403,7 +403,7 @@ fn check(path: &Path) -> Result<(), String> {
     match () {
         () if !meta.is_file() => Err(format!("{path}: this is not a file")),
         () if mode & 0o111 == 0 => Err(format!("{path}: it is not executable: chmod 755")),
-        () if mode & 0o002 != 0 => Err(format!("{path}: everybody may write to it: chmod o-w")),
+        () if mode & 0o002 != 0 => Err(format!("{path}: it is world-writable: chmod o-w")),
         () if meta.uid() != 0 && meta.uid() != me => Err(format!(
             "{path}: it belongs to user {}, but must belong to root or user {me}",
             meta.uid()

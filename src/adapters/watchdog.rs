@@ -71,7 +71,7 @@ impl Watchdog {
             ),
             Ok(_) if found > 0 && found.unsigned_abs() <= seconds => return Ok(armed),
             Ok(_) => {
-                format!("{label} waits for {found} s at least: take a lease of {} s", found * 5)
+                format!("{label} has a minimum timeout of {found} s: use --lease {}", found * 5)
             }
             Err(error) => {
                 format!("{label} is not a watchdog device with an adjustable timeout: {error}")

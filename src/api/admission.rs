@@ -105,7 +105,7 @@ fn other_passwords(server: &ServerName, entries: &Entries) -> Vec<FindingDocumen
         .retain(|account| found.iter().all(|it| it.account != *account || it.has_other_password));
     let told = |account| {
         let what =
-            format!("account {account} has another password on {server} than the configured one");
+            format!("the password of account {account} on {server} is not the configured one");
         let remedy = "Correct the password in the managers' secrets file, or repl_password in the MHA \
              configuration file.";
         finding(server, Health::Critical, what, remedy.into())

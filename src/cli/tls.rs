@@ -144,7 +144,7 @@ fn make(is_new: bool, Wanted { dir, named, operators, role, guards }: Wanted) ->
     if is_new {
         tls::init_for(&dir, &names).map_err(Failure::refused)?;
         made.push(tls::ADMIN);
-        println!("{dir_shown}: an authority, and certificates for {}", made.join(", "));
+        println!("{dir_shown}: created a CA, and certificates for {}", made.join(", "));
     } else {
         tls::add_for(&dir, &names).map_err(Failure::refused)?;
         println!("{dir_shown}: certificates for {}", made.join(", "));

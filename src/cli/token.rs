@@ -168,8 +168,9 @@ async fn send(
 /// A new token, and the record of it that the managers get.
 fn generate(role: Role, life: &Life) -> Result<(String, ApiToken), Failure> {
     let mut random = [0; 32];
-    getrandom::fill(&mut random)
-        .map_err(|error| Failure::refused(format!("the system gave no random bytes: {error}")))?;
+    getrandom::fill(&mut random).map_err(|error| {
+        Failure::refused(format!("cannot get random bytes from the system: {error}"))
+    })?;
     let secret = format!("conclave_{}", sha256(&random));
     let issued_s = wall_s();
     let token = ApiToken {

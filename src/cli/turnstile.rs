@@ -42,8 +42,8 @@ pub(super) fn run(args: Args) -> Done {
     }
     if !is_spoken {
         return Err(Failure::usage(format!(
-            "expected protocol {PROTOCOL}, found {}: install the managers' version on this host, or \
-             none",
+            "expected protocol {PROTOCOL}, found {}: install the managers' version of conclave on this host, \
+             or remove conclave from it",
             args.protocol
         )));
     }
@@ -53,7 +53,7 @@ pub(super) fn run(args: Args) -> Done {
     let code = match Request::read(&script) {
         Some(request) => turnstile::pass(&request, out),
         None => {
-            let why = "expected a manager's whole request on standard input, found none; nothing was done";
+            let why = "expected a manager's complete request on standard input, found none; nothing was done";
             writeln!(out, "turnstile: {why}").map_err(Failure::refused)?;
             UNUSABLE
         }

@@ -66,7 +66,7 @@ fn fenced_primary_stays_down_over_a_reboot_of_its_host_until_it_is_wanted_back()
     stand::writes_again(&mut writer, at);
     let primary = stand::new_primary(&group, "db1");
     let told = told(&group);
-    assert!(told.contains("mysql.service is not started as long as"), "{told}");
+    assert!(told.contains("mysql.service cannot start while"), "{told}");
     let is_held = || {
         assert!(!answers(&db1), "it was started again");
         said(&db1, &["status", "mysql"]).contains("fenced-by-conclave.conf was not met")

@@ -141,9 +141,10 @@ fn is_interrupted(code: u16) -> bool {
 pub(super) fn sentence(error: &Error) -> String {
     match error {
         Error::Io(IoError::Io(error)) if is_tls(error) => format!(
-            "TLS: {error}; the server needs TLS 1.2 with ECDHE or newer and an X.509 version 3 certificate. With \
-             [mysql] tls = \"verified\", that certificate must come from the configured authority and name the \
-             address that the managers connect to"
+            "TLS: {error}; the server needs TLS 1.2 with ECDHE or newer and an X.509 version 3 certificate. If \
+             manager.toml asks for verification, that certificate must come from the configured authority. With \
+             tls = \"verified\" or ssl_mode = \"verify_identity\", it must also name the address that the managers \
+             connect to"
         ),
         Error::Io(IoError::Io(error)) => io_sentence(error),
         Error::Io(IoError::Tls(error)) => format!("TLS: {error}"),
@@ -153,7 +154,7 @@ pub(super) fn sentence(error: &Error) -> String {
         }
         Error::Driver(DriverError::UnexpectedPacket { .. }) => "a malformed reply".into(),
         Error::Driver(DriverError::NoClientSslFlagFromServer) => {
-            "the server offers no TLS; enable it there, or change [mysql] tls in manager.toml"
+            "the server offers no TLS; enable it there, or change ssl_mode or [mysql] tls in manager.toml"
                 .into()
         }
         Error::Driver(error) => error.to_string(),

@@ -211,8 +211,8 @@ impl Target {
         if !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 "connections to {} are not encrypted, because its TLS cannot be used ({refusal}); give it an \
-                 X.509 version 3 certificate and TLS 1.2 with ECDHE, or forbid plain text with [mysql] tls = \
-                 \"required\" in manager.toml",
+                 X.509 version 3 certificate and TLS 1.2 with ECDHE, or forbid plain text in manager.toml: set \
+                 the cluster's ssl_mode, or else [mysql] tls, to \"required\"",
                 self.label
             );
         }

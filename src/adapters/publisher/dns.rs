@@ -228,7 +228,7 @@ impl<'a> Server<'a> {
             Some(TsigError::BadTime) => format!(
                 "the clocks of the leader and the name server differ by over {FUDGE_SECONDS} s (BADTIME)"
             ),
-            Some(_) => format!("the name server has another secret for key {key} (BADSIG)"),
+            Some(_) => format!("the name server has a different secret for key {key} (BADSIG)"),
         };
         Err(PublisherFault::Denied.because(refusal))
     }

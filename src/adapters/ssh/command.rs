@@ -272,9 +272,9 @@ pub(super) fn describe(command: &RemoteCommand) -> String {
         RemoteCommand::TakeVip { vip, .. } => format!("take address {}", vip.address),
         RemoteCommand::DropVip { vip } => format!("drop address {}", vip.address),
         RemoteCommand::StartService { service } => format!("start unit {service}"),
-        RemoteCommand::ReleaseService { service } => format!("let unit {service} be started"),
+        RemoteCommand::ReleaseService { service } => format!("allow unit {service} to start"),
         RemoteCommand::Save { extra, .. } => format!("save {} transactions", extra.count()),
-        RemoteCommand::PutRescued { kept, .. } => format!("put {kept} among the relay logs"),
+        RemoteCommand::PutRescued { kept, .. } => format!("install {kept} as a relay log"),
         RemoteCommand::DropKept { prefix } => format!("remove {prefix}"),
     }
 }

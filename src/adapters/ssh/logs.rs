@@ -58,14 +58,14 @@ scan
 /// no fence is proved, and nothing is read.
 const ROOM: &str = r#"
 if [ -n "$unit" ] && [ -d /run/systemd/system ] && ! find_unit; then
-  echo "systemd knows no unit $unit there, so that no fence would be proved: is service right?"
+  echo "systemd has no unit $unit on this host, so a fence would fail; check the service setting of this server"
   exit 0
 fi
 missing=
 for tool in chmod chown cksum cp dd ln mv sha256sum stat sync; do
   command -v "$tool" >/dev/null 2>&1 || missing="$missing $tool"
 done
-[ -z "$missing" ] || { echo "there is no$missing on it (coreutils)"; exit 0; }
+[ -z "$missing" ] || { echo "the host lacks these programs of coreutils:$missing"; exit 0; }
 df -P -k -- "$data_dir" | { read -r _; read -r _ _ _ free _ && echo "$free"; }
 "#;
 
@@ -100,7 +100,7 @@ case $log_bin in
 esac
 for index in "$@"; do
   [ -e "$index" ] || continue
-  [ -r "$index" ] || { echo "E $index may not be read by this login"; exit 0; }
+  [ -r "$index" ] || { echo "E $index is not readable by the SSH user"; exit 0; }
   echo "I $index"
   first=
   while IFS= read -r line; do
@@ -567,7 +567,7 @@ mod tests {
             ("log_bin=$PWD/none/b", "there is no directory /none, which log_bin names"),
             (
                 "log_bin=$PWD/logs/b; chmod 0 logs/b.index",
-                "/logs/b.index may not be read by this login",
+                "/logs/b.index is not readable by the SSH user",
             ),
         ] {
             assert_eq!(found(change), Err(format!("list: {why}")));
@@ -577,8 +577,7 @@ mod tests {
     #[test]
     fn host_without_the_tools_of_a_rescue_says_so_beforehand() {
         assert!(printed("true", ROOM).trim().parse::<u64>().is_ok());
-        let lacking =
-            "there is no chmod chown cksum cp dd ln mv sha256sum stat sync on it (coreutils)\n";
+        let lacking = "the host lacks these programs of coreutils: chmod chown cksum cp dd ln mv sha256sum stat sync\n";
         assert_eq!(printed("PATH=$PWD", ROOM), lacking);
     }
 }

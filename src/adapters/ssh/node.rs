@@ -31,9 +31,9 @@ impl Shared {
         let server = &place.server.name;
         let log = self.hear_node(place, question, patience, told).await;
         match log {
-            Some(_) => tracing::info!("the log of {server} was gone through on its host"),
+            Some(_) => tracing::info!("the binary log of {server} was scanned on its host"),
             None => tracing::info!(
-                "the log of {server} is read from here: conclave node read-tail gave no answer there"
+                "the binary log of {server} is read over SSH: conclave node read-tail did not answer on its host"
             ),
         }
         log

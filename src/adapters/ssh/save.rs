@@ -32,16 +32,16 @@ find_tool() {
   tool=$(command -v mysqlbinlog)
 }
 decode() {
-  find_tool || { echo "save: no mysqlbinlog here: the files are copied as they are"; return 1; }
+  find_tool || { echo "save: mysqlbinlog is not installed, so the binary logs are copied whole"; return 1; }
   "$tool" --no-defaults --include-gtids="$extra" "$@" >"$partial/extra.sql" 2>"$partial/errors" &&
     "$tool" --no-defaults --include-gtids="$extra" --base64-output=DECODE-ROWS -vv "$@" \
       >"$partial/extra.rows.txt" 2>>"$partial/errors" || {
-    echo "save: mysqlbinlog failed, the files are copied as they are: $(tail -n 2 "$partial/errors")"
+    echo "save: mysqlbinlog failed, so the binary logs are copied whole: $(tail -n 2 "$partial/errors")"
     return 1
   }
   found=$(grep -c "^SET @@SESSION.GTID_NEXT= '[0-9a-f]" "$partial/extra.sql")
   [ "$found" = "$count" ] || {
-    echo "save: mysqlbinlog found $found of $count, the files are copied as they are"
+    echo "save: mysqlbinlog found $found of $count transactions, so the binary logs are copied whole"
     return 1
   }
   rm -f -- "$partial/errors"
@@ -50,9 +50,9 @@ if is_whole "$dir"; then
   told
   exit
 fi
-[ "$#" -gt 0 ] || { echo "save: the binary logs do not hold them any more"; exit 1; }
+[ "$#" -gt 0 ] || { echo "save: the binary logs no longer contain the errant transactions"; exit 1; }
 for file in "$@"; do
-  [ -r "$file" ] || { echo "save: $file is not there"; exit 1; }
+  [ -r "$file" ] || { echo "save: cannot read $file"; exit 1; }
 done
 rm -rf -- "$partial" "$dir"
 mkdir -p -- "$partial" || exit 1
@@ -60,9 +60,9 @@ if ! decode "$@"; then
   rm -f -- "$partial/extra.sql" "$partial/extra.rows.txt" "$partial/errors"
   cp -- "$@" "$partial/" 2>&1 || fail "the copy failed; is the disk full?"
 fi
-(cd -- "$partial" && sha256sum -- * >SHA256SUMS) || fail "no checksums could be written"
-sync -f "$partial" && mv -- "$partial" "$dir" && sync -f "$dir" || fail "it could not be put on disk"
-is_whole "$dir" || fail "what is on disk is not what was written"
+(cd -- "$partial" && sha256sum -- * >SHA256SUMS) || fail "cannot write SHA256SUMS"
+sync -f "$partial" && mv -- "$partial" "$dir" && sync -f "$dir" || fail "cannot flush $dir to disk"
+is_whole "$dir" || fail "the files in $dir do not match their checksums"
 told
 "#;
 

@@ -40,14 +40,14 @@ main() {
   { command exec 9>>"$home.lock" || command exec 9<"$home.lock"; } 2>/dev/null && locks=9
   { command exec 8>>"$spare.lock" || command exec 8<"$spare.lock"; } 2>/dev/null && locks="$locks 8"
   [ -n "$locks" ] || {
-    echo "turnstile: cannot lock $home nor $spare, nothing was done: is there no room, or are they" \
-      "read-only?"
+    echo "turnstile: cannot lock $home or $spare, so nothing was done; check whether their file systems" \
+      "are full or read-only"
     exit "$unusable"
   }
   uptime
   end=$((uptime + limit_cs))
   [ "$uptime" -lt "$start_by_cs" ] || {
-    echo "turnstile: it comes too late, refused"
+    echo "turnstile: the command arrived too late and was refused"
     log late
     exit "$busy"
   }
@@ -55,7 +55,7 @@ main() {
     uptime
     left=$((end > uptime ? end - uptime : 0))
     flock -w "$((left / 100)).$((left / 10 % 10))" "$lock" || {
-      echo "turnstile: another command held it all the time"
+      echo "turnstile: another command held the lock until the deadline"
       exit "$busy"
     }
   done
@@ -73,14 +73,15 @@ main() {
     fi
   done
   if is_lower "$epoch" "$term" "$seq" "$seen_epoch" "$seen_term" "$seen_seq"; then
-    echo "turnstile: $epoch:$term:$seq is lower than $seen_epoch:$seen_term:$seen_seq (of $of;" \
-      "if the managers' group was lost and formed anew: conclave cluster take-over $cluster), refused"
+    echo "turnstile: the command was refused: its fencing token $epoch:$term:$seq is lower than" \
+      "$seen_epoch:$seen_term:$seen_seq (stored in $of); if the group of managers was lost and created again," \
+      "run: conclave cluster take-over $cluster"
     log refused
     exit "$superseded"
   fi
   has_it "$home" || write "$home" || has_it "$spare" || write "$spare" || {
-    echo "turnstile: cannot write $home nor $spare, nothing was done: is there no room, or are they" \
-      "read-only?"
+    echo "turnstile: cannot write $home or $spare, so nothing was done; check whether their file systems" \
+      "are full or read-only"
     exit "$unusable"
   }
   uptime

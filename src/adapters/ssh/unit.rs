@@ -39,7 +39,7 @@ hold() {
     return 1
   fi
   if ! find_unit; then
-    echo "fence: not proved: systemd knows no unit $unit; check this server's service setting"
+    echo "fence: not proved: systemd has no unit $unit; check this server's service setting"
     return 1
   fi
   until_when="conclave rejoin removes it"
@@ -52,7 +52,7 @@ hold() {
   timeout 5 systemctl daemon-reload >/dev/null 2>&1
   case "$state $(timeout 5 systemctl show -p DropInPaths -- "$id" 2>/dev/null) " in
     masked*) echo "fence: $id was masked already" ;;
-    *[=\ ]"$file "*) echo "fence: $id is not started as long as $file is there ($until_when)" ;;
+    *[=\ ]"$file "*) echo "fence: $id cannot start while $file exists ($until_when)" ;;
     *)
       echo "fence: not proved: systemd did not load $file"
       return 1 ;;
@@ -63,12 +63,12 @@ hold() {
 /// Ends [`HOLD`]. Where there is nothing to end nothing is done.
 const LET_GO: &str = r#"
 let_go() {
-  find_unit || { echo "systemd knows no unit $unit"; return 1; }
+  find_unit || { echo "systemd has no unit $unit"; return 1; }
   is_held=
   for file in /etc/systemd/system/"$id".d/"$held_by" /run/systemd/system/"$id".d/"$held_by"; do
     [ -e "$file" ] || continue
     is_held=1
-    refused=$(rm -f "$file" 2>&1) || { echo "$id is held by $file: $refused"; return 1; }
+    refused=$(rm -f "$file" 2>&1) || { echo "$id stays fenced: cannot remove $file: $refused"; return 1; }
     rmdir "${file%/*}" 2>/dev/null
   done
   [ -z "$is_held" ] || timeout 5 systemctl daemon-reload >/dev/null 2>&1

@@ -33,8 +33,8 @@ dir=${file%/*}
 need=$((bytes / 1048576 + 1)) beside=$(free "$dir") inside=$(free "$data_dir")
 [ "$(stat -c %d -- "$dir")" != "$(stat -c %d -- "$data_dir")" ] || beside=$((beside / 2))
 if [ "$beside" -lt "$need" ] || [ "$inside" -lt "$need" ]; then
-  echo "wanted room for $need MB in $dir, and for as much in $data_dir to execute it; found $(free "$dir") \
-and $inside MB"
+  echo "not enough disk space: the recovered binary log needs $need MB in $dir, and as much in $data_dir" \
+    "to apply it; $(free "$dir") MB and $inside MB are free"
   exit 1
 fi
 at=0
@@ -163,9 +163,10 @@ impl Sink for Upload<'_> {
         match timeout(patience, sending).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(self.fate().await),
-            Err(_) => {
-                Err(format!("the host took nothing of the upload for {} ms", patience.as_millis()))
-            }
+            Err(_) => Err(format!(
+                "the host accepted no data of the upload for {} ms",
+                patience.as_millis()
+            )),
         }
     }
 }
@@ -309,7 +310,7 @@ mod tests {
     fn what_does_not_fit_on_the_disk_is_not_begun() {
         let dir = tempfile::tempdir().unwrap();
         let (is_whole, said) = run(dir.path(), 1 << 55, b"x");
-        assert!(!is_whole && said.starts_with("wanted room for 34359738369 MB in "), "{said}");
+        assert!(!is_whole && said.contains(" needs 34359738369 MB in "), "{said}");
         assert!(names(dir.path()).is_empty());
     }
 

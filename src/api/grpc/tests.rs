@@ -352,7 +352,7 @@ async fn without_a_leader_writes_are_refused_and_the_status_is_partial() {
     *pair.world.leader.lock().unwrap() = None;
     let mut there = pair.call_plain(2).await;
     let (code, sentence) = said(there.pause(pause(caller())).await);
-    let wanted = "no quorum: manager 2 found no leader with a majority behind it within 2 s; 2 of \
+    let wanted = "no quorum: manager 2 found no leader that reaches a majority within 2 s; 2 of \
                   3 managers have to be up and reach each other";
     assert_eq!((code, sentence.as_str()), (Code::Unavailable, wanted));
     let answer = there

@@ -319,7 +319,7 @@ async fn promote<D: Desk>(
             Err(HttpError::new(StatusCode::CONFLICT, "undone", progress.pop().unwrap_or_default()))
         }
         (End::Unspecified | End::Superseded, _) => Err(ApiError::unknown(
-            "the end of the attempt was not seen; look at the cluster's status",
+            "the outcome of the failover or switchover is unknown; check the cluster's status",
         )
         .into()),
     }

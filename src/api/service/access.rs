@@ -36,7 +36,7 @@ impl<D: Desk> Service<D> {
         if !ask.change.is_empty() {
             let change = serde_json::from_str(&ask.change).map_err(|error| {
                 ApiError::invalid_argument(format!(
-                    "this manager does not know the change: {error}"
+                    "this manager's version cannot read the requested change: {error}"
                 ))
             })?;
             self.check_change(&change)?;

@@ -68,6 +68,6 @@ impl ApiError {
     }
 
     pub(crate) fn mismatch() -> Self {
-        Self::internal("the answer does not belong to the call")
+        Self::internal("the reply does not match the request")
     }
 }

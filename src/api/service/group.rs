@@ -36,7 +36,7 @@ impl<D: Desk> Service<D> {
     pub(super) fn group_export(&self) -> Result<Document, ApiError> {
         let Snapshot { view, raft } = self.desk.snapshot();
         let group = raft.group.ok_or_else(|| {
-            ApiError::failed_precondition("this manager is empty: it is not part of a group")
+            ApiError::failed_precondition("this manager is not part of a group yet")
         })?;
         let export = Export {
             format: Export::FORMAT,
@@ -61,7 +61,7 @@ impl<D: Desk> Service<D> {
             is_resumed: ask.resumed,
         };
         let who = &asker.name;
-        tracing::info!(who, ?change, "the managers of the group are to be changed");
+        tracing::info!(who, ?change, "an operator changes the members of the group");
         let after = self.desk.change_group(change).await;
         let after = after.map_err(|error| {
             let code = match error {

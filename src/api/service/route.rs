@@ -152,7 +152,7 @@ impl<D: Desk> Service<D> {
             );
         }
         format!(
-            "no quorum: manager {} found no leader with a majority behind it within {} s; {} of {} \
+            "no quorum: manager {} found no leader that reaches a majority within {} s; {} of {} \
              managers have to be up and reach each other",
             self.desk.me(),
             PATIENCE.as_secs(),

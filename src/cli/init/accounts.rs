@@ -121,7 +121,7 @@ async fn fault(
         )));
     }
     let is_wrong = entries.iter().all(|entry| entry.password == Password::Wrong);
-    Ok(is_wrong.then(|| format!("the primary has another password for {account:?}")))
+    Ok(is_wrong.then(|| format!("the primary has a different password for {account:?}")))
 }
 
 /// The passwords as tables of `secrets.toml`.

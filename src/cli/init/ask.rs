@@ -34,7 +34,7 @@ pub(super) fn until_valid<T>(
         let mut line = String::new();
         if stdin().read_line(&mut line).unwrap_or(0) == 0 {
             eprintln!();
-            return Err(Failure::usage("the question got no answer; nothing was written"));
+            return Err(Failure::usage("the question was not answered; nothing was written"));
         }
         match parse(Some(line.trim()).filter(|it| !it.is_empty()).or(default).unwrap_or("")) {
             Ok(answer) => return Ok(answer),

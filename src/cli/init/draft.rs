@@ -99,7 +99,7 @@ pub(super) fn managers(
         |host: &str| server(host).is_some() || addresses.iter().any(|it| it.host == host);
     if let Some(Rack { host, .. }) = racks.iter().find(|it| !is_known(&it.host)) {
         return Err(Failure::usage(format!(
-            "--rack names {host:?}, which is no server and no manager"
+            "--rack names {host:?}, which is neither a server nor a manager"
         )));
     }
     let manager = |address: Address| {

@@ -118,7 +118,7 @@ impl Findings {
     /// The commands that are left to run.
     pub fn next_steps(&self, dir: &Path, managers: &[Manager]) -> String {
         let mut out = format!(
-            "Wrote {}: the definition, the certificates and one bundle per manager.\n\
+            "Wrote {}: the cluster file, the certificates and one bundle per manager.\n\
              The directory holds passwords and the CA's key, so keep it private.\n\n\
              Install and start each manager. The last one also starts watching the cluster:\n",
             dir.display()

@@ -26,7 +26,7 @@ pub fn import(application: &Application, made: &Translation) -> String {
     let notes: Vec<String> =
         remarks.chain(made.warnings.iter().chain(&made.hints).cloned()).collect();
     if !notes.is_empty() {
-        out += "\nTo be looked at\n";
+        out += "\nNotes to review\n";
         notes.iter().for_each(|note| out += &wrap("  * ", 4, note));
     }
     out
@@ -61,13 +61,13 @@ pub fn for_managers(files: &Path, made: &Translation) -> String {
             0,
             &format!(
                 "The password of account {account} is not in MHA's files (repl_password): add it to \
-                 {dir}/secrets.d/{}.toml first, or no replica can be given a new source.",
+                 {dir}/secrets.d/{}.toml first, or the managers cannot repoint a replica.",
                 made.definition.name
             ),
         );
     }
     if !made.scripts.is_empty() {
-        out += "The scripts themselves have to be on every manager, too:\n";
+        out += "Also install these scripts on every manager:\n";
         let lines = made.scripts.iter().flat_map(Script::lines);
         lines.for_each(|line| out += &format!("  {line}\n"));
     }
@@ -75,8 +75,8 @@ pub fn for_managers(files: &Path, made: &Translation) -> String {
         "",
         0,
         &format!(
-            "Nothing has to be restarted. Then remove {dir}, stop masterha_manager, and read conclave \
-             status {}: a manager that lacks something says so.",
+            "No restart is needed. Then remove {dir}, stop masterha_manager, and run conclave \
+             status {}. It names each manager that lacks a password or a script.",
             made.definition.name
         ),
     );

@@ -70,7 +70,9 @@ impl Hindrance {
                     LoginFault::Locked => "is locked",
                     LoginFault::Expired => "has an expired password",
                     LoginFault::NeedsTls => "requires TLS, and the channel has SOURCE_SSL = 0",
-                    LoginFault::OtherPassword => "has another password there than on the primary",
+                    LoginFault::OtherPassword => {
+                        "has a different password there than on the primary"
+                    }
                 };
                 format!("{replica} could not replicate from it, because account {account} {why}")
             }

@@ -88,7 +88,8 @@ impl GroupState {
                 Ok(Reply::Ok)
             }
             Command::AdvanceTime { from_ms, .. } if from_ms != clock_ms => {
-                let why = format!("measured from group time {from_ms} ms, it is {clock_ms} ms now");
+                let why =
+                    format!("the request assumes group time {from_ms} ms, but it is {clock_ms} ms");
                 Err(Rejection::NotNow { why })
             }
             Command::AdvanceTime { from_ms: _, by_ms } => {

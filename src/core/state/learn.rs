@@ -52,7 +52,7 @@ impl ClusterState {
         let Some(primary) = self.primary().filter(|primary| self.duties_due(primary).is_none())
         else {
             return Err(Rejection::NotNow {
-                why: "the primary has not taken its duties yet".into(),
+                why: "the scheduled events have not moved to the primary yet".into(),
             });
         };
         let server = primary.clone();

@@ -27,7 +27,7 @@ impl ClusterState {
             return Ok(next);
         }
         let why = format!(
-            "epoch {} is the last of its generation: conclave cluster take-over {} begins the next",
+            "epoch {} is the last of its generation; to begin the next, run: conclave cluster take-over {}",
             self.epoch, self.definition.name
         );
         Err(Rejection::NotNow { why })

@@ -893,7 +893,7 @@ fn group_time_moves_forward_by_an_hour_at_most() {
     assert_eq!(group.apply(advance(1500, u64::MAX)), Reply::Ok);
     assert_eq!(group.state.clock_ms, 1500 + 3_600_000);
     // What waited in a log while time moved on does not count twice.
-    let why = "measured from group time 1500 ms, it is 3601500 ms now".into();
+    let why = "the request assumes group time 1500 ms, but it is 3601500 ms".into();
     assert_eq!(refuse(&mut group, advance(1500, 60_000)), rejected(Rejection::NotNow { why }));
 }
 

@@ -48,7 +48,7 @@ pub(super) async fn run<P: Ports>(ports: &P, step: &StepOrder, began: Mono) -> E
         if let Err(error) = begin(ports, step).await {
             return End::NotBegun(error);
         }
-        let why = "the publisher is no longer in the cluster's definition".into();
+        let why = "the publisher is no longer in the cluster configuration".into();
         return end(ports, step, began, StepOutcome::failed(why)).await;
     };
     let drain = order.destination.publisher.kind.drain_time().filter(|_| order.listing.is_draining);

@@ -147,9 +147,9 @@ impl<P: Ports> Pursuit<'_, P> {
             Next::Act(_) if self.ports.has_stalled_since(probe.began) => Continue(()),
             Next::Act(action) if self.run.acts < most => self.act(action, &probe).await,
             Next::Carry(missing) if self.run.acts < most => self.carry(*missing, &probe).await,
-            Next::Carry(_) => {
-                Break(StepOutcome::failed(format!("the goal is not met after {most} acts")))
-            }
+            Next::Carry(_) => Break(StepOutcome::failed(format!(
+                "the server still lacks transactions after {most} tries"
+            ))),
             Next::Act(action) => {
                 let why = format!(
                     "the server is not in the wanted state after {most} changes; the next would be to {action}"
@@ -300,7 +300,7 @@ impl<P: Ports> Pursuit<'_, P> {
         let settled = self.waits_since.plus(order.deadline);
         let limit = if *wait == Next::Settle { self.deadline.min(settled) } else { self.deadline };
         if self.now() >= limit {
-            let why = format!("not met {} after the last movement{}", order.deadline, self.hint());
+            let why = format!("the step made no progress for {}{}", order.deadline, self.hint());
             return Break(StepOutcome::failed(why));
         }
         if let Some(last) = order.last_writes.filter(|_| self.run.closed_with.is_none()) {

@@ -48,7 +48,7 @@ fn candidate_that_a_replica_could_not_log_in_to_is_named_and_ranks_last() {
     sql(&lab, "db2", &unlogged("ALTER USER repl_db3 ACCOUNT UNLOCK"));
     wait_gone(&group, "problem.not_ready");
     sql(&lab, "db2", &unlogged("ALTER USER repl_db3 IDENTIFIED BY 'stale'"));
-    wait_told(&group, "problem.not_ready", "another password");
+    wait_told(&group, "problem.not_ready", "different password");
     assert_eq!(health(&group), Some(1));
     assert_eq!(fail_over(&lab, &group), "db3");
 }

@@ -208,11 +208,11 @@ pub fn candidate_without_room_for_the_tail_is_passed_over_and_left_as_it_was(kin
     assert!(filled.status.success(), "{filled:?}");
     db1.kill_mysqld().unwrap();
     ends_with(&group, &before, &[&db3]);
-    says(&group, "app1-1", "wanted room for");
-    assert!(!report(&group, "app1-1").contains("took nothing"), "each refusal was heard");
+    says(&group, "app1-1", "not enough disk space");
+    assert!(!report(&group, "app1-1").contains("accepted no data"), "each refusal was heard");
     let logs: String =
         group.names().iter().map(|it| std::fs::read_to_string(group.log(it)).unwrap()).collect();
-    assert!(logs.contains("the log of db1 was gone through on its host"));
+    assert!(logs.contains("the binary log of db1 was scanned on its host"));
     assert_eq!(leftovers(&db2), [""; 0]);
 }
 
@@ -285,5 +285,5 @@ pub fn transaction_that_takes_long_is_waited_for(kind: Kind) {
     db1.kill_mysqld().unwrap();
     ends_with(&group, &before, &[&db2, &db3]);
     says(&group, "app1-1", "promoted: db2");
-    assert!(!report(&group, "app1-1").contains("after the last movement"), "no run has given up");
+    assert!(!report(&group, "app1-1").contains("step made no progress"), "no run has given up");
 }

@@ -218,14 +218,14 @@ pub fn refused(cluster: &ClusterState, seen: &ClusterView, attempt: &Attempt) ->
             || policy.max_loss_transactions.is_some_and(|most| left.count() > most))
     {
         return Some(format!(
-            "only {server} has {} transaction(s), and max_loss is set in [policy]: {left}",
+            "only {server} has {} transaction(s), and [policy] sets max_loss_transactions or max_loss_bytes: {left}",
             left.counted()
         ));
     }
     let (server, why) = unknown(attempt).into_iter().next()?;
     Some(format!(
-        "the managers cannot tell which transactions would be lost with {server}, and max_loss is \
-         set in [policy]: {why}"
+        "the managers cannot tell which transactions would be lost with {server}, and [policy] sets \
+         max_loss_transactions or max_loss_bytes: {why}"
     ))
 }
 
@@ -236,7 +236,7 @@ pub fn loss(cluster: &ClusterState, attempt: &Attempt, target: &GtidSet) -> Stri
         return String::new();
     }
     if attempt.mode == Mode::Quorum {
-        return "nothing that was acknowledged: the surviving replicas have it all".into();
+        return "no acknowledged write: the surviving replicas have all of them".into();
     }
     let logs = attempt.logs();
     let held = held(target, &logs);

@@ -231,7 +231,7 @@ fn what_a_closed_primary_shares_with_a_drained_replica_alone_counts_against_the_
     };
     assert_eq!(refused(&group), None);
     drain(&mut group, 3);
-    assert!(refused(&group).is_some_and(|why| why.contains("max_loss is set in [policy]")));
+    assert!(refused(&group).is_some_and(|why| why.contains("[policy] sets max_loss_transactions")));
 }
 
 #[test]

@@ -149,7 +149,7 @@ fn frozen_and_fenced_attempt_elects() {
     };
     let expected = crate::model::Election {
         ranking: election.ranking.clone(),
-        loss: "nothing that was acknowledged: the surviving replicas have it all".into(),
+        loss: "no acknowledged write: the surviving replicas have all of them".into(),
         ..crate::fixture::election()
     };
     assert_eq!(*election, expected);
