@@ -468,6 +468,7 @@ pub fn tally(answer: Answer) -> Tally {
             is_restarted: false,
             cannot_commit: false,
             is_unarmed: false,
+            unarmed_age: None,
             lacks: Default::default(),
             routes: BTreeSet::new(),
         };

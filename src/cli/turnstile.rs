@@ -9,12 +9,12 @@ use std::{
 use super::{Done, Failure};
 use crate::turnstile::{self, PROTOCOL, Request, UNUSABLE};
 
-/// Let the newest actor's command through, on a database host
+/// Run a manager's command on a database host, unless a newer leader has used that host
 ///
-/// Managers run this over SSH for each command on a database host, and send that on standard input.
-/// It takes a file lock, compares the actor's (epoch, term, step) with the highest that came by,
-/// refuses a lower one, runs the command until its deadline, and logs it. Where it is not installed,
-/// what they send is a shell script that does the same. Not meant to be typed.
+/// The managers run this over SSH, and send the command on standard input. It compares the command's
+/// fencing token (epoch, term, step) with the highest token that the host has seen, and refuses a lower
+/// one. It runs and logs the command under a file lock. On a host without conclave, the managers send a
+/// shell script that does the same. You never need to run it yourself.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -23,14 +23,14 @@ Exit codes: the command's own; 113 a newer manager has used this host; 114 the l
 command arrived too late; 115 the token check cannot work on this host; 124 the command was ended at its
 deadline. With 113 to 115 the command did not run.
 
-Files in /var/lib/conclave, and in /run/conclave where that takes no writes:
+Files in /var/lib/conclave, and in /run/conclave if that folder is not writable:
 turnstile.CLUSTER (the highest token), .lock, .log"
 )]
 pub struct Args {
-    /// Version of the request that is spoken
+    /// The protocol version of the request
     #[arg(long, value_name = "N")]
     protocol: u32,
-    /// Only tell whether that version is spoken: exit code 0 or 1
+    /// Only check that version: exit code 0 if it is supported, otherwise 1
     #[arg(long)]
     is_ready: bool,
 }

@@ -343,6 +343,7 @@ pub fn tally(epoch: Epoch, answers: [Answer; 3]) -> Tally {
             is_restarted: false,
             cannot_commit: false,
             is_unarmed: false,
+            unarmed_age: None,
             lacks: Default::default(),
             routes: BTreeSet::new(),
         };

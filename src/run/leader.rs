@@ -456,7 +456,7 @@ async fn rest(pause: Micros) {
 
 fn note_standby(place: &Place, stands: Result<(), PortError>) -> Done {
     if let Err(error) = stands {
-        tracing::debug!(server = %place.server.name, %error, "nothing stands by");
+        tracing::debug!(server = %place.server.name, %error, "cannot open a connection in advance");
     }
     Done::StoodBy
 }

@@ -11,6 +11,7 @@
 #![allow(clippy::disallowed_methods)]
 
 mod agenda;
+mod apart;
 mod audit;
 pub mod ballot;
 mod certificates;
@@ -131,7 +132,8 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
         pace: pace::Pace::default(),
     };
     let leader = tokio::spawn(leader.run(stop.clone()));
-    let probes = tokio::spawn(probes.run(node.state(), stop.clone()));
+    let apart = apart::Apart::start("probes").context("start the threads for probes")?;
+    let probes = apart.spawn(probes.run(node.state(), stop.clone()));
     let stock = tokio::spawn(stock.watch(node.state(), live.clone(), stop.clone()));
     let warmer = tokio::spawn(warm(remote.clone(), node.clone(), live.clone(), stop.clone()));
     let pulse = tokio::spawn(pulse(live.clone(), stop.clone()));

@@ -233,7 +233,7 @@ impl Supervisor {
                         seen_before = rival.is_some();
                         self.live.saw_rival(cluster, MhaLock::Monitor, rival);
                     }
-                    Err(error) => tracing::debug!(%cluster, %error, "no look at MHA's lock"),
+                    Err(error) => tracing::debug!(%cluster, %error, "cannot check MHA's lock"),
                 }
             }
             self.pace.routine(LOCKS).await;
@@ -305,7 +305,8 @@ impl Supervisor {
             let found: BTreeMap<ServerName, String> = found.collect();
             // One of ours may have been in the middle of taking it.
             let rival = found.iter().find(|(name, _)| before.contains(*name));
-            let rival = rival.map(|(name, who)| format!("{who}, fails over by a lock on {name}"));
+            let rival = rival
+                .map(|(name, who)| format!("{who}, which holds MHA's failover lock on {name}"));
             self.live.saw_rival(cluster, MhaLock::Failover, rival);
             before = found.into_keys().collect();
             // The lock is taken when an attempt starts, and released when it ends.

@@ -104,7 +104,7 @@ fn a_group_is_asked_paused_and_switched_by_mhas_names() {
     let lock = "SELECT GET_LOCK('MHA_Master_High_Availability_Failover', 0), SLEEP(600)";
     let rival = on_db2(ADMIN_USER, ADMIN_PASSWORD, lock);
     stand::wait_problem(&group, "problem.other_manager");
-    desk.expect("masterha_master_switch", &checked, 1, "fails over by a lock on db2");
+    desk.expect("masterha_master_switch", &checked, 1, "holds MHA's failover lock on db2");
     drop(rival);
     group.wait_healthy(SOON).unwrap();
     let _query = on_db2(APP_USER, APP_PASSWORD, "SELECT SLEEP(600)");

@@ -213,6 +213,30 @@ fn five_servers_without_gtids_on_one_host_are_checked_switched_and_failed_over()
 }
 
 #[test]
+fn replicas_on_one_host_that_are_behind_without_gtids_all_get_the_missing_rows() {
+    let crowd = Crowd::up(Kind::ByPlace);
+    crowd.write_conf("app1.cnf", "");
+    let wait_rows = |port: u16, rows: &str| {
+        let has = || crowd.ask(port, "SELECT COUNT(*) FROM app.t").is_ok_and(|it| it == rows);
+        stand::wait(&format!("{rows} rows on port {port}"), has);
+    };
+    for (rows, behind) in [(1, 3307), (2, 3308), (3, 3309)] {
+        crowd.ask(behind, "STOP REPLICA IO_THREAD").unwrap();
+        crowd.ask(3306, &format!("INSERT INTO app.t (id) VALUES ({rows})")).unwrap();
+        (behind + 1..=3310).for_each(|port| wait_rows(port, &rows.to_string()));
+    }
+    let killed = crowd.host.run("sh", &["-c", "kill -9 $(cat /srv/3306.pid)"], b"").unwrap();
+    assert!(killed.status.success(), "{killed:?}");
+    let switch = format!(
+        "masterha_master_switch --conf=app1.cnf --master_state=dead --interactive=0 \
+         --dead_master_host={} --dead_master_port=3306",
+        crowd.host.ip()
+    );
+    crowd.expect(&switch, 0, "completed successfully.");
+    (3307..=3310).for_each(|port| wait_rows(port, "3"));
+}
+
+#[test]
 #[ignore = "needs MariaDB: run it by hand"]
 fn five_servers_of_mariadb_on_one_host_are_checked_switched_and_failed_over() {
     all_of_it(&Crowd::up(Kind::MariaDb));

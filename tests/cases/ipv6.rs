@@ -18,7 +18,7 @@ fn shell(host: &Host, script: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-fn enable_ipv6(host: &Host) {
+pub(super) fn enable_ipv6(host: &Host) {
     let number = host.place().segment_ip().octets()[3];
     shell(
         host,

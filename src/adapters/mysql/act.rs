@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::{
     MysqlSession,
-    dialect::{Dialect, Link, Terms},
+    dialect::{Dialect, Link, Terms, audit},
     fault::Fault,
     privilege::{Purpose, Release},
     reply::Named,
@@ -46,6 +46,10 @@ impl MysqlSession {
             }
             SqlAction::ChangeChannel { change } => {
                 return self.change_channel(change, deadline).await;
+            }
+            SqlAction::StopScheduler => {
+                let stopped = self.wire.run(audit::STOP_SCHEDULER, deadline).await;
+                return stopped.map(drop).map_err(|fault| self.failed(&fault, &describe(action)));
             }
             SqlAction::LockAccount { account } => {
                 return self.lock_account(account, deadline).await;
@@ -478,6 +482,7 @@ fn account(action: &SqlAction) -> Option<&str> {
         | SqlAction::CutClients
         | SqlAction::WriteMarker { .. }
         | SqlAction::ChangeChannel { .. }
+        | SqlAction::StopScheduler
         | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. }
@@ -517,6 +522,7 @@ fn needs_link(action: &SqlAction) -> bool {
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
         | SqlAction::ChangeChannel { .. }
+        | SqlAction::StopScheduler
         | SqlAction::EnableEvents { .. }
         | SqlAction::MakeAccount { .. }
         | SqlAction::LockAccount { .. }
@@ -579,6 +585,7 @@ pub(super) fn describe(action: &SqlAction) -> String {
             ChannelChange::Stop(name) => format!("stop channel '{name}'"),
             ChannelChange::Remove(name) => format!("remove channel '{name}'"),
         },
+        SqlAction::StopScheduler => "stop the event scheduler".into(),
         SqlAction::EnableEvents { .. } => "enable the scheduled events".into(),
         SqlAction::MakeAccount { account } => format!("create account {account}"),
         SqlAction::LockAccount { account } => {

@@ -77,17 +77,26 @@ impl MysqlPort {
             let events = optional(wire, audit::ASK_EVENTS, deadline).await?;
             // Without that privilege the list is empty, and no error says so.
             let duties = events.filter(|_| !lacking.contains("EVENT")).map(|sets| duties(&sets));
-            Ok((lacking, users, duties.transpose().map_err(odd)?))
+            let settings = optional(wire, audit::ASK_SETTINGS, deadline).await?.unwrap_or_default();
+            let settings = variables(set(&settings, 0)).map_err(odd)?;
+            Ok((lacking, users, duties.transpose().map_err(odd)?, settings))
         });
         let failed = |fault: Fault| fault.not_done(&format!("audit {}", place.server.name));
-        let (lacking, users, duties) = asked.await?.map_err(failed)?;
+        let (lacking, users, duties, settings) = asked.await?.map_err(failed)?;
         let accounts = match users {
             Some(sets) => {
                 Some(self.shared.accounts(place, &sets).await.map_err(odd).map_err(failed)?)
             }
             None => None,
         };
-        Ok(Setup { lacking, accounts, duties })
+        let is = |name: &str, value: &str| settings.get(name).map(|found| found == value);
+        Ok(Setup {
+            lacking,
+            accounts,
+            duties,
+            logs_statements: is("binlog_format", "STATEMENT"),
+            is_scheduler_disabled: is("event_scheduler", "DISABLED") == Some(true),
+        })
     }
 
     /// Asks a server where it runs.
@@ -104,12 +113,7 @@ impl MysqlPort {
             |fault: Fault| fault.not_done(&format!("read the file paths of {}", target.label));
         let mut wire = Wire::open(&target, deadline).await.map_err(failed)?;
         let sets = wire.run(audit::ASK_FILES, deadline).await.map_err(failed)?;
-        let pairs = set(&sets, 0)
-            .iter()
-            .map(Named)
-            .map(|row| Ok((row.text("Variable_name")?, row.text("Value")?)));
-        let mut variables: BTreeMap<String, String> =
-            pairs.collect::<Result<_, _>>().map_err(odd).map_err(failed)?;
+        let mut variables = variables(set(&sets, 0)).map_err(odd).map_err(failed)?;
         let mut take = |name: &str| variables.remove(name).filter(|value| !value.is_empty());
         let peer =
             set(&sets, 1).first().and_then(|row| Named(row).text("peer").ok()).unwrap_or_default();
@@ -242,6 +246,11 @@ async fn blockages(wire: &mut Wire, deadline: Mono) -> Result<Vec<Blockage>, Fau
         );
     }
     Ok(out)
+}
+
+/// The rows of `SHOW VARIABLES`.
+fn variables(rows: &[Row]) -> Result<BTreeMap<String, String>, Odd> {
+    rows.iter().map(Named).map(|row| Ok((row.text("Variable_name")?, row.text("Value")?))).collect()
 }
 
 fn duties(sets: &[Vec<Row>]) -> Result<Duties, Odd> {

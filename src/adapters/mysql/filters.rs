@@ -63,6 +63,21 @@ impl fmt::Display for Filters {
     }
 }
 
+/// The filters that a primary would replicate with, if it shows them without a change. Empty: it has none, or it does not
+/// show them.
+pub(super) async fn unused(
+    wire: &mut Wire,
+    dialect: Dialect,
+    deadline: Mono,
+) -> Result<String, Fault> {
+    let Some(ask) = dialect.ask_global_filters() else { return Ok(String::new()) };
+    let filters = match wire.run(ask, deadline).await {
+        Err(fault) if fault.code().is_some() => Filters::default(),
+        other => Filters::of(&other?),
+    };
+    Ok(if filters.0.is_empty() { String::new() } else { filters.to_string() })
+}
+
 impl MysqlPort {
     /// The filters that a server replicates with, or would replicate with.
     ///

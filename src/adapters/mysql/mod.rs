@@ -539,7 +539,10 @@ impl Mysql for MysqlPort {
         let dialect = Dialect::of(wire.version())
             .map_err(|why| PortError::not_done(Trouble::Answered, why))?;
         let sets = wire.run(&dialect.survey(&place.admin_account), deadline).await.map_err(fail)?;
+        let replication_filters =
+            filters::unused(&mut wire, dialect, deadline).await.map_err(fail)?;
         wire.close(deadline).await;
-        dialect.surveyed(&sets).map_err(|odd| fail(Fault::Odd(odd.0)))
+        let survey = dialect.surveyed(&sets).map_err(|odd| fail(Fault::Odd(odd.0)))?;
+        Ok(Survey { replication_filters, ..survey })
     }
 }

@@ -1,8 +1,10 @@
-//! Lists the replicas that are connected to a server, for `conclave init`.
+//! Lists and counts the replicas that are connected to a server.
+
+use std::collections::BTreeSet;
 
 use conclave_core::{
-    model::Mono,
-    ports::{Place, PortError, Trouble},
+    model::{Mono, ServerFacts},
+    ports::{Place, PortError},
 };
 
 use super::{
@@ -44,36 +46,63 @@ impl MysqlPort {
         let target = self.shared.target(place)?;
         let fail = |fault: Fault| fault.not_done(&format!("list the replicas of {}", target.label));
         let mut wire = Wire::open(&target, deadline).await.map_err(fail)?;
-        let dialect = Dialect::of(wire.version())
-            .map_err(|why| PortError::not_done(Trouble::Answered, why))?;
-        let (show, id) = match dialect {
-            Dialect::Mysql8 { .. } => ("SHOW REPLICAS", "Server_Id"),
-            Dialect::Older(_) | Dialect::MariaDb => ("SHOW SLAVE HOSTS", "Server_id"),
-        };
-        let ask = format!(
-            "SELECT @@hostname; {show}; \
-             SELECT HOST FROM information_schema.processlist WHERE COMMAND LIKE 'Binlog Dump%'"
-        );
-        let sets = wire.run(&ask, deadline).await.map_err(fail)?;
+        let found = read(&mut wire, deadline).await.map_err(fail)?;
         wire.close(deadline).await;
-        let rows = |at: usize| sets.get(at).into_iter().flatten().map(Named);
-        let registration = |row: Named<'_>| {
-            let (server_id, host, port) = (row.value(id)?, row.text("Host")?, row.value("Port")?);
-            Ok::<_, Odd>(Registration { server_id, host, port })
-        };
-        let without_port = |client: String| match client.rsplit_once(':') {
-            Some((host, _)) => host.to_owned(),
-            None => client,
-        };
-        let read = || {
-            Ok(Neighbours {
-                hostname: rows(0).map(|row| row.first()).collect::<Result<_, _>>()?,
-                replicas: rows(1).map(registration).collect::<Result<_, _>>()?,
-                dump_hosts: rows(2)
-                    .map(|row| row.first().map(without_port))
-                    .collect::<Result<_, _>>()?,
-            })
-        };
-        read().map_err(|odd: Odd| fail(Fault::Odd(odd.0)))
+        Ok(found)
     }
+}
+
+/// A source may keep the dump thread of a replica that has reconnected, and counts it as a semi-sync client until a
+/// write to it fails [ran]. No more servers acknowledge than are connected, so this lowers the count to their number.
+pub(super) async fn discount_stale_dumps(
+    wire: &mut Wire,
+    facts: &mut ServerFacts,
+    deadline: Mono,
+) -> Result<(), Fault> {
+    let (Some(semi_sync), Some(inbound)) = (&mut facts.semi_sync, &facts.inbound) else {
+        return Ok(());
+    };
+    let accounts: BTreeSet<&String> = inbound.dumps.iter().collect();
+    if !semi_sync.source_enabled || semi_sync.clients < 2 || accounts.len() == inbound.dumps.len() {
+        return Ok(());
+    }
+    let found = match read(wire, deadline).await {
+        Err(fault) if fault.code().is_some() => return Ok(()),
+        other => other?,
+    };
+    let hosts: BTreeSet<&String> = found.dump_hosts.iter().collect();
+    let servers = accounts.len().max(hosts.len()).max(found.replicas.len());
+    semi_sync.clients = semi_sync.clients.min(u32::try_from(servers).unwrap_or(u32::MAX));
+    Ok(())
+}
+
+async fn read(wire: &mut Wire, deadline: Mono) -> Result<Neighbours, Fault> {
+    let (show, id) = match Dialect::of(wire.version()).map_err(Fault::Local)? {
+        Dialect::Mysql8 { .. } => ("SHOW REPLICAS", "Server_Id"),
+        Dialect::Older(_) | Dialect::MariaDb => ("SHOW SLAVE HOSTS", "Server_id"),
+    };
+    let ask = format!(
+        "SELECT @@hostname; {show}; \
+             SELECT HOST FROM information_schema.processlist WHERE COMMAND LIKE 'Binlog Dump%'"
+    );
+    let sets = wire.run(&ask, deadline).await?;
+    let rows = |at: usize| sets.get(at).into_iter().flatten().map(Named);
+    let registration = |row: Named<'_>| {
+        let (server_id, host, port) = (row.value(id)?, row.text("Host")?, row.value("Port")?);
+        Ok::<_, Odd>(Registration { server_id, host, port })
+    };
+    let without_port = |client: String| match client.rsplit_once(':') {
+        Some((host, _)) => host.to_owned(),
+        None => client,
+    };
+    let read = || {
+        Ok(Neighbours {
+            hostname: rows(0).map(|row| row.first()).collect::<Result<_, _>>()?,
+            replicas: rows(1).map(registration).collect::<Result<_, _>>()?,
+            dump_hosts: rows(2)
+                .map(|row| row.first().map(without_port))
+                .collect::<Result<_, _>>()?,
+        })
+    };
+    read().map_err(|odd: Odd| Fault::Odd(odd.0))
 }

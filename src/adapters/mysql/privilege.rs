@@ -102,6 +102,7 @@ impl Purpose {
             | SqlAction::SetReadOnly
             | SqlAction::CloseForWrites { .. }
             | SqlAction::SetLogSync { .. }
+            | SqlAction::StopScheduler
             | SqlAction::AllowRebuild => Purpose::Set,
             SqlAction::CutClients | SqlAction::SetOffline { .. } => Purpose::Kill,
             SqlAction::Persist { .. } => Purpose::Persist,

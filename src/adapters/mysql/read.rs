@@ -9,6 +9,7 @@ use mysql_async::Row;
 use super::{
     dialect::Dialect,
     fault::Fault,
+    neighbours,
     reply::{Named, Odd, Plugins, Seldom, Wide},
     wire::Wire,
 };
@@ -86,6 +87,7 @@ impl Eye {
         deadline: Mono,
     ) -> Result<ServerFacts, Fault> {
         let mut facts = self.see(wire, sight, deadline).await?;
+        neighbours::discount_stale_dumps(wire, &mut facts, deadline).await?;
         if sight == Sight::Whole && facts.replica.is_some() {
             let filters = match self.binlog_filters.take() {
                 Some((connection, filters)) if connection == wire.id() => filters,

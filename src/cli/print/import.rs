@@ -17,7 +17,7 @@ pub fn import(application: &Application, made: &Translation) -> String {
             format!("{}:{}, promotion {rule}, rack {}", server.host, server.port, server.rack);
         out += &wrap(&format!("  {:<12} ", server.name.as_str()), 15, &place);
     }
-    out += "\nWhat each parameter became\n";
+    out += "\nThe result of each parameter\n";
     for (what, fate) in &made.parameters {
         out += &wrap("  ", 6, what);
         out += &wrap("      ", 6, fate);
@@ -34,7 +34,7 @@ pub fn import(application: &Application, made: &Translation) -> String {
 
 /// What each mode would mean; `chosen` is marked.
 pub fn outlooks(outlooks: &[Outlook], chosen: Option<Mode>) -> String {
-    let mut out = String::from("\nWhat each mode would mean for these servers\n");
+    let mut out = String::from("\nThe effect of each mode on these servers\n");
     for outlook in outlooks {
         let mark = if chosen == Some(outlook.mode) { "  <- chosen" } else { "" };
         out += &format!("  {}{mark}\n", outlook.mode.as_str());

@@ -66,7 +66,10 @@ fn exposed(path: &Path, text: &str) -> Option<Remark> {
     let is_secret = |entry: &Entry| Parameter::find(&entry.key).is_some_and(Parameter::is_secret);
     (mode & 0o044 != 0 && entries.any(is_secret)).then(|| Remark {
         place: path.display().to_string(),
-        text: format!("it holds passwords and others may read it: chmod 600 {}", path.display()),
+        text: format!(
+            "the file has passwords, and other users can read it; run chmod 600 {}",
+            path.display()
+        ),
     })
 }
 
@@ -213,10 +216,7 @@ impl Notes {
             self.add(Some(*line), text.to_owned());
         }
         for entry in &ini.homeless {
-            self.add(
-                Some(entry.line),
-                format!("{} stands in front of the first [block]", entry.key),
-            );
+            self.add(Some(entry.line), format!("{} is set before the first [block]", entry.key));
         }
     }
 
@@ -230,7 +230,7 @@ impl Notes {
                 continue;
             };
             if block.entry(&entry.key).is_some_and(|last| last.line != entry.line) {
-                let text = format!("{} is written again below, and that counts", entry.key);
+                let text = format!("{} is set again below, and the later value is used", entry.key);
                 self.remark(entry.line, text);
                 continue;
             }
@@ -265,7 +265,7 @@ impl Notes {
         if first.is_some_and(is_quote) != last.is_some_and(is_quote) {
             let what = match last.is_some_and(is_quote) {
                 true => "the quote at its end is dropped",
-                false => "the quote at its front is part of the value",
+                false => "the quote at its start is part of the value",
             };
             self.remark(entry.line, format!("{key} has one quote only: {what}, as in MHA"));
         }
@@ -279,7 +279,7 @@ impl Notes {
         let (said, trouble) = (world.run)(script);
         if let Some(trouble) = trouble {
             let text =
-                format!("init_conf_load_script {trouble}; what it printed counts, as in MHA");
+                format!("init_conf_load_script {trouble}; its output is used anyway, as in MHA");
             self.remarks.push(Remark { place: self.file.clone(), text });
         }
         for (at, line) in said.lines().enumerate().filter(|(_, line)| !line.trim_ascii().is_empty())
@@ -310,7 +310,7 @@ impl Notes {
         let mut need = |key: &str| {
             let value = filled(key).cloned();
             if value.is_none() {
-                self.add(None, format!("mail_to is there, and {key} is missing"));
+                self.add(None, format!("mail_to is set, but {key} is missing"));
             }
             value
         };

@@ -16,20 +16,18 @@ fn sentence(written: &Written) -> &'static str {
         return match written.parameter.name {
             "hostname" | "ip" | "master_binlog_dir" | "ssh_host" | "ssh_ip" | "ssh_port"
             | "ssh_user" => {
-                "[[binlog_server]]: read where the dead primary's own disk is out of reach"
+                "[[binlog_server]]; the managers read it if they cannot reach the dead primary's disk"
             }
             _ => "no effect",
         };
     }
     match written.parameter.name {
-        "hostname" => "host in [[server]]; its name there is the first part of it",
-        "ip" => {
-            "ssh in [[server]]; host there, too, if replicas know the server by it: one name for all"
-        }
+        "hostname" => "host in [[server]]; the server's name is the first part of the host name",
+        "ip" => "ssh in [[server]]; also host, if the replicas name their source by IP address",
         "port" => "port",
         "ssh_host" | "ssh_port" | "ssh_user" => {
-            "ssh in [[server]]; managers log in with a key of their own ([ssh] in their secrets), and \
-             have to be root there to kill mysqld"
+            "ssh in [[server]]; the managers log in with the key in [ssh] of their secrets \
+             file, and need root or sudo to kill mysqld"
         }
         "ssh_ip" => "ssh in [[server]], in place of ssh_host",
         "ssh_connection_timeout" => "no effect: every step has a deadline (step_deadline_ms)",
@@ -51,10 +49,10 @@ fn sentence(written: &Written) -> &'static str {
         }
         "handle_raw_binlog" => "no effect: binary logs are read as they are",
         "master_pid_file" => "pid_file, which is passed to your shutdown_script",
-        "master_binlog_dir" => "log_bin, where the server does not say it by itself",
+        "master_binlog_dir" => "log_bin, if the managers cannot learn it from the server",
         "remote_workdir" | "manager_workdir" => "no effect: managers keep their state in data_dir",
         "manager_log" => {
-            "no effect: each manager logs to its journal; conclave report tells the rest"
+            "no effect: each manager logs to its journal; conclave report shows each failover"
         }
         "log_level" => "no effect: [log] level in manager.toml",
         "client_bindir" | "client_libdir" => "no effect: no client program is needed",
@@ -65,7 +63,7 @@ fn sentence(written: &Written) -> &'static str {
             "policy filters_may_differ = true if it is 0; no effect in mode quorum"
         }
         "latest_priority" => "policy candidates_in_order = true if it is 0",
-        "multi_tier_slave" => "if it is 1, a replica of a replica is no member and left alone",
+        "multi_tier_slave" => "if it is 1, the managers leave a replica of a replica alone",
         "use_gtid_auto_pos" => "no effect: GTIDs are used wherever the servers have them",
         "ping_interval" => {
             "managers ping ten times a second; above 3 it makes them more patient: \
@@ -76,15 +74,13 @@ fn sentence(written: &Written) -> &'static str {
         | "master_ip_failover_script"
         | "master_ip_online_change_script"
         | "shutdown_script"
-        | "report_script" => {
-            "[[hook]] with mha = ...; called as MHA does, by the manager that leads"
-        }
+        | "report_script" => "[[hook]] with mha = ...; the leader calls it with MHA's arguments",
         "init_conf_load_script" => {
-            "was run now; managers do not run it: apply again when it changes"
+            "was run for this import; the managers never run it, so import again when its output changes"
         }
         "rack" | "data_dir" | "log_bin" | "service" | "acker" => "the same key in [[server]]",
         "script_timeout" => "deadline_ms of each [[hook]]",
-        "managers" => "asked by masterha_ commands",
+        "managers" => "the managers that the masterha_ commands connect to",
         "mail_to" | "mail_from" | "mail_server" | "mail_tls" | "mail_user" => {
             "[mail]: the report of each failover"
         }

@@ -36,10 +36,10 @@ pub fn outlooks(definition: &ClusterDefinition, found: &[(String, Found)]) -> Ve
     let basics = basics(false);
     let until = |missing: &[String], then: &str| match missing.is_empty() {
         true => then.to_owned(),
-        false => format!("no failover as long as something is missing (see below); then: {then}"),
+        false => format!("no failover until the missing items below are added; then: {then}"),
     };
     let whole = "failed over in about a second; no acknowledged write is lost";
-    let whole_host = "failed over in about three seconds; no acknowledged write is lost";
+    let whole_host = "failed over in about two seconds; no acknowledged write is lost";
     let cut = match definition.has_power_switch() {
         true => {
             "failed over once your shutdown_script has cut its power; transactions that no replica had received are lost"
@@ -104,7 +104,10 @@ fn basics(
         .filter(|name| !facts.contains_key(name))
         .collect();
     if !unknown.is_empty() {
-        out.push(format!("a look at {}: not reached from here", unknown.join(", ")));
+        out.push(format!(
+            "a connection to {}, which this host could not reach",
+            unknown.join(", ")
+        ));
     }
     // All of them by file and position: that will do where nothing rests on acknowledgements.
     let by_place = !needs_gtids && facts.values().all(|facts| facts.goes_by_place());
@@ -129,7 +132,7 @@ fn quorum(definition: &ClusterDefinition, facts: &BTreeMap<&str, &ServerFacts>) 
     let ackers = definition.servers.iter().filter(|server| server.acker).count();
     if ackers < 3 {
         out.push(format!(
-            "three servers that acknowledge, or one lost replica stops writes: {ackers}"
+            "three servers with acker = true, so that one lost replica does not stop writes; found {ackers}"
         ));
     }
     let plugins = on(facts, |it| !it.semi_sync.as_ref().is_some_and(|it| it.has_source));

@@ -104,7 +104,7 @@ fn mail_is_for_the_whole_application_and_its_password_for_each_manager_alone() {
         "[server default]\nmail_to=dba@example.com, ops@example.com\nmail_server=mx.example.com\n";
     let server = "[server1]\nhostname=host1\n[server2]\nhostname=host2\n";
     let error = read(&format!("{mail}{server}"), "").unwrap_err().to_string();
-    assert!(error.ends_with("mail_to is there, and mail_from is missing"), "{error}");
+    assert!(error.ends_with("mail_to is set, but mail_from is missing"), "{error}");
     let rest = "mail_from=mha@example.com\nmail_user=mha@example.com\nmail_password='p$ \"w'\n";
     let found = read(&format!("{mail}{rest}{server}"), "").unwrap();
     let choice = Choice { mode: Mode::BestEffort, trusts_shutdown: false, hides_passwords: false };
@@ -422,7 +422,8 @@ fn replica_of_a_replica_is_left_out_where_mha_would_leave_it_alone() {
     let made = made(tiers, "");
     let names: Vec<&str> = made.definition.servers.iter().map(|it| it.name.as_str()).collect();
     assert_eq!(names, ["host1", "host2"]);
-    let told = "host3: it follows host2:3306 and not the primary: it is no member, and left alone";
+    let told =
+        "host3 replicates from host2:3306 instead of the primary, so the managers leave it alone";
     assert!(made.warnings.iter().any(|it| it == told), "{:?}", made.warnings);
 }
 
@@ -504,7 +505,7 @@ fn silent_server_with_neighbours_is_left_alone_and_another_ones_log_is_looked_fo
     assert_eq!((servers[0].ssh.is_some(), &*servers[0].data_dir), (false, ""));
     assert_eq!((servers[1].ssh.is_some(), &*servers[1].data_dir), (true, "/own"));
     assert_eq!(servers[2].log_bin.as_deref(), Some("/a/,/b/"));
-    assert!(made.warnings.iter().any(|it| it.contains("say data_dir=... in [server1]")));
+    assert!(made.warnings.iter().any(|it| it.contains("Set data_dir in [server1]")));
 }
 
 #[test]
@@ -521,7 +522,7 @@ fn replication_password_that_differs_between_servers_is_warned_of() {
     let text = "[server1]\nhostname=host1\nrepl_user=r\nrepl_password=a\n[server2]\nhostname=host2\n\
                 repl_user=r\nrepl_password=b\n";
     let told = translate(&read(text, "").unwrap(), &BTreeMap::new(), PLAIN).warnings.join("\n");
-    assert!(told.contains("repl_password of host2 is another one"), "{told}");
+    assert!(told.contains("repl_password of host2 differs from an earlier one"), "{told}");
 }
 
 #[test]

@@ -198,7 +198,7 @@ fn managed(
         let link = found.get(&server.block).and_then(|it| it.facts.as_ref()?.replica.as_ref());
         let Some(link) = link.filter(|_| unmanaged.contains(&server.block)) else { return true };
         warnings.push(format!(
-            "{}: it follows {}:{} and not the primary: it is no member, and left alone",
+            "{} replicates from {}:{} instead of the primary, so the managers leave it alone",
             server.hostname, link.source_host, link.source_port
         ));
         false
@@ -228,10 +228,11 @@ impl<'a> Maker<'a> {
             if is_address { server.block.clone() } else { first.to_owned() }
         };
         let servers = &self.application.servers;
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+        servers.iter().for_each(|server| *counts.entry(short(server)).or_default() += 1);
         for server in servers {
             let mine = short(server);
-            let is_unique = servers.iter().filter(|other| short(other) == mine).count() == 1;
-            let name = if is_unique { mine } else { server.block.clone() };
+            let name = if counts[&mine] == 1 { mine } else { server.block.clone() };
             self.names.insert(&server.block, word(&name).as_str().into());
         }
     }
@@ -248,15 +249,15 @@ impl<'a> Maker<'a> {
         let is_by_ip = links.any(|link| link.source_host.parse::<std::net::IpAddr>().is_ok());
         if is_by_ip && server.hostname != server.ip {
             self.hints.push(format!(
-                "{}: replicas follow addresses, so its host in the definition is {}",
+                "{}: the replicas name their source by IP address, so the cluster file names {}",
                 server.hostname, server.ip
             ));
             return server.ip.clone();
         }
         if server.has_own_ip && !is_by_ip {
             self.hints.push(format!(
-                "{}: managers and replicas connect to that name, not to ip={}: it has to lead there \
-                 on every manager",
+                "{}: managers and replicas connect to that name, not to ip={}; the name must \
+                 resolve to that address on every manager",
                 server.hostname, server.ip
             ));
         }
@@ -293,14 +294,14 @@ impl<'a> Maker<'a> {
         // The data directory tells it from its neighbours: a wrong one would be a neighbour's.
         let log_dirs = self.own_log_dirs(server);
         let is_lost = known.is_none() && log_dirs.is_empty();
-        let what = "could not be asked for its data directory, by which a fence finds its mysqld";
+        let what = "did not tell its data directory, which a fence needs in order to find mysqld";
         let data_dir = known.unwrap_or_else(|| {
             let guess = log_dirs.first().cloned();
             self.warnings.push(match &guess {
-                Some(guess) => format!("{name}: it {what}: {guess} is assumed"),
+                Some(guess) => format!("{name} {what}; Conclave assumes {guess}"),
                 None => format!(
-                    "{name}: it {what}, and other servers run on its host: nothing is done there, neither \
-                     fencing nor saving its binary log; say data_dir=... in [{}]",
+                    "{name} {what}, and other servers run on its host. Conclave will neither fence it \
+                     nor read its binary log. Set data_dir in [{}]",
                     server.block
                 ),
             });
@@ -407,7 +408,7 @@ impl<'a> Maker<'a> {
             let named: BTreeSet<String> = servers.iter().filter_map(line_of).collect();
             for line in named.iter().filter(|line| !line.starts_with('/') && line.contains('/')) {
                 self.hints.push(format!(
-                    "{what}_script {line:?} is no absolute path: managers run it in /"
+                    "{what}_script {line:?} is a relative path, and the managers run it in /"
                 ));
             }
             let options = |server: &Server| match contract {
@@ -455,8 +456,8 @@ impl<'a> Maker<'a> {
         let servers = &self.application.servers;
         if servers.iter().all(|server| server.rack.is_none()) {
             self.hints.push(
-                "MHA knows no racks: each server is assumed to stand in one of its own; say rack = \
-                 \"...\" in the definition where they fail together"
+                "MHA's file names no racks, so each server gets a rack of its own. Give servers that \
+                 fail together the same rack in the cluster file"
                     .into(),
             );
         }
@@ -464,7 +465,7 @@ impl<'a> Maker<'a> {
             && servers.iter().any(|it| !it.skip_reset_slave && !it.no_master)
         {
             self.warnings.push(
-                "skip_reset_slave=1 is set for some servers, and counts for every new master"
+                "skip_reset_slave=1 is set for only some servers, but applies to every new master"
                     .into(),
             );
         }
@@ -480,16 +481,15 @@ impl<'a> Maker<'a> {
             let first = *known.entry(account).or_insert(password);
             if first.expose_secret() != password.expose_secret() {
                 self.warnings.push(format!(
-                    "repl_password of {} is another one than before for {account}: replicas log in with \
-                     the first one, whichever server they follow",
+                    "repl_password of {} differs from an earlier one for {account}. All replicas \
+                     log in with the first password",
                     server.hostname
                 ));
             }
         }
         if let Some(server) = servers.iter().find(|server| server.ssh.user != "root") {
             self.warnings.push(format!(
-                "ssh_user={}: to fence a dead primary, managers log in as root, or may sudo without a \
-                 password",
+                "ssh_user={}: to fence a dead primary, this user needs sudo without a password",
                 server.ssh.user
             ));
         }
@@ -499,8 +499,8 @@ impl<'a> Maker<'a> {
         };
         if !has(MhaScript::MasterIpFailover) {
             self.hints.push(
-                "no script moves an address in a failover: applications have to find the new primary \
-                 by themselves, or [vip.writer] in the definition moves one"
+                "no script moves an address in a failover. Add [vip.writer] to the cluster file, or \
+                 applications must find the new primary themselves"
                     .into(),
             );
         }
@@ -513,9 +513,8 @@ impl<'a> Maker<'a> {
         }
         if has(MhaScript::SecondaryCheck) {
             self.hints.push(
-                "secondary_check_script goes on to be asked by every manager before it says that the \
-                 primary is down; with managers in several places you can take that [[hook]] out, and \
-                 a failover does not wait for it"
+                "every manager runs secondary_check_script before it votes that the primary is down. If \
+                 the managers are in several racks, you can remove that [[hook]], and failovers get faster"
                     .into(),
             );
         }

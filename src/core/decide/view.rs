@@ -228,8 +228,8 @@ pub struct Leeway {
     pub is_unflushed: bool,
     /// The fence has confirmed that the old primary's host holds no VIP, so no step waits to find another holder.
     pub are_vips_released: bool,
-    /// The outside channels that move with the primary's role. No step touches any other outside channel.
-    pub moved_channels: Vec<crate::model::ChannelSettings>,
+    /// The events and outside channels that move with the primary's role. No step touches any others.
+    pub duties: crate::model::Duties,
 }
 
 /// An action that a tick asks for. `run` performs it, in one `match`.

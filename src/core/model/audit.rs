@@ -152,6 +152,10 @@ pub struct Setup {
     pub accounts: Option<Vec<Account>>,
     /// The enabled events and the scheduler, without channels; `None` if the managers may not list events.
     pub duties: Option<Duties>,
+    /// `binlog_format` is `STATEMENT`, so its applier refuses row events. `None`: the server has not told.
+    pub logs_statements: Option<bool>,
+    /// `event_scheduler` is `DISABLED`, which only a restart changes.
+    pub is_scheduler_disabled: bool,
 }
 
 /// Why a fence or a VIP move would not work on a server's host.

@@ -108,6 +108,10 @@ pub struct Ballot {
     /// acknowledged what tells nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unarmed: bool,
+    /// How long ago the probe ended that showed this. The leader removes it when it counts the vote, so it is never
+    /// stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unarmed_age: Option<Micros>,
     /// The policy replaces a primary that cannot commit, and this manager has seen that for long enough.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cannot_commit: bool,

@@ -38,6 +38,10 @@ pub enum Hindrance {
     Purged { replica: ServerName, gtids: GtidSet },
     /// A replica has the same `server_id`.
     SameServerId { replica: ServerName },
+    /// It logs rows, and a replica has `binlog_format = STATEMENT`.
+    LogsRows { replica: ServerName },
+    /// The primary has scheduled events, and its own scheduler cannot be started.
+    NoScheduler,
     /// The managers' account lacks privileges on it.
     Privileges { account: String, lacking: BTreeSet<String> },
     /// A fence or a VIP move would not work on its host.
@@ -53,6 +57,8 @@ impl Hindrance {
             | Hindrance::SameServerId { replica } => Some(replica),
             Hindrance::Blocked { .. }
             | Hindrance::Offline
+            | Hindrance::LogsRows { .. }
+            | Hindrance::NoScheduler
             | Hindrance::Privileges { .. }
             | Hindrance::Host { .. } => None,
         }
@@ -80,6 +86,13 @@ impl Hindrance {
                 format!("it has purged binary logs that {replica} needs ({gtids})")
             }
             Hindrance::SameServerId { replica } => format!("{replica} has the same server_id"),
+            Hindrance::LogsRows { replica } => format!(
+                "{replica} has binlog_format = STATEMENT, and could not apply its row events"
+            ),
+            Hindrance::NoScheduler => {
+                "event_scheduler is DISABLED, so the primary's scheduled events would not run"
+                    .into()
+            }
             Hindrance::Privileges { account, lacking } => {
                 let lacking: Vec<&str> = lacking.iter().map(String::as_str).collect();
                 format!("the managers' account {account} lacks {}", lacking.join(", "))
@@ -102,6 +115,8 @@ impl Hindrance {
             }
             Hindrance::Purged { .. } => "Let that replica catch up from the primary.",
             Hindrance::SameServerId { .. } => "Give SERVER a unique server_id.",
+            Hindrance::LogsRows { .. } => "Give all servers of CLUSTER the same binlog_format.",
+            Hindrance::NoScheduler => "Set event_scheduler = OFF on SERVER, and restart mysqld.",
             Hindrance::Privileges { .. } => {
                 "Run `conclave grants` to print the GRANT statements, and execute them on the \
                  primary."

@@ -89,7 +89,7 @@ impl MailDefinition {
         }
         if !(100..=600_000).contains(&self.deadline_ms.0) {
             let found = self.deadline_ms.0;
-            out.push(format!("mail: deadline_ms = {found}: wanted 100 to 600000"));
+            out.push(format!("mail: deadline_ms = {found}: expected 100 to 600000"));
         }
         out
     }

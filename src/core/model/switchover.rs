@@ -87,6 +87,9 @@ pub struct Survey {
     /// Why somebody may hold tables locked who is not in the list; empty: nobody does.
     #[serde(default)]
     pub hidden: String,
+    /// The replication filters that it would have as a replica; empty: none, or the server does not tell.
+    #[serde(default)]
+    pub replication_filters: String,
 }
 
 /// How writes were stopped on the old primary.

@@ -53,6 +53,7 @@ impl Observer {
             is_restarted: false,
             cannot_commit: false,
             is_unarmed: false,
+            unarmed_age: None,
             lacks: BTreeSet::new(),
             routes: BTreeSet::new(),
         };
@@ -81,6 +82,7 @@ impl Observer {
             is_restarted: facts.is_some_and(|it| upkeep::is_restarted(it, seen.seen_writable, now)),
             cannot_commit: readiness::votes_to_replace(state, seen, primary, now),
             is_unarmed: seen.unarmed.is_some(),
+            unarmed_age: watch.vouches.unarmed_at().map(|at| now.since(at)),
             routes: seen.routes(now),
             ..abstention
         }
@@ -112,9 +114,14 @@ impl Observer {
     }
 
     /// Counts the answer to a question. `false`: the answer is out of date, and was ignored.
-    pub fn counted(&mut self, question: &Question, ballot: Ballot, now: Mono) -> bool {
+    pub fn counted(&mut self, question: &Question, mut ballot: Ballot, now: Mono) -> bool {
         self.beat(now);
         let Some(watch) = self.clusters.get_mut(&question.cluster) else { return false };
+        // The other manager cannot probe a dead primary again. Its finding ends here as it would have ended there.
+        let found_at = ballot.unarmed_age.take().map(|age| now.minus(age));
+        if found_at.is_some_and(|at| watch.vouches.are_all_level_since(at)) {
+            ballot.is_unarmed = false;
+        }
         let is_current =
             |tally: &Tally| tally.primary == question.primary && tally.epoch == question.epoch;
         let is_newest =

@@ -103,7 +103,7 @@ impl Watch {
         }
         if let Some(regime) = state.regime() {
             self.is_semi_sync = regime.acks > 0;
-            self.vouches.record(regime, &look);
+            self.vouches.record_ended(regime, &look, now);
             if let Some(primary) = state.definition.server(&regime.primary) {
                 self.attendance.record(regime, (&primary.host, primary.port), &look);
                 self.view.absent = self.attendance.absent();

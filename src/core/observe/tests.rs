@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
-    fixture::{Group, look, name, primary_facts, run},
-    model::{Answer, Ballot, Evidence, HookDefinition, MhaHook, MhaScript, Nonce},
+    fixture::{Group, look, name, primary_facts, replica_facts, run},
+    model::{Answer, Ballot, Evidence, HookDefinition, MhaHook, MhaScript, Nonce, ServerFacts},
 };
 
 /// A manager whose process runs without a pause, unless a test says otherwise.
@@ -51,6 +51,11 @@ impl Manager {
 
     fn ask(&mut self, about: u64) -> Question {
         self.observer.question(self.group.cluster(), &name(about), &[ManagerId(1)].into(), self.now)
+    }
+
+    fn probe(&mut self, server: u64, facts: ServerFacts) {
+        let seen = Observation { at: self.now, ..look(server, facts) };
+        self.observer.looked(self.group.cluster(), seen, self.now);
     }
 
     fn cluster(&self) -> ClusterName {
@@ -142,4 +147,31 @@ fn new_attempt_is_reported_once() {
     let id = manager.group.attempt().id.clone();
     assert_eq!(manager.observer.agreed(&manager.group.state, manager.now), [id]);
     assert_eq!(manager.observer.agreed(&manager.group.state, manager.now), []);
+}
+
+#[test]
+fn report_of_a_primary_that_did_not_wait_ends_once_the_leader_has_seen_all_ackers_caught_up_later()
+{
+    // The dump thread of a replica that has reconnected counts as a client until it ends.
+    let mut with_zombie = primary_facts(1, run(1, 9));
+    with_zombie.semi_sync.as_mut().unwrap().clients = 3;
+    let blocks = |leader_probes_at_ms: u64, ackers: &[u64]| {
+        let (mut leader, mut follower) = (Manager::new(), Manager::new());
+        follower.pass(100);
+        follower.probe(1, with_zombie.clone());
+        follower.pass(400);
+        leader.pass(leader_probes_at_ms);
+        leader.probe(1, primary_facts(1, run(1, 9)));
+        leader.pass(500 - leader_probes_at_ms);
+        ackers.iter().for_each(|it| leader.probe(*it, replica_facts(*it, 1, run(1, 9))));
+        let question = leader.ask(1);
+        let vote = follower.vote(1, question.nonce);
+        assert!(vote.is_unarmed && leader.observer.counted(&question, vote, leader.now));
+        let (counted, _) = &leader.observer.clusters[&question.cluster].counted[&ManagerId(1)];
+        assert_eq!(counted.unarmed_age, None);
+        counted.is_unarmed
+    };
+    assert!(!blocks(200, &[2, 3]));
+    assert!(blocks(50, &[2, 3]), "the leader's probe is the older one");
+    assert!(blocks(200, &[2]), "db3 was not seen caught up");
 }

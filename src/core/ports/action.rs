@@ -38,6 +38,7 @@ impl fmt::Display for SqlAction {
             Self::UnlockAccount { .. } => "unlock the replication account",
             Self::ApplyRescued { .. } => "apply the recovered transactions",
             Self::ChangeChannel { .. } => "move an outside channel",
+            Self::StopScheduler => "stop the event scheduler",
             Self::EnableEvents { .. } => "enable the scheduled events",
             Self::SetLogSync { change } => change.describe(),
             Self::Persist { .. } => "persist a setting",

@@ -244,6 +244,8 @@ pub enum SqlAction {
         /// The events.
         duties: Duties,
     },
+    /// Stop the event scheduler, until it is started again or the server restarts.
+    StopScheduler,
     /// Change an outside channel that moves with the primary's role.
     ChangeChannel {
         /// The change.

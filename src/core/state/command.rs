@@ -510,6 +510,7 @@ mod tests {
             vouched: Default::default(),
             is_restarted: false,
             is_unarmed: false,
+            unarmed_age: None,
             cannot_commit: false,
             lacks: Default::default(),
             routes: [Route::Server("db2".into()), Route::Host("db2".into())].into(),

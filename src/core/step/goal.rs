@@ -24,7 +24,9 @@ use self::{
     durability::{durability, hurried},
     recover::{apply, catch_up, rebuild, rescue},
     replication::{detach, follow, resume, stop_receiver},
-    setup::{harden, let_in, lock_out, make_account, relink, take_duties},
+    setup::{
+        harden, let_in, lock_out, make_account, relink, resume_events, stop_events, take_duties,
+    },
     writes::{
         arm, close_for_writes, connected, cut_clients, level, make_ready, open_for_writes, reopen,
         wake,
@@ -134,7 +136,8 @@ pub fn next(
 ) -> Next {
     let acts = run.acts;
     let by_place = facts.goes_by_place();
-    let moved = &order.leeway.moved_channels;
+    let duties = &order.leeway.duties;
+    let moved = &duties.moved;
     let then_act = |next: Next, action: Option<SqlAction>| match next {
         Next::Met => action.map_or(Next::Met, Next::Act),
         next => next,
@@ -153,12 +156,17 @@ pub fn next(
             }
         }
         StepKind::Level { source } => level(facts, seen.get(source)),
-        StepKind::CloseForWrites { candidate, ackers, acks } => match outside::stop(facts, moved) {
-            Some(stop) => Next::Act(stop),
-            None => close_for_writes(order, facts, seen, (candidate, ackers, *acks), run),
-        },
+        StepKind::CloseForWrites { candidate, ackers, acks } => {
+            match outside::stop(facts, moved).or_else(|| stop_events(facts, duties, run)) {
+                Some(stop) => Next::Act(stop),
+                None => close_for_writes(order, facts, seen, (candidate, ackers, *acks), run),
+            }
+        }
         StepKind::CutClients => cut_clients(facts, acts),
-        StepKind::Reopen { acks } => then_act(reopen(facts, *acks), outside::start(facts, moved)),
+        StepKind::Reopen { acks } => then_act(
+            reopen(facts, *acks),
+            outside::start(facts, moved).or_else(|| resume_events(facts, duties, run)),
+        ),
         StepKind::StopReceiver => stop_receiver(order, facts, run),
         StepKind::CatchUp { donor, target } => {
             hurried(order, facts, catch_up(order, facts, (donor, seen.get(donor)), target, run))

@@ -136,6 +136,18 @@ fn pair_with_a_lower_tier_is_switched_and_its_new_master_keeps_its_source() {
     wait_rows(&[&db1, &db3], "1");
 }
 
+#[test]
+fn failover_is_given_up_if_the_candidate_has_a_conflicting_row() {
+    let lab = names::lab();
+    let [db1, db2, db3] = hosts(&lab);
+    db2.sql("STOP REPLICA IO_THREAD; SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; INSERT INTO app.t (id) VALUES (1)").unwrap();
+    insert(&db1, 1);
+    wait_rows(&[&db3], "1");
+    db1.kill_mysqld().unwrap();
+    expect(&lab, (SWITCH, &conf(&lab, "")), &DEAD, 1, &["1062"]);
+    assert_eq!(stand::reached_writable(&lab), [""; 0]);
+}
+
 fn lab_without_gtids() -> Lab {
     places::lab_with(LabSpec { managers: 1, ..LabSpec::default() })
 }

@@ -1,14 +1,7 @@
 //! Accounts, passwords and privileges that differ from the managers' expectations.
 
-use super::{fail_over, health, profile, sql, wait_gone, wait_told};
+use super::{fail_over, health, profile, sql, unlogged, wait_gone, wait_told};
 use crate::cases::stand;
-
-/// Runs a statement on one replica alone.
-fn unlogged(statement: &str) -> String {
-    format!(
-        "SET sql_log_bin = 0; SET GLOBAL super_read_only = OFF; {statement}; SET GLOBAL super_read_only = ON"
-    )
-}
 
 #[test]
 fn each_revoked_privilege_of_conclave_grants_is_named_by_status() {

@@ -115,7 +115,7 @@ fn declared_channel_of_the_primary_moves_in_a_switchover_and_in_a_failover() {
     wait_recorded_on("db1");
     wait_fed(&lab, "db2", 1);
 
-    let said = group.expect("client", &["switchover", "app1", "--to", "db3"]).unwrap();
+    let said = crate::cases::switchover::switched(&group, &["--to", "db3"]);
     assert!(said.contains("move channel 'feed'"), "{said}");
     wait_fed(&lab, "db1", 2);
     let names = "SELECT GROUP_CONCAT(channel_name) \

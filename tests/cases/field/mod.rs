@@ -7,7 +7,9 @@ mod duties;
 mod locks;
 mod profile;
 mod proofs;
+mod reported;
 mod stalls;
+mod transport;
 
 use conclave_lab::{Group, Lab, Session};
 use serde_json::Value;
@@ -25,6 +27,13 @@ fn hold(lab: &Lab, server: &str, statement: &str) -> Session {
 fn sql(lab: &Lab, server: &str, statements: &str) -> String {
     let rows = lab.host(server).unwrap().sql(statements).unwrap();
     rows.into_iter().flatten().next().unwrap_or_default()
+}
+
+/// Runs a statement on one replica alone.
+fn unlogged(statement: &str) -> String {
+    format!(
+        "SET sql_log_bin = 0; SET GLOBAL super_read_only = OFF; {statement}; SET GLOBAL super_read_only = ON"
+    )
 }
 
 /// Waits for a problem with this code whose sentence has these words; returns the cluster's status.

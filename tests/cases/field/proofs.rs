@@ -73,3 +73,29 @@ fn semi_sync_that_has_timed_out_is_reported_and_refuses_the_failover() {
     assert!(!asked.status.success(), "{asked:?}");
     assert_eq!(stand::reached_writable(&lab), [""; 0]);
 }
+
+#[test]
+fn stale_dump_thread_of_an_acker_is_not_taken_for_an_unknown_semi_sync_client() {
+    let lab = profile::lab();
+    profile::relink(&lab, "db3", "SOURCE_HEARTBEAT_PERIOD = 0");
+    let clients = || {
+        lab.host("db1").unwrap().sql("SHOW STATUS LIKE 'Rpl_semi_sync_source_clients'").unwrap()[0]
+            [1]
+        .parse::<u32>()
+        .unwrap()
+    };
+    let is_on = "SELECT COUNT(*) FROM performance_schema.replication_connection_status WHERE source_uuid <> '' AND service_state = 'ON'";
+    stand::wait("db3 to connect", || sql(&lab, "db3", is_on) == "1" && clients() >= 2);
+    // The source finds a replica's old dump thread by its UUID, so with a new one the old thread stays.
+    let db3 = lab.host("db3").unwrap();
+    db3.kill_mysqld().unwrap();
+    std::fs::remove_file(db3.srv().join("data/auto.cnf")).unwrap();
+    db3.start_mysqld().unwrap();
+    db3.sql("SET GLOBAL rpl_semi_sync_replica_enabled = ON; START REPLICA").unwrap();
+    stand::wait("the third client", || clients() >= 3);
+
+    let group = profile::group(&lab, "quorum");
+    assert!(clients() >= 3);
+    lab.host("db1").unwrap().kill_mysqld().unwrap();
+    assert_eq!(stand::new_primary(&group, "db1"), "db2");
+}

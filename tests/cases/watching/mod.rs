@@ -4,7 +4,7 @@ mod browser;
 
 use std::fs;
 
-use conclave_lab::{Group, Host, Lab, Process};
+use conclave_lab::{Group, Host, Lab, Process, publishers::{Proxysql, SECRET, secrets, table}};
 use serde_json::{Value, json};
 
 use self::browser::{Browser, curl};
@@ -73,7 +73,9 @@ fn has_samples(client: &Host, expression: &str) -> bool {
 #[test]
 fn page_and_prometheus_show_a_switchover_and_a_failover() {
     let lab = stand::lab();
+    let proxy = Proxysql::start(&lab, 6032).unwrap();
     let group = group_with_http(&lab);
+    group.set_publisher_secrets(&secrets(&[&proxy], SECRET)).unwrap();
     let client = lab.host("client").unwrap();
     // The hook holds each failover open until the page has shown it.
     let seen = hooks::script(
@@ -81,7 +83,8 @@ fn page_and_prometheus_show_a_switchover_and_a_failover() {
         "wait",
         "for i in $(seq 300); do [ -e $TOLD ] && break; sleep 0.1; done",
     );
-    hooks::hook(&group, "[[hook]]\nname = \"wait\"\non = [\"published\"]\ndeadline_ms = 40000\n");
+    let hook = "[[hook]]\nname = \"wait\"\non = [\"published\"]\ndeadline_ms = 40000\n";
+    hooks::hook(&group, &(table(&proxy) + hook));
     fs::write(&seen, "").unwrap();
     let _prometheus = prometheus(&lab, &group, &client);
     let home = client.dir().display().to_string();
@@ -154,6 +157,7 @@ fn page_and_prometheus_show_a_switchover_and_a_failover() {
         stand::wait(&format!("samples for {expression}"), || has_samples(&client, &expression));
     }
 
+    browser.wait_text("proxysql");
     let markup = "<img src=x id=injected>";
     browser.press("Pause…");
     browser.wait_text("The dry run passed");

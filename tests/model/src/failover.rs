@@ -464,6 +464,7 @@ impl State {
             | SqlAction::StopApplier
             | SqlAction::AllowRebuild
             | SqlAction::ChangeChannel { .. }
+            | SqlAction::StopScheduler
             | SqlAction::EnableEvents { .. }
             | SqlAction::CutClients
             | SqlAction::Clone { .. } => {}
@@ -609,6 +610,7 @@ impl State {
             is_restarted: false,
             cannot_commit: false,
             is_unarmed: false,
+            unarmed_age: None,
             lacks: Default::default(),
             routes: BTreeSet::new(),
         };

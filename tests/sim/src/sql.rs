@@ -413,6 +413,7 @@ impl World {
             SqlAction::WriteMarker { .. }
             | SqlAction::MakeAccount { .. }
             | SqlAction::ChangeChannel { .. }
+            | SqlAction::StopScheduler
             | SqlAction::EnableEvents { .. } => Ok(()),
         }
     }

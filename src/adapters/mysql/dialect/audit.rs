@@ -29,6 +29,12 @@ pub(in crate::adapters::mysql) const ASK_ROW_LOCKS: &str = "SELECT t.trx_id FROM
 pub(in crate::adapters::mysql) const ASK_EVENTS: &str = "SELECT EVENT_SCHEMA AS db, EVENT_NAME AS name, DEFINER AS definer, STATUS AS status \
      FROM information_schema.events WHERE STATUS <> 'DISABLED'; SELECT @@GLOBAL.event_scheduler AS scheduler";
 
+/// Settings that a replica needs in order to follow or to lead. `SHOW VARIABLES` leaves out a name that a release lacks.
+pub(in crate::adapters::mysql) const ASK_SETTINGS: &str =
+    "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('binlog_format', 'event_scheduler')";
+
+pub(in crate::adapters::mysql) const STOP_SCHEDULER: &str = "SET GLOBAL event_scheduler = OFF";
+
 pub(in crate::adapters::mysql) const START_SCHEDULER: &str = "SET GLOBAL event_scheduler = ON";
 
 /// The server's files, its port, and this connection's address as the server sees it. `SHOW VARIABLES` leaves

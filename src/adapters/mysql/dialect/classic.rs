@@ -199,6 +199,7 @@ pub(super) fn verb(action: &SqlAction, named: impl Fn(&str, &str) -> String) -> 
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
         | SqlAction::ChangeChannel { .. }
+        | SqlAction::StopScheduler
         | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. }

@@ -12,6 +12,12 @@ impl Dialect {
         }
     }
 
+    /// Asks for the filters as rows of `name` and `rule`, and changes nothing. `None`: the release cannot tell.
+    pub(in crate::adapters::mysql) fn ask_global_filters(self) -> Option<&'static str> {
+        let can_tell = !matches!(self, Dialect::Older(Age::Five5 | Age::Five6 | Age::Five7));
+        can_tell.then(|| self.ask_unused_filters(true))
+    }
+
     /// Asks a server without any channel for its filters: as rows of `name` and `rule`, or as a channel's status.
     /// MySQL shows them only there unless it `has_table`, so it gets a channel for that moment, which is never started.
     pub(in crate::adapters::mysql) fn ask_unused_filters(self, has_table: bool) -> &'static str {

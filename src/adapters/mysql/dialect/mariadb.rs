@@ -41,6 +41,12 @@ pub(super) const LOOK: &str = "SHOW ALL SLAVES STATUS; SELECT @@version AS versi
      'Rpl_semi_sync_master_status', 'Com_start_slave', 'Com_stop_slave', 'Com_start_all_slaves', \
      'Com_stop_all_slaves', 'Rpl_status')";
 
+/// The options of a connection that filter by GTID domain, and their columns in the status.
+const DOMAIN_FILTERS: [(&str, &str); 2] = [
+    ("DO_DOMAIN_IDS", "Replicate_Do_Domain_Ids"),
+    ("IGNORE_DOMAIN_IDS", "Replicate_Ignore_Domain_Ids"),
+];
+
 /// Semi-sync is built in.
 pub(super) const PLUGINS: Plugins = Plugins::both(Naming::Old);
 
@@ -143,7 +149,12 @@ fn replica(rows: &[Row], are_workers_idle: bool) -> Result<Option<ReplicaFacts>,
         get_public_key: false,
         channel: row.text("Connection_name")?,
     };
-    Ok(Some(classic::replica(&row, told)?))
+    let mut replica = classic::replica(&row, told)?;
+    for (option, column) in DOMAIN_FILTERS {
+        let ids = row.text(column).ok().filter(|ids| !ids.is_empty());
+        replica.options.security.extend(ids.map(|ids| (option.to_owned(), ids)));
+    }
+    Ok(Some(replica))
 }
 
 /// The applier of what was rescued; one that has nothing left to execute counts as stopped, unless it may have
@@ -184,8 +195,13 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
     match action {
         SqlAction::ChangeSource { host, port, account, options, at: _ } => {
             let options = options.as_ref();
-            let clauses =
+            let mut clauses =
                 classic::change((host, *port, account), BY_GTID, (options, "SSL_CRLPATH"), terms);
+            clauses.extend(DOMAIN_FILTERS.iter().filter_map(|(option, _)| {
+                let ids = options?.security.get(*option)?;
+                let is_list = ids.chars().all(|c| c.is_ascii_digit() || c == ',' || c == ' ');
+                is_list.then(|| format!("{option} = ({ids})"))
+            }));
             let channel = connection(channel_of(options, terms.link));
             Some(format!("{FROM_HERE}; CHANGE MASTER{channel} TO {}", clauses.join(", ")))
         }
@@ -231,6 +247,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
         | SqlAction::ChangeChannel { .. }
+        | SqlAction::StopScheduler
         | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. }

@@ -552,6 +552,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         | SqlAction::CutClients
         | SqlAction::WriteMarker { .. }
         | SqlAction::ChangeChannel { .. }
+        | SqlAction::StopScheduler
         | SqlAction::EnableEvents { .. }
         | SqlAction::LockAccount { .. }
         | SqlAction::UnlockAccount { .. } => return None,

@@ -370,6 +370,7 @@ impl Age {
             | SqlAction::Clone { .. }
             | SqlAction::WriteMarker { .. }
             | SqlAction::ChangeChannel { .. }
+            | SqlAction::StopScheduler
             | SqlAction::EnableEvents { .. }
             | SqlAction::LockAccount { .. }
             | SqlAction::UnlockAccount { .. }

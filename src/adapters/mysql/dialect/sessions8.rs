@@ -141,7 +141,7 @@ pub(super) fn surveyed(sets: &[Vec<Row>]) -> Result<Survey, Odd> {
     let busy = clients(sets)?.into_iter().filter_map(|client| client.busy).collect();
     let binlog_filters = super::settings::binlog_filters(sets.get(3))?;
     let hidden = hidden(sets.get(4..).unwrap_or_default())?;
-    Ok(Survey { busy, binlog_filters, hidden })
+    Ok(Survey { busy, binlog_filters, hidden, ..Survey::default() })
 }
 
 /// Writes end. Whoever waits behind this waits for as long, so it gives up soon; a second is the

@@ -127,7 +127,7 @@ fn leeway(cluster: &ClusterState, seen: &ClusterView, step: &StepRecord) -> Leew
         relays: chain::member_relays(cluster, &step.target).map(|it| it.name.clone()).collect(),
         is_unflushed: cluster.is_unflushed(&step.target),
         are_vips_released: cluster.attempt.as_ref().is_some_and(|it| it.is_fenced(&it.old_primary)),
-        moved_channels: cluster.duties.iter().flat_map(|it| it.duties.moved.clone()).collect(),
+        duties: cluster.duties.as_ref().map(|held| held.duties.clone()).unwrap_or_default(),
     }
 }
 

@@ -33,6 +33,12 @@ pub fn of_candidate(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
         .map(|by| Hindrance::Blocked { by: by.clone() });
     let mut out: Vec<Hindrance> = blocked.collect();
     out.extend(facts.offline.then_some(Hindrance::Offline));
+    let setup = |name: &ServerName| seen.audits.get(name)?.setup.as_ref().map(|(_, setup)| setup);
+    let logs_statements = |name: &ServerName| setup(name)?.logs_statements;
+    let has_events = cluster.duties.as_ref().is_some_and(|held| held.duties.runs_scheduler);
+    if has_events && setup(name).is_some_and(|it| it.is_scheduler_disabled) {
+        out.push(Hindrance::NoScheduler);
+    }
     for replica in followers(cluster, name) {
         let Some(theirs) = case.facts(&replica.name) else { continue };
         let login = login_fault(cluster, seen, name, (replica, theirs));
@@ -45,6 +51,10 @@ pub fn of_candidate(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
         let gtids = purged(facts, theirs);
         if !gtids.is_empty() {
             out.push(Hindrance::Purged { replica: replica.clone(), gtids });
+        }
+        let formats = (logs_statements(name), logs_statements(&replica));
+        if formats == (Some(false), Some(true)) && theirs.log_replica_updates {
+            out.push(Hindrance::LogsRows { replica: replica.clone() });
         }
         if theirs.server_id == facts.server_id && theirs.uuid != facts.uuid {
             out.push(Hindrance::SameServerId { replica });
@@ -105,7 +115,11 @@ pub fn fatal(
         Hindrance::Login { .. } | Hindrance::Purged { .. } | Hindrance::SameServerId { .. } => {
             is_short
         }
-        Hindrance::Offline | Hindrance::Privileges { .. } | Hindrance::Host { .. } => false,
+        Hindrance::Offline
+        | Hindrance::LogsRows { .. }
+        | Hindrance::NoScheduler
+        | Hindrance::Privileges { .. }
+        | Hindrance::Host { .. } => false,
     })
 }
 

@@ -114,7 +114,17 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
     if cluster.definition.lets_filters_differ() || are_filters_alike(case, primary) {
         out.retain(|refusal| !matches!(refusal, Refusal::Filters { .. }));
     }
+    out.extend(unused_filters(case, primary).filter(|_| !plan.leaves_old));
     out
+}
+
+/// A replication filter that only the primary has takes effect once that server is a replica.
+fn unused_filters(case: Case<'_>, primary: &ServerName) -> Option<Refusal> {
+    let (_, Ok(survey)) = case.seen.survey.as_ref()? else { return None };
+    let what = survey.replication_filters.clone();
+    let is_alone = !what.is_empty() && filters(case).is_empty();
+    (is_alone && !case.cluster.definition.lets_filters_differ())
+        .then(|| Refusal::Filters { server: primary.clone(), what })
 }
 
 /// The primary has to be up for a majority, and open.

@@ -41,6 +41,10 @@ pub struct Vouches {
     uuid: Option<String>,
     /// Why its commits do not wait as agreed, by the last look that could tell.
     unarmed: Option<String>,
+    /// When the last probe ended that showed this.
+    unarmed_at: Option<Mono>,
+    /// For each recorded acker, when the newest probe of the primary began whose transactions it was seen to have.
+    level_at: BTreeMap<ServerName, Option<Mono>>,
     /// Servers seen to acknowledge its commits without being on record for it.
     strangers: BTreeSet<ServerName>,
     /// When each acker booted that was seen to acknowledge and to lack nothing, and what it had.
@@ -68,6 +72,9 @@ impl Vouches {
     pub fn record(&mut self, regime: &Regime, look: &Observation) {
         let primary = &regime.primary;
         self.turn_to(primary);
+        if !self.level_at.keys().eq(&regime.ackers) {
+            self.level_at = regime.ackers.iter().map(|name| (name.clone(), None)).collect();
+        }
         let Ok(facts) = &look.seen else { return };
         if look.server == *primary {
             return self.record_primary(regime, look.at, facts);
@@ -83,12 +90,36 @@ impl Vouches {
         self.strangers.remove(&look.server);
         let Some(since) = self.kept_since(look, facts) else { return };
         let before = |(at, _): &&(Mono, GtidSet)| at.plus(HEAD_START) <= look.at && *at >= since;
-        let theirs = self.executed.iter().rev().find(before).map(|(_, executed)| executed);
         let received = facts.received();
-        if acknowledges && theirs.is_some_and(|theirs| theirs.is_subset(&received)) {
+        let theirs = self.executed.iter().rev().find(before);
+        if let Some((at, _)) = theirs.filter(|(_, it)| acknowledges && it.is_subset(&received)) {
+            self.level_at.insert(look.server.clone(), Some(*at));
             let booted = boot(look.at, facts.uptime_seconds);
             self.boots.insert(look.server.clone(), (booted, received));
         }
+    }
+
+    /// [`Vouches::record`], for a probe that has ended at `now`.
+    pub fn record_ended(&mut self, regime: &Regime, look: &Observation, now: Mono) {
+        self.record(regime, look);
+        if look.server == regime.primary && look.seen.as_ref().is_ok_and(ServerFacts::is_writable) {
+            self.unarmed_at = self.unarmed.as_ref().map(|_| now);
+        }
+    }
+
+    /// When the last probe ended that showed a primary whose commits do not wait as agreed. `None` also while a server
+    /// acknowledges that is not on record.
+    pub fn unarmed_at(&self) -> Option<Mono> {
+        self.unarmed_at.filter(|_| self.strangers.is_empty())
+    }
+
+    /// Whether the primary was seen to wait as agreed after `since`, and every recorded acker was seen to have all its
+    /// transactions of that moment.
+    pub fn are_all_level_since(&self, since: Mono) -> bool {
+        let is_later = |at: &Option<Mono>| at.is_some_and(|at| at > since);
+        self.unarmed().is_none()
+            && !self.level_at.is_empty()
+            && self.level_at.values().all(is_later)
     }
 
     /// A time after which the acker has not discarded its relay log without a restart; `None`: it may do so now.
@@ -163,6 +194,7 @@ impl Vouches {
         if self.unarmed.is_some() {
             self.executed.clear();
             self.boots.clear();
+            self.level_at.clear();
             return;
         }
         self.executed.push((at, facts.executed.clone()));

@@ -33,8 +33,19 @@ pub(super) fn durability(
     }
 }
 
-/// Relaxes the redo log instead of waiting for an applier, once a restart of the server would be noticed.
+/// A replica's applier may wait this long for an acknowledgement. It is MySQL's default timeout.
+const ACK_PATIENCE_MS: u64 = 10_000;
+
+/// Acts instead of waiting for an applier. It ends the applier's wait for acknowledgements, which a replica with
+/// `rpl_semi_sync_source_enabled` and no replicas never gets. It relaxes the redo log once a restart of the server
+/// would be noticed.
 pub(super) fn hurried(order: &StepOrder, facts: &ServerFacts, next: Next) -> Next {
+    let waits_in_vain = facts.semi_sync.as_ref().is_some_and(|it| {
+        it.source_enabled && it.waiting > 0 && it.clients == 0 && it.timeout_ms > ACK_PATIENCE_MS
+    });
+    if next == Next::Wait && waits_in_vain && facts.super_read_only && facts.replica.is_some() {
+        return Next::Act(SqlAction::SetSemiSyncSource { on: false, acks: 0 });
+    }
     let may_defer = order.leeway.is_unflushed && facts.sync_binlog == Durability::MARK;
     match next == Next::Wait && may_defer && facts.flush_log == 1 {
         true => Next::Act(SqlAction::SetLogSync { change: LogSync::DeferRedoLog }),

@@ -168,7 +168,7 @@ pub(super) fn follow(
         (_, _, applier) if applier.is_cut_short() && run.last != Some(SqlAction::StartReplica) => {
             Next::Act(SqlAction::StartReplica)
         }
-        (_, _, Applier::Broken { code, text }) => {
+        (_, _, Applier::Broken { code, text }) if !run.is_applier_held => {
             Next::Impossible(format!("{} {code}: {text}", Applier::STOPPED))
         }
         (Receiver::Off, _, _) if run.is_applier_held => Next::Act(SqlAction::StartReceiver),
@@ -180,8 +180,8 @@ pub(super) fn follow(
         {
             Next::Act(SqlAction::StopReceiver)
         }
-        (Receiver::Connecting, _, Applier::On | Applier::Off) => Next::Wait,
-        (Receiver::On, _, Applier::On | Applier::Off) => {
+        (Receiver::Connecting, _, _) => Next::Wait,
+        (Receiver::On, _, _) => {
             let is_active = facts.semi_sync.as_ref().is_some_and(|s| s.replica_active);
             match (acker, is_active, run.acts) {
                 (true, true, _) | (false, false, _) => Next::Met,
@@ -194,22 +194,24 @@ pub(super) fn follow(
 }
 
 /// Whether a person has stopped the applier of a replica that an attempt is about to repoint, for
-/// instance for a dump. The applier then stays stopped, and the receiver fetches its relay log again.
+/// instance for a dump. The applier then stays stopped, and the receiver fetches its relay log again. So does an
+/// acker's applier that has stopped with an error: the new primary may have no other acker.
 pub fn is_applier_held(order: &StepOrder, facts: &ServerFacts) -> bool {
-    let StepKind::Follow { source, .. } = &order.record.goal else { return false };
+    let StepKind::Follow { source, acker, .. } = &order.record.goal else { return false };
     // No step stops the applier of a replica that stays behind its relay.
     let is_relay = order.leeway.relays.contains(source)
         && order.primary.as_ref().is_some_and(|it| !order.revoked.contains(it));
     let source = order.others.get(source).map(|place| (&*place.server.host, place.server.port));
     let is_held = |link: &ReplicaFacts| {
         let is_repointed = source == Some((&*link.source_host, link.source_port));
-        link.applier == Applier::Off && link.auto_position && (!is_repointed || is_relay)
+        let is_stopped = link.applier == Applier::Off && facts.conditions.were_threads_switched;
+        let is_broken = *acker && link.applier.has_failed() && !facts.has_lost_its_place();
+        (is_stopped || is_broken) && link.auto_position && (!is_repointed || is_relay)
     };
     !order.leeway.starts_applier
         && !order.is_chore
         && !order.revoked.contains(&order.place.server.name)
         && facts.changes_links()
-        && facts.conditions.were_threads_switched
         && facts.replica.as_ref().is_some_and(is_held)
 }
 

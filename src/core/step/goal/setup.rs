@@ -137,3 +137,17 @@ pub(super) fn take_duties(facts: &ServerFacts, duties: &Duties, run: &Run) -> Ne
         Some(action) => Next::Act(action),
     }
 }
+
+/// `read_only` does not stop an event with a privileged definer. So a primary without `super_read_only` stops its
+/// scheduler before a switchover blocks its writes.
+pub(super) fn stop_events(facts: &ServerFacts, duties: &Duties, run: &Run) -> Option<SqlAction> {
+    let is_due = duties.runs_scheduler && !facts.has_super_read_only() && facts.is_writable();
+    (is_due && run.acts == 0).then_some(SqlAction::StopScheduler)
+}
+
+/// Undoes [`stop_events`].
+pub(super) fn resume_events(facts: &ServerFacts, duties: &Duties, run: &Run) -> Option<SqlAction> {
+    let enable = SqlAction::EnableEvents { duties: duties.clone() };
+    let is_due = duties.runs_scheduler && !facts.has_super_read_only();
+    (is_due && run.last.as_ref() != Some(&enable)).then_some(enable)
+}

@@ -1,0 +1,223 @@
+//! The rules that a cluster's definition must keep.
+
+use std::collections::BTreeSet;
+
+use super::{ClusterDefinition, Mode, PromotionRule, ServerDefinition, Vip};
+use crate::model::{HookDefinition, HookEvent, MailDefinition, MhaScript, PublisherDefinition};
+
+impl ClusterDefinition {
+    /// Every rule that a definition breaks, each as one sentence; empty: it may be applied.
+    pub fn mistakes(&self) -> Vec<String> {
+        let mut out = Vec::new();
+        self.mistakes_of_names(&mut out);
+        self.mistakes_of_numbers(&mut out);
+        self.mistakes_of_hooks(&mut out);
+        self.mistakes_of_layout(&mut out);
+        out.extend(PublisherDefinition::mistakes_of(&self.policy.publishers));
+        out.extend(self.mail.iter().flat_map(MailDefinition::mistakes));
+        out
+    }
+
+    fn mistakes_of_names(&self, out: &mut Vec<String>) {
+        if !is_word(self.name.as_str()) {
+            out.push(format!(
+                "cluster name {:?}: use 1 to 48 letters, digits, '_' or '-'",
+                self.name.0
+            ));
+        }
+        if self.servers.len() < 2 {
+            out.push(format!("a cluster needs at least 2 servers, found {}", self.servers.len()));
+        }
+        let mut names = BTreeSet::new();
+        let mut places = BTreeSet::new();
+        for server in &self.servers {
+            if !is_word(server.name.as_str()) {
+                out.push(format!(
+                    "server name {:?}: use 1 to 48 letters, digits, '_' or '-'",
+                    server.name.0
+                ));
+            }
+            if !names.insert(&server.name) {
+                out.push(format!("server {} is defined twice", server.name));
+            }
+            if !places.insert((&server.host, server.port)) {
+                out.push(format!(
+                    "server {}: {}:{} is the address of another server, too",
+                    server.name, server.host, server.port
+                ));
+            }
+            if server.admin_account.as_deref() == Some("") {
+                out.push(format!("server {}: admin_account is empty", server.name));
+            }
+            if server.host.is_empty() || server.port == 0 {
+                out.push(format!("server {}: needs a host and a port above 0", server.name));
+            }
+            if let Some(base) = server.log_bin.as_ref().filter(|base| !base.starts_with('/')) {
+                out.push(format!(
+                    "server {}: log_bin {base:?} is not an absolute path",
+                    server.name
+                ));
+            }
+            if server.ssh.is_some()
+                && !server.data_dir.is_empty()
+                && !server.data_dir.starts_with('/')
+            {
+                out.push(format!(
+                    "server {}: data_dir {:?} is not an absolute path; fencing uses it to find \
+                     mysqld",
+                    server.name, server.data_dir
+                ));
+            }
+        }
+        for host in &self.binlog_servers {
+            let (name, dirs) = (&host.name, &host.log_bin);
+            if !is_word(name.as_str()) || !names.insert(name) {
+                out.push(format!(
+                    "binlog_server {name}: needs a unique name of 1 to 48 letters, digits, '_' or \
+                     '-'"
+                ));
+            }
+            if !dirs.split(',').all(|dir| dir.starts_with('/') && dir.ends_with('/')) {
+                out.push(format!(
+                    "binlog_server {name}: log_bin: expected a directory such as /var/binlogs/, \
+                     found {dirs:?}"
+                ));
+            }
+        }
+        if self.servers.iter().all(|server| server.promotion == PromotionRule::Never) {
+            out.push(
+                "every server has promotion = \"never\", so no server could be promoted".into(),
+            );
+        }
+        out.extend(self.writer.iter().chain(&self.readers).flat_map(Vip::mistakes));
+    }
+
+    fn mistakes_of_numbers(&self, out: &mut Vec<String>) {
+        let ackers = self.servers.iter().filter(|server| server.acker).count();
+        if self.mode == Mode::Quorum && (self.acks == 0 || self.acks as usize >= ackers) {
+            out.push(format!(
+                "mode quorum with acks = {} needs at least {} servers with acker = true, found \
+                 {ackers}: one is the primary, {} acknowledge",
+                self.acks,
+                self.acks + 1,
+                self.acks
+            ));
+        }
+        let policy = &self.policy;
+        if !policy.repair && self.mode != Mode::BestEffort {
+            out.push(format!("policy repair = false needs mode best_effort: mode {} must make a returning primary read-only", self.mode.as_str()));
+        }
+        for (is_set, key) in
+            [(policy.keep_source, "keep_source = true"), (!policy.repoint, "repoint = false")]
+        {
+            if is_set && self.mode == Mode::Quorum {
+                out.push(format!("policy {key} is not possible in mode quorum: no server may keep a replaced primary as its source"));
+            }
+        }
+        if policy.heal && !(policy.rejoin && policy.repair) {
+            out.push("policy heal = true needs rejoin = true and repair = true".into());
+        }
+        let ranges = [
+            ("ping_interval_ms", policy.ping_interval_ms.0, 20, 10_000),
+            ("connect_deadline_ms", policy.connect_deadline_ms.0, 50, 60_000),
+            ("refusals", u64::from(policy.refusals), 1, 100),
+            ("doubt_interval_ms", policy.doubt_interval_ms.0, 5, 1000),
+            ("silence_ms", policy.silence_ms.0, 500, 600_000),
+            ("ballot_age_ms", policy.ballot_age_ms.0, 50, 10_000),
+            ("stall_ms", policy.stall_ms.0, 50, 10_000),
+            ("watch_interval_ms", policy.watch_interval_ms.0, 50, 60_000),
+            ("heartbeat_ms", policy.heartbeat_ms.0, 50, 60_000),
+            ("last_failover_minutes", policy.last_failover_minutes, 0, 525_600),
+            ("candidate_lag_seconds", policy.candidate_lag_seconds, 0, 86_400),
+            ("candidate_lag_bytes", policy.candidate_lag_bytes, 0, 1 << 40),
+            ("step_deadline_ms", policy.step_deadline_ms.0, 500, 3_600_000),
+            ("fence_patience_ms", policy.fence_patience_ms.0, 0, 60_000),
+            ("progress_budget_ms", policy.progress_budget_ms.0, 1000, 3_600_000),
+            ("retry_pause_ms", policy.retry_pause_ms.0, 100, 3_600_000),
+            ("dead_acker_ms", policy.dead_acker_ms.0, 1000, 86_400_000),
+            ("stalled_primary_ms", policy.stalled_primary_ms.0, 2000, 86_400_000),
+            ("last_acker_ms", policy.last_acker_ms.0, 1000, 86_400_000),
+        ];
+        for (name, found, least, most) in ranges {
+            if !(least..=most).contains(&found) {
+                out.push(format!("policy {name} = {found}: expected {least} to {most}"));
+            }
+        }
+    }
+
+    fn mistakes_of_layout(&self, out: &mut Vec<String>) {
+        let layout = &self.policy.layout;
+        out.extend(layout.mistakes(|name| self.server(name).is_some()));
+        for ServerDefinition { name, acker, .. } in &self.servers {
+            if *acker && self.mode == Mode::Quorum && layout.sources.contains_key(name) {
+                out.push(format!(
+                    "server {name}: a server with a source cannot acknowledge the primary's commits; \
+                     set acker = false"
+                ));
+            }
+            if self.policy.stay_in_zone && !layout.zones.contains_key(name) {
+                out.push(format!(
+                    "server {name}: policy stay_in_zone needs a zone for each server"
+                ));
+            }
+        }
+    }
+
+    fn mistakes_of_hooks(&self, out: &mut Vec<String>) {
+        let budget = self.policy.progress_budget_ms;
+        let mut names = BTreeSet::new();
+        for hook in &self.hooks {
+            let name = &hook.name;
+            let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
+            let is_short = (1..=HookDefinition::NAME).contains(&name.len());
+            if name.starts_with('.') || !is_short || !name.chars().all(plain) {
+                out.push(format!(
+                    "hook {name:?}: expected a file name of 1 to 80 letters, digits, '_', '-' or \
+                     '.'"
+                ));
+            }
+            if !names.insert(name) {
+                out.push(format!("hook {name} is defined twice"));
+            }
+            match &hook.mha {
+                None if hook.on.is_empty() => {
+                    out.push(format!(
+                        "hook {name}: on lists no event, so the hook is never called"
+                    ));
+                }
+                Some(_) if !hook.on.is_empty() => out.push(format!(
+                    "hook {name}: set either on or mha, not both; an MHA script is called when \
+                     MHA would call it"
+                )),
+                Some(mha) if mha.is_trusted && mha.script != MhaScript::Shutdown => {
+                    let found = mha.script.as_str();
+                    out.push(format!(
+                        "hook {name}: trusted applies only to mha = \"shutdown\", found {found:?}"
+                    ));
+                }
+                None | Some(_) => {}
+            }
+            if !(100..=600_000).contains(&hook.deadline_ms.0) {
+                let found = hook.deadline_ms.0;
+                out.push(format!("hook {name}: deadline_ms = {found}: expected 100 to 600000"));
+            }
+            let is_early = |event| [false, true].iter().any(|it| hook.is_called(event, *it));
+            let is_awaited =
+                hook.required && (is_early(HookEvent::Opened) || is_early(HookEvent::Closing));
+            if is_awaited && hook.deadline_ms >= budget {
+                out.push(format!(
+                    "hook {name}: a required hook on opened or closing needs a deadline_ms below \
+                     policy progress_budget_ms = {}, or every failover or switchover is undone \
+                     while the hook runs",
+                    budget.0
+                ));
+            }
+        }
+    }
+}
+
+/// Names end up in lock names, file names and tokens: a small alphabet.
+fn is_word(text: &str) -> bool {
+    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-');
+    (1..=48).contains(&text.len()) && text.chars().all(plain)
+}
