@@ -52,9 +52,21 @@ fn spread(mut ms: Vec<f64>) -> Value {
     json!({"min": ms[0].round(), "median": ms[ms.len() / 2].round(), "max": ms[ms.len() - 1].round()})
 }
 
-/// Each scrape finds the manager's shared status out of date.
+/// Scrapes once a second, on a fixed schedule as Prometheus does. The manager does not expect the first four.
+fn scrapes(port: u16) -> Value {
+    let start = Instant::now();
+    let at = |number| {
+        sleep(
+            (start + Duration::from_secs(number as u64)).saturating_duration_since(Instant::now()),
+        );
+        scrape_ms(port)
+    };
+    let mut first: Vec<f64> = (1..=4 + RUNS).map(at).collect();
+    let regular = first.split_off(4);
+    json!({"first": spread(first), "regular": spread(regular)})
+}
+
 fn scrape_ms(port: u16) -> f64 {
-    sleep(Duration::from_secs(1));
     let began = Instant::now();
     assert!(get(port, "/metrics").starts_with(b"HTTP/1.1 200"));
     began.elapsed().as_secs_f64() * 1e3
@@ -152,8 +164,7 @@ fn main() {
         Storm { clusters: CLUSTERS, losers: 0, policy: "", managers: "" }.managers(&mocks, http);
     let at = local.wait_leader() as usize - 1;
     let (leader, follower) = (ports[at], ports[(at + 1) % 3]);
-    let scrapes =
-        [leader, follower].map(|port| spread((0..RUNS).map(|_| scrape_ms(port)).collect()));
+    let scrapes = [leader, follower].map(scrapes);
     let (page_ms, page_bytes) = page(leader);
     let (mut quiet, mut loaded, requests) = (Vec::new(), Vec::new(), AtomicU64::new(0));
     for run in 0..RUNS {

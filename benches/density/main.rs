@@ -33,6 +33,10 @@ use self::{
     storm::{Storm, mock::Mocks},
 };
 
+/// The mocks share the cores with the managers, so they should use little of them.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The clusters that lose their primaries one by one, and at once.
 const SINGLES: usize = 5;
 const STORM: usize = 100;

@@ -233,11 +233,16 @@ impl Findings {
     pub fn of(view: &View, cluster: &ClusterName) -> Self {
         let field = forecast::rank(view, cluster, None);
         Self {
-            problems: problem::list(view, cluster),
-            forecasts: forecast::list(view, cluster),
             ranking: field.map(|field| field.ranking).unwrap_or_default(),
             refusals: once(gate::refusals(view, cluster, None)),
+            ..Self::for_status(view, cluster)
         }
+    }
+
+    /// Only the problems and the forecasts. Status shows no more.
+    pub(super) fn for_status(view: &View, cluster: &ClusterName) -> Self {
+        let (problems, forecasts) = (problem::list(view, cluster), forecast::list(view, cluster));
+        Self { problems, forecasts, ..Self::default() }
     }
 }
 

@@ -29,6 +29,9 @@ const STRETCHED_REPLICA: Millis = Millis(2000);
 /// The longest stretched pause between two full polls of a primary. Brief ones take place in between.
 const STRETCHED_FULL: Millis = Millis(5000);
 
+/// While probes are stretched, a poll asks for start-up settings and privileges this much later.
+const STRETCHED_SELDOM: Micros = Micros(55_000_000);
+
 /// An acker counts as intact only while the primary is seen to wait for acknowledgements. So the brief polls are
 /// stretched this many times less than other probes, and by no more than an overloaded manager adds to any pause.
 const PRIMARY_LAST: u64 = 5;
@@ -118,6 +121,7 @@ impl Supervisor {
                 return Ok(facts);
             }
         }
-        self.mysql.look(place, deadline).await.map_err(|error| error.to_string())
+        let grace = if self.pace.is_stretched() { STRETCHED_SELDOM } else { Micros(0) };
+        self.mysql.poll(place, grace, deadline).await.map_err(|error| error.to_string())
     }
 }

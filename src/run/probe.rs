@@ -56,8 +56,10 @@ const WAY: Duration = Duration::from_millis(400);
 const VIP: Millis = Millis(2000);
 const STRETCHED_VIP: Millis = Millis(10_000);
 
-/// Pause between two checks of MHA's locks. A failover is refused on their result, so it is never stretched.
+/// Pause between two checks of MHA's locks. The leader refuses a failover on their result, so only a follower stretches
+/// the pause.
 const LOCKS: Millis = Millis(2000);
+const STRETCHED_LOCKS: Millis = Millis(20_000);
 
 /// Pause between two looks whether another group has taken a cluster over.
 const CLAIMS: Millis = Millis(5000);
@@ -236,7 +238,21 @@ impl Supervisor {
                     Err(error) => tracing::debug!(%cluster, %error, "cannot check MHA's lock"),
                 }
             }
-            self.pace.routine(LOCKS).await;
+            self.between_lock_checks().await;
+        }
+    }
+
+    /// A follower's stretched pause ends when it becomes the leader.
+    async fn between_lock_checks(&self) {
+        let mut leadership = self.node.leadership();
+        let pause = self.pace.stretched(LOCKS, STRETCHED_LOCKS);
+        if pause == LOCKS || leadership.borrow().is_me {
+            return self.pace.routine(LOCKS).await;
+        }
+        let leads = async { leadership.wait_for(|now| now.is_me).await.is_ok() };
+        tokio::select! {
+            () = self.pace.routine(pause) => {}
+            true = leads => self.pace.first().await,
         }
     }
 
@@ -318,7 +334,7 @@ impl Supervisor {
             };
             tokio::select! {
                 () = starts_or_ends => {}
-                () = self.pace.routine(LOCKS) => {}
+                () = self.between_lock_checks() => {}
             }
         }
     }

@@ -302,6 +302,46 @@ fn certificates_are_renewed_and_revoked_without_a_restart_and_status_warns_of_an
 }
 
 #[test]
+fn status_warns_of_the_expiry_of_a_guards_certificate_until_the_guard_shows_a_new_one() {
+    use conclave::api::{document::FORMAT, pb};
+    use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
+
+    let group = Secured::start("");
+    let extensions = group.local.file("extensions", "extendedKeyUsage=clientAuth\n");
+    let shorten = format!(
+        "openssl req -new -key guard-app1-db1.key -subj '/CN=guard-app1-db1/OU=conclave-guard:app1\\/db1' \
+         | openssl x509 -req -CA ca.pem -CAkey ca.key -days 29 -extfile {extensions} -out guard-app1-db1.pem"
+    );
+    let done =
+        Command::new("sh").args(["-c", &shorten]).current_dir(group.file("")).output().unwrap();
+    assert!(done.status.success(), "{done:?}");
+    let warnings_after_a_request = || {
+        let [ca, cert, key] = group.files("guard-app1-db1").map(|file| fs::read(file).unwrap());
+        let tls = ClientTlsConfig::new()
+            .ca_certificate(Certificate::from_pem(ca))
+            .identity(Identity::from_pem(cert, key));
+        let leader = group.json("status")["group"]["leader"].as_u64().unwrap() as usize;
+        let address =
+            Endpoint::from_shared(format!("https://{}", group.addresses[leader - 1])).unwrap();
+        let caller = Some(pb::Caller { format: FORMAT, ..Default::default() });
+        let ask = pb::LeaseRequest {
+            caller,
+            cluster: "app1".into(),
+            server: "db1".into(),
+            ..Default::default()
+        };
+        tokio::runtime::Runtime::new().unwrap().block_on(async {
+            let channel = address.tls_config(tls).unwrap().connect().await.unwrap();
+            pb::admin_client::AdminClient::new(channel).lease(ask).await.unwrap();
+        });
+        group.certificate_warnings().concat()
+    };
+    assert!(warnings_after_a_request().contains("the guard of db1 in app1"));
+    group.tls("renew guard-app1-db1");
+    assert_eq!(warnings_after_a_request(), "");
+}
+
+#[test]
 fn bad_requests_and_other_sites_get_typed_errors_and_change_nothing() {
     let group = Secured::start("anonymous = \"operator\"\n");
     let mut silent = TcpStream::connect(("127.0.0.1", group.http[0])).unwrap();

@@ -42,10 +42,16 @@ pub fn refuses(args: &[&str], complaint: &str) {
     assert_eq!(conclave(args), Said { code: Some(1), stdout: String::new(), stderr });
 }
 
-/// A port that nobody listens at now.
+/// A port that is free now. It lies below the range from which the kernel gives ports to mocks and to outgoing
+/// connections, so that none of them takes it before its user binds it.
 pub fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
-    listener.local_addr().expect("an address").port()
+    static NEXT: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
+    let next = || {
+        let count = NEXT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        (20_000 + (std::process::id() % 120 * 100 + count) % 12_000) as u16
+    };
+    let mut ports = std::iter::repeat_with(next).take(12_000);
+    ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).expect("a free port")
 }
 
 /// Waits until `is_so`.

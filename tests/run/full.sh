@@ -5,7 +5,7 @@ released=ac65961
 
 # Cases that bring their own servers, and cases that need one release of MySQL.
 own_servers='mariadb|five_six|five_seven'
-one_release='semi_sync_plugins_under_their_old_names|replica_of_a_newer_release|cases::upgrade::'
+one_release='semi_sync_plugins_under_their_old_names|replica_of_a_newer_release|cases::upgrade::|encrypted_binlog'
 
 # Every case on every release, in a fixed order.
 full_cases() {
@@ -19,7 +19,7 @@ full_cases() {
             | sed "s/$/ CONCLAVE_LAB_MYSQL=$release/"
     done
     every_case | grep replica_of_a_newer_release | sed 's/$/ CONCLAVE_LAB_MYSQL=8.4/'
-    every_case | grep -E "$own_servers"
+    every_case | grep -E "$own_servers|encrypted_binlog"
     every_case | grep mariadb | sed 's/$/ CONCLAVE_LAB_MARIADB=10.11/'
     every_case | grep cases::upgrade:: | sed "s|$| CONCLAVE_BEFORE=$target/released/debug/conclave|"
 }

@@ -28,7 +28,15 @@ for number in 1 2; do
     printf '[[server]]\nname = "db%s"\nhost = "127.0.1.%s"\nrack = "r1"\nreplication_account = "conclave"\n' \
         "$number" "$number" >>app1.toml
 done
-printf '[parameters]\ncluster = "app1"\nserver = "db2"\n' >schemathesis.toml
+# 503 is the regular "no" of the two load balancer checks.
+cat >schemathesis.toml <<'END'
+[parameters]
+cluster = "app1"
+server = "db2"
+[[operations]]
+include-path-regex = "/servers/[^/]+/(primary|replica)$"
+checks.not_a_server_error.expected-statuses = ["2xx", "4xx", "503"]
+END
 
 "$conclave" manager --config manager.toml 2>manager.log &
 manager=$!

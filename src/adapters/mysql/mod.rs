@@ -264,6 +264,19 @@ impl MysqlPort {
         Ok(())
     }
 
+    /// [`Mysql::look`], in which the start-up settings and the privileges may be older by `grace`.
+    ///
+    /// # Errors
+    /// As for that.
+    pub(crate) async fn poll(
+        &self,
+        place: &Place,
+        grace: Micros,
+        deadline: Mono,
+    ) -> Result<ServerFacts, PortError> {
+        self.shared.see(place, (Sight::Whole, grace), deadline).await
+    }
+
     /// Closes all idle connections to a server but the newest.
     pub fn trim(&self, place: &Place) {
         let mut all = self.shared.idle.lock().expect("no panic under this lock");
@@ -426,15 +439,17 @@ impl Shared {
     async fn see(
         &self,
         place: &Place,
-        sight: Sight,
+        (sight, grace): (Sight, Micros),
         deadline: Mono,
     ) -> Result<ServerFacts, PortError> {
         let target = self.target(place)?;
         let wanted = || format!("probe {}", target.label);
         let mut eye = Eye::default();
         if let Some(mut idle) = self.take_idle(place) {
+            idle.eye.grace = grace;
             let seen =
                 idle.eye.watch(&mut idle.wire, sight, standing_deadline(&target, deadline)).await;
+            idle.eye.grace = Micros(0);
             if seen.is_ok() || !idle.wire.is_broken() {
                 self.put_idle(place, idle.wire, idle.eye);
                 return seen.map_err(|fault| fault.not_done(&wanted()));
@@ -521,11 +536,11 @@ impl Mysql for MysqlPort {
     }
 
     async fn look(&self, place: &Place, deadline: Mono) -> Result<ServerFacts, PortError> {
-        self.shared.see(place, Sight::Whole, deadline).await
+        self.shared.see(place, (Sight::Whole, Micros(0)), deadline).await
     }
 
     async fn glimpse(&self, place: &Place, deadline: Mono) -> Result<ServerFacts, PortError> {
-        self.shared.see(place, Sight::Brief, deadline).await
+        self.shared.see(place, (Sight::Brief, Micros(0)), deadline).await
     }
 
     async fn is_applying(&self, place: &Place, deadline: Mono) -> bool {

@@ -56,6 +56,8 @@ pub(super) enum Sight {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Eye {
     plugins: Option<Plugins>,
+    /// For this probe, answers that change seldom count for so much longer than [`SELDOM_AGE`].
+    pub(super) grace: Micros,
     /// The account lacks the privileges for a wide look.
     is_narrow: bool,
     seldom: Option<(Mono, Seldom)>,
@@ -111,7 +113,11 @@ impl Eye {
         deadline: Mono,
     ) -> Result<&[Vec<Row>], Fault> {
         let now = SystemClock.now();
-        let known = match self.settings.take().filter(|(at, _)| now.since(*at) < SELDOM_AGE) {
+        let known = match self
+            .settings
+            .take()
+            .filter(|(at, _)| now.since(*at) < SELDOM_AGE.plus(self.grace))
+        {
             Some(known) => known,
             None => (now, wire.run(&dialect.ask_settings(), deadline).await?),
         };
@@ -130,7 +136,8 @@ impl Eye {
         // Plugins can be loaded and unloaded between and during looks; four times they are not.
         for _ in 0..4 {
             let now = SystemClock.now();
-            let known = self.seldom.clone().filter(|(at, _)| now.since(*at) < SELDOM_AGE);
+            let known =
+                self.seldom.clone().filter(|(at, _)| now.since(*at) < SELDOM_AGE.plus(self.grace));
             let wide = match (sight, self.is_narrow, &known) {
                 (Sight::Brief, _, _) | (Sight::Whole, true, _) => Wide::No,
                 (Sight::Whole, false, Some(_)) => Wide::Inbound,

@@ -9,7 +9,8 @@ use axum::{
 };
 use futures::StreamExt;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
+use serde_json::Value;
 
 use super::{
     Shared,
@@ -84,6 +85,14 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
     }
 }
 
+/// Reads a whole number. JSON Schema counts `5000.0` as one, and some clients send it so.
+fn whole<'de, D: Deserializer<'de>, T: DeserializeOwned>(from: D) -> Result<T, D::Error> {
+    let found = Value::deserialize(from)?;
+    let is_whole = |it: &f64| found.is_f64() && it.fract() == 0.0 && (0.0..1e15).contains(it);
+    let number = found.as_f64().filter(is_whole).map(|it| Value::from(it as u64));
+    serde_json::from_value(number.unwrap_or(found)).map_err(serde::de::Error::custom)
+}
+
 /// The arguments of `conclave switchover`.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -94,6 +103,7 @@ pub(super) struct Switchover {
     to: Option<String>,
     /// The switchover is undone if it is not past the point of no return by then; null: 5000.
     #[schemars(range(min = 500, max = 600_000))]
+    #[serde(deserialize_with = "whole")]
     deadline_ms: Option<std::num::NonZeroU64>,
     /// Leave the old primary read-only and out of replication.
     leave_old: bool,
@@ -101,6 +111,7 @@ pub(super) struct Switchover {
     cut: bool,
     /// A transaction or statement is long after this many seconds; null: 5.
     #[schemars(range(max = 4_294_967_295_u32))]
+    #[serde(deserialize_with = "whole")]
     long_s: Option<u32>,
 }
 
@@ -322,5 +333,19 @@ async fn promote<D: Desk>(
             "the outcome of the failover or switchover is unknown; check the cluster's status",
         )
         .into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn number_with_a_zero_fraction_is_whole_and_any_other_fraction_is_refused() {
+        let long_s = |text: &str| {
+            serde_json::from_str::<Switchover>(&format!("{{\"long_s\": {text}}}")).map(|it| it.long_s).ok()
+        };
+        assert_eq!(["7", "7.0", "null"].map(long_s), [Some(Some(7)), Some(Some(7)), Some(None)]);
+        assert_eq!(["7.5", "-7.0", "1e12", "\"7\""].map(long_s), [None; 4]);
     }
 }

@@ -30,7 +30,7 @@ use prometheus_client::{
 use super::{Shared, Site, auth::Caller, error::HttpError, status::FAULTS};
 use crate::{
     api::{
-        desk::{Desk, Snapshot},
+        desk::Desk,
         document::{ClusterDocument, StatusDocument},
         kind::Role,
         sentence,
@@ -251,10 +251,11 @@ impl Sheet {
         );
     }
 
-    fn manager(&mut self, Snapshot { view, raft }: &Snapshot, has_leader: bool) {
+    fn manager(&mut self, desk: &impl Desk, has_leader: bool) {
+        let (group, raft) = (desk.group(), desk.raft());
         let me = raft.id.to_string();
-        for (cluster, seen) in &view.clusters {
-            for (server, contact) in &seen.contacts {
+        for cluster in group.clusters.keys() {
+            for (server, contact) in desk.with_probes(cluster, |seen| seen.contacts.clone()) {
                 let at =
                     [("cluster", cluster.as_str()), ("server", server.as_str()), ("manager", &me)];
                 self.set(
@@ -287,7 +288,7 @@ impl Sheet {
             raft.applied.unwrap_or(0) as f64,
         );
         self.set("build_info", "1, with the version", &[("version", env!("CARGO_PKG_VERSION"))], 1);
-        for (name, token) in &view.group.access.tokens {
+        for (name, token) in &group.access.tokens {
             self.set(
                 "token_expiry_timestamp_seconds",
                 "When an API token expires",
@@ -346,9 +347,9 @@ pub(super) async fn metrics<D: Desk>(
     site: Shared<D>,
     caller: Caller,
 ) -> Result<impl IntoResponse, HttpError> {
-    let recent = site.status(&caller.asker).await?;
-    let (status, snapshot) = (&recent.document, site.service.desk().snapshot());
-    site.attempts.count_new(&snapshot.view.group);
+    let recent = site.scraped_status(&caller.asker).await?;
+    let (status, desk) = (&recent.document, site.service.desk());
+    site.attempts.count_new(&desk.group());
     let mut sheet = Sheet { registry: Registry::with_prefix("conclave"), gauges: BTreeMap::new() };
     for cluster in &status.clusters {
         sheet.forecasts(status, cluster);
@@ -356,7 +357,7 @@ pub(super) async fn metrics<D: Desk>(
     }
     sheet.publishers(status);
     sheet.group(status);
-    sheet.manager(&snapshot, site.service.has_leader());
+    sheet.manager(desk, site.service.has_leader());
     sheet.counters(&site);
     let mut text = String::new();
     encode(&mut text, &sheet.registry).map_err(|error| ApiError::internal(error.to_string()))?;

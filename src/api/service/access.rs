@@ -1,5 +1,7 @@
 //! API tokens and revoked certificates, and the warnings before a certificate or a token expires.
 
+use std::{collections::BTreeMap, sync::Mutex};
+
 use conclave_core::state::{AccessChange, Command};
 
 use super::{
@@ -19,6 +21,36 @@ use crate::{
 
 /// Status warns this long before an expiry.
 const WARNING_S: u64 = 30 * 86_400;
+
+/// A guard that has not asked for its lease for this long is forgotten.
+const GONE_S: u64 = 600;
+
+/// The certificates of the guards that ask this manager for their leases: by cluster and server, the expiry and the
+/// time of the last request.
+#[derive(Default)]
+pub(super) struct GuardCertificates(Mutex<BTreeMap<(String, String), (u64, u64)>>);
+
+impl GuardCertificates {
+    pub(super) fn record(&self, guard: (String, String), asker: &Asker) {
+        if let Some(certificate) = asker.certificate.as_ref().filter(|_| !asker.is_forwarded) {
+            let mut all = self.0.lock().expect("no panic while held");
+            all.insert(guard, (certificate.expires_s, wall_s()));
+        }
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let mut all = self.0.lock().expect("no panic while held");
+        all.retain(|_, (_, asked_s)| *asked_s + GONE_S > wall_s());
+        let expiring = all.iter().filter(|(_, (expires_s, _))| is_soon(*expires_s));
+        let warning = |((cluster, server), (expires_s, _)): (&(String, String), &(u64, u64))| {
+            format!(
+                "the certificate of the guard of {server} in {cluster} expires on {}; replace it (conclave tls renew guard-{cluster}-{server}) and restart the guard",
+                utc(expires_s * 1000)
+            )
+        };
+        expiring.map(warning).collect()
+    }
+}
 
 fn is_soon(expires_s: u64) -> bool {
     expires_s <= wall_s() + WARNING_S
@@ -95,7 +127,7 @@ impl<D: Desk> Service<D> {
         }
     }
 
-    /// Adds the expiry of the managers' certificates and of the tokens.
+    /// Adds the expiry of the managers' and the guards' certificates, and of the tokens.
     pub(super) fn add_expiries(&self, status: &mut StatusDocument) {
         let certificates = self.desk.certificates();
         for manager in &mut status.group.managers {
@@ -110,6 +142,7 @@ impl<D: Desk> Service<D> {
                 ),
             );
         }
+        self.guards.warnings().into_iter().for_each(|warning| warn(status, warning));
         for (name, token) in &self.desk.group().access.tokens {
             // A token that was made for a short time is meant to expire.
             let is_lasting = token.expires_s.saturating_sub(token.issued_s) > WARNING_S;

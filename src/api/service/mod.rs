@@ -47,18 +47,24 @@ pub struct Service<D> {
     desk: Arc<D>,
     peers: Arc<dyn Peers>,
     denials: Arc<Denials>,
+    guards: Arc<access::GuardCertificates>,
 }
 
 impl<D> Clone for Service<D> {
     fn clone(&self) -> Self {
-        Self { desk: self.desk.clone(), peers: self.peers.clone(), denials: self.denials.clone() }
+        Self {
+            desk: self.desk.clone(),
+            peers: self.peers.clone(),
+            denials: self.denials.clone(),
+            guards: self.guards.clone(),
+        }
     }
 }
 
 impl<D: Desk> Service<D> {
     /// The service of the manager behind `desk`.
     pub fn new(desk: Arc<D>, peers: Arc<dyn Peers>) -> Self {
-        Self { desk, peers, denials: Arc::default() }
+        Self { desk, peers, denials: Arc::default(), guards: Arc::default() }
     }
 
     /// The manager behind the service.
@@ -112,7 +118,12 @@ impl<D: Desk> Service<D> {
             Call::Drain(ask) => self.drain(asker, ask).await.map(Answer::Done),
             Call::Rejoin(ask) => self.rejoin(asker, ask).await.map(Answer::Document),
             Call::Errant(ask) => self.errant(asker, ask).await.map(Answer::Document),
-            Call::Lease(ask) => self.lend(ask).await.map(Answer::Lease),
+            Call::Lease(ask) => {
+                let guard = (ask.cluster.clone(), ask.server.clone());
+                let reply = self.lend(ask).await?;
+                self.guards.record(guard, asker);
+                Ok(Answer::Lease(reply))
+            }
             Call::GroupInit(ask) => self.group_init(ask).await.map(Answer::Formed),
             Call::GroupChange(ask) => self.group_change(asker, ask).await.map(Answer::Changed),
             Call::GroupExport(_) => self.group_export().map(Answer::Document),

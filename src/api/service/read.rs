@@ -50,7 +50,7 @@ impl<D: Desk> Service<D> {
         let names = snapshot.view.group.clusters.keys();
         let names = names.filter(|name| wanted.is_none_or(|wanted| wanted == *name));
         let findings: BTreeMap<ClusterName, Findings> =
-            names.map(|name| (name.clone(), Findings::of(&snapshot.view, name))).collect();
+            names.map(|name| (name.clone(), Findings::for_status(&snapshot.view, name))).collect();
         let mut status = build::status(snapshot, &findings, notice);
         self.add_expiries(&mut status);
         self.add_pacing(&mut status);

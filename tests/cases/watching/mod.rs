@@ -4,7 +4,10 @@ mod browser;
 
 use std::fs;
 
-use conclave_lab::{Group, Host, Lab, Process, publishers::{Proxysql, SECRET, secrets, table}};
+use conclave_lab::{
+    Group, Host, Lab, Process,
+    publishers::{Proxysql, SECRET, secrets, table},
+};
 use serde_json::{Value, json};
 
 use self::browser::{Browser, curl};
