@@ -343,7 +343,9 @@ mod tests {
     #[test]
     fn number_with_a_zero_fraction_is_whole_and_any_other_fraction_is_refused() {
         let long_s = |text: &str| {
-            serde_json::from_str::<Switchover>(&format!("{{\"long_s\": {text}}}")).map(|it| it.long_s).ok()
+            serde_json::from_str::<Switchover>(&format!("{{\"long_s\": {text}}}"))
+                .map(|it| it.long_s)
+                .ok()
         };
         assert_eq!(["7", "7.0", "null"].map(long_s), [Some(Some(7)), Some(Some(7)), Some(None)]);
         assert_eq!(["7.5", "-7.0", "1e12", "\"7\""].map(long_s), [None; 4]);

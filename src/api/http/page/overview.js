@@ -4,6 +4,9 @@ import { badge, el, FAULTS, note, show } from "./base.js";
 
 const ORDER = ["critical", "unknown", "warning", "ok"];
 
+// Puts db9 before db10. localeCompare would first load the browser's collation data, which delays the page.
+const sortKey = (cluster) => cluster.name.toLowerCase().replace(/\d+/g, (digits) => digits.padStart(20, "0"));
+
 // Protected: a failover would follow if the primary's mysqld died now.
 export const isProtected = (cluster, status) =>
   !status.notice && status.group.health !== "critical" && !isDown(cluster) && cluster.forecasts.some((it) => it.code === "process" && it.to);
@@ -36,7 +39,7 @@ export function overview() {
   function update(status) {
     if (!(last = status)) return;
     const rank = (it) => ORDER.indexOf(it.health) * 2 + Number(isProtected(it, status));
-    const all = [...status.clusters].sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name, "en", { numeric: true }));
+    const all = [...status.clusters].sort((a, b) => rank(a) - rank(b) || (sortKey(a) < sortKey(b) ? -1 : 1));
     const open = all.filter((it) => !isProtected(it, status)).length;
     const count = open || all.filter((it) => it.forecasts.some((forecast) => !forecast.to)).length;
     const degree = open ? "not " : count ? "partly " : "";
