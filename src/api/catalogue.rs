@@ -488,7 +488,7 @@ fn refusals() -> Vec<Refusal> {
         Refusal::NotSurveyed { server: "db1".into(), why: "access denied".into() },
         Refusal::Unsupported {
             server: "db1".into(),
-            what: "it runs without GTIDs (gtid_mode = ON) and others have them".into(),
+            what: "it does not have gtid_mode = ON, but other servers do".into(),
         },
         Refusal::OtherManager { who: "mha@10.0.0.5:41022, connection 17".into() },
         Refusal::NotReady {

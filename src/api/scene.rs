@@ -145,7 +145,7 @@ impl Story {
             ackers: names(&["db3"]),
             acks: 1,
             ranking: vec![
-                ranked("db2", &[], &["rule allow", "lacks 12", "another rack"]),
+                ranked("db2", &[], &["promotion = allow", "lacks 12", "another rack"]),
                 ranked("db3", &["promotion = never"], &[]),
             ],
             loss: String::new(),

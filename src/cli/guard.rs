@@ -35,7 +35,8 @@ pub struct Args {
     cluster: String,
     /// Name of the server on this host
     server: String,
-    /// Seconds that the server may accept writes without contact to the managers: 5 to 120
+    /// Length of the lease: 5 to 120. Without contact to the managers, the guard makes the server
+    /// read-only after two fifths of it
     #[arg(long, value_name = "SECONDS", default_value_t = 15, value_parser = seconds)]
     lease: u64,
     /// Watchdog device; without one, the managers do not count an expired lease as a fence

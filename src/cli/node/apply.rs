@@ -20,10 +20,10 @@ use crate::{
 /// Applying failed.
 const NOT_APPLIED: u8 = 22;
 
-/// Find, make, send and apply what one replica has in its relay logs and another one lacks
+/// Copy the transactions that a lagging replica lacks from another replica's relay logs
 ///
-/// find and generate run where the relay logs are, apply where they are lacking. A difference begins
-/// where the other replica's applier stands, and holds whole transactions only.
+/// Run find and generate on the up-to-date replica. Run apply on the lagging replica. The difference
+/// file starts at the lagging replica's executed position, and holds only complete transactions.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -35,11 +35,11 @@ Examples:
   conclave node apply-diff-relay-logs --command apply --apply-files /var/tmp/diff.binlog \\
       --defaults-file /root/.my.cnf
 
-Exit codes: 0 done, or nothing is lacking; 1 refused or failed; 2 wrong usage; 22 applying failed.
-MHA's spellings (--target_mlf ...) are understood."
+Exit codes: 0 done, or the replica lacks nothing; 1 refused or failed; 2 wrong usage; 22 applying failed.
+MHA's spellings, such as --target_mlf, also work."
 )]
 pub struct Args {
-    /// What is to be done
+    /// Action to run
     #[arg(long, value_enum)]
     command: What,
     /// Directory of the relay logs
@@ -48,50 +48,50 @@ pub struct Args {
     /// Name of any of the relay logs
     #[arg(long, alias = "current_relay_log", value_name = "NAME")]
     current_relay_log: Option<String>,
-    /// Instead of these two: the server's relay-log.info, which names one
+    /// The server's relay-log.info, instead of --relay-dir and --current-relay-log
     #[arg(long, alias = "relay_log_info", value_name = "FILE")]
     relay_log_info: Option<PathBuf>,
-    /// Where paths in that begin; by default beside it
+    /// Base of relative paths in relay-log.info; by default that file's directory
     #[arg(long, value_name = "DIR")]
     datadir: Option<PathBuf>,
-    /// Where the other replica's applier stands: the source's file (Relay_Source_Log_File) ...
+    /// Relay_Source_Log_File of the lagging replica
     #[arg(long, alias = "target_mlf", value_name = "NAME")]
     target_mlf: Option<String>,
-    /// ... and position (Exec_Source_Log_Pos)
+    /// Exec_Source_Log_Pos of the lagging replica
     #[arg(long, alias = "target_rmlp", value_name = "N")]
     target_rmlp: Option<u64>,
-    /// Where the difference ends; by default with the relay logs
+    /// The source's binary log file in which the difference ends; by default the end of the relay logs
     #[arg(long, alias = "latest_mlf", value_name = "NAME", requires = "latest_rmlp")]
     latest_mlf: Option<String>,
-    /// ... and position
+    /// Position in that file at which the difference ends
     #[arg(long, alias = "latest_rmlp", value_name = "N", requires = "latest_mlf")]
     latest_rmlp: Option<u64>,
-    /// File to make
+    /// Difference file to write
     #[arg(long, alias = "diff_file_readtolatest", value_name = "FILE")]
     diff_file_readtolatest: Option<PathBuf>,
     /// Files to apply, in this order
     #[arg(long, alias = "apply_files", value_name = "FILE,...", value_delimiter = ',')]
     apply_files: Vec<PathBuf>,
-    /// Where files are put together
+    /// Directory in which the files are concatenated
     #[arg(long, value_name = "DIR", default_value = "/var/tmp")]
     workdir: PathBuf,
-    /// Only put the files together
+    /// Concatenate the files, and do not apply them
     #[arg(long, alias = "no_apply")]
     no_apply: bool,
-    /// Do not write what is applied into the binary log (1)
+    /// With 1, do not write the applied transactions to the binary log
     #[arg(long, alias = "disable_log_bin", value_name = "0|1", default_value_t = 0,
           default_missing_value = "1", num_args = 0..=1)]
     disable_log_bin: u8,
     /// Directory of mysqlbinlog and mysql; by default the path is searched
     #[arg(long, alias = "client_bindir", value_name = "DIR")]
     client_bindir: Option<PathBuf>,
-    /// Host to send the difference to, under its own name
+    /// Host that receives the difference file, at the same path
     #[arg(long, alias = "scp_host", value_name = "HOST")]
     scp_host: Option<String>,
-    /// Account there
+    /// SSH user on that host
     #[arg(long, alias = "scp_user", default_value = "root")]
     scp_user: String,
-    /// Port there
+    /// SSH port of that host
     #[arg(long, alias = "scp_port", default_value_t = 22)]
     scp_port: u16,
     /// More options of ssh, separated by blanks
@@ -124,16 +124,16 @@ struct Ignored {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum What {
-    /// Look whether the relay logs and their family's programs are there, and the login works
+    /// Check the relay logs, the matching mysql and mysqlbinlog, and the login
     Test,
-    /// Look whether the relay logs reach back to where the other one stands
+    /// Check that the relay logs contain the lagging replica's position
     Find,
-    /// Make the file
+    /// Write the difference file
     Generate,
-    /// Make the file and send it
+    /// Write the difference file and send it
     #[value(alias = "generate_and_send")]
     GenerateAndSend,
-    /// Apply files
+    /// Apply difference files
     Apply,
 }
 

@@ -5,12 +5,12 @@ use std::io;
 use super::{Done, Failure};
 use crate::node::filter;
 
-/// Make mysqlbinlog's output fit to be put together with others
+/// Prepare the output of mysqlbinlog for concatenation
 ///
-/// Reads from the standard input and writes to the standard output: what mysqlbinlog adds on its own
-/// account at a server's start and at the end of a text, and would roll back a transaction that
-/// goes on in the next one, becomes a comment. Rows and statements are not looked at. Files that
-/// save-binary-logs makes do not need it.
+/// The command copies standard input to standard output. It comments out the statements that
+/// mysqlbinlog adds at a server's start and at the end of its output, because they would roll back a
+/// transaction that spans two files. It leaves the logged rows and statements unchanged. Files from
+/// save-binary-logs do not need this filter.
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub struct Args {}

@@ -11,7 +11,7 @@ pub struct LoginArgs {
     /// Account; root by default
     #[arg(long, alias = "slave_user", value_name = "NAME")]
     user: Option<String>,
-    /// Its password; everybody on this host can see it here: better in the file of options
+    /// The account's password; the process list shows it, so prefer --defaults-file
     #[arg(long, env = "CONCLAVE_MYSQL_PASSWORD", hide_env_values = true)]
     password: Option<String>,
     /// The same as MHA's manager writes it, with a backslash before what a shell would read
@@ -26,7 +26,7 @@ pub struct LoginArgs {
     /// Socket, instead of an address
     #[arg(long, value_name = "FILE")]
     socket: Option<String>,
-    /// File of options whose [client] section says the rest
+    /// Option file whose [client] section supplies the other connection options
     #[arg(long, alias = "defaults_file", value_name = "FILE")]
     defaults_file: Option<PathBuf>,
 }

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use super::{Done, Failure, login::LoginArgs};
 use crate::node::purge::{Outcome, Purge};
 
-/// Delete relay logs that are applied, without holding the applier up
+/// Delete applied relay logs without delaying the applier
 ///
-/// For replicas that keep their relay logs (relay_log_purge = OFF) so that others can be brought
-/// level from them; run it from cron, at different times on each replica. What the server deletes
-/// has a second name by then, so that deleting costs it nothing; the files are taken away in small
-/// pieces afterwards. Not while a failover is under way.
+/// Use this on replicas that keep their relay logs (relay_log_purge = OFF) so that other replicas
+/// can catch up from them. Run it from cron, at a different time on each replica. The command
+/// hard-links the files, so that the server's purge is fast. It then deletes them gradually. It does
+/// not purge during a failover.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -18,22 +18,22 @@ use crate::node::purge::{Outcome, Purge};
 Example, in cron:
   conclave node purge-relay-logs --defaults-file /root/.my.cnf --disable-relay-log-purge
 
-Exit codes: 0 done, or the server purges them itself; 1 refused or failed; 2 wrong usage.
-MHA's spellings (--disable_relay_log_purge ...) are understood."
+Exit codes: 0 done, or relay_log_purge is ON; 1 refused or failed; 2 wrong usage.
+MHA's spellings, such as --disable_relay_log_purge, also work."
 )]
 pub struct Args {
     #[command(flatten)]
     login: LoginArgs,
-    /// If the server purges them itself, switch that off and go on
+    /// If relay_log_purge is ON, set it to OFF and continue
     #[arg(long, alias = "disable_relay_log_purge")]
     disable_relay_log_purge: bool,
-    /// Where the second names are made: on the file system of the relay logs [/var/tmp]
+    /// Directory for the hard links, on the file system of the relay logs [/var/tmp]
     #[arg(long, value_name = "DIR")]
     workdir: Option<PathBuf>,
     /// Let the server delete the files, however long that takes
     #[arg(long)]
     no_hardlink: bool,
-    /// A cluster of Conclave's: wait while a manager acts on the server
+    /// Name of the server's cluster in Conclave; the command waits while a manager changes the server
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
     #[arg(long = "use_hardlink", alias = "use-hardlink", hide = true, num_args = 0..=1)]

@@ -14,12 +14,12 @@ use crate::{
 /// Nothing is there to be saved.
 const NOTHING: u8 = 10;
 
-/// Save the events behind a position, or the transactions a server lacks, into one file
+/// Save the events after a position, or the transactions that a server lacks, into one file
 ///
-/// Reads a server's binary logs, which may be dead or alive, and writes a file that mysqlbinlog
-/// reads: whole transactions only, one head, across rotations. What has begun and not ended, and a
-/// torn end, are left out and told. Only the wanted bytes are read, each event's checksum is
-/// verified, and the file is there under its name once it is whole and on disk.
+/// The command reads a server's binary logs across rotations. The server may be running or stopped.
+/// The command writes complete transactions into one binary log file. It omits and reports an
+/// incomplete transaction or a truncated event. It verifies each event's checksum. The output file
+/// gets its name only when it is complete and synced to disk.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -30,12 +30,12 @@ Examples:
   conclave node save-binary-logs --command save --binlog-dir /var/lib/mysql \\
       --binlog-prefix binlog --exclude-gtids 3e11fa47-...:1-77 --output-file /var/tmp/tail.binlog
 
-Exit codes: 0 saved (test: it can be), 10 there is nothing to save, 1 refused or failed, 2 wrong
-usage. MHA's spellings (--start_file ...) are understood. Text output (--handle_raw_binlog 0) is not
-made any more: mysqlbinlog makes it of the file."
+Exit codes: 0 saved (test: the check passed), 10 there is nothing to save, 1 refused or failed, 2 wrong
+usage. MHA's spellings, such as --start_file, also work. Text output (--handle_raw_binlog 0) is not
+supported; run mysqlbinlog on the file."
 )]
 pub struct Args {
-    /// Only look whether the logs are there and readable, or save
+    /// Check the binary logs, or save their events
     #[arg(long, value_enum)]
     command: What,
     /// Directories of the logs, separated by commas; the first one that has the file is used
@@ -47,20 +47,20 @@ pub struct Args {
         default_value = "/var/lib/mysql"
     )]
     binlog_dir: Vec<String>,
-    /// File to begin with
+    /// First binary log file to read
     #[arg(long, alias = "start_file", value_name = "NAME")]
     start_file: Option<String>,
-    /// Position in it where a transaction begins
+    /// Position of a transaction in the first file
     #[arg(long, alias = "start_pos", value_name = "N", default_value_t = 4)]
     start_pos: u64,
-    /// All before the last dot of the logs' names
+    /// Base name of the binary logs, without the number
     #[arg(long, alias = "binlog_prefix", value_name = "NAME", conflicts_with = "start_file")]
     binlog_prefix: Option<String>,
-    /// Save what is not in this set, wherever it is; MariaDB: what is further than this position
+    /// Save the transactions that are not in this GTID set; on MariaDB, those after this GTID position
     #[arg(long, alias = "exclude_gtids", value_name = "GTIDS", requires = "binlog_prefix",
           value_parser = gtids)]
     exclude_gtids: Option<Gtids>,
-    /// Save the transactions of this set; MariaDB: all that these servers numbered there, up to these
+    /// Save the transactions of this GTID set; on MariaDB, those of each domain and server ID up to the sequence number
     #[arg(
         long,
         alias = "include_gtids",
@@ -69,7 +69,7 @@ pub struct Args {
         conflicts_with = "exclude_gtids"
     )]
     include_gtids: Option<GtidSet>,
-    /// File to make; one that is there is replaced
+    /// Output file; an existing file is replaced
     #[arg(long, alias = "output_file", value_name = "FILE")]
     output_file: Option<PathBuf>,
     #[command(flatten)]
@@ -103,9 +103,9 @@ struct Ignored {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum What {
-    /// Look only
+    /// Check that the binary logs exist and are readable
     Test,
-    /// Save
+    /// Save the events
     Save,
 }
 

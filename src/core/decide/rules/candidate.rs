@@ -273,10 +273,10 @@ impl Keys {
                 .then(|| "a binary log file or more than candidate_lag_bytes behind".into()),
         );
         out.push(match self.rule {
-            PromotionRule::Prefer => "rule prefer".into(),
-            PromotionRule::Allow => "rule allow".into(),
-            PromotionRule::Avoid => "rule avoid".into(),
-            PromotionRule::Never => "rule never".into(),
+            PromotionRule::Prefer => "promotion = prefer".into(),
+            PromotionRule::Allow => "promotion = allow".into(),
+            PromotionRule::Avoid => "promotion = avoid".into(),
+            PromotionRule::Never => "promotion = never".into(),
         });
         out.extend(self.is_in_other_zone.then(|| "outside the old primary's zone".into()));
         out.extend(self.is_chained.then(|| "replicates from a relay".into()));

@@ -22,7 +22,7 @@ pub const NO_QUORUM: &str =
     "mode quorum needs GTIDs (gtid_mode = ON) to tell which acknowledged transactions a server has";
 
 /// Why a planned switchover is refused where some servers have GTIDs and others have none.
-pub const MIXED: &str = "it runs without GTIDs (gtid_mode = ON) while other servers use them, so \
+pub const MIXED: &str = "it does not have gtid_mode = ON while other servers use GTIDs, so \
      their transactions cannot be compared";
 
 /// Servers of the cluster that are reached, as they were seen last.

@@ -51,8 +51,8 @@ fn whole_field_of_two_equal_servers_is_ranked_in_the_operators_order() {
     let field = ranked(&Group::adopted(), &received(&[]), None);
     let expected = Field {
         ranking: vec![
-            row(2, ["rule allow", "lacks no transaction", "rack r2", "version 9.7.4"]),
-            row(3, ["rule allow", "lacks no transaction", "rack r3", "version 9.7.4"]),
+            row(2, ["promotion = allow", "lacks no transaction", "rack r2", "version 9.7.4"]),
+            row(3, ["promotion = allow", "lacks no transaction", "rack r3", "version 9.7.4"]),
         ],
         best: Some(name(2)),
         target: run(1, 9),
