@@ -14,8 +14,9 @@ use crate::{
 /// Run on a database host, and fence its server if the managers become unreachable
 ///
 /// Use this in fenced mode on hosts without remote power control. The guard holds a lease that the
-/// managers renew. If the lease expires, the guard makes the server read-only, kills its client
-/// connections and removes the cluster's VIPs, or else kills mysqld.
+/// managers renew. After two fifths of the lease without a renewal, the guard kills the client
+/// connections, makes the server read-only and removes the cluster's VIPs. If the server is still
+/// writable after three fifths, the guard kills mysqld.
 ///
 /// With --watchdog, the kernel resets the host if the guard itself stops. The managers can then rely
 /// on the expired lease, and fail over even if they cannot reach the host.
