@@ -24,6 +24,9 @@ use crate::{
     raft::{Follower, Leader, MemberNode, Role, Status},
 };
 
+const TOO_FEW_STOPPED: &str = "only the receiver(s) of db2 were confirmed as stopped, which is too few to \
+                               rule out the loss of committed writes";
+
 /// Identities of db1 to db3.
 pub const UUIDS: [&str; 3] = [
     "3e11fa47-71ca-11e1-9e33-c80aa9429561",
@@ -145,7 +148,7 @@ impl Story {
             ackers: names(&["db3"]),
             acks: 1,
             ranking: vec![
-                ranked("db2", &[], &["promotion = allow", "lacks 12", "another rack"]),
+                ranked("db2", &[], &["promotion = allow", "lacks 12 transactions", "rack r2"]),
                 ranked("db3", &["promotion = never"], &[]),
             ],
             loss: String::new(),
@@ -354,7 +357,7 @@ impl Story {
         self.tell(Command::Undo {
             cluster: app1(),
             epoch,
-            why: "no coverage: db3 is not reached".into(),
+            why: TOO_FEW_STOPPED.into(),
             steps: ["db2", "db3"].map(|server| plan(server, StepKind::ResumeReceiver)).to_vec(),
             at_us: None,
         });
@@ -364,8 +367,8 @@ impl Story {
             cluster: app1(),
             epoch,
             outcome: Outcome::Aborted {
-                why: "no coverage: db3 is not reached".into(),
-                unfinished: vec!["db1: fence not ended".into()],
+                why: TOO_FEW_STOPPED.into(),
+                unfinished: vec!["unfence on db1".into()],
             },
             at_us: None,
         });

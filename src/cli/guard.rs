@@ -20,6 +20,9 @@ use crate::{
 ///
 /// With --watchdog, the kernel resets the host if the guard itself stops. The managers can then rely
 /// on the expired lease, and fail over even if they cannot reach the host.
+///
+/// The guard reads the managers' addresses and its certificate from /etc/conclave/client.toml, or
+/// from the options under "Reaching the managers".
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,

@@ -39,8 +39,8 @@ impl SslMode {
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "TLS to MySQL")]
 pub struct Ssl {
-    /// As MySQL's --ssl-mode. By default, init finds the strongest mode that all servers allow. The guard
-    /// uses verify_ca with --ssl-ca, and preferred without it
+    /// As MySQL's --ssl-mode. By default, init finds the strongest mode that all servers allow. Other commands
+    /// use verify_ca with --ssl-ca, and preferred without it
     #[arg(long, value_name = "MODE", ignore_case = true)]
     #[arg(requires_ifs = [("verify_ca", "ssl_ca"), ("verify_identity", "ssl_ca")])]
     pub ssl_mode: Option<SslMode>,

@@ -68,7 +68,7 @@ fn one(server: &HardenServer, paint: Paint) -> String {
     }
     if let Some(step) = &server.step {
         let why = step.runs.last().map_or("", |run| run.evidence.as_str());
-        let text = format!("{} ({}) {why}", step.sentence, step.state);
+        let text = format!("{} ({}) {why}", step.sentence, super::step::state(&step.state));
         out += &wrap("    last step: ", 6, text.trim_end());
     }
     out + "\n"

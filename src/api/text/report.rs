@@ -174,7 +174,11 @@ fn election(election: &ElectionDocument, paint: Paint) -> String {
 }
 
 fn step(step: &StepDocument) -> String {
-    let mut out = wrap(&format!("  {:<6} {:<10} ", step.id, step.state), 20, &step.sentence);
+    let mut out = wrap(
+        &format!("  {:<6} {:<10} ", step.id, super::step::state(&step.state)),
+        20,
+        &step.sentence,
+    );
     for run in &step.runs {
         let took = run.took_us.map_or_else(
             || "no end recorded".into(),
@@ -185,7 +189,8 @@ fn step(step: &StepDocument) -> String {
             "" => String::new(),
             evidence => format!(": {evidence}"),
         };
-        let text = format!("{} in term {}, {took}{evidence}", run.state, run.term);
+        let text =
+            format!("{} in term {}, {took}{evidence}", super::step::state(&run.state), run.term);
         out += &wrap(&" ".repeat(20), 22, &text);
     }
     out

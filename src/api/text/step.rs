@@ -1,7 +1,18 @@
 //! A step of a failover or a repair, on one line.
 
 use super::safe::safe;
-use crate::api::document::{ProgressDocument, StepDocument};
+use crate::api::{
+    document::{ProgressDocument, StepDocument},
+    kind::StepState,
+};
+
+/// The state of a step, for people. A step that needed no change is done too.
+pub(super) fn state(code: &str) -> &str {
+    match StepState::of(code) {
+        Some(StepState::FoundDone) => StepState::Done.code(),
+        _ => code,
+    }
+}
 
 /// A step in one line.
 pub fn one_step(step: &StepDocument) -> String {
@@ -11,7 +22,7 @@ pub fn one_step(step: &StepDocument) -> String {
         _ => String::new(),
     };
     let progress = step.progress.as_ref().map_or_else(String::new, progress);
-    safe(&format!("{} {}: {}{progress}{more}", step.id, step.state, step.sentence))
+    safe(&format!("{} {}: {}{progress}{more}", step.id, state(&step.state), step.sentence))
 }
 
 /// ` (412 MB of 1024 MB copied, about 20 s left)`.
