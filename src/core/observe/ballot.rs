@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Observer, change};
 use crate::{
-    decide::{readiness, upkeep},
+    decide::{readiness, upkeep, view::FRESH},
     model::{
         Answer, Ballot, ClusterName, Epoch, Evidence, Hearing, ManagerId, Micros, Mono, Nonce,
         ServerName, Tally,
@@ -74,11 +74,13 @@ impl Observer {
             None => (Answer::Unknown, Evidence::NotProbed),
         };
         let facts = seen.facts(primary, now, RESTART_PROBE);
+        // The leader rules out a restart by the acker's uptime, and allows for a probe of this age at most.
+        let is_fresh = |acker: &&ServerName| seen.facts(acker, now, FRESH).is_some();
         Ballot {
             answer,
             evidence,
             hearing: watch.hearing(&state.definition, primary, now),
-            vouched: seen.vouched.clone(),
+            vouched: seen.vouched.iter().filter(is_fresh).cloned().collect(),
             is_restarted: facts.is_some_and(|it| upkeep::is_restarted(it, seen.seen_writable, now)),
             cannot_commit: readiness::votes_to_replace(state, seen, primary, now),
             is_unarmed: seen.unarmed.is_some(),

@@ -175,3 +175,15 @@ fn report_of_a_primary_that_did_not_wait_ends_once_the_leader_has_seen_all_acker
     assert!(blocks(50, &[2, 3]), "the leader's probe is the older one");
     assert!(blocks(200, &[2]), "db3 was not seen caught up");
 }
+
+#[test]
+fn vote_vouches_for_an_acker_only_on_a_fresh_probe() {
+    let mut manager = Manager::new();
+    manager.probe(1, primary_facts(1, run(1, 9)));
+    manager.pass(200);
+    manager.probe(2, replica_facts(2, 1, run(1, 9)));
+    manager.pass(2_000);
+    assert_eq!(manager.vote(1, Nonce(1)).vouched, [name(2)].into());
+    manager.pass(1_000);
+    assert_eq!(manager.vote(1, Nonce(2)).vouched, [].into(), "it may have restarted since");
+}
