@@ -79,16 +79,20 @@ impl MysqlPort {
             let duties = events.filter(|_| !lacking.contains("EVENT")).map(|sets| duties(&sets));
             let settings = optional(wire, audit::ASK_SETTINGS, deadline).await?.unwrap_or_default();
             let settings = variables(set(&settings, 0)).map_err(odd)?;
-            Ok((lacking, users, duties.transpose().map_err(odd)?, settings))
+            let locked = locked_on_mariadb(wire, deadline).await?;
+            Ok((lacking, (users, locked), duties.transpose().map_err(odd)?, settings))
         });
         let failed = |fault: Fault| fault.not_done(&format!("audit {}", place.server.name));
-        let (lacking, users, duties, settings) = asked.await?.map_err(failed)?;
-        let accounts = match users {
+        let (lacking, (users, locked), duties, settings) = asked.await?.map_err(failed)?;
+        let mut accounts = match users {
             Some(sets) => {
                 Some(self.shared.accounts(place, &sets).await.map_err(odd).map_err(failed)?)
             }
             None => None,
         };
+        for account in accounts.iter_mut().flatten() {
+            account.is_locked |= locked.contains(&(account.user.clone(), account.host.clone()));
+        }
         let is = |name: &str, value: &str| settings.get(name).map(|found| found == value);
         Ok(Setup {
             lacking,
@@ -246,6 +250,19 @@ async fn blockages(wire: &mut Wire, deadline: Mono) -> Result<Vec<Blockage>, Fau
         );
     }
     Ok(out)
+}
+
+/// The user and the host of each locked account. Empty on MySQL, whose `mysql.user` tells.
+async fn locked_on_mariadb(
+    wire: &mut Wire,
+    deadline: Mono,
+) -> Result<BTreeSet<(String, String)>, Fault> {
+    if Release::of(wire.version()) != Release::MariaDb {
+        return Ok(BTreeSet::new());
+    }
+    let sets = optional(wire, audit::ASK_LOCKED_ON_MARIADB, deadline).await?.unwrap_or_default();
+    let account = |row: Named<'_>| Ok((row.text("User")?, row.text("Host")?));
+    set(&sets, 0).iter().map(Named).map(account).collect::<Result<_, Odd>>().map_err(odd)
 }
 
 /// The rows of `SHOW VARIABLES`.

@@ -157,6 +157,11 @@ impl Purpose {
             | (Purpose::Persist | Purpose::Accounts | Purpose::Clone, Mysql57 | MariaDb) => &[],
         };
         let local: &[Grant] = match (self, release) {
+            (Purpose::Watch, MariaDb) => &[
+                ("SELECT", "mysql.user"),
+                ("SELECT", "mysql.global_priv"),
+                ("SELECT", "performance_schema.*"),
+            ],
             (Purpose::Watch, _) => &[("SELECT", "mysql.user"), ("SELECT", "performance_schema.*")],
             (Purpose::Marker, _) => &[
                 ("SELECT", "conclave.*"),

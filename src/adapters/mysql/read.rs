@@ -244,14 +244,24 @@ fn tell_counters(facts: &mut ServerFacts, rows: &[Row]) -> Result<(), Odd> {
     Ok(())
 }
 
-/// Whether a session holds the global read lock. It needs no performance schema. A busy server can be slow
-/// by itself, so a short wait is confirmed by a longer one.
+/// Whether a session holds the global read lock. It needs no performance schema.
 pub(super) async fn is_read_locked(wire: &mut Wire, deadline: Mono) -> Result<bool, Fault> {
     let dialect = Dialect::of(wire.version()).map_err(Fault::Local)?;
-    // Before 5.7 MySQL ignores the limit, and waits for `lock_wait_timeout`: once is enough.
-    let waits: &[_] = if wire.version() < (5, 7, 0) { &[150] } else { &[30, 150] };
-    for &millis in waits {
-        match wire.run(&dialect.probe_read_lock(millis), deadline).await {
+    let statements = dialect.probe_read_lock();
+    if wire.version() >= (5, 7, 0) {
+        return are_blocked(wire, statements, deadline).await;
+    }
+    // Older releases ignore the statement's limit, and wait for `lock_wait_timeout`. One wait of its least value is
+    // enough. After a longer one, the audit's last finding would have expired.
+    wire.run("SET SESSION lock_wait_timeout = 1", deadline).await?;
+    let is_locked = are_blocked(wire, &statements[..1], deadline).await?;
+    wire.run("SET SESSION lock_wait_timeout = 2", deadline).await?;
+    Ok(is_locked)
+}
+
+async fn are_blocked(wire: &mut Wire, statements: &[&str], deadline: Mono) -> Result<bool, Fault> {
+    for statement in statements {
+        match wire.run(statement, deadline).await {
             Err(fault) if fault.code().is_some_and(Dialect::is_timed_out) => {}
             Err(fault) if fault.code().is_none() => return Err(fault),
             Ok(_) | Err(_) => return Ok(false),

@@ -216,8 +216,14 @@ pub struct Leeway {
     pub errant: GtidSet,
     /// A new primary keeps its replication settings.
     pub keeps_source: bool,
-    /// An applier is started even if a person has stopped it.
+    /// A stopped applier is started: policy says so, or an earlier step may have stopped it.
     pub starts_applier: bool,
+    /// No step of the managers has stopped the server's receiver. If it is stopped, it stays stopped.
+    pub keeps_receiver: bool,
+    /// The mode does not rest on counting stopped ackers.
+    pub is_uncounted: bool,
+    /// The last audit found the global read lock on the server.
+    pub is_read_locked: bool,
     /// The attempt that is being undone has pointed the server at this replica.
     pub donor: Option<ServerName>,
     /// The step number that the host's turnstile is shown for relay logs; `None`: the step's own.

@@ -649,6 +649,16 @@ impl ServerFacts {
     pub fn is_receiver_off(&self) -> bool {
         self.replica.as_ref().is_none_or(|replica| replica.receiver == Receiver::Off)
     }
+
+    /// Whether a statement has stopped the receiver of a channel with GTID auto-positioning, and no error or restart.
+    pub fn has_receiver_stopped_on_request(&self) -> bool {
+        self.conditions.were_threads_switched
+            && self.replica.as_ref().is_some_and(|link| {
+                link.receiver == Receiver::Off
+                    && link.receiver_error.is_none()
+                    && link.auto_position
+            })
+    }
 }
 
 /// One manager's newest look at one server.

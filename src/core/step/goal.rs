@@ -14,7 +14,7 @@ mod writes;
 
 pub use self::{
     next::{Next, Run},
-    replication::is_applier_held,
+    replication::{is_applier_held, is_receiver_held},
     writes::{harmless, has_ended_writes},
 };
 

@@ -197,6 +197,7 @@ impl<P: Ports> Pursuit<'_, P> {
         let Some(before) = self.amount.replace(amount) else {
             self.notes.waited_for = acks_waited_for(facts);
             self.run.is_applier_held = goal::is_applier_held(order, facts);
+            self.run.is_receiver_held = goal::is_receiver_held(order, facts);
             return;
         };
         // One large transaction may take long to arrive from a donor.
@@ -265,6 +266,7 @@ impl<P: Ports> Pursuit<'_, P> {
         self.run.acts += 1;
         self.run.has_started |=
             matches!(action, SqlAction::StartReplica | SqlAction::StartReceiver);
+        self.run.has_stopped_applier |= *action == SqlAction::StopApplier;
         if goal::is_of_promotion(order) {
             ports.progressed(&order.place.cluster);
         }

@@ -1,5 +1,7 @@
 //! Accounts, passwords and privileges that differ from the managers' expectations.
 
+use conclave_lab::{Group, Lab};
+
 use super::{fail_over, health, profile, sql, unlogged, wait_gone, wait_told};
 use crate::cases::stand;
 
@@ -7,7 +9,11 @@ use crate::cases::stand;
 fn each_revoked_privilege_of_conclave_grants_is_named_by_status() {
     let lab = profile::lab();
     let group = profile::group(&lab, "quorum");
-    let text = profile::grants();
+    revoke_each(&lab, &group, &profile::grants(), unlogged);
+}
+
+/// Revokes each privilege in `text` on db3, and waits for status to name it. `unlogged` wraps a statement.
+pub(super) fn revoke_each(lab: &Lab, group: &Group<'_>, text: &str, unlogged: fn(&str) -> String) {
     let mut revoked = 0;
     for line in text.lines().filter_map(|line| line.strip_prefix("GRANT ")) {
         let (names, rest) = line.split_once(" ON ").unwrap();

@@ -100,6 +100,24 @@ fn applier_that_a_person_stopped_on_a_young_server_stays_stopped_through_a_failo
 }
 
 #[test]
+fn stopped_receiver_of_an_acker_is_started_only_if_the_new_primary_needs_it() {
+    let lab = Lab::up_replicated(LabSpec { servers: 4, ..LabSpec::default() }).unwrap();
+    let group = stand::group(&lab, &["last_failover_minutes = 0"]);
+    let receiver = "SELECT service_state FROM performance_schema.replication_connection_status";
+    sql(&lab, "db4", "STOP REPLICA");
+    assert_eq!(fail_over(&lab, &group), "db2");
+    assert_eq!(sql(&lab, "db4", receiver), "OFF");
+
+    stand::wait_fit(&group, "db3");
+    let mut writer = stand::slow_writer(&lab);
+    lab.host("db2").unwrap().kill_mysqld().unwrap();
+    stand::writes_again(&mut writer, stand::now());
+    assert_eq!(stand::new_primary(&group, "db2"), "db3");
+    assert_eq!(sql(&lab, "db4", receiver), "ON");
+    stand::nothing_lost(&lab, writer, "db3");
+}
+
+#[test]
 fn declared_channel_of_the_primary_moves_in_a_switchover_and_in_a_failover() {
     let lab = lab_with_outsider();
     let declare = |text| text + "moved_channels = [\"feed\"]\nlast_failover_minutes = 0\n";

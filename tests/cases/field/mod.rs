@@ -5,6 +5,7 @@ mod channels;
 mod defaults;
 mod duties;
 mod locks;
+mod mariadb;
 mod profile;
 mod proofs;
 mod reported;

@@ -32,8 +32,13 @@ pub fn lab_of(spec: LabSpec) -> Lab {
 
 /// The output of `conclave grants`.
 pub fn grants() -> String {
+    grants_for("8.4")
+}
+
+/// The same for a release.
+pub fn grants_for(server: &str) -> String {
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_conclave"));
-    let output = command.arg("grants").output().unwrap();
+    let output = command.args(["grants", "--server", server]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
@@ -78,6 +83,11 @@ pub fn group_with<'a>(lab: &'a Lab, mode: &str, edit: impl FnOnce(String) -> Str
     if mode != "quorum" {
         sql(lab, "db1", "SET GLOBAL rpl_semi_sync_source_enabled = OFF");
     }
+    managers(lab, mode, edit)
+}
+
+/// The same, and the servers' semi-sync settings stay as they are.
+pub fn managers<'a>(lab: &'a Lab, mode: &str, edit: impl FnOnce(String) -> String) -> Group<'a> {
     let group = Group::form(lab, GroupSpec { mode: mode.into(), ..stand::spec() }).unwrap();
     let mut text = format!(
         "name = \"app1\"\nmode = \"{mode}\"\nadmin_account = \"{ADMIN_USER}\"\n\

@@ -9,6 +9,7 @@ mod host;
 mod kind;
 mod node;
 mod rules;
+mod stuck;
 
 use conclave_lab::mysql5::Five;
 use kind::{By, Kind, Product};
@@ -42,6 +43,9 @@ macro_rules! column {
             rules::replica_that_is_down_stops_the_failover_if_policy_says_so_until_it_is_drained,
             rules::primary_that_dies_right_after_two_switchovers_leaves_nothing_behind,
             rules::two_servers_are_handed_over_and_back_under_writes_and_keep_the_options_of_their_link,
+            stuck::candidate_that_is_stuck_in_its_promotion_is_replaced_by_a_replica_that_lags,
+            stuck::candidate_that_is_stuck_in_a_binlog_recovery_is_replaced,
+            stuck::receiver_that_an_operator_stopped_stays_stopped_where_gtids_allow,
             node::replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary,
             node::relay_logs_that_are_applied_are_purged_and_replication_goes_on,
         ]);

@@ -50,6 +50,10 @@ pub(in crate::adapters::mysql) fn ask_accounts<'a>(
     format!("SELECT * FROM mysql.user WHERE User IN ({})", names.join(", "))
 }
 
+/// MariaDB's `mysql.user` does not show whether an account is locked.
+pub(in crate::adapters::mysql) const ASK_LOCKED_ON_MARIADB: &str = "SELECT User, Host FROM mysql.global_priv \
+     WHERE JSON_VALUE(Priv, '$.account_locked') IN ('true', '1')";
+
 /// What the second reply to [`ASK_ACTIVITY`] shows.
 pub(in crate::adapters::mysql) fn waits(rows: &[Row]) -> Result<Vec<Blockage>, Odd> {
     let (mut applier, mut commit) = (None, None);

@@ -69,6 +69,7 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
     let server_id = row.value("server_id")?;
     let read_only = is_on(&row.text("read_only")?);
     let appliers = row.text("appliers").unwrap_or_default();
+    let replica = replica(replicas, row.flag("workers_idle")?)?;
     let facts = ServerFacts {
         uuid: server_identity(server_id),
         version: row.text("version")?,
@@ -88,8 +89,11 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
         boot: Boot::Unknown,
         inbound: None,
         executed: logged.union(&applied),
-        purged: GtidSet::empty(),
-        replica: replica(replicas, row.flag("workers_idle")?)?,
+        purged: match replica {
+            Some(_) => GtidSet::empty(),
+            None => unlogged_domains(&row.text("applied")?, &row.text("logged")?)?,
+        },
+        replica,
         rescue: rescue(replicas, row.flag("strict")? && row.flag("workers_idle")?)?,
         conditions: Conditions {
             applier_ids: appliers.split(',').filter_map(|id| id.parse().ok()).collect(),
@@ -119,6 +123,16 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
         Family::MariaDb => Ok(facts),
         Family::Mysql => Err(Odd(format!("version {:?} is not a MariaDB version", facts.version))),
     }
+}
+
+/// The positions in `gtid_slave_pos` whose domains are absent from `gtid_binlog_state`. No replica can get them from
+/// this server.
+fn unlogged_domains(applied: &str, logged: &str) -> Result<GtidSet, Odd> {
+    fn domain(gtid: &str) -> Option<&str> {
+        gtid.trim().split('-').next()
+    }
+    let is_unlogged = |gtid: &&str| !logged.split(',').any(|it| domain(it) == domain(gtid));
+    parse("gtid_slave_pos", &applied.split(',').filter(is_unlogged).collect::<Vec<_>>().join(","))
 }
 
 /// From MariaDB 12 on there are further kinds of read-only, all of which are more than `ON`.
@@ -181,8 +195,10 @@ fn is_through(row: &Named<'_>, are_workers_idle: bool) -> Result<bool, Odd> {
 }
 
 /// A former primary's own transactions are in its binary log only: it goes on from where it is, and not
-/// from where it once was as a replica.
-const FROM_HERE: &str = "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos";
+/// from where it once was as a replica. The server refuses to set the variable while any connection runs (error 1198),
+/// so it is set only if it differs.
+const FROM_HERE: &str = "EXECUTE IMMEDIATE IF(@@GLOBAL.gtid_slave_pos = @@GLOBAL.gtid_current_pos, \
+    'DO 0', 'SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos')";
 
 const BY_GTID: &str = "MASTER_USE_GTID = slave_pos";
 

@@ -31,7 +31,7 @@ use conclave_core::{
 };
 use mysql_async::Row;
 
-use self::{release::Age, terms::seconds};
+use self::release::Age;
 use super::reply::{Named, Naming, Odd, Plugins, Seldom, Wide};
 
 impl Dialect {
@@ -74,18 +74,23 @@ impl Dialect {
         )
     }
 
-    /// Waits for the global read lock for `millis`, and then fails with an error of
-    /// [`Dialect::is_timed_out`]. Without that lock it ends at once, as there is no such table. MySQL 5.6 and
-    /// older cannot wait for less than a second.
-    pub(super) fn probe_read_lock(self, millis: u64) -> String {
-        let read = "1 FROM conclave.no_such_table FOR UPDATE";
+    /// Statements that wait for the global read lock, and then fail with an error of [`Dialect::is_timed_out`]. Without
+    /// that lock they end at once. None changes anything. A busy server can be slow by itself, so a short wait is
+    /// confirmed by a longer one.
+    ///
+    /// MariaDB asks for the lock only once it has opened a table. There `LOCK TABLES` on that table also blocks the first
+    /// statement, and `BACKUP STAGE BLOCK_DDL` the second, but only the global read lock blocks both (measured).
+    pub(super) fn probe_read_lock(self) -> &'static [&'static str] {
         match self {
-            Dialect::Mysql8 { .. } | Dialect::Older(_) => {
-                format!("SELECT /*+ MAX_EXECUTION_TIME({millis}) */ {read}")
-            }
-            Dialect::MariaDb => {
-                format!("SET STATEMENT max_statement_time = {} FOR SELECT {read}", seconds(millis))
-            }
+            Dialect::Mysql8 { .. } | Dialect::Older(_) => &[
+                "SELECT /*+ MAX_EXECUTION_TIME(30) */ 1 FROM conclave.no_such_table FOR UPDATE",
+                "SELECT /*+ MAX_EXECUTION_TIME(150) */ 1 FROM conclave.no_such_table FOR UPDATE",
+            ],
+            Dialect::MariaDb => &[
+                "SET STATEMENT max_statement_time = 0.03 FOR SELECT 1 FROM mysql.user WHERE 0 FOR UPDATE",
+                "SET STATEMENT max_statement_time = 0.15 FOR \
+                 CREATE TABLE conclave.no_such_table LIKE conclave.no_such_template",
+            ],
         }
     }
 

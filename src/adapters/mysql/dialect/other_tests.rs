@@ -200,7 +200,8 @@ fn link_and_applier_of_a_rescue_are_told_apart() {
 fn rescued_transactions_are_executed_from_a_relay_log_of_their_own() {
     let apply = SqlAction::ApplyRescued { relay_log: "/data/relay".into() };
     let said = |dialect, action: &SqlAction| of(dialect, action, &link());
-    let expected = "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos; \
+    let expected = "EXECUTE IMMEDIATE IF(@@GLOBAL.gtid_slave_pos = @@GLOBAL.gtid_current_pos, \
+        'DO 0', 'SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos'); \
                     CHANGE MASTER TO MASTER_USE_GTID = slave_pos, MASTER_HEARTBEAT_PERIOD = 0.500; \
                     SET GLOBAL gtid_strict_mode = ON; CHANGE MASTER 'conclave_rescue' TO MASTER_HOST = 'conclave-rescue.invalid', \
                     MASTER_USE_GTID = no, RELAY_LOG_FILE = 'relay-conclave_rescue.000001', \
@@ -287,7 +288,8 @@ fn a_change_of_source_keeps_the_options_of_the_link() {
         assert_eq!(of(dialect, &change(None), &link()), Some(expected));
     }
     let expected = format!(
-        "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos; \
+        "EXECUTE IMMEDIATE IF(@@GLOBAL.gtid_slave_pos = @@GLOBAL.gtid_current_pos, \
+        'DO 0', 'SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos'); \
          CHANGE MASTER TO {here}, MASTER_USE_GTID = slave_pos, {rest}"
     );
     assert_eq!(of(Dialect::MariaDb, &change(None), &link()), Some(expected));

@@ -41,6 +41,7 @@ pub mod request;
 pub mod requirement;
 pub mod rescue;
 pub mod stage;
+pub mod stopped;
 pub mod stuck;
 pub mod suspect;
 pub mod switchover;

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{chain, errant, filter, forgetful, listing};
+use super::{chain, errant, filter, forgetful, listing, stopped};
 use crate::{
     decide::{
         case::Case,
         view::{ClusterView, LastWrites, Leeway, Move, StepOrder, place},
     },
     model::{
-        Attempt, GtidSet, HookCall, HookEvent, HostFault, Known, Micros, Mode, Mono, ServerFacts,
-        ServerName, StepEvidence, StepKind, StepRecord, Term, Token,
+        Attempt, Blockage, GtidSet, HookCall, HookEvent, HostFault, Known, LockKind, Micros, Mode,
+        Mono, ServerFacts, ServerName, StepEvidence, StepKind, StepRecord, Term, Token,
     },
     state::{ClusterState, Member, Standing},
 };
@@ -121,7 +121,10 @@ fn leeway(cluster: &ClusterState, seen: &ClusterView, step: &StepRecord) -> Leew
     Leeway {
         errant: errant::allowed(cluster, &step.target),
         keeps_source: policy.keep_source || !policy.repoint && by_place && !is_switchover,
-        starts_applier: policy.start_appliers,
+        starts_applier: policy.start_appliers || stopped::is_applier_ours(cluster, &step.target),
+        keeps_receiver: stopped::is_not_ours(cluster, &step.target),
+        is_uncounted: cluster.definition.mode != Mode::Quorum,
+        is_read_locked: is_read_locked(seen, &step.target),
         donor: own.filter(|it| it.may_have_acted()).find_map(|it| it.goal.donor()).cloned(),
         host_seq: host_seq(cluster, step),
         relays: chain::member_relays(cluster, &step.target).map(|it| it.name.clone()).collect(),
@@ -129,6 +132,13 @@ fn leeway(cluster: &ClusterState, seen: &ClusterView, step: &StepRecord) -> Leew
         are_vips_released: cluster.attempt.as_ref().is_some_and(|it| it.is_fenced(&it.old_primary)),
         duties: cluster.duties.as_ref().map(|held| held.duties.clone()).unwrap_or_default(),
     }
+}
+
+/// Whether an audit found the global read lock on the server around the time of its last probe.
+fn is_read_locked(seen: &ClusterView, server: &ServerName) -> bool {
+    let is_it = |it: &Blockage| matches!(it, Blockage::Locked { lock } if lock.kind == LockKind::GlobalRead);
+    let found = seen.audits.get(server).zip(seen.observations.get(server));
+    found.is_some_and(|(audit, probe)| audit.lasting(Micros(0), probe.at).any(is_it))
 }
 
 /// Servers on one host get their relay logs side by side, and the host's turnstile refuses a lower number after a

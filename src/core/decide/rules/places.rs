@@ -67,17 +67,21 @@ fn is_apart(cluster: &ClusterState, server: &ServerName, has: &GtidSet) -> bool 
     is_astray || member.left_out.is_some()
 }
 
-/// The newest primary that can have taken writes, with what was read of its log.
-fn source(attempt: &Attempt) -> Option<(&ServerName, &DiskLog)> {
+/// The newest primary that can have taken writes, with what was read of its log. A candidate is replaced only if it has
+/// taken none.
+fn source<'a>(
+    cluster: &ClusterState,
+    attempt: &'a Attempt,
+) -> Option<(&'a ServerName, &'a DiskLog)> {
     let mut regimes = attempt.revokes.iter().rev();
-    let regime = regimes.find(|regime| regime.may_be_open)?;
+    let regime = regimes.find(|it| it.may_be_open && !cluster.was_replaced(&it.primary))?;
     attempt.logs().remove_entry(&regime.primary)
 }
 
 /// All that the dead primary's log holds and one server at least lacks, up to `target`; each takes from
 /// it what it lacks when it comes to that. `None`: there is nothing, or it was not read.
 fn piece(cluster: &ClusterState, attempt: &Attempt, target: &GtidSet) -> Option<Rescue> {
-    let (from, log) = source(attempt)?;
+    let (from, log) = source(cluster, attempt)?;
     let uuid = cluster.members.get(from)?.uuid.as_ref()?;
     let begin = log.read_from.as_ref()?;
     let (_, end) = target.ends_in(uuid)?;
@@ -110,7 +114,7 @@ pub fn rescue(
     candidate: &ServerName,
     target: &GtidSet,
 ) -> Option<Rescue> {
-    let (_, log) = source(attempt)?;
+    let (_, log) = source(cluster, attempt)?;
     let all = target.union(&log.only_here);
     let mut rescue = lacking(cluster, attempt, candidate, &all)?;
     rescue.is_needed = lacks(attempt, candidate, target).is_some()
@@ -137,11 +141,24 @@ fn lacks(attempt: &Attempt, server: &ServerName, target: &GtidSet) -> Option<Gti
 pub fn is_short(cluster: &ClusterState, server: &ServerName, target: &GtidSet) -> Option<String> {
     let attempt = cluster.attempt.as_ref().filter(|attempt| attempt.stage == Stage::Freeze)?;
     let lacks = lacks(attempt, server, target).filter(GtidSet::is_of_places)?;
+    if has_own_writes(cluster, &lacks) {
+        return Some(format!("it lacks {lacks}, which only the replaced candidate has"));
+    }
     let why = "which other replicas have; the dead primary's binary log was not read, and no relay \
          logs can be read";
     let has_way = piece(cluster, attempt, target).is_some()
         || donor(cluster, attempt, server, target).is_some();
     (!has_way).then(|| format!("it lacks {lacks}, {why}"))
+}
+
+/// Whether `set` reaches into the binlog of the newest primary beyond the position at which it took over, and that
+/// primary is a replaced candidate. The binlog of a running server is not read from its disk.
+pub(super) fn has_own_writes(cluster: &ClusterState, set: &GtidSet) -> bool {
+    let replaced = cluster.primary().filter(|primary| cluster.was_replaced(primary));
+    let uuid = replaced.and_then(|name| cluster.members.get(name)?.uuid.as_deref());
+    let own = set.of_origins(uuid.as_slice());
+    let is_joined = cluster.joints.last().is_some_and(|it| it.is_exact && own.is_subset(&it.after));
+    own.is_of_places() && !is_joined
 }
 
 /// Whose relay logs are to give a server what it lacks of `target`: one that followed the same log and has all of it.

@@ -353,7 +353,10 @@ fn misplaced(
     homes: &[&ServerName],
 ) -> Option<String> {
     let names: Vec<&str> = homes.iter().map(|name| name.as_str()).collect();
-    let wanted = names.join(" or ");
+    let wanted = match names.len() {
+        0..=3 => names.join(" or "),
+        _ => "a healthy replica".to_owned(),
+    };
     match at {
         Ok(uuid) => {
             let is_home = |name: &&ServerName| member::known_uuid(cluster, name) == Some(uuid);

@@ -1,20 +1,20 @@
 //! Replaces a candidate whose promotion is stuck, by an attempt in the next epoch.
 //!
 //! The candidate runs, so it is not killed. The new attempt takes its lock, reads it back as read-only, and
-//! goes on with it as a replica (safety invariant 9). Without GTIDs the positions of the logs are tied to the
-//! first candidate, so it is not replaced.
+//! goes on with it as a replica (safety invariant 9). Without GTIDs it is replaced only if it has taken no write.
 
 use super::{
     gate::{self, Fault},
-    prospect, stage, stuck,
+    places, prospect, stage, stuck,
 };
 use crate::{
     decide::{
         case::Case,
-        view::{ClusterView, View, Wish},
+        view::{ClusterView, Wish},
     },
     model::{
-        Actor, Attempt, Cause, Micros, Nonce, Obstacle, Opening, Receiver, Refusal, Stage, Tally,
+        Actor, Attempt, Cause, HookEvent, Micros, Nonce, Obstacle, Opening, Publication, Receiver,
+        Refusal, Tally,
     },
     state::{ClusterState, Command, GroupState},
 };
@@ -23,13 +23,13 @@ use crate::{
 /// `None` if no attempt is stuck in a way that another candidate could end.
 pub fn decide(case: Case<'_>, wish: Option<&Wish>) -> Option<Result<Command, Vec<Refusal>>> {
     let Case { view, cluster, seen } = case;
-    let attempt = cluster.attempt.as_ref().filter(|attempt| is_replaceable(view, attempt))?;
+    let attempt = cluster.attempt.as_ref().filter(|_| view.group.format >= GroupState::AUDITS)?;
     let candidate = attempt.replaceable_candidate()?;
     // One that does not answer is a matter for the ballots.
     let facts = case.facts(candidate)?;
     // `read_only` alone does not stop a privileged client that has found the candidate open.
     let may_be_open = cluster.regime().is_some_and(|it| it.primary == *candidate && it.may_be_open);
-    if may_be_open && !facts.has_super_read_only() {
+    if may_be_open && !facts.has_super_read_only() && (!facts.read_only || is_announced(attempt)) {
         return None;
     }
     let stuck = match wish {
@@ -54,6 +54,9 @@ pub fn decide(case: Case<'_>, wish: Option<&Wish>) -> Option<Result<Command, Vec
     // The rules for a failover are asked about the state as it would be.
     let mut next = cluster.clone();
     next.open(cluster.epoch, opening.clone(), Vec::new(), view.group.clock_ms, view.term?).ok()?;
+    if places::has_own_writes(&next, &facts.executed) {
+        return None;
+    }
     let after = Case { cluster: &next, ..case };
     let asked = Wish {
         actor: opening.actor.clone(),
@@ -99,15 +102,12 @@ fn is_held_by_a_person(cluster: &ClusterState, seen: &ClusterView, attempt: &Att
         })
 }
 
-fn is_replaceable(view: &View, attempt: &Attempt) -> bool {
-    let election = match &attempt.stage {
-        Stage::Recover { election } => election,
-        Stage::Promote { entry } => &entry.election,
-        Stage::Freeze | Stage::Repoint { .. } | Stage::Undo { .. } => return false,
-    };
-    view.group.format >= GroupState::AUDITS
-        && !election.target.is_of_places()
-        && !election.levels_all
+/// Whether a hook or the VIP may have sent clients to the candidate.
+fn is_announced(attempt: &Attempt) -> bool {
+    attempt.steps.iter().filter(|step| !step.runs.is_empty()).any(|step| {
+        step.goal.hook().is_some_and(|call| call.event == HookEvent::Promoting)
+            || matches!(step.goal.publication(), Some(Publication::Publish(_)))
+    })
 }
 
 fn opening(case: Case<'_>, (attempt, cause): (&Attempt, Cause), wish: Option<&Wish>) -> Opening {

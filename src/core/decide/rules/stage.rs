@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     candidate::Field, chain, coverage, errant, forgetful, gate, mail, member, places, publish,
-    rescue,
+    rescue, stopped,
 };
 use crate::{
     decide::view::{ClusterView, Wish},
@@ -92,7 +92,9 @@ pub fn switch(
     };
     let ahead: Vec<_> =
         ahead.into_iter().filter(|name| !is_errant(candidate) && !is_errant(name)).collect();
-    let ahead: Vec<_> = ahead.into_iter().filter(|name| !above.contains(name)).collect();
+    let stays =
+        |name: &ServerName| above.contains(&name) || stopped::by_operator(cluster, view, name);
+    let ahead: Vec<_> = ahead.into_iter().filter(|name| !stays(name)).collect();
     let mut out = vec![planned(candidate, StepKind::Level { source: primary.clone() })];
     let wanted = cluster.definition.ackers_of(candidate);
     let acks = gate::wanted_acks(cluster);

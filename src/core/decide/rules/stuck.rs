@@ -60,8 +60,12 @@ fn search<'a>(search: &Search<'_>, attempt: &'a Attempt) -> Option<Stuck<'a>> {
         Stage::Recover { election } if attempt.replaceable_candidate().is_some() => open
             .find(|step| step.target == election.candidate)
             .filter(|step| search.cannot_recover(step)),
-        Stage::Promote { entry } if attempt.replaceable_candidate().is_some() => open
-            .find(|step| is_awaited(attempt, &entry.election, step) && search.cannot_promote(step)),
+        Stage::Promote { entry } if attempt.replaceable_candidate().is_some() => {
+            open.find(|step| {
+                is_awaited(attempt, &entry.election, step)
+                    && search.cannot_promote(&entry.election, step)
+            })
+        }
         Stage::Freeze
         | Stage::Recover { .. }
         | Stage::Promote { .. }
@@ -89,7 +93,9 @@ pub fn has_had_its_chance<'a>(
             .ended
             .get(&step.id)
             .is_some_and(|ended| *ended > since && view.now.since(*ended) < RECENT)
-            || seen.running.get(&step.id).is_some_and(has_waited))
+            || seen.running.get(&step.id).is_some_and(has_waited)
+            || matches!(step.goal, StepKind::Rescue { .. })
+                && cannot_commit(view, seen, &step.target))
 }
 
 /// Whether the candidate's opening waits for this step.
@@ -103,6 +109,15 @@ fn is_awaited(attempt: &Attempt, election: &Election, step: &StepRecord) -> bool
         StepKind::Detach | StepKind::MakeReady { .. } | StepKind::OpenForWrites { .. }
     );
     is_own || acknowledges(step) && connected.count() < election.acks as usize
+}
+
+/// Whether an audit has just found that no transaction commits on the server.
+pub(super) fn cannot_commit(view: &View, seen: &ClusterView, server: &ServerName) -> bool {
+    readiness::blockages(seen, server, view.now).any(Blockage::stops_commits)
+}
+
+fn stops_applier(blockage: &Blockage) -> bool {
+    blockage.stops_commits() || matches!(blockage, Blockage::Applier { .. })
 }
 
 struct Search<'a> {
@@ -134,15 +149,28 @@ impl Search<'_> {
                     && self.seen.last_facts(&step.target).is_some_and(is_level)
             }
             StepKind::Durability { .. } => false,
-            _ => return self.blockage(step).is_some() && self.stands_still(step),
+            _ => return self.is_blocked_for_long(step),
         };
         failures(step) >= FAILURES
             || (is_idle || self.blockage(step).is_some()) && self.stands_still(step)
     }
 
-    /// A candidate that refuses to forget its source is opened without that.
-    fn cannot_promote(&self, step: &StepRecord) -> bool {
-        step.goal != StepKind::Detach && failures(step) >= FAILURES || self.stands_still(step)
+    /// A running applier counts as progress in a binlog recovery, because one transaction may take long. Only the
+    /// audits show that the applier is in fact waiting.
+    fn is_blocked_for_long(&self, step: &StepRecord) -> bool {
+        let (now, patience) = (self.view.now, self.patience());
+        let audits = self.seen.audits.get(&step.target).into_iter();
+        let mut lasting = audits.flat_map(|audit| audit.lasting(STANDSTILL, now));
+        let has_waited =
+            self.seen.running.get(&step.id).is_some_and(|at| now.since(*at) >= patience);
+        lasting.any(|it| it.stops_commits() || stops_applier(it) && has_waited)
+            || self.blockage(step).is_some() && self.stands_still(step)
+    }
+
+    /// With GTIDs, a candidate that refuses to forget its source is made writable without that.
+    fn cannot_promote(&self, election: &Election, step: &StepRecord) -> bool {
+        let is_optional = step.goal == StepKind::Detach && !election.target.is_of_places();
+        !is_optional && failures(step) >= FAILURES || self.stands_still(step)
     }
 
     /// Time that a step has spent in earlier runs counts too.
@@ -160,7 +188,7 @@ impl Search<'_> {
 
     fn blockage(&self, step: &StepRecord) -> Option<&Blockage> {
         let mut blockages = readiness::blockages(self.seen, &step.target, self.view.now);
-        blockages.find(|it| it.stops_commits() || matches!(it, Blockage::Applier { .. }))
+        blockages.find(|it| stops_applier(it))
     }
 
     fn why(&self, step: &StepRecord) -> String {

@@ -12,7 +12,8 @@ use crate::{
         view::{ClusterView, FRESH, Move, View, Wish, place},
     },
     model::{
-        Applier, Busy, Micros, Mode, Receiver, Refusal, ServerFacts, ServerName, Switchover, Work,
+        Applier, Busy, Family, GtidSet, Micros, Mode, Receiver, Refusal, ServerFacts, ServerName,
+        Switchover, Work,
     },
     state::{ClusterState, Planned},
 };
@@ -214,12 +215,20 @@ fn behind(
         source
             .is_some_and(|it| (&*it.host, it.port) == (&*replica.source_host, replica.source_port))
     });
+    let unsent = match theirs.family() {
+        Family::MariaDb => theirs.purged.minus(&facts.received()),
+        Family::Mysql => GtidSet::empty(),
+    };
     match link {
         None => out.push(refuse(format!("it does not replicate from {primary}"))),
         Some(link) if matches!(link.applier, Applier::Broken { .. }) => {}
         Some(link) if link.receiver != Receiver::On || link.applier != Applier::On => {
             out.push(refuse("its replication is not running".into()));
         }
+        Some(_) if !unsent.is_empty() => out.push(refuse(format!(
+            "it can never catch up: {primary} has {unsent} in gtid_slave_pos, but not in its binary log. If \
+             that domain is a leftover, remove it with SET GLOBAL gtid_slave_pos on {primary}"
+        ))),
         Some(link) => {
             let transactions = theirs.executed.minus(&facts.executed).about();
             let is_late = link.lag_seconds.is_none_or(|seconds| seconds > LAG_SECONDS);

@@ -532,6 +532,23 @@ fn what_only_a_replica_without_a_log_has_comes_from_the_disk_and_is_not_given_up
 }
 
 #[test]
+fn transactions_on_the_disk_are_required_if_a_replica_was_not_waited_for() {
+    let mut group = Group::with(defined(Mode::Fenced, 3, Policy::default()));
+    group.open();
+    group.meet("fence", &GtidSet::empty());
+    let [first, slow] = group.steps("stop_receiver")[..] else { panic!("two replicas") };
+    group.begin(first);
+    group.end(first, met(&run(1, 9)));
+    group.begin(slow);
+    read(&mut group, found(log(10, 12)));
+    let mut view = bereft_view(&group);
+    seen(&mut view).running.insert(slow, NOW.minus(Millis(3500)));
+    let [Move::Propose { command }] = &next(&view)[..] else { panic!("wanted a proposal") };
+    let Command::Elect { election, .. } = &**command else { panic!("no election: {command}") };
+    assert_eq!(election.rescues, [rescue(true)]);
+}
+
+#[test]
 fn without_semi_sync_a_replica_that_is_slow_to_stop_and_to_be_seen_is_waited_for() {
     let mut group = Group::with(defined(Mode::Fenced, 3, Policy::default()));
     group.open();
@@ -540,10 +557,16 @@ fn without_semi_sync_a_replica_that_is_slow_to_stop_and_to_be_seen_is_waited_for
     group.begin(first);
     group.end(first, met(&run(1, 9)));
     group.begin(slow);
-    let mut view = bereft_view(&group);
-    seen(&mut view).running.insert(slow, NOW.minus(Millis(3500)));
-    seen(&mut view).observations.insert(name(3), no_look(3));
-    assert_eq!(short(&next(&view)), [""; 0]);
+    let after = |group: &Group, ms: u64| {
+        let mut view = bereft_view(group);
+        seen(&mut view).running.insert(slow, NOW.minus(Millis(ms)));
+        seen(&mut view).observations.insert(name(3), no_look(3));
+        short(&next(&view))
+    };
+    assert_eq!(after(&group, 1500), [""; 0]);
+    assert_eq!(after(&group, 3500), ["run read_log db1"], "the binlog has all that it can have");
+    read(&mut group, failed());
+    assert_eq!(after(&group, 3500), [""; 0], "only the replica may have the last writes");
     group.end(slow, met(&run(1, 9)));
     read(&mut group, found(DiskLog::default()));
     for (ended_ms, expected) in [(100, &[][..]), (5000, &["propose elect"])] {

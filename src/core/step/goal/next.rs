@@ -38,6 +38,10 @@ pub struct Run {
     pub brought: Option<GtidSet>,
     /// [`super::is_applier_held`], at the first probe of this run.
     pub is_applier_held: bool,
+    /// [`super::is_receiver_held`], at the first probe of this run.
+    pub is_receiver_held: bool,
+    /// This run has stopped the applier.
+    pub has_stopped_applier: bool,
     /// This run has started the receiver. Until then, the receiver's last error may be about another source.
     pub has_started: bool,
 }

@@ -20,14 +20,18 @@ use crate::{
 ///
 /// MariaDB discards the relay log when replication starts after both threads were stopped, so its applier is started
 /// before its receiver is stopped. On MariaDB a killed start of a receiver may also take effect late, but not after
-/// another stop (docs/internals/mysql-facts.md). The step therefore always sends one stop.
+/// another stop (docs/internals/mysql-facts.md). The step therefore always sends one stop. The exception is a receiver
+/// that an operator has stopped, outside `quorum` mode: the record must show that the step changed nothing.
 pub(super) fn stop_receiver(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Next {
     let applier = facts.replica.as_ref().map(|replica| &replica.applier);
+    let is_left_alone = order.leeway.is_uncounted
+        && order.leeway.keeps_receiver
+        && facts.has_receiver_stopped_on_request();
     match (facts.family(), facts.is_receiver_off(), applier) {
         (Family::MariaDb, false, Some(Applier::Off)) if run.acts == 0 => {
             return Next::Act(SqlAction::StartApplier);
         }
-        (Family::MariaDb, true, Some(_)) if run.acts == 0 => {
+        (Family::MariaDb, true, Some(_)) if run.acts == 0 && !is_left_alone => {
             return Next::Act(SqlAction::StopReceiver);
         }
         (Family::Mysql | Family::MariaDb, true, _) => return told(facts),
@@ -154,6 +158,12 @@ pub(super) fn follow(
         return Next::Act(SqlAction::StopReceiver);
     }
     let Some(replica) = &facts.replica else { return Next::Wait };
+    if run.is_receiver_held && is_off {
+        return match run.has_stopped_applier && replica.applier == Applier::Off {
+            true => Next::Act(SqlAction::StartApplier),
+            false => Next::Met,
+        };
+    }
     // A change of source leaves the receiver's last error in place.
     let is_untouched = run.acts == 0 && (order.is_chore || order.record.runs.is_empty());
     let is_error_current = run.has_started || is_untouched;
@@ -213,6 +223,20 @@ pub fn is_applier_held(order: &StepOrder, facts: &ServerFacts) -> bool {
         && !order.revoked.contains(&order.place.server.name)
         && facts.changes_links()
         && facts.replica.as_ref().is_some_and(is_held)
+}
+
+/// Whether an operator has stopped the receiver of a replica that an attempt is about to repoint. The receiver then
+/// stays stopped, unless the replica is to acknowledge.
+pub fn is_receiver_held(order: &StepOrder, facts: &ServerFacts) -> bool {
+    let StepKind::Follow { source, acker: false, .. } = &order.record.goal else { return false };
+    // An earlier failover has stopped a receiver that still names an older primary.
+    let sources = order.revoked.iter().chain(&order.leeway.relays).chain([source]);
+    let mut sources = sources.filter_map(|name| order.others.get(name));
+    order.leeway.keeps_receiver
+        && !order.is_chore
+        && !order.revoked.contains(&order.place.server.name)
+        && facts.has_receiver_stopped_on_request()
+        && facts.replica.as_ref().is_some_and(|link| sources.any(|it| link.follows(&it.server)))
 }
 
 /// The next action that makes `source` the server's source; `None`: it already is. A change of source discards

@@ -146,8 +146,16 @@ pub(super) fn make_ready(
 }
 
 /// A promotion is done only when a transaction could commit.
+///
+/// A server without `super_read_only` stays read-only under the global read lock, so that it can still be replaced.
 pub(super) fn open_for_writes(order: &StepOrder, facts: &ServerFacts) -> Next {
+    let is_held = order.leeway.is_read_locked && !order.is_chore && !facts.has_super_read_only();
     match (facts.read_only || facts.super_read_only, facts.offline) {
+        (true, _) if is_held => Next::Impossible(
+            "a session holds the global read lock (FLUSH TABLES WITH READ LOCK) and would block every \
+             commit; end that session with KILL"
+                .into(),
+        ),
         (true, _) => Next::Act(SqlAction::SetWritable),
         (false, true) => Next::Act(SqlAction::SetOffline { on: false }),
         (false, false) if facts.conditions.is_read_locked && !order.is_chore => Next::Impossible(

@@ -96,3 +96,20 @@ fn mariadb_primary_whose_old_replica_position_is_purged_follows_after_a_switchov
     stand::slow_writer(&lab).stop().unwrap();
     equal(&lab, "db1");
 }
+
+/// replication-manager 378.
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn switchover_names_a_leftover_domain_of_the_mariadb_primary_and_works_once_it_is_removed() {
+    let lab = lab();
+    let group = stand::group_in(&lab, "fenced", &[]);
+    stand::slow_writer(&lab).stop().unwrap();
+    sql(&lab, "db1", "SET GLOBAL gtid_slave_pos = CONCAT(@@gtid_binlog_pos, ',9-99-5')");
+    stand::wait("the refusal", || {
+        let said = group.cli("client", &["switchover", "app1", "--dry-run"]).unwrap();
+        !said.status.success() && String::from_utf8_lossy(&said.stdout).contains("9-99-5")
+    });
+    sql(&lab, "db1", "SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos");
+    stand::wait_fit(&group, "db2");
+    switch_to(&group, "db2");
+}

@@ -6,7 +6,6 @@
 use conclave_core::{
     decide::{forecast, problem},
     model::{Mode, Problem},
-    ports::SqlAction,
 };
 use conclave_sim::{
     obstacle::{Obstacle, Way},
@@ -20,7 +19,7 @@ const LIMIT_MS: u64 = 5_000;
 
 /// Kills the primary of a cluster that has run for a while; returns the time of the crash too.
 fn crash(setup: &Setup, obstacle: Option<Obstacle>) -> (Run, u64) {
-    let mut run = Run::new(setup);
+    let mut run = Run::new(&setup.clone().traced());
     run.pass(1_000);
     run.until(5_000, "status to promise a failover", |world| {
         let leader = world.consensus.leader().map(|id| &world.managers[&id]);
@@ -71,6 +70,7 @@ fn play(setup: &Setup, must_write: impl Fn(&Obstacle) -> bool) {
         let why = stuck(&run);
         let may_wait = !must_write(&obstacle) && why.as_ref().is_some_and(is_told);
         if run.acknowledged_since(crashed) == 0 && !may_wait {
+            run.print();
             broken.push(format!("{obstacle:?}: no writes; {why:?}; {:?}", super::problems(&run)));
         }
         run.world(|world| world.obstacle = None);
@@ -90,9 +90,11 @@ fn quorum_cluster_with_a_spare_replica_writes_or_names_the_stuck_step() {
 }
 
 #[test]
-fn fenced_cluster_writes_or_names_the_stuck_step() {
-    // A receiver that does not stop may hold the newest transactions, so the attempt waits for it.
-    let is_awaited =
-        |it: &Obstacle| it.way == Way::Blocks && it.statement == SqlAction::StopReceiver;
-    play(&Setup::new(Mode::Fenced, 3, 0), |it| !is_awaited(it));
+fn fenced_cluster_writes_whichever_statement_is_stuck() {
+    play(&Setup::new(Mode::Fenced, 3, 0), |_| true);
+}
+
+#[test]
+fn fenced_cluster_without_gtids_writes_whichever_statement_is_stuck() {
+    play(&Setup::new(Mode::Fenced, 3, 0).by_place(), |_| true);
 }

@@ -10,21 +10,24 @@ use super::{
 use crate::{
     decide::{
         rules::{
-            candidate, durability, fence, lag,
+            candidate, durability, fence, forgetful, lag,
             order::{TRIES, failures, is_called_out},
-            rescue, stage,
+            rescue, stage, stopped,
         },
         view::Move,
     },
     model::{
-        Election, Family, HookEvent, Micros, Mode, Mono, PromotionRule, ServerFacts, ServerName,
-        StepKind, StepRecord,
+        Election, Family, GtidSet, HookEvent, Micros, Mode, Mono, PromotionRule, ServerFacts,
+        ServerName, StepKind, StepRecord,
     },
     state::{Command, Planned},
 };
 
 /// How long to wait for a receiver to stop, once the attempt does not depend on that replica.
 const STRAGGLER: Micros = Micros(1_000_000);
+
+/// The same for a reachable replica, if the dead primary's binlog can supply all that the replica may have received.
+const STRAGGLER_BESIDE_BINLOG: Micros = Micros(2_000_000);
 
 /// The same for a reachable replica without GTIDs. Its missing transactions may be in relay logs that are deleted when
 /// their server is promoted.
@@ -161,7 +164,20 @@ impl Driver<'_> {
         let wanted = self.attempt.opening.wanted.as_ref();
         let field = candidate::rank(self.case(), &received, wanted);
         let needs_logs = !self.is_covered_with(&BTreeMap::new());
-        stage::elect(self.cluster, self.attempt, &field, needs_logs)
+        let mut election = stage::elect(self.cluster, self.attempt, &field, needs_logs)?;
+        // A replica that was not waited for may have these transactions, so they must not be given up.
+        let mut stops = self.steps(|goal| *goal == StepKind::StopReceiver);
+        let is_under_way = |stop: &StepRecord| !stop.runs.is_empty() && stop.outcome().is_none();
+        if stops.any(|stop| is_under_way(stop) && self.may_be_spared(stop)) {
+            election.rescues.iter_mut().for_each(|rescue| rescue.is_needed = true);
+        }
+        // A receiver that an operator has stopped is started only if the other ackers are too few.
+        let mut running = election.ackers.clone();
+        running.retain(|name| !stopped::by_operator(self.cluster, self.seen, name));
+        if running.intersection(&election.recruits).count() >= election.acks as usize {
+            election.ackers = running;
+        }
+        Some(election)
     }
 
     /// The binlogs of dead primaries that must be read, or found unreadable, before the candidate is chosen. In
@@ -239,7 +255,9 @@ impl Driver<'_> {
         // A run begins under the server's lock, so the server has answered. A receiver whose source is silent takes
         // seconds to stop, and probes are blocked meanwhile (verified on a real server).
         let answers = facts.is_some() || !step.runs.is_empty();
-        let longest = if answers && self.is_uncounted() {
+        let longest = if answers && self.may_be_spared(step) && self.is_binlog_at_hand() {
+            STRAGGLER_BESIDE_BINLOG
+        } else if answers && self.is_uncounted() {
             self.cluster.definition.policy.step_deadline_ms.into()
         } else if facts.is_some_and(ServerFacts::goes_by_place) {
             STRAGGLER_WITHOUT_GTIDS
@@ -247,6 +265,35 @@ impl Driver<'_> {
             STRAGGLER
         };
         step.met().is_some() || step.has_failed() || waited.is_some_and(|w| w >= longest)
+    }
+
+    /// Whether the step's receiver is slow to stop, and its replica can be repointed later. A replica that needs the old
+    /// binlog for that must have a known position, because the binlog is read from the oldest one.
+    fn may_be_spared(&self, stop: &StepRecord) -> bool {
+        let needs_binlog = self.attempt.received().values().any(GtidSet::is_of_places)
+            || forgetful::may_be_promoted(self.cluster, self.seen);
+        self.is_uncounted()
+            && self.attempt.opening.wanted.as_ref() != Some(&stop.target)
+            && self
+                .case()
+                .facts(&stop.target)
+                .map_or(!needs_binlog, |facts| !facts.is_receiver_off())
+    }
+
+    /// Whether the binlog of every primary that may have taken writes is, or can be, read from its disk. No replica has
+    /// a transaction that these binlogs lack.
+    fn is_binlog_at_hand(&self) -> bool {
+        let logs = self.attempt.logs();
+        let is_at_hand = |primary: &ServerName| match logs.get(primary) {
+            Some(log) => log.purged.is_empty(),
+            None => {
+                let mut reads = self.steps(|goal| *goal == StepKind::ReadLog);
+                rescue::is_readable(self.cluster, self.attempt, primary)
+                    && reads.any(|read| read.target == *primary && failures(read) == 0)
+            }
+        };
+        let primaries = self.attempt.revokes.iter().map(|regime| &regime.primary);
+        primaries.filter(|primary| self.attempt.stood_down(primary).is_none()).all(is_at_hand)
     }
 
     /// Whether this is a failover that does not rest on counting ackers. Any single replica may then be the only one

@@ -7,7 +7,7 @@ use crate::{
         rules::{
             candidate, durability,
             order::{TRIES, failures},
-            places, rescue, stage,
+            places, rescue, stage, stuck,
         },
         view::Move,
     },
@@ -104,7 +104,17 @@ impl Driver<'_> {
             )];
         }
         let fences = self.steps(|goal| matches!(goal, StepKind::Fence { .. }));
-        fences.chain([step]).chain(others).filter_map(|step| self.run(step)).collect()
+        // A binlog recovery that uses up its tries is abandoned. It is therefore put off while its server cannot commit,
+        // for half of the time after which the attempt would be undone.
+        let budget = Micros::from(self.cluster.definition.policy.progress_budget_ms);
+        let is_vain = matches!(step.goal, StepKind::Rescue { .. })
+            && self.view.now.since(self.seen.progress_at).0 < budget.0 / 2
+            && stuck::cannot_commit(self.view, self.seen, &step.target);
+        fences
+            .chain((!is_vain).then_some(step))
+            .chain(others)
+            .filter_map(|step| self.run(step))
+            .collect()
     }
 
     /// Another candidate for one that restarted while its commits were not flushed. A new attempt could not begin:
