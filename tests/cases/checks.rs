@@ -77,6 +77,11 @@ fn checks_name_server_reason_and_remedy_and_end_as_monitoring_reads_it() {
 fn ten_hosts_are_checked_from_every_manager() {
     let lab = Lab::up_replicated(LabSpec { servers: 10, ..LabSpec::default() }).unwrap();
     let group = stand::group(&lab, &[]);
+    let places_reader = |host: &conclave_lab::Host| {
+        let listed = host.run("ip", &["-o", "address"], &[]).unwrap();
+        String::from_utf8_lossy(&listed.stdout).contains(&conclave_lab::READER_VIP.to_string())
+    };
+    stand::wait("the reader VIP to be placed", || lab.servers()[1..].iter().any(places_reader));
     group
         .wait_cluster("waiting for all to be well", SOON, |it| stand::problems(it).is_empty())
         .unwrap();

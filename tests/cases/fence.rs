@@ -108,7 +108,11 @@ fn primary_that_one_manager_reaches_over_sql_alone_is_closed_for_good_and_replac
                      WHERE VARIABLE_NAME = 'super_read_only'";
     assert_eq!(db1.sql_value(persisted).unwrap(), "ON");
     let told = told(&group);
-    for line in ["make db1 read-only", "set read_only, super_read_only on db1 for good"] {
+    for line in [
+        "on db1 and make it read-only",
+        "persist read_only, super_read_only on db1",
+        "lost nothing: the old primary was made read-only",
+    ] {
         assert!(told.contains(line), "{line} is not in {told}");
     }
     lab.heal().unwrap();

@@ -150,7 +150,7 @@ fn chooses_the_strongest_ssl_mode(lab: &Lab, client: &Host) {
 }
 
 #[test]
-fn init_finds_mariadb_and_rules_out_mode_quorum() {
+fn init_finds_mariadb_and_says_that_mode_quorum_needs_changes() {
     let lab = mariadb::up_replicated(LabSpec { managers: 0, ..LabSpec::default() }).unwrap();
     let client = lab.host("client").unwrap();
     fs::write(client.srv().join("admin"), ADMIN_PASSWORD).unwrap();
@@ -163,5 +163,5 @@ fn init_finds_mariadb_and_rules_out_mode_quorum() {
     );
     let found = findings(&client, &flags);
     assert_eq!(column(&found["servers"], "name"), json!(["db1", "db2", "db3"]));
-    assert_eq!(column(&found["modes"], "verdict"), json!(["not_possible", "ready", "ready"]));
+    assert_eq!(column(&found["modes"], "verdict"), json!(["needs_changes", "ready", "ready"]));
 }

@@ -306,9 +306,11 @@ impl<'a> Rounds<'a> {
     /// seen, too.
     fn end(self) {
         let names = self.group.names();
-        let all: Vec<String> = names.iter().flat_map(|name| self.changes(name)).collect();
+        // A short case may end before the reader VIP is placed, which is its only command on a host.
         for kind in [STATEMENT, COMMAND] {
-            assert!(all.iter().any(|change| change.contains(kind)), "no {kind} was seen: {all:?}");
+            stand::wait(&format!("a {kind} to be seen"), || {
+                names.iter().flat_map(|name| self.changes(name)).any(|it| it.contains(kind))
+            });
         }
     }
 }
@@ -485,8 +487,10 @@ fn leader_stopped_while_the_candidate_recovers_changes_nothing_when_it_goes_on()
 /// Somebody writes to db3, which neither replicates nor is read-only then.
 fn written_by_hand(rounds: &Rounds<'_>) -> Cause {
     let id = stand::now();
+    // The managers would leave a replica alone whose threads were only stopped.
     let write = format!(
-        "STOP REPLICA; SET GLOBAL read_only = OFF; INSERT INTO app.w (id, v) VALUES ({id}, 'by hand')"
+        "STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF; \
+         INSERT INTO app.w (id, v) VALUES ({id}, 'by hand')"
     );
     rounds.host("db3").sql(&write).unwrap();
     Cause::default()

@@ -625,7 +625,7 @@ fn server_that_hangs_makes_the_deadline_undo_the_switchover() {
 /// In that step of a switchover, which is undone.
 pub(super) fn candidate_hangs(lab: &Lab, group: &mut Group<'_>, goal: &str) {
     let mut writer = stand::writer(lab);
-    let told = struck(group, goal, |_, _| {
+    let told = struck_with(group, &["--to", "db2"], goal, |_, _| {
         lab.host("db2").unwrap().signal_mysqld(Signal::SIGSTOP).unwrap();
     });
     assert_eq!(told.status.code(), Some(1), "{}", text(&told));
