@@ -316,10 +316,13 @@ fn loss(attempt: &Attempt) -> String {
                     "nothing: the new primary applied the last transaction of the old primary"
                         .into()
                 }
-                Mode::Fenced | Mode::BestEffort => {
-                    "nothing: the old primary's binary log was read \
-                                                     to its end"
+                Mode::Fenced | Mode::BestEffort if attempt.logs().is_empty() => {
+                    "nothing: the old primary was made read-only, and the replicas had received all \
+                     its transactions"
                         .into()
+                }
+                Mode::Fenced | Mode::BestEffort => {
+                    "nothing: the old primary's binary log was read to its end".into()
                 }
             }
         }

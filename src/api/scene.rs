@@ -204,8 +204,8 @@ impl Story {
             applied: None,
         };
         self.step(first + 1, StepOutcome::Done { evidence }, 14_000, Some(144_000));
-        let evidence = StepEvidence::Host { text: "announced\n".into() };
-        self.step(first + 2, StepOutcome::FoundDone { evidence }, 40_000, Some(185_000));
+        let evidence = StepEvidence::Host { text: "vip 198.51.100.100 taken on eth0\n".into() };
+        self.step(first + 2, StepOutcome::Done { evidence }, 40_000, Some(185_000));
         self.tell(Command::EnterRepoint {
             cluster: app1(),
             epoch,
@@ -326,8 +326,14 @@ impl Story {
         });
         let first = self.last_step() - 3;
         self.step(first, ended("3 idle session(s) of app"), 14_000, Some(at + 20_000));
-        self.step(first + 1, done(5012, 5012), 14_000, Some(at + 24_000));
-        let evidence = StepEvidence::Host { text: "announced\n".into() };
+        let mut writable = done(5012, 5012);
+        if let StepOutcome::Done { evidence: StepEvidence::Server { read_only, .. } } =
+            &mut writable
+        {
+            *read_only = false;
+        }
+        self.step(first + 1, writable, 14_000, Some(at + 24_000));
+        let evidence = StepEvidence::Host { text: "vip 198.51.100.100 taken on eth0\n".into() };
         self.step(first + 2, StepOutcome::Done { evidence }, 30_000, Some(at + 40_000));
         self.step(first + 3, done(5012, 5012), 90_000, Some(at + 120_000));
         self.tell(Command::EnterRepoint {
@@ -368,7 +374,7 @@ impl Story {
             epoch,
             outcome: Outcome::Aborted {
                 why: TOO_FEW_STOPPED.into(),
-                unfinished: vec!["unfence on db1".into()],
+                unfinished: vec!["wake on db1".into()],
             },
             at_us: None,
         });

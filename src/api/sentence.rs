@@ -162,7 +162,7 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
         }
         StepKind::CloseForWrites { candidate, ackers, acks } => format!(
             "block writes on {target}; wait until {candidate} has applied the last transaction \
-             and {} received it",
+             and the next ackers have it ({})",
             some(*acks, ackers)
         ),
         StepKind::CutClients => format!("kill the application connections on {target}"),
@@ -480,7 +480,7 @@ pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
             false => (
                 Ending::Aborted.code(),
                 format!(
-                    "undone: {}; these changes could not be reverted: {}",
+                    "undone: {}; these steps of the undo failed, so check their servers: {}",
                     Retry::describe(why),
                     unfinished.join("; ")
                 ),

@@ -32,7 +32,11 @@ pub fn report(report: &ReportDocument, paint: Paint) -> String {
         "Steps (the term changes when another manager becomes the leader)",
         report.steps.iter().map(step).collect(),
     );
-    section("Timeline, relative to the start", timeline(report, paint));
+    let title = match report.timeline.iter().all(|moment| moment.at_us.is_some()) {
+        true => "Timeline, relative to the start",
+        false => "Timeline, relative to the start (?: not known, as after a change of leader)",
+    };
+    section(title, timeline(report, paint));
     out
 }
 

@@ -138,6 +138,6 @@ fn first_part(set: &str) -> String {
     // "no transaction" is no list of parts.
     match parts.filter(|part| part.contains([':', '-'])).count() {
         0 => set.to_owned(),
-        more => format!("{first} +{more} more"),
+        more => format!("{first} +{more} more source(s)"),
     }
 }

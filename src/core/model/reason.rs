@@ -691,7 +691,7 @@ impl Problem {
                 )
             }
             Problem::Former { server } => {
-                format!("former primary {server} has not rejoined the cluster")
+                format!("{server} has not rejoined the cluster since the primary changed")
             }
             Problem::Errant { server, gtids } => {
                 format!(
