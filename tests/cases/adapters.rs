@@ -34,6 +34,8 @@ use conclave_lab::{
 
 pub const SCENE: &str = "CONCLAVE_TEST_SCENE";
 const SECRETS: &str = "CONCLAVE_TEST_SECRETS";
+/// Names the release of MySQL, if it is not the newest.
+const RELEASE: &str = "CONCLAVE_LAB_MYSQL";
 const STEP_LIMIT: Duration = Duration::from_secs(10);
 
 // ---- Outside: the tests ------------------------------------------------------------------
@@ -108,8 +110,10 @@ fn play(lab: &Lab, scene: &str) {
     let exe = std::env::current_exe().unwrap();
     let (scene_is, secrets_are) =
         (format!("{SCENE}={scene}"), format!("{SECRETS}={}", secrets_file(lab).display()));
+    let release_is = format!("{RELEASE}={}", std::env::var(RELEASE).unwrap_or_default());
     let args = [
         scene_is.as_str(),
+        &release_is,
         &secrets_are,
         "RUST_BACKTRACE=0",
         exe.to_str().unwrap(),
@@ -281,7 +285,8 @@ fn replica_of(facts: &ServerFacts) -> &ReplicaFacts {
 
 async fn looks(world: &World) {
     let (db1, db2) = (world.look("db1").await, world.look("db2").await);
-    assert!(db1.version.starts_with("9."), "{}", db1.version);
+    let release = std::env::var(RELEASE).ok().filter(|it| !it.is_empty()).unwrap_or("9".into());
+    assert!(db1.version.starts_with(&format!("{release}.")), "{}", db1.version);
     assert_eq!((db1.server_id, db2.server_id, db1.uuid.len()), (1, 2, 36));
     assert!(db1.gtid_mode && db1.log_bin && db1.log_replica_updates);
     assert_eq!((db1.sync_binlog, db1.flush_log, db1.sync_relay_log), (1, 1, 1));

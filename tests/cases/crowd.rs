@@ -129,7 +129,8 @@ impl Crowd {
             }
             Kind::ByPlace => {}
         }
-        let status = self.ask(*PORTS.start(), "SHOW BINARY LOG STATUS").unwrap();
+        let ask = |sql| self.ask(*PORTS.start(), sql);
+        let status = ask("SHOW BINARY LOG STATUS").or_else(|_| ask("SHOW MASTER STATUS")).unwrap();
         let mut columns = status.split('\t');
         let (file, at) = (columns.next().unwrap(), columns.next().unwrap());
         format!("SOURCE_LOG_FILE = '{file}', SOURCE_LOG_POS = {at}")

@@ -30,9 +30,10 @@ pub fn lab_of(spec: LabSpec) -> Lab {
     lab
 }
 
-/// The output of `conclave grants`.
+/// The output of `conclave grants` for the lab's release of MySQL.
 pub fn grants() -> String {
-    grants_for("8.4")
+    let is_8_0 = std::env::var("CONCLAVE_LAB_MYSQL").is_ok_and(|release| release == "8.0");
+    grants_for(if is_8_0 { "8.0" } else { "8.4" })
 }
 
 /// The same for a release.
