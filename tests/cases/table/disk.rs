@@ -159,7 +159,11 @@ pub fn rescue_that_runs_into_a_row_of_one_replica_is_executed_by_another_one(kin
     kind.write_aside(&db2, "w", 1100);
     db1.kill_mysqld().unwrap();
     ends_with(&group, &before, &[&db3]);
-    says(&group, "app1-1", "another replica may execute");
+    says(
+        &group,
+        "app1-1",
+        "db2 could not apply the missing transactions, so another replica is tried",
+    );
 }
 
 pub fn rescue_that_runs_into_a_row_of_all_replicas_keeps_the_file_and_names_the_loss(kind: Kind) {
