@@ -4,13 +4,16 @@ use super::{bereft_view, parts, seen, tick::wish};
 use crate::{
     decide::{View, Wish, replace, stuck, view::Contact},
     fixture::*,
-    model::{Micros, Millis},
+    model::{GtidSet, Micros, Millis, ServerFacts, gtid::Origin},
 };
 
 /// db2 is the candidate, and its step has run for this long without progress.
 fn standing_still(ms: u64) -> View {
-    let mut group = Group::passed();
-    let step = group.steps("detach")[0];
+    standing_still_in(Group::passed(), "detach", ms)
+}
+
+fn standing_still_in(mut group: Group, goal: &str, ms: u64) -> View {
+    let step = group.steps(goal)[0];
     group.begin(step);
     let mut view = bereft_view(&group);
     std::sync::Arc::make_mut(&mut view.group).format = crate::state::GroupState::FORMAT;
@@ -43,4 +46,41 @@ fn slow_probe_or_pause_of_the_leader_does_not_refuse_the_request_that_status_adv
     let mut paused = standing_still(2_100);
     paused.stalled = Some((NOW.minus(Millis(100)), Micros(600_000)));
     assert_eq!(stuck_and_heard(&paused), (false, true));
+}
+
+/// Whether an operator's request for another candidate is considered, after this change to db2.
+fn may_be_replaced(mut view: View, change: impl FnOnce(&mut ServerFacts)) -> bool {
+    change(seen(&mut view).observations.get_mut(&name(2)).unwrap().seen.as_mut().unwrap());
+    stuck_and_heard(&view).1
+}
+
+#[test]
+fn candidate_without_gtids_is_not_replaced_once_its_own_binlog_has_grown() {
+    let log_of = |server| {
+        let log = Origin::Log { uuid: uuid(server), base: "binlog".into() };
+        move |facts: &mut ServerFacts| facts.executed = GtidSet::up_to(log, 900)
+    };
+    assert!(may_be_replaced(standing_still(2_100), log_of(1)));
+    assert!(!may_be_replaced(standing_still(2_100), log_of(2)));
+}
+
+#[test]
+fn candidate_without_super_read_only_is_not_replaced_once_clients_may_have_found_it() {
+    let opening = |has_vip: bool| {
+        let mut group = Group::passed();
+        ["detach", "follow"].into_iter().for_each(|goal| group.meet(goal, &run(1, 9)));
+        if has_vip {
+            group.meet("take_vip", &run(1, 9));
+        }
+        standing_still_in(group, "open_for_writes", 2_100)
+    };
+    let five_six = |read_only| {
+        move |facts: &mut ServerFacts| {
+            (facts.version, facts.read_only) = ("5.6.51".into(), read_only);
+        }
+    };
+    assert!(may_be_replaced(opening(true), |_| {}));
+    assert!(may_be_replaced(opening(false), five_six(true)));
+    assert!(!may_be_replaced(opening(true), five_six(true)));
+    assert!(!may_be_replaced(opening(false), five_six(false)));
 }
