@@ -5,13 +5,13 @@
 //! (SIGKILL), whatever they were doing.
 
 use std::{
-    cmp::Ordering,
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque},
     future::{Future, poll_fn},
     pin::{Pin, pin},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering as Memory},
+        atomic::{AtomicBool, AtomicU64, Ordering as Memory},
     },
     task::{Context, Poll, Wake, Waker},
 };
@@ -36,14 +36,22 @@ pub fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// A handle on time and tasks; cheap to clone.
-#[derive(Clone)]
-pub struct Sim(Arc<Mutex<Inner>>);
+#[derive(Clone, Default)]
+pub struct Sim(Arc<Shared>);
+
+#[derive(Default)]
+struct Shared {
+    /// Only the executor sets it. It is read too often to be behind the lock.
+    now: AtomicU64,
+    inner: Mutex<Inner>,
+}
 
 #[derive(Default)]
 struct Inner {
-    now: Micros,
+    /// The task that is being polled.
+    current: Id,
     next: u64,
-    timers: BinaryHeap<Timer>,
+    timers: BinaryHeap<Reverse<Timer>>,
     ready: VecDeque<Id>,
     fresh: Vec<(Owner, Work)>,
     stopped: BTreeMap<Owner, Vec<Id>>,
@@ -54,28 +62,12 @@ struct Inner {
     is_over: bool,
 }
 
+/// Timers end in this order: the earliest first, and of those the oldest.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Timer {
     at: Micros,
     order: u64,
-    waker: Waker,
-}
-
-impl PartialEq for Timer {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-impl Eq for Timer {}
-impl PartialOrd for Timer {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-impl Ord for Timer {
-    /// The heap gives the greatest: the earliest timer, the older one first.
-    fn cmp(&self, other: &Self) -> Ordering {
-        (other.at, other.order).cmp(&(self.at, self.order))
-    }
+    task: Id,
 }
 
 impl Inner {
@@ -85,26 +77,20 @@ impl Inner {
     }
 }
 
-impl Default for Sim {
-    fn default() -> Self {
-        Self(Arc::new(Mutex::new(Inner::default())))
-    }
-}
-
 impl Sim {
     /// Now.
     pub fn now(&self) -> Micros {
-        lock(&self.0).now
+        self.0.now.load(Memory::Relaxed)
     }
 
     /// A new process.
     pub fn process(&self) -> Owner {
-        Owner(lock(&self.0).number())
+        Owner(lock(&self.0.inner).number())
     }
 
     /// Starts a task of `owner`; nothing happens if it is dead.
     pub fn spawn(&self, owner: Owner, work: impl Future<Output = ()> + Send + 'static) {
-        let mut inner = lock(&self.0);
+        let mut inner = lock(&self.0.inner);
         if !inner.dead.contains(&owner) && !inner.is_over {
             inner.fresh.push((owner, Box::pin(work)));
         }
@@ -112,24 +98,24 @@ impl Sim {
 
     /// SIGSTOP.
     pub fn stop(&self, owner: Owner) {
-        lock(&self.0).stopped.entry(owner).or_default();
+        lock(&self.0.inner).stopped.entry(owner).or_default();
     }
 
     /// SIGCONT.
     pub fn resume(&self, owner: Owner) {
-        let mut inner = lock(&self.0);
+        let mut inner = lock(&self.0.inner);
         let parked = inner.stopped.remove(&owner).unwrap_or_default();
         inner.ready.extend(parked);
     }
 
     /// Whether it is stopped.
     pub fn is_stopped(&self, owner: Owner) -> bool {
-        lock(&self.0).stopped.contains_key(&owner)
+        lock(&self.0.inner).stopped.contains_key(&owner)
     }
 
     /// SIGKILL: its tasks are dropped before time goes on.
     pub fn kill(&self, owner: Owner) {
-        let mut inner = lock(&self.0);
+        let mut inner = lock(&self.0.inner);
         inner.stopped.remove(&owner);
         inner.dead.insert(owner);
         inner.dying.push(owner);
@@ -139,16 +125,16 @@ impl Sim {
     pub fn sleep_until(&self, at: Micros) -> impl Future<Output = ()> + Send + use<> {
         let sim = self.clone();
         let mut is_set = false;
-        poll_fn(move |context| {
-            let mut inner = lock(&sim.0);
-            if inner.now >= at {
+        poll_fn(move |_| {
+            if sim.now() >= at {
                 return Poll::Ready(());
             }
             // The end of time never comes: no timer is kept for it.
             if !is_set && at < Micros::MAX {
                 is_set = true;
-                let order = inner.number();
-                inner.timers.push(Timer { at, order, waker: context.waker().clone() });
+                let mut inner = lock(&sim.0.inner);
+                let (order, task) = (inner.number(), inner.current);
+                inner.timers.push(Reverse(Timer { at, order, task }));
             }
             Poll::Pending
         })
@@ -253,19 +239,20 @@ struct Task {
     owner: Owner,
     work: Work,
     bell: Arc<Bell>,
+    waker: Waker,
 }
 
 /// Wakes one task by putting its number into the queue.
 struct Bell {
     id: Id,
     is_queued: AtomicBool,
-    sim: Arc<Mutex<Inner>>,
+    sim: Arc<Shared>,
 }
 
 impl Wake for Bell {
     fn wake(self: Arc<Self>) {
         if !self.is_queued.swap(true, Memory::Relaxed) {
-            lock(&self.sim).ready.push_back(self.id);
+            lock(&self.sim.inner).ready.push_back(self.id);
         }
     }
 }
@@ -289,13 +276,47 @@ impl Executor {
     /// Runs everything up to that moment, which is now afterwards.
     pub fn run_until(&mut self, end: Micros) {
         loop {
-            self.admit();
-            let next = lock(&self.sim.0).ready.pop_front();
-            match next {
-                Some(id) => self.poll(id),
-                None if self.advance(end) => {}
-                None => return,
+            match self.next(end) {
+                Next::Admit => self.admit(),
+                Next::Poll(at) => self.poll(at),
+                Next::End => return,
             }
+        }
+    }
+
+    /// Finds the next task to poll. If none is ready, time moves to the next timer.
+    fn next(&self, end: Micros) -> Next {
+        let mut inner = lock(&self.sim.0.inner);
+        if !inner.fresh.is_empty() || !inner.dying.is_empty() {
+            return Next::Admit;
+        }
+        let advance = |to: Micros| self.sim.0.now.store(self.sim.now().max(to), Memory::Relaxed);
+        loop {
+            let ready = inner.ready.pop_front();
+            let id = match (ready, inner.timers.peek()) {
+                (Some(id), _) => id,
+                (None, Some(&Reverse(Timer { at, task, .. }))) if at <= end => {
+                    inner.timers.pop();
+                    advance(at);
+                    task
+                }
+                (None, Some(_) | None) => {
+                    advance(end);
+                    return Next::End;
+                }
+            };
+            let Some(task) = self.tasks[id.0].as_ref().filter(|task| task.run == id.1) else {
+                continue;
+            };
+            if ready.is_none() && task.bell.is_queued.load(Memory::Relaxed) {
+                continue;
+            }
+            let Some(parked) = inner.stopped.get_mut(&task.owner) else {
+                inner.current = id;
+                return Next::Poll(id.0);
+            };
+            task.bell.is_queued.store(true, Memory::Relaxed);
+            parked.push(id);
         }
     }
 
@@ -303,7 +324,7 @@ impl Executor {
     fn admit(&mut self) {
         loop {
             let (fresh, dying) = {
-                let mut inner = lock(&self.sim.0);
+                let mut inner = lock(&self.sim.0.inner);
                 (std::mem::take(&mut inner.fresh), std::mem::take(&mut inner.dying))
             };
             if fresh.is_empty() && dying.is_empty() {
@@ -329,64 +350,44 @@ impl Executor {
             self.tasks.push(None);
             self.tasks.len() - 1
         });
-        let mut inner = lock(&self.sim.0);
+        let mut inner = lock(&self.sim.0.inner);
         let id = (at, inner.number());
         let bell = Bell { id, is_queued: AtomicBool::new(true), sim: self.sim.0.clone() };
-        self.tasks[at] = Some(Task { run: id.1, owner, work, bell: Arc::new(bell) });
+        let bell = Arc::new(bell);
+        let waker = Waker::from(bell.clone());
+        self.tasks[at] = Some(Task { run: id.1, owner, work, bell, waker });
         inner.ready.push_back(id);
     }
 
-    fn poll(&mut self, id: Id) {
-        let Some(task) = self.tasks[id.0].as_mut().filter(|task| task.run == id.1) else { return };
-        {
-            let mut inner = lock(&self.sim.0);
-            if let Some(parked) = inner.stopped.get_mut(&task.owner) {
-                parked.push(id);
-                return;
-            }
-        }
+    fn poll(&mut self, at: usize) {
+        let Some(task) = self.tasks[at].as_mut() else { return };
         self.polls += 1;
         task.bell.is_queued.store(false, Memory::Relaxed);
-        let waker = Waker::from(task.bell.clone());
-        if task.work.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
-            self.tasks[id.0] = None;
-            self.free.push(id.0);
+        if task.work.as_mut().poll(&mut Context::from_waker(&task.waker)).is_ready() {
+            self.tasks[at] = None;
+            self.free.push(at);
         }
-    }
-
-    /// Moves time to the next timer; false: there is none up to `end`.
-    fn advance(&mut self, end: Micros) -> bool {
-        let waker = {
-            let mut inner = lock(&self.sim.0);
-            match inner.timers.peek() {
-                Some(timer) if timer.at <= end => {
-                    inner.now = inner.now.max(timer.at);
-                    inner.timers.pop().map(|timer| timer.waker)
-                }
-                Some(_) | None => {
-                    inner.now = inner.now.max(end);
-                    None
-                }
-            }
-        };
-        let is_due = waker.is_some();
-        if let Some(waker) = waker {
-            waker.wake();
-        }
-        is_due
     }
 }
 
+/// The executor's next move.
+enum Next {
+    Admit,
+    /// The task in this place.
+    Poll(usize),
+    End,
+}
+
 impl Drop for Executor {
-    /// Tasks and timers refer to each other through the handle: they are taken apart by hand.
+    /// Tasks that were not admitted hold the handle that holds them, so they are taken out by hand.
     fn drop(&mut self) {
-        let (fresh, timers) = {
-            let mut inner = lock(&self.sim.0);
+        let fresh = {
+            let mut inner = lock(&self.sim.0.inner);
             inner.is_over = true;
-            (std::mem::take(&mut inner.fresh), std::mem::take(&mut inner.timers))
+            std::mem::take(&mut inner.fresh)
         };
         self.tasks.clear();
-        drop((fresh, timers));
+        drop(fresh);
     }
 }
 

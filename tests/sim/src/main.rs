@@ -17,6 +17,10 @@ use conclave_sim::{
 };
 use serde::{Deserialize, Serialize};
 
+/// A run allocates many small values. The system's allocator took a seventh of its time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const USAGE: &str = "usage: conclave-sim --seeds N [--from S] [--jobs N] [--json FILE] \
                      [--totals FILE] [--until-broken] [--by-place | --chained]\n       conclave-sim --mutants [--only NAME,...] [--seeds N] \
                      [--seeds-only] [--root DIR] [--jobs N] [--json FILE]\n       conclave-sim --seed S \

@@ -26,6 +26,10 @@ mod switchover;
 use conclave_core::model::{Outcome, Refusal};
 use conclave_sim::{network::Node, run::Run};
 
+/// A run allocates many small values. The system's allocator took a seventh of its time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The newest attempt is closed, and this many were opened.
 fn closed(run: &mut Run, millis: u64, epoch: u64) {
     run.until(millis, &format!("epoch {epoch} to be closed"), |world| {
