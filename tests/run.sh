@@ -60,8 +60,9 @@ default)
     ;;
 fast)
     build --tests
+    start_beside play_simulations
     play_units
-    play_simulations
+    wait_beside
     ;;
 full)
     build --all-targets

@@ -41,10 +41,13 @@ record() {
 
 play_units() {
     say "unit and golden tests"
-    local name
+    local name running=()
+    # They run at once, because many of their tests wait for timeouts.
     for name in $(names | grep -vE "$case_programs|$simulation_programs"); do
-        record "$name" within "$name" timeout "$case_limit" {}
+        record "$name" within "$name" timeout "$case_limit" {} &
+        running+=($!)
     done
+    wait "${running[@]}"
 }
 
 # play_simulations [WRAPPER...]
