@@ -229,7 +229,7 @@ pub mod gate {
 }
 
 pub mod handover {
-    pub use crate::decide::rules::handover::next;
+    pub use crate::decide::rules::handover::{is_reached_by_others, next};
 }
 
 pub mod harden {

@@ -129,7 +129,7 @@ enum Opened {
 fn open(case: Case<'_>, primary: &ServerName) -> Opened {
     let Case { view, cluster, seen } = case;
     let name = &cluster.definition.name;
-    let tally = seen.tally.clone().filter(|tally| tally.primary == *primary);
+    let tally = seen.tally.as_ref().filter(|tally| tally.primary == *primary);
     let Some(tally) = tally else { return Opened::NoCause };
     let (cause, wish) = match &cluster.attempt {
         Some(open) if open.stage.entry_nine().is_none() => match open.opening.cause.switchover() {
@@ -145,11 +145,18 @@ fn open(case: Case<'_>, primary: &ServerName) -> Opened {
             let asked = if is_deserted && !is_asserted { Cause::AckersLost } else { Cause::Manual };
             (plan.map_or(asked, |plan| Cause::Switchover { plan }), wish)
         }
-        None if is_to_be_replaced(case, &tally) => (Cause::PrimaryRestarted, None),
+        None if is_to_be_replaced(case, tally) => (Cause::PrimaryRestarted, None),
         None if is_to_be_left(case) => (Cause::AckersLost, None),
-        None if is_stalled(cluster, &tally) => (Cause::PrimaryStalled, None),
+        None if is_stalled(cluster, tally) => (Cause::PrimaryStalled, None),
         None => (Cause::PrimaryDown, None),
     };
+    // Ranking the candidates is most of a decision's cost, and nearly every decision finds the primary alive.
+    if matches!(cause, Cause::PrimaryDown | Cause::CandidateLost { .. }) {
+        let alive = gate::dead(case, None);
+        if matches!(alive[..], [Refusal::NotDown { .. } | Refusal::StillHeard { .. }]) {
+            return Opened::Refused(alive);
+        }
+    }
     let refusals = match &cause {
         Cause::CandidateLost { .. } => gate::superseding(case),
         Cause::CandidateReplaced { .. } => return Opened::NoCause,
@@ -182,7 +189,7 @@ fn open(case: Case<'_>, primary: &ServerName) -> Opened {
         cause,
         leaves_read_only,
         actor: wish.map_or_else(group, |wish| wish.actor.clone()),
-        tally,
+        tally: tally.clone(),
         wanted,
         asserted_dead: wish.is_some_and(|wish| wish.asserted_dead),
         detected_us: seen.doubt.unwrap_or_default(),
@@ -207,11 +214,16 @@ fn say_why_not(
     refusals: &[Refusal],
 ) -> Option<Move> {
     let is_told = seen.doubt.is_some() && seen.wish.is_none() && cluster.attempt.is_none();
-    let sentences: Vec<String> =
-        refusals.iter().map(|r| format!("{}: {}", r.code(), r.sentence())).collect();
-    let sentence =
-        format!("the primary may be down, but no failover starts: {}", sentences.join("; "));
-    is_told.then(|| Move::Say { cluster: name.clone(), sentence, answers_wish: false })
+    is_told.then(|| Move::Say {
+        cluster: name.clone(),
+        sentence: format!("the primary may be down, but no failover starts: {}", listed(refusals)),
+        answers_wish: false,
+    })
+}
+
+fn listed(refusals: &[Refusal]) -> String {
+    let each = refusals.iter().map(|it| format!("{}: {}", it.code(), it.sentence()));
+    each.collect::<Vec<_>>().join("; ")
 }
 
 /// Whether a restarted primary is replaced. A majority must report that it is read-only since a restart, and either the
@@ -255,10 +267,7 @@ fn is_to_be_left(case: Case<'_>) -> bool {
 
 /// Answers a refused request of an operator with every reason against it.
 fn answer_wish(case: Case<'_>) -> Option<Move> {
-    let refusals = refused_wish(case)?;
-    let sentences: Vec<String> =
-        refusals.iter().map(|r| format!("{}: {}", r.code(), r.sentence())).collect();
-    let sentence = format!("refused: {}", sentences.join("; "));
+    let sentence = format!("refused: {}", listed(&refused_wish(case)?));
     Some(Move::Say { cluster: case.cluster.definition.name.clone(), sentence, answers_wish: true })
 }
 

@@ -17,7 +17,7 @@
 //!
 //! **Source:** MySQL manual, "GTID Format and Storage"; MariaDB manual, "Global Transaction ID".
 
-use std::{collections::BTreeMap, fmt, str::FromStr};
+use std::{borrow::Borrow, cmp::Ordering, collections::BTreeMap, fmt, str::FromStr};
 
 pub use place::{Joint, Logs};
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,7 @@ use thiserror::Error;
 mod place;
 
 /// Who numbered the transactions.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Origin {
     /// A MySQL server.
     Uuid {
@@ -49,6 +49,28 @@ pub enum Origin {
         /// How its files' names begin, as in `binlog.000001`.
         base: String,
     },
+}
+
+/// The order of the variants and their fields. Nearly all tags are empty, and `memcmp` is slow on empty strings.
+impl Ord for Origin {
+    fn cmp(&self, other: &Self) -> Ordering {
+        fn key(origin: &Origin) -> (u8, Option<&str>, Option<&str>, u32, u32) {
+            match origin {
+                Origin::Uuid { uuid, tag } => {
+                    (0, Some(uuid), Some(&**tag).filter(|tag| !tag.is_empty()), 0, 0)
+                }
+                Origin::Domain { domain, server } => (1, None, None, *domain, *server),
+                Origin::Log { uuid, base } => (2, Some(uuid), Some(base), 0, 0),
+            }
+        }
+        key(self).cmp(&key(other))
+    }
+}
+
+impl PartialOrd for Origin {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Origin {
@@ -196,12 +218,28 @@ impl GtidSet {
     #[must_use]
     pub fn union(&self, other: &Self) -> Self {
         let mut out = self.clone();
-        for (origin, runs) in &other.origins {
-            let mine = out.origins.entry(origin.clone()).or_default();
-            mine.extend(runs);
-            *mine = normal(std::mem::take(mine));
-        }
+        out.add(other);
         out
+    }
+
+    /// All transactions of these sets.
+    pub fn union_of(sets: impl IntoIterator<Item = impl Borrow<Self>>) -> Self {
+        let mut out = Self::empty();
+        sets.into_iter().for_each(|set| out.add(set.borrow()));
+        out
+    }
+
+    fn add(&mut self, other: &Self) {
+        for (origin, runs) in &other.origins {
+            match self.origins.get_mut(origin) {
+                Some(mine) if mine == runs => {}
+                Some(mine) => {
+                    mine.extend(runs);
+                    *mine = normal(std::mem::take(mine));
+                }
+                None => drop(self.origins.insert(origin.clone(), runs.clone())),
+            }
+        }
     }
 
     /// The transactions of `self` that `other` lacks.
@@ -210,6 +248,7 @@ impl GtidSet {
         let mut out = Self::empty();
         for (origin, runs) in &self.origins {
             let left = match other.origins.get(origin) {
+                Some(theirs) if theirs == runs => continue,
                 Some(theirs) => runs.iter().flat_map(|run| cut(*run, theirs)).collect(),
                 None => runs.clone(),
             };
@@ -246,6 +285,9 @@ impl GtidSet {
     /// above its highest in their domain. Lower ones are behind it, or stand for no transaction.
     #[must_use]
     pub fn beyond(&self, other: &Self) -> Self {
+        if self.is_exact() {
+            return self.minus(other);
+        }
         let mut behind = other.clone();
         for (domain, server, _) in self.newest() {
             if let Some(last) = other.highest(domain) {
@@ -288,16 +330,14 @@ impl GtidSet {
 /// Sorts and joins intervals.
 fn normal(mut runs: Vec<Interval>) -> Vec<Interval> {
     runs.sort_unstable();
-    let mut out: Vec<Interval> = Vec::with_capacity(runs.len());
-    for run in runs {
-        match out.last_mut() {
-            Some(last) if run.first <= last.last.saturating_add(1) => {
-                last.last = last.last.max(run.last);
-            }
-            Some(_) | None => out.push(run),
+    runs.dedup_by(|run, last| {
+        let is_joined = run.first <= last.last.saturating_add(1);
+        if is_joined {
+            last.last = last.last.max(run.last);
         }
-    }
-    out
+        is_joined
+    });
+    runs
 }
 
 /// What is left of `run` after taking away sorted `holes`.

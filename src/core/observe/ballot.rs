@@ -70,6 +70,9 @@ impl Observer {
             Some((Answer::Down, _)) if !watch.is_confirmed(state) => {
                 (Answer::Unknown, Evidence::NotConfirmed)
             }
+            Some((Answer::Down, _)) if watch.is_behind(&state.definition, now) => {
+                (Answer::Unknown, Evidence::Stalled)
+            }
             Some(judged) => judged,
             None => (Answer::Unknown, Evidence::NotProbed),
         };

@@ -1,17 +1,15 @@
 //! Tells which observations call for a decision, and when a cluster without such observations is due for one.
 
+pub use crate::decide::handover::is_reached_by_others;
 use crate::{
     decide::{CALM_ASK, ClusterView},
-    model::{Answer, Ballot, ManagerId, Micros, Mono, Observation, ServerFacts},
+    model::{Answer, Ballot, Micros, Mono, Observation, ServerFacts},
     state::ClusterState,
 };
 
 /// The rules' short timers run out within this time after their cause. Longer ones are checked with each round of
 /// votes.
 const SHORT_TIMERS: Micros = Micros(15_000_000);
-
-/// Leadership never moves for a route that was lost less than this time ago.
-const LOST: Micros = Micros(1_000_000);
 
 /// When the leader decides on a cluster again, if nothing changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,14 +35,6 @@ pub fn due(cluster: &ClusterState, seen: &ClusterView, asked: Option<Mono>, now:
         Some(asked) if !is_timed && seen.running.is_empty() => Due::Votes(asked.plus(CALM_ASK)),
         Some(_) | None => Due::Soon,
     }
-}
-
-/// Another manager reaches a server or a host that this one has lost. Without such a cluster, leadership stays here.
-pub fn is_reached_by_others(me: ManagerId, seen: &ClusterView, now: Mono) -> bool {
-    let ballots = seen.tally.iter().flat_map(|tally| &tally.ballots);
-    let others = ballots.filter(|(manager, _)| **manager != me);
-    let mut reached = others.flat_map(|(_, counted)| &counted.ballot.routes);
-    reached.any(|route| seen.lost.get(route).is_some_and(|since| now.since(*since) >= LOST))
 }
 
 /// Whether a vote may change a decision. Some rules need fresh votes for a healthy primary, but only after a server

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use super::change;
 use crate::{
     decide::{
-        ClusterView, ackers::Attendance, hear::Tracker, suspect::PingHistory, vouch::Vouches,
+        ClusterView, ackers::Attendance, hear::Tracker, suspect::PingHistory, view::FRESH,
+        vouch::Vouches,
     },
     model::{
         Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId, Hearing, ManagerId,
-        MhaScript, Micros, Mono, Observation, Outcome, ServerDefinition, ServerName, Tally,
+        MhaScript, Micros, Mono, Observation, Outcome, Receiver, ServerDefinition, ServerName,
+        Tally,
     },
     state::ClusterState,
 };
@@ -84,6 +86,17 @@ impl Watch {
         let is_asked = hooks.any(|mha| mha.script == MhaScript::SecondaryCheck);
         let since = self.own_trouble().unwrap_or_default();
         !is_asked || self.checked.is_some_and(|(began, confirmed)| confirmed && began >= since)
+    }
+
+    /// A replica was receiving at its last probe, and this manager is late with the next one. Its vote would lack that
+    /// replica's veto.
+    pub(super) fn is_behind(&self, definition: &ClusterDefinition, now: Mono) -> bool {
+        let looks = definition.servers.iter().filter_map(|it| self.view.observations.get(&it.name));
+        let mut outdated = looks.filter(|look| now.since(look.at) > FRESH);
+        outdated.any(|look| {
+            let link = look.seen.as_ref().ok().and_then(|facts| facts.replica.as_ref());
+            link.is_some_and(|link| link.receiver == Receiver::On)
+        })
     }
 
     /// Records a probe, unless a newer one of that server has ended first. Returns whether it shows a change.

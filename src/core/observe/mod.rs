@@ -8,7 +8,8 @@ mod cluster;
 mod tests;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
+    hash::{BuildHasherDefault, DefaultHasher},
     sync::Arc,
 };
 
@@ -75,13 +76,21 @@ pub struct Observer {
     stalled: Option<(Mono, Micros)>,
     patience: Micros,
     nonce: u64,
-    clusters: BTreeMap<ClusterName, Watch>,
+    /// Every probe looks its cluster up here. No result depends on the order, and the hasher has no random key.
+    clusters: HashMap<ClusterName, Box<Watch>, BuildHasherDefault<DefaultHasher>>,
 }
 
 impl Observer {
     /// A manager that has just started.
     pub fn new(me: ManagerId, now: Mono) -> Self {
-        Self { me, beat: now, stalled: None, patience: STALL, nonce: 0, clusters: BTreeMap::new() }
+        Self {
+            me,
+            beat: now,
+            stalled: None,
+            patience: STALL,
+            nonce: 0,
+            clusters: HashMap::default(),
+        }
     }
 
     /// The manager whose observations these are.
@@ -345,6 +354,9 @@ impl Observer {
 
     fn watch(&mut self, cluster: &ClusterName, now: Mono) -> &mut Watch {
         self.beat(now);
-        self.clusters.entry(cluster.clone()).or_insert_with(|| Watch::new(now))
+        if !self.clusters.contains_key(cluster) {
+            self.clusters.insert(cluster.clone(), Box::new(Watch::new(now)));
+        }
+        self.clusters.get_mut(cluster).expect("it was just inserted")
     }
 }

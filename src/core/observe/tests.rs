@@ -84,6 +84,20 @@ fn manager_abstains_after_a_stall_until_it_has_pinged_again() {
 }
 
 #[test]
+fn manager_that_is_late_with_the_poll_of_a_receiving_replica_does_not_vote_down() {
+    let mut manager = Manager::new();
+    manager.probe(2, replica_facts(2, 1, run(1, 9)));
+    manager.ping_until_down();
+    manager.pass(2_200);
+    assert_eq!(manager.answer().0, Answer::Down);
+    manager.pass(1);
+    assert_eq!(manager.answer(), (Answer::Unknown, Evidence::Stalled));
+    let failed = Observation { at: manager.now, ..crate::fixture::no_look(2) };
+    manager.observer.looked(manager.group.cluster(), failed, manager.now);
+    assert_eq!(manager.answer().0, Answer::Down);
+}
+
+#[test]
 fn secondary_check_counts_only_if_it_began_during_the_outage() {
     let mut manager = Manager::new();
     let mha =

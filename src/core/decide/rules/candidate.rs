@@ -59,9 +59,9 @@ pub fn rank(
         (name.clone(), errant.get(name).map_or_else(|| set.clone(), |own| set.minus(own)))
     };
     let clean: BTreeMap<ServerName, GtidSet> = received.iter().map(clean).collect();
-    let all = clean.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
+    let all = GtidSet::union_of(clean.values());
     let givers = clean.iter().filter(|(name, _)| !filter::keeps_to_itself(cluster, seen, name));
-    let to_be_had = givers.fold(GtidSet::empty(), |sum, (_, set)| sum.union(set));
+    let to_be_had = GtidSet::union_of(givers.map(|(_, set)| set));
     let target = target(cluster, seen, &clean);
     let primaries: BTreeSet<_> = cluster.regimes.iter().map(|regime| &regime.primary).collect();
     let primary_rack = cluster.primary().and_then(|name| cluster.definition.server(name));
@@ -200,7 +200,7 @@ fn target(
         true => common.union(&set.beyond(&common)).minus(&on_disks),
         false => set.clone(),
     };
-    received.iter().map(share).fold(GtidSet::empty(), |sum, set| sum.union(&set))
+    GtidSet::union_of(received.iter().map(share))
 }
 
 /// Compared in this order; smaller is better.
@@ -490,12 +490,12 @@ fn errants(
         Some(&look.seen.as_ref().ok()?.executed)
     });
     let bases = cluster.regimes.iter().map(|regime| &regime.base);
-    let known = seen_on_primaries.chain(bases).fold(GtidSet::empty(), |sum, set| sum.union(set));
+    let known = GtidSet::union_of(seen_on_primaries.chain(bases));
     let mut out = BTreeMap::new();
-    for (name, set) in received {
+    for (name, set) in received.iter().filter(|(_, set)| !set.is_subset(&known)) {
         let others =
             received.iter().filter(|(other, _)| !chain::share_a_branch(cluster, name, other));
-        let baseline = others.fold(known.clone(), |sum, (_, set)| sum.union(set));
+        let baseline = GtidSet::union_of(others.map(|(_, set)| set).chain([&known]));
         if baseline.is_empty() {
             continue;
         }

@@ -69,6 +69,10 @@ pub fn judge(case: Case<'_>, attempt: &Attempt) -> Fence {
     let tried_out = fences.iter().all(|step| is_met(step) || failures(step) >= TRIES)
         && attempt.steps.iter().filter(|step| is_called(step)).all(is_called_out);
     let waited = view.now.since(seen.opened_at.unwrap_or(seen.progress_at));
+    let is_late = |step: &StepRecord| {
+        let silent = seen.silent_hosts.get(&step.target).map(|since| view.now.since(*since));
+        waited.max(silent.unwrap_or_default()) >= Micros::from(policy.fence_patience_ms)
+    };
     // Mode `best_effort` goes on without a proof only where the server is taken for dead.
     let is_alive = attempt.opening.cause == Cause::PrimaryStalled || cluster.was_replaced(old);
     let mode =
@@ -78,7 +82,7 @@ pub fn judge(case: Case<'_>, attempt: &Attempt) -> Fence {
             is_enough: all_met
                 || is_asserted
                 || fences.iter().all(|step| step.met().is_some() || step.has_failed())
-                || waited >= Micros::from(policy.fence_patience_ms),
+                || fences.iter().all(|step| is_met(step) || is_late(step)),
             is_hopeless: false,
             is_awaited: false,
         },

@@ -72,7 +72,7 @@ pub(super) fn own_doubts(view: &View) -> Vec<Refusal> {
 }
 
 /// The two keys.
-pub(super) fn dead(case: Case<'_>, wish: Option<&Wish>) -> Vec<Refusal> {
+pub(in crate::decide) fn dead(case: Case<'_>, wish: Option<&Wish>) -> Vec<Refusal> {
     let Case { view, cluster, seen } = case;
     let Some(primary) = cluster.primary() else {
         return vec![Refusal::NoPrimary {
@@ -111,12 +111,14 @@ pub(super) fn dead(case: Case<'_>, wish: Option<&Wish>) -> Vec<Refusal> {
     }
 }
 
-/// The primary has just been started, and answers this manager: the others, whose ballots say that it is
-/// down, need another moment to notice.
+/// The primary has just been started, and has answered this manager since the suspicion began. The other managers
+/// vote it down because they need another moment to notice.
 pub(super) fn returned(case: Case<'_>) -> Option<Refusal> {
     let server = case.cluster.primary()?;
     let facts = case.facts(server)?;
-    let is_new = facts.uptime_seconds < RETURNING_SECONDS;
+    let age = case.view.now.since(case.seen.observations.get(server)?.at);
+    let is_outdated = case.seen.doubt.is_some_and(|doubt| doubt < age);
+    let is_new = facts.uptime_seconds < RETURNING_SECONDS && !is_outdated;
     is_new.then(|| Refusal::PrimaryAlive { server: server.clone() })
 }
 
@@ -345,7 +347,7 @@ fn coverage_refusals(
     if let Some((what, regime)) = seen.unarmed.clone().or(told).zip(cluster.regime()) {
         return vec![Refusal::Requirement { server: regime.primary.clone(), what }];
     }
-    let union = received.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
+    let union = GtidSet::union_of(received.values());
     let intact: BTreeSet<ServerName> = reached.intersection(vouched).cloned().collect();
     let regimes = cluster.to_revoke();
     // A candidate that is replaced hands on all that it has by itself.

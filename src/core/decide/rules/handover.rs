@@ -18,9 +18,9 @@ use super::gate;
 use crate::{
     decide::{
         case::Case,
-        view::{Move, View},
+        view::{ClusterView, Move, View},
     },
-    model::{Attempt, ClusterName, ManagerId, Micros, Refusal, Route, ServerName, StepKind},
+    model::{Attempt, ClusterName, ManagerId, Micros, Mono, Refusal, Route, ServerName, StepKind},
     state::ClusterState,
 };
 
@@ -42,7 +42,8 @@ type Ways = BTreeSet<(ClusterName, Route)>;
 
 /// Leadership is handed over, if another manager is better placed.
 pub fn next(view: &View) -> Option<Move> {
-    let is_whole = view.clusters.values().all(|seen| seen.lost.is_empty());
+    let is_whole =
+        !view.clusters.values().any(|seen| is_reached_by_others(view.me, seen, view.now));
     let is_recent = view.handed_at.is_some_and(|at| view.now.since(at) < PAUSE);
     // Whoever waits for an answer gets it from here.
     let is_asked = view.clusters.values().any(|seen| seen.wish.is_some());
@@ -61,6 +62,14 @@ pub fn next(view: &View) -> Option<Move> {
     let won: Vec<String> = here.difference(&there).map(|(_, route)| told(route)).collect();
     let why = format!("the new leader can reach {}, and this manager cannot", won.join(", "));
     (weight(&there) < weight(&here)).then_some(Move::HandOver { to, why })
+}
+
+/// Another manager reaches a server or a host that this one has lost. Without such a cluster, leadership stays here.
+pub fn is_reached_by_others(me: ManagerId, seen: &ClusterView, now: Mono) -> bool {
+    let ballots = seen.tally.iter().flat_map(|tally| &tally.ballots);
+    let others = ballots.filter(|(manager, _)| **manager != me);
+    let mut reached = others.flat_map(|(_, counted)| &counted.ballot.routes);
+    reached.any(|route| seen.lost.get(route).is_some_and(|since| now.since(*since) >= URGENT))
 }
 
 /// Servers weigh more than their hosts.
@@ -135,7 +144,7 @@ fn stands_still(case: Case<'_>) -> bool {
 /// For want of these a dead primary is not replaced, and for nothing else.
 fn refused(case: Case<'_>) -> BTreeSet<Route> {
     let Case { cluster, seen, .. } = case;
-    if seen.doubt.is_none() {
+    if seen.doubt.is_none() || !gate::dead(case, None).is_empty() {
         return BTreeSet::new();
     }
     let refusals = gate::superseding(case);

@@ -51,6 +51,10 @@ impl Tracker {
             self.still = Some(look.at.since(self.moved_by));
             return;
         }
+        // The silence of a failed source says nothing about the link to its successor.
+        if self.last.as_ref().is_some_and(|(_, before)| *before != seen.1) {
+            *self = Self::default();
+        }
         // A first look counts as movement, until the next ones tell.
         self.gaps.record(self.still.take().unwrap_or_default(), now);
         (self.moved, self.moved_by) = (Some(look.at), now);
@@ -108,6 +112,8 @@ impl Tracker {
                 let patience = match self.still {
                     // The age of a look that showed movement is no evidence of silence.
                     None => u64::MAX,
+                    // Neither are two looks between two heartbeats.
+                    Some(still) if still < period.into() => u64::MAX,
                     Some(still) if policy.adaptive_silence && still >= self.overdue(period) => 0,
                     Some(_) => patience,
                 };

@@ -224,7 +224,7 @@ impl Vouches {
             let seen = self.boots.get(&look.server).zip(look.seen.as_ref().ok());
             seen.is_some_and(|((known, had), facts)| {
                 (boot(look.at, facts.uptime_seconds) - known).abs() <= SLACK
-                    && had.is_subset(&facts.received())
+                    && (had.is_subset(&facts.executed) || had.is_subset(&facts.received()))
             })
         };
         looks.filter(is_same).map(|look| look.server.clone()).collect()

@@ -514,3 +514,17 @@ fn replica_that_is_down_or_broken_is_in_the_way_only_if_all_are_needed_and_it_is
         assert_eq!([codes(false, false), codes(true, true)], [[""; 0]; 2]);
     }
 }
+
+#[test]
+fn young_primary_has_returned_only_if_it_answered_after_the_suspicion_began() {
+    let suspected_for = |ms: u64| {
+        let mut young = primary_facts(1, run(1, 9));
+        young.uptime_seconds = 3;
+        let mut view = bereft_view(&Group::adopted());
+        seen(&mut view).observations.insert(name(1), look(1, young));
+        seen(&mut view).doubt = Some(Millis(ms).into());
+        all(&view)
+    };
+    assert_eq!(suspected_for(101), [Refusal::PrimaryAlive { server: name(1) }]);
+    assert_eq!(suspected_for(99), []);
+}

@@ -115,3 +115,16 @@ fn link_whose_heartbeats_were_late_gets_more_time() {
     assert!(!is_silent_adaptively(&looks(2149), 2149));
     assert!(is_silent_adaptively(&looks(2150), 2150));
 }
+
+#[test]
+fn outage_of_the_previous_source_gives_a_link_no_more_time() {
+    let of_db3 = |ms| at(ms, replica_facts(2, 3, run(1, 9)));
+    let looks = [of_db3(0), of_db3(1200), beats(1300, 1), beats(2050, 1)];
+    assert!(is_silent_adaptively(&looks, 2050));
+}
+
+#[test]
+fn two_polls_within_one_heartbeat_period_prove_no_silence_however_old_they_are() {
+    let looks = [beats(0, 1), beats(100, 1)];
+    assert_eq!(judge(&looks, 2400), Hearing::Hears { age: Micros(2_400_000) });
+}

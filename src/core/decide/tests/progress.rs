@@ -216,13 +216,14 @@ fn quorum_mode_elects_beside_the_fence_and_waits_for_it_only_so_long_before_it_o
     let fence = group.steps("fence")[0];
     group.begin(fence);
     group.meet("stop_receiver", &run(1, 9));
-    let after = |group: &Group, millis| {
+    let at = |group: &Group, millis| {
         let mut view = bereft_view(group);
         seen(&mut view).observations.insert(name(3), look(3, replica_facts(3, 2, run(1, 9))));
         seen(&mut view).running.insert(fence, NOW);
         seen(&mut view).opened_at = Some(NOW.minus(Millis(millis)));
-        short(&next(&view))
+        view
     };
+    let after = |group: &Group, millis| short(&next(&at(group, millis)));
     assert_eq!(after(&group, 0), ["propose elect"]);
     group.elect();
     group.pass();
@@ -230,6 +231,14 @@ fn quorum_mode_elects_beside_the_fence_and_waits_for_it_only_so_long_before_it_o
     group.meet("follow", &run(1, 9));
     assert_eq!(after(&group, 299), [""; 0]);
     assert_eq!(after(&group, 300), ["run open_for_writes db2"]);
+    let with_silent_host = |server, millis| {
+        let mut view = at(&group, 0);
+        seen(&mut view).silent_hosts.insert(name(server), NOW.minus(Millis(millis)));
+        short(&next(&view))
+    };
+    assert_eq!(with_silent_host(1, 299), [""; 0]);
+    assert_eq!(with_silent_host(1, 300), ["run open_for_writes db2"]);
+    assert_eq!(with_silent_host(3, 300), [""; 0]);
 }
 
 #[test]

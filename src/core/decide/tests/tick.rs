@@ -73,6 +73,8 @@ fn primary_that_has_just_come_back_is_not_replaced_because_the_others_have_yet_t
         let mut back = primary_facts(1, run(1, 9));
         (back.read_only, back.uptime_seconds) = (true, uptime);
         seen(&mut view).observations.insert(name(1), look(1, back));
+        // The other managers have suspected it since it died.
+        seen(&mut view).doubt = Some(Millis(12_000).into());
         moves(&view)
     };
     let told = moves_with(9);
