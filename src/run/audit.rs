@@ -10,12 +10,16 @@ use conclave_core::{
     state::ClusterState,
 };
 
-use super::probe::{State, Supervisor};
+use super::{
+    load::Rank,
+    probe::{State, Supervisor},
+};
 use crate::adapters::clock::SystemClock;
 
 const PAUSE: Millis = Millis(1000);
-/// The longest stretched pause. A server with a blockage is audited at the usual rate.
+/// The longest stretched pause, and that of a follower's audits of a replica. A server with a blockage is audited at the usual rate.
 const STRETCHED: Millis = Millis(10_000);
+const STRETCHED_SPARE: Millis = Millis(30_000);
 /// The setup is asked for in one of so many audits.
 const SETUP_EVERY: u64 = 5;
 const PATIENCE: Micros = Micros(3_000_000);
@@ -27,7 +31,7 @@ impl Supervisor {
     pub(super) async fn audits(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
         tokio::join!(
             self.audit_server(state, cluster, server),
-            self.audit_host(state, cluster, server)
+            Box::pin(self.audit_host(state, cluster, server))
         );
     }
 
@@ -59,13 +63,25 @@ impl Supervisor {
                     self.live.audited(cluster, server, |audit| audit.setup = Some((began, setup)));
                 }
             }
+            // Of a follower's audits, only the primary's count in its votes.
+            let is_needed = agreed.is_primary(server) || self.is_leader();
             drop((turn, agreed));
             // An alarm ends a stretched pause, because a failover ranks the candidates by their audits.
-            let pause = self.pace.stretched_far(PAUSE, STRETCHED);
+            let pause =
+                self.pace.stretched_far(PAUSE, if is_needed { STRETCHED } else { STRETCHED_SPARE });
             if pause > PAUSE && !is_blocked && !is_woken {
-                is_woken = self.pace.is_woken(&mut alarm, pause).await;
+                is_woken = self.pace.is_woken(&mut alarm, pause, Rank::Spare).await;
+                match is_woken {
+                    true if self.pace.is_crowded() && !self.is_leader() => {
+                        self.pace.load.enter(Rank::Spare).await;
+                    }
+                    true => self.give_way(cluster).await,
+                    false => {}
+                }
             } else {
-                self.pace.routine(PAUSE).await;
+                let is_needed = is_blocked || is_woken && self.is_leader();
+                let rank = if is_needed { Rank::Needed } else { Rank::Spare };
+                self.pace.ranked(PAUSE, rank).await;
                 is_woken = false;
             }
         }

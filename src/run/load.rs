@@ -2,7 +2,10 @@
 //!
 //! Two mechanisms work together. The pauses of probes that can wait are stretched by the number of servers per core.
 //! And routine probes start in batches, which shrink when this manager's own timers are late, or when many pings are
-//! slow at once. Raft, votes, steps and the probes of suspected clusters then queue behind one small batch at most.
+//! slow at once. Raft, votes and steps then queue behind one small batch at most.
+//!
+//! An overloaded manager suspects healthy primaries, and a suspicion calls for more probes. So that this cannot feed
+//! itself, these probes wait for a batch too, unless the primary has refused a connection.
 
 use std::{
     num::NonZero,
@@ -36,6 +39,23 @@ const SLOW_PINGS: u64 = 2;
 /// So does one unanswered slow ping for this many servers. With three servers each, that is an eighth of the primaries.
 const SERVERS_PER_HANGING: u64 = 24;
 
+/// While many failovers begin, spare probes wait for this long after the last of them, in microseconds.
+const ROOM: u64 = 2_500_000;
+
+/// Spare probes get a batch of their own, which is this many times smaller.
+const SPARE_SHARE: u64 = 3;
+
+/// Each kind of probe has a batch of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rank {
+    /// Pings and polls. Votes, status and the checks of load balancers depend on their age.
+    Needed,
+    /// Audits and other checks, which can wait for a few seconds.
+    Spare,
+    /// The probes of a suspected cluster. They wait for a batch only while the manager is congested.
+    Suspected,
+}
+
 /// Counts a slow ping as unanswered, until it is dropped.
 pub(super) struct Hanging<'a>(&'a AtomicU64);
 
@@ -65,7 +85,10 @@ pub(super) struct Load {
     slow: AtomicU64,
     /// The slow pings that are still unanswered.
     hanging: AtomicU64,
-    admitted: Semaphore,
+    /// Spare probes wait until this many microseconds after the start.
+    room_until: AtomicU64,
+    /// The free places in this slot's batches, by [`Rank`].
+    admitted: [Semaphore; 3],
 }
 
 impl Default for Load {
@@ -85,7 +108,8 @@ impl Load {
             batch: AtomicU64::new(LEAST_BATCH),
             slow: AtomicU64::new(0),
             hanging: AtomicU64::new(0),
-            admitted: Semaphore::new(0),
+            room_until: AtomicU64::new(0),
+            admitted: [0; 3].map(Semaphore::new),
         }
     }
 
@@ -108,6 +132,11 @@ impl Load {
         Hanging(&self.hanging)
     }
 
+    /// Many clusters have just become suspected.
+    pub(super) fn make_room(&self) {
+        self.room_until.store(self.start.elapsed().as_micros() as u64 + ROOM, Relaxed);
+    }
+
     /// The batches have shrunk, so a slow ping says little about its server.
     pub(super) fn is_congested(&self) -> bool {
         self.is_large() && self.batch.load(Relaxed) < BATCH_PER_CORE * self.cores / 2
@@ -126,17 +155,24 @@ impl Load {
 
     /// Waits for the slot in which `span` ends, and then for a place in a batch. The pause is shortened at random by up
     /// to a slot, so that probes which began together drift apart.
-    pub(super) async fn wait(&self, span: Duration) {
+    pub(super) async fn wait(&self, span: Duration, rank: Rank) {
         let now = self.start.elapsed();
         let random = u64::from(now.subsec_nanos()).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 63;
         let slot = ((now + span).as_micros() / SLOT.as_micros()) as u64;
         let slot = slot.saturating_sub(if span >= SLOT * 20 { random } else { 0 });
         let due = self.start + Duration::from_micros(slot * SLOT.as_micros() as u64);
         tokio::time::sleep_until(due).await;
-        if let Ok(place) = self.admitted.acquire().await {
+        self.enter(rank).await;
+        if rank == Rank::Needed {
+            self.worst.fetch_max(due.elapsed().as_micros() as u64, Relaxed);
+        }
+    }
+
+    /// Waits for a place in a batch.
+    pub(super) async fn enter(&self, rank: Rank) {
+        if let Ok(place) = self.admitted[rank as usize].acquire().await {
             place.forget();
         }
-        self.worst.fetch_max(due.elapsed().as_micros() as u64, Relaxed);
     }
 
     /// Waits for the next slot, and admits its batch. A slot that was missed is not made up for.
@@ -157,8 +193,11 @@ impl Load {
             (batch, false) => (batch + 2 * self.cores).min(BATCH_PER_CORE * self.cores),
         };
         self.batch.store(batch, Relaxed);
-        self.admitted
-            .add_permits((batch as usize).saturating_sub(self.admitted.available_permits()));
+        let makes_room = (self.start.elapsed().as_micros() as u64) < self.room_until.load(Relaxed);
+        let spare = if makes_room { 1 } else { batch / SPARE_SHARE };
+        for (places, wanted) in self.admitted.iter().zip([batch, spare, batch]) {
+            places.add_permits((wanted as usize).saturating_sub(places.available_permits()));
+        }
         let (before, worst) = (self.delay.load(Relaxed), self.worst.swap(0, Relaxed));
         self.delay.store(before - before / WEIGHT + worst / WEIGHT, Relaxed);
     }
@@ -199,10 +238,26 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn audits_make_room_for_many_failovers_and_polls_do_not() {
+        let load = with(2, 3000);
+        let places = || {
+            load.admitted.iter().for_each(|places| _ = places.forget_permits(usize::MAX));
+            load.open_slot(Duration::ZERO);
+            load.admitted.each_ref().map(Semaphore::available_permits)
+        };
+        (0..100).for_each(|_| load.open_slot(Duration::ZERO));
+        assert_eq!(places(), [120, 40, 120]);
+        load.make_room();
+        assert_eq!(places(), [120, 1, 120]);
+        tokio::time::sleep(Duration::from_micros(ROOM)).await;
+        assert_eq!(places(), [120, 40, 120]);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn late_manager_starts_few_routine_probes_at_a_time() {
         let load = with(2, 3000);
         let mut probes: FuturesUnordered<_> =
-            (0..1000).map(|_| load.wait(Duration::ZERO)).collect();
+            (0..1000).map(|_| load.wait(Duration::ZERO, Rank::Needed)).collect();
         let mut started = async |late, slots| {
             let mut count = 0;
             for _ in 0..slots {

@@ -13,7 +13,7 @@ use std::{
 use conclave_core::model::{Micros, Millis};
 use tokio::{sync::watch, time::Instant};
 
-use super::load::Load;
+use super::load::{Load, Rank};
 
 /// So late a pause may end on a machine that has enough to do, µs.
 const USUAL: u64 = 20_000;
@@ -26,6 +26,13 @@ const MOST: u64 = 500_000;
 
 /// This many servers are polled at the full rate of a suspicion. More of them share that rate.
 const CROWD: u64 = 24;
+
+/// Beyond this many servers with urgent polls, their longest pauses grow too, up to this many times.
+const THRONG: u64 = 400;
+const THRONG_MOST: u64 = 3;
+
+/// A congested manager waits this many times longer for an answer. A timeout would cost a new connection.
+const PATIENCE: u64 = 2;
 
 /// Counts a server among those with urgent polls, until it is dropped.
 pub(super) struct Urgency<'a>(&'a AtomicU64);
@@ -89,31 +96,37 @@ impl Pace {
         }
     }
 
-    /// The pause before a routine probe.
+    /// The pause before a spare probe.
     pub(super) async fn routine(&self, span: Millis) {
+        self.ranked(span, Rank::Spare).await;
+    }
+
+    /// The pause before a routine probe.
+    pub(super) async fn ranked(&self, span: Millis, rank: Rank) {
         match self.load.is_large() {
-            true => self.load.wait(Duration::from_millis(span.0)).await,
+            true => self.load.wait(Duration::from_millis(span.0), rank).await,
             false => self.rest(span).await,
         }
     }
 
-    /// The same, unless the bell rings first. Returns whether it did.
-    pub(super) async fn is_woken(&self, bell: &mut watch::Receiver<u64>, span: Millis) -> bool {
+    /// The pause before a routine probe, unless the bell rings first. Returns whether it did.
+    pub(super) async fn is_woken(
+        &self,
+        bell: &mut watch::Receiver<u64>,
+        span: Millis,
+        rank: Rank,
+    ) -> bool {
         tokio::select! {
             biased;
             () = self.until(bell) => true,
-            () = self.routine(span) => false,
+            () = self.ranked(span, rank) => false,
         }
-    }
-
-    pub(super) async fn routine_unless(&self, bell: &mut watch::Receiver<u64>, span: Millis) {
-        self.is_woken(bell, span).await;
     }
 
     /// Keeps the first probes of many clusters from starting at once.
     pub(super) async fn first(&self) {
         if self.load.is_large() {
-            self.load.wait(Duration::ZERO).await;
+            self.load.wait(Duration::ZERO, Rank::Needed).await;
         }
     }
 
@@ -134,12 +147,27 @@ impl Pace {
 
     pub(super) fn urgency(&self) -> Urgency<'_> {
         self.urgent.fetch_add(1, Ordering::Relaxed);
+        if self.is_crowded() {
+            self.load.make_room();
+        }
         Urgency(&self.urgent)
+    }
+
+    /// So many servers have urgent polls that these share a rate.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.load.is_large() && self.urgent.load(Ordering::Relaxed) > CROWD
     }
 
     /// A pause under suspicion. It grows up to `most` while many clusters are suspected.
     pub(super) fn crowded(&self, span: Millis, most: Millis) -> Millis {
-        Millis(span.0 * self.urgent.load(Ordering::Relaxed).div_ceil(CROWD)).min(most).max(span)
+        let urgent = self.urgent.load(Ordering::Relaxed);
+        let most = most.0 * urgent.div_ceil(THRONG).clamp(1, THRONG_MOST);
+        Millis((span.0 * urgent.div_ceil(CROWD)).min(most)).max(span)
+    }
+
+    /// How long a probe may take.
+    pub(super) fn patience(&self, usual: Millis) -> Millis {
+        Millis(usual.0 * if self.load.is_congested() { PATIENCE } else { 1 })
     }
 }
 
@@ -157,7 +185,9 @@ mod tests {
     fn many_suspected_servers_share_the_rate_of_a_few() {
         let pace = Pace::default();
         let pause = || pace.crowded(Millis(20), Millis(250)).0;
-        let mut urgent: Vec<_> = (0..CROWD * 20).map(|_| pace.urgency()).collect();
+        let mut urgent: Vec<_> = (0..3000).map(|_| pace.urgency()).collect();
+        assert_eq!(pause(), 750);
+        urgent.truncate(THRONG as usize);
         assert_eq!(pause(), 250);
         urgent.truncate(CROWD as usize * 3);
         assert_eq!(pause(), 60);

@@ -7,10 +7,11 @@ use conclave_core::{
     model::{ClusterName, MhaHook, MhaScript, Micros, Millis, Mono, PingType, Policy, ServerName},
     ports::{Clock, Place},
 };
-use tokio::time::timeout;
+use tokio::{sync::watch, time::timeout};
 
 use super::{
     live::Bell,
+    load::Rank,
     probe::{State, Supervisor, target},
 };
 use crate::adapters::{
@@ -27,7 +28,7 @@ const CROWDED_PING: Millis = Millis(250);
 
 /// The longest stretched pauses between pings over the standing connection, and between new connections.
 const STRETCHED_PING: Millis = Millis(500);
-const STRETCHED_FRESH: Millis = Millis(10_000);
+const STRETCHED_FRESH: Millis = Millis(30_000);
 
 /// A ping is slow if it takes this much longer than twice the fastest one. The manager then polls the replicas, so that
 /// their silence is measured from then on.
@@ -47,8 +48,33 @@ impl Supervisor {
             self.standing(&place, &policy),
             self.fresh(&place, &policy),
             self.tell(&place),
-            self.second(state, &place, &policy),
+            // Boxed, so that their memory is freed if the cluster does not need them.
+            Box::pin(self.second(state, &place, &policy)),
+            Box::pin(self.host(&place)),
         );
+    }
+
+    /// Sends a keepalive to the host of a suspected primary. A failover does not wait for the fence of a silent host.
+    async fn host(&self, place: &Place) {
+        if place.server.ssh.is_none() {
+            return;
+        }
+        let mut vote = self.live.bell(&place.cluster, Bell::Vote, SystemClock.now());
+        loop {
+            self.pace.until(&mut vote).await;
+            let Some(answer) = self.remote.keepalive(place) else { continue };
+            let (live, cluster, server) =
+                (self.live.clone(), place.cluster.clone(), place.server.name.clone());
+            // This task ends with the change of the primary, and the keepalive has to outlast it.
+            let keepalive = tokio::spawn(async move {
+                live.with(&cluster, |seen| {
+                    _ = seen.silent_hosts.insert(server.clone(), SystemClock.now())
+                });
+                answer.await;
+                live.with(&cluster, |seen| _ = seen.silent_hosts.remove(&server));
+            });
+            drop(keepalive.await);
+        }
     }
 
     /// As long as this manager suspects the primary, runs its secondary check, if the cluster has one.
@@ -97,17 +123,18 @@ impl Supervisor {
         let mut fastest = None;
         loop {
             let (began, was_connected) = (SystemClock.now(), pinger.is_connected());
-            let ping = pinger.ping_standing(policy.ping, deadline(&pinger, policy, began));
+            let ping =
+                pinger.ping_standing(policy.ping, self.ping_deadline(&pinger, policy, began));
             let outcome = self.unless_overdue((place, policy), began, &mut fastest, ping).await;
             let may_hurry = began.since(hurried_at) >= HASTE;
             let is_lost = was_connected && matches!(outcome, PingOutcome::Refused { .. });
             match self.note(place, policy, (began, &outcome)) {
                 Some(_) if is_lost && may_hurry => hurried_at = began,
-                Some(soon) => self.pace.rest(self.pace.crowded(soon, CROWDED_PING)).await,
+                Some(soon) => self.again(place, self.pace.crowded(soon, CROWDED_PING)).await,
                 None => {
                     let pause = self.pace.stretched(policy.ping_interval_ms, longest);
                     tokio::select! {
-                        () = self.pace.routine_unless(&mut alarm, pause) => {}
+                        () = self.next(place, &mut alarm, (pause, Rank::Needed)) => {}
                         () = pinger.closed(), if may_hurry => {}
                     }
                 }
@@ -122,23 +149,48 @@ impl Supervisor {
         let mut fastest = None;
         loop {
             let began = SystemClock.now();
-            let ping = Box::pin(pinger.ping_fresh(deadline(&pinger, policy, began)));
-            let (outcome, longest) = match policy.ping {
+            let ping = Box::pin(pinger.ping_fresh(self.ping_deadline(&pinger, policy, began)));
+            let (outcome, (longest, crowded), rank) = match policy.ping {
                 // These are the only pings.
                 PingType::Connect => {
-                    (self.unless_overdue((place, policy), began, &mut fastest, ping).await, calm)
+                    let outcome = self.unless_overdue((place, policy), began, &mut fastest, ping);
+                    (outcome.await, (calm, CROWDED_PING), Rank::Needed)
                 }
-                PingType::Select | PingType::Insert => (ping.await, STRETCHED_FRESH),
+                PingType::Select | PingType::Insert => {
+                    (ping.await, (STRETCHED_FRESH, calm), Rank::Spare)
+                }
             };
             match self.note(place, policy, (began, &outcome)) {
-                Some(soon) => self.pace.rest(self.pace.crowded(soon, CROWDED_PING)).await,
+                Some(soon) => self.again(place, self.pace.crowded(soon, crowded)).await,
                 None => {
-                    self.pace
-                        .routine_unless(&mut alarm, self.pace.stretched_far(calm, longest))
-                        .await
+                    let pause = self.pace.stretched_far(calm, longest);
+                    self.next(place, &mut alarm, (pause, rank)).await;
                 }
             }
         }
+    }
+
+    /// The pause before the next ping of a suspected primary.
+    async fn again(&self, place: &Place, pause: Millis) {
+        self.pace.rest(pause).await;
+        self.give_way(&place.cluster).await;
+    }
+
+    /// The pause before a routine ping, which an alarm ends.
+    async fn next(
+        &self,
+        place: &Place,
+        alarm: &mut watch::Receiver<u64>,
+        (pause, rank): (Millis, Rank),
+    ) {
+        if self.pace.is_woken(alarm, pause, rank).await {
+            self.give_way(&place.cluster).await;
+        }
+    }
+
+    /// A new connection takes up to ten round trips.
+    fn ping_deadline(&self, pinger: &Pinger, policy: &Policy, began: Mono) -> Mono {
+        began.plus(self.pace.patience(policy.connect_deadline_ms)).plus(pinger.round_trips(10))
     }
 
     /// Waits for a ping. An overdue one is recorded as silent while it goes on, so a late answer still counts.
@@ -221,12 +273,9 @@ impl Supervisor {
                 continue;
             };
             Box::pin(self.booths.nudge(&place.cluster, &place.server.name, span)).await;
-            self.pace.rest_unless(&mut vote, self.pace.crowded(NUDGE, CROWDED_NUDGE)).await;
+            self.pace
+                .rest_unless(&mut vote, self.pace.crowded(NUDGE, CROWDED_NUDGE).min(CROWDED_NUDGE))
+                .await;
         }
     }
-}
-
-/// A new connection takes up to ten round trips.
-fn deadline(pinger: &Pinger, policy: &Policy, began: Mono) -> Mono {
-    began.plus(policy.connect_deadline_ms).plus(pinger.round_trips(10))
 }

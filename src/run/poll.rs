@@ -3,14 +3,18 @@
 use conclave_core::{
     model::{ClusterName, Micros, Millis, Mono, Observation, ServerFacts, ServerName},
     observe::change,
-    ports::{Clock, Mysql, Place},
+    ports::{Clock, Place},
 };
 
 use super::{
     live::{Attention, Bell},
+    load::Rank,
     probe::{State, Supervisor, target},
 };
-use crate::adapters::clock::SystemClock;
+use crate::adapters::{
+    clock::SystemClock,
+    mysql::{Poll, Sight},
+};
 
 /// Polls are this many times more frequent under suspicion, and while a failover may be waiting for them.
 const SUSPECTED: u64 = 5;
@@ -41,18 +45,22 @@ impl Supervisor {
     pub(super) async fn polls(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
         let mut bell = self.live.bell(cluster, Bell::Poll, SystemClock.now());
         // The last full poll, and the time until which brief ones may stand for the next.
-        let mut full: Option<(ServerFacts, Mono)> = None;
+        let mut full: Option<(Box<ServerFacts>, Mono)> = None;
         // Counts this server among the urgent ones.
         let mut urgency = None;
-        let mut is_woken = false;
+        let (mut is_woken, mut is_witness) = (false, false);
         loop {
             let Some((place, policy)) = target(state, cluster, server) else { return };
             let is_routine = urgency.is_none() && !is_woken;
+            // A failover needs fresh polls of the replicas that answer, and their pauses already bound their rate.
+            if !is_routine && (urgency.is_none() || !is_witness) {
+                self.give_way(cluster).await;
+            }
             let turn = if is_routine { self.turn(&place).await } else { None };
             let at = SystemClock.now();
             let deadline = self.deadline(&place, &policy, at);
             full.take_if(|(_, until)| *until <= at);
-            let seen = self.poll(&place, &mut full, deadline).await;
+            let seen = Box::pin(self.poll(&place, &mut full, is_routine, deadline)).await;
             drop(turn);
             let group = state.borrow().clone();
             let Some(agreed) = group.clusters.get(cluster) else { return };
@@ -60,8 +68,9 @@ impl Supervisor {
             let lasts = self.pace.stretched(calm, STRETCHED_FULL);
             if is_primary && full.is_none() && lasts > calm {
                 let facts = seen.as_ref().ok().filter(|facts| facts.replica.is_none());
-                full = facts.map(|facts| (facts.clone(), at.plus(lasts)));
+                full = facts.map(|facts| (Box::new(facts.clone()), at.plus(lasts)));
             }
+            is_witness = !is_primary && seen.is_ok();
             let look = Observation { server: server.clone(), at, seen };
             let attention = self.live.polled(agreed, look, SystemClock.now());
             let has_attempt = agreed.attempt.is_some();
@@ -78,7 +87,7 @@ impl Supervisor {
                 }
                 Attention::Suspected(_) | Attention::Failover => (suspected, true),
                 Attention::Vouching => (suspected, false),
-                Attention::Unchanged if !is_primary => {
+                Attention::Unchanged if !is_primary || self.may_rely_on_leader(calm) => {
                     (self.pace.stretched(calm, STRETCHED_REPLICA), false)
                 }
                 Attention::Unchanged => {
@@ -89,9 +98,15 @@ impl Supervisor {
             };
             urgency = is_urgent.then(|| urgency.take().unwrap_or_else(|| self.pace.urgency()));
             match is_urgent {
+                // Every report of a suspicion rings the bell, which would undo the shared rate.
+                true if self.pace.is_crowded() => {
+                    let is_spare = has_attempt && !self.is_leader();
+                    let most = Millis(calm.0 * if is_spare { 2 } else { 1 });
+                    self.pace.rest(self.pace.crowded(pause, most).min(STRETCHED_REPLICA)).await;
+                }
                 true => self.pace.rest_unless(&mut bell, self.pace.crowded(pause, calm)).await,
                 false => {
-                    is_woken = self.pace.is_woken(&mut bell, pause).await;
+                    is_woken = self.pace.is_woken(&mut bell, pause, Rank::Needed).await;
                     // Only a routine poll may be brief.
                     full.take_if(|_| is_woken);
                 }
@@ -99,10 +114,16 @@ impl Supervisor {
         }
     }
 
+    /// In a very large group, the leader alone polls the primary more often than the replicas.
+    fn may_rely_on_leader(&self, calm: Millis) -> bool {
+        !self.is_leader()
+            && self.pace.stretched(Millis(calm.0 / PRIMARY_LAST), STRETCHED_FULL) > calm
+    }
+
     /// Once an attempt is open, only the leader's polls matter to it.
     fn is_awaited(&self, age: Micros, has_attempt: bool) -> bool {
         match has_attempt {
-            true => age < YOUNG && self.node.leadership().borrow().is_me,
+            true => age < YOUNG && self.is_leader(),
             false => age < YOUNG_WITHOUT_ATTEMPT,
         }
     }
@@ -111,17 +132,20 @@ impl Supervisor {
     async fn poll(
         &self,
         place: &Place,
-        full: &mut Option<(ServerFacts, Mono)>,
+        full: &mut Option<(Box<ServerFacts>, Mono)>,
+        is_routine: bool,
         deadline: Mono,
     ) -> Result<ServerFacts, String> {
+        let grace = if self.pace.is_stretched() { STRETCHED_SELDOM } else { Micros(0) };
+        let is_patient = is_routine && self.pace.is_stretched() || self.pace.load.is_congested();
+        let poll = |sight| self.mysql.poll(place, Poll { sight, grace, is_patient }, deadline);
         if let Some((known, until)) = full.take() {
-            let brief = self.mysql.glimpse(place, deadline).await.map_err(|it| it.to_string())?;
+            let brief = poll(Sight::Brief).await.map_err(|error| error.to_string())?;
             if let Some(facts) = change::complete(brief, &known) {
                 *full = Some((known, until));
                 return Ok(facts);
             }
         }
-        let grace = if self.pace.is_stretched() { STRETCHED_SELDOM } else { Micros(0) };
-        self.mysql.poll(place, grace, deadline).await.map_err(|error| error.to_string())
+        poll(Sight::Whole).await.map_err(|error| error.to_string())
     }
 }

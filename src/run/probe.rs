@@ -32,6 +32,7 @@ use super::{
     ballot::Booths,
     changes::changed,
     live::{Bell, Live},
+    load::Rank,
     pace::Pace,
 };
 use crate::{
@@ -56,10 +57,10 @@ const WAY: Duration = Duration::from_millis(400);
 const VIP: Millis = Millis(2000);
 const STRETCHED_VIP: Millis = Millis(10_000);
 
-/// Pause between two checks of MHA's locks. The leader refuses a failover on their result, so only a follower stretches
-/// the pause.
+/// Pause between two checks of MHA's locks, and the longest stretched ones of the leader and of a follower. The leader
+/// refuses a failover on their result.
 const LOCKS: Millis = Millis(2000);
-const STRETCHED_LOCKS: Millis = Millis(20_000);
+const STRETCHED_LOCKS: (Millis, Millis) = (Millis(10_000), Millis(20_000));
 
 /// Pause between two looks whether another group has taken a cluster over.
 const CLAIMS: Millis = Millis(5000);
@@ -196,9 +197,33 @@ impl Supervisor {
         timeout(TURN, turns.lock_owned()).await.ok()
     }
 
+    /// Lets a probe of a suspected cluster wait for a batch, while this manager is congested. Overload causes
+    /// silence but no refused connection, so a refusal ends the wait.
+    pub(super) async fn give_way(&self, cluster: &ClusterName) {
+        if !self.pace.load.is_congested() {
+            return;
+        }
+        let mut vote = self.live.bell(cluster, Bell::Vote, SystemClock.now());
+        let is_refused = async {
+            while !self.live.is_refused(cluster) {
+                self.pace.until(&mut vote).await;
+            }
+        };
+        Box::pin(async {
+            tokio::select! {
+                biased;
+                () = is_refused => {}
+                () = self.pace.load.enter(Rank::Suspected) => {}
+            }
+        })
+        .await;
+    }
+
     /// A connection and a look take about ten round trips, which count for a distant server.
     pub(super) fn deadline(&self, place: &Place, policy: &Policy, began: Mono) -> Mono {
-        began.plus(policy.connect_deadline_ms).plus(self.mysql.round_trips(place, 10))
+        began
+            .plus(self.pace.patience(policy.connect_deadline_ms))
+            .plus(self.mysql.round_trips(place, 10))
     }
 
     /// Does anybody else watch this primary? MHA's managers know of each other by a lock on it, which
@@ -221,7 +246,7 @@ impl Supervisor {
             }
             if let Some(sentry) = self.sentry(&mut sentry, &place, MhaLock::Monitor) {
                 // Holding the lock takes a connection. While probes are stretched, only the leader spends one.
-                let shares = self.pace.is_stretched() && !self.node.leadership().borrow().is_me;
+                let shares = self.pace.is_stretched() && !self.is_leader();
                 let _turn = if shares { self.turn(&place).await } else { None };
                 let deadline = SystemClock.now().plus(policy.connect_deadline_ms);
                 let holder = match shares {
@@ -238,33 +263,51 @@ impl Supervisor {
                     Err(error) => tracing::debug!(%cluster, %error, "cannot check MHA's lock"),
                 }
             }
-            self.between_lock_checks().await;
+            self.between_lock_checks(cluster, seen_before).await;
         }
     }
 
-    /// A follower's stretched pause ends when it becomes the leader.
-    async fn between_lock_checks(&self) {
-        let mut leadership = self.node.leadership();
-        let pause = self.pace.stretched(LOCKS, STRETCHED_LOCKS);
-        if pause == LOCKS || leadership.borrow().is_me {
+    /// The pause is not stretched while a lock has a foreign holder, or the leader suspects the primary. A stretched pause ends
+    /// with an alarm, or when this manager becomes the leader.
+    async fn between_lock_checks(&self, cluster: &ClusterName, is_held: bool) {
+        let (now, was_leader) = (SystemClock.now(), self.is_leader());
+        let most = if was_leader { STRETCHED_LOCKS.0 } else { STRETCHED_LOCKS.1 };
+        let pause = self.pace.stretched(LOCKS, most);
+        if is_held || was_leader && self.live.trouble(cluster, now).is_some() {
+            return self.pace.ranked(LOCKS, Rank::Needed).await;
+        }
+        if pause == LOCKS {
             return self.pace.routine(LOCKS).await;
         }
+        let (mut leadership, mut alarm) = (self.node.leadership(), self.live.alarm(cluster, now));
         let leads = async { leadership.wait_for(|now| now.is_me).await.is_ok() };
         tokio::select! {
-            () = self.pace.routine(pause) => {}
-            true = leads => self.pace.first().await,
+            is_woken = self.pace.is_woken(&mut alarm, pause, Rank::Spare) => if is_woken {
+                // The polls of a suspected cluster get the idle connections first.
+                let rank = if was_leader { Rank::Needed } else { Rank::Spare };
+                self.pace.ranked(Millis(LOCKS.0 / 4), rank).await;
+            },
+            true = leads, if !was_leader => self.pace.first().await,
         }
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        self.node.leadership().borrow().is_me
     }
 
     /// Has another group taken the cluster over? Each of its servers may know; the newest word counts.
     async fn claims(&self, state: &watch::Receiver<Arc<GroupState>>, cluster: &ClusterName) {
         let mut known: Option<Claim> = None;
-        loop {
+        for round in 0_usize.. {
             let group = state.borrow().clone();
             let Some(agreed) = group.clusters.get(cluster) else { return };
             let patience = agreed.definition.policy.connect_deadline_ms;
             let servers = agreed.definition.servers.iter();
-            let places: Vec<Place> = servers.filter_map(|it| place(agreed, &it.name)).collect();
+            let mut places: Vec<Place> = servers.filter_map(|it| place(agreed, &it.name)).collect();
+            // The mark is replicated, so a manager with stretched probes asks the servers in turn.
+            if self.pace.is_stretched() && round > 0 && !places.is_empty() {
+                places = vec![places.swap_remove(round % places.len())];
+            }
             let asked = places.iter().map(|at| async move {
                 let _turn = self.turn(at).await;
                 self.mysql.claimed(at, SystemClock.now().plus(patience)).await
@@ -334,7 +377,7 @@ impl Supervisor {
             };
             tokio::select! {
                 () = starts_or_ends => {}
-                () = self.between_lock_checks() => {}
+                () = self.between_lock_checks(cluster, !before.is_empty()) => {}
             }
         }
     }
@@ -414,11 +457,11 @@ impl Job {
 /// The tasks that a cluster asks for.
 fn jobs(name: &ClusterName, cluster: &ClusterState) -> BTreeSet<Job> {
     let version = cluster.version;
-    let mut out = BTreeSet::from([
-        Job::Vips(name.clone(), version),
-        Job::Claims(name.clone(), version),
-        Job::Failovers(name.clone(), version),
-    ]);
+    let mut out =
+        BTreeSet::from([Job::Claims(name.clone(), version), Job::Failovers(name.clone(), version)]);
+    if !cluster.vips().is_empty() {
+        out.insert(Job::Vips(name.clone(), version));
+    }
     out.extend(pinged(cluster).map(|server| Job::Pings(name.clone(), server, version)));
     out.extend(pinged(cluster).map(|server| Job::Rivals(name.clone(), server, version)));
     let servers = cluster.definition.servers.iter();

@@ -46,6 +46,7 @@ pub use home::Home;
 pub use neighbours::{Neighbours, Registration};
 pub use newcomer::CloneProgress;
 pub use ping::{PingOutcome, Pinger};
+pub(crate) use read::{Poll, Sight};
 pub use sentry::{MhaLock, Sentry};
 pub use session::MysqlSession;
 
@@ -70,7 +71,7 @@ use self::{
     channels::Sources,
     dialect::Dialect,
     fault::Fault,
-    read::{Eye, Sight},
+    read::Eye,
     tls::TlsTable,
     wire::{Target, Wire},
 };
@@ -264,17 +265,17 @@ impl MysqlPort {
         Ok(())
     }
 
-    /// [`Mysql::look`], in which the start-up settings and the privileges may be older by `grace`.
+    /// [`Mysql::look`] or [`Mysql::glimpse`], for the poll loop.
     ///
     /// # Errors
     /// As for that.
     pub(crate) async fn poll(
         &self,
         place: &Place,
-        grace: Micros,
+        poll: Poll,
         deadline: Mono,
     ) -> Result<ServerFacts, PortError> {
-        self.shared.see(place, (Sight::Whole, grace), deadline).await
+        self.shared.see(place, poll, deadline).await
     }
 
     /// Closes all idle connections to a server but the newest.
@@ -439,7 +440,7 @@ impl Shared {
     async fn see(
         &self,
         place: &Place,
-        (sight, grace): (Sight, Micros),
+        Poll { sight, grace, is_patient }: Poll,
         deadline: Mono,
     ) -> Result<ServerFacts, PortError> {
         let target = self.target(place)?;
@@ -447,12 +448,17 @@ impl Shared {
         let mut eye = Eye::default();
         if let Some(mut idle) = self.take_idle(place) {
             idle.eye.grace = grace;
-            let seen =
-                idle.eye.watch(&mut idle.wire, sight, standing_deadline(&target, deadline)).await;
+            let first = if is_patient { deadline } else { standing_deadline(&target, deadline) };
+            let seen = idle.eye.watch(&mut idle.wire, sight, first).await;
             idle.eye.grace = Micros(0);
             if seen.is_ok() || !idle.wire.is_broken() {
                 self.put_idle(place, idle.wire, idle.eye);
                 return seen.map_err(|fault| fault.not_done(&wanted()));
+            }
+            if let Err(late @ Fault::Late) = &seen
+                && is_patient
+            {
+                return Err(late.not_done(&wanted()));
             }
             eye = idle.eye;
         }
@@ -536,11 +542,11 @@ impl Mysql for MysqlPort {
     }
 
     async fn look(&self, place: &Place, deadline: Mono) -> Result<ServerFacts, PortError> {
-        self.shared.see(place, (Sight::Whole, Micros(0)), deadline).await
+        self.shared.see(place, Poll::of(Sight::Whole), deadline).await
     }
 
     async fn glimpse(&self, place: &Place, deadline: Mono) -> Result<ServerFacts, PortError> {
-        self.shared.see(place, (Sight::Brief, Micros(0)), deadline).await
+        self.shared.see(place, Poll::of(Sight::Brief), deadline).await
     }
 
     async fn is_applying(&self, place: &Place, deadline: Mono) -> bool {

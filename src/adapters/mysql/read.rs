@@ -45,11 +45,27 @@ impl Settled {
 
 /// How much is to be seen, and how old some of it may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sight {
+pub(crate) enum Sight {
     /// All that the account may see.
     Whole,
     /// Nobody's sessions; how links are set up is not asked for again over the same connection.
     Brief,
+}
+
+/// How a server is probed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Poll {
+    pub(crate) sight: Sight,
+    /// The start-up settings and the privileges may be older by this.
+    pub(crate) grace: Micros,
+    /// A slow standing connection is waited for until the deadline, and not replaced by a new one.
+    pub(crate) is_patient: bool,
+}
+
+impl Poll {
+    pub(super) fn of(sight: Sight) -> Self {
+        Self { sight, grace: Micros(0), is_patient: false }
+    }
 }
 
 /// What a connection has learnt about its server, so that the next look asks right away.
@@ -174,7 +190,12 @@ impl Eye {
                     sets.extend(settled.replies.iter().take(count).cloned());
                     Some(settled)
                 }
-                None => Settled::of(wire.id(), now, &sets).filter(|_| sight == Sight::Whole),
+                // These rows take much memory, and the stretched polls of a replica never use them again.
+                None if self.grace > Micros(0) && sets.first().is_some_and(|it| !it.is_empty()) => {
+                    None
+                }
+                None if sight == Sight::Whole => Settled::of(wire.id(), now, &sets),
+                None => None,
             };
             let there = dialect.plugins(&sets).map_err(odd)?;
             if there == plugins {

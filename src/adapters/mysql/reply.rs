@@ -1,6 +1,6 @@
 //! Rows of a server's replies, and the parts of a probe that the dialects fill in.
 
-use std::{collections::BTreeSet, str::FromStr};
+use std::{borrow::Cow, collections::BTreeSet, str::FromStr};
 
 use conclave_core::model::Boot;
 use mysql_async::{Row, Value};
@@ -61,13 +61,21 @@ pub(super) struct Named<'a>(pub(super) &'a Row);
 impl Named<'_> {
     /// A value that may be NULL.
     pub(super) fn maybe(&self, column: &str) -> Result<Option<String>, Odd> {
+        Ok(self.borrowed(column)?.map(Cow::into_owned))
+    }
+
+    fn borrowed(&self, column: &str) -> Result<Option<Cow<'_, str>>, Odd> {
         let found =
             self.0.columns_ref().iter().position(|found| found.name_ref() == column.as_bytes());
         let value = found.and_then(|index| self.0.as_ref(index));
         match value {
             None => Err(Odd(format!("the server's reply lacks column {column}"))),
             Some(Value::NULL) => Ok(None),
-            Some(Value::Bytes(bytes)) => Ok(Some(String::from_utf8_lossy(bytes).into_owned())),
+            // The strict conversion is several times faster.
+            Some(Value::Bytes(bytes)) => Ok(Some(
+                str::from_utf8(bytes)
+                    .map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed),
+            )),
             Some(_) => Err(Odd(format!("column {column} was returned in binary form"))),
         }
     }
@@ -94,19 +102,26 @@ impl Named<'_> {
         Ok(self.maybe(column)?.unwrap_or_default())
     }
 
+    /// Whether a value is this name, in any case.
+    pub(super) fn is(&self, column: &str, name: &str) -> Result<bool, Odd> {
+        Ok(self.borrowed(column)?.is_some_and(|text| text.eq_ignore_ascii_case(name)))
+    }
+
     /// A value of a type that is read from text.
     pub(super) fn value<T: FromStr>(&self, column: &str) -> Result<T, Odd> {
-        parse(column, &self.text(column)?)
+        parse(column, &self.borrowed(column)?.unwrap_or_default())
     }
 
     /// `1`, `ON` or `Yes` in any case; everything else is no.
     pub(super) fn flag(&self, column: &str) -> Result<bool, Odd> {
-        let text = self.text(column)?;
+        let text = self.borrowed(column)?.unwrap_or_default();
         Ok(["1", "ON", "YES"].iter().any(|yes| text.eq_ignore_ascii_case(yes)))
     }
 }
 
 pub(super) fn parse<T: FromStr>(name: &str, text: &str) -> Result<T, Odd> {
-    let wanted = std::any::type_name::<T>().rsplit("::").next().unwrap_or_default();
-    text.parse().map_err(|_| Odd(format!("{name} is {text:?}: expected {wanted}")))
+    text.parse().map_err(|_| {
+        let wanted = std::any::type_name::<T>().rsplit("::").next().unwrap_or_default();
+        Odd(format!("{name} is {text:?}: expected {wanted}"))
+    })
 }

@@ -123,6 +123,13 @@ impl SshPort {
 }
 
 impl SshPort {
+    /// A keepalive over the standing session, which ends with its answer or with the session. `None`: no session is
+    /// open.
+    pub(crate) fn keepalive(&self, place: &Place) -> Option<impl Future<Output = ()> + use<>> {
+        let login = self.shared.slot(place.server.ssh.as_ref()?).try_lock().ok()?.clone()?;
+        Some(async move { login.keepalive().await })
+    }
+
     /// Opens a shell for a command that may come within seconds and must not lose time then. It is
     /// closed again if none comes.
     ///

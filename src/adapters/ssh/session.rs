@@ -159,6 +159,11 @@ impl Login {
         !self.handle.is_closed()
     }
 
+    /// Returns when the host has answered a keepalive, or the session has ended.
+    pub(super) async fn keepalive(&self) {
+        drop(self.handle.send_ping().await);
+    }
+
     /// A shell as root that runs nothing until it has been given a whole script.
     pub(super) async fn shell(&self, user: &str) -> Result<Channel, PortError> {
         // All of it is read before any of it runs, and nothing of it shows in the host's ps.

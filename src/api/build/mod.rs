@@ -35,11 +35,17 @@ pub fn status(
     findings: &BTreeMap<ClusterName, Findings>,
     notice: &str,
 ) -> StatusDocument {
+    let clusters = findings.iter().filter_map(|(name, it)| cluster(&snapshot.view, name, it));
+    status_with(snapshot, clusters.collect(), notice)
+}
+
+/// [`status`] of clusters whose documents are built already.
+pub(super) fn status_with(
+    snapshot: &Snapshot,
+    clusters: Vec<ClusterDocument>,
+    notice: &str,
+) -> StatusDocument {
     let group = group::document(&snapshot.raft);
-    let clusters: Vec<_> = findings
-        .iter()
-        .filter_map(|(name, findings)| cluster::document(&snapshot.view, name, findings))
-        .collect();
     let worst = clusters.iter().map(|cluster| cluster.health).chain([group.health]).max();
     let health = worst.unwrap_or(Health::Ok);
     StatusDocument {

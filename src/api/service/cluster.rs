@@ -143,7 +143,7 @@ impl<D: Desk> Service<D> {
             (true, false) => Discard::Proved,
             (false, false) => Discard::Nothing,
         };
-        let view = self.desk.snapshot().view;
+        let view = self.desk.snapshot_of(&name).view;
         let plan = rejoin::plan(&view, &name, &server, discard);
         let cluster = view.group.cluster(&name);
         let cluster = cluster.map_err(|error| ApiError::not_found(error.to_string()))?;

@@ -34,7 +34,7 @@ impl<D: Desk> Service<D> {
             true => self.plan_hardening(asker, &name, &list).await?,
             false => Vec::new(),
         };
-        let view = self.desk.snapshot().view;
+        let view = self.desk.snapshot_of(&name).view;
         list.iter_mut().for_each(|each| each.see_step(&view, &name));
         let found = build::harden(&view, &name, &list, &planned);
         document(&found, u8::from(found.missing > 0))
@@ -58,9 +58,9 @@ impl<D: Desk> Service<D> {
     /// The unmet requirements of every server, including those that only its host or another manager can check.
     async fn lacking(&self, asker: &Asker, name: &ClusterName) -> Vec<Hardening> {
         let signals = self.desk.kill_signals(name).await;
-        let mut list = harden::list(&self.desk.snapshot().view, name);
+        let mut list = harden::list(&self.desk.snapshot_of(name).view, name);
         for each in &mut list {
-            let view = self.desk.snapshot().view;
+            let view = self.desk.snapshot_of(name).view;
             let cluster = view.group.clusters.get(name);
             let defined = cluster.and_then(|cluster| cluster.definition.server(&each.server));
             let unit = defined.and_then(|server| server.service.as_ref());
@@ -81,7 +81,7 @@ impl<D: Desk> Service<D> {
         name: &ClusterName,
         account: &str,
     ) -> BTreeMap<String, Admission> {
-        let raft = self.desk.snapshot().raft;
+        let raft = self.desk.raft();
         let managers = raft.voters.iter().chain(&raft.learners);
         let asked = managers.map(|(id, manager)| async move {
             let found = match *id == self.desk.me() {
@@ -131,7 +131,7 @@ impl<D: Desk> Service<D> {
         name: &ClusterName,
         list: &[Hardening],
     ) -> Result<Vec<Planned>, ApiError> {
-        let view = self.desk.snapshot().view;
+        let view = self.desk.snapshot_of(name).view;
         let Some((cluster, _)) = view.cluster(name) else { return Ok(Vec::new()) };
         let all = harden::plans(list, cluster, &asker.actor());
         for planned in all.clone() {

@@ -1,6 +1,6 @@
 //! The calls that change nothing.
 
-use std::{collections::BTreeMap, sync::Mutex};
+use std::sync::Mutex;
 
 use conclave_core::model::{ClusterName, Micros};
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -33,25 +33,29 @@ impl<D: Desk> Service<D> {
         ask: &StatusRequest,
         notice: &str,
     ) -> Result<Document, ApiError> {
-        if ask.cluster.is_empty() {
-            return aside(|| self.status_of(&self.desk.snapshot(), None, notice));
-        }
         let name = ClusterName::from(ask.cluster.as_str());
+        if ask.cluster.is_empty() {
+            return aside(|| {
+                let snapshot = self.desk.snapshot_of(&name);
+                self.status_of(&snapshot, snapshot.view.group.clusters.keys(), notice)
+            });
+        }
         self.known(&name)?;
-        self.status_of(&self.desk.snapshot_of(&name), Some(&name), notice)
+        self.status_of(&self.desk.snapshot_of(&name), [&name], notice)
     }
 
-    fn status_of(
+    /// Copies the observations of one cluster at a time, which keeps the memory of a large group low.
+    fn status_of<'a>(
         &self,
-        snapshot: &Snapshot,
-        wanted: Option<&ClusterName>,
+        group: &Snapshot,
+        names: impl IntoIterator<Item = &'a ClusterName>,
         notice: &str,
     ) -> Result<Document, ApiError> {
-        let names = snapshot.view.group.clusters.keys();
-        let names = names.filter(|name| wanted.is_none_or(|wanted| wanted == *name));
-        let findings: BTreeMap<ClusterName, Findings> =
-            names.map(|name| (name.clone(), Findings::for_status(&snapshot.view, name))).collect();
-        let mut status = build::status(snapshot, &findings, notice);
+        let clusters = names.into_iter().filter_map(|name| {
+            let view = self.desk.snapshot_of(name).view;
+            build::cluster(&view, name, &Findings::for_status(&view, name))
+        });
+        let mut status = build::status_with(group, clusters.collect(), notice);
         self.add_expiries(&mut status);
         self.add_pacing(&mut status);
         document(&status, status.exit_code)

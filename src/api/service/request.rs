@@ -21,7 +21,7 @@ impl<D: Desk> Service<D> {
     ) -> Result<Document, ApiError> {
         let (name, wish) = self.wish(asker, &ask)?;
         // A dry run asks for no votes, so its result is as old as the view.
-        let run = rehearse(&self.desk.snapshot().view, &name, &wish);
+        let run = rehearse(&self.desk.snapshot_of(&name).view, &name, &wish);
         let exit_code = u8::from(!run.refusals.is_empty());
         document(&build::plan(&name, &run), exit_code)
     }
@@ -33,7 +33,7 @@ impl<D: Desk> Service<D> {
     ) -> Result<Document, ApiError> {
         let (name, wish) = self.switch(asker, &ask)?;
         self.desk.survey(&name).await;
-        let run = rehearse(&self.desk.snapshot().view, &name, &wish);
+        let run = rehearse(&self.desk.snapshot_of(&name).view, &name, &wish);
         let exit_code = u8::from(!run.refusals.is_empty());
         document(&build::plan(&name, &run), exit_code)
     }

@@ -243,6 +243,11 @@ impl Live {
         })
     }
 
+    /// Whether the primary has refused a ping of this manager since its last answer.
+    pub(in crate::run) fn is_refused(&self, cluster: &ClusterName) -> bool {
+        self.held().signals.get(cluster).is_some_and(|it| it.is_refused)
+    }
+
     /// The leader has decided on a cluster, and found work there if `is_busy`. Returns when the next decision is due.
     pub(in crate::run) fn decided(
         &self,

@@ -64,6 +64,8 @@ struct Signals {
     alarmed_at: Option<Mono>,
     suspected_at: Option<Mono>,
     vote: Vote,
+    /// The primary has refused a ping since its last answer.
+    is_refused: bool,
     /// The leader waits for more than the next round of votes, so every poll calls for a decision.
     is_unsettled: bool,
     /// A poll is followed by a stretched pause.
@@ -162,6 +164,8 @@ impl Live {
         let mut inner = self.lock(now);
         let Pinged { was_suspect, is_suspect, again } =
             inner.observer.pinged(cluster, server, began, (ping, policy), now);
+        let signals = inner.signals(cluster);
+        signals.is_refused = is_suspect && (signals.is_refused || ping == Ping::Refused);
         if was_suspect != is_suspect {
             inner.suspicion_changed(cluster, is_suspect, now);
         }

@@ -160,7 +160,7 @@ impl<'a> Replies<'a> {
     fn status(&self, name: &str) -> Result<Option<String>, Odd> {
         for row in self.status {
             let row = Named(row);
-            if row.text("Variable_name")?.eq_ignore_ascii_case(name) {
+            if row.is("Variable_name", name)? {
                 return row.maybe("Value");
             }
         }
