@@ -29,6 +29,7 @@ pub mod ports;
 pub mod probe;
 mod publish;
 mod reload;
+mod rivals;
 mod serve;
 pub mod stock;
 pub mod takeover;

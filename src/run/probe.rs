@@ -1,5 +1,5 @@
-//! Starts and stops the probe loops of one manager, and has the slow ones: for VIPs, and for other managers of a
-//! cluster. All loops carry their observations to [`Live`].
+//! Starts and stops the probe loops of one manager, and has the loop for VIPs.
+//! All loops carry their observations to [`Live`].
 //!
 //! ```text
 //!   supervisor --- follows the agreed state ---> per cluster: pings of the primary
@@ -18,10 +18,7 @@ use conclave_core::{
     ports::{Clock, Mysql, Place, Trouble},
     state::{ClusterState, GroupState},
 };
-use futures::{
-    FutureExt,
-    future::{BoxFuture, join_all},
-};
+use futures::{FutureExt, future::BoxFuture};
 use tokio::{
     sync::{OwnedMutexGuard, watch},
     task::AbortHandle,
@@ -36,12 +33,7 @@ use super::{
     pace::Pace,
 };
 use crate::{
-    adapters::{
-        clock::SystemClock,
-        hook::HookPort,
-        mysql::{Claim, MhaLock, MysqlPort, Sentry},
-        ssh::SshPort,
-    },
+    adapters::{clock::SystemClock, hook::HookPort, mysql::MysqlPort, ssh::SshPort},
     raft::Node,
 };
 
@@ -56,14 +48,6 @@ const WAY: Duration = Duration::from_millis(400);
 /// Pause between two looks at who answers at an address.
 const VIP: Millis = Millis(2000);
 const STRETCHED_VIP: Millis = Millis(10_000);
-
-/// Pause between two checks of MHA's locks, and the longest stretched ones of the leader and of a follower. The leader
-/// refuses a failover on their result.
-const LOCKS: Millis = Millis(2000);
-const STRETCHED_LOCKS: (Millis, Millis) = (Millis(10_000), Millis(20_000));
-
-/// Pause between two looks whether another group has taken a cluster over.
-const CLAIMS: Millis = Millis(5000);
 
 /// Starts and stops probe tasks as the agreed state changes.
 pub struct Supervisor {
@@ -191,6 +175,10 @@ impl Supervisor {
         }
     }
 
+    pub(super) fn is_leader(&self) -> bool {
+        self.node.leadership().borrow().is_me
+    }
+
     /// In a large group, the routine probes of a server take turns, so that they share one connection.
     pub(super) async fn turn(&self, place: &Place) -> Option<OwnedMutexGuard<()>> {
         let turns = self.pace.load.is_large().then(|| self.live.turns(place))?;
@@ -224,177 +212,6 @@ impl Supervisor {
         began
             .plus(self.pace.patience(policy.connect_deadline_ms))
             .plus(self.mysql.round_trips(place, 10))
-    }
-
-    /// Does anybody else watch this primary? MHA's managers know of each other by a lock on it, which
-    /// one of ours holds for all of them.
-    async fn rivals(
-        &self,
-        state: &watch::Receiver<Arc<GroupState>>,
-        cluster: &ClusterName,
-        primary: &ServerName,
-    ) {
-        let Some((place, policy)) = target(state, cluster, primary) else { return };
-        let mut sentry = None;
-        let mut seen_before = false;
-        loop {
-            if self.live.is_taken_over(cluster) {
-                // The lock is for those who look after it now.
-                sentry = None;
-                self.pace.routine(LOCKS).await;
-                continue;
-            }
-            if let Some(sentry) = self.sentry(&mut sentry, &place, MhaLock::Monitor) {
-                // Holding the lock takes a connection. While probes are stretched, only the leader spends one.
-                let shares = self.pace.is_stretched() && !self.is_leader();
-                let _turn = if shares { self.turn(&place).await } else { None };
-                let deadline = SystemClock.now().plus(policy.connect_deadline_ms);
-                let holder = match shares {
-                    true => sentry.look_out_over((&self.mysql, &place), deadline).await,
-                    false => sentry.look_out(true, deadline).await,
-                };
-                match holder {
-                    // One of ours may have been in the middle of taking it.
-                    Ok(Some(_)) if !seen_before => seen_before = true,
-                    Ok(rival) => {
-                        seen_before = rival.is_some();
-                        self.live.saw_rival(cluster, MhaLock::Monitor, rival);
-                    }
-                    Err(error) => tracing::debug!(%cluster, %error, "cannot check MHA's lock"),
-                }
-            }
-            self.between_lock_checks(cluster, seen_before).await;
-        }
-    }
-
-    /// The pause is not stretched while a lock has a foreign holder, or the leader suspects the primary. A stretched pause ends
-    /// with an alarm, or when this manager becomes the leader.
-    async fn between_lock_checks(&self, cluster: &ClusterName, is_held: bool) {
-        let (now, was_leader) = (SystemClock.now(), self.is_leader());
-        let most = if was_leader { STRETCHED_LOCKS.0 } else { STRETCHED_LOCKS.1 };
-        let pause = self.pace.stretched(LOCKS, most);
-        if is_held || was_leader && self.live.trouble(cluster, now).is_some() {
-            return self.pace.ranked(LOCKS, Rank::Needed).await;
-        }
-        if pause == LOCKS {
-            return self.pace.routine(LOCKS).await;
-        }
-        let (mut leadership, mut alarm) = (self.node.leadership(), self.live.alarm(cluster, now));
-        let leads = async { leadership.wait_for(|now| now.is_me).await.is_ok() };
-        tokio::select! {
-            is_woken = self.pace.is_woken(&mut alarm, pause, Rank::Spare) => if is_woken {
-                // The polls of a suspected cluster get the idle connections first.
-                let rank = if was_leader { Rank::Needed } else { Rank::Spare };
-                self.pace.ranked(Millis(LOCKS.0 / 4), rank).await;
-            },
-            true = leads, if !was_leader => self.pace.first().await,
-        }
-    }
-
-    pub(super) fn is_leader(&self) -> bool {
-        self.node.leadership().borrow().is_me
-    }
-
-    /// Has another group taken the cluster over? Each of its servers may know; the newest word counts.
-    async fn claims(&self, state: &watch::Receiver<Arc<GroupState>>, cluster: &ClusterName) {
-        let mut known: Option<Claim> = None;
-        for round in 0_usize.. {
-            let group = state.borrow().clone();
-            let Some(agreed) = group.clusters.get(cluster) else { return };
-            let patience = agreed.definition.policy.connect_deadline_ms;
-            let servers = agreed.definition.servers.iter();
-            let mut places: Vec<Place> = servers.filter_map(|it| place(agreed, &it.name)).collect();
-            // The mark is replicated, so a manager with stretched probes asks the servers in turn.
-            if self.pace.is_stretched() && round > 0 && !places.is_empty() {
-                places = vec![places.swap_remove(round % places.len())];
-            }
-            let asked = places.iter().map(|at| async move {
-                let _turn = self.turn(at).await;
-                self.mysql.claimed(at, SystemClock.now().plus(patience)).await
-            });
-            let found = join_all(asked).await.into_iter().filter_map(Result::ok).flatten();
-            known = known.into_iter().chain(found).max_by_key(|claim| claim.generation);
-            drop(group);
-            // What was agreed meanwhile counts: it may be our own.
-            let group = state.borrow().clone();
-            let Some(agreed) = group.clusters.get(cluster) else { return };
-            let ours = agreed.epoch.generation();
-            let other = known.as_ref().filter(|claim| claim.generation > ours);
-            self.live.saw_claim(cluster, other.map(Claim::to_string), SystemClock.now());
-            drop(group);
-            self.pace.routine(CLAIMS).await;
-        }
-    }
-
-    /// Does anybody else fail over? MHA's managers say so by a lock on every server but the primary; ours
-    /// hold it, too, as long as an attempt is open.
-    async fn failovers(&self, state: &watch::Receiver<Arc<GroupState>>, cluster: &ClusterName) {
-        let mut change = self.live.bell(cluster, Bell::State, SystemClock.now());
-        let mut sentries: BTreeMap<ServerName, Option<Sentry>> = BTreeMap::new();
-        let mut before = BTreeSet::new();
-        loop {
-            let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
-            let (agreed, is_acting) = (&*agreed, agreed.attempt.is_some());
-            let shares = !is_acting && self.pace.load.is_large();
-            let patience = agreed.definition.policy.connect_deadline_ms;
-            let others = agreed.definition.servers.iter().map(|server| &server.name);
-            let others = others.filter(|name| agreed.primary() != Some(*name));
-            let others: Vec<Place> = others.filter_map(|name| place(agreed, name)).collect();
-            sentries.retain(|name, _| others.iter().any(|other| other.server.name == *name));
-            for other in &others {
-                let sentry = sentries.entry(other.server.name.clone()).or_default();
-                self.sentry(sentry, other, MhaLock::Failover);
-            }
-            let looks = sentries.iter_mut().filter_map(|(name, sentry)| {
-                let sentry = sentry.as_mut()?;
-                let place = others.iter().find(|other| other.server.name == *name)?;
-                Some(async move {
-                    let _turn = if shares { self.turn(place).await } else { None };
-                    let deadline = SystemClock.now().plus(patience);
-                    let holder = match shares {
-                        true => sentry.look_out_over((&self.mysql, place), deadline).await,
-                        false => sentry.look_out(is_acting, deadline).await,
-                    };
-                    // A server that does not answer names no holder.
-                    (name, holder.ok().flatten())
-                })
-            });
-            let found = join_all(looks).await;
-            let found = found.into_iter().filter_map(|(name, who)| Some((name.clone(), who?)));
-            let found: BTreeMap<ServerName, String> = found.collect();
-            // One of ours may have been in the middle of taking it.
-            let rival = found.iter().find(|(name, _)| before.contains(*name));
-            let rival = rival
-                .map(|(name, who)| format!("{who}, which holds MHA's failover lock on {name}"));
-            self.live.saw_rival(cluster, MhaLock::Failover, rival);
-            before = found.into_keys().collect();
-            // The lock is taken when an attempt starts, and released when it ends.
-            let has_attempt = || state.borrow().get(cluster).map(|it| it.attempt.is_some());
-            let starts_or_ends = async {
-                while has_attempt() == Some(is_acting) {
-                    self.pace.until(&mut change).await;
-                }
-            };
-            tokio::select! {
-                () = starts_or_ends => {}
-                () = self.between_lock_checks(cluster, !before.is_empty()) => {}
-            }
-        }
-    }
-
-    /// A look-out that is made once there is a group to do it for.
-    fn sentry<'s>(
-        &self,
-        sentry: &'s mut Option<Sentry>,
-        place: &Place,
-        lock: MhaLock,
-    ) -> Option<&'s mut Sentry> {
-        if sentry.is_none()
-            && let Some(group) = self.node.status().group
-        {
-            *sentry = self.mysql.sentry(place, lock, &group.to_string()).ok();
-        }
-        sentry.as_mut()
     }
 
     /// Who answers at the cluster's addresses?
