@@ -174,7 +174,12 @@ fn unhealthy(cluster: &Value) -> Option<String> {
     }
     let reasons = cluster["problems"].as_array().into_iter().flatten();
     let refusals = cluster["forecasts"][0]["refusals"].as_array().into_iter().flatten();
-    let mut standing = reasons.chain(refusals);
+    // A rebuilt acker counts once it has caught up. Until then only the primary's own disk covers for it.
+    let forecasts = cluster["forecasts"].as_array().into_iter().flatten();
+    let of_host =
+        forecasts.filter(|it| it["code"] == "host").filter_map(|it| it["refusals"].as_array());
+    let uncovered = of_host.flatten().filter(|it| it["code"] == "gate.no_coverage");
+    let mut standing = reasons.chain(refusals).chain(uncovered);
     standing.next().map(|reason| format!("there is {}", reason["sentence"]))
 }
 
