@@ -177,7 +177,8 @@ impl HookPort {
         let environment = whose(&primary.server, &primary.server).into();
         let told = Told { arguments, environment, secrets: self.passwords(primary) };
         let label = format!("hook {} (status)", hook.name);
-        let run = Run { name: &hook.name, label, limit: hook.deadline_ms };
+        let subject = "the call with --command=status".into();
+        let run = Run { subject, ..Run::new(&hook.name, label, hook.deadline_ms) };
         self.run(&run, &told, deadline).await.and_then(|end| succeed(&run, end, &[0]))
     }
 
@@ -206,7 +207,7 @@ impl HookPort {
             secrets: self.passwords(primary),
         };
         let label = format!("hook {}", hook.name);
-        let run = Run { name: &hook.name, label, limit: hook.deadline_ms };
+        let run = Run::new(&hook.name, label, hook.deadline_ms);
         let end = self.run(&run, &told, deadline).await?;
         Ok(end.status.code().unwrap_or(-1))
     }
@@ -263,8 +264,8 @@ impl HookPort {
 
     /// Runs something to its end, whatever that is.
     async fn run(&self, run: &Run<'_>, told: &Told, deadline: Mono) -> Result<End, PortError> {
-        let label = &run.label;
-        let local = |why: String| PortError::not_done(Trouble::Local, format!("{label}: {why}"));
+        let Run { label, subject, .. } = run;
+        let local = |why: String| PortError::not_done(Trouble::Local, format!("{subject}: {why}"));
         let mut command = self.command(run.name).map_err(local)?;
         command.args(&told.arguments);
         if !self.shares_environment {
@@ -291,10 +292,13 @@ impl HookPort {
                 tracing::info!("{label} ended: {status}");
                 Ok(End { status, text })
             }
-            Ok(Err(error)) => Err(PortError::unknown(Trouble::Local, format!("{label}: {error}"))),
+            Ok(Err(error)) => {
+                Err(PortError::unknown(Trouble::Local, format!("{subject}: {error}")))
+            }
             Err(_) => {
                 let limit = run.limit.0;
-                let why = format!("{label}: killed at its deadline of {limit} ms{}", quoted(&text));
+                let why =
+                    format!("{subject}: killed at its deadline of {limit} ms{}", quoted(&text));
                 Err(PortError::unknown(Trouble::Silent, why))
             }
         }
@@ -323,7 +327,7 @@ impl Hooks for HookPort {
         let (name, event) = (order.call.name.as_str(), order.call.event.as_str());
         let (cluster, step) = (&order.cluster, order.step);
         let label = format!("{cluster} step {step}: hook {name} on {event}");
-        let run = Run { name, label, limit: order.call.deadline_ms };
+        let run = Run::new(name, label, order.call.deadline_ms);
         let told = self.told(order).await;
         let good: &[i32] = match order.call.mha.map(|mha| mha.script) {
             Some(
@@ -338,9 +342,18 @@ impl Hooks for HookPort {
 /// What is run, and how it is called in sentences.
 struct Run<'a> {
     name: &'a str,
+    /// The call's name in the log.
     label: String,
+    /// The call's name in an error.
+    subject: String,
     /// How long it may take, for a sentence.
     limit: Millis,
+}
+
+impl<'a> Run<'a> {
+    fn new(name: &'a str, label: String, limit: Millis) -> Self {
+        Self { name, subject: label.clone(), label, limit }
+    }
 }
 
 /// What a script is told.
@@ -362,7 +375,7 @@ fn succeed(run: &Run<'_>, end: End, good: &[i32]) -> Result<HookEnd, PortError> 
     match end.status.code().filter(|code| good.contains(code)) {
         Some(code) => Ok(HookEnd { status: u8::try_from(code).unwrap_or(u8::MAX), text: end.text }),
         None => {
-            let why = format!("{}: {}{}", run.label, end.status, quoted(&end.text));
+            let why = format!("{}: {}{}", run.subject, end.status, quoted(&end.text));
             Err(PortError::not_done(Trouble::Answered, why))
         }
     }

@@ -73,9 +73,6 @@ pub fn hosts(name: &ClusterName, me: u64, tried: &Tried) -> CheckDocument {
         });
     }
     for (hook, found) in &tried.hooks {
-        // A script that was called names itself.
-        let said = format!("hook {hook} ");
-        let why = found.as_ref().err().map(|why| why.strip_prefix(&said).unwrap_or(why));
         let remedy = match me {
             0 => "Correct the script's line in the MHA configuration file.",
             _ => {
@@ -83,7 +80,7 @@ pub fn hosts(name: &ClusterName, me: u64, tried: &Tried) -> CheckDocument {
                  the leader."
             }
         };
-        findings.extend(why.map(|why| FindingDocument {
+        findings.extend(found.as_ref().err().map(|why| FindingDocument {
             server: None,
             code: None,
             health: Health::Critical,

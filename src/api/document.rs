@@ -204,6 +204,12 @@ pub struct ReasonDocument {
     pub sentence: String,
     /// What the operator should do; empty: wait.
     pub remedy: String,
+    /// The server that the reason is about; missing: none, or more than one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server: Option<String>,
+    /// The finding at the end of the sentence, for findings that cause both a problem and a refusal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finding: Option<String>,
 }
 
 /// A problem of a cluster.
@@ -304,6 +310,9 @@ pub struct ServerDocument {
     pub look_age_us: Option<u64>,
     /// One short phrase: `writable`, `read-only`, `replicates`, `unreachable: ...`.
     pub state: String,
+    /// The state without the texts of errors; missing: the state has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state_short: Option<String>,
     /// `@@server_uuid`.
     pub uuid: Option<String>,
     /// `@@version`.
@@ -544,6 +553,9 @@ pub struct RunDocument {
     pub obstacle: Option<conclave_core::model::Obstacle>,
     /// The state that was read back, or the reason for the failure.
     pub evidence: String,
+    /// The error alone; missing: the run did not fail.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
 /// A server's rank among the candidates.

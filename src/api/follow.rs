@@ -3,7 +3,7 @@
 
 use conclave_core::model::{Attempt, StepOutcome, StepRecord, StepRun};
 
-use super::sentence;
+use super::{kind::Milestone, sentence};
 
 /// One thing that happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,19 +25,18 @@ pub fn news(before: Option<&Attempt>, after: &Attempt) -> Vec<News> {
     }
     let seen_marks = before.map_or(0, |attempt| attempt.marks.len());
     for mark in after.marks.iter().skip(seen_marks) {
-        let sentence = match mark.what.as_str() {
-            "opened" => format!(
+        let stage = sentence::stage(&mark.what);
+        let sentence = match (Milestone::of(&mark.what), sentence::candidate(&after.stage)) {
+            (Some(Milestone::Opened), _) => format!(
                 "attempt {} started by {}: {}",
                 after.id,
                 sentence::actor(&after.opening.actor),
                 sentence::cause(&after.opening.cause)
             ),
-            what => match sentence::candidate(&after.stage).filter(|_| what == "recover") {
-                Some(candidate) => {
-                    format!("{candidate} is the candidate; {}", sentence::stage(what))
-                }
-                None => sentence::stage(what).to_owned(),
-            },
+            (Some(Milestone::Recover), Some(candidate)) => {
+                format!("{candidate} is the candidate; {stage}")
+            }
+            _ => stage.to_owned(),
         };
         out.push(News { sentence, at_us: mark.at_us.map(|at| at.0) });
     }

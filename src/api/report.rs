@@ -14,6 +14,7 @@ use super::{
     document::{
         ElectionDocument, FORMAT, MailDocument, Moment, ReportDocument, WriteBlockDocument,
     },
+    kind::Milestone,
     mha, sentence,
 };
 
@@ -55,8 +56,8 @@ pub fn find<'g>(group: &'g GroupState, what: &str) -> Result<&'g Attempt, String
 pub fn document(cluster: &ClusterState, attempt: &Attempt) -> ReportDocument {
     let opening = &attempt.opening;
     let (outcome, outcome_sentence) = sentence::outcome(attempt);
-    let at = |what: &str| {
-        let mark = attempt.marks.iter().find(|mark| mark.what == what);
+    let at = |milestone: Milestone| {
+        let mark = attempt.marks.iter().find(|mark| mark.what == milestone.code());
         mark.and_then(|mark| mark.at_us).map(|at| at.0)
     };
     let tally = &opening.tally;
@@ -90,7 +91,7 @@ pub fn document(cluster: &ClusterState, attempt: &Attempt) -> ReportDocument {
         detected_us: opening.detected_us.0,
         verdict_us: opening.verdict_us.0,
         writable_at_us: opened_for_writes(attempt),
-        published_at_us: at("repoint"),
+        published_at_us: at(Milestone::Repoint),
         ended_at_us: attempt.marks.last().filter(|_| is_over).and_then(|m| Some(m.at_us?.0)),
         down: [down, tally.voters.len() / 2 + 1, tally.voters.len()],
         ballots: sentence::ballots(tally),
@@ -393,12 +394,12 @@ fn ending(run: &StepRun) -> String {
 }
 
 fn rank_of_mark(what: &str) -> u8 {
-    match what {
-        "opened" => 0,
-        "recover" => 2,
-        "promote" => 4,
-        "repoint" => 6,
-        "undo" => 8,
+    match Milestone::of(what) {
+        Some(Milestone::Opened) => 0,
+        Some(Milestone::Recover) => 2,
+        Some(Milestone::Promote) => 4,
+        Some(Milestone::Repoint) => 6,
+        Some(Milestone::Undo) => 8,
         _ => 10,
     }
 }

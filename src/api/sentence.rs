@@ -17,7 +17,7 @@ use super::{
     document::{
         BallotDocument, GtidDocument, ProgressDocument, ReasonDocument, RunDocument, StepDocument,
     },
-    kind::{Ending, StepState},
+    kind::{Ending, Milestone, ProgressUnit, StepState, Vote},
 };
 
 /// Who.
@@ -72,6 +72,14 @@ pub fn refusal(refusal: &Refusal) -> ReasonDocument {
         code: refusal.code().into(),
         sentence: refusal.sentence(),
         remedy: catalogue::refusal_remedy(refusal).into(),
+        server: refusal.server().map(ToString::to_string),
+        finding: match refusal {
+            Refusal::NoPrimary { why: text }
+            | Refusal::Requirement { what: text, .. }
+            | Refusal::OtherManager { who: text } => Some(text.clone()),
+            Refusal::NotReady { hindrance, .. } => Some(hindrance.sentence()),
+            _ => None,
+        },
     }
 }
 
@@ -143,9 +151,9 @@ pub fn ballots(tally: &Tally) -> Vec<BallotDocument> {
 
 fn answer(answer: Answer) -> &'static str {
     match answer {
-        Answer::Up => "up",
-        Answer::Down => "down",
-        Answer::Unknown => "unknown",
+        Answer::Up => Vote::Up.code(),
+        Answer::Down => Vote::Down.code(),
+        Answer::Unknown => Vote::Unknown.code(),
     }
 }
 
@@ -330,6 +338,10 @@ pub fn step(record: &StepRecord) -> StepDocument {
             ended_at_us: run.ended_at_us.map(|at| at.0),
             obstacle: run.obstacle(),
             evidence: run.outcome.as_ref().map_or_else(String::new, outcome_text),
+            error: match &run.outcome {
+                Some(StepOutcome::Failed { why, .. }) => Some(why.clone()),
+                _ => None,
+            },
         })
         .collect();
     StepDocument {
@@ -356,11 +368,12 @@ fn progress(progress: &Progress, now: Mono) -> ProgressDocument {
     let Amount { unit, done, of } = progress.amount;
     ProgressDocument {
         unit: match unit {
-            Unit::BytesRead => "bytes_read",
-            Unit::BytesBrought => "bytes_brought",
-            Unit::Transactions => "transactions",
-            Unit::BytesExecuted => "bytes_executed",
+            Unit::BytesRead => ProgressUnit::BytesRead,
+            Unit::BytesBrought => ProgressUnit::BytesCopied,
+            Unit::Transactions => ProgressUnit::Transactions,
+            Unit::BytesExecuted => ProgressUnit::BytesExecuted,
         }
+        .code()
         .into(),
         done,
         of,
@@ -516,16 +529,20 @@ pub fn regime(regime: &Regime) -> String {
 
 /// A stage as a sentence.
 pub fn stage(code: &str) -> &str {
-    match code {
-        "opened" => "attempt started",
-        "freeze" => "freeze: stop writes on the old primary",
-        "recover" => "recover: bring the candidate up to date",
-        "promote" => "promote: point of no return, the candidate becomes the primary",
-        "repoint" => "repoint: the new primary is in place, the remaining replicas follow",
-        "undo" => "undo: revert all changes",
-        "finished" => "finished",
-        "undone" => "undone",
-        other => other,
+    match Milestone::of(code) {
+        Some(Milestone::Opened) => "attempt started",
+        Some(Milestone::Freeze) => "freeze: stop writes on the old primary",
+        Some(Milestone::Recover) => "recover: bring the candidate up to date",
+        Some(Milestone::Promote) => {
+            "promote: point of no return, the candidate becomes the primary"
+        }
+        Some(Milestone::Repoint) => {
+            "repoint: the new primary is in place, the remaining replicas follow"
+        }
+        Some(Milestone::Undo) => "undo: revert all changes",
+        Some(Milestone::Finished) => "finished",
+        Some(Milestone::Undone) => "undone",
+        None => code,
     }
 }
 

@@ -1,5 +1,7 @@
 //! Tests of documents as people and programs read them, whole.
 
+mod fields;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::api::{
     document::{ClusterDocument, ServerDocument, StatusDocument},
-    kind::Role,
+    kind::{Role, SemiSync},
     pb::{StatusRequest, SwitchoverRequest},
     text::safe,
 };
@@ -83,7 +83,7 @@ fn switch(args: &Args) -> SwitchoverRequest {
 /// It replicates, has what the primary has, and acknowledges if it is to.
 fn is_back(server: &ServerDocument) -> bool {
     let lacks = server.missing.as_ref().map_or(u64::MAX, |missing| missing.count);
-    let acknowledges = !server.is_acker || server.semi_sync.as_deref() == Some("replica");
+    let acknowledges = !server.is_acker || server.semi_sync_part() == Some(SemiSync::Replica);
     server.is(Role::Replica) && acknowledges && server.lag_s == Some(0) && lacks < 1_000
 }
 

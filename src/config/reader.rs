@@ -121,9 +121,12 @@ impl<'a, 't> Section<'a, 't> {
     }
 
     fn wrong(&self, key: &str, wanted: &str, found: &DeValue<'_>) {
-        let is_quoted_number = found.as_str().is_some_and(|text| text.parse::<u64>().is_ok());
-        let remedy =
-            if is_quoted_number && wanted.contains("number") { "; remove the quotes" } else { "" };
+        self.blame(key, format!("{key} must be {wanted}, not {}", shown(found)));
+    }
+
+    fn wrong_number(&self, key: &str, wanted: &str, found: &DeValue<'_>) {
+        let is_quoted = found.as_str().is_some_and(|text| text.parse::<u64>().is_ok());
+        let remedy = if is_quoted { "; remove the quotes" } else { "" };
         self.blame(key, format!("{key} must be {wanted}, not {}{remedy}", shown(found)));
     }
 
@@ -184,7 +187,7 @@ impl<'a, 't> Section<'a, 't> {
                 u64::MAX => format!("a whole number of at least {least}"),
                 most => format!("a whole number from {least} to {most}"),
             };
-            self.wrong(key, &wanted, value);
+            self.wrong_number(key, &wanted, value);
         }
         number
     }

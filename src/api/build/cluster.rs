@@ -84,6 +84,14 @@ fn problem(cluster: &ClusterState, problem: &Problem) -> ProblemDocument {
             code: problem.code().into(),
             sentence: problem.sentence(),
             remedy: catalogue::remedy::of_problem(&definition.name, Some(definition), problem),
+            server: problem.server().map(ToString::to_string),
+            finding: match problem {
+                Problem::NoPrimary { why: text }
+                | Problem::Requirement { what: text, .. }
+                | Problem::OtherManager { who: text, .. } => Some(text.clone()),
+                Problem::NotReady { hindrance, .. } => Some(hindrance.sentence()),
+                _ => None,
+            },
         },
     }
 }

@@ -8,6 +8,7 @@ use crate::{
     api::{
         desk::crowded_rack,
         document::{GroupDocument, Health, ManagerDocument},
+        kind::ManagerRole,
     },
     raft::{MemberNode, Role, Status},
 };
@@ -49,13 +50,15 @@ fn manager(raft: &Status, id: u64, node: &MemberNode, is_voter: bool) -> Manager
     let heard = follower.and_then(|follower| follower.last_ack);
     let is_leader = raft.leader.as_ref().is_some_and(|leader| leader.id == id);
     let role = match (is_leader, id == raft.id, raft.role) {
-        (true, _, _) => "leader",
-        (false, true, role) => role_word(role),
-        (false, false, Role::Leader) if heard.is_none_or(|heard| heard > SILENT) => "silent",
-        (false, false, Role::Leader) if is_voter => "follower",
-        (false, false, Role::Leader) => "learner",
+        (true, _, _) => ManagerRole::Leader,
+        (false, true, role) => own_role(role),
+        (false, false, Role::Leader) if heard.is_none_or(|heard| heard > SILENT) => {
+            ManagerRole::Silent
+        }
+        (false, false, Role::Leader) if is_voter => ManagerRole::Follower,
+        (false, false, Role::Leader) => ManagerRole::Learner,
         (false, false, Role::Follower | Role::Candidate | Role::Learner | Role::Stopped) => {
-            "unknown"
+            ManagerRole::Unknown
         }
     };
     let micros = |span: Duration| u64::try_from(span.as_micros()).unwrap_or(u64::MAX);
@@ -63,7 +66,7 @@ fn manager(raft: &Status, id: u64, node: &MemberNode, is_voter: bool) -> Manager
         id,
         rack: node.rack.clone(),
         address: node.addr.clone(),
-        role: role.into(),
+        role: role.code().into(),
         is_voter,
         last_log: match id == raft.id {
             true => raft.last_log,
@@ -76,13 +79,13 @@ fn manager(raft: &Status, id: u64, node: &MemberNode, is_voter: bool) -> Manager
     }
 }
 
-fn role_word(role: Role) -> &'static str {
+fn own_role(role: Role) -> ManagerRole {
     match role {
-        Role::Leader => "leader",
-        Role::Follower => "follower",
-        Role::Candidate => "candidate",
-        Role::Learner => "learner",
-        Role::Stopped => "stopped",
+        Role::Leader => ManagerRole::Leader,
+        Role::Follower => ManagerRole::Follower,
+        Role::Candidate => ManagerRole::Candidate,
+        Role::Learner => ManagerRole::Learner,
+        Role::Stopped => ManagerRole::Stopped,
     }
 }
 
@@ -97,7 +100,7 @@ fn warnings(
         return (vec![text.into()], Vec::new());
     }
     let voters = || managers.iter().filter(|manager| manager.is_voter);
-    let silent: Vec<&ManagerDocument> = voters().filter(|m| m.role == "silent").collect();
+    let silent: Vec<&ManagerDocument> = voters().filter(|m| m.is(ManagerRole::Silent)).collect();
     let heard = voters().count() - silent.len();
     let mut critical: Vec<String> = raft.fatal.clone().into_iter().collect();
     if raft.leader.is_none() {

@@ -1,6 +1,6 @@
 //! How is each server, and who replicates from whom?
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fmt::Display};
 
 use conclave_core::{
     decide::{ClusterView, View, view::FRESH},
@@ -8,7 +8,11 @@ use conclave_core::{
     state::{ClusterState, Standing},
 };
 
-use crate::api::{document::ServerDocument, kind::Role, sentence};
+use crate::api::{
+    document::ServerDocument,
+    kind::{Role, SemiSync},
+    sentence,
+};
 
 /// The servers in the order of the tree. What hangs nowhere hangs below the primary.
 pub(super) fn tree(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Vec<ServerDocument> {
@@ -74,6 +78,8 @@ impl<'a> Found<'a> {
         let facts = self.facts(name);
         let replica = facts.and_then(|facts| facts.replica.as_ref());
         let (missing, errant) = self.compared(name, facts);
+        let state = self.state(name, facts, Errors::Quoted);
+        let short = self.state(name, facts, Errors::LeftOut);
         ServerDocument {
             name: name.to_string(),
             address: format!("{}:{}", server.host, server.port),
@@ -86,7 +92,8 @@ impl<'a> Found<'a> {
             role: self.role(name, facts).code().into(),
             is_reached: facts.is_some(),
             look_age_us: self.seen.observations.get(name).map(|o| self.view.now.since(o.at).0),
-            state: self.state(name, facts),
+            state_short: (short != state).then_some(short),
+            state,
             uuid: facts
                 .map(|facts| facts.uuid.clone())
                 .or_else(|| self.cluster.members.get(name)?.uuid.clone()),
@@ -96,7 +103,7 @@ impl<'a> Found<'a> {
             super_read_only: facts.map(|facts| facts.super_read_only),
             lag_s: replica.and_then(|replica| replica.lag_seconds),
             is_acker: server.acker && self.cluster.primary() != Some(name),
-            semi_sync: facts.map(|facts| semi_sync(facts).into()),
+            semi_sync: facts.map(|facts| semi_sync(facts).code().into()),
             waiting_sessions: facts.and_then(|f| f.semi_sync.as_ref()).map(|semi| semi.waiting),
             executed: facts.map(|facts| facts.executed.to_string()),
             executed_short: facts.map(|facts| sentence::short(&facts.executed)),
@@ -128,12 +135,13 @@ impl<'a> Found<'a> {
         }
     }
 
-    fn state(&self, name: &ServerName, facts: Option<&ServerFacts>) -> String {
+    fn state(&self, name: &ServerName, facts: Option<&ServerFacts>, errors: Errors) -> String {
         let Some(facts) = facts else {
             return match self.seen.observations.get(name) {
                 None => "not looked at yet".into(),
                 Some(look) => match &look.seen {
-                    Err(why) => format!("unreachable: {why}"),
+                    Err(why) if errors == Errors::Quoted => format!("unreachable: {why}"),
+                    Err(_) => "unreachable".into(),
                     Ok(_) => format!("not looked at for {}", self.view.now.since(look.at)),
                 },
             };
@@ -146,8 +154,8 @@ impl<'a> Found<'a> {
         let is_primary = self.cluster.primary() == Some(name);
         match (&facts.replica, is_primary) {
             (None, _) => access.into(),
-            (Some(replica), false) if facts.read_only => link(replica),
-            (Some(replica), _) => format!("{access}, {}", link(replica)),
+            (Some(replica), false) if facts.read_only => link(replica, errors),
+            (Some(replica), _) => format!("{access}, {}", link(replica, errors)),
         }
     }
 
@@ -171,29 +179,38 @@ impl<'a> Found<'a> {
     }
 }
 
-fn semi_sync(facts: &ServerFacts) -> &'static str {
+fn semi_sync(facts: &ServerFacts) -> SemiSync {
     match &facts.semi_sync {
-        None => "absent",
-        Some(semi) if semi.source_enabled => "source",
-        Some(semi) if semi.replica_active => "replica",
-        Some(_) => "off",
+        None => SemiSync::Absent,
+        Some(semi) if semi.source_enabled => SemiSync::Source,
+        Some(semi) if semi.replica_active => SemiSync::Replica,
+        Some(_) => SemiSync::Off,
     }
 }
 
-fn link(replica: &ReplicaFacts) -> String {
+/// Whether a state includes the errors that a server or a connection reported.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Errors {
+    Quoted,
+    LeftOut,
+}
+
+fn link(replica: &ReplicaFacts, errors: Errors) -> String {
+    let with = |state: &str, code: &dyn Display, text: &str| match errors {
+        Errors::Quoted => format!("{state} ({code}: {text})"),
+        Errors::LeftOut => state.to_owned(),
+    };
     let receiver = match (&replica.receiver, &replica.receiver_error) {
         (Receiver::On, _) => String::new(),
-        (Receiver::Connecting, Some((code, text))) => {
-            format!("receiver cannot connect ({code}: {text})")
-        }
+        (Receiver::Connecting, Some((code, text))) => with("receiver cannot connect", code, text),
         (Receiver::Connecting, None) => "receiver is connecting".into(),
-        (Receiver::Off, Some((code, text))) => format!("receiver stopped ({code}: {text})"),
+        (Receiver::Off, Some((code, text))) => with("receiver stopped", code, text),
         (Receiver::Off, None) => "receiver stopped".into(),
     };
     let applier = match &replica.applier {
         Applier::On => String::new(),
         Applier::Off => "applier stopped".into(),
-        Applier::Broken { code, text } => format!("applier broken ({code}: {text})"),
+        Applier::Broken { code, text } => with("applier broken", code, text),
     };
     match (receiver.is_empty(), applier.is_empty()) {
         (true, true) => "replicates".into(),

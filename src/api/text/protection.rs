@@ -107,15 +107,15 @@ pub(super) fn once<T: PartialEq>(all: impl IntoIterator<Item = T>) -> Vec<T> {
     out
 }
 
-/// A refusal with its remedy. If one of the `problems` above has the same details, it refers to that.
+/// A refusal with its remedy. If one of the `problems` above has the same finding, it refers to that.
 pub(super) fn refusal(refusal: &ReasonDocument, problems: &[ProblemDocument]) -> String {
     let twin = refusal.code.replacen("gate.", "problem.", 1);
-    let repeated = refusal.sentence.split_once(": ").filter(|(_, details)| {
+    let repeated = refusal.finding.as_ref().filter(|_| {
         let mut reasons = problems.iter().map(|problem| &problem.reason);
-        reasons.any(|it| it.code == twin && it.sentence.ends_with(details))
+        reasons.any(|it| it.code == twin && it.finding == refusal.finding)
     });
-    match repeated {
-        Some((fact, _)) => wrap("  ", 6, &format!("{}: {fact} (see {twin} above)", refusal.code)),
+    match repeated.and_then(|finding| refusal.sentence.strip_suffix(&format!(": {finding}"))) {
+        Some(fact) => wrap("  ", 6, &format!("{}: {fact} (see {twin} above)", refusal.code)),
         None => reason(2, "", refusal),
     }
 }

@@ -7,8 +7,11 @@ use super::{
     safe::safe_copy,
 };
 use crate::{
-    api::document::{
-        BallotDocument, ElectionDocument, ReportDocument, StepDocument, WriteBlockDocument,
+    api::{
+        document::{
+            BallotDocument, ElectionDocument, ReportDocument, StepDocument, WriteBlockDocument,
+        },
+        kind::Ending,
     },
     clock::utc,
 };
@@ -46,14 +49,12 @@ fn head(report: &ReportDocument, paint: Paint) -> String {
         Some(new) => format!("{old} -> {new}"),
         None => format!("{old}, not replaced"),
     };
-    let outcome = match report.outcome_sentence.strip_prefix("undone: ") {
-        Some(why) => format!("{} and undone: {why}", report.outcome),
-        None => format!("{}: {}", report.outcome, report.outcome_sentence),
-    };
-    let outcome = match report.outcome.as_str() {
-        "promoted" => paint.good(&outcome),
-        "open" => paint.odd(&outcome),
-        _ => paint.bad(&outcome),
+    let outcome = |joint: &str| format!("{}{joint} {}", report.outcome, report.outcome_sentence);
+    let outcome = match report.ending() {
+        Some(Ending::Promoted) => paint.good(&outcome(":")),
+        Some(Ending::Open) => paint.odd(&outcome(":")),
+        Some(Ending::Aborted) => paint.bad(&outcome(" and")),
+        Some(Ending::Superseded) | None => paint.bad(&outcome(":")),
     };
     let mut out = format!(
         "{}   cluster {}   mode {}   epoch {}\n",
@@ -69,7 +70,7 @@ fn head(report: &ReportDocument, paint: Paint) -> String {
     out += &wrap("  primary   ", 12, &primary);
     out += &wrap("  times     ", 12, &times(report));
     if let Some(block) = &report.write_block {
-        out += &wrap("  writes    ", 12, &blocked(block, &report.outcome));
+        out += &wrap("  writes    ", 12, &blocked(block, report.ending()));
     }
     for each in &report.rescued {
         out += &wrap("  recovered ", 12, each);
@@ -81,13 +82,13 @@ fn head(report: &ReportDocument, paint: Paint) -> String {
     out
 }
 
-fn blocked(block: &WriteBlockDocument, outcome: &str) -> String {
+fn blocked(block: &WriteBlockDocument, ending: Option<Ending>) -> String {
     let us = block.us.map(|us| ms(i64::try_from(us).unwrap_or(i64::MAX)));
     let long = match (us, block.is_over) {
         (Some(us), _) if block.is_bound => format!("blocked for {us} at most"),
         (Some(us), _) => format!("blocked for {us}"),
         (None, true) => "blocked for an unknown time, because the leader changed".into(),
-        (None, false) if outcome == "superseded" => {
+        (None, false) if ending == Some(Ending::Superseded) => {
             "blocked; the next report shows when they resumed".into()
         }
         (None, false) => "still blocked".into(),
@@ -189,7 +190,7 @@ fn step(step: &StepDocument) -> String {
             |us| format!("took {}", ms(i64::try_from(us).unwrap_or(i64::MAX))),
         );
         // The line names the state already.
-        let evidence = match run.evidence.strip_prefix("failed: ").unwrap_or(&run.evidence) {
+        let evidence = match run.error.as_deref().unwrap_or(&run.evidence) {
             "" => String::new(),
             evidence => format!(": {evidence}"),
         };

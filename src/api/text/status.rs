@@ -12,6 +12,7 @@ use crate::{
         AttemptDocument, BallotDocument, ClusterDocument, ClusterListDocument, GroupDocument,
         Health, ManagerDocument, ProblemDocument, ReasonDocument, StatusDocument,
     },
+    api::kind::{ManagerRole, Vote},
     clock::utc,
 };
 
@@ -161,9 +162,11 @@ fn group(group: &GroupDocument, paint: Paint) -> String {
 }
 
 fn manager(manager: &ManagerDocument) -> Vec<String> {
-    let heard = match (manager.role.as_str(), manager.heard_us) {
+    let heard = match (ManagerRole::of(&manager.role), manager.heard_us) {
         // A warning below the table says when a silent manager last answered.
-        ("leader" | "unknown" | "silent", _) | (_, None) => String::new(),
+        (Some(ManagerRole::Leader | ManagerRole::Unknown | ManagerRole::Silent), _) | (_, None) => {
+            String::new()
+        }
         (_, Some(us)) => format!("answered {}", ago(us)),
     };
     vec![
@@ -266,7 +269,7 @@ pub(super) fn ballots(ballots: &[BallotDocument], primary: &str) -> String {
     if ballots.is_empty() {
         return String::new();
     }
-    let vote = |ballot: &BallotDocument| match ballot.age_us.filter(|_| ballot.answer != "up") {
+    let vote = |ballot: &BallotDocument| match ballot.age_us.filter(|_| !ballot.is(Vote::Up)) {
         Some(_) => format!("m{} {} ({})", ballot.manager, ballot.answer, ballot.evidence),
         None => format!("m{} {}", ballot.manager, ballot.answer),
     };

@@ -3,7 +3,7 @@
 use super::safe::safe;
 use crate::api::{
     document::{ProgressDocument, StepDocument},
-    kind::StepState,
+    kind::{ProgressUnit, StepState},
 };
 
 /// The state of a step, for people. A step that needed no change is done too.
@@ -17,8 +17,8 @@ pub(super) fn state(code: &str) -> &str {
 /// A step in one line.
 pub fn one_step(step: &StepDocument) -> String {
     let last = step.runs.last();
-    let more = match (step.state.as_str(), last) {
-        ("failed" | "unknown", Some(run)) => format!(" ({})", run.evidence),
+    let more = match (step.step_state(), last) {
+        (Some(StepState::Failed | StepState::Unknown), Some(run)) => format!(" ({})", run.evidence),
         _ => String::new(),
     };
     let progress = step.progress.as_ref().map_or_else(String::new, progress);
@@ -31,13 +31,17 @@ fn progress(progress: &ProgressDocument) -> String {
     let of = |count: fn(u64) -> String| {
         progress.of.map_or_else(String::new, |of| format!(" of {}", count(of)))
     };
-    let done = match progress.unit.as_str() {
-        "transactions" => {
+    let done = match ProgressUnit::of(&progress.unit) {
+        Some(ProgressUnit::Transactions) => {
             format!("{}{} transactions applied", progress.done, of(|count| count.to_string()))
         }
-        "bytes_read" => format!("{} read", megabytes(progress.done)),
-        "bytes_executed" => format!("{}{} applied", megabytes(progress.done), of(megabytes)),
-        _ => format!("{}{} copied", megabytes(progress.done), of(megabytes)),
+        Some(ProgressUnit::BytesRead) => format!("{} read", megabytes(progress.done)),
+        Some(ProgressUnit::BytesExecuted) => {
+            format!("{}{} applied", megabytes(progress.done), of(megabytes))
+        }
+        Some(ProgressUnit::BytesCopied) | None => {
+            format!("{}{} copied", megabytes(progress.done), of(megabytes))
+        }
     };
     let left = progress.left_s.filter(|_| progress.of != Some(progress.done));
     let left = left.map_or_else(String::new, |left_s| {

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::api::{
     document::{ClusterDocument, ServerDocument},
-    kind::Role,
+    kind::{Role, SemiSync},
 };
 
 const HEAD: [&str; 8] =
@@ -40,30 +40,20 @@ pub(super) fn tree(cluster: &ClusterDocument, paint: Paint) -> String {
 }
 
 fn details(cluster: &ClusterDocument, server: &ServerDocument) -> Vec<String> {
-    // A problem's sentence names its own server before any other.
     let is_told = |code: &str| {
-        let mut found = cluster.problems.iter().filter(|problem| problem.reason.code == code);
-        found.any(|problem| {
-            let mut words = problem.reason.sentence.split([' ', ':', ',']);
-            let first = words.find(|word| cluster.servers.iter().any(|it| it.name == *word));
-            first == Some(&server.name)
-        })
+        let mut reasons = cluster.problems.iter().map(|problem| &problem.reason);
+        reasons.any(|it| it.code == code && it.server.as_ref() == Some(&server.name))
     };
     let mut out = Vec::new();
     let code =
         if server.is_reached { "problem.replica_broken" } else { "problem.server_unreachable" };
-    if short_state(server) != server.state && !is_told(code) {
+    if server.state_short.is_some() && !is_told(code) {
         out.push(server.state.clone());
     }
     let errant = server.errant.as_ref().filter(|it| it.count > 0 && !is_told("problem.errant"));
     out.extend(errant.map(|errant| format!("errant transactions: {}", errant.set)));
     out.extend(verdict(server.extra.as_ref()));
     out
-}
-
-/// The state without the text of an error.
-fn short_state(server: &ServerDocument) -> &str {
-    server.state.split([':', '(']).next().unwrap_or_default().trim_end()
 }
 
 /// The tree's lines in front of a name.
@@ -82,20 +72,20 @@ fn branch(servers: &[ServerDocument], at: usize) -> String {
 
 fn row(branch: &str, server: &ServerDocument) -> Vec<String> {
     let is_primary = server.is(Role::Primary);
-    let acks = match (is_primary, server.is_acker, server.semi_sync.as_deref()) {
-        (true, _, Some("source")) => "source".into(),
+    let acks = match (is_primary, server.is_acker, server.semi_sync_part()) {
+        (true, _, Some(SemiSync::Source)) => "source".into(),
         (true, _, _) => String::new(),
-        (false, true, Some("replica")) => "acker".into(),
+        (false, true, Some(SemiSync::Replica)) => "acker".into(),
         (false, true, Some(_)) if server.is(Role::Replica) => "not acking".into(),
         (false, true, Some(_)) => String::new(),
         (false, true, None) => String::new(),
-        (false, false, Some("replica")) => "unwanted acker".into(),
+        (false, false, Some(SemiSync::Replica)) => "unwanted acker".into(),
         (false, false, _) => String::new(),
     };
     vec![
         format!("{branch}{}", server.name),
         server.role.clone(),
-        short_state(server).to_owned(),
+        server.state_short.as_ref().unwrap_or(&server.state).clone(),
         server.lag_s.map_or_else(String::new, |lag| format!("{lag} s")),
         acks,
         server.address.clone(),

@@ -5,9 +5,6 @@ use super::{
     options::{self, Given, Opt, Takes},
 };
 
-/// Options that are understood and change nothing begin so.
-pub(super) const IDLE: &str = "no effect";
-
 /// One command's.
 pub(super) struct Manual {
     pub name: Name,
@@ -17,15 +14,20 @@ pub(super) struct Manual {
 }
 
 const fn flag(names: &'static [&'static str], help: &'static str) -> Opt {
-    Opt { names, takes: Takes::Nothing, help }
+    Opt { names, takes: Takes::Nothing, help, is_idle: false }
 }
 
 const fn text(names: &'static [&'static str], what: &'static str, help: &'static str) -> Opt {
-    Opt { names, takes: Takes::Text(what), help }
+    Opt { names, takes: Takes::Text(what), help, is_idle: false }
 }
 
 const fn number(names: &'static [&'static str], what: &'static str, help: &'static str) -> Opt {
-    Opt { names, takes: Takes::Number(what), help }
+    Opt { names, takes: Takes::Number(what), help, is_idle: false }
+}
+
+/// An option that is accepted and changes nothing. Its help text gives the reason.
+const fn idle(opt: Opt) -> Opt {
+    Opt { is_idle: true, ..opt }
 }
 
 const CONF: Opt = text(&["conf"], "FILE", "the application's file; must be set");
@@ -63,10 +65,10 @@ const FAILOVER: [Opt; 9] = [
         "wait this long before exiting with an error [0]",
     ),
     REMOVE,
-    flag(
+    idle(flag(
         &["skip_save_master_binlog"],
-        "no effect: the dead master's binary log is always read if its host is reachable",
-    ),
+        "the dead master's binary log is always read if its host is reachable",
+    )),
     flag(
         &["skip_change_master"],
         "without GTIDs: give the slaves the missing events, and do not repoint them",
@@ -75,11 +77,11 @@ const FAILOVER: [Opt; 9] = [
         &["skip_disable_read_only"],
         "leave the new master read_only, for you or your scripts to open",
     ),
-    number(
+    idle(number(
         &["wait_until_gtid_in_sync"],
         "0|1",
-        "no effect: the failover does not wait for the slaves to catch up",
-    ),
+        "the failover does not wait for the slaves to catch up",
+    )),
     flag(&["ignore_binlog_server_error"], "go on although no [binlogN] host can be read"),
 ];
 
@@ -129,7 +131,7 @@ impl Manual {
                         flag(&["check_only"], "check the servers once, and exit"),
                         flag(&["check_repl_health"], "also check the replicas' health"),
                         BEHIND,
-                        flag(&["monitor_only"], "no effect: this command only monitors"),
+                        idle(flag(&["monitor_only"], "this command only monitors")),
                     ],
                 ]
                 .concat(),
@@ -244,11 +246,11 @@ const SWITCH: [Opt; 16] = [
     number(&["dead_master_port"], "PORT", "dead: its port [3306]"),
     NEW_HOST,
     NEW_PORT,
-    number(
+    idle(number(
         &["ssh_reachable"],
         "0|1|2",
-        "no effect: the command always tests SSH to the dead master's host",
-    ),
+        "the command always tests SSH to the dead master's host",
+    )),
     flag(&["orig_master_is_new_slave"], "alive: the old master becomes a slave of the new one"),
     number(
         &["running_updates_limit"],
@@ -265,10 +267,10 @@ const SWITCH: [Opt; 16] = [
         &["skip_lock_all_tables"],
         "alive: lock no table; this is always so, because super_read_only stops the writes",
     ),
-    number(&["flush_tables"], "0|1|2", "no effect: a switch locks no table, so it flushes none"),
+    idle(number(&["flush_tables"], "0|1|2", "a switch locks no table, so it flushes none")),
     flag(&["check_only"], "alive: check whether the switch would work, and do not switch"),
-    Opt { help: "no effect: this command makes no SSH check at the start", ..SKIP_SSH },
-    Opt { help: "no effect: servers with ignore_fail=1 may be down", ..IGNORE_FAIL },
+    idle(Opt { help: "this command makes no SSH check at the start", ..SKIP_SSH }),
+    idle(Opt { help: "servers with ignore_fail=1 may be down", ..IGNORE_FAIL }),
 ];
 
 const SECONDARY: [Opt; 11] = [

@@ -195,8 +195,8 @@ pub(super) async fn cluster_of(
 /// Says which options were given in vain.
 fn tell_idle(manual: &Manual, given: &Given, journal: &Journal) {
     for opt in manual.options.iter().filter(|opt| given.has(opt.names[0])) {
-        if opt.help.starts_with(manual::IDLE) {
-            journal.warning(format!("--{} has {}", opt.names[0], opt.help));
+        if opt.is_idle {
+            journal.warning(format!("--{} has {}", opt.names[0], opt.effect()));
         }
     }
 }

@@ -24,6 +24,15 @@ pub(super) struct Opt {
     pub takes: Takes,
     /// For the help.
     pub help: &'static str,
+    /// Whether the option is accepted and changes nothing.
+    pub is_idle: bool,
+}
+
+impl Opt {
+    /// The option's effect, for people.
+    pub(super) fn effect(&self) -> String {
+        if self.is_idle { format!("no effect: {}", self.help) } else { self.help.into() }
+    }
 }
 
 /// What was given.
@@ -156,7 +165,7 @@ pub(super) fn help(known: &[Opt]) -> String {
             true => String::new(),
             false => format!(" (also {})", more.join(", ")),
         };
-        out += &format!("  {:<width$}  {}{more}\n", shown(opt), opt.help);
+        out += &format!("  {:<width$}  {}{more}\n", shown(opt), opt.effect());
     }
     out
 }
@@ -166,11 +175,21 @@ mod tests {
     use super::*;
 
     const KNOWN: [Opt; 5] = [
-        Opt { names: &["conf"], takes: Takes::Text("FILE"), help: "" },
-        Opt { names: &["ping_limit"], takes: Takes::Number("SECONDS"), help: "" },
-        Opt { names: &["workdir", "manager_workdir"], takes: Takes::Text("DIR"), help: "" },
-        Opt { names: &["skip_ssh_check", "skip_check_ssh"], takes: Takes::Nothing, help: "" },
-        Opt { names: &["skip_change_master"], takes: Takes::Nothing, help: "" },
+        Opt { names: &["conf"], takes: Takes::Text("FILE"), help: "", is_idle: false },
+        Opt { names: &["ping_limit"], takes: Takes::Number("SECONDS"), help: "", is_idle: false },
+        Opt {
+            names: &["workdir", "manager_workdir"],
+            takes: Takes::Text("DIR"),
+            help: "",
+            is_idle: false,
+        },
+        Opt {
+            names: &["skip_ssh_check", "skip_check_ssh"],
+            takes: Takes::Nothing,
+            help: "",
+            is_idle: false,
+        },
+        Opt { names: &["skip_change_master"], takes: Takes::Nothing, help: "", is_idle: false },
     ];
 
     fn read(line: &str) -> Result<Given, Vec<String>> {
@@ -195,7 +214,12 @@ mod tests {
         let wanted = ["Option skip_ is ambiguous (skip_ssh_check, skip_change_master)".to_owned()];
         assert_eq!(read("--skip_").unwrap_err(), wanted);
         // Both names begin so, and mean the same.
-        let both = [Opt { names: &["skip_ab", "skip_ac"], takes: Takes::Nothing, help: "" }];
+        let both = [Opt {
+            names: &["skip_ab", "skip_ac"],
+            takes: Takes::Nothing,
+            help: "",
+            is_idle: false,
+        }];
         assert!(parse(&both, &["--skip_a".to_owned()]).unwrap().has("skip_ab"));
     }
 

@@ -7,7 +7,10 @@
 use std::time::{Duration, Instant};
 
 use super::{journal::Journal, story};
-use crate::{api::kind::Goal, cli::reach::Managers};
+use crate::{
+    api::kind::{Goal, StepState},
+    cli::reach::Managers,
+};
 
 /// A mail has a deadline of its own, which is shorter as a rule.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -23,13 +26,13 @@ pub(super) async fn wait(managers: &Managers, id: &str, journal: &Journal) {
         };
         let Some(mail) = report.steps.iter().find(|step| step.is(Goal::Mail)) else { return };
         let said = mail.runs.last().map(|run| run.evidence.clone()).unwrap_or_default();
-        match mail.state.as_str() {
-            "done" => journal.info(format!("Sent by mail: {said}")),
-            "planned" | "running" if Instant::now() < until => {
+        match mail.step_state() {
+            Some(StepState::Done) => journal.info(format!("Sent by mail: {said}")),
+            Some(StepState::Planned | StepState::Running) if Instant::now() < until => {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             }
-            state => journal.error(format!("The report was not sent by mail ({state}). {said}")),
+            _ => journal.error(format!("The report was not sent by mail ({}). {said}", mail.state)),
         }
         return;
     }

@@ -7,7 +7,7 @@ use super::{faces::Faces, journal::Journal};
 use crate::{
     api::{
         document::{BallotDocument, MailDocument, ReportDocument, StepDocument},
-        kind::{Ending, Goal, Role, StepState},
+        kind::{Ending, Goal, Milestone, Role, StepState},
         pb::ReportRequest,
     },
     cli::{
@@ -77,25 +77,25 @@ fn goes_by_place(report: &ReportDocument, faces: &Faces<'_>) -> bool {
 }
 
 /// The lines of one stage of ours, in MHA's phases.
-fn heading(stage: &str) -> &'static [&'static str] {
+fn heading(stage: Option<Milestone>) -> &'static [&'static str] {
     match stage {
-        "opened" => &[
+        Some(Milestone::Opened) => &[
             "* Phase 1: Configuration Check Phase..",
             GTIDS,
             "** Phase 1: Configuration Check Phase completed.",
             "* Phase 2: Dead Master Shutdown Phase..",
         ],
-        "recover" => &[
+        Some(Milestone::Recover) => &[
             "* Phase 2: Dead Master Shutdown Phase completed.",
             "* Phase 3: Master Recovery Phase..",
             "* Phase 3.1: Getting Latest Slaves Phase..",
             "* Phase 3.2: Determining New Master Phase..",
         ],
-        "promote" => &["* Phase 3.3: New Master Recovery Phase.."],
-        "repoint" => {
+        Some(Milestone::Promote) => &["* Phase 3.3: New Master Recovery Phase.."],
+        Some(Milestone::Repoint) => {
             &["* Phase 3: Master Recovery Phase completed.", "* Phase 4: Slaves Recovery Phase.."]
         }
-        "finished" => &["* Phase 5: New master cleanup phase.."],
+        Some(Milestone::Finished) => &["* Phase 5: New master cleanup phase.."],
         _ => &[],
     }
 }
@@ -110,12 +110,11 @@ pub(super) fn failover(report: &ReportDocument, faces: &Faces<'_>, journal: &Jou
     journal.info("Starting master failover.");
     let new = report.election.as_ref().map(|election| election.candidate.as_str());
     for moment in report.timeline.iter().filter(|moment| moment.at_us.is_none_or(|us| us >= 0)) {
-        let stage = moment.stage.as_deref();
-        if stage.is_none() {
+        let Some(stage) = moment.stage.as_deref().map(Milestone::of) else {
             journal.info(at(moment.at_us, &moment.what));
             continue;
-        }
-        if let (Some("repoint"), Some(new)) = (stage, new) {
+        };
+        if let (Some(Milestone::Repoint), Some(new)) = (stage, new) {
             let is_opened = report.steps.iter().any(|step| step.is(Goal::OpenForWrites));
             let access = match is_opened {
                 true => "it takes writes",
@@ -124,13 +123,13 @@ pub(super) fn failover(report: &ReportDocument, faces: &Faces<'_>, journal: &Jou
             journal.info(format!("{}: OK: {access}.", faces.full(new)));
             journal.info("** Finished master recovery successfully.");
         }
-        for line in stage.map(heading).unwrap_or_default() {
+        for line in heading(stage) {
             match *line {
                 GTIDS if goes_by_place(report, faces) => journal.info("GTID failover mode = 0"),
                 line => journal.info(line),
             }
         }
-        if let (Some("recover"), Some(new)) = (stage, new) {
+        if let (Some(Milestone::Recover), Some(new)) = (stage, new) {
             journal.info(format!("New master is {}", faces.full(new)));
             journal.info("Starting master failover..");
             journal.plain(from_to(report, faces, new));
