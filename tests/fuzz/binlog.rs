@@ -9,11 +9,11 @@
 //! ```
 
 #![no_main]
-// What only the product uses.
-#![allow(dead_code, unused_imports)]
+// Some helpers of the module `exercise` serve only the unit tests.
+#![allow(dead_code)]
 
-#[path = "../../src/binlog/mod.rs"]
-mod binlog;
+use conclave_binlog::*;
+
 #[path = "../../src/binlog/tests/exercise.rs"]
 mod exercise;
 
