@@ -54,6 +54,9 @@ struct Args {
     /// Transactions that the replicas have not applied at the fault `backlog`.
     #[arg(long, default_value_t = 8_000)]
     backlog: usize,
+    /// The client's connect timeout in milliseconds.
+    #[arg(long, default_value_t = 100)]
+    connect_ms: u64,
     /// Another `conclave` program, such as the released one. It plays the same runs afterwards.
     #[arg(long)]
     against: Option<PathBuf>,
@@ -157,7 +160,8 @@ fn measure(args: &Args, program: &Path) -> anyhow::Result<Figures> {
     let spec =
         GroupSpec { policy, mode, log_level: args.log_level.clone(), ..GroupSpec::new(program) };
     let mut group = Group::start_all(&lab, spec)?;
-    let mut writer = lab.write(&WriterSpec::default())?;
+    let connect_deadline = Duration::from_millis(args.connect_ms);
+    let mut writer = lab.write(&WriterSpec { connect_deadline, ..WriterSpec::default() })?;
     writer.wait_ok_after(0, SOON)?;
     let mut runs = Vec::new();
     let mut quietly = Quiet::default();
