@@ -5,22 +5,22 @@ released=ac65961
 
 # Cases that bring their own servers, and cases that need one release of MySQL.
 own_servers='mariadb|five_six|five_seven'
-one_release='semi_sync_plugins_under_their_old_names|replica_of_a_newer_release|cases::upgrade::|encrypted_binlog'
+one_release='semi_sync_plugins_under_their_old_names|replica_of_a_newer_release|cases::upgrade::'
 
 # Every case on every release, in a fixed order.
 full_cases() {
-    local usual release
-    usual=$(every_case | grep -vE "$own_servers|$one_release")
+    local all usual release
     # ROUNDS=8 makes each sweep play all of its rounds. The facts give that variable another meaning.
-    usual=$(sed '/^tests\/main /s/$/ ROUNDS=8/' <<<"$usual")
+    all=$(every_case | sed '/^tests\/main /s/$/ ROUNDS=8/')
+    usual=$(grep -vE "$own_servers|$one_release" <<<"$all")
     echo "$usual"
     for release in 8.4 8.0; do
         { echo "$usual" && every_case | grep semi_sync_plugins_under_their_old_names; } \
             | sed "s/$/ CONCLAVE_LAB_MYSQL=$release/"
     done
     every_case | grep replica_of_a_newer_release | sed 's/$/ CONCLAVE_LAB_MYSQL=8.4/'
-    every_case | grep -E "$own_servers|encrypted_binlog"
-    every_case | grep mariadb | sed 's/$/ CONCLAVE_LAB_MARIADB=10.11/'
+    grep -E "$own_servers" <<<"$all"
+    grep mariadb <<<"$all" | sed 's/$/ CONCLAVE_LAB_MARIADB=10.11/'
     every_case | grep cases::upgrade:: | sed "s|$| CONCLAVE_BEFORE=$target/released/debug/conclave|"
 }
 
@@ -47,6 +47,7 @@ play_full() {
         play_units
         record "100 seeds of the simulated Raft group" within src/raft/lib {} --ignored
         play_simulations
+        record "the fuzzer compiles" cargo check --quiet --manifest-path tests/fuzz/Cargo.toml --target-dir "$target/fuzz"
         record "the HTTP API against its OpenAPI document" play_openapi
     fi
     full_cases | awk -v shard="$1" -v shards="$2" '(NR - shard) % shards == 0' >"$work/shard"
@@ -69,7 +70,7 @@ play_soak() {
     record "simulator from seed $seed" "${simulator[@]}" --seeds 5000 --from "$seed"
     record "simulator without GTIDs from seed $seed" "${simulator[@]}" --seeds 1000 --from "$seed" --by-place
     record mutants "${simulator[@]}" --mutants
-    play_cases < <(every_case | grep -E ' cases::(stopped|switchover|guard)::' | sed "s/$/ SEED=$seed/")
+    play_cases < <(every_case | grep -E ' (cases::(stopped|switchover|guard)::|coverage::stopped_ackers)' | sed "s/$/ SEED=$seed/")
     record "chaos from seed $seed" as_root "$target/debug/conclave-jepsen" soak --length 1800 \
         --seed "$seed" --conclave "$target/debug/conclave"
 }

@@ -269,7 +269,7 @@ fn given(name: &str, default: u64) -> u64 {
 
 #[test]
 fn stopped_ackers_hold_all_that_was_acknowledged_whatever_befalls_the_source() {
-    let sum = rounds(4, 300, now_us());
+    let sum = rounds(4, 300, given("SEED", 1));
     assert!(sum.held_by_one > 0, "no round would have told one acker from two: {sum}");
 }
 
@@ -277,5 +277,5 @@ fn stopped_ackers_hold_all_that_was_acknowledged_whatever_befalls_the_source() {
 #[ignore = "200 rounds of 10,000 writes take half an hour"]
 fn two_hundred_rounds_of_stopping_under_ten_thousand_writes() {
     let (count, writes) = (given("ROUNDS", 200), given("WRITES", 10_000));
-    rounds(count as usize, writes as usize, given("SEED", now_us()));
+    rounds(count as usize, writes as usize, given("SEED", 1));
 }
