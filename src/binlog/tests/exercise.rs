@@ -46,9 +46,11 @@ impl Files for Memory {
     }
 }
 
-impl Sink for Vec<u8> {
-    async fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
-        self.extend(bytes);
+/// A sink that keeps nothing.
+struct Discard;
+
+impl Sink for Discard {
+    async fn write(&mut self, _: &[u8]) -> Result<(), String> {
         Ok(())
     }
 }
@@ -78,7 +80,7 @@ pub fn all_of(bytes: &[u8]) {
             let len = chain.files[0].len;
             assert!(found.spans.iter().all(|span| span.begin < span.end && span.end <= len));
             for share in shares(&found).iter().chain(&relay_shares(&found, &chain)) {
-                let _ = now(share.copy(&files, &chain, &mut Vec::new()));
+                let _ = now(share.copy(&files, &chain, &mut Discard));
             }
         }
         for position in [4, 158, 702, 1_000_000] {

@@ -10,6 +10,13 @@ fn copy(files: &Memory, chain: &Chain, share: &Share) -> Result<Vec<u8>, FileFau
     Ok(out)
 }
 
+impl Sink for Vec<u8> {
+    async fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.extend(bytes);
+        Ok(())
+    }
+}
+
 #[test]
 fn a_share_is_a_closed_file_of_one_format_and_the_wanted_bytes() {
     let names = ["mysql97.000001", "mysql97.000002"];
