@@ -1,11 +1,23 @@
 //! A candidate applies a large backlog with less flushing, and is durable again before it takes writes.
 
-use std::time::Duration;
+use std::{fs, time::Duration};
 
 use conclave_lab::{Group, History, Host, Lab, Session, WriterSpec, lost_acked};
 use serde_json::Value;
 
 use super::stand::{self, SOON};
+
+/// A group that prefers db2. Otherwise the replica with the faster applier would be the candidate.
+fn group(lab: &Lab) -> Group<'_> {
+    let group = stand::group(lab, &[]);
+    let file = group.write_cluster("", &[]).unwrap();
+    let name = "name = \"db2\"\n";
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, text.replace(name, &format!("{name}promotion = \"prefer\"\n"))).unwrap();
+    group.expect("m1", &["cluster", "apply", &file.display().to_string()]).unwrap();
+    group.wait_healthy(SOON).unwrap();
+    group
+}
 
 /// Stops both appliers, and writes a backlog whose last transaction changes `app.w`.
 fn backlog(lab: &Lab) -> History {
@@ -49,7 +61,7 @@ fn ends_durable(lab: &Lab, group: &Group<'_>, history: &History) -> String {
 #[test]
 fn status_estimates_the_backlog_and_the_next_leader_flushes_the_relaxed_candidate() {
     let lab = stand::lab();
-    let mut group = stand::group(&lab, &[]);
+    let mut group = group(&lab);
     let history = backlog(&lab);
     let has_estimate =
         |cluster: &Value| cluster["forecasts"][1]["catch_up_ms"].as_u64() >= Some(500);
@@ -66,7 +78,7 @@ fn status_estimates_the_backlog_and_the_next_leader_flushes_the_relaxed_candidat
 #[test]
 fn relaxed_candidate_that_is_replaced_becomes_durable_again() {
     let lab = stand::lab();
-    let group = stand::group(&lab, &[]);
+    let group = group(&lab);
     let history = backlog(&lab);
     let _lock = held_in_catch_up(&lab);
     assert_eq!(ends_durable(&lab, &group, &history), "db3");
@@ -75,7 +87,7 @@ fn relaxed_candidate_that_is_replaced_becomes_durable_again() {
 #[test]
 fn candidate_that_restarts_unflushed_is_passed_over_until_an_operator_accepts_it() {
     let lab = stand::lab();
-    let group = stand::group(&lab, &[]);
+    let group = group(&lab);
     let history = backlog(&lab);
     let _lock = held_in_catch_up(&lab);
     let db2 = lab.host("db2").unwrap();

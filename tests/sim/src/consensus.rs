@@ -26,6 +26,9 @@ const PATIENCE: Micros = 5_000_000;
 /// How long a hand-over may take.
 const HANDED: Micros = 300_000;
 
+/// No correct run needs this many entries. A leader that proposes without end would make the run last for hours.
+const LONGEST_LOG: u64 = 10_000;
+
 /// One entry; `None`: the blank entry that opens a term.
 #[derive(Debug)]
 pub struct Entry {
@@ -162,6 +165,7 @@ impl World {
         let before = self.consensus.newest();
         let mut state = before.clone();
         let index = self.consensus.agreed.len() as u64 + 1;
+        assert!(index <= LONGEST_LOG, "the leader proposes without end: {:?}", entry.command);
         let mut reply = Reply::Ok;
         if let Some(command) = &entry.command {
             reply = Arc::make_mut(&mut state).apply(index, entry.term, command.clone());
