@@ -1,6 +1,6 @@
 //! The conditions of production servers on MariaDB, with the privileges of `conclave grants --server mariadb`.
 
-use conclave_lab::{ADMIN_USER, Group, Lab, LabSpec, mariadb, production};
+use conclave_lab::{ADMIN_USER, Group, Lab, LabSpec, lost_acked, mariadb, production};
 use serde_json::Value;
 
 use super::{fail_over, health, hold, profile, sql, wait_gone, wait_told};
@@ -79,13 +79,32 @@ fn mariadb_that_a_replica_could_not_log_in_to_is_named_and_ranks_last() {
 #[ignore = "needs MariaDB: run it by hand"]
 fn mariadb_is_replaced_while_a_backup_blocks_commits_on_one_replica_and_ddl_on_the_other() {
     let lab = lab();
-    let group = group(&lab);
+    let group = profile::managers(&lab, "fenced", |text| text + "last_failover_minutes = 0\n");
+    profile::wait_ready(&group);
     let backups = [("db2", "BLOCK_COMMIT"), ("db3", "BLOCK_DDL")].map(|(name, stage)| {
         hold(&lab, name, &format!("BACKUP STAGE START; BACKUP STAGE {stage}"))
     });
-    assert_eq!(fail_over(&lab, &group), "db3");
+    let [db1, db3] = ["db1", "db3"].map(|name| lab.host(name).unwrap());
+    let history = stand::slow_writer(&lab).stop().unwrap();
+    // MariaDB starts no applier during BLOCK_DDL, so db3 could not get a missing transaction.
+    stand::wait("db3 to apply every write", || lost_acked(&history, &db3).unwrap().is_empty());
+    db1.kill_mysqld().unwrap();
+    assert_eq!(stand::new_primary(&group, "db1"), "db3");
+    let writer = stand::slow_writer(&lab);
     drop(backups);
     stand::wait_fit(&group, "db2");
+    stand::nothing_lost(&lab, writer, "db3");
+
+    // A binlog recovery needs a new applier, so it waits for the end of the backup.
+    let db2 = lab.host("db2").unwrap();
+    db2.sql("STOP SLAVE IO_THREAD").unwrap();
+    let backup = hold(&lab, "db2", "BACKUP STAGE START; BACKUP STAGE BLOCK_DDL");
+    db3.sql("INSERT INTO app.w (id) VALUES (1)").unwrap();
+    db3.kill_mysqld().unwrap();
+    wait_told(&group, "problem.attempt_stuck", "Waiting for backup lock");
+    drop(backup);
+    assert_eq!(stand::new_primary(&group, "db3"), "db2");
+    assert_eq!(db2.sql_value("SELECT COUNT(*) FROM app.w").unwrap(), "1");
 }
 
 #[test]
