@@ -314,6 +314,29 @@ fn quarantined_server_stays_apart_in_the_next_failover() {
 }
 
 #[test]
+fn preferred_former_primary_is_not_promoted_before_it_has_rejoined() {
+    // A slow verdict gives db1 the time to start.
+    let setup = Setup::quorum_of_five().prefer(0).policy(|policy| policy.refusals = 100);
+    let mut run = Run::new(&setup.traced());
+    run.pass(3_000);
+    // Without writes, db1 has no errant transaction that would rule it out as well.
+    run.world(|world| (0..5).for_each(|ix| world.network.part(Node::Client, Node::Host(ix))));
+    run.pass(1_000);
+    run.world(|world| world.kill_server(0));
+    closed(&mut run, 30_000, 1);
+    run.pass(3_000);
+    let second = run.primary_ix();
+    run.world(|world| world.kill_server(second));
+    bring_back(&run, 0);
+    closed(&mut run, 30_000, 2);
+    let state = run.state();
+    assert!(state.last_closed().unwrap().received().contains_key(&"db1".into()), "db1 took part");
+    assert_ne!(run.primary(), "db1");
+    run.world(|world| world.network.heal());
+    run.settle(20_000);
+}
+
+#[test]
 fn primary_restarted_before_the_verdict_is_opened_again() {
     let mut run = Run::new(&Setup::quorum().policy(|p| p.refusals = 100).traced());
     run.pass(3_000);
