@@ -150,7 +150,8 @@ fn acknowledgements(lab: &Lab, acker: &Host) -> Result<[usize; 2]> {
         match (target.contains("/relay."), call) {
             (true, libc::SYS_write) => is_durable = false,
             (true, call) if is_sync(call) => is_durable = true,
-            (false, libc::SYS_write) if target.starts_with("socket:") => {
+            // The call depends on the server's build.
+            (false, libc::SYS_write | libc::SYS_sendto) if target.starts_with("socket:") => {
                 counts[usize::from(is_durable)] += 1;
             }
             _ => {}
