@@ -2,7 +2,7 @@
 
 use conclave_lab::{Group, Lab};
 
-use super::{fail_over, health, profile, sql, unlogged, wait_gone, wait_told};
+use super::{fail_over, fail_over_to, health, profile, sql, unlogged, wait_gone, wait_told};
 use crate::cases::stand;
 
 #[test]
@@ -49,7 +49,7 @@ fn candidate_that_a_replica_could_not_log_in_to_is_named_and_ranks_last() {
     sql(&lab, "db2", &unlogged("ALTER USER repl_db3 IDENTIFIED BY 'stale'"));
     wait_told(&group, "problem.not_ready", "different password");
     assert_eq!(health(&group), Some(1));
-    assert_eq!(fail_over(&lab, &group), "db3");
+    fail_over_to(&lab, &group, "db3");
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! The conditions of production servers on MariaDB, with the privileges of `conclave grants --server mariadb`.
 
-use conclave_lab::{ADMIN_USER, Group, Lab, LabSpec, lost_acked, mariadb, production};
+use conclave_lab::{ADMIN_USER, Group, Lab, LabSpec, mariadb, production};
 use serde_json::Value;
 
-use super::{fail_over, health, hold, profile, sql, wait_gone, wait_told};
+use super::{fail_over, fail_over_to, health, hold, profile, sql, wait_gone, wait_told};
 use crate::cases::{stand, switchover::switched};
 
 fn lab_of(spec: LabSpec) -> Lab {
@@ -71,7 +71,7 @@ fn mariadb_that_a_replica_could_not_log_in_to_is_named_and_ranks_last() {
     wait_gone(&group, "problem.not_ready");
     sql(&lab, "db2", "SET sql_log_bin = 0; ALTER USER repl_db3 IDENTIFIED BY 'stale'");
     wait_told(&group, "problem.not_ready", "different password");
-    assert_eq!(fail_over(&lab, &group), "db3");
+    fail_over_to(&lab, &group, "db3");
 }
 
 /// mariadb-backup goes through these stages.
@@ -84,19 +84,13 @@ fn mariadb_is_replaced_while_a_backup_blocks_commits_on_one_replica_and_ddl_on_t
     let backups = [("db2", "BLOCK_COMMIT"), ("db3", "BLOCK_DDL")].map(|(name, stage)| {
         hold(&lab, name, &format!("BACKUP STAGE START; BACKUP STAGE {stage}"))
     });
-    let [db1, db3] = ["db1", "db3"].map(|name| lab.host(name).unwrap());
-    let history = stand::slow_writer(&lab).stop().unwrap();
     // MariaDB starts no applier during BLOCK_DDL, so db3 could not get a missing transaction.
-    stand::wait("db3 to apply every write", || lost_acked(&history, &db3).unwrap().is_empty());
-    db1.kill_mysqld().unwrap();
-    assert_eq!(stand::new_primary(&group, "db1"), "db3");
-    let writer = stand::slow_writer(&lab);
+    fail_over_to(&lab, &group, "db3");
     drop(backups);
     stand::wait_fit(&group, "db2");
-    stand::nothing_lost(&lab, writer, "db3");
 
     // A binlog recovery needs a new applier, so it waits for the end of the backup.
-    let db2 = lab.host("db2").unwrap();
+    let [db2, db3] = ["db2", "db3"].map(|name| lab.host(name).unwrap());
     db2.sql("STOP SLAVE IO_THREAD").unwrap();
     let backup = hold(&lab, "db2", "BACKUP STAGE START; BACKUP STAGE BLOCK_DDL");
     db3.sql("INSERT INTO app.w (id) VALUES (1)").unwrap();

@@ -12,7 +12,7 @@ mod reported;
 mod stalls;
 mod transport;
 
-use conclave_lab::{Group, Lab, Session};
+use conclave_lab::{Group, Lab, Session, lost_acked};
 use serde_json::Value;
 
 use super::stand::{self, SOON};
@@ -65,4 +65,17 @@ fn fail_over(lab: &Lab, group: &Group<'_>) -> String {
     let history = stand::nothing_lost(lab, writer, &primary);
     println!("longest pause of writes: {:?}", history.longest_gap());
     primary
+}
+
+/// Kills db1 once `candidate` has applied every write, and expects that server to take the next writes. This is for
+/// a candidate that could not get a missing transaction from the other replica.
+fn fail_over_to(lab: &Lab, group: &Group<'_>, candidate: &str) {
+    let history = stand::slow_writer(lab).stop().unwrap();
+    let host = lab.host(candidate).unwrap();
+    let has_all = || lost_acked(&history, &host).unwrap().is_empty();
+    stand::wait("the candidate to apply every write", has_all);
+    lab.host("db1").unwrap().kill_mysqld().unwrap();
+    assert_eq!(stand::new_primary(group, "db1"), candidate);
+    assert!(has_all());
+    stand::nothing_lost(lab, stand::slow_writer(lab), candidate);
 }
