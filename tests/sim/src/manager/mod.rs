@@ -13,7 +13,7 @@ use std::{
 
 use conclave_core::{
     decide::{ClusterView, View},
-    model::{ClusterName, GtidSet, ManagerId, Mono, StepId, Term},
+    model::{ClusterName, GtidSet, ManagerId, Mono, ServerName, StepId, Term},
     observe::{Frame, Observer},
     state::GroupState,
 };
@@ -56,6 +56,11 @@ pub struct Manager {
 }
 
 impl Manager {
+    /// The moment of the world's time since which this manager's pings of a server have failed.
+    pub fn suspects_since(&self, cluster: &ClusterName, server: &ServerName) -> Option<Micros> {
+        Some(self.observer.pings(cluster, server)?.trouble()?.0 - self.ahead)
+    }
+
     /// A process that has just started.
     pub fn new(id: u64, owner: Owner, ahead: Micros, managers: u64) -> Self {
         let now = Mono(ahead);

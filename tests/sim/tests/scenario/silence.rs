@@ -1,6 +1,6 @@
 //! The adaptive deadline for a silent primary.
 
-use conclave_sim::{run::Run, setup::Setup};
+use conclave_sim::{network::Node, run::Run, setup::Setup, world::World};
 
 use super::{closed, cut_managers_from};
 
@@ -45,4 +45,24 @@ fn heartbeats_alone_protect_an_idle_primary_that_no_manager_reaches() {
     assert_eq!(run.state().epoch.0, 0);
     run.world(|world| world.network.heal());
     run.settle(5_000);
+}
+
+#[test]
+fn failed_pings_of_the_old_primary_do_not_count_against_the_new_one() {
+    // Every manager's pings fail long before the attempt.
+    let mut run = Run::new(&Setup::quorum().policy(|policy| policy.refusals = 100).traced());
+    run.pass(3_000);
+    let follower = run.leader() % 3 + 1;
+    run.world(|world| {
+        world.network.part(Node::Manager(follower), Node::Host(1));
+        world.kill_server(0);
+    });
+    run.until(30_000, "an attempt", |world| world.state().is_some_and(|it| it.epoch.0 == 1));
+    let opened = run.executor.sim().now();
+    let since =
+        |world: &World| world.managers[&follower].suspects_since(&world.cluster, &"db2".into());
+    run.until(10_000, "a failed ping of db2", |world| since(world).is_some());
+    assert!(run.world(|world| since(world)) >= Some(opened - 10_000));
+    run.world(|world| world.network.heal());
+    run.settle(10_000);
 }
