@@ -111,7 +111,7 @@ impl Stock {
             unknown.chain(moved).map(|account| format!("the password of account {account:?}"));
         let word = |hook: &HookDefinition| {
             let word = words.get(&(definition.name.clone(), hook.name.clone()))?;
-            word.found.clone().err()
+            word.found.as_ref().err().map(|why| format!("hook {}: {why}", hook.name))
         };
         let unfit = definition
             .hooks

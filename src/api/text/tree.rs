@@ -17,6 +17,9 @@ const HEAD: [&str; 8] =
 /// A longer rack name is cut.
 const RACK_WIDTH: usize = 24;
 
+/// A longer state is cut. A manager of version 0.1 sends only the state with its errors.
+const STATE_WIDTH: usize = 52;
+
 /// The table. Details follow a server's row only if no problem of the cluster gives them.
 pub(super) fn tree(cluster: &ClusterDocument, paint: Paint) -> String {
     let servers = &cluster.servers;
@@ -47,13 +50,17 @@ fn details(cluster: &ClusterDocument, server: &ServerDocument) -> Vec<String> {
     let mut out = Vec::new();
     let code =
         if server.is_reached { "problem.replica_broken" } else { "problem.server_unreachable" };
-    if server.state_short.is_some() && !is_told(code) {
+    if short_state(server) != server.state && !is_told(code) {
         out.push(server.state.clone());
     }
     let errant = server.errant.as_ref().filter(|it| it.count > 0 && !is_told("problem.errant"));
     out.extend(errant.map(|errant| format!("errant transactions: {}", errant.set)));
     out.extend(verdict(server.extra.as_ref()));
     out
+}
+
+fn short_state(server: &ServerDocument) -> String {
+    cut(server.state_short.as_ref().unwrap_or(&server.state), STATE_WIDTH)
 }
 
 /// The tree's lines in front of a name.
@@ -85,7 +92,7 @@ fn row(branch: &str, server: &ServerDocument) -> Vec<String> {
     vec![
         format!("{branch}{}", server.name),
         server.role.clone(),
-        server.state_short.as_ref().unwrap_or(&server.state).clone(),
+        short_state(server),
         server.lag_s.map_or_else(String::new, |lag| format!("{lag} s")),
         acks,
         server.address.clone(),
