@@ -3,6 +3,8 @@
 //! The adapters run inside a manager's host, so this binary starts itself there: [`inside`] plays
 //! the scene named in its environment, while the test outside brings faults.
 
+mod connections;
+
 use std::{
     net::Ipv4Addr,
     os::unix::fs::OpenOptionsExt,
@@ -167,6 +169,9 @@ fn inside() {
             "marks" => marks(&world).await,
             "logins" => logins(&world).await,
             "pings" => pings(&world).await,
+            "connections" => connections::among_probes(&world).await,
+            "one_connection" => connections::add_and_remove(&world, 1).await,
+            "refused_status" => connections::refused_status(&world).await,
             "one_plugin" => one_plugin(&world).await,
             "no_plugin" => no_plugin(&world).await,
             "until_refused" => until_refused(&world).await,

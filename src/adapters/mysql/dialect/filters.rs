@@ -1,6 +1,9 @@
 //! The statements that show a server's replication filters, also while it is no replica.
 
-use super::release::{Age, Dialect};
+use super::{
+    connections,
+    release::{Age, Dialect},
+};
 
 impl Dialect {
     /// Asks for the status of its replication channels. Each row has a column for each filter.
@@ -8,7 +11,7 @@ impl Dialect {
         match self {
             Dialect::Mysql8 { .. } => "SHOW REPLICA STATUS",
             Dialect::Older(_) => "SHOW SLAVE STATUS",
-            Dialect::MariaDb => "SHOW ALL SLAVES STATUS",
+            Dialect::MariaDb => connections::list(),
         }
     }
 

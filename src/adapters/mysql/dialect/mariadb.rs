@@ -11,7 +11,7 @@ use conclave_core::{
 use mysql_async::Row;
 
 use super::{
-    classic,
+    classic, connections,
     terms::{Link, Terms, channel_of, quote},
 };
 use crate::adapters::mysql::{
@@ -20,7 +20,11 @@ use crate::adapters::mysql::{
 };
 
 /// Received before executed, as [`super::mysql8::look`] says.
-pub(super) const LOOK: &str = "SHOW ALL SLAVES STATUS; SELECT @@version AS version, \
+pub(super) fn look() -> String {
+    format!("{}; {STATE}", connections::list())
+}
+
+const STATE: &str = "SELECT @@version AS version, \
     @@server_id AS server_id, @@global.read_only AS read_only, @@log_bin AS log_bin, \
     @@log_slave_updates AS log_replica_updates, @@sync_binlog AS sync_binlog, \
     @@innodb_flush_log_at_trx_commit AS flush_log, @@sync_relay_log AS sync_relay_log, \
@@ -205,6 +209,9 @@ const BY_GTID: &str = "MASTER_USE_GTID = slave_pos";
 pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String> {
     let on = |on: &bool| if *on { "ON" } else { "OFF" };
     let named = |verb: &str, rest: &str| format!("{verb}{}{rest}", connection(&terms.link.channel));
+    if *action == SqlAction::ForgetSource {
+        return Some(connections::remove(&terms.link.channel));
+    }
     if let Some(verb) = classic::verb(action, named) {
         return Some(verb);
     }
@@ -238,7 +245,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         }
         SqlAction::DropRescued => {
             let named = connection(RESCUE_CHANNEL);
-            Some(format!("STOP SLAVE{named}; RESET SLAVE{named} ALL"))
+            Some(format!("STOP SLAVE{named}; {}", connections::remove(RESCUE_CHANNEL)))
         }
         SqlAction::SetWritable => Some("SET GLOBAL read_only = OFF".into()),
         SqlAction::SetReadOnly => Some("SET GLOBAL read_only = ON".into()),

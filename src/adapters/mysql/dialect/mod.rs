@@ -2,6 +2,7 @@
 
 pub(super) mod audit;
 mod classic;
+mod connections;
 pub(super) mod errant;
 pub(super) mod filters;
 mod logs8;
@@ -112,7 +113,7 @@ impl Dialect {
         match self {
             Dialect::Mysql8 { .. } => mysql8::look(plugins, wide),
             Dialect::Older(age) => age.look(plugins, wide),
-            Dialect::MariaDb => mariadb::LOOK.into(),
+            Dialect::MariaDb => mariadb::look(),
         }
     }
 
@@ -393,7 +394,7 @@ impl Dialect {
         let replication = match self {
             Dialect::Mysql8 { .. } => "SHOW REPLICA STATUS",
             Dialect::Older(_) => "SHOW SLAVE STATUS",
-            Dialect::MariaDb => "SHOW ALL SLAVES STATUS",
+            Dialect::MariaDb => connections::list(),
         };
         let base = if self == Dialect::Older(Age::Five5) { "NULL" } else { "@@log_bin_basename" };
         format!("SELECT @@datadir AS datadir, {base} AS base; {replication}")

@@ -207,7 +207,9 @@ fn rescued_transactions_are_executed_from_a_relay_log_of_their_own() {
                     MASTER_USE_GTID = no, RELAY_LOG_FILE = 'relay-conclave_rescue.000001', \
                     RELAY_LOG_POS = 4; START SLAVE 'conclave_rescue' SQL_THREAD";
     assert_eq!(said(Dialect::MariaDb, &apply).as_deref(), Some(expected));
-    let expected = "STOP SLAVE 'conclave_rescue'; RESET SLAVE 'conclave_rescue' ALL";
+    let remove = super::connections::remove("conclave_rescue");
+    assert!(remove.contains("END WHILE; RESET SLAVE 'conclave_rescue' ALL; WHILE RELEASE_LOCK"));
+    let expected = &*format!("STOP SLAVE 'conclave_rescue'; {remove}");
     assert_eq!(said(Dialect::MariaDb, &SqlAction::DropRescued).as_deref(), Some(expected));
     let expected = "CHANGE MASTER TO MASTER_HOST = 'conclave-rescue.invalid', \
                     RELAY_LOG_FILE = 'relay-conclave_rescue.000001', RELAY_LOG_POS = 4 \
@@ -331,7 +333,7 @@ fn verbs_name_a_channel_where_their_server_wants_it() {
     let stop = said(Dialect::MariaDb, &SqlAction::StopReceiver);
     assert_eq!(stop, "STOP SLAVE 'west' IO_THREAD");
     let forget = said(Dialect::MariaDb, &SqlAction::ForgetSource);
-    assert_eq!(forget, "RESET SLAVE 'west' ALL");
+    assert!(forget.contains("END WHILE; RESET SLAVE 'west' ALL; WHILE RELEASE_LOCK"), "{forget}");
     assert!(said(Dialect::MariaDb, &change(None)).contains("CHANGE MASTER 'west' TO MASTER_HOST"));
     let stop = said(OLDER[1], &SqlAction::StopReceiver);
     assert_eq!(stop, "STOP SLAVE IO_THREAD FOR CHANNEL 'west'");
