@@ -314,6 +314,12 @@ impl Channel {
         self.shown = self.place.clone();
     }
 
+    /// Its applier stops with an error at the next transaction.
+    pub fn fail(&mut self, code: u32, text: &str) {
+        self.stop();
+        self.applier = Applier::Broken { code, text: text.into() };
+    }
+
     /// mysqld is gone: it does not go on by itself, and a restart may have thrown its events away.
     pub(crate) fn kill(&mut self) {
         (self.applier, self.run) = (Applier::Off, 0);

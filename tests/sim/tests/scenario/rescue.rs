@@ -287,3 +287,21 @@ fn disk_that_turns_out_to_be_gone_undoes_an_attempt_that_counted_on_it() {
     });
     run.settle(120_000);
 }
+
+#[test]
+fn rescue_without_gtids_goes_on_from_the_transaction_at_which_its_applier_failed() {
+    let mut run = Run::new(&Setup::new(Mode::Fenced, 3, 0).by_place().traced());
+    let tail = tail(&mut run);
+    run.world(|world| world.servers[1].apply_us = 20_000);
+    run.until(5_000, "a part of the tail on db2", |world| {
+        tail.minus(&world.servers[1].executed()).count() < tail.count() - 3
+    });
+    run.world(|world| {
+        let channel = world.servers[1].rescue.as_mut().expect("the rescue is under way");
+        channel.fail(1205, "Lock wait timeout exceeded");
+    });
+    closed(&mut run, 20_000, 1);
+    assert_eq!(run.primary(), "db2");
+    assert_eq!(lacks(&run, 1, &tail), GtidSet::empty());
+    run.check();
+}
