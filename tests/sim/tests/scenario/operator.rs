@@ -1,7 +1,10 @@
 //! Operators: wishes, pauses, and the last-failover interval.
 
 use conclave_core::{
-    model::{Actor, Epoch, Mode, Outcome, Policy, PromotedPolicy, Rejection, Stage, StepRecord},
+    model::{
+        Actor, Attempt, Epoch, Mode, Outcome, Policy, PromotedPolicy, Refusal, Rejection, Stage,
+        StepRecord,
+    },
     ports::ProposeError,
     state::{Command, Planned, Reply},
 };
@@ -29,6 +32,17 @@ fn paused_cluster_waits_for_its_operator() {
     run.settle(5_000);
 }
 
+/// The command that opened `attempt`, for a cluster in epoch `expected`.
+fn open_again(attempt: &Attempt, expected: Epoch) -> Command {
+    let mut opening = attempt.opening.clone();
+    opening.interval_waived = true;
+    let planned =
+        |step: &StepRecord| Planned { target: step.target.clone(), goal: step.goal.clone() };
+    let is_freeze = |step: &&StepRecord| Stage::Freeze.allows(&step.goal);
+    let steps = attempt.steps.iter().filter(is_freeze).map(planned).collect();
+    Command::OpenAttempt { cluster: "app1".into(), expected, opening: Box::new(opening), steps }
+}
+
 /// Decided before the failover of another, and said after it.
 #[test]
 fn decision_of_an_older_epoch_opens_nothing() {
@@ -37,16 +51,28 @@ fn decision_of_an_older_epoch_opens_nothing() {
     run.world(|world| world.kill_server(0));
     closed(&mut run, 10_000, 1);
     let first = run.state().last_closed().expect("an attempt").clone();
-    let mut opening = first.opening.clone();
-    opening.interval_waived = true;
-    let planned =
-        |step: &StepRecord| Planned { target: step.target.clone(), goal: step.goal.clone() };
-    let is_freeze = |step: &&StepRecord| Stage::Freeze.allows(&step.goal);
-    let steps = first.steps.iter().filter(is_freeze).map(planned).collect();
-    let (cluster, expected, opening) = ("app1".into(), Epoch(0), Box::new(opening));
-    let reply = run.operate(Command::OpenAttempt { cluster, expected, opening, steps });
+    let reply = run.operate(open_again(&first, Epoch(0)));
     let wrong = Rejection::WrongEpoch { wanted: Epoch(0), found: Epoch(1) };
     assert_eq!(reply, Err(ProposeError::Rejected(wrong)));
+    run.settle(10_000);
+}
+
+#[test]
+fn second_failover_is_refused_while_the_first_applies_its_backlog() {
+    let mut run = Run::new(&Setup::quorum().traced());
+    run.world(|world| world.servers[1..].iter_mut().for_each(|server| server.apply_us = 100_000));
+    run.pass(3_000);
+    run.world(|world| world.kill_server(0));
+    run.until(10_000, "the stage recover", |world| {
+        let attempt = world.state().and_then(|state| state.attempt);
+        attempt.is_some_and(|attempt| matches!(attempt.stage, Stage::Recover { .. }))
+    });
+    let first = run.state().attempt.expect("an open attempt");
+    let reply = run.operate(open_again(&first, Epoch(1)));
+    let refusal = Refusal::AttemptOpen { epoch: Epoch(1) };
+    assert_eq!(reply, Err(Rejection::Refused { refusal }.into()));
+    run.world(|world| world.servers.iter_mut().for_each(|server| server.apply_us = 100));
+    closed(&mut run, 30_000, 1);
     run.settle(10_000);
 }
 
