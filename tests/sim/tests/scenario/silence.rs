@@ -1,4 +1,4 @@
-//! The adaptive deadline for a silent primary.
+//! Silence as evidence: the adaptive deadline for a primary, and managers that do not vote.
 
 use conclave_sim::{network::Node, run::Run, setup::Setup, world::World};
 
@@ -64,5 +64,26 @@ fn failed_pings_of_the_old_primary_do_not_count_against_the_new_one() {
     run.until(10_000, "a failed ping of db2", |world| since(world).is_some());
     assert!(run.world(|world| since(world)) >= Some(opened - 10_000));
     run.world(|world| world.network.heal());
+    run.settle(10_000);
+}
+
+#[test]
+fn leader_waits_for_the_votes_of_managers_that_are_silent_for_a_moment() {
+    let mut run = Run::new(&Setup::quorum().traced());
+    run.pass(3_000);
+    let leader = run.leader();
+    run.world(|world| {
+        for other in (1..=3).filter(|other| *other != leader) {
+            world.network.part(Node::Manager(leader), Node::Manager(other));
+        }
+        world.kill_server(0);
+    });
+    // The leader's own vote is ready, and it has not yet lost its lead.
+    run.pass(280);
+    run.world(|world| world.network.heal());
+    closed(&mut run, 10_000, 1);
+    let state = run.state();
+    let tally = &state.last_closed().expect("an attempt").opening.tally;
+    assert!(tally.ballots.len() >= 2, "{tally:?}");
     run.settle(10_000);
 }
