@@ -121,7 +121,8 @@ fn mend(world: &mut conclave_sim::world::World, ix: usize) {
 /// hears the primary: three troubles, and none of them is its death.
 #[test]
 fn silence_while_a_manager_stood_still_is_no_vote_against_a_primary_that_lost_its_replicas() {
-    for seed in 0..5 {
+    // The route returns at once, or after the manager's short abstention.
+    for (seed, late) in (0..5).flat_map(|seed| [(seed, 0), (seed, 700)]) {
         let mut run = Run::new(&Setup::quorum().seed(seed).traced());
         run.pass(3_000);
         let leader = run.leader();
@@ -138,7 +139,7 @@ fn silence_while_a_manager_stood_still_is_no_vote_against_a_primary_that_lost_it
             let owner = world.managers[&others[1]].owner;
             world.stall_manager(others[1], owner, 5_000_000);
         });
-        run.pass(5_000);
+        run.pass(5_000 + late);
         run.world(|world| {
             world.network.mend(Node::Manager(others[1]), Node::Host(0));
             world.network.mend(Node::Host(0), Node::Manager(others[1]));
