@@ -386,6 +386,22 @@ fn deadline_of_a_switchover_is_kept_in_its_record() {
 }
 
 #[test]
+fn switchover_to_a_slow_candidate_is_undone_at_its_deadline() {
+    let mut run = healthy(&Setup::quorum().traced());
+    run.world(|world| world.servers[1].apply_us = 4_000_000);
+    run.pass(50);
+    run.wish("ann", |wish| {
+        wish.wanted = Some("db2".into());
+        wish.switchover = Some(Switchover { deadline_ms: Millis(1_000), ..plan() });
+    });
+    closed(&mut run, 2_000, 1);
+    let outcome = run.state().last_closed().and_then(|attempt| attempt.outcome.clone());
+    assert!(format!("{outcome:?}").contains("the deadline of 1000 ms expired"), "{outcome:?}");
+    run.world(|world| world.servers[1].apply_us = 300);
+    assert_undone(&mut run, "at the deadline");
+}
+
+#[test]
 fn switchover_to_a_candidate_that_applies_slowly_waits_for_the_last_write() {
     let mut run = healthy(&Setup::quorum().traced());
     run.world(|world| world.servers[1].apply_us = 20_000);
