@@ -63,6 +63,14 @@ fn settle(dir: &Path) {
     lock.lock().expect("locked");
 }
 
+/// Opens a closed store's database with sled alone. The threads of sled keep its lock longer than the store's.
+fn bare_sled(dir: &Path) -> sled::Db {
+    let file = File::options().write(true).open(dir.join("log/db")).expect("a database");
+    file.lock().expect("locked");
+    file.unlock().expect("unlocked");
+    sled::open(dir.join("log")).expect("sled opens")
+}
+
 fn copy(from: &Path, to: &Path) {
     let copied = Process::new("cp").arg("-a").arg(from).arg(to).status().expect("cp runs");
     assert!(copied.success());
@@ -342,7 +350,7 @@ async fn an_unknown_format_version_is_refused() {
     let dir = with_entries(Kind::Sled, 1).await;
     settle(dir.path());
     {
-        let db = sled::open(dir.path().join("log")).expect("sled opens");
+        let db = bare_sled(dir.path());
         let key = store::record::name_key("format");
         let tree = db.open_tree("raft").expect("the tree opens");
         tree.insert(key.clone(), store::record::seal_json(&key, &99)).expect("inserted");
@@ -453,7 +461,7 @@ async fn what_a_newer_version_has_written_is_left_to_that_version() {
     let dir = with_entries(Kind::Sled, 3).await;
     settle(dir.path());
     {
-        let db = sled::open(dir.path().join("log")).expect("sled opens");
+        let db = bare_sled(dir.path());
         let key = store::record::log_key(1, 0);
         let tree = db.open_tree("raft").expect("the tree opens");
         let sealed = tree.get(key).expect("read").expect("entry 1");
