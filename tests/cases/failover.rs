@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_lab::Lab;
+use conclave_lab::{Lab, WRITER_VIP};
 
 use super::stand::{self, SOON};
 
@@ -23,6 +23,11 @@ fn killed_primary_is_replaced_where_pings_insert() {
     assert_eq!(rows.unwrap(), "3", "one row of each manager");
 }
 
+fn has_vip(lab: &Lab, host: &str) -> bool {
+    let args = ["-o", "addr", "show", "to", &WRITER_VIP.to_string()];
+    !lab.host(host).unwrap().run("ip", &args, b"").unwrap().stdout.is_empty()
+}
+
 fn killed_primary_is_replaced(policy: &[&str]) -> Lab {
     let lab = stand::lab();
     let group = stand::group(&lab, policy);
@@ -32,6 +37,8 @@ fn killed_primary_is_replaced(policy: &[&str]) -> Lab {
     stand::writes_again(&mut writer, at);
     let primary = stand::new_primary(&group, "db1");
     stand::nothing_lost(&lab, writer, &primary);
+    let holders = ["db1", &primary].map(|name| has_vip(&lab, name));
+    assert_eq!(holders, [false, true], "the VIP on db1 and on {primary}");
     let other = if primary == "db2" { "db3" } else { "db2" };
     let source = "SELECT host FROM performance_schema.replication_connection_configuration";
     let source = lab.host(other).unwrap().sql_value(source).unwrap();

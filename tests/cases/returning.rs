@@ -216,6 +216,7 @@ fn returning_primary_with_an_errant_transaction_is_quarantined_and_shown() {
     let at = stand::now();
     db1.kill_mysqld().unwrap();
     stand::writes_again(&mut writer, at);
+    stand::new_primary(&group, "db1");
     // Out of the managers' sight, somebody starts it and writes.
     lab.isolate("db1").unwrap();
     db1.start_mysqld().unwrap();

@@ -234,7 +234,8 @@ pub struct Leeway {
     pub relays: BTreeSet<ServerName>,
     /// See [`crate::state::Member::is_unflushed`].
     pub is_unflushed: bool,
-    /// The fence has confirmed that the old primary's host holds no VIP, so no step waits to find another holder.
+    /// The fence has confirmed that the old primary's host holds no VIP, or is about to. No step then waits to find
+    /// another holder.
     pub are_vips_released: bool,
     /// The events and outside channels that move with the primary's role. No step touches any others.
     pub duties: crate::model::Duties,

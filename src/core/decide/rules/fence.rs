@@ -14,6 +14,7 @@ use super::{
     fault::Fault,
     lease,
     order::{TRIES, failures, is_called_out},
+    postponement,
 };
 use crate::{
     decide::{
@@ -71,6 +72,10 @@ pub fn judge(case: Case<'_>, attempt: &Attempt) -> Fence {
     let waited = view.now.since(seen.opened_at.unwrap_or(seen.progress_at));
     let is_late = |step: &StepRecord| {
         let silent = seen.silent_hosts.get(&step.target).map(|since| view.now.since(*since));
+        let waited = match postponement::is_possible(cluster, attempt) {
+            true => seen.running.get(&step.id).map_or(Micros(0), |began| view.now.since(*began)),
+            false => waited,
+        };
         waited.max(silent.unwrap_or_default()) >= Micros::from(policy.fence_patience_ms)
     };
     // Mode `best_effort` goes on without a proof only where the server is taken for dead.

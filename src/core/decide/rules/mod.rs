@@ -28,6 +28,7 @@ pub mod member;
 pub mod order;
 pub mod peak;
 pub mod places;
+pub mod postponement;
 pub mod preflight;
 pub mod problem;
 pub mod progress;

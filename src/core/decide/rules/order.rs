@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{chain, errant, filter, forgetful, listing, stopped};
+use super::{chain, errant, filter, forgetful, listing, postponement, stopped};
 use crate::{
     decide::{
         case::Case,
@@ -129,7 +129,9 @@ fn leeway(cluster: &ClusterState, seen: &ClusterView, step: &StepRecord) -> Leew
         host_seq: host_seq(cluster, step),
         relays: chain::member_relays(cluster, &step.target).map(|it| it.name.clone()).collect(),
         is_unflushed: cluster.is_unflushed(&step.target),
-        are_vips_released: cluster.attempt.as_ref().is_some_and(|it| it.is_fenced(&it.old_primary)),
+        are_vips_released: cluster.attempt.as_ref().is_some_and(|it| {
+            it.is_fenced(&it.old_primary) || postponement::is_fence_to_come(cluster, seen, it)
+        }),
         duties: cluster.duties.as_ref().map(|held| held.duties.clone()).unwrap_or_default(),
     }
 }

@@ -1,7 +1,7 @@
 //! Decides where the cluster's addresses belong: the writer address on the primary, and each reader address
 //! on a healthy replica. Also plans the steps of an attempt that write to publishers.
 
-use super::{chain, member};
+use super::{chain, member, postponement};
 use crate::{
     decide::{case::Case, view::ClusterView},
     model::{Applier, Attempt, Destination, Receiver, ServerFacts, ServerName, StepKind},
@@ -141,7 +141,9 @@ fn writer_steps(
     // The candidate of a switchover takes the address before it is writable, and may have been replaced since.
     let primaries = cluster.regimes.iter().map(|regime| &regime.primary);
     let replaced = primaries.filter(|name| cluster.was_replaced(name));
-    let holders = stepped_down.into_iter().chain(replaced).filter(|name| can_hold(cluster, name));
+    let holders =
+        stepped_down.into_iter().chain(replaced).chain(postponement::left_unfenced(cluster));
+    let holders = holders.filter(|name| can_hold(cluster, name));
     let drop = StepKind::DropVips { vips: vec![vip.clone()] };
     let drops = holders.map(|name| Planned { target: name.clone(), goal: drop.clone() });
     let take = Planned { target: candidate.clone(), goal: StepKind::TakeVip { vip } };

@@ -19,6 +19,7 @@ mod lease;
 mod mail;
 mod mariadb;
 mod places;
+mod postponement;
 mod preflight;
 mod problem;
 mod progress;

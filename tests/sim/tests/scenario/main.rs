@@ -22,6 +22,7 @@ mod second;
 mod silence;
 mod step;
 mod switchover;
+mod vip;
 
 use conclave_core::model::{Outcome, Refusal};
 use conclave_sim::{network::Node, run::Run};

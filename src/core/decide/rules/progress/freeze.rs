@@ -66,7 +66,13 @@ impl Driver<'_> {
             Mode::Fenced | Mode::BestEffort => true,
         };
         let fence = self.fence();
-        let mut moves: Vec<Move> = fences().filter_map(|step| self.run(step)).collect();
+        // Only a fenced primary's binlog is read.
+        let needs_binlog =
+            || stops().all(|step| step.met().is_some()) && !self.is_covered_with(&BTreeMap::new());
+        let is_due =
+            !self.is_fence_postponed() || confirmation == Confirmation::Alive || needs_binlog();
+        let mut moves: Vec<Move> =
+            fences().filter(|_| is_due).filter_map(|step| self.run(step)).collect();
         if !fence.is_enough {
             let shuts = fence::shuts(self.view, self.seen, self.attempt);
             moves.extend(shuts.filter_map(|step| self.run(step)));
@@ -81,9 +87,9 @@ impl Driver<'_> {
         let is_settled = stops().all(|step| {
             self.is_settled(step, None) && !self.may_hold_more(step) && !self.is_favourite(step)
         });
-        // In `quorum` mode the stopped receivers are the proof. The fence runs in parallel with the recovery, and must
-        // end before the candidate becomes writable. If the primary answers again, the fence must also end before the
-        // candidate is chosen: it then decides whether the attempt continues or is undone.
+        // In `quorum` mode the stopped receivers are the proof. The fence runs in parallel with the recovery. Unless it
+        // is postponed, it must end before the candidate becomes writable. If the primary answers again, the fence must
+        // also end before the candidate is chosen: it then decides whether the attempt continues or is undone.
         let may_elect = fence.is_enough || !is_fence_first && confirmation != Confirmation::Alive;
         // At least one stopped server is needed, to choose a candidate and to find the new transactions in a dead
         // server's binlog.

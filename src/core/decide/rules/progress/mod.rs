@@ -22,7 +22,7 @@ use crate::{
         rules::{
             fence::{self, Fence},
             order::{self, step_order},
-            stage,
+            postponement, stage,
         },
         view::{ClusterView, Move, View},
     },
@@ -118,6 +118,16 @@ impl<'a> Driver<'a> {
 
     fn fence(&self) -> Fence {
         fence::judge(self.case(), self.attempt)
+    }
+
+    fn is_fence_postponed(&self) -> bool {
+        postponement::is_in_effect(self.case(), self.attempt)
+    }
+
+    /// The fences over SSH, unless they wait for the move of the writer VIP.
+    fn due_fences(&self) -> impl Iterator<Item = &StepRecord> {
+        let is_due = !self.is_fence_postponed();
+        self.steps(move |goal| is_due && matches!(goal, StepKind::Fence { .. }))
     }
 
     fn is_stuck(&self) -> bool {

@@ -6,7 +6,7 @@ use crate::{
     decide::{
         rules::{
             order::{TRIES, failures},
-            stage,
+            postponement, stage,
         },
         view::Move,
     },
@@ -23,7 +23,7 @@ const RECONNECT_TIME: Micros = Micros(100_000);
 /// How far the candidate may go now. A phase also runs the unfinished steps of the phases before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
-    /// The candidate forgets its source, its ackers connect to it, and the old primary is fenced.
+    /// The candidate forgets its source, its ackers connect to it, and the old primary is fenced unless that is postponed.
     Connect,
     /// Semi-sync is enabled on the candidate.
     EnableSemiSync,
@@ -52,11 +52,12 @@ impl Promotion<'_> {
         let is_left_read_only =
             phase == Phase::MakeWritable && driver.attempt.opening.leaves_read_only;
         let is_open = self.is_opened() || is_left_read_only;
-        if is_open && self.is_published() && (self.is_detached() || !self.is_handover()) {
+        let is_finished = self.is_published() && (self.is_detached() || !self.is_handover());
+        if is_open && is_finished && !self.awaits_postponed_fence() {
             return vec![self.enter_repoint()];
         }
         let mut steps = self.replication_steps(is_open);
-        steps.extend(driver.steps(|goal| matches!(goal, StepKind::Fence { .. })));
+        steps.extend(driver.due_fences());
         steps.extend(driver.cuts().filter(|_| self.may_cut_clients(is_open)));
         steps.extend(self.semi_sync_steps().filter(|_| phase >= Phase::EnableSemiSync));
         steps.extend(self.opens().filter(|_| phase == Phase::MakeWritable));
@@ -90,7 +91,12 @@ impl Promotion<'_> {
         let connected = self.follows().filter(acknowledges).count();
         (self.is_detached() || self.may_detach_later())
             && connected >= self.election.acks as usize
-            && self.driver.fence().is_enough
+            && (self.driver.fence().is_enough || self.driver.is_fence_postponed())
+    }
+
+    fn awaits_postponed_fence(&self) -> bool {
+        let Driver { cluster, attempt, .. } = *self.driver;
+        postponement::is_possible(cluster, attempt) && !self.driver.fence().is_enough
     }
 
     /// A restart switches semi-sync off. It is then enabled again, unless every hook has ended.

@@ -103,7 +103,7 @@ impl Driver<'_> {
                 },
             )];
         }
-        let fences = self.steps(|goal| matches!(goal, StepKind::Fence { .. }));
+        let fences = self.due_fences();
         // A binlog recovery that uses up its tries is abandoned. It is therefore put off while its server cannot commit,
         // for half of the time after which the attempt would be undone.
         let budget = Micros::from(self.cluster.definition.policy.progress_budget_ms);

@@ -1,0 +1,92 @@
+//! Decides when the fence of a dead mysqld comes after the move of the writer VIP.
+//!
+//! The fence removes the VIP from the old primary's host. While no host has the VIP, a connection attempt gets no answer,
+//! and Linux repeats it only after a second. A host that keeps the VIP refuses the attempt at once. In `quorum` mode the
+//! stopped receivers prevent commits on the old primary, so the fence may wait for a moment.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    decide::{case::Case, view::ClusterView},
+    model::{
+        Attempt, Cause, ClusterDefinition, Evidence, HookEvent, Micros, Mode, Outcome, Policy,
+        ServerName, StepKind, StepRecord, Tally,
+    },
+    state::{ClusterState, GroupState},
+};
+
+/// The longest postponement, from the first failed ping. A restart of mysqld usually takes longer.
+const LONGEST: Micros = Micros(500_000);
+
+/// Whether the fence of this attempt may be postponed. Every leader gives the same answer, because only the agreed state
+/// counts.
+pub fn is_possible(cluster: &ClusterState, attempt: &Attempt) -> bool {
+    let definition = &cluster.definition;
+    // A `promoting` hook, or an operator who has changed the wait for the fence, may rely on the usual order.
+    let is_order_free =
+        !definition.hooks.iter().any(|it| it.is_called(HookEvent::Promoting, false))
+            && definition.policy.fence_patience_ms == Policy::default().fence_patience_ms;
+    attempt.mode == Mode::Quorum
+        && attempt.opening.cause == Cause::PrimaryDown
+        && definition.writer.is_some()
+        && is_order_free
+        && is_refusing_a_majority(&attempt.opening.tally)
+        && has_separate_hosts(definition)
+}
+
+/// Whether the fence has to wait now. The first sign of a slow or unusual failover ends the wait.
+pub fn is_in_effect(case: Case<'_>, attempt: &Attempt) -> bool {
+    let Case { view, cluster, seen } = case;
+    let Some(opened) = seen.opened_at else { return false };
+    let look = seen.observations.get(&attempt.old_primary);
+    let answers = look.is_some_and(|look| look.at >= opened && look.seen.is_ok());
+    let ends_it = |step: &StepRecord| match step.goal {
+        StepKind::Fence { .. } => !step.runs.is_empty() || seen.running.contains_key(&step.id),
+        StepKind::TakeVip { .. } => step.outcome().is_some(),
+        _ => step.has_failed(),
+    };
+    view.group.format >= GroupState::POSTPONES_FENCE
+        && view.now.since(opened).plus(attempt.opening.detected_us) < LONGEST
+        && is_fence_to_come(cluster, seen, attempt)
+        && !answers
+        && !attempt.steps.iter().any(ends_it)
+}
+
+/// Whether the fence may be postponed, and is expected to succeed.
+pub fn is_fence_to_come(cluster: &ClusterState, seen: &ClusterView, attempt: &Attempt) -> bool {
+    is_possible(cluster, attempt)
+        && seen.logins.get(&attempt.old_primary).is_none_or(Result::is_ok)
+        && !fences(attempt).any(StepRecord::has_failed)
+}
+
+/// The former primaries whose postponed fence had not ended when a later attempt superseded theirs. The open attempt has
+/// no fence for them, so their hosts may still have the VIP.
+pub fn left_unfenced(cluster: &ClusterState) -> impl Iterator<Item = &ServerName> {
+    let is_superseded = |it: &&Attempt| matches!(it.outcome, Some(Outcome::Superseded { .. }));
+    let earlier = cluster.closed().rev().take_while(is_superseded);
+    let postponed = earlier.filter(|attempt| is_possible(cluster, attempt)).flat_map(fences);
+    let is_planned_again = |name: &&ServerName| {
+        cluster.attempt.iter().flat_map(fences).any(|step| step.target == **name)
+    };
+    let unended = postponed.filter(|step| step.outcome().is_none());
+    unended.map(|step| &step.target).filter(move |name| !is_planned_again(name))
+}
+
+fn fences(attempt: &Attempt) -> impl Iterator<Item = &StepRecord> {
+    attempt.steps.iter().filter(|step| matches!(step.goal, StepKind::Fence { .. }))
+}
+
+/// A host refuses the fence after a step with a higher number, so the new primary must be on another host.
+fn has_separate_hosts(definition: &ClusterDefinition) -> bool {
+    let logins = definition.servers.iter().filter_map(|server| server.ssh.as_ref());
+    let hosts: BTreeSet<_> = logins.map(|ssh| (&ssh.host, ssh.port)).collect();
+    hosts.len() == definition.servers.len()
+}
+
+/// A host that refuses connections is up, and its mysqld is most likely dead.
+fn is_refusing_a_majority(tally: &Tally) -> bool {
+    let votes = tally.ballots.iter().filter(|(manager, _)| tally.voters.contains(manager));
+    let refused =
+        votes.filter(|(_, vote)| matches!(vote.ballot.evidence, Evidence::Refused { .. }));
+    refused.count() > tally.voters.len() / 2
+}
