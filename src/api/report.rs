@@ -91,7 +91,7 @@ pub fn document(cluster: &ClusterState, attempt: &Attempt) -> ReportDocument {
         detected_us: opening.detected_us.0,
         verdict_us: opening.verdict_us.0,
         writable_at_us: opened_for_writes(attempt),
-        published_at_us: at(Milestone::Repoint),
+        published_at_us: published_before_fence(attempt).or_else(|| at(Milestone::Repoint)),
         ended_at_us: attempt.marks.last().filter(|_| is_over).and_then(|m| Some(m.at_us?.0)),
         down: [down, tally.voters.len() / 2 + 1, tally.voters.len()],
         ballots: sentence::ballots(tally),
@@ -115,6 +115,17 @@ fn opened_for_writes(attempt: &Attempt) -> Option<u64> {
     let runs = attempt.steps.iter().filter(is_opening).flat_map(|step| &step.runs);
     let is_met = |run: &&StepRun| run.outcome.as_ref().is_some_and(|o| o.evidence().is_some());
     runs.filter(is_met).find_map(|run| Some(run.ended_at_us?.0))
+}
+
+/// When the writable new primary took the VIP, if the fence had not ended by then. The repoint stage begins later,
+/// because it waits for a postponed fence.
+fn published_before_fence(attempt: &Attempt) -> Option<u64> {
+    let ended = |step: &StepRecord| Some(step.runs.last()?.ended_at_us?.0);
+    let steps = || attempt.steps.iter();
+    let take = steps().find(|it| matches!(it.goal, StepKind::TakeVip { .. }) && it.met().is_some());
+    let taken = ended(take?)?.max(opened_for_writes(attempt)?);
+    let mut fences = steps().filter(|step| matches!(step.goal, StepKind::Fence { .. }));
+    fences.any(|fence| ended(fence).is_none_or(|at| at > taken)).then_some(taken)
 }
 
 /// How long nobody could write, and who was cut, if writes were or may have been ended as planned.
@@ -451,7 +462,25 @@ fn rank_of_step(goal: &StepKind) -> u8 {
 
 #[cfg(test)]
 mod tests {
+    use conclave_core::model::{Actor, Cause, Micros};
+
     use super::*;
+    use crate::api::scene::{Story, app1};
+
+    #[test]
+    fn postponed_fence_does_not_count_as_time_without_writes() {
+        let mut story = Story::adopted();
+        story.opened(Actor::Group, Cause::PrimaryDown);
+        story.frozen();
+        story.elected();
+        story.promoted();
+        let cluster = &story.group.clusters[&app1()];
+        let mut attempt = cluster.closed().next_back().unwrap().clone();
+        assert_eq!(document(cluster, &attempt).published_at_us, Some(186_000));
+        let fence = attempt.steps.iter_mut().find(|step| step.goal.code() == "fence").unwrap();
+        fence.runs[0].ended_at_us = Some(Micros(185_900));
+        assert_eq!(document(cluster, &attempt).published_at_us, Some(185_000));
+    }
 
     #[test]
     fn rescued_transactions_are_called_unacknowledged_only_if_the_ackers_prove_it() {
