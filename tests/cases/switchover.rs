@@ -105,6 +105,9 @@ fn switchover_back_and_forth_under_writes_loses_nothing_and_leaves_equal_servers
     let mut primary = "db1".to_owned();
     for round in 1..=rounds {
         group.wait_healthy(SOON).unwrap();
+        // The writer closes a connection after an error, so only an idle one is sure to be killed.
+        let address = lab.host(&primary).unwrap().ip();
+        let mut idle = lab.host("client").unwrap().application(address, SOON).unwrap();
         let told = switched(&group, &[]);
         for part in ["block writes on", "is the primary", "conclave report app1-"] {
             assert!(told.contains(part), "{part}: {told}");
@@ -119,6 +122,7 @@ fn switchover_back_and_forth_under_writes_loses_nothing_and_leaves_equal_servers
         assert_eq!((&block["is_over"], &block["is_bound"]), (&true.into(), &false.into()));
         let cut = block["cut"].to_string();
         assert!(cut.contains("session") && cut.contains("of app"), "{report}");
+        assert!(idle.sql(SOON, "SELECT 1").is_err(), "the old primary kept an idle connection");
         primary = report["new_primary"].as_str().unwrap().to_owned();
         assert_eq!(stand::writable(&lab), [&*primary]);
     }
