@@ -189,8 +189,8 @@ impl Refusal {
                 let others = match &restarted[..] {
                     [] => String::new(),
                     some => format!(
-                        "; {} {} not been seen caught up since a restart, and may have lost \
-                         acknowledged writes",
+                        "; {} {} not been seen caught up since a restart or a change of primary, \
+                         and may lack acknowledged writes",
                         names(some),
                         verb(some, "has", "have")
                     ),
