@@ -434,6 +434,11 @@ impl Attempt {
         self.steps.iter().find(|step| step.id == id)
     }
 
+    /// The steps that fence an old primary over SSH.
+    pub(crate) fn fences(&self) -> impl Iterator<Item = &StepRecord> {
+        self.steps.iter().filter(|step| matches!(step.goal, StepKind::Fence { .. }))
+    }
+
     /// The number of stages entered and goals met. Retries of a step do not raise it.
     pub fn progress(&self) -> usize {
         self.marks.len() + self.steps.iter().filter(|step| step.met().is_some()).count()

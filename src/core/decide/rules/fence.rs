@@ -63,7 +63,7 @@ pub fn judge(case: Case<'_>, attempt: &Attempt) -> Fence {
             || attempt.lapsed.contains(server)
     };
     let is_met = |step: &StepRecord| step.met().is_some() || is_otherwise(&step.target);
-    let fences: Vec<&StepRecord> = fences(attempt).collect();
+    let fences: Vec<&StepRecord> = attempt.fences().collect();
     let all_met = fences.iter().all(|step| is_met(step));
     let is_proved = is_asserted || all_met && (is_otherwise(old) || !fences.is_empty());
     let is_called = |step: &StepRecord| step.goal.hook().is_some_and(HookCall::is_power_switch);
@@ -125,10 +125,6 @@ pub fn standing_down(attempt: &Attempt) -> impl Iterator<Item = &StepRecord> {
     attempt.steps.iter().filter(is_it).filter(|step| step.met().is_none())
 }
 
-fn fences(attempt: &Attempt) -> impl Iterator<Item = &StepRecord> {
-    attempt.steps.iter().filter(|step| matches!(step.goal, StepKind::Fence { .. }))
-}
-
 /// The steps that close an old primary over SQL, where ssh has failed or is not to be had and this
 /// manager reaches its mysqld; or that are under way.
 pub fn shuts<'a>(
@@ -137,7 +133,7 @@ pub fn shuts<'a>(
     attempt: &'a Attempt,
 ) -> impl Iterator<Item = &'a StepRecord> {
     let is_due = |server: &ServerName| {
-        let mut fences = fences(attempt).filter(|step| step.target == *server);
+        let mut fences = attempt.fences().filter(|step| step.target == *server);
         fences.all(StepRecord::has_failed) && can_be_shut(view, seen, server).is_ok()
     };
     let is_open = move |step: &&StepRecord| {
@@ -190,7 +186,7 @@ pub fn why_not(case: Case<'_>, attempt: &Attempt) -> String {
         step.goal.hook().is_some_and(|call| call.is_power_switch() && call.old == *old)
     });
     let power = calls.next().map_or(Some(NO_SWITCH.to_owned()), outcome);
-    let ssh = fences(attempt).find(of_old).map_or(Some(NO_LOGIN.to_owned()), outcome);
+    let ssh = attempt.fences().find(of_old).map_or(Some(NO_LOGIN.to_owned()), outcome);
     let mut shuts = attempt.steps.iter().filter(|step| step.goal.shuts()).filter(of_old);
     let sql = shuts.find_map(|step| outcome(step).filter(|_| step.met().is_none()));
     let sql = sql.or_else(|| can_be_shut(case.view, seen, old).err());

@@ -56,7 +56,7 @@ pub fn is_in_effect(case: Case<'_>, attempt: &Attempt) -> bool {
 pub fn is_fence_to_come(cluster: &ClusterState, seen: &ClusterView, attempt: &Attempt) -> bool {
     is_possible(cluster, attempt)
         && seen.logins.get(&attempt.old_primary).is_none_or(Result::is_ok)
-        && !fences(attempt).any(StepRecord::has_failed)
+        && !attempt.fences().any(StepRecord::has_failed)
 }
 
 /// The former primaries whose postponed fence had not ended when a later attempt superseded theirs. The open attempt has
@@ -64,16 +64,13 @@ pub fn is_fence_to_come(cluster: &ClusterState, seen: &ClusterView, attempt: &At
 pub fn left_unfenced(cluster: &ClusterState) -> impl Iterator<Item = &ServerName> {
     let is_superseded = |it: &&Attempt| matches!(it.outcome, Some(Outcome::Superseded { .. }));
     let earlier = cluster.closed().rev().take_while(is_superseded);
-    let postponed = earlier.filter(|attempt| is_possible(cluster, attempt)).flat_map(fences);
+    let postponed =
+        earlier.filter(|attempt| is_possible(cluster, attempt)).flat_map(Attempt::fences);
     let is_planned_again = |name: &&ServerName| {
-        cluster.attempt.iter().flat_map(fences).any(|step| step.target == **name)
+        cluster.attempt.iter().flat_map(Attempt::fences).any(|step| step.target == **name)
     };
     let unended = postponed.filter(|step| step.outcome().is_none());
     unended.map(|step| &step.target).filter(move |name| !is_planned_again(name))
-}
-
-fn fences(attempt: &Attempt) -> impl Iterator<Item = &StepRecord> {
-    attempt.steps.iter().filter(|step| matches!(step.goal, StepKind::Fence { .. }))
 }
 
 /// A host refuses the fence after a step with a higher number, so the new primary must be on another host.

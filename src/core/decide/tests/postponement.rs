@@ -4,7 +4,7 @@ use super::{bereft_view, freezing, parts, seen, short};
 use crate::{
     decide::{Move, View, progress},
     fixture::*,
-    model::{Evidence, Micros, Millis, Mode, Term},
+    model::{Evidence, HookDefinition, HookEvent, Micros, Millis, Mode, Term},
     state::GroupState,
 };
 
@@ -81,6 +81,23 @@ fn fence_does_not_wait_in_a_cluster_that_needs_the_usual_order_or_gains_nothing(
         change(&mut group);
         assert!(fences(&view_at(&group, 0)), "change {number}");
     }
+}
+
+#[test]
+fn fence_does_not_wait_in_a_cluster_with_a_promoting_hook() {
+    let fences_with = |event: HookEvent| {
+        let mut group = refusing(freezing(), 2);
+        group.cluster_mut().definition.hooks.push(HookDefinition {
+            name: "notify".into(),
+            on: vec![event],
+            deadline_ms: HookDefinition::DEADLINE,
+            required: false,
+            mha: None,
+        });
+        fences(&view_at(&group, 0))
+    };
+    assert!(fences_with(HookEvent::Promoting));
+    assert!(!fences_with(HookEvent::Published));
 }
 
 #[test]
