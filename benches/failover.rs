@@ -57,9 +57,13 @@ struct Args {
     /// The client's connect timeout in milliseconds.
     #[arg(long, default_value_t = 100)]
     connect_ms: u64,
-    /// Another `conclave` program, such as the released one. It plays the same runs afterwards.
+    /// Another `conclave` program, such as the released one. It plays the same runs in a lab of its own.
     #[arg(long)]
     against: Option<PathBuf>,
+    /// Repeats the runs so many times, each time in a new lab. The two programs take turns, so that a change in the
+    /// machine's speed affects both.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    turns: u32,
     /// The managers' log level. With `debug`, the leader's log of each run is printed.
     #[arg(long, default_value = "info")]
     log_level: String,
@@ -117,6 +121,24 @@ struct Figures {
     against: Option<Box<Figures>>,
 }
 
+impl Figures {
+    /// The figures of all turns together, with their percentiles.
+    fn total(turns: Vec<Self>) -> Option<Self> {
+        let sum = turns.into_iter().reduce(|mut sum, turn| {
+            sum.runs.extend(turn.runs);
+            sum.lost_acked += turn.lost_acked;
+            sum.false_failovers += turn.false_failovers;
+            sum.managers.extend(turn.managers);
+            sum.guards.extend(turn.guards);
+            sum.leases_bytes_per_s.extend(turn.leases_bytes_per_s);
+            sum
+        })?;
+        let mut totals: Vec<f64> = sum.runs.iter().map(|run| run.total_ms).collect();
+        totals.sort_by(f64::total_cmp);
+        Some(Self { p50_ms: percentile(&totals, 0.50), p99_ms: percentile(&totals, 0.99), ..sum })
+    }
+}
+
 #[derive(Clone, Debug, Serialize)]
 struct Usage {
     of: String,
@@ -136,10 +158,15 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args) -> anyhow::Result<()> {
-    let mut figures = measure(args, Path::new(env!("CARGO_BIN_EXE_conclave")))?;
-    if let Some(other) = &args.against {
-        figures.against = Some(Box::new(measure(args, other)?));
+    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    for _ in 0..args.turns {
+        ours.push(measure(args, Path::new(env!("CARGO_BIN_EXE_conclave")))?);
+        if let Some(other) = &args.against {
+            theirs.push(measure(args, other)?);
+        }
     }
+    let mut figures = Figures::total(ours).context("a turn")?;
+    figures.against = Figures::total(theirs).map(Box::new);
     let text = serde_json::to_string_pretty(&figures)?;
     match &args.json {
         Some(path) => fs::write(path, text).context("write the figures")?,
@@ -204,12 +231,10 @@ fn measure(args: &Args, program: &Path) -> anyhow::Result<Figures> {
         }
         lost = lost.max(missing.len());
     }
-    let mut totals: Vec<f64> = runs.iter().map(|run| run.total_ms).collect();
-    totals.sort_by(f64::total_cmp);
     Ok(Figures {
         fault: args.fault,
-        p50_ms: percentile(&totals, 0.50),
-        p99_ms: percentile(&totals, 0.99),
+        p50_ms: None,
+        p99_ms: None,
         runs,
         lost_acked: lost,
         false_failovers,

@@ -55,8 +55,12 @@ fn main() -> anyhow::Result<()> {
     let mut group = Group::start_all(&lab, spec)?;
     let sysbench = Sysbench::prepare(&lab, 4, 10_000)?;
     let mut rates: BTreeMap<Variant, Vec<f64>> = BTreeMap::new();
-    for _ in 0..args.runs {
-        for variant in [Variant::PlainSemiSync, Variant::Quorum, Variant::QuorumWithSyncRelayLog] {
+    for run in 0..args.runs {
+        let mut variants =
+            [Variant::PlainSemiSync, Variant::Quorum, Variant::QuorumWithSyncRelayLog];
+        // A fast run leaves dirty pages and purge work to the next one, so the two fast variants swap places.
+        variants[..2].rotate_left(run as usize % 2);
+        for variant in variants {
             prepare(&lab, &mut group, variant)?;
             let rate = sysbench.measure(args.threads, Duration::from_secs(args.seconds))?;
             eprintln!("{rate:7.0} transactions/s  {variant:?}");
