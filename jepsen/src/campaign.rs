@@ -76,7 +76,9 @@ fn next(goal: &Goal, entries: &[Entry]) -> Option<(Variant, Nemesis)> {
         goal.variants.iter().filter(|it| !is_enough || valid(of(entries, **it)).failovers == 0);
     let variant = due.min_by_key(|it| of(entries, **it).count())?;
     let allowed: Vec<Nemesis> = NEMESES.into_iter().filter(|it| variant.allows(*it)).collect();
-    Some((*variant, allowed[of(entries, *variant).count() % allowed.len()]))
+    // Each variant starts with another nemesis, so that a short campaign plays many kinds of fault.
+    let first = goal.variants.iter().position(|it| it == variant)?;
+    Some((*variant, allowed[(first + of(entries, *variant).count()) % allowed.len()]))
 }
 
 fn of(entries: &[Entry], variant: Variant) -> impl DoubleEndedIterator<Item = &Results> {
@@ -157,6 +159,8 @@ mod tests {
             entries.push(entry(1, &variant.to_string(), Verdict::Valid, 1));
         }
         assert!(NEMESES.iter().all(|it| played.contains(it)), "{played:?}");
+        let early: BTreeSet<_> = played[..goal.variants.len()].iter().map(|it| it.name()).collect();
+        assert!(early.len() >= 5, "the first turn plays only {early:?}");
         assert!(tell(&entries).contains("| all | 100 | 0 | 100 | 0 | 10000 | 0 |"));
     }
 }
