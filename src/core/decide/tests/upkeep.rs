@@ -408,6 +408,18 @@ fn stray_replica_with_transactions_of_its_own_is_quarantined() {
 }
 
 #[test]
+fn replica_is_not_quarantined_against_a_poll_of_the_primary_from_before_the_last_step() {
+    let ahead = ServerFacts { executed: run(1, 9).union(&run(2, 1)), ..booted(3) };
+    let mut view = view_with(&Group::adopted(), look(3, ahead));
+    assert_eq!(moves(&view), [format!("quarantine db3 {}:1", uuid(2))]);
+    let known = seen(&mut view);
+    let ended = known.observations[&name(3)].at;
+    known.ended.insert(Group::passed().steps("detach")[0], ended);
+    known.observations.get_mut(&name(1)).unwrap().at = ended.minus(Micros(1));
+    assert_eq!(moves(&view), [""; 0]);
+}
+
+#[test]
 fn what_the_primary_wrote_between_two_looks_is_not_errant() {
     let mut newer = booted(3);
     newer.executed = run(1, 11);

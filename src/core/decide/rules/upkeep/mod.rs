@@ -68,6 +68,8 @@ fn chore(case: Case<'_>, primary: &ServerName, server: &ServerName, term: Term) 
         return asked.and_then(|step| order::due(case, step, term, RETRY));
     };
     match (present, wanted) {
+        // An older poll of the primary may lack transactions that a step has given to it.
+        (_, Wanted::Quarantine(_)) if !is_seen_as_it_is(cluster, seen, primary) => None,
         (_, Wanted::Quarantine(errant)) => Some(Move::propose(Command::Quarantine {
             cluster: name(cluster),
             epoch: cluster.epoch,
