@@ -27,6 +27,9 @@ const YOUNG_WITHOUT_ATTEMPT: Micros = Micros(1_500_000);
 /// The first pause after a suspicion began. Replicas notice a closed connection within milliseconds.
 const FIRST: Millis = Millis(4);
 
+/// Pause between two checks whether a poll still has to wait for the steps of a failover.
+const YIELD: Millis = Millis(25);
+
 /// The longest stretched pause between two polls of a replica. A poll counts as fresh for 2.5 s.
 const STRETCHED_REPLICA: Millis = Millis(2000);
 
@@ -50,6 +53,9 @@ impl Supervisor {
         let mut urgency = None;
         let (mut is_woken, mut is_witness) = (false, false);
         loop {
+            while self.polls_yield(state, cluster, server) {
+                self.pace.rest(YIELD).await;
+            }
             let Some((place, policy)) = target(state, cluster, server) else { return };
             let is_routine = urgency.is_none() && !is_woken;
             // A failover needs fresh polls of the replicas that answer, and their pauses already bound their rate.
@@ -112,6 +118,13 @@ impl Supervisor {
                 }
             }
         }
+    }
+
+    fn polls_yield(&self, state: &State, cluster: &ClusterName, server: &ServerName) -> bool {
+        let group = state.borrow().clone();
+        group.get(cluster).filter(|agreed| agreed.attempt.is_some()).is_some_and(|agreed| {
+            self.live.polls_yield(agreed, (server, self.is_leader()), SystemClock.now())
+        })
     }
 
     /// In a very large group, the leader alone polls the primary more often than the replicas.

@@ -243,7 +243,7 @@ impl Supervisor {
         let mut at = primary.clone();
         vip.clone_into(&mut at.server.host);
         let look = async |place| {
-            self.mysql.look(place, self.deadline(primary, policy, SystemClock.now())).await
+            self.mysql.glimpse(place, self.deadline(primary, policy, SystemClock.now())).await
         };
         let mut seen = look(&at).await;
         if seen.as_ref().is_err_and(|error| error.trouble == Trouble::Silent) {

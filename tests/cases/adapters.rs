@@ -4,6 +4,7 @@
 //! the scene named in its environment, while the test outside brings faults.
 
 mod connections;
+mod succession;
 
 use std::{
     net::Ipv4Addr,
@@ -47,12 +48,15 @@ fn every_look_and_act_works_on_a_real_source_and_replicas() {
     let lab = Lab::up_replicated(LabSpec::default()).unwrap();
     write_secrets(&lab);
     play(&lab, "looks");
+    play(&lab, "brief_probes");
+    play(&lab, "repoint_without_a_probe");
     play(&lab, "acts");
     play(&lab, "waits");
     play(&lab, "locks");
     play(&lab, "marks");
     play(&lab, "logins");
     play(&lab, "pings");
+    play(&lab, "replaced_channel");
     let db3 = lab.host("db3").unwrap();
     db3.sql("STOP REPLICA; SET GLOBAL read_only = OFF").unwrap();
     db3.sql("UNINSTALL PLUGIN rpl_semi_sync_source").unwrap();
@@ -163,6 +167,9 @@ fn inside() {
         let world = World::new();
         match scene.as_str() {
             "looks" => looks(&world).await,
+            "brief_probes" => succession::brief_probes(&world).await,
+            "repoint_without_a_probe" => succession::repoint_without_a_probe(&world).await,
+            "replaced_channel" => succession::replaced_channel(&world).await,
             "acts" => acts(&world).await,
             "waits" => waits(&world).await,
             "locks" => locks(&world).await,

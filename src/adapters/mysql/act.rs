@@ -126,13 +126,8 @@ impl MysqlSession {
             );
             return Err(PortError::not_done(Trouble::Local, why));
         };
-        let is_another = matches!(
-            action,
-            SqlAction::ChangeSource { .. }
-                | SqlAction::RepointReceiver { .. }
-                | SqlAction::ForgetSource
-        );
-        if is_another {
+        // A repointed receiver keeps its channel and its heartbeat period.
+        if matches!(action, SqlAction::ChangeSource { .. } | SqlAction::ForgetSource) {
             self.link = None;
         }
         let is_cut = *action == SqlAction::SetReadOnly && self.dialect.cuts_one_by_one();

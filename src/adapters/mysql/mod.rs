@@ -164,6 +164,8 @@ struct Held {
     /// What the lock shows.
     shown: (Epoch, Term),
     known: Option<(Mono, ServerFacts)>,
+    /// When the step ended.
+    since: Mono,
 }
 
 struct Idle {
@@ -497,11 +499,11 @@ impl Shared {
         self.held.lock().expect("no panic under this lock").insert(Self::key(place), held)
     }
 
-    /// Takes that one, if it still waits.
-    fn take_held_back(&self, place: &Place, connection: u32) -> Option<Held> {
+    /// Takes the connection that a step left at `since`, unless a later step has used it.
+    fn take_held_back(&self, place: &Place, since: Mono) -> Option<Held> {
         let mut all = self.held.lock().expect("no panic under this lock");
         let key = Self::key(place);
-        all.get(&key).filter(|held| held.wire.id() == connection)?;
+        all.get(&key).filter(|held| held.since == since)?;
         all.remove(&key)
     }
 

@@ -27,8 +27,9 @@ const SELDOM_AGE: Micros = Micros(5_000_000);
 struct Settled {
     connection: u32,
     at: Mono,
-    /// Links that there were.
-    links: usize,
+    /// The names of the channels at that time.
+    channels: Vec<String>,
+    sight: Sight,
     replies: Vec<Vec<Row>>,
 }
 
@@ -37,10 +38,20 @@ const SETTLED_AGE: Micros = Micros(100_000);
 
 impl Settled {
     /// Three statements are before them, and what changes seldom is behind them.
-    fn of(connection: u32, at: Mono, sets: &[Vec<Row>]) -> Option<Self> {
+    fn of(connection: u32, at: Mono, sight: Sight, sets: &[Vec<Row>]) -> Option<Self> {
         let replies = sets.get(3..sets.len().min(6))?.to_vec();
-        Some(Self { connection, at, links: sets.first()?.len(), replies })
+        Some(Self { connection, at, channels: channel_names(sets), sight, replies })
     }
+
+    fn is_recent(&self, now: Mono) -> bool {
+        now.since(self.at) < SETTLED_AGE
+    }
+}
+
+/// The channels in the first reply of a probe, which is that of `SHOW REPLICA STATUS`.
+fn channel_names(sets: &[Vec<Row>]) -> Vec<String> {
+    let rows = sets.first().into_iter().flatten();
+    rows.map(|row| Named(row).text("Channel_Name").unwrap_or_default()).collect()
 }
 
 /// How much is to be seen, and how old some of it may be.
@@ -76,6 +87,8 @@ pub(super) struct Eye {
     pub(super) grace: Micros,
     /// The account lacks the privileges for a wide look.
     is_narrow: bool,
+    /// The last probe found a server without GTIDs.
+    lacks_gtids: bool,
     seldom: Option<(Mono, Seldom)>,
     settled: Option<Settled>,
     /// The reply about a replica's settings, and when it was asked.
@@ -94,6 +107,23 @@ impl Eye {
         deadline: Mono,
     ) -> Result<ServerFacts, Fault> {
         self.see(wire, Sight::Whole, deadline).await
+    }
+
+    /// A brief probe with a recent configuration of the channel. Only MySQL 8 with GTIDs has one; other servers get a
+    /// whole probe.
+    pub(super) async fn glimpse(
+        &mut self,
+        wire: &mut Wire,
+        deadline: Mono,
+    ) -> Result<ServerFacts, Fault> {
+        if !self.lacks_gtids && matches!(Dialect::of(wire.version()), Ok(Dialect::Mysql8 { .. })) {
+            self.settled.take_if(|it| !it.is_recent(SystemClock.now()));
+            let facts = self.see(wire, Sight::Brief, deadline).await?;
+            if !self.lacks_gtids {
+                return Ok(facts);
+            }
+        }
+        self.look(wire, deadline).await
     }
 
     /// Looks as one does who watches it. Steps do not ask their own server for the status of its binary log, which
@@ -161,7 +191,7 @@ impl Eye {
             };
             let is_good = |it: &Settled| {
                 it.connection == wire.id()
-                    && (sight == Sight::Brief || now.since(it.at) < SETTLED_AGE)
+                    && (sight == Sight::Brief || it.sight == Sight::Whole && it.is_recent(now))
                     && wide != Wide::InboundAndSeldom
             };
             let settled = self.settled.take().filter(is_good);
@@ -183,8 +213,8 @@ impl Eye {
                 other => other?,
             };
             self.settled = match settled {
-                // A link has come or gone.
-                Some(settled) if sets.first().map(Vec::len) != Some(settled.links) => continue,
+                // A channel was added, removed or replaced.
+                Some(settled) if channel_names(&sets) != settled.channels => continue,
                 Some(settled) => {
                     let count = if sight == Sight::Brief { 1 } else { settled.replies.len() };
                     sets.extend(settled.replies.iter().take(count).cloned());
@@ -194,8 +224,7 @@ impl Eye {
                 None if self.grace > Micros(0) && sets.first().is_some_and(|it| !it.is_empty()) => {
                     None
                 }
-                None if sight == Sight::Whole => Settled::of(wire.id(), now, &sets),
-                None => None,
+                None => Settled::of(wire.id(), now, sight, &sets),
             };
             let there = dialect.plugins(&sets).map_err(odd)?;
             if there == plugins {
@@ -208,6 +237,7 @@ impl Eye {
                 let mut facts = dialect.facts(&sets, plugins, known).map_err(odd)?;
                 target.sources.identify(target.address(), &facts.uuid);
                 channels.tell(&mut facts);
+                self.lacks_gtids = facts.has_no_gtids();
                 tell_counters(&mut facts, sets.get(2).map_or(&[], Vec::as_slice)).map_err(odd)?;
                 if sight == Sight::Whole && facts.replica.is_some() {
                     let settings = self.settings(wire, dialect, deadline).await?;

@@ -23,7 +23,7 @@ use super::{
     claim,
     dialect::{Dialect, Link},
     fault::Fault,
-    read::{self, Eye},
+    read::{self, Eye, Sight},
     reply::{Named, Odd},
     standing_deadline, trail,
     wire::Wire,
@@ -113,7 +113,10 @@ impl MysqlSession {
         {
             if held.shown == shown {
                 let mut session = Self::over(shared, place, held.wire, held.eye).map_err(failed)?;
-                (session.shown, session.known) = (Some(shown), held.known);
+                session.shown = Some(shown);
+                if let Some((began, facts)) = held.known {
+                    session.remember(began, facts);
+                }
                 return Ok(session);
             }
             release(&shared, place, held).await;
@@ -172,38 +175,56 @@ impl Drop for MysqlSession {
             return shared.put_closing(&place, wire, eye);
         }
         let Some(shown) = self.shown else { return shared.put_idle(&place, wire, eye) };
-        let id = wire.id();
-        let before = shared.put_held(&place, Held { wire, eye, shown, known: self.known.take() });
+        let (since, known) = (SystemClock.now(), self.known.take());
+        let before = shared.put_held(&place, Held { wire, eye, shown, known, since });
         runtime.spawn(async move {
             if let Some(before) = before {
                 release(&shared, &place, before).await;
             }
             tokio::time::sleep(HELD_LIMIT).await;
-            if let Some(held) = shared.take_held_back(&place, id) {
+            if let Some(held) = shared.take_held_back(&place, since) {
                 release(&shared, &place, held).await;
             }
         });
     }
 }
 
-impl Session for MysqlSession {
-    async fn look(&mut self, deadline: Mono) -> Result<ServerFacts, PortError> {
+impl MysqlSession {
+    async fn probe(&mut self, sight: Sight, deadline: Mono) -> Result<ServerFacts, PortError> {
         let wanted = || format!("probe {}", self.place.server.name);
         let began = SystemClock.now();
         self.known = None;
-        let seen = self.eye.look(&mut self.wire, deadline).await;
+        let seen = match sight {
+            Sight::Whole => self.eye.look(&mut self.wire, deadline).await,
+            Sight::Brief => self.eye.glimpse(&mut self.wire, deadline).await,
+        };
         let mut facts = seen.map_err(|fault| fault.not_done(&wanted()))?;
         if facts.is_writable() && !self.is_closing {
             let is_locked = read::is_read_locked(&mut self.wire, deadline).await;
             facts.conditions.is_read_locked =
                 is_locked.map_err(|fault| fault.not_done(&wanted()))?;
         }
+        self.remember(began, facts.clone());
+        Ok(facts)
+    }
+
+    /// Keeps the facts that the next statements depend on.
+    fn remember(&mut self, began: Mono, facts: ServerFacts) {
         self.link_account = facts.replica.as_ref().map(|link| link.account.clone());
         self.outside.clone_from(&facts.conditions.outside_channels);
-        self.known = Some((began, facts.clone()));
         let old = self.link.take();
         self.link = facts.replica.as_ref().map(|replica| Link::of(&replica.options)).or(old);
-        Ok(facts)
+        self.known = Some((began, facts));
+    }
+}
+
+impl Session for MysqlSession {
+    async fn look(&mut self, deadline: Mono) -> Result<ServerFacts, PortError> {
+        self.probe(Sight::Whole, deadline).await
+    }
+
+    async fn glimpse(&mut self, deadline: Mono) -> Result<ServerFacts, PortError> {
+        self.probe(Sight::Brief, deadline).await
     }
 
     fn known(&self) -> Option<(Mono, ServerFacts)> {

@@ -6,6 +6,7 @@ pub mod change;
 mod cluster;
 #[cfg(test)]
 mod tests;
+pub mod yielding;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},

@@ -574,6 +574,18 @@ pub trait Session: Send {
         deadline: Mono,
     ) -> impl Future<Output = Result<ServerFacts, PortError>> + Send;
 
+    /// A quicker [`Session::look`]. For a server with GTIDs it may leave out the sessions, the start-up settings and
+    /// [`ServerFacts::settings`].
+    ///
+    /// # Errors
+    /// The session is unusable afterwards.
+    fn glimpse(
+        &mut self,
+        deadline: Mono,
+    ) -> impl Future<Output = Result<ServerFacts, PortError>> + Send {
+        self.look(deadline)
+    }
+
     /// What the last look over this connection saw and when it began, if it has done nothing since. The
     /// lock was held all the time, over the end of the step that looked.
     fn known(&self) -> Option<(Mono, ServerFacts)>;

@@ -98,8 +98,7 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
 }
 
 /// Whether the witnesses must be probed after the server itself. A transaction is errant only if a later probe of the
-/// source lacks it. Ackers must be acknowledging now, however long the server took to answer. No client waits for these
-/// steps.
+/// source lacks it. Ackers must be acknowledging now, however long the server took to answer.
 pub fn are_witnesses_later(goal: &StepKind) -> bool {
     matches!(
         goal,
@@ -233,11 +232,21 @@ pub fn next(
 
 /// The action that directly follows `done` without another probe, because clients wait for it.
 pub fn then(order: &StepOrder, facts: &ServerFacts, done: &SqlAction) -> Option<SqlAction> {
-    let opens =
-        matches!(order.record.goal, StepKind::OpenForWrites { .. } | StepKind::Reopen { .. });
-    let is_armed = matches!(done, SqlAction::SetSemiSyncSource { on: true, .. });
-    let is_shut = facts.read_only || facts.super_read_only;
-    (opens && is_armed && is_shut).then_some(SqlAction::SetWritable)
+    match (&order.record.goal, done) {
+        (
+            StepKind::OpenForWrites { .. } | StepKind::Reopen { .. },
+            SqlAction::SetSemiSyncSource { on: true, .. },
+        ) => (facts.read_only || facts.super_read_only).then_some(SqlAction::SetWritable),
+        // Semi-sync is enabled before a receiver is repointed, and the applier still runs.
+        (StepKind::Follow { acker: true, .. }, SqlAction::RepointReceiver { .. }) => {
+            is_of_promotion(order).then_some(SqlAction::StartReplica)
+        }
+        (StepKind::Detach, SqlAction::ForgetSource) => {
+            let acknowledges = facts.semi_sync.as_ref().is_some_and(|it| it.replica_enabled);
+            acknowledges.then_some(SqlAction::SetSemiSyncReplica { on: false })
+        }
+        _ => None,
+    }
 }
 
 /// See [`ReplicaFacts::is_fatal`].

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     decide::StepOrder,
-    model::{Micros, Mono, ServerFacts, ServerName, StepKind},
+    model::{Applier, Micros, Mono, Receiver, ReplicaFacts, ServerFacts, ServerName, StepKind},
     ports::{Clock, Mysql, PortError, Ports, Session},
 };
 
@@ -18,8 +18,11 @@ pub(super) const LOOK: Micros = Micros(1_000_000);
 /// An action may follow another action without a new probe only while the last probe is younger than this.
 pub(super) const YOUNG: Micros = Micros(500_000);
 
-/// The probes of a step's server and of its witnesses, the other servers that its goal depends on.
-pub(super) type Looks = Result<(ServerFacts, BTreeMap<ServerName, ServerFacts>), PortError>;
+/// The probes of the other servers that a step's goal depends on.
+pub(super) type Witnesses = BTreeMap<ServerName, ServerFacts>;
+
+/// The probes of a step's server and of its witnesses.
+pub(super) type Looks = Result<(ServerFacts, Witnesses), PortError>;
 
 /// The first probe, and the time at which it began. Clients may be waiting, so it runs while the step's beginning is
 /// committed. Like every other probe, it runs under the lock.
@@ -31,35 +34,73 @@ pub(super) async fn glance<P: Ports>(
     let session = session.filter(|_| goal::may_be_seen_early(&order.record.goal))?;
     let now = ports.clock().now();
     let deadline = now.plus(order.deadline);
-    // Clients are waiting, and a second probe under the same lock would show the same state. The ackers are not locked,
-    // so they are probed again. So is a server that is already writable: it may have restarted, and the step would send
-    // no statement that reveals this.
-    let is_opening = matches!(order.record.goal, StepKind::OpenForWrites { .. });
-    if let Some((since, mut facts)) = session.known().filter(|_| is_opening && !order.is_scripted)
+    // The witnesses are not locked, so they are probed again.
+    if let Some((since, mut facts)) = session.known().filter(|_| !order.is_scripted)
         && now.since(since) < YOUNG
-        && !facts.is_writable()
+        && may_start_from(order, &facts)
     {
         facts.join(&order.logs);
         return Some((since, Ok((facts, witnesses(ports, order, deadline).await))));
     }
-    Some((now, looks(ports, order, session, (deadline.max(now.plus(LOOK)), deadline)).await))
+    let limits = (deadline.max(now.plus(LOOK)), deadline);
+    Some((now, looks(ports, order, session, limits, None).await))
+}
+
+/// Whether a step may start from the previous step's last probe under the same lock. It must still have a statement to
+/// send, because only that statement would reveal a restart of the server.
+fn may_start_from(order: &StepOrder, facts: &ServerFacts) -> bool {
+    let is_frozen = |it: &ReplicaFacts| it.receiver == Receiver::Off && it.applier == Applier::On;
+    match order.record.goal {
+        StepKind::OpenForWrites { .. } => !facts.is_writable(),
+        StepKind::Detach | StepKind::Follow { acker: true, .. } => {
+            goal::is_of_promotion(order)
+                && !facts.goes_by_place()
+                && facts.changes_links()
+                && facts.replica.as_ref().is_some_and(is_frozen)
+        }
+        _ => false,
+    }
+}
+
+/// Whether clients wait for the step, and its goal needs no fact that a brief probe leaves out.
+fn is_brief(order: &StepOrder) -> bool {
+    goal::is_of_promotion(order) || !order.is_chore && order.record.goal == StepKind::StopReceiver
+}
+
+/// Whether an earlier probe of a replica's new source still shows that the replica has no errant transaction.
+fn is_still_proof(order: &StepOrder, facts: &ServerFacts, earlier: &Witnesses) -> bool {
+    let StepKind::Follow { source, .. } = &order.record.goal else { return false };
+    goal::is_of_promotion(order)
+        && !facts.goes_by_place()
+        && earlier.get(source).is_some_and(|theirs| facts.received().is_subset(&theirs.executed))
 }
 
 /// Probes the server and the witnesses, in parallel where the order does not matter. While clients wait for a server to
 /// become writable, its ackers are probed again only if it was slow to answer: they must be acknowledging now.
+/// `earlier` holds the witnesses of the run's previous probe, if they are recent.
 pub(super) async fn looks<P: Ports>(
     ports: &P,
     order: &StepOrder,
     session: &mut <P::Mysql as Mysql>::Session,
     (look_by, deadline): (Mono, Mono),
+    earlier: Option<Witnesses>,
 ) -> Looks {
+    let own = async {
+        match is_brief(order) {
+            true => session.glimpse(look_by).await,
+            false => session.look(look_by).await,
+        }
+    };
     if goal::are_witnesses_later(&order.record.goal) {
-        let mut facts = session.look(look_by).await?;
+        let mut facts = own.await?;
         facts.join(&order.logs);
+        if let Some(earlier) = earlier.filter(|it| is_still_proof(order, &facts, it)) {
+            return Ok((facts, earlier));
+        }
         return Ok((facts, witnesses(ports, order, deadline).await));
     }
     let began = ports.clock().now();
-    let (facts, seen) = both(session.look(look_by), witnesses(ports, order, deadline)).await;
+    let (facts, seen) = both(own, witnesses(ports, order, deadline)).await;
     let mut facts = facts?;
     facts.join(&order.logs);
     let is_opening = matches!(order.record.goal, StepKind::OpenForWrites { .. });
@@ -71,11 +112,7 @@ pub(super) async fn looks<P: Ports>(
 
 /// Probes all witnesses in parallel. A witness that does not answer counts as not connected, and must not delay the
 /// others.
-pub(super) async fn witnesses<P: Ports>(
-    ports: &P,
-    order: &StepOrder,
-    deadline: Mono,
-) -> BTreeMap<ServerName, ServerFacts> {
+pub(super) async fn witnesses<P: Ports>(ports: &P, order: &StepOrder, deadline: Mono) -> Witnesses {
     let soon = match order.record.goal {
         // The step cannot act without the donor's answer.
         StepKind::CatchUp { .. } => deadline,
@@ -85,7 +122,7 @@ pub(super) async fn witnesses<P: Ports>(
     let known = names.filter_map(|name| Some((order.others.get(&name)?, name)));
     let is_opening = matches!(order.record.goal, StepKind::OpenForWrites { .. });
     let looks = known.map(|(place, name)| async move {
-        let looked = match is_opening {
+        let looked = match is_opening || is_brief(order) {
             true => ports.mysql().glimpse(place, soon).await,
             false => ports.mysql().look(place, soon).await,
         };

@@ -1,23 +1,20 @@
 //! Brings a MySQL server to the goal of a step. Each round probes the server, asks [`goal::next`], and acts or
 //! waits. The rounds end when the goal is met, cannot be met, or nothing has moved until the deadline.
 
-use std::{
-    collections::BTreeMap,
-    ops::ControlFlow::{self, Break, Continue},
-};
+use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::{
     goal::{self, Next},
     join::either,
     journal::{broken, broken_act, failed_at, is_void, stalled, wrong_identity},
-    look::{LOOK, Looks, YOUNG, looks, witnesses},
+    look::{LOOK, Looks, Witnesses, YOUNG, looks, witnesses},
     rescue,
 };
 use crate::{
     decide::StepOrder,
     model::{
         Applied, Applier, Closing, LogPoint, Micros, Mono, Obstacle, ReplicaFacts, Rescue,
-        ServerFacts, ServerName, StepEvidence, StepKind, StepOutcome,
+        ServerFacts, StepEvidence, StepKind, StepOutcome,
     },
     ports::{Clock, Mysql, Ports, Session, SqlAction},
 };
@@ -69,6 +66,8 @@ struct Pursuit<'a, P: Ports> {
     asked_at: Mono,
     /// The server's state as a statement reported it. For a short time it replaces a probe.
     reported: Option<(Mono, ServerFacts)>,
+    /// The witnesses of the last probe.
+    witnessed: Option<Witnesses>,
     /// When this run learnt the last transactions of the old primary.
     closed_since: Option<Mono>,
     /// The logs that this run has copied to the server's host.
@@ -94,7 +93,7 @@ struct Probe {
     /// When the probe began. The first probe of a run is older than its round.
     began: Mono,
     facts: ServerFacts,
-    witnesses: BTreeMap<ServerName, ServerFacts>,
+    witnesses: Witnesses,
 }
 
 /// `first` is a probe that was taken while the step's beginning was committed.
@@ -118,6 +117,7 @@ pub(super) async fn pursue<P: Ports>(
         read_to: None,
         asked_at: now,
         reported: None,
+        witnessed: None,
         closed_since: None,
         carried: None,
         notes: Notes::default(),
@@ -173,13 +173,15 @@ impl<P: Ports> Pursuit<'_, P> {
             (None, None) => {
                 // A probe at the deadline still gets its time, so that the failure names the unmet goal.
                 let limits = (deadline.max(now.plus(LOOK)), deadline);
-                (now, looks(ports, order, &mut self.session, limits).await)
+                let earlier = self.witnessed.take().filter(|_| now.since(self.began) < YOUNG);
+                (now, looks(ports, order, &mut self.session, limits, earlier).await)
             }
         };
         let (facts, witnesses) = match found {
             Ok(found) => found,
             Err(error) => return Break(broken(self.run.acts, &error)),
         };
+        self.witnessed = Some(witnesses.clone());
         match wrong_identity(order, &facts) {
             Some(why) => Break(StepOutcome::failed(why)),
             None => Continue(Probe { now, began, facts, witnesses }),

@@ -589,6 +589,39 @@ fn server_that_was_told_to_wait_for_acknowledgements_is_opened_at_once() {
 }
 
 #[test]
+fn only_an_acker_of_a_promotion_is_started_directly_after_it_was_repointed() {
+    let (host, account) = ("10.0.0.3".into(), "repl2".into());
+    let repoint = SqlAction::RepointReceiver { host, port: 3306, account };
+    let after = |acker, is_chore| {
+        let goal = StepKind::Follow { source: name(3), acker, options: LinkOptions::default() };
+        then(
+            &StepOrder { primary: Some(name(3)), is_chore, ..order(2, goal) },
+            &replica(off),
+            &repoint,
+        )
+    };
+    assert_eq!(after(true, false), Some(SqlAction::StartReplica));
+    assert_eq!(after(false, false), None, "an operator may have stopped its receiver");
+    assert_eq!(after(true, true), None);
+}
+
+#[test]
+fn candidate_stops_acknowledging_directly_after_its_channel_was_removed() {
+    let after = |facts, done| then(&order(2, StepKind::Detach), &facts, &done);
+    let disable = SqlAction::SetSemiSyncReplica { on: false };
+    assert_eq!(after(replica(off), SqlAction::ForgetSource), Some(disable));
+    assert_eq!(
+        after(ServerFacts { semi_sync: None, ..replica(off) }, SqlAction::ForgetSource),
+        None
+    );
+    assert_eq!(
+        after(replica(off), SqlAction::StopApplier),
+        None,
+        "a probe must show an applied relay log"
+    );
+}
+
+#[test]
 fn open_for_writes_that_would_not_be_safe() {
     let back = acker(|facts| link(facts).source_host = "10.0.0.1".into());
     let why = impossible("db3 replicates from a replaced primary again");

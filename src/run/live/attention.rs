@@ -8,7 +8,10 @@ use std::{
 use conclave_core::{
     decide::ClusterView,
     model::{Answer, ClusterName, Micros, Mono, Observation, Policy, Receiver, ServerName},
-    observe::change::{self, Due},
+    observe::{
+        change::{self, Due},
+        yielding,
+    },
     ports::Place,
     state::ClusterState,
 };
@@ -225,6 +228,18 @@ impl Live {
         }
         inner.signals(cluster).is_resting = inner.is_stretched();
         Attention::Unchanged
+    }
+
+    /// Whether the next poll of a server has to wait for the steps of a failover.
+    pub(in crate::run) fn polls_yield(
+        &self,
+        state: &ClusterState,
+        (server, is_leader): (&ServerName, bool),
+        now: Mono,
+    ) -> bool {
+        let inner = self.held();
+        let seen = inner.observer.seen(&state.definition.name);
+        seen.is_some_and(|seen| yielding::polls_yield(state, seen, (server, is_leader), now))
     }
 
     /// The clusters that have changed since the last call.

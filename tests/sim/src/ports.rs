@@ -217,6 +217,14 @@ impl Session for SimSession {
         Ok(facts)
     }
 
+    async fn glimpse(&mut self, deadline: Mono) -> Result<ServerFacts, PortError> {
+        let mut facts = self.look(deadline).await?;
+        if !facts.goes_by_place() {
+            (facts.inbound, facts.settings) = Default::default();
+        }
+        Ok(facts)
+    }
+
     fn known(&self) -> Option<(Mono, ServerFacts)> {
         self.known.clone()
     }

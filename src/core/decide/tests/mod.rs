@@ -31,6 +31,7 @@ mod switchover;
 mod tick;
 mod upkeep;
 mod verdict;
+mod yielding;
 
 use crate::{
     decide::{ClusterView, Move, View},

@@ -5,6 +5,7 @@ use std::pin::pin;
 use conclave_core::{
     decide::suspect::Ping,
     model::{Mono, Observation},
+    observe::yielding,
     ports::Trouble,
 };
 
@@ -85,7 +86,7 @@ impl Ctx {
                 let pause = GLANCE + self.world().rng.below(5_000);
                 self.sim.sleep(pause).await;
                 let mut world = self.world();
-                if self.sim.now() >= began + world.look_pause(id) {
+                if self.sim.now() >= began + world.look_pause(id) && !world.polls_yield(id, ix) {
                     break;
                 }
             }
@@ -161,6 +162,14 @@ impl World {
         let now = Mono(self.sim.now() + manager.ahead);
         manager.observer.trouble(&self.cluster, now).is_some()
             || manager.observer.seen(&self.cluster).is_some_and(|seen| seen.wish.is_some())
+    }
+
+    fn polls_yield(&self, id: u64, ix: Ix) -> bool {
+        let manager = &self.managers[&id];
+        let now = Mono(self.sim.now() + manager.ahead);
+        let poll = (&self.names[ix], self.consensus.leader() == Some(id));
+        let known = manager.view.group.get(&self.cluster).zip(manager.observer.seen(&self.cluster));
+        known.is_some_and(|(cluster, seen)| yielding::polls_yield(cluster, seen, poll, now))
     }
 
     /// How long after the beginning of a look the next one begins.

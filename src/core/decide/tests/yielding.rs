@@ -1,0 +1,74 @@
+//! The polls of replicas pause while the steps of a quick failover run.
+
+use super::{bereft_view, facts_of, freezing, parts, seen};
+use crate::{
+    decide::View,
+    fixture::*,
+    model::{Millis, Mode, Receiver},
+    observe::yielding::polls_yield,
+};
+
+fn just_opened(group: &Group) -> View {
+    let mut view = bereft_view(group);
+    seen(&mut view).opened_at = Some(NOW);
+    seen(&mut view).observations.values_mut().for_each(|look| look.at = NOW);
+    view
+}
+
+/// Whether the leader and a follower leave the server alone.
+fn pauses(view: &View, server: u64) -> [bool; 2] {
+    let (cluster, seen) = parts(view);
+    [true, false].map(|is_leader| polls_yield(cluster, seen, (&name(server), is_leader), NOW))
+}
+
+#[test]
+fn leader_polls_between_the_steps_of_the_freeze_and_every_manager_polls_a_receiving_replica() {
+    let group = freezing();
+    let mut view = just_opened(&group);
+    assert_eq!(pauses(&view, 2), [false, true]);
+    seen(&mut view).running.insert(group.steps("stop_receiver")[0], NOW);
+    assert_eq!(pauses(&view, 2), [true, true]);
+    link(facts_of(&mut view, 2)).receiver = Receiver::On;
+    assert_eq!(pauses(&view, 2), [false, false]);
+}
+
+#[test]
+fn mariadb_is_polled_during_the_freeze_because_only_a_later_poll_proves_its_relay_log() {
+    let group = freezing();
+    let mut view = just_opened(&group);
+    seen(&mut view).running.insert(group.steps("fence")[0], NOW);
+    let facts = facts_of(&mut view, 2);
+    *facts = of_mariadb(facts.clone());
+    assert_eq!(pauses(&view, 2), [false; 2]);
+}
+
+#[test]
+fn polls_resume_300_ms_after_the_start_of_the_attempt_or_after_the_last_poll() {
+    for (age, expected) in [(299, [true; 2]), (300, [false; 2])] {
+        let mut view = just_opened(&Group::passed());
+        seen(&mut view).observations.get_mut(&name(2)).unwrap().at = NOW.minus(Millis(age));
+        assert_eq!(pauses(&view, 2), expected);
+        seen(&mut view).opened_at = Some(NOW.minus(Millis(age)));
+        assert_eq!(pauses(&view, 3), expected);
+    }
+}
+
+#[test]
+fn old_primary_and_an_unreachable_replica_are_always_polled() {
+    let mut view = just_opened(&Group::passed());
+    let looks = [look(1, primary_facts(1, run(1, 9))), no_look(3)];
+    seen(&mut view).observations.extend(looks.map(|it| (it.server.clone(), it)));
+    assert_eq!([pauses(&view, 1), pauses(&view, 3)], [[false; 2]; 2]);
+}
+
+#[test]
+fn polls_go_on_after_a_failed_step_in_later_stages_and_in_other_modes() {
+    let (mut failing, mut fenced) = (Group::passed(), Group::passed());
+    let detach = failing.steps("detach")[0];
+    failing.begin(detach);
+    failing.end(detach, failed());
+    fenced.cluster_mut().attempt.as_mut().unwrap().mode = Mode::Fenced;
+    for group in [failing, fenced, Group::repointing(), Group::undoing()] {
+        assert_eq!(pauses(&just_opened(&group), 2), [false; 2]);
+    }
+}

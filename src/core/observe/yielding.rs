@@ -1,0 +1,45 @@
+//! Decides when the polls of a replica pause for the steps of a failover.
+//!
+//! A poll takes locks of the replication channel that a step's statements need too. It also takes the idle connection
+//! that the step would use. The steps probe their own servers, so a quick failover needs no polls.
+
+use crate::{
+    decide::ClusterView,
+    model::{Cause, Family, Micros, Mode, Mono, Receiver, ServerName, Stage, StepRecord},
+    state::ClusterState,
+};
+
+/// Polls pause only in this time after the start of an attempt, and only while the last poll is younger than this.
+const LONGEST: Micros = Micros(300_000);
+
+/// Whether the next poll of `server` has to wait.
+pub fn polls_yield(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    (server, is_leader): (&ServerName, bool),
+    now: Mono,
+) -> bool {
+    let Some((attempt, opened)) = cluster.attempt.as_ref().zip(seen.opened_at) else {
+        return false;
+    };
+    let Some(look) = seen.observations.get(server) else { return false };
+    let Ok(facts) = &look.seen else { return false };
+    let is_unneeded = match attempt.stage {
+        // A MariaDB acker counts only after a poll that is newer than the stop of its receiver.
+        Stage::Freeze if facts.family() == Family::MariaDb => false,
+        Stage::Freeze | Stage::Recover { .. } => {
+            // A vote must not go on reporting a receiver that has lost its source.
+            let receives = facts.replica.as_ref().is_some_and(|it| it.receiver == Receiver::On);
+            // A leader without a running step may be waiting for this poll.
+            !(receives || is_leader && seen.running.is_empty())
+        }
+        Stage::Promote { .. } => true,
+        Stage::Repoint { .. } | Stage::Undo { .. } => false,
+    };
+    is_unneeded
+        && attempt.mode == Mode::Quorum
+        && attempt.opening.cause == Cause::PrimaryDown
+        && *server != attempt.old_primary
+        && now.since(opened.min(look.at)) < LONGEST
+        && !attempt.steps.iter().any(StepRecord::has_failed)
+}

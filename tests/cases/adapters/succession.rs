@@ -1,0 +1,55 @@
+//! Probes and statements that reuse the replies of an earlier probe.
+
+use super::*;
+
+/// A brief probe has the same replication state as a whole one, and does not take the sessions from a later whole one.
+pub(super) async fn brief_probes(world: &World) {
+    let mut session = world.mysql.lock(&place("db2"), token(1, 1, 1), soon_enough()).await.unwrap();
+    for _ in 0..2 {
+        session.act(&SqlAction::StartApplier, soon_enough()).await.unwrap();
+        let mut brief = session.glimpse(soon_enough()).await.unwrap();
+        let whole = session.look(soon_enough()).await.unwrap();
+        assert!(brief.inbound.is_none() && whole.inbound.is_some());
+        brief.replica.as_mut().unwrap().heartbeats = replica_of(&whole).heartbeats;
+        assert_eq!((brief.replica, brief.semi_sync), (whole.replica, whole.semi_sync));
+    }
+}
+
+/// A step that sends no probe of its own still keeps the channel's options.
+pub(super) async fn repoint_without_a_probe(world: &World) {
+    let lock = async |seq| world.mysql.lock(&place("db2"), token(1, 1, seq), soon_enough()).await;
+    let mut first = lock(2).await.unwrap();
+    first.act(&SqlAction::StopReceiver, soon_enough()).await.unwrap();
+    let before = first.glimpse(soon_enough()).await.unwrap();
+    drop(first);
+    let mut second = lock(3).await.unwrap();
+    let (host, account) = (ip("db1").to_string(), repl_user("db2"));
+    let repoint = SqlAction::RepointReceiver { host, port: MYSQL_PORT, account };
+    second.act(&repoint, soon_enough()).await.unwrap();
+    second.act(&SqlAction::StartReplica, soon_enough()).await.unwrap();
+    world.until("db2", |facts| replica_of(facts).receiver == Receiver::On).await;
+    let after = second.look(soon_enough()).await.unwrap();
+    assert_eq!(replica_of(&after).options, replica_of(&before).options);
+}
+
+/// A brief probe notices that another connection has replaced the channel by one with another name.
+pub(super) async fn replaced_channel(world: &World) {
+    let (db2, other) = (place("db2"), World::new());
+    let mut session = other.mysql.lock(&db2, token(9, 1, 1), soon_enough()).await.unwrap();
+    for channel in ["east", "west"] {
+        if session.look(soon_enough()).await.unwrap().replica.is_some() {
+            session.act(&SqlAction::StopReplica, soon_enough()).await.unwrap();
+            session.act(&SqlAction::ForgetSource, soon_enough()).await.unwrap();
+        }
+        let add = SqlAction::ChangeSource {
+            host: ip("db1").to_string(),
+            port: MYSQL_PORT,
+            account: repl_user("db2"),
+            options: Some(LinkOptions { channel: channel.into(), ..LinkOptions::default() }),
+            at: None,
+        };
+        session.act(&add, soon_enough()).await.unwrap();
+        let facts = world.mysql.glimpse(&db2, soon_enough()).await.unwrap();
+        assert_eq!(replica_of(&facts).options.channel, channel);
+    }
+}
