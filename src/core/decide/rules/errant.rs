@@ -25,13 +25,19 @@ pub(super) fn is_tolerable(case: Case<'_>, set: &GtidSet) -> bool {
         && !set.is_of_places()
 }
 
-/// The part of `errant` that is tolerated. Transactions from an outside channel never are.
+/// The part of `errant` that is tolerated. Transactions from an outside channel never are. Neither are those of a former
+/// primary that has not rejoined: they are writes of applications that the cluster has given up.
 pub(super) fn tolerated(case: Case<'_>, errant: &Errant) -> Errant {
+    let is_member = |name: &ServerName| {
+        case.cluster.members.get(name).is_some_and(|it| it.standing == Standing::Member)
+    };
     let is_own = |name: &ServerName, set: &GtidSet| {
         let facts = case.seen.last_facts(name);
         facts.is_some_and(|facts| facts.received_from_outside().common(set).is_empty())
     };
-    let kept = errant.iter().filter(|(name, set)| is_tolerable(case, set) && is_own(name, set));
+    let kept = errant
+        .iter()
+        .filter(|(name, set)| is_member(name) && is_tolerable(case, set) && is_own(name, set));
     kept.map(|(name, set)| (name.clone(), set.clone())).collect()
 }
 

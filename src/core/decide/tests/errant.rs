@@ -101,6 +101,17 @@ fn errant_replica_acknowledges_only_if_the_clean_ones_are_too_few() {
 }
 
 #[test]
+fn next_failover_does_not_tolerate_the_unreplicated_writes_of_a_former_primary() {
+    for mode in [Mode::Quorum, Mode::Fenced, Mode::BestEffort] {
+        let mut group = group(mode, 4);
+        group.cluster_mut().members.get_mut(&name(4)).unwrap().standing =
+            Standing::Former { vips_dropped: true };
+        let election = elect(&mut group, &[2, 4]);
+        assert_eq!(election.errant, [(name(2), run(2, 1))].into(), "{mode:?}");
+    }
+}
+
+#[test]
 fn policy_and_older_managers_refuse_to_promote_an_errant_replica() {
     let mut strict = group(Mode::BestEffort, 3);
     strict.cluster_mut().definition.policy.errant = ErrantPolicy::Refuse;
