@@ -474,6 +474,22 @@ fn former_primary_waits_for_an_opened_primary_and_for_the_policy() {
 }
 
 #[test]
+fn former_primary_rejoins_a_read_only_primary_that_waits_for_an_acker() {
+    for (acks, rejoins) in [(1, true), (0, false)] {
+        let mut group = former(true);
+        group.cluster_mut().regimes[0].is_open = false;
+        planned(
+            &mut group,
+            1,
+            StepKind::OpenForWrites { acks, ackers: names(&[2]), recruits: names(&[]) },
+        );
+        let mut view = view_with(&group, look(3, booted(3)));
+        super::facts_of(&mut view, 1).read_only = true;
+        assert_eq!(moves(&view).contains(&"plan follow db3".to_owned()), rejoins);
+    }
+}
+
+#[test]
 fn former_primary_with_transactions_of_its_own_is_quarantined_then_examined_then_left_alone() {
     let mut errant = booted(3);
     errant.executed = run(1, 9).union(&run(3, 2));

@@ -1,7 +1,10 @@
 //! Servers that come back: clean, with transactions of their own, before and after the verdict.
 
 use conclave_core::{
-    model::{Actor, Discard, Epoch, Findings, GtidSet, Mode, Rejoin, RestartPolicy},
+    model::{
+        Actor, Discard, Epoch, Findings, GtidSet, Mode, Policy, PromotedPolicy, Rejoin,
+        RestartPolicy,
+    },
     ports::ProposeError,
     state::{Command, Reply, Standing},
 };
@@ -32,6 +35,28 @@ fn clean_former_primary_is_rejoined_and_acknowledges_again() {
     run.settle(10_000);
     assert_eq!(run.state().members[&"db1".into()].standing, Standing::Member);
     assert!(run.state().regimes[0].ackers.contains(&"db1".into()));
+}
+
+#[test]
+fn former_primary_replaces_the_lost_acker_of_a_primary_that_was_left_read_only() {
+    let leave = |policy: &mut Policy| policy.promoted = PromotedPolicy::LeaveReadOnly;
+    let mut run = Run::new(&Setup::quorum().policy(leave).traced());
+    run.pass(3_000);
+    run.world(|world| world.network.part(Node::Client, Node::Host(0)));
+    run.pass(1_000);
+    run.world(|world| world.kill_server(0));
+    closed(&mut run, 5_000, 1);
+    let primary = run.primary_ix();
+    let acker = if primary == 1 { 2 } else { 1 };
+    run.world(|world| {
+        world.network.heal();
+        world.kill_server(acker);
+    });
+    bring_back(&run, 0);
+    assert_eq!(run.operate(Command::Resume { cluster: "app1".into() }), Ok(Reply::Ok));
+    run.until(30_000, "a writable primary", |world| world.servers[primary].is_writable());
+    run.world(|world| world.start_server(acker));
+    run.settle(10_000);
 }
 
 #[test]
