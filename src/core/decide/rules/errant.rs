@@ -25,8 +25,8 @@ pub(super) fn is_tolerable(case: Case<'_>, set: &GtidSet) -> bool {
         && !set.is_of_places()
 }
 
-/// The part of `errant` that is tolerated. Transactions from an outside channel never are. Neither are those of a former
-/// primary that has not rejoined: they are writes of applications that the cluster has given up.
+/// The part of `errant` that is tolerated. Transactions from an outside channel never are. Neither are those of a server
+/// that has not rejoined since an earlier failover: they may be writes of applications that the cluster has given up.
 pub(super) fn tolerated(case: Case<'_>, errant: &Errant) -> Errant {
     let is_member = |name: &ServerName| {
         case.cluster.members.get(name).is_some_and(|it| it.standing == Standing::Member)
@@ -126,4 +126,12 @@ pub(super) fn allowed(cluster: &ClusterState, server: &ServerName) -> GtidSet {
     let election =
         cluster.election().filter(|_| !matches!(standing, Some(Standing::Quarantined { .. })));
     election.and_then(|election| election.errant.get(server)).cloned().unwrap_or_default()
+}
+
+/// The part of [`allowed`] with which `server` can replicate from `source`. A relay that was rebuilt has lost its own
+/// errant transactions, and refuses a replica that still has them (error 1236).
+pub(super) fn allowed_behind(case: Case<'_>, server: &ServerName, source: &ServerName) -> GtidSet {
+    let allowed = allowed(case.cluster, server);
+    let lost = case.facts(source).map(|it| allowed.of_origins(&[&it.uuid]).minus(&it.executed));
+    allowed.minus(&lost.unwrap_or_default())
 }

@@ -62,6 +62,12 @@ fn seeds_without_gtids_that_once_broke_an_invariant_come_right() {
     }
 }
 
+/// A replica that was left behind has an errant transaction of its relay, and the relay is rebuilt.
+#[test]
+fn replica_that_its_rebuilt_relay_refuses_does_not_wait_to_rejoin_for_ever() {
+    assert_eq!(random::play(10_355, Kind::Chained, false).0.violations, [""; 0]);
+}
+
 #[test]
 fn one_seed_replays_exactly() {
     let [one, other] = [7, 7].map(|seed| {

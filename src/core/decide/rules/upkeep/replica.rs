@@ -164,12 +164,13 @@ pub(super) fn follow_or_quarantine(
     if !case.cluster.definition.policy.repoint && facts.goes_by_place() && !is_behind_it {
         return None; // its operators point it at the primary
     }
-    let errant = member::errant(theirs, facts).minus(&errant::allowed(case.cluster, server));
+    let source = chain::source(case, primary, (server, facts))?;
+    let allowed = errant::allowed_behind(case, server, &source.name);
+    let errant = member::errant(theirs, facts).minus(&allowed);
     Some(match errant.is_empty() {
         false => Wanted::Quarantine(errant),
         true => {
             let is_acker = is_acker(case, primary, server);
-            let source = chain::source(case, primary, (server, facts))?;
             Wanted::Step(stage::follow(case.cluster, seen, (server, &source.name), is_acker))
         }
     })
