@@ -106,5 +106,5 @@ fn prepare(lab: &Lab, group: &mut Group<'_>, variant: Variant) -> anyhow::Result
 fn median(rates: &[f64]) -> f64 {
     let mut sorted = rates.to_vec();
     sorted.sort_by(f64::total_cmp);
-    sorted[sorted.len() / 2]
+    f64::midpoint(sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2])
 }
