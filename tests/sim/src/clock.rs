@@ -5,7 +5,7 @@
 //! (SIGKILL), whatever they were doing.
 
 use std::{
-    cmp::Reverse,
+    cmp::{Ordering, Reverse},
     collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque},
     future::{Future, poll_fn},
     pin::{Pin, pin},
@@ -63,11 +63,26 @@ struct Inner {
 }
 
 /// Timers end in this order: the earliest first, and of those the oldest.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(PartialEq, Eq)]
 struct Timer {
     at: Micros,
+    /// No two timers have the same number.
     order: u64,
     task: Id,
+}
+
+impl Ord for Timer {
+    /// Compares one wide number, which needs no branch. The heap of timers is the simulator's hottest code.
+    fn cmp(&self, other: &Self) -> Ordering {
+        let key = |timer: &Self| (u128::from(timer.at) << 64) | u128::from(timer.order);
+        key(self).cmp(&key(other))
+    }
+}
+
+impl PartialOrd for Timer {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Inner {
