@@ -53,6 +53,10 @@ impl Engine for Sled {
     }
 
     fn write(&self, batch: Vec<Change>) -> io::Result<()> {
+        // One insert is atomic by itself. A batch costs sled two more writes to the disk.
+        if let [Change::Put(key, value)] = &batch[..] {
+            return self.tree.insert(key, &value[..]).map(drop).map_err(of_sled);
+        }
         let mut all = sled::Batch::default();
         for change in batch {
             match change {
