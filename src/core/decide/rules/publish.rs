@@ -4,18 +4,25 @@
 use super::{chain, member, postponement};
 use crate::{
     decide::{case::Case, view::ClusterView},
-    model::{Applier, Attempt, Destination, Receiver, ServerFacts, ServerName, StepKind},
+    model::{Applier, Attempt, Destination, Micros, Receiver, ServerFacts, ServerName, StepKind},
     state::{ClusterState, Planned, Standing},
 };
 
 /// A replica that lags by more than this gets no reader address.
 const READER_LAG_SECONDS: u64 = 30;
 
+/// Reader addresses stay in place for this long after the primary is suspected. The replicas of a dead primary are polled
+/// one after the other, so for a moment one of them looks healthier than the rest.
+const READER_PATIENCE: Micros = Micros(1_000_000);
+
 /// The step that moves a reader address to or from this server. Each address belongs on a healthy replica, or on the
 /// primary if there is none. An address stays on its server while that server qualifies.
 pub(super) fn reader_goal(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
     let Case { cluster, .. } = case;
     cluster.definition.server(server)?.ssh.as_ref()?;
+    if case.seen.doubt.is_some_and(|age| age < READER_PATIENCE) {
+        return None;
+    }
     let homes = reader_homes(case);
     let uuid = member::known_uuid(cluster, server)?;
     for (number, vip) in cluster.definition.readers.iter().enumerate() {

@@ -867,3 +867,18 @@ fn asynchronous_modes_have_no_ackers() {
     link(&mut facts).applier = Applier::On;
     assert_eq!(with(&group, 3, facts), [""; 0]);
 }
+
+#[test]
+fn reader_vip_stays_on_the_replica_that_was_first_to_lose_a_suspected_primary() {
+    let reader = crate::model::Vip { address: "10.0.0.101".into(), ..vip() };
+    let group = Group::with(ClusterDefinition { readers: vec![reader.clone()], ..definition(3) });
+    let mut view = view(&group, healthy());
+    seen(&mut view).vips.insert(reader.address, Ok(uuid(2)));
+    let facts = seen(&mut view).observations.get_mut(&name(2)).unwrap().seen.as_mut().unwrap();
+    facts.replica.as_mut().unwrap().receiver = Receiver::Connecting;
+    assert_eq!(moves(&view), ["plan drop_vips db2"]);
+    seen(&mut view).doubt = Some(Micros(10_000));
+    assert_eq!(moves(&view), [""; 0]);
+    seen(&mut view).doubt = Some(Micros(5_000_000));
+    assert_eq!(moves(&view), ["plan drop_vips db2"], "no failover has started");
+}
