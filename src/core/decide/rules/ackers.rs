@@ -100,6 +100,26 @@ pub fn present(case: Case<'_>) -> usize {
     ackers.into_iter().flatten().filter(|name| acknowledges(case, name)).count()
 }
 
+/// How many of the present ackers are configured as ackers and not drained.
+pub(super) fn staying(case: Case<'_>) -> usize {
+    let Case { cluster, .. } = case;
+    let stays = |name: &&ServerName| {
+        cluster.definition.server(name).is_some_and(|server| server.acker)
+            && cluster.members.get(*name).is_some_and(|member| member.left_out.is_none())
+            && acknowledges(case, name)
+    };
+    cluster.regime().map_or(0, |regime| regime.ackers.iter().filter(stays).count())
+}
+
+/// How many acknowledgements a commit waits for, now or after the primary's unfinished repair task.
+pub(super) fn needed(case: Case<'_>, regime: &Regime) -> u32 {
+    let task = case.cluster.chores.get(&regime.primary).filter(|step| step.outcome().is_none());
+    match task.map(|step| &step.goal) {
+        Some(StepKind::Arm { acks, .. }) => regime.acks.max(*acks),
+        Some(_) | None => regime.acks,
+    }
+}
+
 /// Whether fewer servers acknowledge than a commit waits for. An acker that this manager does not reach may be
 /// merely busy: it counts as long as the primary has enough semi-sync clients and its commits go on.
 pub fn are_too_few(case: Case<'_>) -> bool {
@@ -185,7 +205,9 @@ pub fn wanted(case: Case<'_>) -> u32 {
     let defined = cluster.definition.acks;
     let Some(regime) = cluster.regime() else { return defined };
     let policy = &cluster.definition.policy;
-    let here = u32::try_from(present(case)).unwrap_or(u32::MAX);
+    // An acker that is about to leave keeps the present number possible, but no higher one.
+    let here = present(case).min(staying(case).max(regime.acks as usize));
+    let here = u32::try_from(here).unwrap_or(u32::MAX);
     match policy.last_acker {
         // A number that cannot be had now would only make writes hang.
         LastAckerPolicy::Wait | LastAckerPolicy::Failover if here < defined => {

@@ -294,3 +294,40 @@ fn primary_that_does_not_wait_is_named_with_its_setting() {
                rpl_semi_sync_source_wait_no_replica is OFF";
     assert_eq!(vouches.unarmed().as_deref(), Some(why));
 }
+
+/// db3 still acknowledges, but the configuration wants db2 and db4. db4 is not connected.
+fn with_a_leaving_acker() -> Group {
+    let mut group = Group::adopted();
+    let defined = &mut group.cluster_mut().definition;
+    (defined.servers, defined.acks) = (definition(4).servers, 2);
+    defined.servers[2].acker = false;
+    group
+}
+
+#[test]
+fn leaving_acker_does_not_count_towards_a_higher_number() {
+    assert_eq!(moves(&view(&with_a_leaving_acker(), healthy())), ["plan follow db3"]);
+}
+
+#[test]
+fn leaving_acker_stays_while_a_step_raises_the_number() {
+    let mut group = with_a_leaving_acker();
+    let planned = crate::state::Planned { target: name(1), goal: arm(2).unwrap() };
+    let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
+    group.apply(Command::PlanChore { cluster, epoch, planned });
+    let step = group.cluster().chores[&name(1)].id;
+    group.begin(step);
+    let mut view = view(&group, healthy());
+    seen(&mut view).running.insert(step, NOW);
+    assert_eq!(moves(&view), [""; 0]);
+}
+
+#[test]
+fn drained_acker_goes_on_acknowledging_while_it_is_the_last_one() {
+    let mut group = Group::adopted();
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().left_out = Some(ann());
+    let mut view = view(&group, healthy());
+    assert_eq!(moves(&view), ["plan follow db3"]);
+    gone(&mut view, 2, 100);
+    assert_eq!(moves(&view), [""; 0]);
+}

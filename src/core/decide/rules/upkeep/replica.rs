@@ -129,11 +129,10 @@ fn is_half_linked(cluster: &ClusterState, server: &ServerName) -> bool {
 fn is_acker(case: Case<'_>, primary: &ServerName, server: &ServerName) -> bool {
     let Case { cluster, .. } = case;
     let wanted = cluster.definition.ackers_of(primary);
-    let acknowledges = |name: &&ServerName| ackers::acknowledges(case, name);
     let is_needed = || {
         cluster.regime().is_some_and(|regime| {
-            let others = wanted.intersection(&regime.ackers).filter(acknowledges);
-            regime.ackers.contains(server) && others.count() < regime.acks as usize
+            regime.ackers.contains(server)
+                && ackers::staying(case) < ackers::needed(case, regime) as usize
         })
     };
     let is_in = cluster.members.get(server).is_some_and(|member| member.left_out.is_none());
