@@ -917,6 +917,18 @@ fn writes_end_once_the_candidate_is_near_and_less_near_if_that_takes_long() {
     }
 }
 
+#[test]
+fn super_read_only_of_another_session_does_not_prove_that_writes_have_ended() {
+    let goal = StepKind::CloseForWrites { candidate: name(2), ackers: names(&[1, 3]), acks: 1 };
+    let mut primary = primary_facts(1, run(1, 9));
+    (primary.read_only, primary.super_read_only) = (true, true);
+    let seen = BTreeMap::from([(name(2), replica_facts(2, 1, run(1, 9)))]);
+    let after =
+        |acts| next(&order(1, goal.clone()), &primary, &seen, &Run { acts, ..Run::default() });
+    assert!(matches!(after(0), Next::Act(SqlAction::CloseForWrites { .. })));
+    assert_eq!(after(1), Next::Met);
+}
+
 /// The lock that keeps privileged sessions from writing went with whoever had closed it.
 #[test]
 fn server_without_super_read_only_is_closed_anew_by_each_run_and_its_clients_are_cut_once() {

@@ -41,10 +41,10 @@ pub(super) fn level(facts: &ServerFacts, theirs: Option<&ServerFacts>) -> Next {
 }
 
 /// Whether the primary takes no more writes after `acts` actions of this run, so that its executed set is final.
-/// `super_read_only` guarantees that. A server without that variable is locked instead. The lock ends with its session,
-/// so each run must take it again.
+/// Only this run's own statement proves that. `super_read_only` reads `ON` while another session's statement still waits
+/// to set it, and that statement may fail. A server without that variable is locked, and the lock ends with its session.
 pub fn has_ended_writes(facts: &ServerFacts, acts: usize) -> bool {
-    facts.super_read_only && (facts.has_super_read_only() || acts > 0)
+    facts.super_read_only && acts > 0
 }
 
 pub(super) fn close_for_writes(
@@ -57,6 +57,9 @@ pub(super) fn close_for_writes(
     let here = &order.place.server.name;
     let lacks = |of: &GtidSet| facts.executed.minus(of).about();
     if !has_ended_writes(facts, run.acts) {
+        if facts.super_read_only && facts.has_super_read_only() {
+            return Next::Act(SqlAction::CloseForWrites { drain: DRAIN });
+        }
         // The next ackers must catch up before they can acknowledge. They do so while writes continue.
         let near = match run.waited.0.checked_sub(STRICT_FOR.0) {
             None => NEAR,

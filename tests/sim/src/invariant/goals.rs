@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use conclave_core::{
     model::{Attempt, Receiver, ServerName, Stage, StepId, StepKind, StepRecord, Token},
+    ports::SqlAction,
     state::{Command, Reply},
 };
 
@@ -153,6 +154,8 @@ impl Invariant for Goals {
                 }
                 Ok(())
             }
+            // A probe cannot prove that writes have ended, so every run of that step sends its statement.
+            Event::Acting { action: SqlAction::CloseForWrites { .. }, .. } => Ok(()),
             Event::Acting { server, token, action, .. } => {
                 let is_idle = self.idle.contains_key(token) && is_met_by(world, *token, *server);
                 let name = &world.names[*server];
