@@ -478,7 +478,8 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
             && step.may_have_acted()
             && !back.contains_key(&step.target)
     });
-    let stopped: BTreeSet<&ServerName> = stopped.map(|step| &step.target).collect();
+    let stopped = stopped.map(|step| &step.target).chain(moved_to_lost_candidate(cluster, old));
+    let stopped: BTreeSet<&ServerName> = stopped.collect();
     let resumes = stopped.into_iter().map(|name| planned(name, StepKind::ResumeReceiver));
     let back = back.iter().map(|(name, goal)| planned(name, goal.clone()));
     let acks = regime.map_or(0, |regime| regime.acks);
@@ -490,6 +491,21 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
     let unfence = is_held(cluster, attempt).then(|| planned(old, StepKind::Unfence));
     let first = reopen.into_iter().chain(unfence).chain(publish::undo_steps(attempt));
     first.chain(resumes).chain(back).chain(wake).chain(calls).collect()
+}
+
+/// The replicas that superseded attempts have begun to repoint to `primary`. Those attempts may have ended before they
+/// started the receivers again.
+fn moved_to_lost_candidate<'a>(
+    cluster: &'a ClusterState,
+    primary: &'a ServerName,
+) -> impl Iterator<Item = &'a ServerName> {
+    let is_superseded = |it: &&Attempt| matches!(it.outcome, Some(Outcome::Superseded { .. }));
+    let steps = cluster.closed().rev().take_while(is_superseded).flat_map(|it| &it.steps);
+    let moved = steps.filter(move |step| {
+        matches!(&step.goal, StepKind::Follow { source, .. } if source == primary)
+            && step.may_have_acted()
+    });
+    moved.map(|step| &step.target)
 }
 
 /// The primary in force was or may have been fenced, and nothing would start it: neither its host's
