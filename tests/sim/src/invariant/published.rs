@@ -64,7 +64,12 @@ impl Invariant for Published {
 impl Published {
     fn note_opening(&mut self, cluster: &ClusterState) {
         let Some(regime) = cluster.regime() else { return };
+        // A switchover drains the primary that is published already, even if a script has made it writable.
+        let is_drained = cluster.attempt.as_ref().is_some_and(|it| {
+            it.opening.cause.switchover().is_some() && it.old_primary == regime.primary
+        });
         if regime.is_open
+            || is_drained
             || cluster
                 .attempt
                 .as_ref()

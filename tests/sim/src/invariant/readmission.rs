@@ -7,9 +7,8 @@ use conclave_core::{model::StepKind, ports::SqlAction};
 use super::{Event, Invariant, goal, of};
 use crate::{clock::Micros, world::World};
 
-/// How long a look and the statement that rests on it may be on their way. What a person writes on
-/// that server in between, past `super_read_only`, nobody can know of: the next look does, before
-/// the receiver is started.
+/// The longest time between a probe and the statement that rests on it. The manager cannot know of a transaction that
+/// an operator writes on the server in that time. The step's next probe finds it, and the step fails.
 const ON_ITS_WAY: Micros = 2_000_000;
 
 /// Looks at each enabling of an acker.

@@ -21,6 +21,8 @@ use crate::{
 pub struct TwoKeys {
     well_since: BTreeMap<Ix, Micros>,
     heard_since: BTreeMap<Ix, Micros>,
+    /// Servers that were read-only under a guard, and have not been writable since. The guard may have stopped.
+    closed: BTreeSet<Ix>,
     /// Leaders that have acted, by epoch and term.
     acted: BTreeSet<(Epoch, Term)>,
 }
@@ -37,6 +39,11 @@ impl TwoKeys {
         for ix in 0..world.servers.len() {
             mark(&mut self.well_since, ix, is_well(world, ix), now);
             mark(&mut self.heard_since, ix, is_heard(world, ix), now);
+            if !world.servers[ix].super_read_only {
+                self.closed.remove(&ix);
+            } else if world.guards.contains_key(&ix) {
+                self.closed.insert(ix);
+            }
         }
     }
 
@@ -113,7 +120,8 @@ impl TwoKeys {
             return Err(format!("{} was declared dead, well for {well} us", tally.primary));
         }
         // Closed by its own guard it is of no use to anybody.
-        let is_closed = world.guards.contains_key(&ix) && world.servers[ix].super_read_only;
+        let is_closed = (world.guards.contains_key(&ix) || self.closed.contains(&ix))
+            && world.servers[ix].super_read_only;
         if heard > slack && !is_closed {
             let who = &tally.primary;
             return Err(format!("{who} was declared dead, heard by replicas for {heard} us"));

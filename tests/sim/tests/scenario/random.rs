@@ -68,6 +68,35 @@ fn replica_that_its_rebuilt_relay_refuses_does_not_wait_to_rejoin_for_ever() {
     assert_eq!(random::play(10_355, Kind::Chained, false).0.violations, [""; 0]);
 }
 
+fn comes_right(seed: u64) {
+    assert_eq!(random::play(seed, Kind::ByGtid, false).0.violations, [""; 0], "seed {seed}");
+}
+
+#[test]
+fn commits_do_not_wait_for_an_acker_that_a_new_configuration_removes() {
+    comes_right(6_540);
+}
+
+#[test]
+fn undo_starts_the_receivers_that_a_superseded_attempt_left_stopped() {
+    [16_785, 25_371].into_iter().for_each(comes_right);
+}
+
+#[test]
+fn new_leader_of_a_switchover_does_not_trust_a_waiting_super_read_only() {
+    comes_right(25_982);
+}
+
+#[test]
+fn primary_that_its_guard_has_closed_may_be_replaced_after_the_guard_stops() {
+    comes_right(15_347);
+}
+
+#[test]
+fn switchover_may_drain_a_primary_that_a_script_has_made_writable() {
+    comes_right(21_041);
+}
+
 #[test]
 fn one_seed_replays_exactly() {
     let [one, other] = [7, 7].map(|seed| {
