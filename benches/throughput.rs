@@ -11,10 +11,14 @@ use conclave_lab::{Group, GroupSpec, Lab, LabSpec, sysbench::Sysbench};
 use serde::Serialize;
 
 const SOON: Duration = Duration::from_secs(180);
+/// Each variant runs for this long before it is measured.
+const WARM_UP: Duration = Duration::from_secs(2);
+/// The cost of `sync_relay_log = 1` is far above the noise, so this many runs are enough.
+const SLOW_RUNS: u32 = 3;
 
 #[derive(Parser)]
 struct Args {
-    /// Runs of each variant.
+    /// Runs of each variant; at most three with `sync_relay_log = 1`.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
     /// Length of a run.
@@ -45,7 +49,9 @@ struct Figures {
 
 fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let my_cnf = ["innodb_buffer_pool_size=128M", "innodb_redo_log_capacity=100M"];
+    // MySQL's defaults, in place of the lab's small values.
+    let my_cnf =
+        ["innodb_buffer_pool_size=128M", "innodb_redo_log_capacity=100M", "table_open_cache=4000"];
     let lab = Lab::up_replicated(LabSpec {
         my_cnf: my_cnf.map(Into::into).into(),
         ..LabSpec::default()
@@ -55,17 +61,16 @@ fn main() -> anyhow::Result<()> {
     let mut group = Group::start_all(&lab, spec)?;
     let sysbench = Sysbench::prepare(&lab, 4, 10_000)?;
     let mut rates: BTreeMap<Variant, Vec<f64>> = BTreeMap::new();
-    for run in 0..args.runs {
-        let mut variants =
-            [Variant::PlainSemiSync, Variant::Quorum, Variant::QuorumWithSyncRelayLog];
-        // A fast run leaves dirty pages and purge work to the next one, so the two fast variants swap places.
-        variants[..2].rotate_left(run as usize % 2);
-        for variant in variants {
-            prepare(&lab, &mut group, variant)?;
-            let rate = sysbench.measure(args.threads, Duration::from_secs(args.seconds))?;
-            eprintln!("{rate:7.0} transactions/s  {variant:?}");
-            rates.entry(variant).or_default().push(rate);
-        }
+    // A run leaves dirty pages and purge work to the next one, so the two fast variants swap places.
+    let turns = [Variant::PlainSemiSync, Variant::Quorum, Variant::Quorum, Variant::PlainSemiSync];
+    let slow = (0..args.runs.min(SLOW_RUNS)).map(|_| Variant::QuorumWithSyncRelayLog);
+    for variant in turns.into_iter().cycle().take(args.runs as usize * 2).chain(slow) {
+        prepare(&lab, &mut group, variant)?;
+        // A manager that has just started checks every host over SSH, which it later does every ten minutes.
+        sysbench.measure(args.threads, WARM_UP)?;
+        let rate = sysbench.measure(args.threads, Duration::from_secs(args.seconds))?;
+        eprintln!("{rate:7.0} transactions/s  {variant:?}");
+        rates.entry(variant).or_default().push(rate);
     }
     let plain = median(&rates[&Variant::PlainSemiSync]);
     let figures = |(variant, rates): (Variant, Vec<f64>)| {

@@ -54,7 +54,8 @@ impl<'a> Sysbench<'a> {
     }
 
     fn run(&self, args: &str, limit: Duration) -> Result<String> {
-        let script = format!("exec {} {args}", self.command);
+        // The client stands for a host of its own, so it must not share the managers' scheduling group (sched(7)).
+        let script = format!("exec setsid --wait {} {args}", self.command);
         let output = self.lab.host("client")?.run_within(limit, "sh", &["-c", &script], &[])?;
         match output.status.success() {
             true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
