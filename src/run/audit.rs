@@ -1,11 +1,11 @@
-//! The audit loops of one manager. For each server they ask for its blockages every second, for its setup
-//! every five seconds, and check its host now and then.
+//! The audit loops of one manager. For each server the leader asks for its blockages every second, for its setup
+//! every five seconds, and checks its host now and then. A follower asks less often.
 
 use std::collections::BTreeSet;
 
 use conclave_core::{
     decide::view::place,
-    model::{ClusterName, HostFault, HostReport, Micros, Millis, ServerName},
+    model::{ClusterName, HostFault, HostReport, Micros, Millis, ServerName, StallPolicy},
     ports::{Clock, Place},
     state::ClusterState,
 };
@@ -20,9 +20,14 @@ const PAUSE: Millis = Millis(1000);
 /// The longest stretched pause, and that of a follower's audits of a replica. A server with a blockage is audited at the usual rate.
 const STRETCHED: Millis = Millis(10_000);
 const STRETCHED_SPARE: Millis = Millis(30_000);
+/// A follower audits only every so many seconds, unless its vote needs the result. A finding counts for 3.5 s.
+const STANDBY_EVERY: u64 = 3;
 /// The setup is asked for in one of so many audits.
 const SETUP_EVERY: u64 = 5;
 const PATIENCE: Micros = Micros(3_000_000);
+/// The leader of a small group keeps this many connections to each replica. The first step of a failover then finds one
+/// beside that of a running poll.
+const CONNECTIONS: usize = 2;
 /// Pause after a check of a host that found nothing wrong, and after any other.
 const HOST_AGAIN: Micros = Micros(600_000_000);
 const HOST_SOON: Micros = Micros(5_000_000);
@@ -37,7 +42,7 @@ impl Supervisor {
 
     async fn audit_server(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
         let mut alarm = self.live.alarm(cluster, SystemClock.now());
-        let mut is_woken = false;
+        let (mut is_woken, mut can_connect) = (false, true);
         for round in 0.. {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let Some(at) = place(&agreed, server) else { return };
@@ -45,6 +50,8 @@ impl Supervisor {
             let began = SystemClock.now();
             let found = Box::pin(self.mysql.blockages(&at, began.plus(PATIENCE))).await;
             let is_blocked = found.as_ref().is_ok_and(|found| !found.is_empty());
+            let is_standby =
+                found.is_ok() && agreed.attempt.is_none() && !agreed.is_primary(server);
             match found {
                 Ok(found) => self.live.audited(cluster, server, |audit| audit.record(began, found)),
                 Err(error) => tracing::debug!(%cluster, %server, %error, "no audit"),
@@ -63,8 +70,15 @@ impl Supervisor {
                     self.live.audited(cluster, server, |audit| audit.setup = Some((began, setup)));
                 }
             }
+            let may_connect = !is_blocked && (can_connect || round % SETUP_EVERY == 0);
+            if is_standby && may_connect && self.is_leader() && !self.pace.load.is_large() {
+                let kept = self.mysql.keep_idle(&at, CONNECTIONS, SystemClock.now().plus(PAUSE));
+                can_connect = Box::pin(kept).await.is_ok();
+            }
             // Of a follower's audits, only the primary's count in its votes.
             let is_needed = agreed.is_primary(server) || self.is_leader();
+            let votes = agreed.is_primary(server)
+                && agreed.definition.policy.stalled_primary == StallPolicy::Failover;
             drop((turn, agreed));
             // An alarm ends a stretched pause, because a failover ranks the candidates by their audits.
             let pause =
@@ -81,7 +95,12 @@ impl Supervisor {
             } else {
                 let is_needed = is_blocked || is_woken && self.is_leader();
                 let rank = if is_needed { Rank::Needed } else { Rank::Spare };
-                self.pace.ranked(PAUSE, rank).await;
+                for _ in 0..STANDBY_EVERY {
+                    self.pace.ranked(PAUSE, rank).await;
+                    if votes || is_blocked || self.is_leader() {
+                        break;
+                    }
+                }
                 is_woken = false;
             }
         }

@@ -50,6 +50,10 @@ const SURVEY: Micros = Micros(1_000_000);
 /// How long what is to stand by may take to open.
 const STAND_BY: Duration = Duration::from_secs(2);
 
+/// In a promotion, the candidate's shell opens after this time, while the ackers log in. Earlier it would take processor
+/// time from the statements that repoint them.
+const AFTER_FIRST_STATEMENTS: Duration = Duration::from_millis(10);
+
 /// How long a confirmation of leadership may take.
 const CONFIRM: Duration = Duration::from_millis(500);
 
@@ -404,6 +408,9 @@ impl Loop {
         for (place, wait) in takes.into_iter().chain(drops).filter(|_| has_writer) {
             let (world, place) = (self.world.clone(), place.clone());
             self.tasks.spawn(async move {
+                if is_promoted {
+                    tokio::time::sleep(AFTER_FIRST_STATEMENTS).await;
+                }
                 let stands =
                     world.remote().stand_by(&place, wait, SystemClock.after(STAND_BY)).await;
                 note_standby(&place, stands)

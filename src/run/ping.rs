@@ -30,6 +30,10 @@ const CROWDED_PING: Millis = Millis(250);
 const STRETCHED_PING: Millis = Millis(500);
 const STRETCHED_FRESH: Millis = Millis(30_000);
 
+/// Beside a standing connection, new connections are made this many times less often. A TLS login costs the server as
+/// much as many pings, and a suspicion ends the pause.
+const BESIDE_STANDING: u64 = 5;
+
 /// A ping is slow if it takes this much longer than twice the fastest one. The manager then polls the replicas, so that
 /// their silence is measured from then on.
 const SLOW: Micros = Micros(30_000);
@@ -163,7 +167,8 @@ impl Supervisor {
             match self.note(place, policy, (began, &outcome)) {
                 Some(soon) => self.again(place, self.pace.crowded(soon, crowded)).await,
                 None => {
-                    let pause = self.pace.stretched_far(calm, longest);
+                    let least = Millis(calm.0 * BESIDE_STANDING).min(longest);
+                    let pause = self.pace.stretched_far(calm, longest).max(least);
                     self.next(place, &mut alarm, (pause, rank)).await;
                 }
             }

@@ -1,7 +1,7 @@
 //! Polls one server: often while its cluster is in trouble, and as seldom as is safe while nothing changes.
 
 use conclave_core::{
-    model::{ClusterName, Micros, Millis, Mono, Observation, ServerFacts, ServerName},
+    model::{ClusterName, Micros, Millis, Mono, Observation, Receiver, ServerFacts, ServerName},
     observe::change,
     ports::{Clock, Place},
 };
@@ -25,7 +25,7 @@ const YOUNG: Micros = Micros(500_000);
 const YOUNG_WITHOUT_ATTEMPT: Micros = Micros(1_500_000);
 
 /// The first pause after a suspicion began. Replicas notice a closed connection within milliseconds.
-const FIRST: Millis = Millis(4);
+const FIRST: Millis = Millis(2);
 
 /// Pause between two checks whether a poll still has to wait for the steps of a failover.
 const YIELD: Millis = Millis(25);
@@ -33,10 +33,12 @@ const YIELD: Millis = Millis(25);
 /// The longest stretched pause between two polls of a replica. A poll counts as fresh for 2.5 s.
 const STRETCHED_REPLICA: Millis = Millis(2000);
 
-/// The longest stretched pause between two full polls of a primary. Brief ones take place in between.
+/// The pause between two full polls of an unchanged primary: on the leader, and on a follower or when stretched. Brief
+/// polls take place in between.
+const FULL: Millis = Millis(2000);
 const STRETCHED_FULL: Millis = Millis(5000);
 
-/// While probes are stretched, a poll asks for start-up settings and privileges this much later.
+/// On a follower, and while probes are stretched, a poll asks for start-up settings and privileges this much later.
 const STRETCHED_SELDOM: Micros = Micros(55_000_000);
 
 /// An acker counts as intact only while the primary is seen to wait for acknowledgements. So the brief polls are
@@ -52,6 +54,8 @@ impl Supervisor {
         // Counts this server among the urgent ones.
         let mut urgency = None;
         let (mut is_woken, mut is_witness) = (false, false);
+        // The pause between early polls under suspicion, which doubles.
+        let mut early = FIRST;
         loop {
             while self.polls_yield(state, cluster, server) {
                 self.pace.rest(YIELD).await;
@@ -71,12 +75,15 @@ impl Supervisor {
             let group = state.borrow().clone();
             let Some(agreed) = group.clusters.get(cluster) else { return };
             let (calm, is_primary) = (policy.watch_interval_ms, agreed.is_primary(server));
-            let lasts = self.pace.stretched(calm, STRETCHED_FULL);
+            let least = if self.is_leader() { FULL } else { STRETCHED_FULL };
+            let lasts = self.pace.stretched(calm, STRETCHED_FULL).max(least);
             if is_primary && full.is_none() && lasts > calm {
                 let facts = seen.as_ref().ok().filter(|facts| facts.replica.is_none());
                 full = facts.map(|facts| (Box::new(facts.clone()), at.plus(lasts)));
             }
             is_witness = !is_primary && seen.is_ok();
+            let link = seen.as_ref().ok().and_then(|facts| facts.replica.as_ref());
+            let is_disconnected = link.is_some_and(|link| link.receiver == Receiver::Connecting);
             let look = Observation { server: server.clone(), at, seen };
             let attention = self.live.polled(agreed, look, SystemClock.now());
             let has_attempt = agreed.attempt.is_some();
@@ -88,8 +95,8 @@ impl Supervisor {
             let suspected = Millis(calm.0 / SUSPECTED);
             let (pause, is_urgent) = match attention {
                 Attention::Suspected(age) if self.is_awaited(age, has_attempt) => {
-                    let early = if is_primary { calm } else { FIRST.max(Millis(age.0 / 2000)) };
-                    (Millis(calm.0 / AWAITED).min(early), true)
+                    let usual = Millis(calm.0 / AWAITED);
+                    (if is_primary || is_disconnected { usual } else { usual.min(early) }, true)
                 }
                 Attention::Suspected(_) | Attention::Failover => (suspected, true),
                 Attention::Vouching => (suspected, false),
@@ -102,6 +109,7 @@ impl Supervisor {
                 }
                 Attention::Usual => (calm, false),
             };
+            early = if is_urgent { Millis(early.0 * 2).min(calm) } else { FIRST };
             urgency = is_urgent.then(|| urgency.take().unwrap_or_else(|| self.pace.urgency()));
             match is_urgent {
                 // Every report of a suspicion rings the bell, which would undo the shared rate.
@@ -110,6 +118,8 @@ impl Supervisor {
                     let most = Millis(calm.0 * if is_spare { 2 } else { 1 });
                     self.pace.rest(self.pace.crowded(pause, most).min(STRETCHED_REPLICA)).await;
                 }
+                // The vote has the answer that it waited for, and more polls would only delay the first steps.
+                true if is_disconnected && pause < suspected => self.pace.rest(pause).await,
                 true => self.pace.rest_unless(&mut bell, self.pace.crowded(pause, calm)).await,
                 false => {
                     is_woken = self.pace.is_woken(&mut bell, pause, Rank::Needed).await;
@@ -149,9 +159,12 @@ impl Supervisor {
         is_routine: bool,
         deadline: Mono,
     ) -> Result<ServerFacts, String> {
-        let grace = if self.pace.is_stretched() { STRETCHED_SELDOM } else { Micros(0) };
-        let is_patient = is_routine && self.pace.is_stretched() || self.pace.load.is_congested();
-        let poll = |sight| self.mysql.poll(place, Poll { sight, grace, is_patient }, deadline);
+        let is_stretched = self.pace.is_stretched();
+        let grace = if is_stretched || !self.is_leader() { STRETCHED_SELDOM } else { Micros(0) };
+        let is_patient = is_routine && is_stretched || self.pace.load.is_congested();
+        let poll = |sight| {
+            self.mysql.poll(place, Poll { sight, grace, is_stretched, is_patient }, deadline)
+        };
         if let Some((known, until)) = full.take() {
             let brief = poll(Sight::Brief).await.map_err(|error| error.to_string())?;
             if let Some(facts) = change::complete(brief, &known) {

@@ -252,8 +252,18 @@ impl MysqlPort {
     /// # Errors
     /// As for a look; nothing was done.
     pub async fn stand_by(&self, place: &Place, deadline: Mono) -> Result<(), PortError> {
+        self.keep_idle(place, IDLE_MOST, deadline).await
+    }
+
+    /// Opens connections until `count` are idle.
+    pub(crate) async fn keep_idle(
+        &self,
+        place: &Place,
+        count: usize,
+        deadline: Mono,
+    ) -> Result<(), PortError> {
         let target = self.shared.target(place)?;
-        while self.shared.count_idle(place) < IDLE_MOST {
+        while self.shared.count_idle(place) < count.min(IDLE_MOST) {
             let opened = async {
                 let mut wire = Wire::open(&target, deadline).await?;
                 let mut eye = Eye::default();
@@ -442,17 +452,17 @@ impl Shared {
     async fn see(
         &self,
         place: &Place,
-        Poll { sight, grace, is_patient }: Poll,
+        Poll { sight, grace, is_stretched, is_patient }: Poll,
         deadline: Mono,
     ) -> Result<ServerFacts, PortError> {
         let target = self.target(place)?;
         let wanted = || format!("probe {}", target.label);
         let mut eye = Eye::default();
         if let Some(mut idle) = self.take_idle(place) {
-            idle.eye.grace = grace;
+            (idle.eye.grace, idle.eye.is_stretched) = (grace, is_stretched);
             let first = if is_patient { deadline } else { standing_deadline(&target, deadline) };
             let seen = idle.eye.watch(&mut idle.wire, sight, first).await;
-            idle.eye.grace = Micros(0);
+            (idle.eye.grace, idle.eye.is_stretched) = (Micros(0), false);
             if seen.is_ok() || !idle.wire.is_broken() {
                 self.put_idle(place, idle.wire, idle.eye);
                 return seen.map_err(|fault| fault.not_done(&wanted()));

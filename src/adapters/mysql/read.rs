@@ -69,13 +69,15 @@ pub(crate) struct Poll {
     pub(crate) sight: Sight,
     /// The start-up settings and the privileges may be older by this.
     pub(crate) grace: Micros,
+    /// The manager has so many servers that it stretches its probes.
+    pub(crate) is_stretched: bool,
     /// A slow standing connection is waited for until the deadline, and not replaced by a new one.
     pub(crate) is_patient: bool,
 }
 
 impl Poll {
     pub(super) fn of(sight: Sight) -> Self {
-        Self { sight, grace: Micros(0), is_patient: false }
+        Self { sight, grace: Micros(0), is_stretched: false, is_patient: false }
     }
 }
 
@@ -85,6 +87,8 @@ pub(super) struct Eye {
     plugins: Option<Plugins>,
     /// For this probe, answers that change seldom count for so much longer than [`SELDOM_AGE`].
     pub(super) grace: Micros,
+    /// [`Poll::is_stretched`] of this probe.
+    pub(super) is_stretched: bool,
     /// The account lacks the privileges for a wide look.
     is_narrow: bool,
     /// The last probe found a server without GTIDs.
@@ -221,9 +225,7 @@ impl Eye {
                     Some(settled)
                 }
                 // These rows take much memory, and the stretched polls of a replica never use them again.
-                None if self.grace > Micros(0) && sets.first().is_some_and(|it| !it.is_empty()) => {
-                    None
-                }
+                None if self.is_stretched && sets.first().is_some_and(|it| !it.is_empty()) => None,
                 None => Settled::of(wire.id(), now, sight, &sets),
             };
             let there = dialect.plugins(&sets).map_err(odd)?;

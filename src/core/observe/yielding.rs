@@ -12,6 +12,9 @@ use crate::{
 /// Polls pause only in this time after the start of an attempt, and only while the last poll is younger than this.
 const LONGEST: Micros = Micros(300_000);
 
+/// The leader commits its decisions in this time after a step, and then starts the next steps.
+const BETWEEN_STEPS: Micros = Micros(15_000);
+
 /// Whether the next poll of `server` has to wait.
 pub fn polls_yield(
     cluster: &ClusterState,
@@ -31,7 +34,9 @@ pub fn polls_yield(
             // A vote must not go on reporting a receiver that has lost its source.
             let receives = facts.replica.as_ref().is_some_and(|it| it.receiver == Receiver::On);
             // A leader without a running step may be waiting for this poll.
-            !(receives || is_leader && seen.running.is_empty())
+            let is_idle = seen.running.is_empty()
+                && seen.ended.values().all(|ended| now.since(*ended) >= BETWEEN_STEPS);
+            !(receives || is_leader && is_idle)
         }
         Stage::Promote { .. } => true,
         Stage::Repoint { .. } | Stage::Undo { .. } => false,

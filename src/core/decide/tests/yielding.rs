@@ -26,6 +26,10 @@ fn leader_polls_between_the_steps_of_the_freeze_and_every_manager_polls_a_receiv
     let group = freezing();
     let mut view = just_opened(&group);
     assert_eq!(pauses(&view, 2), [false, true]);
+    for (ago, expected) in [(14, true), (15, false)] {
+        seen(&mut view).ended.insert(group.steps("stop_receiver")[1], NOW.minus(Millis(ago)));
+        assert_eq!(pauses(&view, 2), [expected, true]);
+    }
     seen(&mut view).running.insert(group.steps("stop_receiver")[0], NOW);
     assert_eq!(pauses(&view, 2), [true, true]);
     link(facts_of(&mut view, 2)).receiver = Receiver::On;
