@@ -64,12 +64,7 @@ impl Invariant for Published {
 impl Published {
     fn note_opening(&mut self, cluster: &ClusterState) {
         let Some(regime) = cluster.regime() else { return };
-        // A switchover drains the primary that is published already, even if a script has made it writable.
-        let is_drained = cluster.attempt.as_ref().is_some_and(|it| {
-            it.opening.cause.switchover().is_some() && it.old_primary == regime.primary
-        });
         if regime.is_open
-            || is_drained
             || cluster
                 .attempt
                 .as_ref()
@@ -88,7 +83,11 @@ impl Watched {
     ) -> Result<(), String> {
         for write in &store.writes[std::mem::replace(&mut self.checked, store.writes.len())..] {
             let primary = &write.listing.primary.name;
-            let Some(promoted) = opened.get(&(write.token.epoch, primary.clone())) else {
+            // A switchover drains the primary of the previous epoch, which a script may have made writable.
+            let before = (Epoch(write.token.epoch.0.saturating_sub(1)), primary.clone());
+            let drained = opened.get(&before).filter(|_| write.listing.is_draining);
+            let Some(promoted) = opened.get(&(write.token.epoch, primary.clone())).or(drained)
+            else {
                 return Err(format!(
                     "is given {primary}, which is not open in epoch {}",
                     write.token.epoch

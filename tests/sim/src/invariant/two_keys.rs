@@ -21,7 +21,9 @@ use crate::{
 pub struct TwoKeys {
     well_since: BTreeMap<Ix, Micros>,
     heard_since: BTreeMap<Ix, Micros>,
-    /// Servers that were read-only under a guard, and have not been writable since. The guard may have stopped.
+    /// Servers that were writable at the last tick.
+    open: BTreeSet<Ix>,
+    /// Servers that became read-only under a guard, and have not been writable since. The guard may have stopped.
     closed: BTreeSet<Ix>,
     /// Leaders that have acted, by epoch and term.
     acted: BTreeSet<(Epoch, Term)>,
@@ -40,8 +42,9 @@ impl TwoKeys {
             mark(&mut self.well_since, ix, is_well(world, ix), now);
             mark(&mut self.heard_since, ix, is_heard(world, ix), now);
             if !world.servers[ix].super_read_only {
+                self.open.insert(ix);
                 self.closed.remove(&ix);
-            } else if world.guards.contains_key(&ix) {
+            } else if self.open.remove(&ix) && world.guards.contains_key(&ix) {
                 self.closed.insert(ix);
             }
         }
