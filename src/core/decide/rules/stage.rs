@@ -476,10 +476,9 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
     let stopped = with_taken_over(cluster, attempt).flat_map(|it| &it.steps).filter(|step| {
         (step.goal == StepKind::StopReceiver || step.goal.donor().is_some())
             && step.may_have_acted()
-            && !back.contains_key(&step.target)
     });
     let stopped = stopped.map(|step| &step.target).chain(moved_to_lost_candidate(cluster, old));
-    let stopped: BTreeSet<&ServerName> = stopped.collect();
+    let stopped: BTreeSet<&ServerName> = stopped.filter(|name| !back.contains_key(name)).collect();
     let resumes = stopped.into_iter().map(|name| planned(name, StepKind::ResumeReceiver));
     let back = back.iter().map(|(name, goal)| planned(name, goal.clone()));
     let acks = regime.map_or(0, |regime| regime.acks);
@@ -493,19 +492,21 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
     first.chain(resumes).chain(back).chain(wake).chain(calls).collect()
 }
 
-/// The replicas that superseded attempts have begun to repoint to `primary`. Those attempts may have ended before they
-/// started the receivers again.
+/// The replicas of `primary` whose receivers superseded attempts may have left stopped. Either their repointing is
+/// unfinished, or a switchover repointed them before a failover took over.
 fn moved_to_lost_candidate<'a>(
     cluster: &'a ClusterState,
     primary: &'a ServerName,
 ) -> impl Iterator<Item = &'a ServerName> {
     let is_superseded = |it: &&Attempt| matches!(it.outcome, Some(Outcome::Superseded { .. }));
-    let steps = cluster.closed().rev().take_while(is_superseded).flat_map(|it| &it.steps);
-    let moved = steps.filter(move |step| {
-        matches!(&step.goal, StepKind::Follow { source, .. } if source == primary)
-            && step.may_have_acted()
-    });
-    moved.map(|step| &step.target)
+    cluster.closed().rev().take_while(is_superseded).flat_map(move |attempt| {
+        let moved = attempt.steps.iter().filter(move |step| {
+            matches!(&step.goal, StepKind::Follow { source, .. } if source == primary)
+                && step.may_have_acted()
+                && (step.met().is_none() || attempt.moves_ahead(&step.goal))
+        });
+        moved.map(|step| &step.target)
+    })
 }
 
 /// The primary in force was or may have been fenced, and nothing would start it: neither its host's
