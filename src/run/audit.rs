@@ -20,8 +20,8 @@ const PAUSE: Millis = Millis(1000);
 /// The longest stretched pause, and that of a follower's audits of a replica. A server with a blockage is audited at the usual rate.
 const STRETCHED: Millis = Millis(10_000);
 const STRETCHED_SPARE: Millis = Millis(30_000);
-/// A follower audits only every so many seconds, unless its vote needs the result. A finding counts for 3.5 s.
-const STANDBY_EVERY: u64 = 3;
+/// A follower's pause, unless its vote needs the result. A finding counts for 3.5 s.
+const STANDBY: Millis = Millis(3000);
 /// The setup is asked for in one of so many audits.
 const SETUP_EVERY: u64 = 5;
 const PATIENCE: Micros = Micros(3_000_000);
@@ -42,7 +42,7 @@ impl Supervisor {
 
     async fn audit_server(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
         let mut alarm = self.live.alarm(cluster, SystemClock.now());
-        let (mut is_woken, mut can_connect) = (false, true);
+        let (mut is_woken, mut is_new_leader, mut can_connect) = (false, false, true);
         for round in 0.. {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let Some(at) = place(&agreed, server) else { return };
@@ -56,7 +56,7 @@ impl Supervisor {
                 Ok(found) => self.live.audited(cluster, server, |audit| audit.record(began, found)),
                 Err(error) => tracing::debug!(%cluster, %server, %error, "no audit"),
             }
-            if round % SETUP_EVERY == 0 {
+            if std::mem::take(&mut is_new_leader) || round % SETUP_EVERY == 0 {
                 let accounts: BTreeSet<&str> = agreed
                     .definition
                     .servers
@@ -95,15 +95,24 @@ impl Supervisor {
             } else {
                 let is_needed = is_blocked || is_woken && self.is_leader();
                 let rank = if is_needed { Rank::Needed } else { Rank::Spare };
-                for _ in 0..STANDBY_EVERY {
-                    self.pace.ranked(PAUSE, rank).await;
-                    if votes || is_blocked || self.is_leader() {
-                        break;
-                    }
+                match votes || is_blocked || is_woken || self.is_leader() {
+                    true => self.pace.ranked(PAUSE, rank).await,
+                    false => is_new_leader = Box::pin(self.leads_within(STANDBY)).await,
                 }
                 is_woken = false;
             }
         }
+    }
+
+    /// A pause that ends early if this manager becomes the leader. Returns whether it has.
+    async fn leads_within(&self, pause: Millis) -> bool {
+        let mut leadership = self.node.leadership();
+        let leads = async { leadership.wait_for(|now| now.is_me).await.is_ok() };
+        tokio::select! {
+            () = self.pace.routine(pause) => {}
+            true = leads => self.pace.first().await,
+        }
+        self.is_leader()
     }
 
     /// A server's files can move only while it is down, so its host is checked again after each restart.

@@ -38,7 +38,7 @@ const STRETCHED_REPLICA: Millis = Millis(2000);
 const FULL: Millis = Millis(2000);
 const STRETCHED_FULL: Millis = Millis(5000);
 
-/// On a follower, and while probes are stretched, a poll asks for start-up settings and privileges this much later.
+/// A stretched poll, and a follower's poll of a replica, ask for start-up settings and privileges this much later.
 const STRETCHED_SELDOM: Micros = Micros(55_000_000);
 
 /// An acker counts as intact only while the primary is seen to wait for acknowledgements. So the brief polls are
@@ -56,6 +56,7 @@ impl Supervisor {
         let (mut is_woken, mut is_witness) = (false, false);
         // The pause between early polls under suspicion, which doubles.
         let mut early = FIRST;
+        let mut known_steps = None;
         loop {
             while self.polls_yield(state, cluster, server) {
                 self.pace.rest(YIELD).await;
@@ -69,8 +70,12 @@ impl Supervisor {
             let turn = if is_routine { self.turn(&place).await } else { None };
             let at = SystemClock.now();
             let deadline = self.deadline(&place, &policy, at);
-            full.take_if(|(_, until)| *until <= at);
-            let seen = Box::pin(self.poll(&place, &mut full, is_routine, deadline)).await;
+            // A step may have changed settings that only a full poll reads.
+            let steps = state.borrow().get(cluster).map(|it| (it.next_seq, it.chores.len()));
+            let has_stepped = std::mem::replace(&mut known_steps, steps) != steps;
+            full.take_if(|(_, until)| *until <= at || has_stepped);
+            let seen =
+                Box::pin(self.poll(&place, &mut full, (is_routine, is_witness), deadline)).await;
             drop(turn);
             let group = state.borrow().clone();
             let Some(agreed) = group.clusters.get(cluster) else { return };
@@ -156,11 +161,13 @@ impl Supervisor {
         &self,
         place: &Place,
         full: &mut Option<(Box<ServerFacts>, Mono)>,
-        is_routine: bool,
+        (is_routine, is_replica): (bool, bool),
         deadline: Mono,
     ) -> Result<ServerFacts, String> {
         let is_stretched = self.pace.is_stretched();
-        let grace = if is_stretched || !self.is_leader() { STRETCHED_SELDOM } else { Micros(0) };
+        // A new leader can ask a replica again, but not a dead primary.
+        let is_spare = is_replica && !self.is_leader();
+        let grace = if is_stretched || is_spare { STRETCHED_SELDOM } else { Micros(0) };
         let is_patient = is_routine && is_stretched || self.pace.load.is_congested();
         let poll = |sight| {
             self.mysql.poll(place, Poll { sight, grace, is_stretched, is_patient }, deadline)

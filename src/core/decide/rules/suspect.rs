@@ -21,7 +21,7 @@ const ROUND_TRIPS: u64 = 3;
 /// The adaptive deadline applies after this many answered pings.
 const SAMPLES: u32 = 10;
 
-/// While the primary is healthy, new connections are made this many times less often than pings.
+/// While the primary is healthy, new connections are made at least this many times less often than pings.
 pub const FRESH_EVERY: u64 = 10;
 
 /// How one ping ended.
