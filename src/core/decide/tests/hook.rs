@@ -329,6 +329,43 @@ fn script_is_told_of_the_new_primary_once_its_commits_will_wait_and_it_is_opened
     assert_eq!(moves(&group), ["run open_for_writes db2"]);
 }
 
+/// The new primary may have restarted meanwhile, and the script would make it writable without semi-sync.
+#[test]
+fn script_is_not_called_on_an_old_probe_or_after_a_failure_to_enable_semi_sync() {
+    use crate::model::{Micros, Millis};
+    let mut group = scripts(Mode::Quorum, false);
+    call(&mut group, HookEvent::Opened, &printed());
+    freeze(&mut group);
+    group.elect();
+    group.meet("apply", &run(1, 9));
+    group.state.format = GroupState::MAKES_READY;
+    pass(&mut group);
+    for code in ["detach", "follow", "make_ready", "open_for_writes", "take_vip"] {
+        group.meet(code, &run(1, 9));
+    }
+    let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
+    let ready = group.steps("make_ready")[0];
+    group.apply(Command::EnterRepoint { cluster, epoch, steps: Vec::new(), at_us: None });
+    // The times are in milliseconds before now.
+    let is_called = |group: &Group, ended: u64, probed: u64, stalled: Option<u64>| {
+        let mut view = bereft_view(group);
+        view.stalled = stalled.map(|ago| (NOW.minus(Millis(ago)), Micros(1_000_000)));
+        let mut probe = look(2, primary_facts(2, run(1, 9)));
+        probe.at = NOW.minus(Millis(probed));
+        super::seen(&mut view).observations.insert(name(2), probe);
+        super::seen(&mut view).ended.insert(ready, NOW.minus(Millis(ended)));
+        let (cluster, seen) = super::parts(&view);
+        let moves = short(&progress::next(&view, cluster, seen, group.attempt(), Term(TERM)));
+        moves.contains(&"run hook db2".to_owned())
+    };
+    assert!(is_called(&group, 10, 20, None) && is_called(&group, 30, 10, Some(20)));
+    let old = [(9_000, 8_000, None), (8_000, 9_000, None), (30, 20, Some(10)), (10, 30, Some(20))];
+    let after_old = old.map(|(ended, probed, stalled)| is_called(&group, ended, probed, stalled));
+    let steps = &mut group.cluster_mut().attempt.as_mut().unwrap().steps;
+    steps.iter_mut().find(|step| step.id == ready).unwrap().runs[0].outcome = Some(failed());
+    assert_eq!((after_old, is_called(&group, 10, 20, None)), ([false; 4], false));
+}
+
 /// The first managers do not know how to make it ready: it is called once it is open.
 #[test]
 fn group_with_an_older_manager_calls_scripts_once_the_new_primary_is_open() {

@@ -10,7 +10,11 @@ use conclave_core::{
 };
 
 use super::{Event, Invariant, goal, of};
-use crate::{clock::Micros, network::Ix, world::World};
+use crate::{
+    clock::Micros,
+    network::{Ix, Node},
+    world::World,
+};
 
 /// What became of the goals that somebody is working on.
 #[derive(Default)]
@@ -51,8 +55,12 @@ impl Goals {
             let server = &world.servers[ix];
             server.executed().count() + server.received().count()
         });
+        // The leader cannot know of progress while it is cut off from the candidate.
+        let route = world.consensus.leader().zip(candidate);
+        let is_hidden =
+            route.is_some_and(|(id, ix)| !world.network.talk(Node::Manager(id), Node::Host(ix)));
         self.moved = amount.map(|amount| match self.moved {
-            Some((before, at)) if before == amount => (before, at),
+            Some((before, at)) if before == amount || is_hidden => (before, at),
             Some(_) | None => (amount, world.sim.now()),
         });
     }

@@ -79,12 +79,12 @@ fn commits_do_not_wait_for_an_acker_that_a_new_configuration_removes() {
 
 #[test]
 fn undo_starts_the_receivers_that_a_superseded_attempt_left_stopped() {
-    [16_785, 25_371].into_iter().for_each(comes_right);
+    [16_785, 25_371, 33_001].into_iter().for_each(comes_right);
 }
 
 #[test]
 fn new_leader_of_a_switchover_does_not_trust_a_waiting_super_read_only() {
-    comes_right(25_982);
+    [25_982, 41_547, 46_074].into_iter().for_each(comes_right);
 }
 
 #[test]
@@ -95,6 +95,16 @@ fn primary_that_its_guard_has_closed_may_be_replaced_after_the_guard_stops() {
 #[test]
 fn switchover_may_drain_a_primary_that_a_script_has_made_writable() {
     comes_right(21_041);
+}
+
+#[test]
+fn script_does_not_open_a_new_primary_whose_restart_has_disabled_semi_sync() {
+    [41_091, 45_920].into_iter().for_each(comes_right);
+}
+
+#[test]
+fn leader_may_give_up_a_candidate_whose_progress_it_cannot_see() {
+    comes_right(45_436);
 }
 
 #[test]

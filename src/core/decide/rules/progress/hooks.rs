@@ -4,9 +4,9 @@ use super::Driver;
 use crate::{
     decide::{
         rules::order::{failures, is_called_out},
-        view::Move,
+        view::{FRESH, Move},
     },
-    model::{HookCall, HookEvent, Micros, StepKind, StepRecord},
+    model::{HookCall, HookEvent, Micros, Mono, StepKind, StepRecord},
 };
 
 /// How long the new primary stays read-only for an optional hook that does not end.
@@ -62,12 +62,19 @@ impl Driver<'_> {
     /// Whether the new primary's commits still wait for acknowledgements. A restart switches that off. `None`: this
     /// leader needs a new probe to tell.
     pub(super) fn is_still_ready(&self) -> Option<bool> {
+        let stalled = self.view.stalled.map(|(at, _)| at);
+        let is_current =
+            |at: Mono| self.view.now.since(at) <= FRESH && stalled.is_none_or(|it| it <= at);
+        // A step reads the server back before its end is committed, and a stall may lie in between.
+        let is_read_back =
+            |at: &Mono| is_current(*at) && stalled.is_none_or(|it| at.since(it) > FRESH);
         let is_armed = |step: &StepRecord| {
             let StepKind::MakeReady { acks, .. } = step.goal else { return Some(true) };
             let ended = self.seen.ended.get(&step.id).copied();
             let look = self.seen.observations.get(&step.target);
             match look.filter(|look| look.at >= ended.unwrap_or_default()) {
-                None => ended.map(|_| true),
+                None => ended.filter(is_read_back).and(step.met()).map(|_| true),
+                Some(look) if !is_current(look.at) => None,
                 Some(look) => look.seen.as_ref().ok().map(|facts| {
                     facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.is_armed(acks))
                 }),
