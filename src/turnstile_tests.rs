@@ -3,10 +3,7 @@ use std::{path::Path, process::Command, thread::JoinHandle};
 use conclave_core::{model::Vip, ports::RemoteCommand};
 
 use super::*;
-use crate::adapters::ssh::{
-    command,
-    turnstile::{Flush, wrap as wrap_with},
-};
+use crate::adapters::ssh::{command, turnstile::wrap};
 
 /// Both ways through: what holds for one must hold for the other.
 const WAYS: [Way; 2] = [Way::Binary, Way::Shell];
@@ -83,17 +80,9 @@ impl Host {
     }
 }
 
-fn wrap(request: &Request) -> String {
-    wrap_with(request, Flush::First)
-}
-
 fn script(request: &Request) -> String {
-    in_homes(request, wrap(request))
-}
-
-fn in_homes(request: &Request, script: String) -> String {
     let homes = HOMES.iter().zip(&request.homes);
-    homes.fold(script, |script, (home, ours)| script.replace(home, ours.to_str().unwrap()))
+    homes.fold(wrap(request), |script, (home, ours)| script.replace(home, ours.to_str().unwrap()))
 }
 
 fn shell(script: &str) -> (u32, String) {
@@ -358,33 +347,4 @@ fn address_that_is_still_being_announced_does_not_hold_the_next_command_up() {
             assert!(lock.try_lock().is_ok(), "{:?}: {}", host.1, home.display());
         }
     }
-}
-
-/// Runs a command that takes a VIP. `sync` is a shell function with this body.
-fn in_haste(host: &Host, seq: u64, sync: &str, body: &str) -> (u32, String) {
-    let request = host.request((1, 1, seq), body, Duration::from_secs(30));
-    let script = in_homes(&request, wrap_with(&request, Flush::Beside));
-    shell(&format!("cd {}; sync() {{ {sync}; }}\n{script}", host.0.path().display()))
-}
-
-#[test]
-fn vip_is_taken_while_the_token_is_flushed_and_the_script_ends_after_both() {
-    let host = Host::new(Way::Shell);
-    let after_the_command = "timeout 10 sh -c 'until [ -e taken ]; do sleep 0.01; done'";
-    assert_eq!(in_haste(&host, 5, after_the_command, "touch taken"), (0, String::new()));
-    assert_eq!(host.seen(), "1 1 5\n");
-    assert_eq!(in_haste(&host, 4, ":", "touch stale").0, SUPERSEDED);
-    assert!(!host.path("stale").exists());
-}
-
-#[test]
-fn token_of_a_vip_goes_to_the_spare_directory_or_else_the_command_fails() {
-    let host = Host::new(Way::Shell);
-    assert_eq!(in_haste(&host, 5, "case $1 in */spare*) ;; *) false ;; esac", ":").0, 0);
-    assert_eq!(host.run((1, 1, 4), ":").0, SUPERSEDED);
-    let (status, said) = in_haste(&host, 6, "false", ":");
-    assert!(status == 1 && said.contains("the command ran, but"), "{status} {said}");
-    host.freeze();
-    assert_eq!(in_haste(&host, 7, ":", ":").0, 0);
-    assert_eq!(host.run((1, 1, 6), ":").0, SUPERSEDED);
 }

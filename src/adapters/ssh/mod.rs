@@ -38,7 +38,6 @@ use tokio::time::timeout;
 
 pub(crate) use self::command::{is_down, script};
 use self::session::{Exit, KeyRing, Login};
-use self::turnstile::Flush;
 use super::{clock::SystemClock, secrets::Secrets};
 use crate::{
     input::quoted,
@@ -236,9 +235,7 @@ impl SshPort {
         token: Token,
         deadline: Mono,
     ) -> Result<(), PortError> {
-        self.pass(place, token, ("store a newer fencing token", ":", Flush::First), deadline)
-            .await
-            .map(drop)
+        self.pass(place, token, ("store a newer fencing token", ":"), deadline).await.map(drop)
     }
 
     /// Logs in over a session of its own that is closed again.
@@ -373,9 +370,7 @@ impl Remote for SshPort {
         deadline: Mono,
     ) -> Result<String, PortError> {
         let (about, body) = (command::describe(command), command::script(command));
-        let takes_vip = matches!(command, RemoteCommand::TakeVip { .. });
-        let flush = if takes_vip { Flush::Beside } else { Flush::First };
-        self.pass(place, token, (&about, &body, flush), deadline).await
+        self.pass(place, token, (&about, &body), deadline).await
     }
 }
 
@@ -385,7 +380,7 @@ impl SshPort {
         &self,
         place: &Place,
         token: Token,
-        (about, body, flush): (&str, &str, Flush),
+        (about, body): (&str, &str),
         deadline: Mono,
     ) -> Result<String, PortError> {
         let target = target(place)?;
@@ -403,7 +398,7 @@ impl SshPort {
             start_by_cs,
             body: format!("{}{body}", command::PLAIN_ECHO),
         };
-        match timeout(left, session::execute(shell, &turnstile::wrap(&request, flush))).await {
+        match timeout(left, session::execute(shell, &turnstile::wrap(&request))).await {
             Ok(Ok(exit)) => judge(&what, exit),
             Ok(Err(error)) => {
                 self.shared.forget(target, &login);

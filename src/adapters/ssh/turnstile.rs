@@ -79,8 +79,7 @@ main() {
     log refused
     exit "$superseded"
   fi
-  flusher=
-  has_it "$home" || write_beside || write "$home" || has_it "$spare" || write "$spare" || {
+  has_it "$home" || write "$home" || has_it "$spare" || write "$spare" || {
     echo "turnstile: cannot write $home or $spare, so nothing was done; check whether their file systems" \
       "are full or read-only"
     exit "$unusable"
@@ -93,11 +92,6 @@ main() {
   }
   timeout -k 1 "$((left / 100)).$((left / 10 % 10))$((left % 10))" sh -c "$body" </dev/null
   status=$?
-  [ -z "$flusher" ] || wait "$flusher" || {
-    echo "turnstile: the command ran, but its fencing token was not stored in $home or $spare; check whether" \
-      "their file systems are full or read-only"
-    status=1
-  }
   log "$status"
   exit "$status"
 }
@@ -116,19 +110,9 @@ is_lower() { # the first three numbers than the other three
 has_it() {
   [ -s "$1" ] && read -r found <"$1" && [ "$found" = "$epoch $term $seq" ]
 }
-draft() {
-  { printf '%s %s %s\n' "$epoch" "$term" "$seq" >"$1.new"; } 2>/dev/null
-}
-flush() {
-  { sync "$1.new" && mv -f "$1.new" "$1" && sync "${1%/*}"; } 2>/dev/null
-}
 write() {
-  draft "$1" && flush "$1"
-}
-write_beside() { # the background job holds the locks too
-  "$is_beside" && draft "$home" || return 1
-  { flush "$home" || write "$spare"; } &
-  flusher=$!
+  { printf '%s %s %s\n' "$epoch" "$term" "$seq" >"$1.new" && sync "$1.new" &&
+    mv -f "$1.new" "$1" && sync "${1%/*}"; } 2>/dev/null
 }
 log() {
   entry="$(date -u +%FT%TZ) $epoch:$term:$seq $what: $1"
@@ -195,34 +179,23 @@ pub(super) fn waiting_shell(wait: Wait) -> String {
         Wait::Take => COMES_FIRST,
         Wait::Drop => HUSHES,
     };
-    let [home, spare] = HOMES;
     format!(
         "sh -c 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH; \
          LC_ALL=C; export PATH LC_ALL; umask 077; trap \"\" HUP PIPE; {first}\
-         [ -d {spare} ] || mkdir -p {home} {spare} 2>/dev/null; \
          if conclave turnstile --protocol {PROTOCOL} --is-ready 2>/dev/null; then \
          exec conclave turnstile --protocol {PROTOCOL}; fi; eval \"$(cat)\"'"
     )
-}
-
-/// When the shell script makes a command's token durable. Either way it does so under the lock, before it answers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Flush {
-    /// Before the command.
-    First,
-    /// While the command runs. Only for a command whose effect ends with a crash of the host, as the token then may.
-    Beside,
 }
 
 /// The script that runs a request's body if the turnstile lets its token through. It is read to its last line
 /// before anything runs, so a cut connection runs nothing.
 ///
 /// Its first line is a comment for `conclave turnstile`, which needs no more.
-pub(crate) fn wrap(request: &Request, flush: Flush) -> String {
+pub(crate) fn wrap(request: &Request) -> String {
     let Request { cluster, token, what, limit, start_by_cs, body, .. } = request;
     format!(
         "{}\ncluster={}\nepoch={}\nterm={}\nseq={}\nwhat={}\nlimit_cs={}\nstart_by_cs={start_by_cs}\n\
-         log_bytes={LOG_BYTES}\nsuperseded={SUPERSEDED}\nbusy={BUSY}\nunusable={UNUSABLE}\nis_beside={}\nbody={}\n{SCRIPT}",
+         log_bytes={LOG_BYTES}\nsuperseded={SUPERSEDED}\nbusy={BUSY}\nunusable={UNUSABLE}\nbody={}\n{SCRIPT}",
         request.line(),
         quote(cluster),
         token.epoch,
@@ -230,7 +203,6 @@ pub(crate) fn wrap(request: &Request, flush: Flush) -> String {
         token.seq,
         quote(what),
         limit.as_millis() / 10,
-        flush == Flush::Beside,
         quote(body),
     )
 }
