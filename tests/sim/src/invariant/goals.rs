@@ -1,7 +1,7 @@
 //! Invariant 10: steps are goals. What is on record as met was so, what is so already is left alone, and
 //! a candidate that gets on is not given up, however long it takes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{
     model::{Attempt, Receiver, ServerName, Stage, StepId, StepKind, StepRecord, Token},
@@ -10,11 +10,7 @@ use conclave_core::{
 };
 
 use super::{Event, Invariant, goal, of};
-use crate::{
-    clock::Micros,
-    network::{Ix, Node},
-    world::World,
-};
+use crate::{clock::Micros, network::Ix, world::World};
 
 /// What became of the goals that somebody is working on.
 #[derive(Default)]
@@ -23,6 +19,8 @@ pub struct Goals {
     begun: BTreeMap<StepId, (ServerName, bool)>,
     /// Whoever found the goal met on getting the lock, and it has been so ever since.
     idle: BTreeMap<Token, Ix>,
+    /// The runs that have sent `SET super_read_only` since they took the lock.
+    closers: BTreeSet<Token>,
     /// How much the candidate has, and since when.
     moved: Option<(u64, Micros)>,
 }
@@ -55,12 +53,8 @@ impl Goals {
             let server = &world.servers[ix];
             server.executed().count() + server.received().count()
         });
-        // The leader cannot know of progress while it is cut off from the candidate.
-        let route = world.consensus.leader().zip(candidate);
-        let is_hidden =
-            route.is_some_and(|(id, ix)| !world.network.talk(Node::Manager(id), Node::Host(ix)));
         self.moved = amount.map(|amount| match self.moved {
-            Some((before, at)) if before == amount || is_hidden => (before, at),
+            Some((before, at)) if before == amount => (before, at),
             Some(_) | None => (amount, world.sim.now()),
         });
     }
@@ -157,17 +151,19 @@ impl Invariant for Goals {
     fn see(&mut self, event: &Event, world: &World) -> Result<(), String> {
         match event {
             Event::Locked { server, token } => {
+                self.closers.remove(token);
                 if is_met_by(world, *token, *server) {
                     self.idle.insert(*token, *server);
                 }
                 Ok(())
             }
-            // A probe cannot prove that writes have ended, so every run of that step sends its statement.
-            Event::Acting { action: SqlAction::CloseForWrites { .. }, .. } => Ok(()),
             Event::Acting { server, token, action, .. } => {
                 let is_idle = self.idle.contains_key(token) && is_met_by(world, *token, *server);
                 let name = &world.names[*server];
-                match is_idle {
+                // A probe cannot prove that writes have ended, so each run sends that statement once.
+                let is_proof = matches!(action, SqlAction::CloseForWrites { .. })
+                    && self.closers.insert(*token);
+                match is_idle && !is_proof {
                     true => Err(format!("{action:?} on {name} by {token}, whose goal was met")),
                     false => Ok(()),
                 }

@@ -83,11 +83,7 @@ impl Watched {
     ) -> Result<(), String> {
         for write in &store.writes[std::mem::replace(&mut self.checked, store.writes.len())..] {
             let primary = &write.listing.primary.name;
-            // A switchover drains the primary of the previous epoch, which a script may have made writable.
-            let before = (Epoch(write.token.epoch.0.saturating_sub(1)), primary.clone());
-            let drained = opened.get(&before).filter(|_| write.listing.is_draining);
-            let Some(promoted) = opened.get(&(write.token.epoch, primary.clone())).or(drained)
-            else {
+            let Some(promoted) = opened.get(&(write.token.epoch, primary.clone())) else {
                 return Err(format!(
                     "is given {primary}, which is not open in epoch {}",
                     write.token.epoch

@@ -21,10 +21,6 @@ use crate::{
 pub struct TwoKeys {
     well_since: BTreeMap<Ix, Micros>,
     heard_since: BTreeMap<Ix, Micros>,
-    /// Servers that were writable at the last tick.
-    open: BTreeSet<Ix>,
-    /// Servers that became read-only under a guard, and have not been writable since. The guard may have stopped.
-    closed: BTreeSet<Ix>,
     /// Leaders that have acted, by epoch and term.
     acted: BTreeSet<(Epoch, Term)>,
 }
@@ -41,12 +37,6 @@ impl TwoKeys {
         for ix in 0..world.servers.len() {
             mark(&mut self.well_since, ix, is_well(world, ix), now);
             mark(&mut self.heard_since, ix, is_heard(world, ix), now);
-            if !world.servers[ix].super_read_only {
-                self.open.insert(ix);
-                self.closed.remove(&ix);
-            } else if self.open.remove(&ix) && world.guards.contains_key(&ix) {
-                self.closed.insert(ix);
-            }
         }
     }
 
@@ -123,8 +113,7 @@ impl TwoKeys {
             return Err(format!("{} was declared dead, well for {well} us", tally.primary));
         }
         // Closed by its own guard it is of no use to anybody.
-        let is_closed = (world.guards.contains_key(&ix) || self.closed.contains(&ix))
-            && world.servers[ix].super_read_only;
+        let is_closed = world.guards.contains_key(&ix) && world.servers[ix].super_read_only;
         if heard > slack && !is_closed {
             let who = &tally.primary;
             return Err(format!("{who} was declared dead, heard by replicas for {heard} us"));

@@ -88,23 +88,8 @@ fn new_leader_of_a_switchover_does_not_trust_a_waiting_super_read_only() {
 }
 
 #[test]
-fn primary_that_its_guard_has_closed_may_be_replaced_after_the_guard_stops() {
-    comes_right(15_347);
-}
-
-#[test]
-fn switchover_may_drain_a_primary_that_a_script_has_made_writable() {
-    comes_right(21_041);
-}
-
-#[test]
 fn script_does_not_open_a_new_primary_whose_restart_has_disabled_semi_sync() {
     [41_091, 45_920].into_iter().for_each(comes_right);
-}
-
-#[test]
-fn leader_may_give_up_a_candidate_whose_progress_it_cannot_see() {
-    comes_right(45_436);
 }
 
 #[test]
