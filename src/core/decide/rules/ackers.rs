@@ -23,7 +23,7 @@ use crate::{
     },
     model::{
         Actor, DeadAckerPolicy, GtidSet, Hearing, LastAckerPolicy, Micros, Mode, Mono, Observation,
-        Receiver, Regime, SemiSync, ServerFacts, ServerName, StepKind,
+        Receiver, Regime, SemiSync, ServerFacts, ServerName, StepKind, StepOutcome,
     },
 };
 
@@ -113,7 +113,8 @@ pub(super) fn staying(case: Case<'_>) -> usize {
 
 /// How many acknowledgements a commit waits for, now or after the primary's unfinished repair task.
 pub(super) fn needed(case: Case<'_>, regime: &Regime) -> u32 {
-    let task = case.cluster.chores.get(&regime.primary).filter(|step| step.outcome().is_none());
+    let task = case.cluster.chores.get(&regime.primary);
+    let task = task.filter(|step| !matches!(step.outcome(), Some(StepOutcome::Failed { .. })));
     match task.map(|step| &step.goal) {
         Some(StepKind::Arm { acks, .. }) => regime.acks.max(*acks),
         Some(_) | None => regime.acks,

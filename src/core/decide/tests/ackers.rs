@@ -320,6 +320,8 @@ fn leaving_acker_stays_while_a_step_raises_the_number() {
     let mut view = view(&group, healthy());
     seen(&mut view).running.insert(step, NOW);
     assert_eq!(moves(&view), [""; 0]);
+    group.end(step, crate::model::StepOutcome::Unknown { why: "no answer".into() });
+    assert_eq!(moves(&crate::fixture::view(&group, healthy())), [""; 0], "it may be raised");
 }
 
 #[test]

@@ -290,15 +290,21 @@ fn pass(group: &mut Group) {
     group.apply((**command).clone());
 }
 
-#[test]
-fn script_is_told_of_the_new_primary_once_its_commits_will_wait_and_it_is_opened_after_that() {
+/// A failover with scripts, just past the point of no return.
+fn promoting(format: u32) -> Group {
     let mut group = scripts(Mode::Quorum, false);
     call(&mut group, HookEvent::Opened, &printed());
     freeze(&mut group);
     group.elect();
     group.meet("apply", &run(1, 9));
-    group.state.format = GroupState::MAKES_READY;
+    group.state.format = format;
     pass(&mut group);
+    group
+}
+
+#[test]
+fn script_is_told_of_the_new_primary_once_its_commits_will_wait_and_it_is_opened_after_that() {
+    let mut group = promoting(GroupState::MAKES_READY);
     group.meet("detach", &run(1, 9));
     group.meet("follow", &run(1, 9));
     let moves_as = |group: &Group, is_its_leader: bool, now: Option<ServerFacts>| {
@@ -333,13 +339,7 @@ fn script_is_told_of_the_new_primary_once_its_commits_will_wait_and_it_is_opened
 #[test]
 fn script_is_not_called_on_an_old_probe_or_after_a_failure_to_enable_semi_sync() {
     use crate::model::{Micros, Millis};
-    let mut group = scripts(Mode::Quorum, false);
-    call(&mut group, HookEvent::Opened, &printed());
-    freeze(&mut group);
-    group.elect();
-    group.meet("apply", &run(1, 9));
-    group.state.format = GroupState::MAKES_READY;
-    pass(&mut group);
+    let mut group = promoting(GroupState::MAKES_READY);
     for code in ["detach", "follow", "make_ready", "open_for_writes", "take_vip"] {
         group.meet(code, &run(1, 9));
     }
@@ -369,13 +369,7 @@ fn script_is_not_called_on_an_old_probe_or_after_a_failure_to_enable_semi_sync()
 /// The first managers do not know how to make it ready: it is called once it is open.
 #[test]
 fn group_with_an_older_manager_calls_scripts_once_the_new_primary_is_open() {
-    let mut group = scripts(Mode::Quorum, false);
-    call(&mut group, HookEvent::Opened, &printed());
-    freeze(&mut group);
-    group.elect();
-    group.meet("apply", &run(1, 9));
-    group.state.format = GroupState::LEAVES_READ_ONLY;
-    pass(&mut group);
+    let mut group = promoting(GroupState::LEAVES_READ_ONLY);
     for code in ["detach", "follow", "open_for_writes", "take_vip"] {
         group.meet(code, &run(1, 9));
     }
