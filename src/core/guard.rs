@@ -116,7 +116,8 @@ impl Keeper {
         self.is_refused
     }
 
-    /// The watchdog is given a sign of life.
+    /// Whether the guard may restart the watchdog's timer. Opening the device restarts it too, and so does the end of
+    /// a process that has it open.
     pub fn feeds(&self, now: Mono) -> bool {
         !self.is_bound() || self.watch.duty(now).feeds
     }
@@ -129,7 +130,9 @@ impl Keeper {
     /// What is to be done about the server now.
     pub fn due(&self, now: Mono) -> Option<Deed> {
         if self.heard.is_none() && !self.is_refused {
-            return None; // restarted after long perhaps, it hears the group first
+            // After a restart the guard hears the group before it changes the server. A probe changes nothing, and
+            // permits a keepalive if it finds the server read-only.
+            return (self.done.is_none() && !self.feeds(now)).then_some(Deed::Look);
         }
         let duty = self.watch.duty(now);
         let is_shut_out = matches!(self.word(), Some(Word::ShutOut { .. }));
@@ -177,8 +180,11 @@ impl Keeper {
         let closes = matches!(deed, Deed::Close | Deed::Kill);
         self.done = Some((now, found.is_some_and(|found| found.is_closed || !closes)));
         let Some(found) = found else {
-            // Closed once, it stays so over a restart: it starts read-only.
-            self.watch.closed = self.watch.closed.map(|_| began);
+            // A server that this guard has closed stays so over a restart: it starts read-only. Any other may have been
+            // made writable since its last probe.
+            if self.is_shut {
+                self.watch.closed = self.watch.closed.map(|_| began);
+            }
             return;
         };
         self.watch.closed = found.is_closed.then_some(began);

@@ -57,6 +57,8 @@ struct Warden {
     memory: Memory,
     keeper: Keeper,
     watchdog: Option<Watchdog>,
+    /// The previous guard process left the watchdog's timer running, and this one has not opened the device yet.
+    is_watchdog_inherited: bool,
     /// Why nothing stands behind this guard.
     unbacked: Option<String>,
     /// How the server starts, as last seen.
@@ -109,6 +111,7 @@ impl Warden {
         let mut warden = Self {
             keeper: Keeper::new(settings.lease, before, memory.has_closed),
             watchdog: None,
+            is_watchdog_inherited: before.is_some(),
             unbacked: None,
             starts_closed: Err("the guard has not probed its server yet".into()),
             asked: None,
@@ -123,7 +126,7 @@ impl Warden {
         };
         if before.is_some() {
             tracing::info!("continuing with the lease of the previous guard process");
-            warden.arm();
+            warden.feed(SystemClock.now());
         }
         Ok(warden)
     }
@@ -145,14 +148,24 @@ impl Warden {
 
     fn beat(&mut self) {
         let now = SystemClock.now();
-        if let Some(watchdog) = self.watchdog.as_ref().filter(|_| self.keeper.feeds(now))
-            && let Err(error) = watchdog.feed()
-        {
-            tracing::error!(%error, "the guard cannot send a keepalive to the watchdog");
-        }
+        self.feed(now);
         self.ask(now);
         if let Some(deed) = self.keeper.due(now).filter(|_| !self.is_acting) {
             self.act(now, deed);
+        }
+    }
+
+    /// Opens the device only when a keepalive is allowed. Otherwise a guard that dies after each start would keep its
+    /// host alive, and its server writable, beyond the lease.
+    fn feed(&mut self, now: Mono) {
+        if self.keeper.lease().is_none() || !self.keeper.feeds(now) {
+            return;
+        }
+        if self.watchdog.is_none() && self.unbacked.is_none() {
+            self.arm();
+        }
+        if let Some(Err(error)) = self.watchdog.as_ref().map(Watchdog::feed) {
+            tracing::error!(%error, "the guard cannot send a keepalive to the watchdog");
         }
     }
 
@@ -221,8 +234,7 @@ impl Warden {
         }
         self.keeper.hear(asked, SystemClock.now(), answer.word, answer.may_be_open);
         match self.keeper.lease() {
-            Some(_) if self.watchdog.is_none() && self.unbacked.is_none() => self.arm(),
-            Some(_) => {}
+            Some(_) => self.feed(SystemClock.now()),
             None => self.disarm(),
         }
         if let Some(charge) = answer.charge {
@@ -267,6 +279,7 @@ impl Warden {
     }
 
     fn arm(&mut self) {
+        self.is_watchdog_inherited = false;
         let Some(path) = &self.settings.watchdog else { return };
         match Watchdog::arm(path, self.keeper.terms().watchdog_seconds()) {
             Ok(armed) => (self.watchdog, self.unbacked) = (Some(armed), None),
@@ -278,6 +291,10 @@ impl Warden {
     }
 
     fn disarm(&mut self) {
+        // Only an open device can be disarmed.
+        if self.is_watchdog_inherited {
+            self.arm();
+        }
         self.unbacked = None;
         if let Some(Err(error)) = self.watchdog.take().map(Watchdog::disarm) {
             tracing::error!(%error, "the watchdog could not be disarmed: the host may be reset");

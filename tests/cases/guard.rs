@@ -128,6 +128,37 @@ fn guard_that_is_stopped_lets_its_server_go() {
     assert!(said.contains("which is not an address of this host"), "{said}");
 }
 
+/// Opening and closing the watchdog device both restart its timer. A guard that dies again and again must not keep
+/// its host alive in that way.
+#[test]
+fn host_whose_guard_dies_after_each_start_is_reset_before_another_server_is_writable() {
+    let lab = lab();
+    let (group, watchdog, mut process) = guarded(&lab);
+    for other in ["m1", "m2", "m3", "db2", "db3"] {
+        lab.split(other, "db1").unwrap();
+    }
+    let is_writable = |name: &str| says(&lab.host(name).unwrap(), "0");
+    let device = watchdog.path().display().to_string();
+    let args = ["--lease", "10", "--watchdog", &device, "--state-dir", "/srv/guard"];
+    stand::wait("db1 to take no writes", || {
+        process.kill().unwrap();
+        // The start fails once the host has been reset.
+        if let Ok(next) = group.guard("db1", &args) {
+            process = next;
+        }
+        // Shorter than the guard's wait for the managers' answer.
+        std::thread::sleep(std::time::Duration::from_millis(300));
+        let is_replaced = ["db2", "db3"].into_iter().any(is_writable);
+        let takes_writes = is_writable("db1");
+        assert!(!(is_replaced && takes_writes), "two servers take writes");
+        !takes_writes
+    });
+    process.kill().unwrap();
+    stand::wait("the watchdog to reset the host", || watchdog.resets() == 1);
+    let primary = stand::new_primary(&group, "db1");
+    assert_eq!(stand::reached_writable(&lab), [&*primary]);
+}
+
 /// The kernel kills one, too, when it is out of memory.
 #[test]
 fn host_whose_guard_is_killed_or_hangs_is_reset_and_its_server_replaced() {

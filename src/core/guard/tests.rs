@@ -73,10 +73,41 @@ fn server_that_cannot_be_closed_in_time_is_killed_and_its_host_reset_if_that_fai
 #[test]
 fn restarted_guard_holds_no_longer_than_the_one_before_it_and_hears_the_group_first() {
     let mut keeper = Keeper::new(Lease(Millis(120_000)), Some((NOW, LEASE)), false);
-    assert_eq!((keeper.terms(), keeper.due(at(60_000))), (LEASE, None));
+    assert_eq!((keeper.terms(), keeper.due(at(60_000))), (LEASE, Some(Deed::Look)));
+    keeper.see(at(60_000), at(60_000), Deed::Look, Some(OPEN));
+    assert_eq!(keeper.due(at(60_000)), None);
     assert!(!keeper.feeds(at(60_000)));
     keeper.miss();
     assert_eq!(keeper.due(at(60_000)), Some(Deed::Kill));
+}
+
+#[test]
+fn restarted_guard_of_a_read_only_server_feeds_the_watchdog_before_the_managers_answer() {
+    let mut keeper = Keeper::new(LEASE, Some((NOW, LEASE)), true);
+    assert_eq!(keeper.due(at(60_000)), Some(Deed::Look));
+    keeper.see(at(60_000), at(60_100), Deed::Look, Some(CLOSED));
+    assert!(keeper.feeds(at(60_100)));
+}
+
+/// The managers made the server writable after the probe, and it has refused the guard's connections since.
+#[test]
+fn old_probe_of_a_read_only_server_does_not_keep_its_host_alive() {
+    let mut keeper = holding();
+    keeper.see(at(100), at(100), Deed::Look, Some(CLOSED));
+    keeper.miss();
+    for ms in [6_000, 7_500, 9_000] {
+        keeper.see(at(ms), at(ms), Deed::Close, None);
+    }
+    assert_eq!((keeper.due(at(9_000)), keeper.feeds(at(9_000))), (Some(Deed::Kill), false));
+}
+
+#[test]
+fn server_that_its_guard_made_read_only_may_restart_without_a_reset_of_its_host() {
+    let mut keeper = holding();
+    keeper.miss();
+    keeper.see(at(6_000), at(6_100), Deed::Close, Some(CLOSED));
+    keeper.see(at(20_000), at(20_100), Deed::Look, None);
+    assert!(keeper.feeds(at(20_100)));
 }
 
 #[test]

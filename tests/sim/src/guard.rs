@@ -35,8 +35,17 @@ pub struct Warden {
     is_leaving: bool,
     /// Last sign of life to the watchdog; `None`: not armed.
     fed: Option<Micros>,
+    /// Its process has the watchdog device open.
+    has_device: bool,
     /// Its process.
     pub owner: Owner,
+}
+
+impl Warden {
+    /// Whether the guard has made its server read-only.
+    pub fn has_closed(&self) -> bool {
+        self.keeper.has_closed()
+    }
 }
 
 /// What a guard asks.
@@ -70,17 +79,21 @@ impl World {
 
     fn begin_guard(&mut self, ix: Ix, run: u64, keeper: Keeper, fed: Option<Micros>) {
         let (owner, ctx) = (self.sim.process(), self.ctx());
-        let warden = Warden { run, keeper, is_acting: false, is_leaving: false, fed, owner };
+        let has_device = keeper.feeds(clock(self.sim.now()));
+        let (is_acting, is_leaving) = (false, false);
+        let warden = Warden { run, keeper, is_acting, is_leaving, fed, has_device, owner };
         self.guards.insert(ix, warden);
         self.sim.spawn(owner, ctx.guard_loop(ix, run));
     }
 
-    /// kill -9 of a guard, which nobody starts again. Its watchdog takes its end for a sign of life.
+    /// kill -9 of a guard, which nobody starts again. The closing of the device restarts the watchdog's timer.
     pub fn kill_guard(&mut self, ix: Ix) {
         self.note(|world| format!("FAULT the guard of {} is killed", world.names[ix]));
         let now = self.sim.now();
         if let Some(warden) = self.guards.get_mut(&ix) {
-            warden.fed = warden.fed.map(|_| now);
+            if std::mem::take(&mut warden.has_device) {
+                warden.fed = warden.fed.map(|_| now);
+            }
             self.sim.kill(warden.owner);
         }
     }
@@ -88,9 +101,18 @@ impl World {
     /// As [`World::kill_guard`], and it is started again within the watchdog's patience. It is told of
     /// another lease then.
     pub fn restart_guard(&mut self, ix: Ix) {
+        self.restart_guard_after(ix, 50, 900);
+    }
+
+    /// As [`World::restart_guard`], after a pause between these numbers of milliseconds.
+    pub fn restart_guard_after(&mut self, ix: Ix, least: u64, most: u64) {
         self.kill_guard(ix);
-        self.later(50, 900, move |world| {
-            let Some(Warden { run, keeper, fed, .. }) = world.guards.remove(&ix) else { return };
+        self.later(least, most, move |world| {
+            let Some(Warden { run, keeper, fed, owner, .. }) = world.guards.remove(&ix) else {
+                return;
+            };
+            // An earlier restart may have started a process in the meantime.
+            world.sim.kill(owner);
             let longer = Lease(Millis(LEASE.0.0 * 4));
             let keeper = Keeper::new(longer, keeper.lease(), keeper.has_closed());
             world.begin_guard(ix, run, keeper, fed);
@@ -173,6 +195,7 @@ impl Ctx {
                 return world.end_guard(ix);
             }
             if warden.keeper.feeds(clock(now)) {
+                warden.has_device = true;
                 warden.fed = warden.fed.map(|_| now);
             }
             let (owner, due) = (warden.owner, warden.keeper.due(clock(now)));

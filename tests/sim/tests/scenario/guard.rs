@@ -132,3 +132,16 @@ fn server_whose_guard_has_stopped_in_order_is_neither_closed_nor_replaced_when_i
     let is_undone = |it: &Option<Outcome>| matches!(it, None | Some(Outcome::Aborted { .. }));
     assert!(!is_closed(&run) && outcomes.iter().all(is_undone), "{outcomes:?}");
 }
+
+/// Each guard process dies before it has waited for the managers' answer, so none makes the server read-only.
+#[test]
+fn isolated_primary_whose_guard_dies_after_each_start_is_reset_before_its_lease_ends() {
+    let mut run = guarded();
+    isolate(&mut run);
+    while run.world(|world| world.hosts[0].is_up) && run.primary() == "db1" {
+        run.world(|world| world.restart_guard_after(0, 100, 101));
+        run.pass(400);
+    }
+    closed(&mut run, 60_000, 1);
+    run.check();
+}
