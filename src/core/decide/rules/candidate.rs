@@ -477,6 +477,9 @@ fn unfollowed<'a>(
 
 /// Transactions that one server alone has. Those that a primary of this cluster numbered are not
 /// errant: they are its tail. With nothing to compare with, nothing is called errant.
+///
+/// A server that has not rejoined is compared with the members only. Two such servers may share writes that an earlier
+/// failover has given up.
 fn errants(
     cluster: &ClusterState,
     view: &ClusterView,
@@ -491,10 +494,14 @@ fn errants(
     });
     let bases = cluster.regimes.iter().map(|regime| &regime.base);
     let known = GtidSet::union_of(seen_on_primaries.chain(bases));
+    let is_member = |name: &ServerName| {
+        cluster.members.get(name).is_some_and(|member| member.standing == Standing::Member)
+    };
     let mut out = BTreeMap::new();
     for (name, set) in received.iter().filter(|(_, set)| !set.is_subset(&known)) {
-        let others =
-            received.iter().filter(|(other, _)| !chain::share_a_branch(cluster, name, other));
+        let others = received.iter().filter(|(other, _)| {
+            !chain::share_a_branch(cluster, name, other) && (is_member(name) || is_member(other))
+        });
         let baseline = GtidSet::union_of(others.map(|(_, set)| set).chain([&known]));
         if baseline.is_empty() {
             continue;

@@ -15,6 +15,7 @@ mod leader;
 mod liveness;
 mod operator;
 mod publisher;
+mod quarantine;
 mod random;
 mod rescue;
 mod returning;
