@@ -4,8 +4,11 @@ use super::{bereft_view, parts, seen, short};
 use crate::{
     decide::{View, gate, gate::Fault, lease::left, problem, progress, upkeep},
     fixture::*,
-    model::{ClusterDefinition, Epoch, Guard, Lease, Millis, Mode, Mono, Problem, Refusal, Term},
-    state::{Command, Reply},
+    model::{
+        ClusterDefinition, Epoch, Guard, Lease, Micros, Millis, Mode, Mono, Problem, Refusal,
+        StepKind, StepOutcome, Term,
+    },
+    state::{Command, Planned, Reply},
 };
 
 const LEASE: Lease = Lease(Millis(15_000));
@@ -120,4 +123,40 @@ fn primary_that_its_guard_has_closed_is_opened_once_the_group_is_there_again() {
         assert_eq!(opened, expected, "{moves:?}");
         assert_eq!(left(&view, cluster, seen, &name(1)), Some(LEASE.is_over()));
     }
+}
+
+/// The guard has stopped since, and is no longer on record.
+#[test]
+fn planned_reopen_outlasts_the_guard_and_ends_once_the_primary_is_writable() {
+    let mut group = guarded(None);
+    let planned = Planned { target: name(1), goal: StepKind::Reopen { acks: 0 } };
+    let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
+    assert_eq!(group.apply(Command::PlanChore { cluster, epoch, planned }), Reply::Ok);
+    let moves = |group: &Group, is_read_only: bool| {
+        let mut facts = primary_facts(1, run(1, 9));
+        (facts.read_only, facts.super_read_only) = (is_read_only, is_read_only);
+        let mut view = view(group, healthy());
+        seen(&mut view).observations.insert(name(1), look(1, facts));
+        let (cluster, seen) = parts(&view);
+        let mut moves = short(&upkeep::next(&view, cluster, seen, Term(TERM)));
+        moves.retain(|it| it.contains("reopen") || it.contains("drop_chore"));
+        moves
+    };
+    assert_eq!(moves(&group, true), ["run reopen db1"]);
+    assert_eq!(moves(&group, false), ["propose drop_chore"]);
+
+    let (cluster, step) =
+        (group.cluster().definition.name.clone(), group.cluster().chores[&name(1)].id);
+    assert_eq!(group.apply(Command::BeginStep { cluster: cluster.clone(), step }), Reply::Ok);
+    let outcome = StepOutcome::failed("no answer".to_owned());
+    let (begun_in, took_us) = (Term(TERM), Micros(0));
+    let end = Command::EndStep { cluster, step, begun_in, outcome, took_us, at_us: None };
+    assert_eq!(group.apply(end), Reply::Ok);
+    assert_eq!(moves(&group, true), ["run reopen db1"]);
+    assert_eq!(moves(&group, false), ["propose drop_chore"]);
+
+    // An operator makes the primary writable during a pause.
+    group.apply(Command::Pause { cluster: "app1".into(), actor: ann(), reason: String::new() });
+    assert!(moves(&group, true).is_empty());
+    assert_eq!(moves(&group, false), ["propose drop_chore"]);
 }

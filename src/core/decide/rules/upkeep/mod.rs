@@ -23,7 +23,7 @@ use crate::{
         rules::{ackers, durability, harden, heal, lease, mariadb, member, order, publish},
         view::{ClusterView, Move},
     },
-    model::{ClusterName, Micros, ServerName, StepKind, StepRecord, Term},
+    model::{ClusterName, Micros, ServerFacts, ServerName, StepKind, StepRecord, Term},
     state::{ClusterState, Command, Planned, Standing},
 };
 
@@ -102,6 +102,9 @@ fn is_overtaken(cluster: &ClusterState, step: &StepRecord) -> bool {
 fn is_left_over(case: Case<'_>, step: &StepRecord) -> bool {
     let Case { cluster, seen, .. } = case;
     let is_open = step.runs.last().is_none_or(|run| run.outcome.is_none());
+    // Left on record, a reopen would undo an operator's later `SET read_only`. It is dropped during a pause too.
+    let is_reopened = matches!(step.goal, StepKind::Reopen { .. })
+        && case.facts(&step.target).is_some_and(ServerFacts::is_writable);
     let is_over = match &step.goal {
         StepKind::TakeVip { vip } => seen.vips.contains_key(&vip.address),
         // Any other failed task stays on record, so that an operator can see why it failed.
@@ -110,8 +113,7 @@ fn is_left_over(case: Case<'_>, step: &StepRecord) -> bool {
     let member = cluster.members.get(&step.target);
     let is_calm = seen.doubt.is_none() && cluster.pause.is_none();
     let is_reached = case.facts(&step.target).is_some();
-    is_over
-        && is_calm
+    (is_reopened || is_over && is_calm)
         && member.is_some_and(|member| member.standing == Standing::Member)
         && (is_reached && is_seen_as_it_is(cluster, seen, &step.target))
         && !seen.running.contains_key(&step.id)

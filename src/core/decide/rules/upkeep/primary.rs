@@ -31,7 +31,9 @@ pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKi
         }
     };
     let is_to_be_opened = is_to_be_opened && !member::has_lost(case, facts);
-    let was_closed = is_left_closed(cluster, seen) || is_closed_by_guard(case, facts);
+    let was_closed = is_left_closed(cluster, seen)
+        || (is_closed_by_guard(cluster) || is_being_reopened(cluster))
+            && !member::has_lost(case, facts);
     if was_closed && !facts.is_writable() && !facts.replica_is_running() {
         return Some(StepKind::Reopen { acks: regime.acks });
     }
@@ -84,10 +86,16 @@ fn is_of_pair(cluster: &ClusterState, facts: &ServerFacts) -> bool {
 
 /// Whether the guard made the primary read-only because its host reached no majority of the managers, and has a lease
 /// again.
-fn is_closed_by_guard(case: Case<'_>, facts: &ServerFacts) -> bool {
-    let Case { cluster, .. } = case;
+fn is_closed_by_guard(cluster: &ClusterState) -> bool {
     let guard = cluster.primary().and_then(|name| cluster.members.get(name)?.guard.as_ref());
-    guard.is_some_and(|guard| guard.has_closed) && !member::has_lost(case, facts)
+    guard.is_some_and(|guard| guard.has_closed)
+}
+
+/// Whether a task to make the primary writable is unfinished. The task may be the only record of the guard's act: its
+/// beginning takes the guard off the record, and so does the guard's stop.
+fn is_being_reopened(cluster: &ClusterState) -> bool {
+    let task = cluster.primary().and_then(|name| cluster.chores.get(name));
+    cluster.pause.is_none() && task.is_some_and(|task| matches!(task.goal, StepKind::Reopen { .. }))
 }
 
 /// Whether an undone switchover failed to make the primary writable again, and it was not seen writable since.
