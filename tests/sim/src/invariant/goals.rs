@@ -10,7 +10,11 @@ use conclave_core::{
 };
 
 use super::{Event, Invariant, goal, of};
-use crate::{clock::Micros, network::Ix, world::World};
+use crate::{
+    clock::Micros,
+    network::{Ix, Node},
+    world::World,
+};
 
 /// What became of the goals that somebody is working on.
 #[derive(Default)]
@@ -49,13 +53,14 @@ impl Goals {
                 None
             }
         });
-        let amount = candidate.map(|ix| {
+        self.moved = candidate.map(|ix| {
             let server = &world.servers[ix];
-            server.executed().count() + server.received().count()
-        });
-        self.moved = amount.map(|amount| match self.moved {
-            Some((before, at)) if before == amount => (before, at),
-            Some(_) | None => (amount, world.sim.now()),
+            let amount = server.executed().count() + server.received().count();
+            // A restart may discard the relay log, which is no progress.
+            match self.moved {
+                Some((before, at)) if amount <= before || is_cut_off(world, ix) => (amount, at),
+                Some(_) | None => (amount, world.sim.now()),
+            }
         });
     }
 
@@ -69,6 +74,13 @@ impl Goals {
             false => Ok(()),
         }
     }
+}
+
+/// Whether there is a leader, and it has no route to the server. A step counts only the progress between two of
+/// its own probes, so it does not count the server's progress then.
+fn is_cut_off(world: &World, ix: Ix) -> bool {
+    let leader = world.consensus.leader();
+    leader.is_some_and(|id| !world.network.talk(Node::Manager(id), Node::Host(ix)))
 }
 
 fn failures(step: &StepRecord) -> usize {
@@ -102,7 +114,9 @@ fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
         StepKind::CatchUp { target, .. } | StepKind::Apply { target } if target.is_of_places() => {
             return None;
         }
-        StepKind::CatchUp { target, .. } => is_off && target.is_subset(&server.received()),
+        StepKind::CatchUp { target, .. } => {
+            is_off && target.is_subset(&server.received()) && server.rescue.is_none()
+        }
         StepKind::Apply { target } => target.is_subset(&server.executed()),
         StepKind::Detach => link.is_none() && !server.semi.replica && server.rescue.is_none(),
         StepKind::CloseForWrites { .. } => server.super_read_only,

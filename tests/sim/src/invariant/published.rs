@@ -64,7 +64,13 @@ impl Invariant for Published {
 impl Published {
     fn note_opening(&mut self, cluster: &ClusterState) {
         let Some(regime) = cluster.regime() else { return };
+        // No step records that a script has made the primary writable. It stays open in the next attempt.
+        let was_open = self
+            .opened
+            .iter()
+            .any(|((_, name), promoted)| (name, *promoted) == (&regime.primary, regime.epoch));
         if regime.is_open
+            || was_open
             || cluster
                 .attempt
                 .as_ref()

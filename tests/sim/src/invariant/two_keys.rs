@@ -12,6 +12,7 @@ use conclave_core::{
 use super::{Event, Invariant, of};
 use crate::{
     clock::Micros,
+    guard::Warden,
     network::{Ix, Node},
     world::World,
 };
@@ -21,6 +22,8 @@ use crate::{
 pub struct TwoKeys {
     well_since: BTreeMap<Ix, Micros>,
     heard_since: BTreeMap<Ix, Micros>,
+    /// Servers that a guard made read-only, and that have not been writable since.
+    closed: BTreeSet<Ix>,
     /// Leaders that have acted, by epoch and term.
     acted: BTreeSet<(Epoch, Term)>,
 }
@@ -37,6 +40,11 @@ impl TwoKeys {
         for ix in 0..world.servers.len() {
             mark(&mut self.well_since, ix, is_well(world, ix), now);
             mark(&mut self.heard_since, ix, is_heard(world, ix), now);
+            if !world.servers[ix].super_read_only {
+                self.closed.remove(&ix);
+            } else if world.guards.get(&ix).is_some_and(Warden::has_closed) {
+                self.closed.insert(ix);
+            }
         }
     }
 
@@ -112,8 +120,9 @@ impl TwoKeys {
         if well > slack {
             return Err(format!("{} was declared dead, well for {well} us", tally.primary));
         }
-        // Closed by its own guard it is of no use to anybody.
-        let is_closed = world.guards.contains_key(&ix) && world.servers[ix].super_read_only;
+        // A primary that its guard has made read-only takes no writes, also after that guard has stopped.
+        let was_guarded = world.guards.contains_key(&ix) || self.closed.contains(&ix);
+        let is_closed = was_guarded && world.servers[ix].super_read_only;
         if heard > slack && !is_closed {
             let who = &tally.primary;
             return Err(format!("{who} was declared dead, heard by replicas for {heard} us"));

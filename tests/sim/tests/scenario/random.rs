@@ -93,6 +93,36 @@ fn script_does_not_open_a_new_primary_whose_restart_has_disabled_semi_sync() {
 }
 
 #[test]
+fn primary_is_made_writable_although_the_guard_that_closed_it_has_stopped() {
+    comes_right(75_767);
+}
+
+#[test]
+fn guard_that_is_restarted_again_and_again_does_not_keep_its_primary_writable() {
+    comes_right(71_954);
+}
+
+#[test]
+fn read_only_primary_is_replaced_although_its_guard_has_stopped() {
+    comes_right(15_347);
+}
+
+#[test]
+fn switchover_drains_a_primary_that_a_script_made_writable() {
+    comes_right(21_041);
+}
+
+#[test]
+fn candidate_that_restarts_or_is_unreachable_is_given_up() {
+    [45_436, 68_813].into_iter().for_each(comes_right);
+}
+
+#[test]
+fn new_leader_removes_the_recovery_channel_of_a_finished_catch_up() {
+    comes_right(54_920);
+}
+
+#[test]
 fn one_seed_replays_exactly() {
     let [one, other] = [7, 7].map(|seed| {
         let (report, run) = random::play(seed, Kind::ByGtid, true);
