@@ -8,7 +8,8 @@ use crate::api::pb::{DrainRequest, admin_client::AdminClient};
 
 /// Take a replica out of service for maintenance
 ///
-/// The replica stops acknowledging semi-sync commits, and its reader VIP moves to another server.
+/// The replica stops acknowledging semi-sync commits once enough other replicas acknowledge them.
+/// Its reader VIP moves to another server.
 /// The managers do not promote or repair it until you run conclave undrain. It keeps replicating.
 /// To drain the primary, use conclave switchover --leave-old. To drain every server in turn, use
 /// conclave switchover --rolling.
