@@ -10,11 +10,7 @@ use conclave_core::{
 };
 
 use super::{Event, Invariant, goal, of};
-use crate::{
-    clock::Micros,
-    network::{Ix, Node},
-    world::World,
-};
+use crate::{clock::Micros, network::Ix, world::World};
 
 /// What became of the goals that somebody is working on.
 #[derive(Default)]
@@ -58,7 +54,7 @@ impl Goals {
             let amount = server.executed().count() + server.received().count();
             // A restart may discard the relay log, which is no progress.
             match self.moved {
-                Some((before, at)) if amount <= before || is_cut_off(world, ix) => (amount, at),
+                Some((before, at)) if amount <= before => (amount, at),
                 Some(_) | None => (amount, world.sim.now()),
             }
         });
@@ -74,13 +70,6 @@ impl Goals {
             false => Ok(()),
         }
     }
-}
-
-/// Whether there is a leader, and it has no route to the server. A step counts only the progress between two of
-/// its own probes, so it does not count the server's progress then.
-fn is_cut_off(world: &World, ix: Ix) -> bool {
-    let leader = world.consensus.leader();
-    leader.is_some_and(|id| !world.network.talk(Node::Manager(id), Node::Host(ix)))
 }
 
 fn failures(step: &StepRecord) -> usize {

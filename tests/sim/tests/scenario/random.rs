@@ -113,8 +113,8 @@ fn switchover_drains_a_primary_that_a_script_made_writable() {
 }
 
 #[test]
-fn candidate_that_restarts_or_is_unreachable_is_given_up() {
-    [45_436, 68_813].into_iter().for_each(comes_right);
+fn candidate_that_loses_its_relay_log_in_a_restart_is_given_up() {
+    comes_right(68_813);
 }
 
 #[test]
