@@ -54,6 +54,9 @@ struct Args {
     /// Transactions that the replicas have not applied at the fault `backlog`.
     #[arg(long, default_value_t = 8_000)]
     backlog: usize,
+    /// Megabytes that are added to every server's binlog before each fault.
+    #[arg(long, default_value_t = 0)]
+    binlog_mb: usize,
     /// The client's connect timeout in milliseconds.
     #[arg(long, default_value_t = 100)]
     connect_ms: u64,
@@ -268,6 +271,20 @@ fn build_backlog(lab: &Lab, primary: &str, count: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Writes about `mb` megabytes of row events on the primary, and waits until the replicas have logged them.
+fn fill_binlogs(lab: &Lab, primary: &str, mb: usize) -> anyhow::Result<()> {
+    let host = lab.host(primary)?;
+    host.sql("CREATE DATABASE IF NOT EXISTS filler; CREATE TABLE IF NOT EXISTS filler.t (b BLOB) ENGINE = BLACKHOLE")?;
+    let insert = "INSERT INTO filler.t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n \
+        WHERE i < 1000) SELECT REPEAT('x', 1000) FROM n;";
+    host.sql_within(SOON, &insert.repeat(mb))?;
+    let executed = host.sql_value("SELECT @@global.gtid_executed")?;
+    for server in lab.servers() {
+        server.sql_within(SOON, &format!("DO WAIT_FOR_EXECUTED_GTID_SET('{executed}')"))?;
+    }
+    Ok(())
+}
+
 /// One fault, its failover, and the way back to three healthy servers.
 fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> anyhow::Result<Run> {
     let fault = args.fault;
@@ -276,6 +293,10 @@ fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> an
     let epoch = healthy["epoch"].as_u64().context("an epoch")?;
     let leader = group.leader()?.context("a leader")?;
     writer.wait_ok_after(now_us(), SOON)?;
+    if args.binlog_mb > 0 {
+        fill_binlogs(lab, &from, args.binlog_mb)?;
+        group.wait_healthy(SOON)?;
+    }
     if fault == Fault::Backlog {
         build_backlog(lab, &from, args.backlog)?;
     }
