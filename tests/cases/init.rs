@@ -26,15 +26,28 @@ fn column(rows: &Value, key: &str) -> Value {
     rows.as_array().unwrap().iter().map(|row| row[key].clone()).collect()
 }
 
-/// Types each answer once the terminal shows one more question. Returns the screen.
+/// Types each answer once the terminal shows one more question, and a password once the echo is off. Returns the screen.
 const DIALOGUE: &str = r#"
 cd /srv; : >screen; conclave=$1; shift
+is_asked() {
+    # The screen is read once, because it may change between two reads. The dot keeps a final line end.
+    shown=$(cat screen; echo .)
+    [ "$shown" != "${answered:-}" ] || return 1
+    case $(printf '%s' "$shown" | tail -n 1) in
+    Password*': .') stty -a -F "$(cat terminal)" | grep -qw -e -echo ;;
+    *': .') ;;
+    *) return 1 ;;
+    esac
+}
 for answer; do
-    until [ "$(tail -c 2 screen)" = ': ' ] && [ "$(wc -c <screen)" != "${seen:-}" ]; do sleep 0.05; done
-    seen=$(wc -c <screen)
-    sleep 0.1
+    tries=0
+    until is_asked; do
+        [ $((tries += 1)) -lt 600 ] || exit 1
+        sleep 0.05
+    done
+    answered=$shown
     printf '%s\r' "$answer"
-done | script -qefc "'$conclave' init" /dev/null >screen
+done | script -qefc "tty >terminal; exec '$conclave' init" /dev/null >screen
 status=$?; cat screen; exit $status
 "#;
 
