@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::change;
+use super::{catch_up::CatchUp, change};
 use crate::{
     decide::{
         ClusterView, ackers::Attendance, hear::Tracker, suspect::PingHistory, view::FRESH,
@@ -27,6 +27,7 @@ pub(super) struct Watch {
     trackers: BTreeMap<ServerName, Tracker>,
     pub(super) vouches: Vouches,
     attendance: Attendance,
+    catch_up: CatchUp,
     /// The leader's newest question, without the answers.
     pub(super) tally: Option<Tally>,
     /// Each manager's newest vote, and when it was asked for.
@@ -122,6 +123,9 @@ impl Watch {
                 self.view.absent = self.attendance.absent();
                 self.view.stuck = self.attendance.stuck();
             }
+        }
+        if self.catch_up.record(state, &self.view, &look) {
+            self.view.progress_at = now;
         }
         let is_news = change::is_news(self.view.observations.remove(&look.server), &look);
         self.view.observe(look, now);

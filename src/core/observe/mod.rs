@@ -2,6 +2,7 @@
 //! [`Observer`], and take their votes and their [`View`] from it.
 
 mod ballot;
+mod catch_up;
 pub mod change;
 mod cluster;
 #[cfg(test)]

@@ -1,6 +1,6 @@
 use super::*;
 use crate::{
-    fixture::{Group, look, name, primary_facts, replica_facts, run},
+    fixture::{Group, failed, look, name, no_look, primary_facts, replica_facts, run},
     model::{Answer, Ballot, Evidence, HookDefinition, MhaHook, MhaScript, Nonce, ServerFacts},
 };
 
@@ -200,4 +200,30 @@ fn vote_vouches_for_an_acker_only_on_a_fresh_probe() {
     assert_eq!(manager.vote(1, Nonce(1)).vouched, [name(2)].into());
     manager.pass(1_000);
     assert_eq!(manager.vote(1, Nonce(2)).vouched, [].into(), "it may have restarted since");
+}
+
+#[test]
+fn transactions_that_the_candidate_applied_while_it_was_unreachable_are_progress() {
+    for (server, applied, is_progress) in
+        [(2, 6, true), (2, 5, false), (2, 4, false), (3, 6, false)]
+    {
+        let mut manager = Manager { group: Group::elected(), ..Manager::new() };
+        manager.probe(server, replica_facts(server, 1, run(1, 5)));
+        let step = manager.group.steps("apply")[0];
+        manager.group.begin(step);
+        manager.group.end(step, failed());
+        for _ in 0..2 {
+            manager.pass(100);
+            let silence = Observation { at: manager.now, ..no_look(server) };
+            manager.observer.looked(manager.group.cluster(), silence, manager.now);
+        }
+        manager.pass(100);
+        manager.probe(server, replica_facts(server, 1, run(1, applied)));
+        let progress_at = manager.observer.seen(&manager.cluster()).unwrap().progress_at;
+        assert_eq!(
+            progress_at == manager.now,
+            is_progress,
+            "db{server} with {applied} transactions"
+        );
+    }
 }
