@@ -23,6 +23,7 @@ mod group;
 mod machine;
 mod network;
 mod node;
+mod piggyback;
 mod service;
 mod status;
 pub mod store;

@@ -11,11 +11,16 @@ use std::{
     time::Duration,
 };
 
-use futures::stream;
+use futures::{
+    Stream,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
 use openraft::{
     OptionalSend, RPCTypes, RaftNetworkFactory,
     errors::{NetworkError, ReplicationClosed, StreamingError, Timeout, Unreachable},
-    network::{Backoff, RPCOption, v2::RaftNetworkV2},
+    network::{Backoff, RPCOption, stream_append_sequential, v2::RaftNetworkV2},
+    raft::StreamAppendResult,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::Instant;
@@ -28,6 +33,7 @@ use super::{
     MESSAGE_MAX,
     group::GroupId,
     pb::{Answer, Packet, raft_client::RaftClient},
+    piggyback,
     store::record,
     types::{
         AppendRequest, AppendResponse, MemberNode, RpcError, Snapshot, SnapshotData,
@@ -392,6 +398,8 @@ impl Line {
     }
 }
 
+type AppendAnswers<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>;
+
 impl RaftNetworkV2<TypeConfig> for Line {
     type SnapshotData = SnapshotData;
 
@@ -409,6 +417,17 @@ impl RaftNetworkV2<TypeConfig> for Line {
         let response = peer.call(Method::Append, &rpc, ttl).await?;
         peer.acked(&rpc, &response);
         Ok(response)
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<AppendAnswers<'s>, RpcError>>
+    where
+        S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
+    {
+        stream_append_sequential(self, Box::pin(piggyback::merge(requests)), option)
     }
 
     async fn vote(
