@@ -1,5 +1,7 @@
 //! Tests of the service over real connections: two managers' desks on one made-up group.
 
+mod probes;
+
 use std::{
     collections::BTreeMap,
     path::Path,
@@ -28,7 +30,7 @@ use crate::{
     api::{
         admission::Entries,
         client,
-        desk::{Desk, Snapshot, Told, Tried},
+        desk::{Desk, Pacing, Snapshot, Told, Tried},
         document::{FORMAT, StatusDocument},
         export::Export,
         operator,
@@ -52,6 +54,7 @@ struct World {
     refusals: Mutex<Vec<Refusal>>,
     /// What becomes of the next proposals, the last one first.
     troubles: Mutex<Vec<ProposeError>>,
+    pacing: Mutex<BTreeMap<u64, Pacing>>,
 }
 
 struct Fake {
@@ -70,6 +73,10 @@ impl Desk for Fake {
 
     fn leader(&self) -> Option<Leader> {
         self.world.leader.lock().unwrap().clone()
+    }
+
+    fn pacing(&self) -> BTreeMap<u64, Pacing> {
+        self.world.pacing.lock().unwrap().clone()
     }
 
     fn me(&self) -> u64 {
@@ -182,6 +189,7 @@ impl Pair {
             wisher: Mutex::default(),
             refusals: Mutex::default(),
             troubles: Mutex::default(),
+            pacing: Mutex::default(),
         });
         let mut addresses = Vec::new();
         for me in [1, 2] {

@@ -1,0 +1,59 @@
+//! The pace and the deadline of the managers' probes, as an operator sees them.
+
+use conclave_core::state::GroupState;
+
+use super::{Pair, caller};
+use crate::{
+    api::{
+        advice,
+        desk::Pacing,
+        document::StatusDocument,
+        pb::{ClusterApplyRequest, StatusRequest},
+        scene::app1,
+    },
+    cli::print::{self, Paint},
+};
+
+#[tokio::test]
+async fn status_names_stretched_probes_and_warns_only_of_late_ones() {
+    let pair = Pair::start(false).await;
+    let mut leader = pair.call_plain(1).await;
+    for (stretch_percent, delay_us, stretch, delay) in
+        [(0, 0, None, None), (150, 0, Some(2.5), None), (150, 300_000, Some(2.5), Some(300_000))]
+    {
+        pair.world.pacing.lock().unwrap().insert(2, Pacing { stretch_percent, delay_us });
+        let ask = StatusRequest { caller: caller(), ..StatusRequest::default() };
+        let json = leader.status(ask).await.unwrap().into_inner().json;
+        let status: StatusDocument = serde_json::from_str(&json).unwrap();
+        let manager = status.group.managers.iter().find(|it| it.id == 2).unwrap();
+        assert_eq!((manager.probe_stretch, manager.probe_delay_us), (stretch, delay));
+        let text = print::status(&status, Paint::Plain);
+        assert_eq!(
+            text.contains("routine probes are stretched: 2.5x on m2"),
+            stretch.is_some(),
+            "{text}"
+        );
+        assert_eq!(text.contains("manager 2 is overloaded"), delay.is_some(), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn group_with_an_older_manager_stores_the_fixed_deadline_and_says_so() {
+    for (format, is_adaptive) in
+        [(GroupState::ADAPTS_SILENCE - 1, false), (GroupState::ADAPTS_SILENCE, true)]
+    {
+        let pair = Pair::start(false).await;
+        pair.world.story.lock().unwrap().group.format = format;
+        let stored = || pair.world.story.lock().unwrap().group.clusters[&app1()].clone();
+        let mut definition = stored().definition.clone();
+        definition.policy.adaptive_silence = true;
+        definition.policy.last_failover_minutes = 7;
+        let definition = serde_json::to_string(&definition).unwrap();
+        let ask =
+            ClusterApplyRequest { caller: caller(), definition, replaces: Some(stored().version) };
+        let reply = pair.call_plain(1).await.cluster_apply(ask).await.unwrap().into_inner();
+        let policy = stored().definition.policy.clone();
+        assert_eq!((policy.last_failover_minutes, policy.adaptive_silence), (7, is_adaptive));
+        assert_eq!(reply.warnings.iter().any(|it| it == advice::FIXED_SILENCE), !is_adaptive);
+    }
+}
