@@ -15,6 +15,9 @@ use crate::{fault::Fault, rng::Rng, run::Run, setup::Setup};
 /// How long everything may take to come right after the last fault.
 const PATIENCE_MS: u64 = 400_000;
 
+/// From this seed on, eight of eleven runs have `adaptive_silence`. The named seeds are lower, and keep their runs.
+pub const FIRST_ADAPTIVE: u64 = 100_000;
+
 /// How the words begin that say what did not come right once everything was healed.
 pub const UNSETTLED: &str = "it did not come right";
 
@@ -79,6 +82,7 @@ fn setup(rng: &mut Rng, seed: u64) -> Setup {
         setup = setup.published();
     }
     let policy = &mut setup.definition.policy;
+    policy.adaptive_silence = seed >= FIRST_ADAPTIVE && seed % 11 < 8;
     if rng.chance(30) {
         (policy.dead_acker, policy.dead_acker_ms) = (DeadAckerPolicy::Drop, Millis(2_000));
     }

@@ -73,6 +73,11 @@ fn comes_right(seed: u64) {
 }
 
 #[test]
+fn seeds_of_random_faults_with_the_adaptive_deadline_come_right() {
+    (random::FIRST_ADAPTIVE..).take(30).for_each(comes_right);
+}
+
+#[test]
 fn commits_do_not_wait_for_an_acker_that_a_new_configuration_removes() {
     comes_right(6_540);
 }
@@ -115,6 +120,11 @@ fn switchover_drains_a_primary_that_a_script_made_writable() {
 #[test]
 fn candidate_that_loses_its_relay_log_in_a_restart_is_given_up() {
     comes_right(68_813);
+}
+
+#[test]
+fn candidate_that_catches_up_while_the_leader_cannot_reach_it_is_not_given_up() {
+    comes_right(45_436);
 }
 
 #[test]
