@@ -67,7 +67,7 @@ struct Args {
     /// machine's speed affects both.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     turns: u32,
-    /// The managers' log level. With `debug`, the leader's log of each run is printed.
+    /// The managers' log level. With `debug` or `info,conclave=debug`, the leader's log of each run is printed.
     #[arg(long, default_value = "info")]
     log_level: String,
     /// Given by `cargo bench`.
@@ -329,7 +329,7 @@ fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> an
     }
     let id = format!("app1-{}", epoch + 1);
     group.wait_cluster("the attempt to close", SOON, |cluster| cluster["attempt"].is_null())?;
-    if args.log_level == "debug" {
+    if args.log_level.contains("debug") {
         eprintln!(
             "fault at {wall} ms\n{}",
             &fs::read_to_string(&log)?.get(before..).unwrap_or_default()
