@@ -41,6 +41,9 @@ const STRETCHED_FULL: Millis = Millis(5000);
 /// A stretched poll, and a follower's poll of a replica, ask for start-up settings and privileges this much later.
 const STRETCHED_SELDOM: Micros = Micros(55_000_000);
 
+/// The same for a poll that the start of a failover waits for.
+const AWAITED_SELDOM: Micros = Micros(1_000_000);
+
 /// An acker counts as intact only while the primary is seen to wait for acknowledgements. So the brief polls are
 /// stretched this many times less than other probes, and by no more than an overloaded manager adds to any pause.
 const PRIMARY_LAST: u64 = 5;
@@ -156,6 +159,12 @@ impl Supervisor {
         }
     }
 
+    /// Whether the primary refuses connections, and no attempt is open yet.
+    fn is_failover_near(&self, cluster: &ClusterName) -> bool {
+        self.live.is_refused(cluster)
+            && self.node.state().borrow().get(cluster).is_some_and(|it| it.attempt.is_none())
+    }
+
     /// A brief poll if it agrees with `full`. Otherwise a full poll, and `full` is cleared.
     async fn poll(
         &self,
@@ -167,10 +176,19 @@ impl Supervisor {
         let is_stretched = self.pace.is_stretched();
         // A new leader can ask a replica again, but not a dead primary.
         let is_spare = is_replica && !self.is_leader();
-        let grace = if is_stretched || is_spare { STRETCHED_SELDOM } else { Micros(0) };
+        let is_awaited = is_replica && !is_routine && self.is_failover_near(&place.cluster);
+        let grace = match (is_stretched || is_spare, is_awaited) {
+            (true, _) => STRETCHED_SELDOM,
+            (false, true) => AWAITED_SELDOM,
+            (false, false) => Micros(0),
+        };
         let is_patient = is_routine && is_stretched || self.pace.load.is_congested();
         let poll = |sight| {
-            self.mysql.poll(place, Poll { sight, grace, is_stretched, is_patient }, deadline)
+            self.mysql.poll(
+                place,
+                Poll { sight, grace, is_stretched, is_patient, is_awaited },
+                deadline,
+            )
         };
         if let Some((known, until)) = full.take() {
             let brief = poll(Sight::Brief).await.map_err(|error| error.to_string())?;

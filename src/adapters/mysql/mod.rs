@@ -21,6 +21,7 @@ mod fault;
 mod filters;
 mod hangup;
 mod home;
+mod login;
 mod moved;
 mod neighbours;
 mod newcomer;
@@ -452,7 +453,7 @@ impl Shared {
     async fn see(
         &self,
         place: &Place,
-        Poll { sight, grace, is_stretched, is_patient }: Poll,
+        Poll { sight, grace, is_stretched, is_patient, is_awaited }: Poll,
         deadline: Mono,
     ) -> Result<ServerFacts, PortError> {
         let target = self.target(place)?;
@@ -460,9 +461,11 @@ impl Shared {
         let mut eye = Eye::default();
         if let Some(mut idle) = self.take_idle(place) {
             (idle.eye.grace, idle.eye.is_stretched) = (grace, is_stretched);
+            idle.eye.is_awaited = is_awaited;
             let first = if is_patient { deadline } else { standing_deadline(&target, deadline) };
             let seen = idle.eye.watch(&mut idle.wire, sight, first).await;
             (idle.eye.grace, idle.eye.is_stretched) = (Micros(0), false);
+            idle.eye.is_awaited = false;
             if seen.is_ok() || !idle.wire.is_broken() {
                 self.put_idle(place, idle.wire, idle.eye);
                 return seen.map_err(|fault| fault.not_done(&wanted()));
@@ -559,6 +562,11 @@ impl Mysql for MysqlPort {
 
     async fn glimpse(&self, place: &Place, deadline: Mono) -> Result<ServerFacts, PortError> {
         self.shared.see(place, Poll::of(Sight::Brief), deadline).await
+    }
+
+    fn read_back(&self, place: &Place) -> Option<(Mono, ServerFacts)> {
+        let held = self.shared.held.lock().expect("no panic under this lock");
+        held.get(&Shared::key(place))?.known.clone()
     }
 
     async fn is_applying(&self, place: &Place, deadline: Mono) -> bool {

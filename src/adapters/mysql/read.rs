@@ -7,7 +7,7 @@ use conclave_core::{
 use mysql_async::Row;
 
 use super::{
-    dialect::Dialect,
+    dialect::{Dialect, receiver8},
     fault::Fault,
     neighbours,
     reply::{Named, Odd, Plugins, Seldom, Wide},
@@ -36,6 +36,10 @@ struct Settled {
 /// How long they are good for.
 const SETTLED_AGE: Micros = Micros(100_000);
 
+/// The same for an awaited poll of a replica whose receivers are disconnected. These replies hold the count of
+/// heartbeats, so a connected replica always needs recent ones.
+const DISCONNECTED_AGE: Micros = Micros(1_500_000);
+
 impl Settled {
     /// Three statements are before them, and what changes seldom is behind them.
     fn of(connection: u32, at: Mono, sight: Sight, sets: &[Vec<Row>]) -> Option<Self> {
@@ -45,6 +49,19 @@ impl Settled {
 
     fn is_recent(&self, now: Mono) -> bool {
         now.since(self.at) < SETTLED_AGE
+    }
+
+    /// Whether a probe with this sight may begin without asking for these replies.
+    fn may_serve(&self, sight: Sight, is_awaited: bool, now: Mono) -> bool {
+        let limit = if is_awaited { DISCONNECTED_AGE } else { SETTLED_AGE };
+        sight == Sight::Brief || self.sight == Sight::Whole && now.since(self.at) < limit
+    }
+
+    /// Whether these replies may complete that probe's own. A channel may have been added, removed or replaced.
+    fn completes(&self, sight: Sight, sets: &[Vec<Row>], now: Mono) -> bool {
+        let is_disconnected = || sets.first().is_some_and(|rows| receiver8::are_disconnected(rows));
+        channel_names(sets) == self.channels
+            && (sight == Sight::Brief || self.is_recent(now) || is_disconnected())
     }
 }
 
@@ -73,11 +90,13 @@ pub(crate) struct Poll {
     pub(crate) is_stretched: bool,
     /// A slow standing connection is waited for until the deadline, and not replaced by a new one.
     pub(crate) is_patient: bool,
+    /// The primary refuses connections, and the start of a failover waits for this poll of a replica.
+    pub(crate) is_awaited: bool,
 }
 
 impl Poll {
     pub(super) fn of(sight: Sight) -> Self {
-        Self { sight, grace: Micros(0), is_stretched: false, is_patient: false }
+        Self { sight, grace: Micros(0), is_stretched: false, is_patient: false, is_awaited: false }
     }
 }
 
@@ -89,6 +108,8 @@ pub(super) struct Eye {
     pub(super) grace: Micros,
     /// [`Poll::is_stretched`] of this probe.
     pub(super) is_stretched: bool,
+    /// [`Poll::is_awaited`] of this probe.
+    pub(super) is_awaited: bool,
     /// The account lacks the privileges for a wide look.
     is_narrow: bool,
     /// The last probe found a server without GTIDs.
@@ -195,7 +216,7 @@ impl Eye {
             };
             let is_good = |it: &Settled| {
                 it.connection == wire.id()
-                    && (sight == Sight::Brief || it.sight == Sight::Whole && it.is_recent(now))
+                    && it.may_serve(sight, self.is_awaited, now)
                     && wide != Wide::InboundAndSeldom
             };
             let settled = self.settled.take().filter(is_good);
@@ -217,8 +238,7 @@ impl Eye {
                 other => other?,
             };
             self.settled = match settled {
-                // A channel was added, removed or replaced.
-                Some(settled) if channel_names(&sets) != settled.channels => continue,
+                Some(settled) if !settled.completes(sight, &sets, now) => continue,
                 Some(settled) => {
                     let count = if sight == Sight::Brief { 1 } else { settled.replies.len() };
                     sets.extend(settled.replies.iter().take(count).cloned());
@@ -325,4 +345,30 @@ async fn are_blocked(wire: &mut Wire, statements: &[&str], deadline: Mono) -> Re
 
 fn odd(odd: Odd) -> Fault {
     Fault::Odd(odd.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::dialect::other_tests::rows, *};
+
+    #[test]
+    fn old_heartbeats_and_sessions_serve_only_an_awaited_poll_of_a_disconnected_replica() {
+        let sets = |running| {
+            let status = rows(&format!("***\nChannel_Name:\nReplica_IO_Running: {running}"));
+            [status, vec![], vec![], vec![]]
+        };
+        let settled = Settled::of(1, Mono(0), Sight::Whole, &sets("Yes")).unwrap();
+        for (age_ms, is_awaited, running, expected) in [
+            (50, false, "Yes", true),
+            (500, true, "Connecting", true),
+            (500, true, "Yes", false),
+            (500, false, "Connecting", false),
+            (1500, true, "Connecting", false),
+        ] {
+            let now = Mono(age_ms * 1000);
+            let serves = settled.may_serve(Sight::Whole, is_awaited, now)
+                && settled.completes(Sight::Whole, &sets(running), now);
+            assert_eq!(serves, expected, "{age_ms} ms, {is_awaited}, {running}");
+        }
+    }
 }

@@ -23,6 +23,7 @@ use super::{
     claim,
     dialect::{Dialect, Link},
     fault::Fault,
+    login,
     read::{self, Eye, Sight},
     reply::{Named, Odd},
     standing_deadline, trail,
@@ -62,6 +63,8 @@ pub struct MysqlSession {
     shown: Option<(Epoch, Term)>,
     /// [`Session::known`].
     known: Option<(Mono, ServerFacts)>,
+    /// The last statement has started the receiver, and a brief probe should wait for its login.
+    awaits_login: bool,
 }
 
 impl MysqlSession {
@@ -80,6 +83,7 @@ impl MysqlSession {
             is_closing: false,
             shown: None,
             known: None,
+            awaits_login: false,
         })
     }
 
@@ -192,8 +196,15 @@ impl Drop for MysqlSession {
 impl MysqlSession {
     async fn probe(&mut self, sight: Sight, deadline: Mono) -> Result<ServerFacts, PortError> {
         let wanted = || format!("probe {}", self.place.server.name);
-        let began = SystemClock.now();
         self.known = None;
+        if std::mem::take(&mut self.awaits_login)
+            && sight == Sight::Brief
+            && let Some(link) = &self.link
+        {
+            let waited = login::wait(&mut self.wire, &link.channel, deadline).await;
+            waited.map_err(|fault| fault.not_done(&wanted()))?;
+        }
+        let began = SystemClock.now();
         let seen = match sight {
             Sight::Whole => self.eye.look(&mut self.wire, deadline).await,
             Sight::Brief => self.eye.glimpse(&mut self.wire, deadline).await,
@@ -254,6 +265,9 @@ impl Session for MysqlSession {
         };
         let (server, took) = (&self.place.server.name, SystemClock.now().since(began));
         tracing::debug!(%server, %took, is_ok = done.is_ok(), "{}", describe(action));
+        self.awaits_login = *action == SqlAction::StartReplica
+            && matches!(self.dialect, Dialect::Mysql8 { .. })
+            && took < login::NEAR;
         done
     }
 }

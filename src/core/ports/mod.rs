@@ -546,6 +546,11 @@ pub trait Mysql: Send + Sync {
         deadline: Mono,
     ) -> impl Future<Output = Result<ServerFacts, PortError>> + Send;
 
+    /// [`Session::known`] of a step that has just ended on the server, while its connection still holds the lock.
+    fn read_back(&self, _place: &Place) -> Option<(Mono, ServerFacts)> {
+        None
+    }
+
     /// Whether a replication thread executes a transaction right now, and waits for no lock. `false` if the server
     /// does not tell.
     fn is_applying(&self, _place: &Place, _deadline: Mono) -> impl Future<Output = bool> + Send {

@@ -18,6 +18,9 @@ pub(super) const LOOK: Micros = Micros(1_000_000);
 /// An action may follow another action without a new probe only while the last probe is younger than this.
 pub(super) const YOUNG: Micros = Micros(500_000);
 
+/// An acker that was read back this recently is not probed again before the candidate is made writable.
+const JUST_NOW: Micros = Micros(25_000);
+
 /// The probes of the other servers that a step's goal depends on.
 pub(super) type Witnesses = BTreeMap<ServerName, ServerFacts>;
 
@@ -110,6 +113,16 @@ pub(super) async fn looks<P: Ports>(
     Ok((facts, seen))
 }
 
+/// Whether a witness's read-back of this age replaces a probe. A receiver rotates its relay log directly after its login,
+/// and a probe would wait for that.
+pub(super) fn is_new_acker(order: &StepOrder, facts: &ServerFacts, age: Micros) -> bool {
+    matches!(order.record.goal, StepKind::OpenForWrites { .. })
+        && goal::is_of_promotion(order)
+        && !order.is_scripted
+        && age < JUST_NOW
+        && facts.acknowledges_to((&order.place.server.host, order.place.server.port))
+}
+
 /// Probes all witnesses in parallel. A witness that does not answer counts as not connected, and must not delay the
 /// others.
 pub(super) async fn witnesses<P: Ports>(ports: &P, order: &StepOrder, deadline: Mono) -> Witnesses {
@@ -122,9 +135,13 @@ pub(super) async fn witnesses<P: Ports>(ports: &P, order: &StepOrder, deadline: 
     let known = names.filter_map(|name| Some((order.others.get(&name)?, name)));
     let is_opening = matches!(order.record.goal, StepKind::OpenForWrites { .. });
     let looks = known.map(|(place, name)| async move {
-        let looked = match is_opening || is_brief(order) {
-            true => ports.mysql().glimpse(place, soon).await,
-            false => ports.mysql().look(place, soon).await,
+        let known = ports.mysql().read_back(place);
+        let known =
+            known.filter(|(at, facts)| is_new_acker(order, facts, ports.clock().now().since(*at)));
+        let looked = match known {
+            Some((_, facts)) => Ok(facts),
+            None if is_opening || is_brief(order) => ports.mysql().glimpse(place, soon).await,
+            None => ports.mysql().look(place, soon).await,
         };
         let mut facts = looked.ok()?;
         facts.join(&order.logs);

@@ -1096,3 +1096,17 @@ fn receiver_that_sleeps_between_its_tries_is_restarted() {
     assert_eq!(act(2, goal.clone(), &sleeping(60)), Next::Act(SqlAction::StopReceiver));
     assert_eq!(act(2, goal, &sleeping(1)), Next::Wait);
 }
+
+#[test]
+fn only_a_recent_read_back_of_the_candidates_own_acker_replaces_a_probe() {
+    use super::look::is_new_acker;
+    let open =
+        order(2, StepKind::OpenForWrites { acks: 1, ackers: names(&[3]), recruits: names(&[3]) });
+    let (acker, recent) = (replica_facts(3, 2, run(1, 9)), Micros(5_000));
+    assert!(is_new_acker(&open, &acker, recent));
+    assert!(!is_new_acker(&open, &acker, Micros(25_000)));
+    assert!(!is_new_acker(&open, &replica_facts(3, 1, run(1, 9)), recent));
+    assert!(!is_new_acker(&StepOrder { is_chore: true, ..open.clone() }, &acker, recent));
+    assert!(!is_new_acker(&StepOrder { is_scripted: true, ..open }, &acker, recent));
+    assert!(!is_new_acker(&order(2, StepKind::Detach), &acker, recent));
+}

@@ -190,6 +190,11 @@ impl Mysql for SimPorts {
         Ok(ServerFacts { inbound: None, ..facts })
     }
 
+    fn read_back(&self, place: &Place) -> Option<(Mono, ServerFacts)> {
+        let key = (self.owner, self.ix(place).ok()?);
+        self.ctx.world().held.get(&key)?.known.clone()
+    }
+
     /// Nobody is ever busy for long.
     async fn survey(&self, place: &Place, deadline: Mono) -> Result<Survey, PortError> {
         self.look(place, deadline).await.map(|_| Survey::default())

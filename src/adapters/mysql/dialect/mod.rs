@@ -10,6 +10,7 @@ mod mariadb;
 mod mysql8;
 mod older;
 mod places;
+pub(super) mod receiver8;
 mod release;
 mod sessions8;
 mod settings;
@@ -484,7 +485,7 @@ impl Dialect {
 }
 
 #[cfg(test)]
-mod other_tests;
+pub(super) mod other_tests;
 #[cfg(test)]
 #[path = "tests.rs"]
 mod tests;

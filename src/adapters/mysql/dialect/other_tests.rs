@@ -40,7 +40,7 @@ fn replies(text: &str) -> Vec<Vec<Row>> {
     text.split("----\n").map(rows).collect()
 }
 
-fn rows(text: &str) -> Vec<Row> {
+pub(in crate::adapters::mysql) fn rows(text: &str) -> Vec<Row> {
     let is_head = |line: &&str| line.starts_with("***");
     let mut out: Vec<Vec<(String, Value)>> = Vec::new();
     for line in text.lines() {
