@@ -137,6 +137,10 @@ impl Load {
         self.room_until.store(self.start.elapsed().as_micros() as u64 + ROOM, Relaxed);
     }
 
+    pub(super) fn is_making_room(&self) -> bool {
+        (self.start.elapsed().as_micros() as u64) < self.room_until.load(Relaxed)
+    }
+
     /// The batches have shrunk, so a slow ping says little about its server.
     pub(super) fn is_congested(&self) -> bool {
         self.is_large() && self.batch.load(Relaxed) < BATCH_PER_CORE * self.cores / 2
@@ -193,8 +197,7 @@ impl Load {
             (batch, false) => (batch + 2 * self.cores).min(BATCH_PER_CORE * self.cores),
         };
         self.batch.store(batch, Relaxed);
-        let makes_room = (self.start.elapsed().as_micros() as u64) < self.room_until.load(Relaxed);
-        let spare = if makes_room { 1 } else { batch / SPARE_SHARE };
+        let spare = if self.is_making_room() { 1 } else { batch / SPARE_SHARE };
         for (places, wanted) in self.admitted.iter().zip([batch, spare, batch]) {
             places.add_permits((wanted as usize).saturating_sub(places.available_permits()));
         }

@@ -140,6 +140,11 @@ impl Pace {
         Millis(span.0 * percent / 100).min(most).max(span)
     }
 
+    /// The pause between pings of a healthy primary. While many failovers begin, it is stretched up to twice `most`.
+    pub(super) fn between_pings(&self, span: Millis, most: Millis) -> Millis {
+        self.stretched(span, Millis(most.0 * if self.load.is_making_room() { 2 } else { 1 }))
+    }
+
     /// The pause of a costly probe that a failover does not wait for. It is stretched twice, up to `most`.
     pub(super) fn stretched_far(&self, span: Millis, most: Millis) -> Millis {
         self.stretched(self.stretched(span, most), most)
@@ -193,6 +198,20 @@ mod tests {
         assert_eq!(pause(), 60);
         urgent.clear();
         assert_eq!(pause(), 20);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_stretched_pings_give_way_to_many_failovers_and_only_for_a_while() {
+        for (servers, usual, yielding) in [(100, 100, 100), (1_000_000, 500, 1000)] {
+            let pace = Pace::default();
+            pace.load.set_servers(servers);
+            let pause = || pace.between_pings(Millis(100), Millis(500)).0;
+            assert_eq!(pause(), usual);
+            let _urgent: Vec<_> = (0..=CROWD).map(|_| pace.urgency()).collect();
+            assert_eq!(pause(), yielding);
+            tokio::time::advance(Duration::from_secs(3)).await;
+            assert_eq!(pause(), usual);
+        }
     }
 
     #[test]

@@ -136,7 +136,7 @@ impl Supervisor {
                 Some(_) if is_lost && may_hurry => hurried_at = began,
                 Some(soon) => self.again(place, self.pace.crowded(soon, CROWDED_PING)).await,
                 None => {
-                    let pause = self.pace.stretched(policy.ping_interval_ms, longest);
+                    let pause = self.pace.between_pings(policy.ping_interval_ms, longest);
                     tokio::select! {
                         () = self.next(place, &mut alarm, (pause, Rank::Needed)) => {}
                         () = pinger.closed(), if may_hurry => {}
