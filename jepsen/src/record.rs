@@ -306,9 +306,9 @@ pub struct Sighting {
     pub opened_wall_ms: u64,
     /// The primary that it replaces.
     pub old_primary: String,
-    /// The candidate, once entry 9 was passed.
+    /// The candidate, once the point of no return was passed.
     pub new_primary: Option<String>,
-    /// From the opening to the moment that entry 9 was proposed; `None`: not passed, or by a
+    /// From the opening to the moment that the point of no return was proposed; `None`: not passed, or by a
     /// leader that did not see the opening.
     pub promoted_after_us: Option<u64>,
     /// `promoted`, `aborted`, `superseded`, `open`.
@@ -334,7 +334,7 @@ impl Sighting {
         let text = |key: &str| report[key].as_str().map(str::to_owned).ok_or_else(|| lacks(key));
         let number = |key: &str| report[key].as_u64().ok_or_else(|| lacks(key));
         let rows = report["timeline"].as_array().into_iter().flatten();
-        let mut marks = rows.filter(|row| row["what"].as_str().is_some_and(is_entry_nine));
+        let mut marks = rows.filter(|row| row["what"].as_str().is_some_and(is_point_of_no_return));
         Ok(Sighting {
             manager: manager.to_owned(),
             seen_us,
@@ -351,8 +351,8 @@ impl Sighting {
     }
 }
 
-/// The line of a report's time line that stands for entry 9.
-fn is_entry_nine(what: &str) -> bool {
+/// The line of a report's time line that stands for the point of no return.
+fn is_point_of_no_return(what: &str) -> bool {
     what.starts_with("promote: ")
 }
 

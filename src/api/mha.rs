@@ -63,7 +63,7 @@ pub fn notice(attempt: &Attempt, called: &dyn Fn(&ServerName) -> String, logs: &
 
 /// The candidate, if it takes writes, or need not.
 fn opened(attempt: &Attempt) -> Option<&ServerName> {
-    let candidate = &attempt.stage.entry_nine()?.election.candidate;
+    let candidate = &attempt.stage.point_of_no_return()?.election.candidate;
     let is_opening = |step: &&StepRecord| matches!(step.goal, StepKind::OpenForWrites { .. });
     let is_left =
         attempt.opening.leaves_read_only && matches!(attempt.stage, Stage::Repoint { .. });
@@ -114,7 +114,8 @@ impl Lines<'_> {
 
     /// Warnings about errant transactions, and the position for replicas that were not repointed.
     fn remarks(&self, new: &ServerName) -> Vec<String> {
-        let errant = self.attempt.stage.entry_nine().into_iter().flat_map(|it| &it.election.errant);
+        let errant =
+            self.attempt.stage.point_of_no_return().into_iter().flat_map(|it| &it.election.errant);
         let warning = |(name, set)| {
             let fate =
                 if name == new { "Its slaves execute them." } else { "They stay on this slave." };

@@ -62,7 +62,8 @@ pub fn document(cluster: &ClusterState, attempt: &Attempt) -> ReportDocument {
     };
     let tally = &opening.tally;
     let down = tally.ballots.values().filter(|b| b.ballot.answer == Answer::Down).count();
-    let new_primary = attempt.stage.entry_nine().map(|entry| entry.election.candidate.to_string());
+    let new_primary =
+        attempt.stage.point_of_no_return().map(|entry| entry.election.candidate.to_string());
     let is_over = attempt.outcome.is_some();
     // To close the old primary over SQL is planned, and as a rule not needed.
     let is_told = |step: &&StepRecord| !step.goal.shuts() || !step.runs.is_empty();
@@ -108,7 +109,7 @@ pub fn document(cluster: &ClusterState, attempt: &Attempt) -> ReportDocument {
 
 /// When the candidate was read back as open for writes, if the leader that saw it saw the opening.
 fn opened_for_writes(attempt: &Attempt) -> Option<u64> {
-    let candidate = &attempt.stage.entry_nine()?.election.candidate;
+    let candidate = &attempt.stage.point_of_no_return()?.election.candidate;
     let is_opening = |step: &&StepRecord| {
         step.target == *candidate && matches!(step.goal, StepKind::OpenForWrites { .. })
     };

@@ -173,7 +173,7 @@ impl Story {
         self.step(first + 1, done(5012, 5012), 12_000, Some(97_000));
     }
 
-    /// Past entry 9, open for writes, db3 behind it, closed.
+    /// Past the point of no return, open for writes, db3 behind it, closed.
     pub fn promoted(&mut self) {
         let epoch = self.epoch();
         let open = StepKind::OpenForWrites {

@@ -474,7 +474,7 @@ pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
     match &attempt.outcome {
         None => (Ending::Open.code(), format!("still running, in stage {}", attempt.stage.code())),
         Some(Outcome::Promoted { left_behind }) => {
-            let new = attempt.stage.entry_nine().map(|entry| &entry.election.candidate);
+            let new = attempt.stage.point_of_no_return().map(|entry| &entry.election.candidate);
             let mut text = format!("{} is the primary", names(new));
             if attempt.opening.leaves_read_only {
                 let cluster = attempt.cluster();
@@ -500,7 +500,7 @@ pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
             ),
         },
         Some(Outcome::Superseded { by }) => {
-            let lost = match attempt.stage.entry_nine() {
+            let lost = match attempt.stage.point_of_no_return() {
                 Some(_) => "the new primary failed or was stuck",
                 None if attempt.opening.cause.switchover().is_none() => "the candidate was stuck",
                 None => "the old primary died during the switchover",

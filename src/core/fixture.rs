@@ -206,14 +206,14 @@ impl Group {
         assert!(matches!(reply, Reply::Opened { .. }), "{reply}");
     }
 
-    /// An attempt past entry 9.
+    /// An attempt past the point of no return.
     pub fn passed() -> Self {
         let mut group = Self::elected();
         group.pass();
         group
     }
 
-    /// Applies what there is and passes entry 9.
+    /// Applies what there is and passes the point of no return.
     pub fn pass(&mut self) {
         self.meet("apply", &run(1, 9));
         let view = ClusterView::default();

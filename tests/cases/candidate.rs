@@ -4,8 +4,8 @@ use conclave_lab::{Group, Host, Lab, LabSpec, Writer, freeze::Frozen};
 
 use super::stand::{self, SOON};
 
-/// db1 is dead, entry 9 names this candidate, and no acker reaches it: so it is not opened.
-fn past_entry_nine(lab: &Lab, group: &Group<'_>, candidate: &str) {
+/// db1 is dead, the point of no return names this candidate, and no acker reaches it: so it is not opened.
+fn past_the_point_of_no_return(lab: &Lab, group: &Group<'_>, candidate: &str) {
     // Nothing is under way when it is killed: the candidate lacks nothing that it could not fetch.
     stand::nothing_lost(lab, stand::writer(lab), "db1");
     let others = lab.servers().into_iter().map(|host| host.name());
@@ -13,7 +13,7 @@ fn past_entry_nine(lab: &Lab, group: &Group<'_>, candidate: &str) {
     ackers.for_each(|name| lab.split(candidate, &name).unwrap());
     lab.host("db1").unwrap().kill_mysqld().unwrap();
     group
-        .wait_cluster("waiting for entry 9", SOON, |cluster| {
+        .wait_cluster("waiting for the point of no return", SOON, |cluster| {
             cluster["attempt"]["stage"] == "promote"
         })
         .unwrap();
@@ -30,7 +30,7 @@ fn candidate_killed_past_the_point_of_no_return_is_superseded_within_the_interva
     let lab = Lab::up_replicated(LabSpec { servers: 4, ..LabSpec::default() }).unwrap();
     let group = stand::group(&lab, &[]);
     // In the rack of db1, which it is to stay in.
-    past_entry_nine(&lab, &group, "db4");
+    past_the_point_of_no_return(&lab, &group, "db4");
     lab.host("db4").unwrap().kill_mysqld().unwrap();
     let mut writer = lab.write(&conclave_lab::WriterSpec::default()).unwrap();
     stand::writes_again(&mut writer, stand::now());
@@ -55,7 +55,7 @@ fn candidate_killed_past_the_point_of_no_return_is_superseded_within_the_interva
 fn candidate_of_three_killed_past_the_point_of_no_return_waits_for_an_acker_and_goes_on() {
     let lab = stand::lab();
     let group = stand::group(&lab, &[]);
-    past_entry_nine(&lab, &group, "db2");
+    past_the_point_of_no_return(&lab, &group, "db2");
     lab.host("db2").unwrap().kill_mysqld().unwrap();
     stand::wait_problem(&group, "problem.primary_down");
     // db3 alone could be promoted, and its writes would hang.

@@ -49,7 +49,7 @@ pub fn check(record: &Record) -> Finding {
     Finding::new(NAME, format!("{epoch} epochs, {} sightings", record.sightings.len()), wrong)
 }
 
-/// Attempts past entry 9 that were undone, or are open though all is over.
+/// Attempts past the point of no return that were undone, or are open though all is over.
 fn unfinished(record: &Record) -> Vec<String> {
     let is_wrong = |seen: &&Sighting| {
         let is_open = seen.outcome == "open" && record.ending.healthy_us.is_some();

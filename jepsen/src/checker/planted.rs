@@ -15,7 +15,7 @@ use crate::record::{
 const KILLED: u64 = 10_000_000;
 /// The moment at which the attempt is opened.
 const OPENED: u64 = 10_200_000;
-/// The moment at which entry 9 is proposed.
+/// The moment at which the point of no return is proposed.
 const PROMOTED: u64 = 10_400_000;
 /// What the wall clock is ahead of the monotonic one.
 const WALL: u64 = 1_700_000_000_000_000;
@@ -225,13 +225,13 @@ fn second_primary(record: &mut Record, invoked_us: u64) {
 }
 
 #[test]
-fn old_primary_that_acknowledges_after_entry_nine_is_a_violation() {
+fn old_primary_that_acknowledges_after_the_point_of_no_return_is_a_violation() {
     let found = found(|record| second_primary(record, 10_700_000));
     is_violation(&found, "revoked", "db1 acknowledged row 13");
 }
 
 #[test]
-fn late_answer_to_an_insert_that_was_sent_before_entry_nine_is_none() {
+fn late_answer_to_an_insert_that_was_sent_before_the_point_of_no_return_is_none() {
     let mut record = sound();
     second_primary(&mut record, PROMOTED - 1_000);
     record.clients[1].ops.last_mut().unwrap().completed_us = 15_000_000;
@@ -239,12 +239,17 @@ fn late_answer_to_an_insert_that_was_sent_before_entry_nine_is_none() {
 }
 
 #[test]
-fn read_of_the_record_tells_of_entry_nine_where_the_new_primary_acknowledged_nothing_yet() {
+fn read_of_the_record_tells_of_the_point_of_no_return_where_the_new_primary_acknowledged_nothing_yet()
+ {
     let mut record = sound();
     record.clients[0].ops.retain(|op| op.id < 3);
     record.ending.rows.iter_mut().for_each(|rows| rows.t = vec![1]);
     second_primary(&mut record, 11_000_000);
-    assert_eq!(verdict(&check(&record)), Verdict::Valid, "nobody knew of entry 9 by then");
+    assert_eq!(
+        verdict(&check(&record)),
+        Verdict::Valid,
+        "nobody knew of the point of no return by then"
+    );
     record.clients[1].ops.last_mut().unwrap().invoked_us = 12_000_001;
     record.clients[1].ops.last_mut().unwrap().completed_us = 12_000_002;
     assert_eq!(verdict(&check(&record)), Verdict::Violation);
@@ -289,7 +294,7 @@ fn two_candidates_in_one_epoch_are_a_violation() {
 }
 
 #[test]
-fn attempt_undone_after_entry_nine_is_a_violation() {
+fn attempt_undone_after_the_point_of_no_return_is_a_violation() {
     let mut record = sound();
     record.sightings.iter_mut().for_each(|seen| seen.outcome = "aborted".into());
     let all = check(&record);

@@ -1,11 +1,11 @@
 //! Did a server acknowledge an insert that was sent when it was primary no more?
 //!
-//! A server *reigns* from entry 9 of its own epoch to entry 9 of the next (db1 from the
+//! A server *reigns* from the point of no return of its own epoch to the point of no return of the next (db1 from the
 //! beginning). An insert on its own server that was invoked after the end of one reign and
 //! answered before the beginning of the next must not be acknowledged. Judged by when it was
 //! invoked: an acknowledgement that was on its way at the revocation may come late without harm.
 //!
-//! The record says which epochs passed entry 9, and when a leader *proposed* it, counted from when
+//! The record says which epochs passed the point of no return, and when a leader *proposed* it, counted from when
 //! it saw the opening: that is never later than the entry. What the harness itself saw bounds it
 //! from above: the first read of the record with the entry in it, and the first insert that the
 //! new primary acknowledged.
@@ -60,9 +60,9 @@ pub fn check(record: &Record) -> Finding {
 struct Reign {
     server: String,
     epoch: u64,
-    /// Not later than entry 9 of its epoch.
+    /// Not later than the point of no return of its epoch.
     from_us: u64,
-    /// Not earlier than entry 9 of the next.
+    /// Not earlier than the point of no return of the next.
     to_us: u64,
 }
 
@@ -99,7 +99,7 @@ fn reigns(record: &Record) -> Result<Vec<Reign>, String> {
     Ok(reigns)
 }
 
-/// The first moment at which entry 9 had certainly been agreed.
+/// The first moment at which the point of no return had certainly been agreed.
 fn seen_by(record: &Record, attempt: &Sighting, server: &str, from_us: u64) -> u64 {
     let same = record.sightings.iter().filter(|other| other.epoch == attempt.epoch);
     let read = same.filter(|other| other.new_primary.is_some()).map(|other| other.seen_us);

@@ -106,7 +106,7 @@ fn ask(case: Case<'_>, primary: &ServerName) -> Option<Move> {
     // A dry run of a switchover needs fresh votes too, because old votes do not count.
     let is_wished = (seen.wish.is_some() || seen.is_survey_wanted) && cluster.attempt.is_none();
     let may_supersede = cluster.attempt.as_ref().is_none_or(|attempt| {
-        attempt.stage.entry_nine().is_some() || attempt.opening.cause.switchover().is_some()
+        attempt.stage.point_of_no_return().is_some() || attempt.opening.cause.switchover().is_some()
     });
     let is_wanted = cluster.attempt.as_ref().is_some_and(progress::wants_ballots);
     let pause = match is_wanted || (seen.doubt.is_some() || is_wished) && may_supersede {
@@ -132,10 +132,12 @@ fn open(case: Case<'_>, primary: &ServerName) -> Opened {
     let tally = seen.tally.as_ref().filter(|tally| tally.primary == *primary);
     let Some(tally) = tally else { return Opened::NoCause };
     let (cause, wish) = match &cluster.attempt {
-        Some(open) if open.stage.entry_nine().is_none() => match open.opening.cause.switchover() {
-            Some(_) => (Cause::PrimaryDown, None),
-            None => return Opened::NoCause,
-        },
+        Some(open) if open.stage.point_of_no_return().is_none() => {
+            match open.opening.cause.switchover() {
+                Some(_) => (Cause::PrimaryDown, None),
+                None => return Opened::NoCause,
+            }
+        }
         Some(open) => (Cause::CandidateLost { superseded: open.id.clone() }, None),
         None if seen.wish.is_some() => {
             let wish = seen.wish.as_ref();

@@ -69,8 +69,8 @@ pub use publisher::{
 };
 pub use reason::{Problem, Refusal, Rejection};
 pub use record::{
-    Actor, Attempt, Cause, Election, EntryNine, Mark, Opening, Outcome, Ranked, Regime, Stage,
-    StepEvidence, StepKind, StepOutcome, StepRecord, StepRun,
+    Actor, Attempt, Cause, Election, EntryNine, Mark, Opening, Outcome, PointOfNoReturn, Ranked,
+    Regime, Stage, StepEvidence, StepKind, StepOutcome, StepRecord, StepRun,
 };
 pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Obstacle, Progress, Rescue, Unit};
 pub use retry::Retry;

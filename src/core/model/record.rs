@@ -100,12 +100,15 @@ pub struct Election {
 
 /// The point of no return. It is committed before the candidate can acknowledge a write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EntryNine {
+pub struct PointOfNoReturn {
     /// The choice of the candidate.
     pub election: Election,
     /// The transactions that the candidate had executed, as read back.
     pub executed: GtidSet,
 }
+
+/// The name of [`PointOfNoReturn`] in version 0.1.
+pub use PointOfNoReturn as EntryNine;
 
 /// The stage of an attempt. Each variant holds the facts that its stage needs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,12 +124,12 @@ pub enum Stage {
     /// After the point of no return: the candidate becomes primary, and the writer address moves to it.
     Promote {
         /// The point of no return.
-        entry: EntryNine,
+        entry: PointOfNoReturn,
     },
     /// The new primary is writable, and the other replicas are repointed to it.
     Repoint {
         /// The point of no return.
-        entry: EntryNine,
+        entry: PointOfNoReturn,
     },
     /// The attempt was given up before the point of no return, and its changes are undone.
     Undo {
@@ -157,7 +160,7 @@ impl Stage {
             }
             StepKind::Fence { .. } => is_forward,
             StepKind::ReadLog | StepKind::Drain { .. } => *self == Stage::Freeze,
-            StepKind::Publish { .. } => self.entry_nine().is_some() || !is_forward,
+            StepKind::Publish { .. } => self.point_of_no_return().is_some() || !is_forward,
             StepKind::TakeDuties { .. } => matches!(self, Stage::Repoint { .. }),
             StepKind::CatchUp { .. } | StepKind::Apply { .. } | StepKind::Durability { .. } => {
                 matches!(self, Stage::Recover { .. })
@@ -173,7 +176,7 @@ impl Stage {
                 matches!(self, Stage::Promote { .. })
             }
             // These run on the old primary of a switchover, once the new primary has the VIPs.
-            StepKind::DropVips { .. } | StepKind::CutClients => self.entry_nine().is_some(),
+            StepKind::DropVips { .. } | StepKind::CutClients => self.point_of_no_return().is_some(),
             // Before the point of no return, only a switchover repoints a replica. See [`Attempt::allows`].
             StepKind::Follow { .. } => !matches!(self, Stage::Recover { .. }),
             StepKind::ResumeReceiver
@@ -193,7 +196,7 @@ impl Stage {
             StepKind::Hook { call } => match call.event {
                 HookEvent::Opened => is_forward,
                 HookEvent::Closing => *self == Stage::Freeze,
-                HookEvent::Promoting => self.entry_nine().is_some(),
+                HookEvent::Promoting => self.point_of_no_return().is_some(),
                 HookEvent::Published | HookEvent::Finished => {
                     matches!(self, Stage::Repoint { .. })
                 }
@@ -203,11 +206,16 @@ impl Stage {
     }
 
     /// The point of no return, once the attempt has passed it.
-    pub fn entry_nine(&self) -> Option<&EntryNine> {
+    pub fn point_of_no_return(&self) -> Option<&PointOfNoReturn> {
         match self {
             Stage::Promote { entry } | Stage::Repoint { entry } => Some(entry),
             Stage::Freeze | Stage::Recover { .. } | Stage::Undo { .. } => None,
         }
+    }
+
+    /// The name of [`Self::point_of_no_return`] in version 0.1.
+    pub fn entry_nine(&self) -> Option<&EntryNine> {
+        self.point_of_no_return()
     }
 }
 

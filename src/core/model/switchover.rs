@@ -10,7 +10,7 @@ use super::{Micros, Millis};
 /// What an operator asked for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Switchover {
-    /// It is undone if it has not passed entry 9 by then, counted from its opening. 500 to
+    /// It is undone if it has not passed the point of no return by then, counted from its opening. 500 to
     /// 600,000 ms.
     pub deadline_ms: Millis,
     /// The old primary is left read-only and out of replication, for its operator to work on.

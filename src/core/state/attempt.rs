@@ -7,9 +7,9 @@ use super::{
     apply::{Applied, wrong_stage},
 };
 use crate::model::{
-    Actor, Attempt, Cause, Election, EntryNine, Epoch, FailoverId, GtidSet, Mark, Micros, Opening,
-    Outcome, Refusal, Regime, Rejection, Rescue, ServerName, Stage, StepId, StepKind, StepRecord,
-    Term,
+    Actor, Attempt, Cause, Election, Epoch, FailoverId, GtidSet, Mark, Micros, Opening, Outcome,
+    PointOfNoReturn, Refusal, Regime, Rejection, Rescue, ServerName, Stage, StepId, StepKind,
+    StepRecord, Term,
 };
 
 impl ClusterState {
@@ -146,7 +146,7 @@ impl ClusterState {
             );
             return Err(Rejection::WrongStage { why });
         }
-        let entry = EntryNine { election: election.clone(), executed };
+        let entry = PointOfNoReturn { election: election.clone(), executed };
         let new = Regime {
             primary: entry.election.candidate.clone(),
             epoch,
@@ -339,9 +339,9 @@ impl Attempt {
 /// replaced.
 fn may_go_on_with(open: &Attempt, cause: &Cause) -> bool {
     match cause {
-        Cause::CandidateLost { .. } => open.stage.entry_nine().is_some(),
+        Cause::CandidateLost { .. } => open.stage.point_of_no_return().is_some(),
         Cause::PrimaryDown => {
-            open.stage.entry_nine().is_none() && open.opening.cause.switchover().is_some()
+            open.stage.point_of_no_return().is_none() && open.opening.cause.switchover().is_some()
         }
         Cause::CandidateReplaced { server, .. } => open.replaceable_candidate() == Some(server),
         Cause::PrimaryRestarted

@@ -90,7 +90,7 @@ pub struct Pause {
 pub struct LastFailover {
     /// Its epoch.
     pub epoch: Epoch,
-    /// Group time of entry 9.
+    /// Group time of the point of no return.
     pub at_ms: u64,
 }
 
@@ -104,7 +104,7 @@ pub struct ClusterState {
     /// Rises with each attempt.
     pub epoch: Epoch,
     /// Who may acknowledge writes. Empty: no primary adopted yet. More than one only between
-    /// entry 9 and the closing of an attempt.
+    /// the point of no return and the closing of an attempt.
     pub regimes: Vec<Regime>,
     /// Every defined server.
     pub members: BTreeMap<ServerName, Member>,
@@ -177,7 +177,7 @@ impl ClusterState {
         self.regimes.iter().any(|regime| regime.primary == *server)
     }
 
-    /// The old primary of a switchover past entry 9 whose candidate was lost: closed by its own word,
+    /// The old primary of a switchover past the point of no return whose candidate was lost: closed by its own word,
     /// with all that it had on record, it takes part in what follows as a replica does (safety
     /// invariant 9).
     pub fn stepped_down(&self) -> Option<&ServerName> {
@@ -185,7 +185,7 @@ impl ClusterState {
         let before = self.closed().rev().take_while(is_superseded);
         let mut attempts = self.attempt.iter().chain(before);
         let switched =
-            attempts.find(|it| it.closed().is_some() && it.stage.entry_nine().is_some())?;
+            attempts.find(|it| it.closed().is_some() && it.stage.point_of_no_return().is_some())?;
         let plan = switched.opening.cause.switchover()?;
         let old = &switched.old_primary;
         let mut replaced = self.regimes.iter().rev().skip(1);
@@ -276,7 +276,7 @@ impl ClusterState {
 
     /// How the newest primary was chosen; `None`: it was adopted, or that is on record no more.
     pub fn election(&self) -> Option<&Election> {
-        Some(&self.attempt_of(self.regimes.last()?.epoch)?.stage.entry_nine()?.election)
+        Some(&self.attempt_of(self.regimes.last()?.epoch)?.stage.point_of_no_return()?.election)
     }
 
     /// Milliseconds of group time left of the last-failover interval; zero: over.

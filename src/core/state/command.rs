@@ -150,7 +150,7 @@ pub enum Command {
         /// Since the opening.
         at_us: Option<Micros>,
     },
-    /// Recover -> Promote; entry 9.
+    /// Recover -> Promote; the point of no return.
     PassPointOfNoReturn {
         /// The cluster.
         cluster: ClusterName,

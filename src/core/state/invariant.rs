@@ -67,7 +67,7 @@ impl Before {
 fn broken(cluster: &ClusterState) -> Vec<Broken> {
     let is_defined = |name| cluster.definition.server(name).is_some();
     let open = cluster.attempt.as_ref();
-    let elected = open.map(|it| &it.stage).and_then(Stage::entry_nine);
+    let elected = open.map(|it| &it.stage).and_then(Stage::point_of_no_return);
     let numbers = open.iter().flat_map(|it| &it.steps).map(|step| step.id.seq);
     let holds = [
         (

@@ -16,7 +16,7 @@ impl ClusterState {
         // The attempt may have been superseded before this was on record: then it comes later.
         let regime = self.regimes.last().filter(|it| it.primary == *target && !it.is_open);
         let attempt = regime.and_then(|regime| self.attempt_of(regime.epoch));
-        let entry = attempt.and_then(|attempt| attempt.stage.entry_nine());
+        let entry = attempt.and_then(|attempt| attempt.stage.point_of_no_return());
         let uuid = self.members.get(target).and_then(|member| member.uuid.as_ref());
         let Some((entry, uuid)) = entry.zip(uuid) else { return };
         let after = executed.of_origins(&[uuid]);
@@ -88,9 +88,10 @@ impl ClusterState {
 }
 
 impl Attempt {
-    /// What its candidate had executed when it took over: more than entry 9 says, if a rescue failed half-way.
+    /// The candidate's transactions when it took over. If a binlog recovery failed half-way, they are more than the
+    /// point of no return lists.
     pub fn taken_over(&self) -> Option<GtidSet> {
-        let entry = self.stage.entry_nine()?;
+        let entry = self.stage.point_of_no_return()?;
         let detach = self.steps.iter().find(|step| step.goal == StepKind::Detach);
         Some(match detach.and_then(StepRecord::met) {
             Some(StepEvidence::Server { executed, applied, .. }) => {

@@ -434,7 +434,7 @@ fn paused_cluster_refuses_the_group_and_takes_an_operator() {
 }
 
 #[test]
-fn pause_does_not_keep_an_attempt_past_entry_9_from_being_finished() {
+fn pause_does_not_keep_an_attempt_past_the_point_of_no_return_from_being_finished() {
     let mut group = Group::passed();
     group.apply(Command::Pause { cluster: app1(), actor: ann(), reason: "disks".into() });
     let superseded = group.attempt().id.clone();
@@ -458,7 +458,7 @@ fn last_failover_interval_refuses_until_it_is_over_or_waived() {
 }
 
 #[test]
-fn attempt_past_entry_nine_is_superseded_whatever_the_interval_and_revokes_both() {
+fn attempt_past_the_point_of_no_return_is_superseded_whatever_the_interval_and_revokes_both() {
     let mut group = Group::passed();
     group.cluster_mut().definition.policy.last_failover_minutes = 480;
     let superseded = group.attempt().id.clone();
@@ -471,7 +471,7 @@ fn attempt_past_entry_nine_is_superseded_whatever_the_interval_and_revokes_both(
 }
 
 #[test]
-fn attempt_before_entry_nine_is_not_superseded() {
+fn attempt_before_the_point_of_no_return_is_not_superseded() {
     let mut group = Group::elected();
     let superseded = group.attempt().id.clone();
     let lost = |opening: &mut Opening| opening.cause = Cause::CandidateLost { superseded };
@@ -612,7 +612,7 @@ fn election_is_committed_once_after_the_freeze() {
 }
 
 #[test]
-fn entry_nine_closes_the_old_regime_and_logs_the_new_one_before_it_can_acknowledge() {
+fn point_of_no_return_closes_the_old_regime_and_logs_the_new_one_before_it_can_acknowledge() {
     let group = Group::passed();
     let old = Regime { recruited: names(&[2, 3]), closed_with: Some(run(1, 9)), ..regime_of_db1() };
     let new = Regime {
@@ -627,7 +627,7 @@ fn entry_nine_closes_the_old_regime_and_logs_the_new_one_before_it_can_acknowled
         closed_with: None,
     };
     assert_eq!(group.cluster().regimes, [old, new]);
-    let entry = EntryNine { election: election(), executed: run(1, 9) };
+    let entry = PointOfNoReturn { election: election(), executed: run(1, 9) };
     assert_eq!(group.attempt().stage, Stage::Promote { entry });
     let last = LastFailover { epoch: Epoch(1), at_ms: 0 };
     assert_eq!(group.cluster().last_failover, Some(last));
@@ -647,7 +647,7 @@ fn regime_may_be_open_from_the_beginning_of_its_opening() {
 }
 
 #[test]
-fn entry_nine_needs_a_recovery_and_everything_executed() {
+fn point_of_no_return_needs_a_recovery_and_everything_executed() {
     let mut group = Group::adopted();
     group.open();
     let reply = refuse(&mut group, pass(run(1, 9)));
@@ -670,13 +670,13 @@ fn repointing_needs_a_writable_candidate() {
     let why = "app1-1 is in stage promote: the candidate was not confirmed as writable";
     assert_eq!(reply, wrong_stage(why));
     let group = Group::repointing();
-    let entry = EntryNine { election: election(), executed: run(1, 9) };
+    let entry = PointOfNoReturn { election: election(), executed: run(1, 9) };
     assert_eq!(group.attempt().stage, Stage::Repoint { entry });
     assert!(group.cluster().regimes[1].is_open);
 }
 
 #[test]
-fn undo_is_for_attempts_before_entry_nine_and_once() {
+fn undo_is_for_attempts_before_the_point_of_no_return_and_once() {
     let reply = refuse(&mut Group::passed(), undo(Vec::new()));
     let why = "app1-1 is in stage promote: it is past the point of no return";
     assert_eq!(reply, wrong_stage(why));

@@ -66,16 +66,16 @@ fn revoked(cluster: &ClusterState, server: &ServerName) -> Result<Revoked, Strin
         let mine = |regime: &&Regime| regime.primary == *server;
         attempt.revokes.iter().filter(mine).map(|regime| regime.epoch).max()
     };
-    let passed = cluster.closed().filter(|attempt| attempt.stage.entry_nine().is_some());
+    let passed = cluster.closed().filter(|attempt| attempt.stage.point_of_no_return().is_some());
     let newest = passed.clone().filter_map(of).max();
     let Some(newest) = newest else {
         return Err(format!("the history has no failover that replaced {server} as primary"));
     };
-    // Several, if the candidate was lost after entry 9: the first one has closed this regime.
+    // Several, if the candidate was lost after the point of no return: the first one has closed this regime.
     let attempts: Vec<&Attempt> = passed.filter(|attempt| of(attempt) == Some(newest)).collect();
     let first = attempts.first().and_then(|attempt| {
         let mine = |regime: &&Regime| regime.primary == *server && regime.epoch == newest;
-        Some((*attempt, attempt.revokes.iter().find(mine)?, attempt.stage.entry_nine()?))
+        Some((*attempt, attempt.revokes.iter().find(mine)?, attempt.stage.point_of_no_return()?))
     });
     let Some((attempt, regime, entry)) = first else {
         return Err(format!("the history does not show how {server} was replaced"));
@@ -96,9 +96,9 @@ fn revoked(cluster: &ClusterState, server: &ServerName) -> Result<Revoked, Strin
             attempt.id
         ));
     }
-    let had = attempts
-        .iter()
-        .filter_map(|attempt| Some(received(attempt).union(&attempt.stage.entry_nine()?.executed)));
+    let had = attempts.iter().filter_map(|attempt| {
+        Some(received(attempt).union(&attempt.stage.point_of_no_return()?.executed))
+    });
     let received = had.fold(GtidSet::empty(), |sum, set| sum.union(&set));
     Ok(Revoked { received, acks: regime.acks })
 }

@@ -31,7 +31,7 @@ pub const PATIENCE: Micros = Micros(1_500_000);
 /// reason: after a restart they are back sooner.
 pub const DESERTED: Micros = Micros(5_000_000);
 
-/// Reasons not to supersede an attempt past entry 9 whose candidate was lost. The last-failover
+/// Reasons not to supersede an attempt past the point of no return whose candidate was lost. The last-failover
 /// interval does not count, and neither do pauses: it is finished, not begun.
 pub fn superseding(case: Case<'_>) -> Vec<Refusal> {
     let mut out = own_doubts(case.view);

@@ -43,7 +43,7 @@ pub fn next(case: Case<'_>) -> Option<Move> {
 /// known to boot writable stays fenced.
 fn may_be_started(case: Case<'_>, server: &ServerName) -> bool {
     let Case { cluster, seen, .. } = case;
-    let last = cluster.closed().rev().find(|attempt| attempt.stage.entry_nine().is_some());
+    let last = cluster.closed().rev().find(|attempt| attempt.stage.point_of_no_return().is_some());
     last.is_some_and(|attempt| attempt.revokes.iter().any(|regime| regime.primary == *server))
         && seen.observations.get(server).is_some_and(|look| look.seen.is_err())
         && !matches!(seen.logins.get(server), Some(Err(_)))

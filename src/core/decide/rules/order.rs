@@ -15,7 +15,7 @@ use crate::{
     state::{ClusterState, Member, Standing},
 };
 
-/// Failed runs in a row after which a step before entry 9 counts as impossible.
+/// Failed runs in a row after which a step before the point of no return counts as impossible.
 pub(super) const TRIES: usize = 3;
 
 /// Pause before a step is run again whose beginning or end the log did not take: with no majority

@@ -36,7 +36,8 @@ pub fn decide(case: Case<'_>, wish: Option<&Wish>) -> Option<Result<Command, Vec
         Some(_) => stuck::find_for_operator(view, seen, attempt),
         None => stuck::find(view, seen, attempt),
     }?;
-    let was_asked_for = attempt.opening.wanted.is_some() && attempt.stage.entry_nine().is_none();
+    let was_asked_for =
+        attempt.opening.wanted.is_some() && attempt.stage.point_of_no_return().is_none();
     let ends_in_conflict = cluster.definition.policy.stop_on_conflict
         && stuck.step.runs.iter().any(|run| run.obstacle() == Some(Obstacle::Applier));
     let is_automatic = !was_asked_for
@@ -95,7 +96,7 @@ fn is_held_by_a_person(cluster: &ClusterState, seen: &ClusterView, attempt: &Att
     let revoked: Vec<(&str, u16)> = revoked.map(|server| (&*server.host, server.port)).collect();
     let frozen = attempt.frozen().into_keys();
     let mut links = frozen.filter_map(|name| seen.last_facts(&name)?.replica.as_ref());
-    attempt.stage.entry_nine().is_some()
+    attempt.stage.point_of_no_return().is_some()
         && links.any(|link| {
             link.receiver != Receiver::Off
                 && revoked.contains(&(&*link.source_host, link.source_port))
@@ -131,7 +132,8 @@ fn opening(case: Case<'_>, (attempt, cause): (&Attempt, Cause), wish: Option<&Wi
             .unwrap_or_else(no_ballots),
         wanted: wish.and_then(|wish| wish.wanted.clone()),
         // The operator spoke of the first primary, and not of a candidate that has become one.
-        asserted_dead: attempt.opening.asserted_dead && attempt.stage.entry_nine().is_none(),
+        asserted_dead: attempt.opening.asserted_dead
+            && attempt.stage.point_of_no_return().is_none(),
         interval_waived: attempt.opening.interval_waived,
         leaves_read_only: attempt.opening.leaves_read_only,
         detected_us: Micros(0),

@@ -271,8 +271,10 @@ pub fn loss(cluster: &ClusterState, attempt: &Attempt, target: &GtidSet) -> Stri
     // What the first primary took with it stays lost under another candidate.
     let is_replacement =
         matches!(attempt.opening.cause, crate::model::Cause::CandidateReplaced { .. });
-    let before =
-        cluster.last_closed().filter(|_| is_replacement).and_then(|it| it.stage.entry_nine());
+    let before = cluster
+        .last_closed()
+        .filter(|_| is_replacement)
+        .and_then(|it| it.stage.point_of_no_return());
     let before = before.map(|entry| entry.election.loss.clone()).filter(|loss| !loss.is_empty());
     before.into_iter().chain(unknown).chain(left).chain(drained).collect::<Vec<_>>().join("; ")
 }

@@ -427,7 +427,8 @@ pub fn repoint(cluster: &ClusterState, view: &ClusterView, election: &Election) 
     });
     let is_uncalled = |attempt: &&Attempt| {
         let mut calls = attempt.steps.iter().filter_map(|step| step.goal.hook());
-        attempt.stage.entry_nine().is_some() && !calls.any(|it| it.event == HookEvent::Promoting)
+        attempt.stage.point_of_no_return().is_some()
+            && !calls.any(|it| it.event == HookEvent::Promoting)
     };
     let late = attempt.filter(is_uncalled).map(|_| promoting(cluster, &election.candidate));
     let old = cluster.attempt.as_ref().map(|attempt| &attempt.old_primary).or(cluster.primary());

@@ -396,7 +396,7 @@ mod tests {
         }
     }
 
-    /// The order by which db3 follows db2 past entry 9, and its end with this uptime.
+    /// The order by which db3 follows db2 past the point of no return, and its end with this uptime.
     fn following(group: &Group, uptime: u64) -> (StepOrder, StepOutcome) {
         let view = view(group, bereft());
         let (cluster, seen) = view.cluster(&"app1".into()).unwrap();

@@ -97,7 +97,7 @@ fn attempt_is_undone_when_a_required_script_failed_three_times() {
     assert_eq!(moves(&group), ["propose undo"]);
 }
 
-/// Past entry 9, with the candidate open.
+/// Past the point of no return, with the candidate open.
 fn repointing(hooks: Vec<HookDefinition>) -> Group {
     let mut group = group(hooks);
     freeze(&mut group);
@@ -125,7 +125,7 @@ fn attempt_is_closed_once_all_scripts_were_told_in_their_order() {
 }
 
 #[test]
-fn failing_script_past_entry_nine_is_tried_once_or_three_times_and_blocks_nothing() {
+fn failing_script_past_the_point_of_no_return_is_tried_once_or_three_times_and_blocks_nothing() {
     for (required, tries) in [(false, 1), (true, 3)] {
         let mut group = repointing(vec![hook("dns", &[HookEvent::Published], required)]);
         for _ in 0..tries {
@@ -280,7 +280,7 @@ fn address_is_given_to_the_new_primary_before_it_is_open_and_once_its_commits_wi
     assert_eq!(promote, steps);
 }
 
-/// Passes entry 9 as a leader would.
+/// Passes the point of no return as a leader would.
 fn pass(group: &mut Group) {
     let view = bereft_view(group);
     let (cluster, seen) = super::parts(&view);

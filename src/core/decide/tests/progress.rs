@@ -478,7 +478,7 @@ fn recovery_runs_its_steps_in_order_and_passes_when_they_are_met() {
     group.meet("apply", &run(1, 12));
     let Command::PassPointOfNoReturn { executed, steps, .. } = proposed(&bereft_view(&group))
     else {
-        panic!("entry 9");
+        panic!("the point of no return");
     };
     assert_eq!(executed, run(1, 12));
     let goals: Vec<_> = steps.iter().map(|s| format!("{} {}", s.goal.code(), s.target)).collect();
@@ -558,7 +558,7 @@ fn address_that_cannot_be_taken_keeps_nobody_waiting() {
 }
 
 #[test]
-fn past_entry_nine_nothing_is_undone_however_long_it_takes() {
+fn past_the_point_of_no_return_nothing_is_undone_however_long_it_takes() {
     let mut view = bereft_view(&Group::passed());
     seen(&mut view).progress_at = NOW.minus(Millis(90_000));
     assert_eq!(short(&next(&view)), ["run detach db2", "run follow db3"]);
@@ -586,7 +586,7 @@ fn repointing_five() -> Group {
     }
     let election =
         crate::model::Election { recruits: names(&[2, 3, 4]), ..crate::fixture::election() };
-    let entry = crate::model::EntryNine { election: election.clone(), executed: run(1, 9) };
+    let entry = crate::model::PointOfNoReturn { election: election.clone(), executed: run(1, 9) };
     let view = bereft_view(&group);
     let steps = stage::repoint(group.cluster(), super::parts(&view).1, &election);
     if let Some(attempt) = &mut group.cluster_mut().attempt {

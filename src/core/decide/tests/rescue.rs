@@ -378,7 +378,7 @@ fn copy_of_the_log_is_read_where_the_log_itself_is_not() {
 }
 
 #[test]
-fn entry_nine_is_refused_without_the_rescue_unless_that_failed_and_is_not_needed() {
+fn point_of_no_return_is_refused_without_the_rescue_unless_that_failed_and_is_not_needed() {
     for (is_needed, fails, is_passed) in
         [(false, false, false), (false, true, true), (true, true, false)]
     {

@@ -359,7 +359,7 @@ fn steps_follow_one_another_and_writes_end_last() {
     assert_eq!(moves(&group), ["run stop_receiver db2"]);
     assert_eq!(stop(&group).last_writes, None, "they are where they are needed");
     group.meet("stop_receiver", &run(1, 12));
-    // Clients wait: entry 9 does not wait for the election to be agreed, and is nothing without it.
+    // Clients wait: the point of no return does not wait for the election to be agreed, and is nothing without it.
     assert_eq!(moves(&group), ["propose elect, pass_point_of_no_return"]);
     let [Move::ProposeInTurn { commands }] = &next(&at_work(&group))[..] else { panic!("two") };
     assert!(matches!(group.apply(commands[1].clone()), Reply::Rejected { .. }));

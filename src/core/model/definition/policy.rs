@@ -178,7 +178,7 @@ pub struct Policy {
     pub step_deadline_ms: Millis,
     /// In `quorum` mode: how long promotion waits for the fence, which is not needed for safety.
     pub fence_patience_ms: Millis,
-    /// Before entry 9: an attempt without progress for this long is undone.
+    /// Before the point of no return: an attempt without progress for this long is undone.
     pub progress_budget_ms: Millis,
     /// Pause after an undone attempt before the next one opens by itself.
     pub retry_pause_ms: Millis,

@@ -29,7 +29,7 @@ impl Invariant for Account {
         let Some(attempt) = cluster.attempt.as_ref().filter(|it| it.epoch() == token.epoch) else {
             return Ok(());
         };
-        let Some(entry) = attempt.stage.entry_nine() else { return Ok(()) };
+        let Some(entry) = attempt.stage.point_of_no_return() else { return Ok(()) };
         let Some(old) = world.ix(&attempt.old_primary).filter(|old| old != server) else {
             return Ok(());
         };

@@ -1,4 +1,4 @@
-//! Invariant 8: establish in this order: entry 9, acknowledgers, semi-sync, writable, published. An
+//! Invariant 8: establish in this order: the point of no return, acknowledgers, semi-sync, writable, published. An
 //! opening that was on its way for long, to a server that hung or was cut off, is judged by what it
 //! rested on when it was sent; and if its server was revoked meanwhile, nobody may acknowledge what it
 //! lets in (docs/internals/safety-argument.md, a statement that comes late).
@@ -107,7 +107,7 @@ impl Establish {
         let is_late = token.epoch < cluster.epoch;
         let is_logged = cluster.regimes.iter().any(|regime| regime.primary == *name);
         if !(is_logged || is_late && self.primaries.contains(&(token.epoch, ix))) {
-            return Err(format!("{name} is opened without entry 9"));
+            return Err(format!("{name} is opened without the point of no return"));
         }
         let server = &world.servers[ix];
         if (server.sync_binlog, server.flush_log) != (1, 1) || server.has_unflushed {
@@ -154,9 +154,9 @@ fn publishes(cluster: &ClusterState, token: Token) -> Result<(), String> {
         .steps
         .iter()
         .any(|step| matches!(step.goal, StepKind::OpenForWrites { .. }) && step.met().is_some());
-    let is_left = attempt.opening.leaves_read_only && attempt.stage.entry_nine().is_some();
+    let is_left = attempt.opening.leaves_read_only && attempt.stage.point_of_no_return().is_some();
     // A primary that is closed as planned answers nobody: its address may lead on before that.
-    let is_closed = attempt.closed().is_some() && attempt.stage.entry_nine().is_some();
+    let is_closed = attempt.closed().is_some() && attempt.stage.point_of_no_return().is_some();
     match is_open || is_left || is_closed || token.epoch != attempt.epoch() {
         true => Ok(()),
         false => Err(format!("{} is published before it is open", attempt.id)),

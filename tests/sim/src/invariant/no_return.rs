@@ -1,6 +1,6 @@
-//! Invariant 9: past entry 9 an attempt is finished or superseded, never undone; and entry 9 is made
-//! only once the candidate has applied all that was received (invariant 7). That of a switchover is
-//! made only once it has all that the old primary acknowledged, in every mode.
+//! Invariant 9: past the point of no return an attempt is finished or superseded, never undone. An attempt passes
+//! that point only once the candidate has applied all received transactions (invariant 7). In a switchover the candidate
+//! must have every transaction that the old primary acknowledged, in every mode.
 
 use conclave_core::{
     model::{Outcome, Stage},
@@ -30,7 +30,8 @@ impl Invariant for NoReturn {
         if new.regimes.len() > 1 && new.attempt.is_none() {
             return Err("more than one regime without an open attempt".into());
         }
-        let Some(was) = old.attempt.as_ref().filter(|open| open.stage.entry_nine().is_some())
+        let Some(was) =
+            old.attempt.as_ref().filter(|open| open.stage.point_of_no_return().is_some())
         else {
             return Ok(());
         };
@@ -41,7 +42,7 @@ impl Invariant for NoReturn {
                 Err(format!("{} went back to {}", is.id, is.stage.code()))
             }
             (Stage::Promote { .. } | Stage::Repoint { .. }, Some(Outcome::Aborted { .. })) => {
-                Err(format!("{} was aborted past entry 9", is.id))
+                Err(format!("{} was aborted past the point of no return", is.id))
             }
             (
                 Stage::Promote { .. } | Stage::Repoint { .. },
@@ -54,7 +55,7 @@ impl Invariant for NoReturn {
 /// The candidate has applied the target.
 fn is_level(cluster: Option<&ClusterState>, world: &World) -> Result<(), String> {
     let attempt = cluster.and_then(|cluster| cluster.attempt.as_ref());
-    let entry = attempt.and_then(|attempt| Some((attempt, attempt.stage.entry_nine()?)));
+    let entry = attempt.and_then(|attempt| Some((attempt, attempt.stage.point_of_no_return()?)));
     let Some((attempt, election)) = entry.map(|(attempt, entry)| (attempt, &entry.election)) else {
         return Ok(());
     };
@@ -75,7 +76,7 @@ fn has_the_last_write(cluster: Option<&ClusterState>, world: &World) -> Result<(
     let attempt = cluster.and_then(|cluster| cluster.attempt.as_ref());
     let planned = attempt.filter(|attempt| attempt.opening.cause.switchover().is_some());
     let Some(attempt) = planned else { return Ok(()) };
-    let candidate = attempt.stage.entry_nine().map(|entry| &entry.election.candidate);
+    let candidate = attempt.stage.point_of_no_return().map(|entry| &entry.election.candidate);
     let servers = world.ix(&attempt.old_primary).zip(candidate.and_then(|name| world.ix(name)));
     let Some((old, new)) = servers.map(|(old, new)| (&world.servers[old], &world.servers[new]))
     else {

@@ -45,7 +45,7 @@ impl Invariant for Readmission {
         let is_locked =
             world.ix(source).is_some_and(|ix| world.servers[ix].locked.contains(server));
         let regime = cluster.regimes.iter().find(|regime| regime.primary == *source);
-        // The candidate of a switchover takes no writes yet: entry 9 logs those that are there.
+        // The candidate of a switchover takes no writes yet: the point of no return logs those that are there.
         let is_ahead = regime.is_none()
             && cluster.attempt.as_ref().is_some_and(|attempt| attempt.moves_ahead(wanted));
         if !is_locked && !is_ahead && !regime.is_some_and(|regime| regime.ackers.contains(name)) {

@@ -9,7 +9,7 @@ use conclave_core::{
 use super::{Event, Invariant, of};
 use crate::world::World;
 
-/// When the last failover of the group's own accord passed entry 9.
+/// When the last failover of the group's own accord passed the point of no return.
 #[derive(Default)]
 pub struct Time {
     last: Option<Millis>,

@@ -427,7 +427,7 @@ fn candidate_that_lacks_transactions_gets_them_from_the_most_advanced_replica() 
     run.world(|world| world.kill_server(0));
     promoted(&mut run, 10_000);
     let attempt = run.state().history.pop_back();
-    let donors = attempt.and_then(|a| Some(a.stage.entry_nine()?.election.donor.clone()));
+    let donors = attempt.and_then(|a| Some(a.stage.point_of_no_return()?.election.donor.clone()));
     assert_eq!(donors, Some(Some("db3".into())));
 }
 

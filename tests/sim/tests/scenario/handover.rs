@@ -55,7 +55,7 @@ fn leader_without_a_way_to_the_dead_primarys_host_lets_another_fence_it() {
     run.settle(30_000);
 }
 
-/// Entry 9 is passed, and nobody else may be promoted any more.
+/// The point of no return is passed, and nobody else may be promoted any more.
 #[test]
 fn leader_that_loses_its_way_to_the_candidate_in_the_middle_lets_another_finish() {
     for step in ["detach", "open_for_writes"] {

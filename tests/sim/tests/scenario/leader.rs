@@ -183,7 +183,7 @@ fn freeze_of_a_leader_that_stalled_is_given_up_if_the_primary_is_well_again() {
 }
 
 #[test]
-fn candidate_lost_for_good_past_entry_nine_is_superseded() {
+fn candidate_lost_for_good_past_the_point_of_no_return_is_superseded() {
     for step in ["detach", "follow", "open_for_writes", "take_vip"] {
         let mut run = Run::new(&Setup::quorum_of_five().traced());
         // Of a server that has just booted a restart could not be told.
@@ -195,7 +195,7 @@ fn candidate_lost_for_good_past_entry_nine_is_superseded() {
         });
         run.until(5_000, step, |world| world.ambush.is_none());
         let lost = run.primary_ix();
-        assert_ne!(lost, 0, "{step}: past entry 9");
+        assert_ne!(lost, 0, "{step}: past the point of no return");
         run.world(|world| world.power_off(lost));
         super::closed(&mut run, 30_000, 2);
         assert!(![0, lost].contains(&run.primary_ix()), "{step}");

@@ -118,7 +118,7 @@ fn disk_that_is_gone_is_told_and_limits_of_the_loss_refuse_then() {
         let attempt = &state.history[0];
         assert_eq!(run.primary() == "db2", is_promoted);
         if is_promoted {
-            let loss = &attempt.stage.entry_nine().expect("it was passed").election.loss;
+            let loss = &attempt.stage.point_of_no_return().expect("it was passed").election.loss;
             assert!(loss.contains("there is no binary log"), "{loss}");
             continue;
         }

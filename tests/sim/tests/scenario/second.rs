@@ -1,4 +1,4 @@
-//! The attempt after one that passed entry 9: its candidate, or who was to acknowledge its writes,
+//! The attempt after one that passed the point of no return: its candidate, or who was to acknowledge its writes,
 //! is lost before it is opened.
 
 use conclave_core::model::Mode;
@@ -11,7 +11,7 @@ use conclave_sim::{
 
 use super::{closed, cut_managers_from, isolate};
 
-/// db1 is cut off from all but its clients, db2 passes entry 9 and dies before it is opened, while
+/// db1 is cut off from all but its clients, db2 passes the point of no return and dies before it is opened, while
 /// the others still have db1 as their source.
 fn candidate_lost(setup: &Setup) -> Run {
     let mut run = Run::new(setup);
@@ -86,7 +86,8 @@ fn undone_second_attempt_lets_nobody_read_from_the_first_primary() {
 }
 
 #[test]
-fn candidate_without_anybody_to_acknowledge_waits_past_entry_9_until_somebody_is_back() {
+fn candidate_without_anybody_to_acknowledge_waits_past_the_point_of_no_return_until_somebody_is_back()
+ {
     let mut run = Run::new(&Setup::quorum().traced());
     run.pass(3_000);
     run.world(|world| world.kill_server(0));

@@ -97,7 +97,8 @@ fn replica_that_is_down_does_not_keep_the_others_from_a_switchover() {
 }
 
 #[test]
-fn candidate_of_a_switchover_lost_for_good_past_entry_9_is_superseded_with_the_old_primarys_help() {
+fn candidate_of_a_switchover_lost_for_good_past_the_point_of_no_return_is_superseded_with_the_old_primarys_help()
+ {
     for step in ["cut_clients", "open_for_writes", "detach", "take_vip"] {
         let setup = Setup::quorum().policy(|policy| policy.last_failover_minutes = 480).traced();
         let mut run = Run::new(&setup);
@@ -109,7 +110,7 @@ fn candidate_of_a_switchover_lost_for_good_past_entry_9_is_superseded_with_the_o
         });
         switch(&mut run, Some("db2"));
         run.until(8_000, step, |world| world.ambush.is_none());
-        assert_eq!(run.primary(), "db2", "{step}: past entry 9");
+        assert_eq!(run.primary(), "db2", "{step}: past the point of no return");
         run.world(|world| world.power_off(1));
         closed(&mut run, 30_000, 2);
         assert_eq!((run.primary(), outcomes(&run)), ("db3".into(), vec!["superseded", "promoted"]));
@@ -186,11 +187,11 @@ fn assert_undone(run: &mut Run, what: &str) {
     run.settle(10_000);
 }
 
-/// Undone, unless entry 9 was passed before the blow was felt.
+/// Undone, unless the point of no return was passed before the blow was felt.
 fn assert_undone_or_over(run: &mut Run, what: &str) {
     let state = run.state();
     let first = state.closed().next().or(state.attempt.as_ref()).expect("an attempt");
-    match first.stage.entry_nine() {
+    match first.stage.point_of_no_return() {
         None => assert_undone(run, what),
         Some(_) => assert_over(run, what),
     }
@@ -205,7 +206,8 @@ fn assert_over(run: &mut Run, what: &str) {
 }
 
 #[test]
-fn server_that_refuses_in_any_step_of_a_switchover_undoes_it_before_entry_9_and_not_after_it() {
+fn server_that_refuses_in_any_step_of_a_switchover_undoes_it_before_the_point_of_no_return_and_not_after_it()
+ {
     let of_server = [Moment::BeforeLock, Moment::BeforeAct, Moment::BeforeReadBack];
     for moment in of_server {
         for step in BEFORE {
