@@ -16,23 +16,33 @@ const STEADY: Micros = Micros(5_000_000);
 /// The greatest lag of a relay at which its replicas return to it.
 const LAG_SECONDS: u64 = 2;
 
+/// The rule for the source of a replica, in attempts and in repair tasks: its nearest declared relay that is `usable`.
+/// `None`: it replicates from `primary`.
+fn wanted_relay<'a>(
+    cluster: &'a ClusterState,
+    primary: &ServerName,
+    (server, facts): (&ServerName, &ServerFacts),
+    usable: impl FnMut(&&'a ServerDefinition) -> bool,
+) -> Option<&'a ServerDefinition> {
+    // An acker first stops acknowledging, which it does as a replica of the primary.
+    if is_acker(cluster, server) || facts.goes_by_place() {
+        return None;
+    }
+    cluster.definition.relays_of(server, primary).into_iter().find(usable)
+}
+
 /// The server that `server` should replicate from now. `None`: `server` is the primary.
 pub fn source<'a>(
     case: Case<'a>,
     primary: &ServerName,
     (server, facts): (&ServerName, &ServerFacts),
 ) -> Option<&'a ServerDefinition> {
-    let definition = &case.cluster.definition;
-    let direct = definition.server(primary).filter(|_| server != primary)?;
-    // An acker first stops acknowledging, which it does as a replica of the primary.
-    if is_acker(case.cluster, server) || facts.goes_by_place() {
-        return Some(direct);
-    }
+    let direct = case.cluster.definition.server(primary).filter(|_| server != primary)?;
     let works = |relay: &&ServerDefinition| match follows(facts, relay) {
         true => !has_failed(case, &relay.name),
         false => can_take(case, &relay.name, (server, facts)),
     };
-    Some(definition.relays_of(server, primary).into_iter().find(works).unwrap_or(direct))
+    Some(wanted_relay(case.cluster, primary, (server, facts), works).unwrap_or(direct))
 }
 
 /// The declared relay that `server` replicates from.
@@ -63,11 +73,14 @@ pub fn kept_relay<'a>(
     seen: &ClusterView,
     (server, candidate): (&ServerName, &ServerName),
 ) -> Option<&'a ServerName> {
-    let facts = seen.last_facts(server).filter(|facts| !facts.goes_by_place())?;
-    let relay = &relay_in_use(cluster, candidate, (server, facts))?.name;
-    let takes_part = member_relays(cluster, server).any(|it| it.name == *relay)
-        && seen.last_facts(relay).is_some();
-    (takes_part && !is_acker(cluster, server)).then_some(relay)
+    let facts = seen.last_facts(server)?;
+    // An attempt moves no replica to a relay.
+    let takes_part = |relay: &&ServerDefinition| {
+        follows(facts, relay)
+            && member_relays(cluster, server).any(|it| it.name == relay.name)
+            && seen.last_facts(&relay.name).is_some()
+    };
+    wanted_relay(cluster, candidate, (server, facts), takes_part).map(|relay| &relay.name)
 }
 
 /// The declared relays of `server` that are full members, and are not being replaced as primary.
