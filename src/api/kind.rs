@@ -4,8 +4,8 @@
 use conclave_core::model::Mode;
 
 use super::document::{
-    AttemptDocument, BallotDocument, ClusterDocument, HardenDocument, ManagerDocument,
-    ReportDocument, ServerDocument, StepDocument,
+    AttemptDocument, BallotDocument, ClusterDocument, FindingDocument, HardenDocument,
+    ManagerDocument, ReasonDocument, ReportDocument, ServerDocument, StepDocument,
 };
 
 /// Defines an enum whose variants have codes, with the conversions in both directions.
@@ -18,6 +18,9 @@ macro_rules! coded {
         }
 
         impl $name {
+            /// Every variant.
+            pub const ALL: &[Self] = &[$(Self::$variant,)+];
+
             /// The value in a document.
             pub fn code(self) -> &'static str {
                 match self {
@@ -186,6 +189,56 @@ coded! {
     }
 }
 
+coded! {
+    /// The refusals and problems that clients tell apart. `conclave explain CODE` describes each one.
+    Reason {
+        /// The last-failover interval has not ended.
+        LastFailoverInterval = "gate.last_failover_interval",
+        /// The leader has just stalled.
+        LeaderStalled = "gate.leader_stalled",
+        /// Too few managers would be left.
+        NoMajority = "gate.no_majority",
+        /// An operator must start each failover.
+        NotAutomatic = "gate.not_automatic",
+        /// An operator has paused failovers.
+        Paused = "gate.paused",
+        /// The last attempt has just been undone.
+        RetryPause = "gate.retry_pause",
+        /// A replica has errant transactions.
+        Errant = "problem.errant",
+        /// The managers know no primary.
+        NoPrimary = "problem.no_primary",
+        /// Another failover manager watches the primary.
+        OtherManager = "problem.other_manager",
+        /// Some managers suspect the primary.
+        PrimaryDoubtful = "problem.primary_doubtful",
+        /// The primary is confirmed down.
+        PrimaryDown = "problem.primary_down",
+        /// The managers do not reach the primary.
+        PrimaryUnreachable = "problem.primary_unreachable",
+        /// A replica does not replicate.
+        ReplicaBroken = "problem.replica_broken",
+        /// A server does not answer.
+        ServerUnreachable = "problem.server_unreachable",
+        /// More than one server is writable.
+        TwoWritable = "problem.two_writable",
+    }
+}
+
+impl ReasonDocument {
+    /// Whether it has this code.
+    pub fn is(&self, reason: Reason) -> bool {
+        self.code == reason.code()
+    }
+}
+
+impl FindingDocument {
+    /// [`FindingDocument::code`] as a type.
+    pub fn reason(&self) -> Option<Reason> {
+        Reason::of(self.code.as_deref()?)
+    }
+}
+
 impl ManagerDocument {
     /// Whether the manager has this role.
     pub fn is(&self, role: ManagerRole) -> bool {
@@ -258,5 +311,19 @@ impl HardenDocument {
     /// Whether the cluster is in `quorum` mode.
     pub fn is_quorum(&self) -> bool {
         self.mode == Mode::Quorum.as_str()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Reason;
+    use crate::api::catalogue;
+
+    #[test]
+    fn every_reason_has_the_code_of_a_refusal_or_problem() {
+        let codes: Vec<_> = catalogue::all().iter().map(|entry| entry.code).collect();
+        for reason in Reason::ALL {
+            assert!(codes.contains(&reason.code()), "{reason:?}");
+        }
     }
 }

@@ -1,8 +1,11 @@
 //! Whether a failover would work now: the one-line answer, and the reasons behind it.
 
 use super::layout::{Paint, reason, width_of, wrap};
-use crate::api::document::{
-    ClusterDocument, ForecastDocument, Health, ProblemDocument, ReasonDocument, StatusDocument,
+use crate::api::{
+    document::{
+        ClusterDocument, ForecastDocument, Health, ProblemDocument, ReasonDocument, StatusDocument,
+    },
+    kind::Reason,
 };
 
 /// How far a cluster is protected against the failure of its primary; the worst comes first.
@@ -39,7 +42,7 @@ impl Protection {
         };
         let to = cluster.forecasts.iter().find_map(|forecast| forecast.to.as_ref());
         let refused = cluster.forecasts.iter().find(|forecast| forecast.to.is_none());
-        if has_problem(cluster, "problem.primary_down") {
+        if has_problem(cluster, Reason::PrimaryDown) {
             let failover = if to.is_some() { "has started yet" } else { "is possible" };
             return (Self::Missing, format!("{primary} is down, and no failover {failover}"));
         }
@@ -87,8 +90,8 @@ fn backlog(forecast: &ForecastDocument) -> String {
     forecast.catch_up_ms.map(clause).unwrap_or_default()
 }
 
-fn has_problem(cluster: &ClusterDocument, code: &str) -> bool {
-    cluster.problems.iter().any(|problem| problem.reason.code == code)
+fn has_problem(cluster: &ClusterDocument, reason: Reason) -> bool {
+    cluster.problems.iter().any(|problem| problem.reason.is(reason))
 }
 
 /// The refusals of all forecasts, each once.

@@ -110,9 +110,9 @@ fn blocked(block: &WriteBlockDocument, ending: Option<Ending>) -> String {
 fn times(report: &ReportDocument) -> String {
     if report.write_block.is_some() || report.is_switchover() {
         let ended = report.ended_at_us.map(|us| ms(i64::try_from(us).unwrap_or(i64::MAX)));
-        return match (ended, report.outcome.as_str()) {
+        return match (ended, report.ending()) {
             (Some(us), _) => format!("{us} in total"),
-            (None, "open") => "still running".into(),
+            (None, Some(Ending::Open)) => "still running".into(),
             (None, _) => "unknown, because the leader changed".into(),
         };
     }

@@ -12,7 +12,7 @@ use crate::{
         AttemptDocument, BallotDocument, ClusterDocument, ClusterListDocument, GroupDocument,
         Health, ManagerDocument, ProblemDocument, ReasonDocument, StatusDocument,
     },
-    api::kind::{ManagerRole, Vote},
+    api::kind::{ManagerRole, Reason, Vote},
     clock::utc,
 };
 
@@ -196,11 +196,11 @@ fn cluster(cluster: &ClusterDocument, paint: Paint) -> String {
     // During a failover, its steps take the place of the forecasts.
     let forecasts = if cluster.attempt.is_some() { &[] } else { &cluster.forecasts[..] };
     let refusals = protection::refusals(forecasts);
-    let is_told = |code: &str| refusals.iter().any(|refusal| refusal.code == code);
-    if let Some(by) = cluster.paused.as_ref().filter(|_| !is_told("gate.paused")) {
+    let is_told = |reason| refusals.iter().any(|refusal| refusal.is(reason));
+    if let Some(by) = cluster.paused.as_ref().filter(|_| !is_told(Reason::Paused)) {
         out += &wrap(&format!("  {} ", paint.odd("PAUSED")), 4, &format!("by {by}"));
     }
-    if !cluster.automatic && !is_told("gate.not_automatic") {
+    if !cluster.automatic && !is_told(Reason::NotAutomatic) {
         let text = "an operator must start each failover";
         out += &wrap(&format!("  {} ", paint.odd("NOT AUTOMATIC")), 4, text);
     }
@@ -241,7 +241,7 @@ fn apart(is_wanted: bool, text: String) -> String {
 
 /// The rest of the last-failover interval, unless one of the refusals gives it.
 pub(super) fn countdown(left_s: u64, refusals: &[&ReasonDocument]) -> String {
-    if left_s == 0 || refusals.iter().any(|it| it.code == "gate.last_failover_interval") {
+    if left_s == 0 || refusals.iter().any(|it| it.is(Reason::LastFailoverInterval)) {
         return String::new();
     }
     let left = conclave_core::model::reason::left(left_s);

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::api::{
     document::{ClusterDocument, ServerDocument},
-    kind::{Role, SemiSync},
+    kind::{Reason, Role, SemiSync},
 };
 
 const HEAD: [&str; 8] =
@@ -43,17 +43,16 @@ pub(super) fn tree(cluster: &ClusterDocument, paint: Paint) -> String {
 }
 
 fn details(cluster: &ClusterDocument, server: &ServerDocument) -> Vec<String> {
-    let is_told = |code: &str| {
+    let is_told = |reason| {
         let mut reasons = cluster.problems.iter().map(|problem| &problem.reason);
-        reasons.any(|it| it.code == code && it.server.as_ref() == Some(&server.name))
+        reasons.any(|it| it.is(reason) && it.server.as_ref() == Some(&server.name))
     };
     let mut out = Vec::new();
-    let code =
-        if server.is_reached { "problem.replica_broken" } else { "problem.server_unreachable" };
-    if short_state(server) != server.state && !is_told(code) {
+    let reason = if server.is_reached { Reason::ReplicaBroken } else { Reason::ServerUnreachable };
+    if short_state(server) != server.state && !is_told(reason) {
         out.push(server.state.clone());
     }
-    let errant = server.errant.as_ref().filter(|it| it.count > 0 && !is_told("problem.errant"));
+    let errant = server.errant.as_ref().filter(|it| it.count > 0 && !is_told(Reason::Errant));
     out.extend(errant.map(|errant| format!("errant transactions: {}", errant.set)));
     out.extend(verdict(server.extra.as_ref()));
     out

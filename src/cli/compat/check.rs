@@ -14,6 +14,7 @@ use crate::{
         build, check,
         desk::Findings,
         document::{CheckDocument, ClusterDocument, FindingDocument, Health},
+        kind::Reason,
     },
     cli::{Done, Failure, check as asked, reach::Managers},
     config::mha::{LogLevel, Server},
@@ -171,19 +172,16 @@ pub(super) fn look_over(site: &Site, look: &Look, need: Need, journal: &Journal)
     let lag_s = need.lag_s.unwrap_or(u64::MAX);
     let mut found = check::replication(&look.view, name, lag_s, &look.entries);
     // One process repairs nothing before a failover.
-    for finding in
-        found.findings.iter_mut().filter(|it| it.code.as_deref() == Some("problem.two_writable"))
-    {
+    for finding in found.findings.iter_mut().filter(|it| it.reason() == Some(Reason::TwoWritable)) {
         finding.remedy = "SET GLOBAL read_only = 1 on that slave".into();
     }
     // The file's own rules may refuse a topology that a group would accept.
-    let unadopted =
-        found.findings.iter_mut().filter(|it| it.code.as_deref() == Some("problem.no_primary"));
+    let unadopted = found.findings.iter_mut().filter(|it| it.reason() == Some(Reason::NoPrimary));
     for (finding, why) in unadopted.zip(&look.trouble) {
         finding.what = Problem::NoPrimary { why: why.clone() }.sentence();
     }
     // One process has nobody to lose.
-    found.findings.retain(|finding| finding.code.as_deref() != Some("gate.no_majority"));
+    found.findings.retain(|finding| finding.reason() != Some(Reason::NoMajority));
     let cluster = document(look);
     let mut hosts = check::hosts(name, 0, &look.tried);
     // With GTIDs MHA does without SSH. Here a dead master's last events are saved by it, and mysqld is ended.
@@ -220,11 +218,11 @@ fn is_tolerated(site: &Site, look: &Look, need: Need, finding: &FindingDocument)
         return true;
     }
     let link = facts.and_then(|facts| facts.replica.as_ref());
-    match finding.code.as_deref() {
+    match finding.reason() {
         // A failover makes it read-only.
-        Some("problem.two_writable") => true,
+        Some(Reason::TwoWritable) => true,
         // Threads that merely stand still are started in a failover, and a dead master has nobody connected.
-        Some("problem.replica_broken") => {
+        Some(Reason::ReplicaBroken) => {
             let is_still = |link: &ReplicaFacts| !matches!(link.applier, Applier::Broken { .. });
             need.lag_s.is_none() && link.is_some_and(is_still)
         }
@@ -270,14 +268,15 @@ fn tell(
 /// operator has chosen, or that pass by themselves, do not count.
 fn blockers(cluster: &ClusterDocument) -> Vec<String> {
     let chosen = [
-        "gate.paused",
-        "gate.not_automatic",
-        "gate.last_failover_interval",
-        "gate.retry_pause",
-        "gate.leader_stalled",
+        Reason::Paused,
+        Reason::NotAutomatic,
+        Reason::LastFailoverInterval,
+        Reason::RetryPause,
+        Reason::LeaderStalled,
     ];
     let refusals = cluster.forecasts.iter().take(1).flat_map(|forecast| &forecast.refusals);
-    refusals.map(|it| it.code.clone()).filter(|code| !chosen.contains(&code.as_str())).collect()
+    let others = refusals.filter(|it| !chosen.iter().any(|reason| it.is(*reason)));
+    others.map(|it| it.code.clone()).collect()
 }
 
 fn sentence(finding: &FindingDocument) -> String {

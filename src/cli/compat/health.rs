@@ -16,7 +16,10 @@ use std::{
 };
 
 use super::journal::Journal;
-use crate::api::document::{ClusterDocument, StatusDocument};
+use crate::api::{
+    document::{ClusterDocument, StatusDocument},
+    kind::Reason,
+};
 
 /// MHA's words, with their exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,30 +194,30 @@ pub(super) fn of_cluster(cluster: &ClusterDocument) -> (State, Vec<String>) {
 /// The same, whether or not anybody would do something about it.
 pub(super) fn of_primary(cluster: &ClusterDocument) -> (State, Vec<String>) {
     let failover = cluster.attempt.as_ref().filter(|attempt| !attempt.is_switchover());
-    let problem = |codes: &[&str]| {
-        let named = |code: &String| codes.contains(&code.as_str());
-        let found = cluster.problems.iter().find(|problem| named(&problem.reason.code));
-        found.map(|problem| problem.reason.sentence.clone())
+    let problem = |wanted: &[Reason]| {
+        let mut reasons = cluster.problems.iter().map(|problem| &problem.reason);
+        let found = reasons.find(|it| wanted.iter().any(|reason| it.is(*reason)));
+        found.map(|it| it.sentence.clone())
     };
     if let Some(attempt) = failover {
         let note = format!("failover {} is in stage {}", attempt.id, attempt.stage);
         return (State::FailoverRunning, vec![note]);
     }
     if cluster.primary.is_none() {
-        let why = problem(&["problem.no_primary"]);
+        let why = problem(&[Reason::NoPrimary]);
         return (State::InitializingMonitor, why.into_iter().collect());
     }
-    if let Some(why) = problem(&["problem.other_manager"]) {
+    if let Some(why) = problem(&[Reason::OtherManager]) {
         return (State::ConfigError, vec![why]);
     }
-    if let Some(why) = problem(&["problem.primary_down"]) {
+    if let Some(why) = problem(&[Reason::PrimaryDown]) {
         return (State::PingFailed, vec![why]);
     }
     // Who cannot say for sure that it is down, as with a secondary check that fails, says nothing of it.
     let mut servers = cluster.servers.iter();
     let silent =
         servers.find(|server| Some(&server.name) == cluster.primary.as_ref() && !server.is_reached);
-    let doubt = problem(&["problem.primary_unreachable", "problem.primary_doubtful"]);
+    let doubt = problem(&[Reason::PrimaryUnreachable, Reason::PrimaryDoubtful]);
     match doubt.or_else(|| silent.map(|server| format!("{}: {}", server.name, server.state))) {
         Some(why) => (State::PingFailing, vec![why]),
         None => (State::PingOk, Vec::new()),

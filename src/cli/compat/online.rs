@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{faces::Faces, journal::Journal, look, options::Given, site::Site};
 use crate::{
     adapters::{clock::SystemClock, mysql::MysqlPort},
+    api::kind::Reason,
     cli::Failure,
 };
 use conclave_core::ports::Place;
@@ -32,9 +33,8 @@ impl Checks<'_> {
         let cluster = self.faces.cluster;
         let mut reasons = cluster.problems.iter().map(|problem| &problem.reason);
         // A group goes on without drained servers, and repairs the others afterwards.
-        let broken = reasons
-            .find(|it| it.code == "problem.replica_broken")
-            .filter(|_| self.site.group.is_none());
+        let broken =
+            reasons.find(|it| it.is(Reason::ReplicaBroken)).filter(|_| self.site.group.is_none());
         if let Some(reason) = broken {
             return refuse(format!(
                 "Every slave must replicate before a switch: {}",

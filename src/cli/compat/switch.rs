@@ -33,6 +33,7 @@ use super::{
 use crate::{
     api::{
         document::{ClusterDocument, PlanDocument, ReasonDocument},
+        kind::Reason,
         pb::{End, FailoverRequest, Progress, SwitchoverRequest, admin_client::AdminClient},
     },
     cli::{
@@ -45,9 +46,6 @@ use crate::{
 /// How long a dead master may take to be found dead by everybody.
 const VERDICT: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(50);
-/// What an operator is asked to confirm, and a refusal that he may waive.
-const TOO_SOON: &str = "gate.last_failover_interval";
-
 pub(super) async fn run(given: &Given, start: Start) -> Done {
     let is_dead = match given.text("master_state") {
         Some("dead") => true,
@@ -327,7 +325,8 @@ impl Switch<'_> {
             leave_read_only: self.given.has("skip_disable_read_only"),
         };
         let mut plan = self.failover_plan(managers, &ask).await?;
-        let is_too_soon = plan.refusals.iter().any(|refusal| refusal.code == TOO_SOON);
+        let is_too_soon =
+            plan.refusals.iter().any(|refusal| refusal.is(Reason::LastFailoverInterval));
         if is_too_soon && self.is_interactive {
             self.tell_refusals(&plan.refusals);
             if talk::is_yes("Do you want to do failover?") {
