@@ -17,7 +17,7 @@ use std::{
 
 use conclave::adapters::{
     clock::SystemClock,
-    mysql::{MysqlPort, MysqlPortOptions, MysqlTls, PingOutcome},
+    mysql::{MysqlPort, MysqlPortOptions, MysqlTls, PingOutcome, Pinger},
     secrets::Secrets,
     ssh::{SshPort, SshPortOptions},
 };
@@ -31,14 +31,17 @@ use conclave_core::{
     },
 };
 use conclave_lab::{
-    ADMIN_PASSWORD, ADMIN_USER, Host, Lab, LabSpec, MYSQL_PORT, REPL_PASSWORD, WRITER_VIP,
-    repl_user,
+    ADMIN_PASSWORD, ADMIN_USER, Lab, LabSpec, MYSQL_PORT, REPL_PASSWORD, WRITER_VIP, repl_user,
 };
+
+use super::stand;
 
 pub const SCENE: &str = "CONCLAVE_TEST_SCENE";
 const SECRETS: &str = "CONCLAVE_TEST_SECRETS";
 /// Names the release of MySQL, if it is not the newest.
 const RELEASE: &str = "CONCLAVE_LAB_MYSQL";
+/// A scene creates this file beside the secrets to ask for its fault. The test removes it after the fault.
+const FAULT_REQUEST: &str = "fault-request";
 const STEP_LIMIT: Duration = Duration::from_secs(10);
 
 // ---- Outside: the tests ------------------------------------------------------------------
@@ -71,9 +74,9 @@ fn pings_and_looks_tell_a_dead_process_from_a_silent_one() {
     let lab = Lab::up_replicated(LabSpec::default()).unwrap();
     write_secrets(&lab);
     let (db2, db3) = (lab.host("db2").unwrap(), lab.host("db3").unwrap());
-    soon(&db2, |db2| db2.kill_mysqld().unwrap(), || play(&lab, "until_refused"));
+    play_with_fault(&lab, "until_refused", || db2.kill_mysqld().unwrap());
     play(&lab, "refused");
-    soon(&db3, |db3| db3.stop_mysqld().unwrap(), || play(&lab, "until_silent"));
+    play_with_fault(&lab, "until_silent", || db3.stop_mysqld().unwrap());
     play(&lab, "silent");
     db3.cont_mysqld().unwrap();
     lab.down().unwrap();
@@ -96,18 +99,18 @@ fn commands_on_hosts_are_carried_out_by_the_newest_actor_only() {
     }
     assert!(lab.host("db2").unwrap().mysqld_pid().unwrap().is_some());
     let db3 = lab.host("db3").unwrap();
-    soon(&db3, |db3| db3.power_off().unwrap(), || play(&lab, "standing_session_to_a_dead_host"));
+    play_with_fault(&lab, "standing_session_to_a_dead_host", || db3.power_off().unwrap());
     lab.down().unwrap();
 }
 
-/// Does something to a host shortly after the scene has begun.
-fn soon(host: &Host, fault: impl Fn(&Host) + Sync, scene: impl FnOnce()) {
+/// Plays a scene, and injects the fault when the scene calls [`fault`].
+fn play_with_fault(lab: &Lab, scene: &str, inject: impl FnOnce()) {
+    let request = lab.root().join(FAULT_REQUEST);
     thread::scope(|scope| {
-        scope.spawn(|| {
-            thread::sleep(Duration::from_millis(1500));
-            fault(host);
-        });
-        scene();
+        let playing = scope.spawn(|| play(lab, scene));
+        stand::wait("the scene to ask for its fault", || request.exists() || playing.is_finished());
+        inject();
+        std::fs::remove_file(&request).expect("the scene has asked for its fault");
     });
 }
 
@@ -584,41 +587,46 @@ async fn no_plugin(world: &World) {
     }
 }
 
-/// Pings over a standing connection until something else than an answer comes.
-async fn ping_on(world: &World, server: &str) -> PingOutcome {
-    let mut pinger = world.mysql.pinger(&place(server), ManagerId(7)).unwrap();
+/// Asks the test outside for its fault, and waits until the fault has taken effect.
+async fn fault() {
+    let request = Path::new(&std::env::var(SECRETS).unwrap()).with_file_name(FAULT_REQUEST);
+    std::fs::write(&request, "").unwrap();
     let begun = Instant::now();
-    loop {
-        let found = pinger.ping_standing(PingType::Select, within(400)).await;
-        if found != PingOutcome::Answered {
-            return found;
-        }
-        assert!(begun.elapsed() < STEP_LIMIT);
-        tokio::time::sleep(Duration::from_millis(20)).await;
+    while request.exists() {
+        assert!(begun.elapsed() < STEP_LIMIT, "the fault was not injected");
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
+/// A pinger whose standing connection has answered.
+async fn connected(world: &World, server: &str) -> Pinger {
+    let mut pinger = world.mysql.pinger(&place(server), ManagerId(7)).unwrap();
+    assert_eq!(pinger.ping_standing(PingType::Select, soon_enough()).await, PingOutcome::Answered);
+    pinger
+}
+
 async fn until_refused(world: &World) {
-    let mut idle = world.mysql.pinger(&place("db2"), ManagerId(7)).unwrap();
-    if idle.ping_standing(PingType::Select, within(400)).await == PingOutcome::Answered {
-        let closed = tokio::time::timeout(STEP_LIMIT, idle.closed()).await;
-        closed.expect("the end of an idle TLS connection is noticed");
-    }
-    let found = ping_on(world, "db2").await;
+    let (mut idle, mut pinger) = (connected(world, "db2").await, connected(world, "db2").await);
+    fault().await;
+    let closed = tokio::time::timeout(STEP_LIMIT, idle.closed()).await;
+    closed.expect("the end of an idle TLS connection is noticed");
+    let found = pinger.ping_standing(PingType::Select, soon_enough()).await;
     assert!(matches!(found, PingOutcome::Refused { .. }), "{found:?}");
 }
 
 async fn refused(world: &World) {
     let pinger = world.mysql.pinger(&place("db2"), ManagerId(7)).unwrap();
-    let found = pinger.ping_fresh(within(400)).await;
+    let found = pinger.ping_fresh(soon_enough()).await;
     assert!(matches!(found, PingOutcome::Refused { .. }), "{found:?}");
-    let error = world.mysql.look(&place("db2"), within(400)).await.unwrap_err();
+    let error = world.mysql.look(&place("db2"), soon_enough()).await.unwrap_err();
     assert_eq!(error.trouble, Trouble::Refused);
 }
 
 async fn until_silent(world: &World) {
     let mut session = world.mysql.lock(&place("db3"), token(1, 1, 1), soon_enough()).await.unwrap();
-    let found = ping_on(world, "db3").await;
+    let mut pinger = connected(world, "db3").await;
+    fault().await;
+    let found = pinger.ping_standing(PingType::Select, within(400)).await;
     assert!(matches!(found, PingOutcome::Silent { .. }), "{found:?}");
     // The act may be carried out later; the session is over.
     let close = async |by| session.act(&SqlAction::SetReadOnly, by).await;
@@ -709,7 +717,7 @@ async fn fence(world: &World) {
 
 async fn standing_session_to_a_dead_host(world: &World) {
     world.ssh.warm(&place("db3"), soon_enough()).await.unwrap();
-    tokio::time::sleep(Duration::from_millis(2500)).await;
+    fault().await;
     let drop = RemoteCommand::DropVip { vip: vip() };
     let run = async |by| world.ssh.run(&place("db3"), token(1, 1, 1), &drop, by).await;
     let error = to_deadline(1500, run).await.unwrap_err();

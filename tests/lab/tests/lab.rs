@@ -18,6 +18,7 @@ use conclave_lab::{
 };
 
 const LIMIT: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(10);
 
 /// What a client sees that connects to a server and waits for its greeting.
 #[derive(Debug, PartialEq, Eq)]
@@ -30,8 +31,11 @@ enum Seen {
     Silence,
 }
 
-fn look(from: &Host, address: Ipv4Addr) -> Seen {
-    look_for("1", from, address)
+/// An answer may take long on a slow machine. Only the absence of an answer is judged after a second.
+#[track_caller]
+fn sees(from: &Host, address: Ipv4Addr, expected: Seen) {
+    let is_answer = matches!(expected, Seen::Greeting | Seen::Refused);
+    assert_eq!(look_for(if is_answer { "20" } else { "1" }, from, address), expected);
 }
 
 fn look_for(seconds: &str, from: &Host, address: Ipv4Addr) -> Seen {
@@ -106,14 +110,14 @@ fn each_fault_looks_to_a_peer_as_it_should() -> Result<()> {
     let lab = Lab::up(LabSpec { servers: 2, managers: 2, ..LabSpec::default() })?;
     let (db1, m1, m2) = (lab.host("db1")?, lab.host("m1")?, lab.host("m2")?);
     let ip = db1.ip();
-    assert_eq!(look(&m1, ip), Seen::Greeting);
+    sees(&m1, ip, Seen::Greeting);
     db1.stop_mysqld()?;
-    assert_eq!(look(&m1, ip), Seen::Mute);
+    sees(&m1, ip, Seen::Mute);
     db1.cont_mysqld()?;
-    assert_eq!(look(&m1, ip), Seen::Greeting);
+    sees(&m1, ip, Seen::Greeting);
 
     db1.kill_mysqld()?;
-    assert_eq!(look(&m1, ip), Seen::Refused);
+    sees(&m1, ip, Seen::Refused);
     assert_eq!(db1.mysqld_pid()?, None);
     db1.start_mysqld()?;
     db1.sql("SET GLOBAL read_only=OFF")?;
@@ -121,7 +125,7 @@ fn each_fault_looks_to_a_peer_as_it_should() -> Result<()> {
     // As a service manager: back by itself, and read-only as at every boot.
     db1.restart_after(Some(Duration::from_millis(300)))?;
     db1.kill_mysqld()?;
-    assert_eq!(look(&m1, ip), Seen::Refused);
+    sees(&m1, ip, Seen::Refused);
     let until = Instant::now() + LIMIT;
     while db1.sql_value("SELECT @@super_read_only").ok().as_deref() != Some("1") {
         assert!(Instant::now() < until, "mysqld did not come back read-only");
@@ -131,43 +135,43 @@ fn each_fault_looks_to_a_peer_as_it_should() -> Result<()> {
     // One way, from a neighbour in the rack and through the router.
     for (peer, other) in [(&m1, &m2), (&m2, &m1)] {
         lab.cut(&peer.name(), "db1")?;
-        assert_eq!(look(peer, ip), Seen::Silence);
-        assert_eq!(look(other, ip), Seen::Greeting);
-        assert_eq!(look(peer, lab.host("db2")?.ip()), Seen::Greeting);
+        sees(peer, ip, Seen::Silence);
+        sees(other, ip, Seen::Greeting);
+        sees(peer, lab.host("db2")?.ip(), Seen::Greeting);
         lab.heal()?;
-        assert_eq!(look(peer, ip), Seen::Greeting);
+        sees(peer, ip, Seen::Greeting);
     }
     lab.loss("db1", 1000)?;
-    assert_eq!(look(&m1, ip), Seen::Silence);
+    sees(&m1, ip, Seen::Silence);
     lab.heal()?;
     // With 600 ms each way nothing comes back within a second, and yet nothing is lost.
     lab.delay("m1", 600)?;
-    assert_eq!(look(&m1, ip), Seen::Silence);
-    assert_eq!(look_for("20", &m1, ip), Seen::Greeting);
+    sees(&m1, ip, Seen::Silence);
+    sees(&m1, ip, Seen::Greeting);
     lab.delay("m1", 0)?;
-    assert_eq!(look(&m1, ip), Seen::Greeting);
+    sees(&m1, ip, Seen::Greeting);
     lab.isolate("db1")?;
-    assert_eq!(look(&m2, ip), Seen::Silence);
+    sees(&m2, ip, Seen::Silence);
 
     // A cut outlives a power cycle; a VIP does not.
     db1.add_vip(WRITER_VIP)?;
     db1.power_off()?;
     assert!(!db1.is_on());
     db1.power_on(true)?;
-    assert_eq!(look(&m2, ip), Seen::Silence);
+    sees(&m2, ip, Seen::Silence);
     lab.heal()?;
-    assert_eq!(look(&m2, ip), Seen::Greeting);
+    sees(&m2, ip, Seen::Greeting);
     assert!(!db1.has_address(WRITER_VIP)?);
 
     // The VIP moves, and who has used it before finds it at once.
     db1.add_vip(WRITER_VIP)?;
-    assert_eq!(look(&m1, WRITER_VIP), Seen::Greeting);
+    sees(&m1, WRITER_VIP, Seen::Greeting);
     lab.move_vip(WRITER_VIP, "db2")?;
     lab.host("db2")?.stop_mysqld()?;
-    assert_eq!(look(&m1, WRITER_VIP), Seen::Mute);
+    sees(&m1, WRITER_VIP, Seen::Mute);
 
     db1.power_off()?;
-    assert_eq!(look(&m1, ip), Seen::Silence);
+    sees(&m1, ip, Seen::Silence);
     lab.down()
 }
 
@@ -198,10 +202,10 @@ fn two_labs_with_the_same_addresses_know_nothing_of_each_other() -> Result<()> {
     assert_eq!(a.host("db1")?.sql_value("SELECT COUNT(*) FROM app.t")?, "1");
     assert_eq!(b.host("db1")?.sql_value("SELECT COUNT(*) FROM app.t")?, "0");
     b.host("db1")?.kill_mysqld()?;
-    assert_eq!(look(&a.host("m1")?, a.host("db1")?.ip()), Seen::Greeting);
-    assert_eq!(look(&b.host("m1")?, b.host("db1")?.ip()), Seen::Refused);
+    sees(&a.host("m1")?, a.host("db1")?.ip(), Seen::Greeting);
+    sees(&b.host("m1")?, b.host("db1")?.ip(), Seen::Refused);
     b.down()?;
-    assert_eq!(look(&a.host("m1")?, a.host("db1")?.ip()), Seen::Greeting);
+    sees(&a.host("m1")?, a.host("db1")?.ip(), Seen::Greeting);
     a.down()
 }
 
@@ -250,15 +254,18 @@ fn spawned_program_is_stopped_continued_and_killed_by_its_handle() -> Result<()>
     let length = || fs::metadata(&log).map_or(0, |meta| meta.len());
     let grows = || {
         let before = length();
-        thread::sleep(Duration::from_millis(400));
-        length() > before
+        conclave_lab::wait("more output", LIMIT, PAUSE, || length() > before);
     };
-    assert!(grows());
+    grows();
     process.signal(Signal::SIGSTOP)?;
-    thread::sleep(Duration::from_millis(50));
-    assert!(!grows());
+    let status = format!("/proc/{}/status", process.pid());
+    let is_stopped = || fs::read_to_string(&status).is_ok_and(|it| it.contains("State:\tT"));
+    conclave_lab::wait("the program to stop", LIMIT, PAUSE, is_stopped);
+    let before = length();
+    thread::sleep(Duration::from_millis(400));
+    assert_eq!(length(), before);
     process.signal(Signal::SIGCONT)?;
-    assert!(grows());
+    grows();
     assert!(fs::read_to_string(&log).is_ok_and(|text| text.starts_with("on m1\n")));
     process.kill()?;
     assert!(!process.is_running());
