@@ -11,7 +11,12 @@
 #![allow(clippy::disallowed_methods)]
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use std::{collections::BTreeMap, fs, path::PathBuf, process::ExitCode};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use anyhow::{Context, bail};
 use clap::Parser;
@@ -44,6 +49,12 @@ struct Args {
     /// Another build of the program.
     #[arg(long, default_value = env!("CARGO_BIN_EXE_conclave"))]
     program: PathBuf,
+    /// Another `conclave` program, such as the released one. It plays the same runs in a lab of its own.
+    #[arg(long)]
+    against: Option<PathBuf>,
+    /// Repeats the runs so many times, each time in a new lab. The two programs take turns.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    turns: u32,
     /// Prints each run's report.
     #[arg(long)]
     report: bool,
@@ -86,6 +97,32 @@ struct Figures {
     load_per_s: f64,
     lost: usize,
     double: usize,
+    /// The figures of the program of `--against`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    against: Option<Box<Figures>>,
+}
+
+impl Figures {
+    /// The figures of all turns together, with their percentiles.
+    fn total(turns: Vec<Self>) -> Option<Self> {
+        let count = turns.len() as f64;
+        let mut sum = turns.into_iter().reduce(|mut sum, turn| {
+            sum.runs.extend(turn.runs);
+            sum.writes_per_s += turn.writes_per_s;
+            sum.load_per_s += turn.load_per_s;
+            sum.lost += turn.lost;
+            sum.double += turn.double;
+            sum
+        })?;
+        let finished = sum.runs.iter().filter(|run| run.undone.is_none());
+        let mut blocks: Vec<f64> = finished.map(|run| run.block_ms).collect();
+        blocks.sort_by(f64::total_cmp);
+        (sum.p50_ms, sum.p99_ms) = (percentile(&blocks, 0.50), percentile(&blocks, 0.99));
+        sum.undone = sum.runs.len() - blocks.len();
+        sum.writes_per_s /= count;
+        sum.load_per_s /= count;
+        Some(sum)
+    }
 }
 
 fn main() -> ExitCode {
@@ -99,12 +136,34 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args) -> anyhow::Result<()> {
+    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    for _ in 0..args.turns {
+        ours.push(measure(args, &args.program)?);
+        if let Some(other) = &args.against {
+            theirs.push(measure(args, other)?);
+        }
+    }
+    let mut figures = Figures::total(ours).context("a turn")?;
+    figures.against = Figures::total(theirs).map(Box::new);
+    let text = serde_json::to_string_pretty(&figures)?;
+    match &args.json {
+        Some(path) => fs::write(path, text).context("write the figures")?,
+        None => println!("{text}"),
+    }
+    let Figures { lost, double, .. } = figures;
+    if lost > 0 || double > 0 {
+        bail!("{lost} acknowledged writes lost, {double} acknowledged on two servers in turns");
+    }
+    Ok(())
+}
+
+fn measure(args: &Args, program: &Path) -> anyhow::Result<Figures> {
     let lab = Lab::up_replicated(LabSpec::default())?;
     if !args.bare {
-        install(&lab, args)?;
+        install(&lab, program)?;
     }
     let log_level = if args.report { "info,conclave=debug" } else { "info" }.to_owned();
-    let group = Group::start_all(&lab, GroupSpec { log_level, ..GroupSpec::new(&args.program) })?;
+    let group = Group::start_all(&lab, GroupSpec { log_level, ..GroupSpec::new(program) })?;
     let mut clients = Clients::start(&lab, args.load)?;
     let mut runs = Vec::new();
     for number in 1..=args.runs {
@@ -122,38 +181,26 @@ fn run(args: &Args) -> anyhow::Result<()> {
     group.wait_healthy(SOON)?;
     let histories = clients.stop()?;
     let lost = lost(&lab, &group, &histories)?;
-    let mut blocks: Vec<f64> =
-        runs.iter().filter(|run| run.undone.is_none()).map(|run| run.block_ms).collect();
-    blocks.sort_by(f64::total_cmp);
-    let double = double(&histories, WINDOW).len();
-    let figures = Figures {
+    Ok(Figures {
         load: args.load,
-        p50_ms: percentile(&blocks, 0.50),
-        p99_ms: percentile(&blocks, 0.99),
-        undone: runs.len() - blocks.len(),
+        p50_ms: None,
+        p99_ms: None,
+        undone: 0,
         runs,
         writes_per_s: histories.first().map_or(0.0, pace),
         load_per_s: histories.get(1).map_or(0.0, pace),
         lost,
-        double,
-    };
-    let text = serde_json::to_string_pretty(&figures)?;
-    match &args.json {
-        Some(path) => fs::write(path, text).context("write the figures")?,
-        None => println!("{text}"),
-    }
-    if lost > 0 || double > 0 {
-        bail!("{lost} acknowledged writes lost, {double} acknowledged on two servers in turns");
-    }
-    Ok(())
+        double: double(&histories, WINDOW).len(),
+        against: None,
+    })
 }
 
 /// Puts the program where the managers look for it, in each database host's own mounts.
-fn install(lab: &Lab, args: &Args) -> anyhow::Result<()> {
+fn install(lab: &Lab, program: &Path) -> anyhow::Result<()> {
     for host in lab.servers() {
         let install =
             "mount -t tmpfs tmpfs /usr/local/sbin && ln -s \"$0\" /usr/local/sbin/conclave";
-        let program = fs::canonicalize(&args.program)?.display().to_string();
+        let program = fs::canonicalize(program)?.display().to_string();
         let output = host.run("sh", &["-c", install, &program], b"")?;
         if !output.status.success() {
             bail!("install the program on {}: {output:?}", host.name());

@@ -3,7 +3,7 @@
 //!
 //! `cargo bench --bench throughput -- --runs 3`
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use anyhow::ensure;
 use clap::Parser;
@@ -27,6 +27,9 @@ struct Args {
     /// sysbench's threads.
     #[arg(long, default_value_t = 16)]
     threads: u32,
+    /// The `conclave` program that is measured, if it is not the one that cargo has built.
+    #[arg(long, default_value = env!("CARGO_BIN_EXE_conclave"))]
+    program: PathBuf,
     /// Given by `cargo bench`.
     #[arg(long, hide = true)]
     bench: bool,
@@ -49,15 +52,9 @@ struct Figures {
 
 fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    // MySQL's defaults, in place of the lab's small values.
-    let my_cnf =
-        ["innodb_buffer_pool_size=128M", "innodb_redo_log_capacity=100M", "table_open_cache=4000"];
-    let lab = Lab::up_replicated(LabSpec {
-        my_cnf: my_cnf.map(Into::into).into(),
-        ..LabSpec::default()
-    })?;
+    let lab = Lab::up_replicated(LabSpec::with_default_sizes())?;
     let policy = vec!["needs_sync_relay_log = false".to_owned()];
-    let spec = GroupSpec { policy, ..GroupSpec::new(env!("CARGO_BIN_EXE_conclave")) };
+    let spec = GroupSpec { policy, ..GroupSpec::new(&args.program) };
     let mut group = Group::start_all(&lab, spec)?;
     let sysbench = Sysbench::prepare(&lab, 4, 10_000)?;
     let mut rates: BTreeMap<Variant, Vec<f64>> = BTreeMap::new();

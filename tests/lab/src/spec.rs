@@ -58,6 +58,12 @@ pub struct LabSpec {
 }
 
 impl LabSpec {
+    /// A lab whose servers have MySQL's default buffer pool, redo log and table cache, in place of the lab's small ones.
+    pub fn with_default_sizes() -> LabSpec {
+        let sizes = ["innodb_buffer_pool_size", "innodb_redo_log_capacity", "table_open_cache"];
+        LabSpec { unset: sizes.map(Into::into).into(), ..LabSpec::default() }
+    }
+
     /// A whole `my.cnf`, from the lab's own settings.
     pub(crate) fn settings(&self, usual: &str) -> String {
         let is_set = |line: &&str| {

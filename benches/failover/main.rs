@@ -12,6 +12,8 @@
 
 #![allow(clippy::disallowed_methods)]
 
+mod backlog;
+
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -22,8 +24,8 @@ use std::{
 use anyhow::{Context, bail};
 use clap::{Parser, ValueEnum};
 use conclave_lab::{
-    Group, GroupSpec, Host, Lab, LabSpec, PORT, Process, Signal, Table, Watchdog, Writer,
-    WriterSpec, lost_acked, now_us,
+    Group, GroupSpec, Host, Lab, LabSpec, PORT, Process, Signal, Watchdog, Writer, WriterSpec,
+    lost_acked, now_us,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -53,13 +55,19 @@ struct Args {
     policy: Vec<String>,
     /// Transactions that the replicas have not applied at the fault `backlog`.
     #[arg(long, default_value_t = 8_000)]
-    backlog: usize,
+    backlog: u64,
+    /// With the fault `backlog`, both replicas use all cores. Otherwise each has a core of its own, in place of a host.
+    #[arg(long)]
+    shared_cores: bool,
     /// Megabytes that are added to every server's binlog before each fault.
     #[arg(long, default_value_t = 0)]
     binlog_mb: usize,
     /// The client's connect timeout in milliseconds.
     #[arg(long, default_value_t = 100)]
     connect_ms: u64,
+    /// The `conclave` program that is measured, if it is not the one that cargo has built.
+    #[arg(long, default_value = env!("CARGO_BIN_EXE_conclave"))]
+    program: PathBuf,
     /// Another `conclave` program, such as the released one. It plays the same runs in a lab of its own.
     #[arg(long)]
     against: Option<PathBuf>,
@@ -98,6 +106,9 @@ struct Run {
     recover_ms: Option<f64>,
     promote_ms: Option<f64>,
     publish_ms: Option<f64>,
+    /// The fewest transactions that a replica had not applied at the fault `backlog`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backlog: Option<u64>,
     from: String,
     to: String,
 }
@@ -163,7 +174,7 @@ fn main() -> ExitCode {
 fn run(args: &Args) -> anyhow::Result<()> {
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for _ in 0..args.turns {
-        ours.push(measure(args, Path::new(env!("CARGO_BIN_EXE_conclave")))?);
+        ours.push(measure(args, &args.program)?);
         if let Some(other) = &args.against {
             theirs.push(measure(args, other)?);
         }
@@ -183,7 +194,12 @@ fn run(args: &Args) -> anyhow::Result<()> {
 }
 
 fn measure(args: &Args, program: &Path) -> anyhow::Result<Figures> {
-    let lab = Lab::up_replicated(LabSpec::default())?;
+    let has_backlog = args.fault == Fault::Backlog;
+    let lab = Lab::up_replicated(if has_backlog {
+        LabSpec::with_default_sizes()
+    } else {
+        LabSpec::default()
+    })?;
     let mut policy = vec!["last_failover_minutes = 0".to_owned()];
     policy.extend(args.policy.iter().cloned());
     let mode = if args.guards { "fenced" } else { "quorum" }.to_owned();
@@ -251,26 +267,6 @@ fn measure(args: &Args, program: &Path) -> anyhow::Result<Figures> {
     })
 }
 
-/// Lets the replicas receive `count` transactions while their appliers are stopped, and starts the appliers again.
-fn build_backlog(lab: &Lab, primary: &str, count: usize) -> anyhow::Result<()> {
-    let executed = lab.host(primary)?.sql_value("SELECT @@global.gtid_executed")?;
-    let mut replicas = lab.servers();
-    replicas.retain(|server| server.name() != primary);
-    for replica in &replicas {
-        let stop = format!("DO WAIT_FOR_EXECUTED_GTID_SET('{executed}'); STOP REPLICA SQL_THREAD");
-        replica.sql_within(SOON, &stop)?;
-    }
-    let spec = WriterSpec { connections: 16, interval: Duration::ZERO, ..WriterSpec::default() };
-    let mut burst = lab.write(&WriterSpec { table: Table::W, ..spec })?;
-    let is_built = || burst.acked().is_ok_and(|acked| acked.len() >= count);
-    conclave_lab::wait("a backlog", SOON, Duration::from_millis(20), is_built);
-    burst.stop()?;
-    for replica in &replicas {
-        replica.sql("START REPLICA SQL_THREAD")?;
-    }
-    Ok(())
-}
-
 /// Writes about `mb` megabytes of row events on the primary, and waits until the replicas have logged them.
 fn fill_binlogs(lab: &Lab, primary: &str, mb: usize) -> anyhow::Result<()> {
     let host = lab.host(primary)?;
@@ -297,9 +293,8 @@ fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> an
         fill_binlogs(lab, &from, args.binlog_mb)?;
         group.wait_healthy(SOON)?;
     }
-    if fault == Fault::Backlog {
-        build_backlog(lab, &from, args.backlog)?;
-    }
+    let build = || backlog::build(lab, &from, args.backlog, args.shared_cores);
+    let backlog = (fault == Fault::Backlog).then(build).transpose()?;
     let host = lab.host(&from)?;
     let log = group.log(&leader);
     let before = fs::read_to_string(&log)?.len();
@@ -350,7 +345,7 @@ fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> an
     }
     let to = report["new_primary"].as_str().context("a new primary")?.to_owned();
     readmit(group, &host, &lab.host(&to)?, &from)?;
-    Ok(parts(&report, wall, total_ms, from, to))
+    Ok(Run { backlog, ..parts(&report, wall, total_ms, from, to) })
 }
 
 /// A killed primary often has one transaction that nobody received: it is quarantined, and made new
@@ -389,6 +384,7 @@ fn parts(report: &Value, wall: u64, total_ms: f64, from: String, to: String) -> 
         recover_ms: between(at("recover: "), at("promote: ")),
         promote_ms: between(at("promote: "), writable),
         publish_ms: between(writable, published),
+        backlog: None,
         from,
         to,
     }
