@@ -1,11 +1,15 @@
 //! Decides when the polls of a replica pause for the steps of a failover.
 //!
 //! A poll takes locks of the replication channel that a step's statements need too. It also takes the idle connection
-//! that the step would use. The steps probe their own servers, so a quick failover needs no polls.
+//! that the step would use. The steps probe their own servers, so a quick failover needs no polls. While the candidate
+//! applies a large backlog, frequent polls would take processor time from its applier.
 
 use crate::{
     decide::ClusterView,
-    model::{Cause, Family, Micros, Mode, Mono, Receiver, ServerName, Stage, StepRecord},
+    model::{
+        Applier, Attempt, Cause, Family, Micros, Mode, Mono, Receiver, ServerName, Stage, StepKind,
+        StepRecord,
+    },
     state::ClusterState,
 };
 
@@ -14,6 +18,10 @@ const LONGEST: Micros = Micros(300_000);
 
 /// The leader commits its decisions in this time after a step, and then starts the next steps.
 const BETWEEN_STEPS: Micros = Micros(15_000);
+
+/// While the candidate has at least this many transactions to apply, the replicas are polled only this often.
+const LARGE_BACKLOG: u64 = 500;
+const DURING_BACKLOG: Micros = Micros(500_000);
 
 /// Whether the next poll of `server` has to wait.
 pub fn polls_yield(
@@ -27,6 +35,13 @@ pub fn polls_yield(
     };
     let Some(look) = seen.observations.get(server) else { return false };
     let Ok(facts) = &look.seen else { return false };
+    if *server == attempt.old_primary || attempt.steps.iter().any(StepRecord::has_failed) {
+        return false;
+    }
+    let usual = DURING_BACKLOG.min(cluster.definition.policy.watch_interval_ms.into());
+    if now.since(look.at) < usual && applies_large_backlog(attempt, seen) {
+        return true;
+    }
     let is_unneeded = match attempt.stage {
         // A MariaDB acker counts only after a poll that is newer than the stop of its receiver.
         Stage::Freeze if facts.family() == Family::MariaDb => false,
@@ -44,7 +59,20 @@ pub fn polls_yield(
     is_unneeded
         && attempt.mode == Mode::Quorum
         && attempt.opening.cause == Cause::PrimaryDown
-        && *server != attempt.old_primary
         && now.since(opened.min(look.at)) < LONGEST
-        && !attempt.steps.iter().any(StepRecord::has_failed)
+}
+
+/// Whether the candidate of a failover answered its last poll, and its applier was running and far from its target.
+fn applies_large_backlog(attempt: &Attempt, seen: &ClusterView) -> bool {
+    let Stage::Recover { election } = &attempt.stage else { return false };
+    let look = seen.observations.get(&election.candidate);
+    let Some(Ok(facts)) = look.map(|look| &look.seen) else { return false };
+    let is_far = |step: &StepRecord| {
+        step.target == election.candidate
+            && step.met().is_none()
+            && matches!(&step.goal, StepKind::Apply { target } if target.beyond(&facts.executed).about() >= LARGE_BACKLOG)
+    };
+    attempt.opening.cause.switchover().is_none()
+        && facts.replica.as_ref().is_some_and(|link| link.applier == Applier::On)
+        && attempt.steps.iter().any(is_far)
 }

@@ -10,6 +10,7 @@ mod host;
 mod join;
 mod journal;
 mod look;
+mod pause;
 mod place;
 pub mod publish;
 mod pursue;

@@ -8,6 +8,7 @@ use super::{
     join::either,
     journal::{broken, broken_act, failed_at, is_void, stalled, wrong_identity},
     look::{LOOK, Looks, Witnesses, YOUNG, looks, witnesses},
+    pause::{self, Backlog},
     rescue,
 };
 use crate::{
@@ -18,13 +19,6 @@ use crate::{
     },
     ports::{Clock, Mysql, Ports, Session, SqlAction},
 };
-
-/// Shortest and longest pause between two probes, in microseconds. Within these limits the pause is an eighth of the
-/// time waited so far, so that it adds little to the step's duration.
-const POLL: (u64, u64) = (2_000, 50_000);
-
-/// Longest pause where clients are kept waiting.
-const URGENT: u64 = 4_000;
 
 /// Pause between two probes of a replica that waits for the old primary to block writes. That event ends the pause
 /// early.
@@ -60,6 +54,8 @@ struct Pursuit<'a, P: Ports> {
     /// How many transactions the server had at the last probe, and when that number last grew.
     amount: Option<u64>,
     moved_at: Mono,
+    /// The transactions that an `apply` step had left at the last probe.
+    backlog: Backlog,
     /// How far the receiver had read its source's binary log at the last probe.
     read_to: Option<LogPoint>,
     /// When this run last asked whether an applier is at work.
@@ -114,6 +110,7 @@ pub(super) async fn pursue<P: Ports>(
         waits_since: now,
         amount: None,
         moved_at: began,
+        backlog: Backlog::default(),
         read_to: None,
         asked_at: now,
         reported: None,
@@ -316,9 +313,18 @@ impl<P: Ports> Pursuit<'_, P> {
             self.waits_since = self.now();
             return Continue(());
         }
-        // Clients wait while a replica takes in the old primary's last writes.
-        let longest = if order.last_writes.is_some() { URGENT } else { POLL.1 };
-        ports.clock().sleep(Micros((self.run.waited.0 / 8).clamp(POLL.0, longest))).await;
+        let time_left = match &order.record.goal {
+            StepKind::Apply { target } => {
+                let left = target.beyond(&probe.facts.executed).about();
+                self.backlog.time_left(probe.began, left)
+            }
+            _ => None,
+        };
+        let pause = match order.last_writes {
+            Some(_) => pause::during_handover(self.run.waited),
+            None => pause::usual(self.run.waited, time_left, order.deadline),
+        };
+        ports.clock().sleep(pause).await;
         Continue(())
     }
 

@@ -1,10 +1,10 @@
-//! The polls of replicas pause while the steps of a quick failover run.
+//! The polls of replicas pause while the steps of a quick failover run, and while a candidate applies a backlog.
 
 use super::{bereft_view, facts_of, freezing, parts, seen};
 use crate::{
     decide::View,
     fixture::*,
-    model::{Millis, Mode, Receiver},
+    model::{Applier, Millis, Mode, Receiver, StepKind},
     observe::yielding::polls_yield,
 };
 
@@ -74,5 +74,43 @@ fn polls_go_on_after_a_failed_step_in_later_stages_and_in_other_modes() {
     fenced.cluster_mut().attempt.as_mut().unwrap().mode = Mode::Fenced;
     for group in [failing, fenced, Group::repointing(), Group::undoing()] {
         assert_eq!(pauses(&just_opened(&group), 2), [false; 2]);
+    }
+}
+
+/// db2 is the candidate of an older attempt, and has `left` transactions to apply.
+fn applying(left: u64, change: impl FnOnce(&mut Group)) -> View {
+    let mut group = Group::elected();
+    let steps = &mut group.cluster_mut().attempt.as_mut().unwrap().steps;
+    let apply = steps.iter_mut().find(|step| step.goal.code() == "apply").unwrap();
+    apply.goal = StepKind::Apply { target: run(1, 9 + left) };
+    change(&mut group);
+    let mut view = just_opened(&group);
+    seen(&mut view).opened_at = Some(NOW.minus(Millis(300)));
+    facts_of(&mut view, 2).executed = run(1, 9);
+    view
+}
+
+#[test]
+fn replicas_are_polled_at_the_usual_interval_while_the_candidate_applies_a_large_backlog() {
+    for (left, age, expected) in [(500, 499, true), (500, 500, false), (499, 0, false)] {
+        let mut view = applying(left, |_| {});
+        seen(&mut view).observations.values_mut().for_each(|it| it.at = NOW.minus(Millis(age)));
+        assert_eq!([pauses(&view, 2), pauses(&view, 3)], [[expected; 2]; 2], "{left}, {age} ms");
+    }
+}
+
+#[test]
+fn backlog_does_not_slow_the_polls_once_its_applier_or_its_step_has_failed() {
+    let mut stopped = applying(500, |_| {});
+    link(facts_of(&mut stopped, 2)).applier = Applier::Off;
+    let interrupted = applying(500, |group| {
+        let apply = group.steps("apply")[0];
+        group.begin(apply);
+        group.end(apply, failed());
+    });
+    let mut unreachable = applying(500, |_| {});
+    seen(&mut unreachable).observations.insert(name(2), no_look(2));
+    for view in [stopped, interrupted, unreachable] {
+        assert_eq!([pauses(&view, 2), pauses(&view, 3)], [[false; 2]; 2]);
     }
 }
