@@ -606,7 +606,7 @@ async fn connected(world: &World, server: &str) -> Pinger {
 }
 
 async fn until_refused(world: &World) {
-    let (mut idle, mut pinger) = (connected(world, "db2").await, connected(world, "db2").await);
+    let (idle, mut pinger) = (connected(world, "db2").await, connected(world, "db2").await);
     fault().await;
     let closed = tokio::time::timeout(STEP_LIMIT, idle.closed()).await;
     closed.expect("the end of an idle TLS connection is noticed");
