@@ -5,6 +5,8 @@
 # The test programs that start servers or managers. Their tests are "cases".
 case_programs='^(tests/main|tests/lab/tests/.*|jepsen/tests/.*)$'
 simulation_programs='^tests/(sim|model)/'
+# The tests of the Raft crate that run in virtual time.
+raft_simulation=tests::sim::
 # A case that runs longer than this hangs.
 case_limit=600
 beside=
@@ -44,7 +46,7 @@ play_units() {
     local name running=()
     # They run at once, because many of their tests wait for timeouts.
     for name in $(names | grep -vE "$case_programs|$simulation_programs"); do
-        record "$name" within "$name" timeout "$case_limit" {} &
+        record "$name" within "$name" timeout "$case_limit" {} --skip "$raft_simulation" &
         running+=($!)
     done
     wait "${running[@]}"
@@ -56,6 +58,7 @@ play_simulations() {
     for name in $(names | grep -E "$simulation_programs"); do
         record "$name" within "$name" "$@" timeout 3000 {}
     done
+    record "src/raft/lib $raft_simulation" within src/raft/lib "$@" timeout 3000 {} "$raft_simulation"
 }
 
 # start_beside FUNCTION: runs it on the processor time that the cases leave. They mostly wait.
