@@ -27,6 +27,10 @@ struct Args {
     /// sysbench's threads.
     #[arg(long, default_value_t = 16)]
     threads: u32,
+    /// All processes use all cores. Otherwise the primary has one core in place of a host of its own, and the replicas
+    /// and managers share another.
+    #[arg(long)]
+    shared_cores: bool,
     /// The `conclave` program that is measured, if it is not the one that cargo has built.
     #[arg(long, default_value = env!("CARGO_BIN_EXE_conclave"))]
     program: PathBuf,
@@ -63,6 +67,9 @@ fn main() -> anyhow::Result<()> {
     let slow = (0..args.runs.min(SLOW_RUNS)).map(|_| Variant::QuorumWithSyncRelayLog);
     for variant in turns.into_iter().cycle().take(args.runs as usize * 2).chain(slow) {
         prepare(&lab, &mut group, variant)?;
+        if !args.shared_cores {
+            separate(&lab, &mut group)?;
+        }
         // A manager that has just started checks every host over SSH, which it later does every ten minutes.
         sysbench.measure(args.threads, WARM_UP)?;
         let rate = sysbench.measure(args.threads, Duration::from_secs(args.seconds))?;
@@ -101,6 +108,20 @@ fn prepare(lab: &Lab, group: &mut Group<'_>, variant: Variant) -> anyhow::Result
     }
     if variant != Variant::PlainSemiSync {
         group.wait_healthy(SOON)?;
+    }
+    Ok(())
+}
+
+/// Binds the primary to the first core, and the replicas and the running managers to the second.
+fn separate(lab: &Lab, group: &mut Group<'_>) -> anyhow::Result<()> {
+    for server in lab.servers() {
+        server.bind_mysqld(usize::from(server.name() != "db1"))?;
+    }
+    for name in group.names() {
+        let manager = group.manager(&name)?;
+        if manager.is_running() {
+            manager.bind(1)?;
+        }
     }
     Ok(())
 }

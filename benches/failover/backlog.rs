@@ -1,8 +1,8 @@
 //! Prepares the fault `backlog`: both replicas have received transactions that they have not applied.
 
-use std::{thread::available_parallelism, time::Duration};
+use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use conclave_core::model::GtidSet;
 use conclave_lab::{Host, Lab, Table, WriterSpec};
 
@@ -33,8 +33,9 @@ pub fn build(lab: &Lab, primary: &str, count: u64, shares_cores: bool) -> anyhow
     let is_built = || backlog().is_ok_and(|found| found >= count);
     conclave_lab::wait("a backlog", SOON, Duration::from_millis(20), is_built);
     burst.stop()?;
+    // An applier's coordinator spins while its workers are busy, which takes processor time from the other replica.
     if !shares_cores {
-        replicas.iter().enumerate().try_for_each(|(number, replica)| pin(replica, number))?;
+        replicas.iter().enumerate().try_for_each(|(core, replica)| replica.bind_mysqld(core))?;
     }
     let found = backlog()?;
     for lock in &mut locks {
@@ -45,14 +46,4 @@ pub fn build(lab: &Lab, primary: &str, count: u64, shares_cores: bool) -> anyhow
 
 fn executed(server: &Host) -> anyhow::Result<GtidSet> {
     Ok(server.sql_value("SELECT @@global.gtid_executed")?.parse()?)
-}
-
-/// Binds a server to one core. An applier's coordinator spins while its workers are busy, and would otherwise take
-/// processor time from the other replica.
-fn pin(server: &Host, number: usize) -> anyhow::Result<()> {
-    let core = (number % available_parallelism()?.get()).to_string();
-    let pid = server.mysqld_pid()?.context("mysqld runs")?.to_string();
-    let done = server.run("taskset", &["--all-tasks", "--cpu-list", "--pid", &core, &pid], b"")?;
-    ensure!(done.status.success(), "bind mysqld on {} to a core: {done:?}", server.name());
-    Ok(())
 }

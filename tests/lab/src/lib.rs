@@ -18,6 +18,7 @@
 #![allow(clippy::disallowed_methods)]
 
 mod application;
+mod cores;
 mod error;
 mod fault;
 mod forward;
