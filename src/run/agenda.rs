@@ -27,11 +27,14 @@ pub(super) struct Agenda {
     timers: BTreeSet<(Mono, ClusterName)>,
     timer_of: BTreeMap<ClusterName, Mono>,
     urgent: BTreeSet<ClusterName>,
+    /// The clusters that were at rest at their last decision, and have not changed since.
+    at_rest: BTreeSet<ClusterName>,
 }
 
 impl Agenda {
     /// A cluster has changed.
     pub(super) fn add(&mut self, cluster: ClusterName) {
+        self.at_rest.remove(&cluster);
         if self.is_changed.insert(cluster.clone()) {
             self.changed.push_back(cluster);
         }
@@ -47,8 +50,13 @@ impl Agenda {
                 now.plus(Micros(URGENT.0 * crowd).min(SOON))
             }
             Due::Soon => on_grid(now.plus(SOON).minus(Micros(GRID))),
-            Due::Votes(at) => on_grid(at),
+            Due::Votes(at) | Due::Rest(at) => on_grid(at),
         };
+        if !matches!(due, Due::Rest(_)) {
+            self.at_rest.remove(cluster);
+        } else if !self.at_rest.contains(cluster) {
+            self.at_rest.insert(cluster.clone());
+        }
         if let Some(old) = self.timer_of.insert(cluster.clone(), at) {
             self.timers.remove(&(old, cluster.clone()));
         }
@@ -81,6 +89,11 @@ impl Agenda {
         out
     }
 
+    /// Whether the cluster was at rest at its last decision, and has not changed since.
+    pub(super) fn is_at_rest(&self, cluster: &ClusterName) -> bool {
+        self.at_rest.contains(cluster)
+    }
+
     /// The time until the next decision; `None`: no cluster has a timer.
     pub(super) fn pause(&self, now: Mono) -> Option<Micros> {
         let timer = self.timers.first().map(|(at, _)| at.since(now));
@@ -110,6 +123,19 @@ mod tests {
         assert_eq!(agenda.take(9, NOW), names(&["b"]));
         assert_eq!(agenda.take(9, votes), names(&["a"]));
         assert_eq!(agenda.pause(votes), None);
+    }
+
+    #[test]
+    fn cluster_stays_at_rest_through_its_timers_until_it_changes() {
+        let mut agenda = Agenda::default();
+        let all = names(&["a", "b", "c"]);
+        all.iter().for_each(|name| agenda.plan(name, Due::Rest(NOW), NOW));
+        agenda.add("b".into());
+        agenda.plan(&"c".into(), Due::Votes(NOW), NOW);
+        let mut due = agenda.take(9, NOW);
+        assert_eq!(due, names(&["b", "a", "c"]));
+        due.retain(|name| agenda.is_at_rest(name));
+        assert_eq!(due, names(&["a"]));
     }
 
     #[test]

@@ -257,7 +257,7 @@ impl Loop {
             if waits {
                 self.agenda.plan(name, Due::Urgent, now);
             }
-            !waits
+            !waits && !self.asks_at_rest(&frame, name)
         });
         let view = self.live.view_of(frame, &due);
         let mut moves = Vec::new();
@@ -274,7 +274,7 @@ impl Loop {
         self.booths.ask(&self.live, std::mem::take(&mut self.questions));
         for (name, seen) in &view.clusters {
             let Some(cluster) = view.group.get(name) else { continue };
-            let due = self.live.decided(cluster, seen, busy.contains(name), now);
+            let due = self.live.decided(&view, (cluster, seen), busy.contains(name));
             self.agenda.plan(name, due, now);
             if change::is_reached_by_others(view.me, seen, now) {
                 self.out_of_reach.insert(name.clone());
@@ -283,6 +283,16 @@ impl Loop {
         self.consider_transfer();
         let now = SystemClock.now();
         self.agenda.pause(now).unwrap_or(SOON).min(self.group_due.since(now))
+    }
+
+    /// Asks for the votes on a cluster at rest, in place of a decision. `false`: the cluster is not at rest.
+    fn asks_at_rest(&mut self, frame: &Frame, name: &ClusterName) -> bool {
+        let question =
+            self.agenda.is_at_rest(name).then(|| self.live.question_at_rest(frame, name));
+        let Some(question) = question.flatten() else { return false };
+        self.questions.push(question);
+        self.agenda.plan(name, Due::Rest(frame.now.plus(decide::CALM_ASK)), frame.now);
+        true
     }
 
     fn consider_transfer(&mut self) {

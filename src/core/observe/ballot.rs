@@ -143,7 +143,7 @@ impl Observer {
     /// Whether this vote calls for a decision.
     pub fn is_notable(&self, cluster: &ClusterName, ballot: &Ballot) -> bool {
         let watch = self.clusters.get(cluster);
-        watch.is_some_and(|watch| change::is_notable(ballot, &watch.view, watch.is_semi_sync))
+        watch.is_some_and(|watch| change::is_notable(ballot, &watch.view, watch.misses_acker))
     }
 
     /// Whether a replica still receives from the primary, by this manager's polls.

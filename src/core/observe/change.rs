@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// The rules' short timers run out within this time after their cause. Longer ones are checked with each round of
-/// votes.
+/// votes, until the cluster is at rest.
 const SHORT_TIMERS: Micros = Micros(15_000_000);
 
 /// When the leader decides on a cluster again, if nothing changes.
@@ -20,6 +20,8 @@ pub enum Due {
     Soon,
     /// Only the next round of votes is due, at this time.
     Votes(Mono),
+    /// The same, and that round needs no decision while the cluster stays [at rest](super::rest).
+    Rest(Mono),
 }
 
 /// When the cluster's next decision is due. `asked` is the time of the last request for votes.
@@ -39,9 +41,9 @@ pub fn due(cluster: &ClusterState, seen: &ClusterView, asked: Option<Mono>, now:
 
 /// Whether a vote may change a decision. Some rules need fresh votes for a healthy primary, but only after a server
 /// has failed.
-pub(super) fn is_notable(ballot: &Ballot, cluster: &ClusterView, is_semi_sync: bool) -> bool {
+pub(super) fn is_notable(ballot: &Ballot, cluster: &ClusterView, misses_acker: bool) -> bool {
     let reports_fault = ballot.is_restarted || ballot.cannot_commit || ballot.is_unarmed;
-    let has_failure = !cluster.lost.is_empty() || is_semi_sync && !cluster.absent.is_empty();
+    let has_failure = !cluster.lost.is_empty() || misses_acker;
     ballot.answer != Answer::Up || reports_fault || has_failure || cluster.stuck.is_some()
 }
 

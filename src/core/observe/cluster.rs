@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{catch_up::CatchUp, change};
+use super::{catch_up::CatchUp, change, rest};
 use crate::{
     decide::{
         ClusterView, ackers::Attendance, hear::Tracker, suspect::PingHistory, view::FRESH,
@@ -36,8 +36,8 @@ pub(super) struct Watch {
     pub(super) nudged: Option<(Mono, Mono)>,
     /// When the last secondary check began, and whether it confirmed the outage.
     pub(super) checked: Option<(Mono, bool)>,
-    /// The primary's commits wait for acknowledgements.
-    pub(super) is_semi_sync: bool,
+    /// The primary's commits wait for acknowledgements, and an acker gives none.
+    pub(super) misses_acker: bool,
     record: Option<Record>,
 }
 
@@ -116,13 +116,13 @@ impl Watch {
             };
         }
         if let Some(regime) = state.regime() {
-            self.is_semi_sync = regime.acks > 0;
             self.vouches.record_ended(regime, &look, now);
             if let Some(primary) = state.definition.server(&regime.primary) {
                 self.attendance.record(regime, (&primary.host, primary.port), &look);
                 self.view.absent = self.attendance.absent();
                 self.view.stuck = self.attendance.stuck();
             }
+            self.misses_acker = rest::misses_acker(regime, &self.view);
         }
         if self.catch_up.record(state, &self.view, &look) {
             self.view.progress_at = now;

@@ -5,6 +5,7 @@ mod ballot;
 mod catch_up;
 pub mod change;
 mod cluster;
+pub mod rest;
 #[cfg(test)]
 mod tests;
 pub mod yielding;
@@ -197,6 +198,16 @@ impl Observer {
     /// Records a probe of a server. Returns whether it shows a change that may call for a decision.
     pub fn looked(&mut self, state: &ClusterState, look: Observation, now: Mono) -> bool {
         self.watch(&state.definition.name, now).record(state, look, now)
+    }
+
+    /// Whether the cluster is [at rest](rest::is_at_rest), by the observations as they are. It copies none of them.
+    pub fn is_at_rest(&self, state: &ClusterState, leads_since: Mono, now: Mono) -> bool {
+        let watch = self.clusters.get(&state.definition.name);
+        watch.zip(state.primary()).is_some_and(|(watch, primary)| {
+            let hearing = watch.hearing(&state.definition, primary, now);
+            watch.trouble(now).is_none()
+                && rest::is_at_rest(state, (&watch.view, &hearing), leads_since, now)
+        })
     }
 
     /// An acker's relay log is about to be known as intact. Until then a failover would be refused.

@@ -6,11 +6,12 @@ use std::{
 };
 
 use conclave_core::{
-    decide::ClusterView,
+    decide::{ClusterView, View},
     model::{Answer, ClusterName, Micros, Mono, Observation, Policy, Receiver, ServerName},
     observe::{
+        Frame, Question,
         change::{self, Due},
-        yielding,
+        rest, yielding,
     },
     ports::Place,
     state::ClusterState,
@@ -266,20 +267,38 @@ impl Live {
     /// The leader has decided on a cluster, and found work there if `is_busy`. Returns when the next decision is due.
     pub(in crate::run) fn decided(
         &self,
-        state: &ClusterState,
-        seen: &ClusterView,
+        view: &View,
+        (state, seen): (&ClusterState, &ClusterView),
         is_busy: bool,
-        now: Mono,
     ) -> Due {
+        let now = view.now;
         let (mut inner, cluster) = (self.held(), &state.definition.name);
         // The decision may have asked for votes.
         let asked = inner.observer.seen(cluster).and_then(|seen| seen.last_ask);
         let due = match change::due(state, seen, asked, now) {
             Due::Votes(_) if is_busy => Due::Soon,
+            Due::Votes(at)
+                if rest::is_at_rest(state, (seen, &seen.hearing), view.leads_since, now) =>
+            {
+                Due::Rest(at)
+            }
             due => due,
         };
-        inner.signals(cluster).is_unsettled = !matches!(due, Due::Votes(_));
+        inner.signals(cluster).is_unsettled = matches!(due, Due::Urgent | Due::Soon);
         due
+    }
+
+    /// The next request for votes on a cluster at rest; `None`: the cluster needs a decision.
+    pub(in crate::run) fn question_at_rest(
+        &self,
+        frame: &Frame,
+        cluster: &ClusterName,
+    ) -> Option<Question> {
+        let (state, now) = (frame.group.get(cluster)?, frame.now);
+        let observer = &mut self.lock(now).observer;
+        let primary =
+            state.primary().filter(|_| observer.is_at_rest(state, frame.leads_since, now))?;
+        Some(observer.question(state, primary, &frame.voters, now))
     }
 
     /// Records the pace of a manager's probes.

@@ -6,7 +6,7 @@ use crate::{
         case::Case,
         view::{ClusterView, Move},
     },
-    model::{Channel, Duties},
+    model::{Channel, Duties, Mono, ServerName},
     state::{ClusterState, Command, GroupState},
 };
 
@@ -32,15 +32,22 @@ fn files(cluster: &ClusterState, seen: &ClusterView) -> Option<Command> {
     })
 }
 
+/// Whether the primary's last audit or probe is older than a step or a change of leader. It may then show the events
+/// and channels as they were before they were moved.
+pub fn awaits_audit(seen: &ClusterView, primary: &ServerName, leads_since: Mono) -> bool {
+    let audited = seen.audits.get(primary).and_then(|audit| audit.setup.as_ref());
+    audited.zip(seen.observations.get(primary)).is_some_and(|((asked, _), look)| {
+        let mut changes = seen.ended.values().chain([&seen.progress_at, &leads_since]);
+        changes.any(|at| at > asked.min(&look.at))
+    })
+}
+
 fn duties(case: Case<'_>) -> Option<Command> {
     let Case { cluster, seen, .. } = case;
     let primary = cluster.primary().filter(|primary| cluster.duties_due(primary).is_none())?;
     let facts = case.facts(primary).filter(|facts| facts.is_writable())?;
-    let (asked, setup) = seen.audits.get(primary)?.setup.as_ref()?;
-    // An older audit or probe may show the events and channels as they were before they were moved.
-    let asked = asked.min(&seen.observations.get(primary)?.at);
-    let mut changes = seen.ended.values().chain([&seen.progress_at, &case.view.leads_since]);
-    if !seen.running.is_empty() || changes.any(|at| at > asked) {
+    let (_, setup) = seen.audits.get(primary)?.setup.as_ref()?;
+    if !seen.running.is_empty() || awaits_audit(seen, primary, case.view.leads_since) {
         return None;
     }
     let known = cluster.duties.as_ref().map(|held| held.duties.clone()).unwrap_or_default();

@@ -4,10 +4,10 @@
 use crate::{
     decide::{
         case::Case,
-        view::{ClusterView, Move, View},
+        view::{ClusterView, Move},
     },
     model::{Guard, Micros, Mode, Mono, ServerName},
-    state::Command,
+    state::{ClusterState, Command},
 };
 
 /// How long it will take until the lease of a server has surely run out; `None`: nothing is proved by that,
@@ -19,7 +19,7 @@ pub fn left(case: Case<'_>, server: &ServerName) -> Option<Micros> {
     let Case { view, seen, .. } = case;
     let guard =
         case.cluster.members.get(server)?.guard.as_ref().filter(|guard| guard.is_proof())?;
-    Some(over_at(view, seen, server, guard).since(view.now))
+    Some(over_at(view.leads_since, seen, server, guard).since(view.now))
 }
 
 /// It takes no writes, whoever hears it: what cut it off from the managers has had its guard close it.
@@ -37,17 +37,37 @@ pub fn is_missed(case: Case<'_>, server: &ServerName) -> bool {
     view.term.is_some() && guard.is_some_and(|it| asked.plus(it.lease.is_over()) <= view.now)
 }
 
-fn over_at(view: &View, seen: &ClusterView, server: &ServerName, guard: &Guard) -> Mono {
+fn over_at(leads_since: Mono, seen: &ClusterView, server: &ServerName, guard: &Guard) -> Mono {
     let granted = seen.granted.get(server).copied().unwrap_or_default();
-    granted.max(view.leads_since).plus(guard.lease.is_over())
+    granted.max(leads_since).plus(guard.lease.is_over())
+}
+
+/// When the lease of the primary's guard ends; `None`: it has no guard, or the mode needs none.
+fn end_of_primary_lease(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    leads_since: Mono,
+) -> Option<Mono> {
+    let primary = cluster.primary().filter(|_| cluster.definition.mode != Mode::Quorum)?;
+    let guard = cluster.members.get(primary)?.guard.as_ref()?;
+    Some(over_at(leads_since, seen, primary, guard))
+}
+
+/// Whether the primary's lease has run out, so that its next probe may make the leader [`withdraw`] the guard.
+pub fn has_run_out(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    leads_since: Mono,
+    now: Mono,
+) -> bool {
+    end_of_primary_lease(cluster, seen, leads_since).is_some_and(|end| end <= now)
 }
 
 /// A primary that takes writes although its lease has run out is guarded by nobody, whatever is on record.
 pub fn withdraw(case: Case<'_>) -> Option<Move> {
     let Case { cluster, seen, .. } = case;
-    let primary = cluster.primary().filter(|_| cluster.definition.mode != Mode::Quorum)?;
-    let guard = cluster.members.get(primary)?.guard.as_ref()?;
-    let over = over_at(case.view, seen, primary, guard);
+    let primary = cluster.primary()?;
+    let over = end_of_primary_lease(cluster, seen, case.view.leads_since)?;
     let is_open = case.facts(primary).is_some_and(|facts| facts.is_writable());
     let looked = seen.observations.get(primary)?.at;
     (is_open && looked > over).then(|| Move::Propose {

@@ -71,8 +71,11 @@ fn stopped_at(attempt: &Attempt) -> BTreeSet<(&ServerName, &'static str)> {
 
 /// The mail about the attempt that was closed last, until it was sent or has failed.
 pub fn next(case: Case<'_>, term: Term) -> Option<Move> {
-    let Case { cluster, .. } = case;
+    order::due(case, pending_step(case.cluster)?, term, REST)
+}
+
+/// The step of that mail.
+pub fn pending_step(cluster: &ClusterState) -> Option<&StepRecord> {
     let closed = cluster.last_closed().filter(|_| cluster.attempt.is_none())?;
-    let is_due = |step: &&StepRecord| step.goal.is_mail() && !order::is_called_out(step);
-    order::due(case, closed.steps.iter().find(is_due)?, term, REST)
+    closed.steps.iter().find(|step| step.goal.is_mail() && !order::is_called_out(step))
 }

@@ -168,6 +168,14 @@ impl Checker {
         Self { all, violations: Vec::new() }
     }
 
+    /// Records a violation that a simulated manager has found in itself.
+    pub(crate) fn report(&mut self, name: &str, at: Micros, how: &str) {
+        if self.violations.len() < KEPT {
+            let at = crate::world::stamp(at);
+            self.violations.push(format!("{name} at {}: {how}", at.trim()));
+        }
+    }
+
     /// Shows an event to all.
     pub fn see(&mut self, event: &Event, world: &World) {
         for each in &mut self.all {

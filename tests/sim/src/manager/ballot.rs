@@ -41,6 +41,7 @@ impl World {
 
     fn count(&mut self, id: u64, asked: &Question, ballot: Ballot) {
         if let Some(manager) = self.managers.get_mut(&id) {
+            manager.is_at_rest &= !manager.observer.is_notable(&asked.cluster, &ballot);
             manager.observer.counted(asked, ballot, Mono(self.sim.now() + manager.ahead));
         }
     }

@@ -31,6 +31,7 @@ impl Ctx {
                     leader.snapshot();
                     decide::tick(&leader.view)
                 });
+                world.check_rest(id, &moves);
                 (moves, world.tick_pause(id))
             };
             for each in moves {
@@ -215,7 +216,8 @@ impl World {
         };
         let name = self.cluster.clone();
         if let Some(manager) = self.managers.get_mut(&id) {
-            manager.seen(&name).vips.insert(vip.address, found);
+            let before = manager.seen(&name).vips.insert(vip.address, found.clone());
+            manager.is_at_rest &= before == Some(found);
         }
     }
 

@@ -5,6 +5,7 @@
 mod ballot;
 mod lead;
 mod probe;
+mod rest;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,6 +50,8 @@ pub struct Manager {
     pub(crate) closed: Option<(StepId, GtidSet)>,
     applied: usize,
     is_proposing: bool,
+    /// The cluster was at rest at the last decision, and nothing has changed that wakes a real leader.
+    is_at_rest: bool,
     /// Steps that run here: put in, the slot ends one.
     steps: BTreeMap<StepId, Slot<()>>,
     /// Steps that have acted and only wait for their end to be agreed.
@@ -88,6 +91,7 @@ impl Manager {
             closed: None,
             applied: 0,
             is_proposing: false,
+            is_at_rest: false,
             steps: BTreeMap::new(),
             ending: BTreeSet::new(),
         }
@@ -120,7 +124,7 @@ impl Manager {
             self.absorb(now, name, group);
         }
         if self.view.term != term {
-            self.view.term = term;
+            (self.view.term, self.is_at_rest) = (term, false);
             (self.view.advanced_at, self.view.leads_since) = (now, now);
             self.progressed(now);
         }
@@ -151,7 +155,7 @@ impl Manager {
         let was_asked = self.observer.seen(name).is_some_and(|seen| seen.wish.is_some());
         let opened = self.observer.agreed(&group, now);
         self.said.extend(opened.iter().filter(|_| was_asked).map(|id| format!("opened {id}")));
-        self.view.group = group;
+        (self.view.group, self.is_at_rest) = (group, false);
         self.end_stray_steps(now, name);
     }
 

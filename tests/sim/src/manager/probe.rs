@@ -79,7 +79,9 @@ impl Ctx {
                 if let Some(manager) = world.managers.get_mut(&id)
                     && let Some(state) = manager.view.group.get(&name)
                 {
-                    manager.observer.looked(state, look, Mono(self.sim.now() + ahead));
+                    let is_news =
+                        manager.observer.looked(state, look, Mono(self.sim.now() + ahead));
+                    manager.is_at_rest &= !is_news;
                 }
             }
             loop {
