@@ -167,6 +167,10 @@ pub(crate) enum Wait {
 const COMES_FIRST: &str = "renice -n -10 -p $$ $PPID >/dev/null 2>&1; \
     for it in $$ $PPID; do echo -10 >/proc/$it/autogroup; done 2>/dev/null; ";
 
+/// The turnstile's folders are made before clients wait for them.
+const MAKES_HOMES: &str = "[ -d /var/lib/conclave ] && [ -d /run/conclave ] || \
+    mkdir -p /var/lib/conclave /run/conclave 2>/dev/null; ";
+
 /// The addresses of this host are announced no more (`command.rs`).
 const HUSHES: &str =
     "for it in /run/conclave/announcing.*; do [ -f \"$it\" ] && echo >\"$it\"; done 2>/dev/null; ";
@@ -175,9 +179,9 @@ const HUSHES: &str =
 /// place, as starting a program takes time that clients would wait for.
 pub(super) fn waiting_shell(wait: Wait) -> String {
     let first = match wait {
-        Wait::None => "",
-        Wait::Take => COMES_FIRST,
-        Wait::Drop => HUSHES,
+        Wait::None => String::new(),
+        Wait::Take => format!("{COMES_FIRST}{MAKES_HOMES}"),
+        Wait::Drop => HUSHES.to_owned(),
     };
     format!(
         "sh -c 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH; \
