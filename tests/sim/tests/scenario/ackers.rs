@@ -149,6 +149,23 @@ fn dead_acker_is_locked_out_so_that_the_others_are_enough_and_let_in_when_it_is_
 }
 
 #[test]
+fn dead_acker_is_locked_out_after_a_long_time_without_any_other_change() {
+    let setup = five(1).policy(|policy| {
+        policy.dead_acker = DeadAckerPolicy::Drop;
+        policy.dead_acker_ms = Millis(21_000);
+    });
+    let mut run = Run::new(&setup);
+    run.pass(3_000);
+    run.world(|world| world.kill_server(4));
+    run.pass(20_000);
+    assert_eq!(acker_count(&run), 4);
+    run.pass(5_000);
+    assert_eq!(acker_count(&run), 3);
+    run.world(|world| world.start_server(4));
+    run.settle(20_000);
+}
+
+#[test]
 fn primary_dies_after_a_dead_acker_was_locked_out_and_is_replaced() {
     let setup = five(1).policy(|policy| {
         policy.dead_acker = DeadAckerPolicy::Drop;
