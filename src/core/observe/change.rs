@@ -3,7 +3,7 @@
 pub use crate::decide::handover::is_reached_by_others;
 use crate::{
     decide::{CALM_ASK, ClusterView},
-    model::{Answer, Ballot, Micros, Mono, Observation, ServerFacts},
+    model::{Answer, Ballot, Hearing, Micros, Mono, Observation, ServerFacts},
     state::ClusterState,
 };
 
@@ -40,10 +40,11 @@ pub fn due(cluster: &ClusterState, seen: &ClusterView, asked: Option<Mono>, now:
 }
 
 /// Whether a vote may change a decision. Some rules need fresh votes for a healthy primary, but only after a server
-/// has failed.
+/// has failed or a replica has fallen silent. The polls of a silent replica show no change.
 pub(super) fn is_notable(ballot: &Ballot, cluster: &ClusterView, misses_acker: bool) -> bool {
     let reports_fault = ballot.is_restarted || ballot.cannot_commit || ballot.is_unarmed;
-    let has_failure = !cluster.lost.is_empty() || misses_acker;
+    let has_silence = ballot.hearing.values().any(|it| matches!(it, Hearing::Silent { .. }));
+    let has_failure = !cluster.lost.is_empty() || misses_acker || has_silence;
     ballot.answer != Answer::Up || reports_fault || has_failure || cluster.stuck.is_some()
 }
 

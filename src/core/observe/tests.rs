@@ -1,7 +1,9 @@
 use super::*;
 use crate::{
     fixture::{Group, failed, look, name, no_look, primary_facts, replica_facts, run},
-    model::{Answer, Ballot, Evidence, HookDefinition, MhaHook, MhaScript, Nonce, ServerFacts},
+    model::{
+        Answer, Ballot, Evidence, Hearing, HookDefinition, MhaHook, MhaScript, Nonce, ServerFacts,
+    },
 };
 
 /// A manager whose process runs without a pause, unless a test says otherwise.
@@ -226,4 +228,15 @@ fn transactions_that_the_candidate_applied_while_it_was_unreachable_are_progress
             "db{server} with {applied} transactions"
         );
     }
+}
+
+#[test]
+fn vote_for_a_healthy_primary_calls_for_a_decision_while_a_replica_is_silent() {
+    let mut manager = Manager::new();
+    manager.probe(1, primary_facts(1, run(1, 9)));
+    let mut vote = Ballot { answer: Answer::Up, ..manager.vote(1, Nonce(1)) };
+    vote.hearing.insert(name(2), Hearing::Hears { age: Micros(1) });
+    assert!(!manager.observer.is_notable(&manager.cluster(), &vote));
+    vote.hearing.insert(name(2), Hearing::Silent { age: Micros(5_000_000) });
+    assert!(manager.observer.is_notable(&manager.cluster(), &vote));
 }
