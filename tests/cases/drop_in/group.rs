@@ -108,7 +108,13 @@ fn transaction_that_outlasts_every_deadline_is_waited_for_while_it_runs() {
 fn candidate_that_is_a_file_behind_is_passed_over_and_a_pair_is_switched() {
     let lab = asynchronous();
     let [db1, db2, db3] = hosts(&lab);
-    let policy = ["candidate_lag_bytes = 100000000", "keep_source = true", "repair = false"];
+    // As in a policy from MHA's files, the failover starts the receiver that this test stops.
+    let policy = [
+        "candidate_lag_bytes = 100000000",
+        "keep_source = true",
+        "repair = false",
+        "start_appliers = true",
+    ];
     let group = stand::group_in(&lab, "best_effort", &policy);
     db1.sql(&format!("{}; START REPLICA", change_source("db1", db2.ip()))).unwrap();
     stand::wait("db1 to replicate", || threads(&db1) == "ON ON");
