@@ -104,20 +104,40 @@ fn interrupted_command_leaves_the_cluster_unchanged_and_can_be_run_again() {
         |line: &&str| !line.contains("read_only") && !line.contains("skip_replica_start");
     std::fs::write(&file, text.lines().filter(is_default).collect::<Vec<_>>().join("\n")).unwrap();
     stand::restart_with(&db4, "");
-    db4.sql("DROP DATABASE app; SET GLOBAL clone_max_data_bandwidth = 1").unwrap();
+    db4.sql("DROP DATABASE app").unwrap();
     let command = command(&group, &db4, ACCOUNT);
     let start = || group.start_cli("m1", &command.split_whitespace().collect::<Vec<_>>()).unwrap();
-    let has_state = |state: &str| {
-        db4.sql_value("SELECT STATE FROM performance_schema.clone_status")
-            .is_ok_and(|it| it == state)
+    // After a crash the last state remains, with the session 0.
+    let status = "SELECT STATE FROM performance_schema.clone_status WHERE PID > 0";
+    let has_state = |state: &str| db4.sql_value(status).is_ok_and(|it| it == state);
+    let has_begun = || has_state("In Progress");
+    let copied = "SELECT SUM(DATA) > 0 FROM performance_schema.clone_progress";
+    let is_copying = || has_begun() && db4.sql_value(copied).is_ok_and(|it| it == "1");
+    let log = lab.host("m1").unwrap().dir().join("log").join("cli.log");
+    let remedies = || std::fs::read_to_string(&log).unwrap_or_default().matches("kill -9").count();
+    let interrupt = |moment: &dyn Fn() -> bool, pause_mysqld: bool| {
+        db4.sql("SET GLOBAL clone_max_data_bandwidth = 1").unwrap();
+        let (before, mut running) = (remedies(), start());
+        stand::wait("the clone to reach the moment of the interruption", moment);
+        if pause_mysqld {
+            db4.stop_mysqld().unwrap();
+        }
+        running.signal(Signal::SIGINT).unwrap();
+        assert_eq!(running.wait(SOON).unwrap().code(), Some(1));
+        // A race inside mysqld sometimes hangs `KILL QUERY`; see docs/operating/add-server.md.
+        let hangs = db4.sql_within(Duration::from_secs(3), "SHOW PROCESSLIST").is_err();
+        assert_eq!(remedies() - before, usize::from(hangs));
+        if hangs {
+            db4.kill_mysqld().unwrap();
+            db4.start_mysqld().unwrap();
+        } else {
+            stand::wait("the clone to stop", || has_state("Failed"));
+        }
+        assert_eq!(servers(&group), 3);
     };
-
-    let mut first = start();
-    stand::wait("the clone to begin", || has_state("In Progress"));
-    first.signal(Signal::SIGINT).unwrap();
-    assert_eq!(first.wait(SOON).unwrap().code(), Some(1));
-    stand::wait("the clone to stop", || has_state("Failed"));
-    assert_eq!(servers(&group), 3);
+    interrupt(&has_begun, false);
+    interrupt(&is_copying, false);
+    interrupt(&is_copying, true);
 
     // No supervisor restarts mysqld, and the command is killed while it waits.
     db4.sql("SET GLOBAL clone_max_data_bandwidth = 0").unwrap();

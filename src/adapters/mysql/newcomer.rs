@@ -9,7 +9,7 @@ use conclave_core::{
 use mysql_async::Row;
 
 use super::{
-    MysqlPort,
+    MysqlPort, MysqlSession,
     fault::Fault,
     reply::{Named, Odd},
     wire::Wire,
@@ -19,6 +19,9 @@ use super::{
 const NO_SUCH_TABLE: u16 = 1146;
 /// The clone is complete, and no supervisor restarts mysqld.
 const NOT_SUPERVISED: u32 = 3707;
+
+/// The named lock of the session that clones. The process list shows `CLONE INSTANCE` only until the copy begins.
+const CLONE_LOCK: &str = "'conclave_clone'";
 
 const SYSTEM_SCHEMAS: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
 /// With one of these on `*.*`, an account sees every schema.
@@ -58,13 +61,16 @@ impl MysqlPort {
     /// # Errors
     /// As [`MysqlPort::newcomer`].
     pub async fn last_clone(&self, place: &Place, deadline: Mono) -> Result<LastClone, PortError> {
-        let sql =
-            "SELECT STATE, SOURCE, ERROR_NO, ERROR_MESSAGE FROM performance_schema.clone_status";
+        let sql = "SELECT STATE, PID, SOURCE, ERROR_NO, ERROR_MESSAGE FROM performance_schema.clone_status";
         let read = |row: Named<'_>| {
             Ok(match row.text("STATE")?.as_str() {
                 "Completed" => LastClone::Completed { source: row.text("SOURCE")? },
                 "Failed" if row.value::<u32>("ERROR_NO")? != NOT_SUPERVISED => {
                     LastClone::Failed(row.text("ERROR_MESSAGE")?)
+                }
+                // A crash leaves this state behind, without a session.
+                "In Progress" if row.value::<u64>("PID")? == 0 => {
+                    LastClone::Failed("mysqld ended during the clone".into())
                 }
                 "Not Started" => LastClone::None,
                 _ => LastClone::Running,
@@ -90,6 +96,22 @@ impl MysqlPort {
         Ok(self.rows(place, sql, read, deadline).await?.pop().unwrap_or_default())
     }
 
+    /// A session for `CLONE INSTANCE`, which [`MysqlPort::stop_clone`] can find.
+    ///
+    /// # Errors
+    /// As [`MysqlPort::newcomer`].
+    pub async fn clone_session(
+        &self,
+        place: &Place,
+        deadline: Mono,
+    ) -> Result<MysqlSession, PortError> {
+        let mut session = self.attend(place, deadline).await?;
+        let mark = format!("DO GET_LOCK({CLONE_LOCK}, 0)");
+        let fail = |fault: Fault| fault.not_done(&format!("query {}", place.server.name));
+        session.wire.run(&mark, deadline).await.map_err(fail)?;
+        Ok(session)
+    }
+
     /// Stops the running clone.
     ///
     /// # Errors
@@ -102,8 +124,11 @@ impl MysqlPort {
     }
 
     async fn clone_sessions(&self, place: &Place, deadline: Mono) -> Result<Vec<u64>, PortError> {
-        let sql = "SELECT ID FROM information_schema.processlist WHERE INFO LIKE 'CLONE INSTANCE%'";
-        self.rows(place, sql, |row| row.value("ID"), deadline).await
+        let sql = format!(
+            "SELECT ID FROM information_schema.processlist \
+             WHERE INFO LIKE 'CLONE INSTANCE%' OR ID = IS_USED_LOCK({CLONE_LOCK})"
+        );
+        self.rows(place, &sql, |row| row.value("ID"), deadline).await
     }
 
     /// A table that does not exist has no rows.

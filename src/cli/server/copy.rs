@@ -65,10 +65,18 @@ pub(super) async fn clone(
         _ = terminate.recv() => "the command was terminated".to_owned(),
     };
     // The server may be down. The next run of the command then finds out how far the clone came.
-    let _ = mysql.stop_clone(new, deadline()).await;
+    let stopped = mysql.stop_clone(new, deadline()).await;
     let _ = act(mysql, new, &[SqlAction::SetReadOnly]).await;
+    // `KILL QUERY` can hang mysqld while the clone waits for the donor (seen on 8.0, 8.4 and 9.7).
+    let remedy = match stopped {
+        Err(error) if error.trouble == Trouble::Silent => format!(
+            "mysqld on {name} did not answer the request to stop the clone.\n\
+             If SHOW PROCESSLIST hangs on {name}, end mysqld with kill -9 and start it again.\n"
+        ),
+        _ => String::new(),
+    };
     Err(Failure::refused(format!(
-        "{name} was not added: {why}\nThe cluster is unchanged. Run the same command again when mysqld on {name} is up."
+        "{name} was not added: {why}\n{remedy}The cluster is unchanged. Run the same command again when mysqld on {name} is up."
     )))
 }
 
@@ -83,7 +91,7 @@ async fn transfer(mysql: &MysqlPort, new: &Place, donor: &ServerDefinition) -> R
     actions.extend([SqlAction::SetReadOnly, SqlAction::AllowRebuild]);
     act(mysql, new, &actions).await.map_err(text)?;
 
-    let mut session = mysql.attend(new, deadline()).await.map_err(text)?;
+    let mut session = mysql.clone_session(new, deadline()).await.map_err(text)?;
     let action = SqlAction::Clone {
         host: donor.host.clone(),
         port: donor.port,
