@@ -234,10 +234,12 @@ fn webhook_is_signed_and_keeps_its_number_until_the_listing_changes() {
         let (port, table) = (manager(&webhook, SECRET), table(&webhook) + "repeat_ms = 1000");
         let same = order(&table, 7, "192.0.2.4");
         assert_eq!(fault(&port, &same).await, None);
-        let first = webhook.newest().take();
+        let first = webhook.newest().clone();
+        // The receiver keeps the message's number, because the request that timed out above may still arrive.
+        webhook.newest()["primary"].take();
         for _ in 0..600 {
             assert_eq!(fault(&port, &same).await, None);
-            if !webhook.newest().is_null() {
+            if !webhook.newest()["primary"].is_null() {
                 break;
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
