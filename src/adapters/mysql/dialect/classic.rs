@@ -2,13 +2,16 @@
 //! replica that tells its options, too.
 
 use conclave_core::{
-    model::{Applier, GtidSet, LinkOptions, LogPoint, Receiver, ReplicaFacts},
+    model::{Applier, GtidSet, LinkOptions, LogPoint, ReplicaFacts},
     ports::SqlAction,
 };
 use mysql_async::Row;
 use secrecy::ExposeSecret;
 
-use super::terms::{Terms, quote, seconds};
+use super::{
+    receiver,
+    terms::{Terms, quote, seconds},
+};
 use crate::adapters::mysql::{
     RESCUE_CHANNEL,
     reply::{Named, Odd, parse},
@@ -68,7 +71,7 @@ pub(super) fn replica(row: &Named<'_>, told: Told) -> Result<ReplicaFacts, Odd> 
         source_host: row.text("Master_Host")?,
         source_port: row.value("Master_Port")?,
         source_uuid: told.source,
-        receiver: receiver(&row.text("Slave_IO_Running")?)?,
+        receiver: receiver::read(row, "Slave_IO_Running", "Slave_IO_State")?,
         receiver_error: error(row, "Last_IO_Errno", "Last_IO_Error")?,
         applier: applier(row)?,
         retrieved: told.retrieved,
@@ -145,15 +148,6 @@ fn filters(row: &Named<'_>) -> Result<String, Odd> {
         out.extend(set.map(|text| format!("{column}: {text}")));
     }
     Ok(out.join("; "))
-}
-
-fn receiver(text: &str) -> Result<Receiver, Odd> {
-    match text {
-        "Yes" => Ok(Receiver::On),
-        "Connecting" | "Preparing" => Ok(Receiver::Connecting),
-        "No" => Ok(Receiver::Off),
-        other => Err(Odd(format!("Slave_IO_Running is {other:?}"))),
-    }
 }
 
 fn applier(row: &Named<'_>) -> Result<Applier, Odd> {

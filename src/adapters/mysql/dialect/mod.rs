@@ -10,6 +10,7 @@ mod mariadb;
 mod mysql8;
 mod older;
 mod places;
+mod receiver;
 pub(super) mod receiver8;
 mod release;
 mod sessions8;

@@ -4,17 +4,20 @@ use std::collections::BTreeSet;
 
 use conclave_core::{
     model::{
-        Applier, Boot, Durability, Inbound, LinkOptions, LogPoint, LogSync, Receiver, ReplicaFacts,
-        SemiSync, ServerFacts, StepId,
+        Applier, Boot, Durability, Inbound, LinkOptions, LogPoint, LogSync, ReplicaFacts, SemiSync,
+        ServerFacts, StepId,
     },
     ports::SqlAction,
 };
 use mysql_async::Row;
 use secrecy::ExposeSecret;
 
-use super::terms::{
-    Link, OLD_LATER_SOURCE_VARIABLES, OLD_REPLICA_VARIABLES, OLD_SOURCE_VARIABLES, Terms,
-    channel_of, lacks_public_key, quote, seconds,
+use super::{
+    receiver,
+    terms::{
+        Link, OLD_LATER_SOURCE_VARIABLES, OLD_REPLICA_VARIABLES, OLD_SOURCE_VARIABLES, Terms,
+        channel_of, lacks_public_key, quote, seconds,
+    },
 };
 use crate::adapters::mysql::{
     RESCUE_CHANNEL,
@@ -335,7 +338,7 @@ fn replica(replies: &Replies<'_>) -> Result<Option<ReplicaFacts>, Odd> {
         source_host: row.text("Source_Host")?,
         source_port: row.value("Source_Port")?,
         source_uuid: row.text("Source_UUID")?,
-        receiver: receiver(&row.text("Replica_IO_Running")?)?,
+        receiver: receiver::read(&row, "Replica_IO_Running", "Replica_IO_State")?,
         receiver_error: error(&row, "Last_IO_Errno", "Last_IO_Error")?,
         applier: applier(&row)?,
         retrieved: row.value("Retrieved_Gtid_Set")?,
@@ -384,15 +387,6 @@ fn filters(row: &Named<'_>) -> Result<String, Odd> {
         out.extend(set.map(|text| format!("{column}: {text}")));
     }
     Ok(out.join("; "))
-}
-
-fn receiver(text: &str) -> Result<Receiver, Odd> {
-    match text {
-        "Yes" => Ok(Receiver::On),
-        "Connecting" => Ok(Receiver::Connecting),
-        "No" => Ok(Receiver::Off),
-        other => Err(Odd(format!("Replica_IO_Running is {other:?}"))),
-    }
 }
 
 fn applier(row: &Named<'_>) -> Result<Applier, Odd> {

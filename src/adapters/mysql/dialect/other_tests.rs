@@ -262,6 +262,23 @@ fn replica_of_mysql_5_6_is_read() {
 }
 
 #[test]
+fn receiver_is_not_connected_until_its_source_has_accepted_it() {
+    let receiver = |state: &str| {
+        let reply = replies(&MYSQL56.replace("Waiting for master to send event", state));
+        let facts = Dialect::Older(Age::Five6).facts(&reply, Plugins::default(), None);
+        facts.unwrap().replica.unwrap().receiver
+    };
+    for state in
+        ["Checking master version", "Registering slave on master", "Requesting binlog dump"]
+    {
+        assert_eq!(receiver(state), Receiver::Connecting, "{state}");
+    }
+    for state in ["Waiting for master to send event", "Queueing master event to the relay log"] {
+        assert_eq!(receiver(state), Receiver::On, "{state}");
+    }
+}
+
+#[test]
 fn half_a_transaction_in_the_relay_log_of_mysql_5_6_is_not_received() {
     let source = "9ef4ac5a-ec8b-11f1-93fe-02fc00000001";
     let received = |running: &str, state: &str| {

@@ -3,21 +3,17 @@
 
 use mysql_async::Row;
 
+use super::receiver::has_login_state;
 use crate::adapters::mysql::reply::Named;
 
 pub(in crate::adapters::mysql) const ASK: &str = "SHOW REPLICA STATUS";
 
-/// The beginnings of the states between the start of a receiver and its first event, under their old and new names.
-/// **Source:** MySQL manual, "Replication I/O (Receiver) Thread States".
-const LOGIN: [&str; 4] = ["Connecting to ", "Checking ", "Registering ", "Requesting binlog dump"];
-
 /// Whether the receiver of this channel is logging in to its source, and has had no error.
 pub(in crate::adapters::mysql) fn is_logging_in(rows: &[Row], channel: &str) -> bool {
     rows.iter().map(Named).any(|row| {
-        let state = row.text("Replica_IO_State").unwrap_or_default();
         row.is("Channel_Name", channel) == Ok(true)
             && row.is("Last_IO_Errno", "0") == Ok(true)
-            && (is_connecting(&row) || LOGIN.iter().any(|start| state.starts_with(start)))
+            && (is_connecting(&row) || has_login_state(&row, "Replica_IO_State"))
     })
 }
 
