@@ -1,6 +1,6 @@
 //! Backups hold locks on replicas while the primary dies.
 
-use conclave_lab::{APP_PASSWORD, APP_USER, WRITER_VIP};
+use conclave_lab::{APP_PASSWORD, APP_USER, Lab, WRITER_VIP};
 
 use super::{fail_over, health, hold, profile, sql, wait_told};
 use crate::cases::stand;
@@ -75,12 +75,28 @@ fn candidate_under_a_global_read_lock_is_replaced_in_the_next_epoch() {
 
 #[test]
 fn operator_chooses_another_candidate_while_a_table_lock_holds_the_first() {
+    // The candidate runs another step if it lacks transactions that db3 has received.
+    replace_locked_candidate(|_| {});
+    replace_locked_candidate(make_db2_miss_transactions);
+}
+
+/// db1 refuses the login of db2's receiver, and db3 receives more transactions.
+fn make_db2_miss_transactions(lab: &Lab) {
+    sql(lab, "db1", "SET sql_log_bin = 0; ALTER USER repl_db2 ACCOUNT LOCK");
+    sql(lab, "db2", "STOP REPLICA IO_THREAD; START REPLICA IO_THREAD");
+    let written = sql(lab, "db1", "SELECT @@gtid_executed");
+    let has_more = format!("SELECT NOT GTID_SUBSET(@@gtid_executed, '{written}')");
+    stand::wait("db3 to get ahead of db2", || sql(lab, "db3", &has_more) == "1");
+}
+
+fn replace_locked_candidate(before_the_kill: fn(&Lab)) {
     let lab = profile::lab();
     let group = profile::group_with(&lab, "quorum", |text| text + "automatic = false\n");
     profile::wait_ready(&group);
     let mut writer = stand::slow_writer(&lab);
     let _dump = hold(&lab, "db2", "LOCK TABLES app.t READ, app.w READ");
     stand::wait_held(&lab.host("db2").unwrap());
+    before_the_kill(&lab);
     lab.host("db1").unwrap().kill_mysqld().unwrap();
     let killed = stand::now();
     stand::wait_problem(&group, "problem.primary_down");

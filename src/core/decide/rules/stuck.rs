@@ -72,7 +72,7 @@ fn search<'a>(search: &Search<'_>, attempt: &'a Attempt) -> Option<Stuck<'a>> {
         | Stage::Repoint { .. }
         | Stage::Undo { .. } => None,
     }?;
-    Some(Stuck { step, why: search.why(step) })
+    Some(Stuck { step, why: search.why(attempt, step) })
 }
 
 /// Whether a stuck step has had its chance while all of `servers` answered. The cause of an older failure may have
@@ -191,18 +191,27 @@ impl Search<'_> {
         blockages.find(|it| stops_applier(it))
     }
 
-    fn why(&self, step: &StepRecord) -> String {
-        let link = self.seen.last_facts(&step.target).and_then(|facts| facts.replica.as_ref());
-        let connects = matches!(step.goal, StepKind::Follow { .. } | StepKind::CatchUp { .. });
-        let refused = link.and_then(|link| link.receiver_error.as_ref()).filter(|_| connects);
-        let refused =
-            refused.map(|(code, text)| format!("its receiver reports error {code} ({text})"));
+    /// The receiver's error about the step's source. Until the step has changed the source, the error is about the
+    /// old primary and explains nothing.
+    fn refusal(&self, attempt: &Attempt, step: &StepRecord) -> Option<String> {
+        let (StepKind::Follow { source, .. } | StepKind::CatchUp { donor: source, .. }) =
+            &step.goal
+        else {
+            return None;
+        };
+        let (cluster, _) = self.view.cluster(attempt.cluster())?;
+        let source = cluster.definition.server(source)?;
+        let link = self.seen.last_facts(&step.target)?.replica.as_ref()?;
+        let (code, text) = link.receiver_error.as_ref().filter(|_| link.follows(source))?;
+        Some(format!("its receiver reports error {code} ({text})"))
+    }
+
+    fn why(&self, attempt: &Attempt, step: &StepRecord) -> String {
         let failed = || {
             step.runs.iter().rev().find_map(|run| run.outcome.as_ref()?.why()).map(str::to_owned)
         };
-        let blocked =
-            self.blockage(step).filter(|_| !connects || refused.is_none()).map(Blockage::sentence);
-        let why = blocked.or(refused).or_else(failed);
+        let blocked = || self.blockage(step).map(Blockage::sentence);
+        let why = self.refusal(attempt, step).or_else(blocked).or_else(failed);
         why.unwrap_or_else(|| {
             "the server does not finish the statement; SHOW PROCESSLIST shows its state".into()
         })

@@ -4,7 +4,7 @@ use super::{bereft_view, parts, seen, tick::wish};
 use crate::{
     decide::{View, Wish, replace, stuck, view::Contact},
     fixture::*,
-    model::{GtidSet, Micros, Millis, ServerFacts, gtid::Origin},
+    model::{Blockage, GtidSet, Micros, Millis, ServerFacts, StepKind, gtid::Origin},
 };
 
 /// db2 is the candidate, and its step has run for this long without progress.
@@ -46,6 +46,39 @@ fn slow_probe_or_pause_of_the_leader_does_not_refuse_the_request_that_status_adv
     let mut paused = standing_still(2_100);
     paused.stalled = Some((NOW.minus(Millis(100)), Micros(600_000)));
     assert_eq!(stuck_and_heard(&paused), (false, true));
+}
+
+/// The reason for the stuck step of `server`. Its applier waits for a lock, and its receiver has an error from `source`.
+fn reason(mut view: View, server: u64, source: u64) -> String {
+    let mut facts = replica_facts(server, source, run(1, 9));
+    link(&mut facts).receiver_error = Some((2003, "cannot connect".into()));
+    seen(&mut view).observations.insert(name(server), look(server, facts));
+    let audit = seen(&mut view).audits.entry(name(server)).or_default();
+    for at in [NOW.minus(Millis(2_000)), NOW] {
+        audit.record(at, [Blockage::Applier { state: "Waiting for table metadata lock".into() }]);
+    }
+    let (cluster, seen) = parts(&view);
+    stuck::find(&view, seen, cluster.attempt.as_ref().unwrap()).unwrap().why
+}
+
+#[test]
+fn receiver_error_is_the_reason_for_a_stuck_step_only_if_it_comes_from_the_new_source() {
+    let catching_up = || {
+        let mut group = Group::elected();
+        let steps = &mut group.cluster_mut().attempt.as_mut().unwrap().steps;
+        let step = steps.iter_mut().find(|step| step.goal.code() == "apply").unwrap();
+        step.goal = StepKind::CatchUp { donor: name(3), target: run(1, 10) };
+        standing_still_in(group, "catch_up", 2_100)
+    };
+    let following = || {
+        let mut group = Group::passed();
+        group.meet("detach", &run(1, 9));
+        standing_still_in(group, "follow", 2_100)
+    };
+    assert!(reason(catching_up(), 2, 1).contains("metadata lock"));
+    assert!(reason(catching_up(), 2, 3).contains("error 2003"));
+    assert!(reason(following(), 3, 1).contains("metadata lock"));
+    assert!(reason(following(), 3, 2).contains("error 2003"));
 }
 
 /// Whether an operator's request for another candidate is considered, after this change to db2.
