@@ -80,7 +80,11 @@ fn tutorial_leads_from_the_debian_package_to_a_failover_and_a_rejoin() {
     }
     on(db1, "mv /srv/conclave_*.deb .");
 
-    let page = fs::read_to_string(format!("{CHECKOUT}/docs/tutorial.md")).unwrap();
+    let mut page = fs::read_to_string(format!("{CHECKOUT}/docs/tutorial.md")).unwrap();
+    if std::env::var("CONCLAVE_LAB_MYSQL").is_ok_and(|release| release == "8.0") {
+        assert!(page.contains("On MySQL 8.0, add `--server 8.0` to `conclave grants`."));
+        page = page.replace("$(conclave grants ", "$(conclave grants --server 8.0 ");
+    }
     let blocks = page.split("```sh\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
     let (began, mut printed) = (std::time::Instant::now(), String::new());
     for block in blocks {
