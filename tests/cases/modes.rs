@@ -1,7 +1,7 @@
 //! Modes `fenced` and `best_effort` on real servers, with asynchronous replication: what waits for a
 //! fence, and what does not.
 
-use conclave_lab::{Group, Host, Lab, LabSpec, WriterSpec};
+use conclave_lab::{APP_USER, Group, Host, Lab, LabSpec, WriterSpec};
 
 use super::stand::{self, SOON};
 
@@ -27,10 +27,24 @@ pub fn write_and_settle(lab: &Lab, primary: &str) {
     stand::nothing_lost(lab, stand::writer(lab), primary);
     let rows = |host: &Host| host.sql_value("SELECT COUNT(*) FROM app.t").expect("ask it");
     let primary = lab.host(primary).unwrap();
+    end_client_sessions(&primary);
     for server in lab.servers() {
-        // Its last write may still be under way.
         stand::wait("the replicas to be level", || rows(&server) == rows(&primary));
     }
+}
+
+/// A client may have sent a write while the VIP was away. TCP delivers that write later, even after the client's exit.
+fn end_client_sessions(server: &Host) {
+    let sessions =
+        format!("SELECT ID FROM information_schema.processlist WHERE USER = '{APP_USER}'");
+    stand::wait("the clients' sessions to end", || {
+        let sessions = server.sql(&sessions).expect("list the sessions");
+        for session in sessions.iter().flatten() {
+            // The session may have ended meanwhile.
+            let _ = server.sql(&format!("KILL {session}"));
+        }
+        sessions.is_empty()
+    });
 }
 
 /// What a replica's link is like, but for its source: TLS, public key, connect retry, heartbeats.
