@@ -22,7 +22,7 @@ const STRETCHED: Millis = Millis(10_000);
 const STRETCHED_SPARE: Millis = Millis(30_000);
 /// A follower's pause, unless its vote needs the result. A finding counts for 3.5 s.
 const STANDBY: Millis = Millis(3000);
-/// The setup is asked for in one of so many audits.
+/// The setup is asked for in one of so many audits, and in each one while an operator's request waits.
 const SETUP_EVERY: u64 = 5;
 const PATIENCE: Micros = Micros(3_000_000);
 /// The leader of a small group keeps this many connections to each replica. The first step of a failover then finds one
@@ -56,7 +56,8 @@ impl Supervisor {
                 Ok(found) => self.live.audited(cluster, server, |audit| audit.record(began, found)),
                 Err(error) => tracing::debug!(%cluster, %server, %error, "no audit"),
             }
-            if std::mem::take(&mut is_new_leader) || round % SETUP_EVERY == 0 {
+            let is_wanted = std::mem::take(&mut is_new_leader) || self.live.is_asked(cluster);
+            if is_wanted || round % SETUP_EVERY == 0 {
                 let accounts: BTreeSet<&str> = agreed
                     .definition
                     .servers

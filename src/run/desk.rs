@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use conclave_core::{
-    decide::{ClusterView, Wish, harden::Admission, view::place},
+    decide::{ClusterView, Wish, awaits_probes, harden::Admission, view::place},
     model::{ClusterName, Epoch, ManagerId, Mono, Refusal, ServerName, Term},
     ports::{Clock, ProposeError, Trouble},
     state::{Command, GroupState, Reply, Word},
@@ -27,7 +27,7 @@ use crate::{
     raft::{Change, FormError, Leader, MemberNode, Node},
 };
 
-/// How long a primary's answer about its sessions is waited for.
+/// How long a dry run waits for the list of the primary's sessions, and for new votes and probes.
 const SURVEYED: std::time::Duration = std::time::Duration::from_millis(1_500);
 
 /// How long a host or a server may take for a question that somebody waits for.
@@ -188,7 +188,11 @@ impl Desk for Office {
         self.live.want_survey(cluster);
         let _waiting = DryRun(&self.live, cluster);
         let until = SystemClock.after(SURVEYED);
-        while !self.live.has_survey(cluster, since) && SystemClock.now() < until {
+        let is_answered = || {
+            self.live.has_survey(cluster, since)
+                && !awaits_probes(&self.snapshot_of(cluster).view, cluster, since)
+        };
+        while !is_answered() && SystemClock.now() < until {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
     }

@@ -194,10 +194,41 @@ fn switchover_that_is_asked_for_wrongly_is_refused_and_changes_nothing() {
     stand::nothing_lost(&lab, writer, "db1");
 }
 
+/// Causes a fault on the candidate and repairs it, twice. A dry run must pass directly after the first repair, and a
+/// switchover directly after the second.
+fn switch_after_repair(group: &Group<'_>, candidate: &Host, [fault, repair, code]: [&str; 3]) {
+    let mut session = candidate.session().unwrap();
+    let name = candidate.name();
+    let dry_run = ["--to", &name, "--dry-run"];
+    for request in [&dry_run[..], &dry_run[..2]] {
+        session.sql(SOON, fault).unwrap();
+        stand::wait(code, || text(&switch(group, &dry_run)).contains(code));
+        session.sql(SOON, repair).unwrap();
+        let output = switch(group, request);
+        assert!(output.status.success(), "after {repair}: {}", text(&output));
+    }
+}
+
 #[test]
-fn candidate_that_lags_is_refused_until_it_has_caught_up() {
+fn candidate_that_lags_or_is_blocked_is_refused_only_while_the_cause_lasts() {
     let lab = stand::lab();
     let group = stand::group(&lab, &[]);
+    let [db1, db2, db3] = ["db1", "db2", "db3"].map(|name| lab.host(name).unwrap());
+    let [lock, unlock] = ["LOCK", "UNLOCK"].map(|verb| {
+        format!(
+            "SET sql_log_bin = 0; SET GLOBAL super_read_only = OFF; \
+             ALTER USER repl_db1, repl_db3 ACCOUNT {verb}; SET GLOBAL super_read_only = ON"
+        )
+    });
+    // A pause keeps the managers from starting the applier.
+    group.expect("client", &["pause", "app1"]).unwrap();
+    let read_lock = ["FLUSH TABLES WITH READ LOCK", "UNLOCK TABLES", "gate.not_ready"];
+    let stop = ["STOP REPLICA SQL_THREAD", "START REPLICA SQL_THREAD", "gate.candidate_refused"];
+    switch_after_repair(&group, &db2, [&lock, &unlock, "gate.not_ready"]);
+    switch_after_repair(&group, &db3, read_lock);
+    switch_after_repair(&group, &db1, stop);
+    group.expect("client", &["resume", "app1"]).unwrap();
+
     let mut writer = stand::slow_writer(&lab);
     let mut held = lab.host("db2").unwrap().session().unwrap();
     held.sql(SOON, "LOCK TABLES app.t READ").unwrap();

@@ -16,6 +16,6 @@ pub use public::{
     hear, learn, lease, mail, order, places, preflight, problem, progress, readiness, rejoin,
     replace, requirement, rescue, stage, stuck, suspect, switchover, upkeep, verdict, vouch,
 };
-pub use rules::{errant, listing, mariadb};
+pub use rules::{errant, listing, mariadb, request::awaits_probes};
 pub use tick::{CALM_ASK, refusals_of_wish, tick, tick_clusters, tick_group};
 pub use view::{ClusterView, LastWrites, Leeway, Move, StepOrder, View, Wish};

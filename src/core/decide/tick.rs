@@ -286,9 +286,12 @@ fn refused_wish(case: Case<'_>) -> Option<Vec<Refusal>> {
     let asked_for = seen.asked_at.map_or(Micros(0), |at| view.now.since(at));
     let all_voted = seen.tally.as_ref().is_some_and(|t| t.ballots.len() >= t.voters.len());
     let is_surveyed = wish.switchover.is_none() || switchover::is_surveyed(view, seen);
+    let is_probed =
+        seen.asked_at.is_none_or(|at| !request::awaits_probes(view, &cluster.definition.name, at));
     // No vote can change these two.
     let is_busy = cluster.attempt.is_some() || cluster.primary().is_none();
-    let is_final = is_busy || (all_voted && is_surveyed) || asked_for >= gate::PATIENCE;
+    let is_final =
+        is_busy || (all_voted && is_surveyed && is_probed) || asked_for >= gate::PATIENCE;
     (is_final && !refusals.is_empty()).then_some(refusals)
 }
 

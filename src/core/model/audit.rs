@@ -233,6 +233,11 @@ impl Audit {
         self.at = at;
     }
 
+    /// When the newest list of blockages was asked for.
+    pub fn began(&self) -> Mono {
+        self.at
+    }
+
     /// The present blockages that audits have found for `span` without a break.
     pub fn lasting(&self, span: Micros, now: Mono) -> impl Iterator<Item = &Blockage> {
         let is_fresh = now.since(self.at) <= Self::FRESH;

@@ -93,6 +93,12 @@ impl Signals {
         was_resting
     }
 
+    pub(super) fn poll_now(&mut self) {
+        if !self.end_rest() {
+            self.bells.ring(Bell::Poll);
+        }
+    }
+
     pub(super) fn state_changed(&mut self) {
         self.end_rest();
         self.bells.ring(Bell::State);
@@ -257,6 +263,15 @@ impl Live {
         waiting.is_some_and(|(since, seen)| {
             seen.observations.values().any(|look| look.seen.is_ok() && look.at < since)
         })
+    }
+
+    /// Whether an operator's request or a dry run waits for an answer.
+    pub(in crate::run) fn is_asked(&self, cluster: &ClusterName) -> bool {
+        let inner = self.held();
+        inner
+            .observer
+            .seen(cluster)
+            .is_some_and(|seen| seen.wish.is_some() || seen.is_survey_wanted)
     }
 
     /// Whether the primary has refused a ping of this manager since its last answer.

@@ -518,7 +518,7 @@ impl Live {
     pub fn want_survey(&self, cluster: &ClusterName) {
         self.count_dry_runs(cluster, 1);
         let mut inner = self.held();
-        inner.signals(cluster).end_rest();
+        inner.signals(cluster).poll_now();
         inner.touch(cluster);
     }
 

@@ -64,6 +64,17 @@ pub fn of_candidate(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
     out
 }
 
+/// Whether a replica has a hindrance that can refuse a request, and the audit that found it began before `since`.
+pub fn is_hindered_by_audit_before(case: Case<'_>, name: &ServerName, since: Mono) -> bool {
+    let Some(audit) = case.seen.audits.get(name) else { return false };
+    let is_older = |hindrance: &Hindrance| {
+        let has_older_setup = audit.setup.as_ref().is_some_and(|(at, _)| *at < since);
+        matches!(hindrance, Hindrance::Blocked { .. }) && audit.began() < since
+            || matches!(hindrance, Hindrance::Login { .. }) && has_older_setup
+    };
+    !case.cluster.is_primary(name) && of_candidate(case, name).iter().any(is_older)
+}
+
 /// What hinders the steps on a server whether it is promoted, repointed or fenced.
 pub fn of_any_role(
     cluster: &ClusterState,

@@ -2,14 +2,14 @@
 
 use super::{
     gate::{self, Fault},
-    replace, switchover,
+    readiness, replace, switchover,
 };
 use crate::{
     decide::{
         case::Case,
         view::{View, Wish},
     },
-    model::{ClusterName, Refusal},
+    model::{ClusterName, Mono, Refusal},
 };
 
 /// The reasons not to start an attempt on the current votes, either automatically or on an operator's request.
@@ -35,4 +35,15 @@ pub fn refusals(view: &View, name: &ClusterName, wish: Option<&Wish>) -> Vec<Ref
         out.extend(gate::feasible(case, Fault::Present, wish));
     }
     out
+}
+
+/// Whether a refusal could rest on a probe or an audit that began before `since`. The operator may have removed its
+/// cause just before the request, or the previous switchover may have just ended.
+pub fn awaits_probes(view: &View, name: &ClusterName, since: Mono) -> bool {
+    Case::of(view, name).is_some_and(|case| {
+        case.reached().iter().any(|server| {
+            case.seen.observations[server].at < since
+                || readiness::is_hindered_by_audit_before(case, server, since)
+        })
+    })
 }

@@ -5,9 +5,10 @@ use crate::{
     decide::{LastWrites, Move, StepOrder, View, Wish, gate::refusals, progress, stage, tick},
     fixture::*,
     model::{
-        Answer, Applier, Busy, Cause, Closing, ClusterDefinition, Epoch, GtidSet, HookDefinition,
-        MhaHook, MhaScript, Micros, Millis, Mode, Mono, Policy, PromotionRule, Refusal, Route,
-        ServerFacts, StepEvidence, StepKind, StepOutcome, Survey, Switchover, Term, Work,
+        Answer, Applier, Blockage, Busy, Cause, Closing, ClusterDefinition, Epoch, GtidSet,
+        HookDefinition, Lock, LockKind, MhaHook, MhaScript, Micros, Millis, Mode, Mono, Policy,
+        PromotionRule, Refusal, Route, ServerFacts, StepEvidence, StepKind, StepOutcome, Survey,
+        Switchover, Term, Work,
     },
     state::{Command, LastFailover, Planned, Reply},
 };
@@ -64,6 +65,53 @@ fn three_servers_that_are_well_are_refused_by_nothing_whatever_the_interval_and_
     let Command::OpenAttempt { opening, .. } = &**command else { panic!("{command}") };
     assert!(opening.interval_waived, "and the record says so");
     assert_eq!(opening.wanted, Some(name(2)));
+}
+
+/// The request came 50 ms ago, and the probes are 100 ms old.
+fn just_requested() -> View {
+    let mut view = well(&Group::adopted());
+    seen(&mut view).asked_at = Some(NOW.minus(Millis(50)));
+    view
+}
+
+fn probe_again(view: &mut View) {
+    seen(view).observations.values_mut().for_each(|look| look.at = NOW);
+}
+
+fn is_refused(view: &View) -> bool {
+    tick(view).iter().any(|it| matches!(it, Move::Say { answers_wish: true, .. }))
+}
+
+#[test]
+fn refusal_waits_for_probes_that_began_after_the_request_and_a_start_does_not() {
+    let mut view = just_requested();
+    assert_eq!(short(&tick(&view)), ["propose open_attempt"]);
+    change(&mut view, 1, |facts| facts.read_only = true);
+    assert!(!is_refused(&view));
+    let mut late = view.clone();
+    seen(&mut late).asked_at = Some(NOW.minus(Millis(1500)));
+    seen(&mut late).observations.values_mut().for_each(|look| look.at = NOW.minus(Millis(1600)));
+    assert!(is_refused(&late), "the wait is limited");
+    probe_again(&mut view);
+    assert!(is_refused(&view));
+}
+
+#[test]
+fn refusal_for_a_lock_waits_for_an_audit_that_began_after_the_request() {
+    let mut view = just_requested();
+    probe_again(&mut view);
+    let audit = |view: &mut View, at: Mono| {
+        for server in [2, 3] {
+            let lock = Lock { kind: LockKind::GlobalRead, holder: None };
+            let audit = seen(view).audits.entry(name(server)).or_default();
+            audit.record(at, [Blockage::Locked { lock }]);
+        }
+    };
+    audit(&mut view, NOW.minus(Millis(100)));
+    assert_eq!(codes(&view, &wish()), ["gate.not_ready"]);
+    assert!(!is_refused(&view));
+    audit(&mut view, NOW);
+    assert!(is_refused(&view));
 }
 
 #[test]
