@@ -379,10 +379,13 @@ impl Shared {
         let (host, port) = (&server.host, server.port);
         let made = Target::new(label, host, port, account, &password, &self.tls(&place.cluster));
         let made = Arc::new(made.among(self.sources(&place.cluster)));
+        // Tasks that arrive here together must share one target, and with it one trial of TLS.
+        let mut targets = self.targets.lock().expect("no panic under this lock");
+        let made = targets.entry(key.clone()).or_insert(made).clone();
+        drop(targets);
         if let Some(old) = self.outdated.lock().expect("no panic under this lock").remove(&key) {
             old.successor.get_or_init(|| made.clone());
         }
-        self.targets.lock().expect("no panic under this lock").insert(key, made.clone());
         Ok(made)
     }
 

@@ -53,6 +53,8 @@ pub(super) struct Target {
     /// The server counts each failed TLS handshake against `max_connect_errors`, so one connection finds this out
     /// for all.
     trial: tokio::sync::Mutex<Trial>,
+    /// The newest trial has failed with TLS, and has gone on to log in without it.
+    is_trial_plain: AtomicBool,
     dialer: Arc<Dialer>,
     /// The shortest recent round trip, in microseconds; zero before the first connection.
     round_trip: AtomicU64,
@@ -145,6 +147,7 @@ impl Target {
             is_tls_optional,
             has_warned: AtomicBool::new(false),
             trial: tokio::sync::Mutex::new(Trial::Open),
+            is_trial_plain: AtomicBool::new(false),
             dialer: Arc::default(),
             round_trip: AtomicU64::new(0),
             sources: Sources::default(),
@@ -182,6 +185,10 @@ impl Target {
             return connect(first).await;
         }
         let mut trial = tokio::time::timeout(Trial::PATIENCE, self.trial.lock()).await.ok();
+        // The server answers and the login is only slow. Another TLS handshake would fail and be counted too.
+        if trial.is_none() && self.is_trial_plain.load(Ordering::Relaxed) {
+            trial = Some(self.trial.lock().await);
+        }
         match trial.as_deref().copied() {
             Some(Trial::Failed { again_at }) if SystemClock.now() < again_at => {
                 drop(trial);
@@ -189,6 +196,9 @@ impl Target {
             }
             Some(Trial::Passed) => trial = None,
             Some(Trial::Open | Trial::Failed { .. }) | None => {}
+        }
+        if trial.is_some() {
+            self.is_trial_plain.store(false, Ordering::Relaxed);
         }
         let mut conclude = |result| trial.iter_mut().for_each(|trial| **trial = result);
         let refusal = match connect(first).await {
@@ -205,6 +215,7 @@ impl Target {
         if !fault::is_of_tls(&refusal) {
             return Err(refusal);
         }
+        self.is_trial_plain.store(true, Ordering::Relaxed);
         // A server that insists on TLS is better described by the first error.
         let Ok(conn) = connect(&self.plain).await else { return Err(refusal) };
         conclude(Trial::Failed { again_at: SystemClock.now().plus(Trial::PAUSE) });

@@ -31,9 +31,10 @@ fn unusual_session_defaults_and_old_certificates_hinder_no_switchover_and_no_fai
     // The check for lost rows reads with the server's defaults.
     sql(&lab, "db2", "SET GLOBAL sql_select_limit = DEFAULT");
     assert_eq!(fail_over(&lab, &group), "db2");
-    let errors = "SELECT IFNULL(SUM(COUNT_HOST_BLOCKED_ERRORS), 0) \
-                  FROM performance_schema.host_cache";
-    assert_eq!(sql(&lab, "db3", errors), "0");
+    let blocked = "SELECT JSON_ARRAYAGG(CONCAT_WS(', ', HOST, COUNT_HANDSHAKE_ERRORS, COUNT_SSL_ERRORS, \
+                   COUNT_HOST_BLOCKED_ERRORS, FIRST_ERROR_SEEN, LAST_ERROR_SEEN)) \
+                   FROM performance_schema.host_cache WHERE COUNT_HOST_BLOCKED_ERRORS > 0";
+    assert_eq!(sql(&lab, "db3", blocked), "NULL", "db3 has blocked these hosts");
 }
 
 #[test]
