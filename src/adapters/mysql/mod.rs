@@ -36,6 +36,7 @@ mod sentry;
 mod session;
 mod tls;
 mod trail;
+mod trial;
 mod wire;
 
 pub use admission::Entry;

@@ -4,7 +4,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -13,7 +13,7 @@ use conclave_core::{
     model::{Micros, Mono},
     ports::Clock,
 };
-use mysql_async::{Conn, DriverError, Error, OptsBuilder, Row, prelude::Queryable};
+use mysql_async::{Conn, Error, OptsBuilder, Row, prelude::Queryable};
 use secrecy::{ExposeSecret, SecretString};
 use tokio::{net::lookup_host, time::timeout};
 
@@ -21,9 +21,10 @@ use super::{
     channels::Sources,
     dial::Dialer,
     dialect::Dialect,
-    fault::{self, Fault},
+    fault::Fault,
     hangup::Hangup,
     tls::Tls,
+    trial::{Transport, Trial},
 };
 use crate::adapters::clock::SystemClock;
 
@@ -46,15 +47,8 @@ pub(super) struct Target {
     plain: OptsBuilder,
     /// Holds the prepared TLS settings, which all its copies share.
     secured: Option<OptsBuilder>,
-    /// A server without TLS is talked to in plain text.
-    is_tls_optional: bool,
-    /// The log already says that this server's TLS cannot be used.
-    has_warned: AtomicBool,
-    /// The server counts each failed TLS handshake against `max_connect_errors`, so one connection finds this out
-    /// for all.
-    trial: tokio::sync::Mutex<Trial>,
-    /// The newest trial has failed with TLS, and has gone on to log in without it.
-    is_trial_plain: AtomicBool,
+    /// Set if a server without usable TLS may be reached in plain text.
+    trial: Option<Trial>,
     dialer: Arc<Dialer>,
     /// The shortest recent round trip, in microseconds; zero before the first connection.
     round_trip: AtomicU64,
@@ -62,21 +56,6 @@ pub(super) struct Target {
     pub(super) sources: Sources,
     /// The same server, with the password and the TLS files that were read later.
     pub(super) successor: OnceLock<Arc<Target>>,
-}
-
-/// Whether a server's TLS can be used, where plain text is allowed too.
-#[derive(Clone, Copy)]
-enum Trial {
-    Open,
-    Passed,
-    Failed { again_at: Mono },
-}
-
-impl Trial {
-    /// How long a connection waits for the trial of another one.
-    const PATIENCE: Duration = Duration::from_millis(300);
-    /// Pause between two trials of TLS that could not be used.
-    const PAUSE: Micros = Micros(60_000_000);
 }
 
 /// The connection. After a time-out or a broken socket it stays broken.
@@ -135,7 +114,6 @@ impl Target {
             .wait_timeout(Some(IDLE_SECONDS))
             .connect_attribute("program_name", "conclave");
         let secured = tls.options.clone().map(|options| plain.clone().ssl_opts(options));
-        let is_tls_optional = tls.is_optional;
         let (host, account) = (host.to_owned(), account.to_owned());
         Self {
             label,
@@ -144,10 +122,7 @@ impl Target {
             account,
             plain,
             secured,
-            is_tls_optional,
-            has_warned: AtomicBool::new(false),
-            trial: tokio::sync::Mutex::new(Trial::Open),
-            is_trial_plain: AtomicBool::new(false),
+            trial: tls.is_optional.then(Trial::default),
             dialer: Arc::default(),
             round_trip: AtomicU64::new(0),
             sources: Sources::default(),
@@ -178,56 +153,17 @@ impl Target {
 
     /// TCP, greeting, TLS and authentication.
     async fn handshake(self: Arc<Self>, ip: IpAddr) -> mysql_async::Result<Conn> {
-        let connect =
-            |builder: &OptsBuilder| Conn::new(builder.clone().resolved_ips(Some(vec![ip])));
-        let first = self.secured.as_ref().unwrap_or(&self.plain);
-        if !self.is_tls_optional {
-            return connect(first).await;
-        }
-        let mut trial = tokio::time::timeout(Trial::PATIENCE, self.trial.lock()).await.ok();
-        // The server answers and the login is only slow. Another TLS handshake would fail and be counted too.
-        if trial.is_none() && self.is_trial_plain.load(Ordering::Relaxed) {
-            trial = Some(self.trial.lock().await);
-        }
-        match trial.as_deref().copied() {
-            Some(Trial::Failed { again_at }) if SystemClock.now() < again_at => {
-                drop(trial);
-                return connect(&self.plain).await;
-            }
-            Some(Trial::Passed) => trial = None,
-            Some(Trial::Open | Trial::Failed { .. }) | None => {}
-        }
-        if trial.is_some() {
-            self.is_trial_plain.store(false, Ordering::Relaxed);
-        }
-        let mut conclude = |result| trial.iter_mut().for_each(|trial| **trial = result);
-        let refusal = match connect(first).await {
-            Ok(conn) => {
-                conclude(Trial::Passed);
-                return Ok(conn);
-            }
-            Err(error) => error,
+        let log_in = |transport| {
+            let builder = match (transport, &self.secured) {
+                (Transport::Tls, Some(secured)) => secured,
+                (Transport::Tls, None) | (Transport::Plain, _) => &self.plain,
+            };
+            Conn::new(builder.clone().resolved_ips(Some(vec![ip])))
         };
-        if matches!(refusal, Error::Driver(DriverError::NoClientSslFlagFromServer)) {
-            conclude(Trial::Failed { again_at: SystemClock.now().plus(Trial::PAUSE) });
-            return connect(&self.plain).await;
+        match &self.trial {
+            Some(trial) => trial.connect(&self.label, log_in).await,
+            None => log_in(Transport::Tls).await,
         }
-        if !fault::is_of_tls(&refusal) {
-            return Err(refusal);
-        }
-        self.is_trial_plain.store(true, Ordering::Relaxed);
-        // A server that insists on TLS is better described by the first error.
-        let Ok(conn) = connect(&self.plain).await else { return Err(refusal) };
-        conclude(Trial::Failed { again_at: SystemClock.now().plus(Trial::PAUSE) });
-        if !self.has_warned.swap(true, Ordering::Relaxed) {
-            tracing::warn!(
-                "connections to {} are not encrypted, because its TLS cannot be used ({refusal}); give it an \
-                 X.509 version 3 certificate and TLS 1.2 with ECDHE, or forbid plain text in manager.toml: set \
-                 the cluster's ssl_mode, or else [mysql] tls, to \"required\"",
-                self.label
-            );
-        }
-        Ok(conn)
     }
 }
 
@@ -401,7 +337,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::adapters::mysql::{MysqlTls, TlsSettings, tls::TlsTable};
+    use crate::adapters::mysql::{MysqlTls, TlsSettings, fault, tls::TlsTable};
 
     /// A greeting of MySQL 9.7 that offers TLS.
     fn greeting() -> Vec<u8> {
