@@ -1,4 +1,4 @@
-use std::{fs, time::Duration};
+use std::{fs, net::SocketAddr, sync::LazyLock, time::Duration};
 
 use conclave_core::{
     model::{Epoch, HookCall, MhaHook, Millis, StepId, Term, Token},
@@ -72,6 +72,28 @@ fn order(name: &str) -> HookOrder {
         old: server("198.51.100.11"),
         new: server("198.51.100.12"),
     }
+}
+
+/// A loopback port that is reserved for these tests and refuses connections.
+fn closed_port() -> u16 {
+    static SOCKET: LazyLock<socket2::Socket> = LazyLock::new(|| {
+        let socket =
+            socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+        socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
+        socket
+    });
+    SOCKET.local_addr().unwrap().as_socket().unwrap().port()
+}
+
+/// An order to call `script` at `event`. At `Opened` the manager connects to the old primary's SSH port.
+fn order_at(event: HookEvent) -> HookOrder {
+    let mut order = order("script");
+    order.call.event = event;
+    if event == HookEvent::Opened {
+        let ssh = order.old.as_mut().unwrap().server.ssh.as_mut().unwrap();
+        (ssh.host, ssh.port) = ("127.0.0.1".into(), closed_port());
+    }
+    order
 }
 
 #[tokio::test]
@@ -203,8 +225,7 @@ async fn contract(
     let told = scripts.0.path().join("told");
     let body = format!("perl {CONTRACT} {} {} {status} -- \"$@\"", script.as_str(), told.display());
     scripts.write("script", &body, 0o755);
-    let mut order = order("script");
-    order.call.event = event;
+    let mut order = order_at(event);
     order.call.mha = Some(MhaHook { script, is_trusted: false, hides_passwords });
     let end = scripts.port().call(&order, SystemClock.after(Duration::from_secs(60))).await;
     let text = fs::read_to_string(told).unwrap_or_default();
@@ -222,8 +243,12 @@ async fn scripts_of_mha_get_exactly_its_arguments() {
     use MhaScript::{MasterIpFailover, MasterIpOnlineChange, Report, Shutdown};
 
     let (told, end) = contract(MasterIpFailover, Opened, (0, false)).await;
-    // Nobody answers at that address, so there is nothing to log in to.
+    // The old primary's SSH port is closed, so the command is not stopssh.
+    let port = format!("ssh_port={}", closed_port());
+    let ssh = ["ssh_host=127.0.0.1", "ssh_ip=127.0.0.1", &port];
+    let (told, told_ssh) = told.split_at(5);
     assert_eq!(told, ["master_ip_failover", "command=stop", old[0], old[1], old[2]], "{end:?}");
+    assert_eq!(told_ssh, ssh.map(|argument| format!("orig_master_{argument}")));
 
     let (told, end) = contract(MasterIpFailover, Promoting, (0, false)).await;
     let wanted = ["master_ip_failover", "command=start", new[0], new[1], &password, new[2]];
@@ -234,7 +259,7 @@ async fn scripts_of_mha_get_exactly_its_arguments() {
     let (told, end) = contract(Shutdown, Opened, (10, false)).await;
     let wanted =
         ["shutdown", "command=stop", "host=198.51.100.11", "ip=198.51.100.11", "port=3306"];
-    assert_eq!(told, wanted);
+    assert_eq!(told, [&wanted[..], &ssh].concat());
     assert_eq!(end.unwrap().status, 10);
 
     for (event, command) in [(Closing, "command=stop"), (Promoting, "command=start")] {
@@ -309,8 +334,7 @@ async fn script_in_shell_takes_an_address_from_the_old_and_gives_it_to_the_new()
         (HookEvent::Opened, "nobody, not even 198.51.100.11\n".to_owned()),
         (HookEvent::Promoting, format!("198.51.100.12 conclave root {}\n", PASSWORD.len())),
     ] {
-        let mut order = order("script");
-        order.call.event = event;
+        let mut order = order_at(event);
         order.call.mha = Some(MhaHook { script, is_trusted: false, hides_passwords: false });
         scripts.port().call(&order, SystemClock.after(Duration::from_secs(60))).await.unwrap();
         assert_eq!(fs::read_to_string(scripts.0.path().join("MASTER")).unwrap(), wanted);

@@ -9,6 +9,7 @@ for argument; do
     --ssh_user=*) ssh_user=$value ;;
     --orig_master_host=*) old=$value ;;
     --orig_master_ip=* | --orig_master_port=* | --new_master_ip=* | --new_master_port=*) : "$value" ;;
+    --orig_master_ssh_host=* | --orig_master_ssh_ip=* | --orig_master_ssh_port=*) : "$value" ;;
     --new_master_host=*) new=$value ;;
     --new_master_user=*) user=$value ;;
     --new_master_password=*) password=$(printf '%s' "$value" | sed 's/\\\(.\)/\1/g') ;;
