@@ -215,10 +215,7 @@ fn candidate_that_lags_or_is_blocked_is_refused_only_while_the_cause_lasts() {
     let group = stand::group(&lab, &[]);
     let [db1, db2, db3] = ["db1", "db2", "db3"].map(|name| lab.host(name).unwrap());
     let [lock, unlock] = ["LOCK", "UNLOCK"].map(|verb| {
-        format!(
-            "SET sql_log_bin = 0; SET GLOBAL super_read_only = OFF; \
-             ALTER USER repl_db1, repl_db3 ACCOUNT {verb}; SET GLOBAL super_read_only = ON"
-        )
+        super::field::unlogged(&format!("ALTER USER repl_db1, repl_db3 ACCOUNT {verb}"))
     });
     // A pause keeps the managers from starting the applier.
     group.expect("client", &["pause", "app1"]).unwrap();

@@ -104,7 +104,7 @@ fn ask(case: Case<'_>, primary: &ServerName) -> Option<Move> {
     let Case { view, cluster, seen } = case;
     let name = &cluster.definition.name;
     // A dry run of a switchover needs fresh votes too, because old votes do not count.
-    let is_wished = (seen.wish.is_some() || seen.is_survey_wanted) && cluster.attempt.is_none();
+    let is_wished = seen.is_asked() && cluster.attempt.is_none();
     let may_supersede = cluster.attempt.as_ref().is_none_or(|attempt| {
         attempt.stage.point_of_no_return().is_some() || attempt.opening.cause.switchover().is_some()
     });

@@ -300,6 +300,11 @@ impl Move {
 pub const FRESH: Micros = Micros(2_500_000);
 
 impl ClusterView {
+    /// Whether an operator waits for the answer to a request or to the dry run of a switchover.
+    pub fn is_asked(&self) -> bool {
+        self.wish.is_some() || self.is_survey_wanted
+    }
+
     /// A server's state, from a probe that began at most `age` ago.
     pub fn facts(&self, server: &ServerName, now: Mono, age: Micros) -> Option<&ServerFacts> {
         let look = self.observations.get(server)?;

@@ -26,7 +26,7 @@ pub enum Due {
 
 /// When the cluster's next decision is due. `asked` is the time of the last request for votes.
 pub fn due(cluster: &ClusterState, seen: &ClusterView, asked: Option<Mono>, now: Mono) -> Due {
-    let is_asked = seen.wish.is_some() || seen.is_survey_wanted;
+    let is_asked = seen.is_asked();
     if is_asked || seen.doubt.is_some() || cluster.attempt.is_some() {
         return Due::Urgent;
     }

@@ -226,9 +226,10 @@ impl Live {
         if inner.observer.awaits_vouching(state) {
             return Attention::Vouching;
         }
-        let is_idle = inner.observer.seen(cluster).is_some_and(|seen| {
-            seen.wish.is_none() && !seen.is_survey_wanted && seen.running.is_empty()
-        });
+        let is_idle = inner
+            .observer
+            .seen(cluster)
+            .is_some_and(|seen| !seen.is_asked() && seen.running.is_empty());
         if is_news || !may_wait || !is_idle || state.attempt.is_some() || state.primary().is_none()
         {
             return Attention::Usual;
@@ -268,10 +269,7 @@ impl Live {
     /// Whether an operator's request or a dry run waits for an answer.
     pub(in crate::run) fn is_asked(&self, cluster: &ClusterName) -> bool {
         let inner = self.held();
-        inner
-            .observer
-            .seen(cluster)
-            .is_some_and(|seen| seen.wish.is_some() || seen.is_survey_wanted)
+        inner.observer.seen(cluster).is_some_and(|seen| seen.is_asked())
     }
 
     /// Whether the primary has refused a ping of this manager since its last answer.

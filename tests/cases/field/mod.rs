@@ -31,7 +31,7 @@ fn sql(lab: &Lab, server: &str, statements: &str) -> String {
 }
 
 /// Runs a statement on one replica alone.
-fn unlogged(statement: &str) -> String {
+pub(super) fn unlogged(statement: &str) -> String {
     format!(
         "SET sql_log_bin = 0; SET GLOBAL super_read_only = OFF; {statement}; SET GLOBAL super_read_only = ON"
     )
