@@ -10,8 +10,7 @@ build() {
     command -v cc >/dev/null || deploy/install-tools.sh --build
     { cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || rustup component add rustfmt clippy
     cargo fmt --all --check
-    # Clippy is a compiler as well, so one pass lints and builds.
-    export RUSTC_WORKSPACE_WRAPPER=clippy-driver
+    export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/run/compile.sh
     export CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__
     # A first build is faster without the records for incremental builds.
     [ -d "$target/debug" ] || export CARGO_INCREMENTAL=0

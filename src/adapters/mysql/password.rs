@@ -4,8 +4,8 @@
 //! would also count towards `FAILED_LOGIN_ATTEMPTS`, and could lock the account.
 
 use conclave_core::model::Password;
-use sha1::Sha1;
-use sha2::{Digest, Sha256};
+use ring::digest::{SHA256, digest};
+use sha1::{Digest, Sha1};
 
 /// Whether `password` has that `authentication_string`.
 pub(super) fn compare(password: &[u8], hash: &[u8]) -> Password {
@@ -32,7 +32,7 @@ fn native(password: &[u8]) -> String {
 /// The digest of `caching_sha2_password`. Libraries for it cut the salt at 16 bytes, and MySQL uses 20.
 /// **Source:** Ulrich Drepper, "Unix crypt using SHA-256 and SHA-512".
 fn sha256_crypt(password: &[u8], salt: &[u8], rounds: usize) -> Vec<u8> {
-    let hash = |parts: &[&[u8]]| Sha256::digest(parts.concat()).to_vec();
+    let hash = |parts: &[&[u8]]| digest(&SHA256, &parts.concat()).as_ref().to_vec();
     let stretch =
         |digest: &[u8], len: usize| digest.iter().copied().cycle().take(len).collect::<Vec<u8>>();
     let alternate = hash(&[password, salt, password]);

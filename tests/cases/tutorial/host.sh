@@ -34,7 +34,9 @@ echo 1 >/var/lib/dpkg/info/format
 install -D -m 600 /run/keys/client_key /root/.ssh/id_ed25519
 cp /run/keys/client_key.pub /root/.ssh/authorized_keys
 cp /run/keys/known_hosts /root/.ssh/known_hosts
-printf '%s\n' 'HostKey /etc/ssh/lab_host_key' 'UsePAM no' 'Subsystem sftp internal-sftp' >/etc/ssh/sshd_config
+# The default key exchange of Debian 12 takes a quarter of a second for each of the tutorial's logins.
+printf '%s\n' 'HostKey /etc/ssh/lab_host_key' 'KexAlgorithms curve25519-sha256' 'UsePAM no' \
+    'Subsystem sftp internal-sftp' >/etc/ssh/sshd_config
 
 rm -rf /etc/mysql /usr/bin/mysql
 mkdir -p /etc/mysql/conf.d
