@@ -230,10 +230,13 @@ fn listed(refusals: &[Refusal]) -> String {
 
 /// Whether a restarted primary is replaced. A majority must report that it is read-only since a restart, and either the
 /// policy says to fail over or the primary has lost transactions. A vote is as old as its probe, so a primary that a
-/// step may just have made writable is left alone.
+/// step may just have made writable is left alone. Its new transactions can show on a replica before they show in its
+/// own probe, and would then seem lost.
 fn is_to_be_replaced(case: Case<'_>, tally: &Tally) -> bool {
-    let Case { view, cluster, .. } = case;
-    let is_settled = case.seen.ended.values().all(|ended| view.now.since(*ended) >= view::FRESH);
+    let Case { view, cluster, seen } = case;
+    let mut running = seen.running.keys().filter_map(|step| cluster.step(*step));
+    let is_settled = !running.any(|step| step.target == tally.primary)
+        && seen.ended.values().all(|ended| view.now.since(*ended) >= view::FRESH);
     let facts = case.facts(&tally.primary);
     let is_closed = |facts: &&ServerFacts| !facts.is_writable();
     let is_lossy = facts.filter(is_closed).is_some_and(|facts| member::has_lost(case, facts));

@@ -590,6 +590,33 @@ fn restarted_primary_that_lost_transactions_is_not_opened_but_replaced() {
     assert_eq!(with(&group, 1, restarted()), [""; 0]);
 }
 
+/// The step has made db1 writable and has not returned yet. A replica's newest probe shows a new transaction of db1,
+/// while the probe of db1 and the votes are older.
+#[test]
+fn primary_is_not_replaced_for_lost_transactions_while_a_step_makes_it_writable() {
+    let while_running = |server, goal| {
+        let mut group = Group::adopted();
+        planned(&mut group, server, goal);
+        let step = group.cluster().chores[&name(server)].id;
+        group.begin(step);
+        let mut older = restarted();
+        older.executed = run(1, 8);
+        let mut view = view_with(&group, look(1, older));
+        let mut ballots = tally(crate::model::Epoch(0), [crate::model::Answer::Up; 3]);
+        ballots.ballots.values_mut().for_each(|counted| counted.ballot.is_restarted = true);
+        seen(&mut view).tally = Some(ballots);
+        seen(&mut view).running.insert(step, NOW);
+        short(&crate::decide::tick(&view)).contains(&"propose open_attempt".to_owned())
+    };
+    let regime = Group::adopted().cluster().regime().unwrap().clone();
+    let (acks, ackers) = (regime.acks, regime.ackers);
+    assert!(!while_running(
+        1,
+        StepKind::OpenForWrites { acks, ackers, recruits: Default::default() }
+    ));
+    assert!(while_running(3, StepKind::MakeReadOnly), "a step on a replica delays no failover");
+}
+
 #[test]
 fn primary_opened_a_moment_ago_is_not_replaced_on_older_looks() {
     let mut group = Group::adopted();
