@@ -18,12 +18,20 @@ pub fn lab() -> Lab {
 /// The profile, on top of `spec`.
 pub fn lab_of(spec: LabSpec) -> Lab {
     let lab = Lab::up_replicated(production::spec(spec)).unwrap();
+    let before = sql(&lab, "db1", "SELECT CONNECTION_ID()");
     for server in lab.servers() {
         shell(&server, production::SET_UP);
         if server.name() != "db1" {
             relink(&lab, &server.name(), "SOURCE_HEARTBEAT_PERIOD = 30");
         }
     }
+    // REVOKE blocks all logins while it waits for an acknowledgement, so the receivers must have logged in before.
+    let dump_threads = format!(
+        "SELECT COUNT(*) FROM information_schema.processlist \
+         WHERE id > {before} AND state LIKE '%has sent all binlog%'"
+    );
+    let replicas = (lab.servers().len() - 1).to_string();
+    stand::wait("the receivers to connect again", || sql(&lab, "db1", &dump_threads) == replicas);
     let revoke = format!("REVOKE ALL, GRANT OPTION FROM {ADMIN_USER}");
     sql(&lab, "db1", &format!("{revoke};\n{}", grants()));
     wait_applied(&lab);
