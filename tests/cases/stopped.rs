@@ -488,9 +488,11 @@ fn leader_stopped_while_the_candidate_recovers_changes_nothing_when_it_goes_on()
 fn written_by_hand(rounds: &Rounds<'_>) -> Cause {
     let id = stand::now();
     // The managers would leave a replica alone whose threads were only stopped.
+    // The reset comes last. A read-only server without a source gets the step `follow`, which also
+    // makes the server read-only, so `make_read_only` would never begin.
     let write = format!(
-        "STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF; \
-         INSERT INTO app.w (id, v) VALUES ({id}, 'by hand')"
+        "STOP REPLICA; SET GLOBAL read_only = OFF; \
+         INSERT INTO app.w (id, v) VALUES ({id}, 'by hand'); RESET REPLICA ALL"
     );
     rounds.host("db3").sql(&write).unwrap();
     Cause::default()
