@@ -2,8 +2,8 @@
 
 use super::{
     rules::{
-        gate, handover, learn, mail, member, progress, publisher, replace, request, stage,
-        switchover, upkeep,
+        gate, handover, learn, mail, member, progress, publisher, reconnect, replace, request,
+        stage, switchover, upkeep,
     },
     view,
 };
@@ -79,6 +79,7 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
         match open(case, primary) {
             Opened::Yes(opening) => return vec![*opening],
             Opened::Refused(refusals) => moves.extend(say_why_not(name, cluster, seen, &refusals)),
+            Opened::AwaitsVotes => moves.push(say_awaiting_votes(name)),
             Opened::NoCause => {}
         }
     }
@@ -121,6 +122,8 @@ fn ask(case: Case<'_>, primary: &ServerName) -> Option<Move> {
 enum Opened {
     Yes(Box<Move>),
     Refused(Vec<Refusal>),
+    /// The gate has no refusal, but the votes may be from a network outage that has ended.
+    AwaitsVotes,
     NoCause,
 }
 
@@ -152,8 +155,9 @@ fn open(case: Case<'_>, primary: &ServerName) -> Opened {
         None if is_stalled(cluster, tally) => (Cause::PrimaryStalled, None),
         None => (Cause::PrimaryDown, None),
     };
+    let rests_on_death = matches!(cause, Cause::PrimaryDown | Cause::CandidateLost { .. });
     // Ranking the candidates is most of a decision's cost, and nearly every decision finds the primary alive.
-    if matches!(cause, Cause::PrimaryDown | Cause::CandidateLost { .. }) {
+    if rests_on_death {
         let alive = gate::dead(case, None);
         if matches!(alive[..], [Refusal::NotDown { .. } | Refusal::StillHeard { .. }]) {
             return Opened::Refused(alive);
@@ -171,6 +175,9 @@ fn open(case: Case<'_>, primary: &ServerName) -> Opened {
     };
     if !refusals.is_empty() {
         return Opened::Refused(refusals);
+    }
+    if rests_on_death && reconnect::outdates_votes(case, primary) {
+        return Opened::AwaitsVotes;
     }
     let (wanted, steps) = match wish.zip(cause.switchover()) {
         Some((wish, plan)) => {
@@ -221,6 +228,12 @@ fn say_why_not(
         sentence: format!("the primary may be down, but no failover starts: {}", listed(refusals)),
         answers_wish: false,
     })
+}
+
+fn say_awaiting_votes(name: &ClusterName) -> Move {
+    let sentence = "the primary may be down, but a server or host has just become reachable again; \
+                    the leader waits for newer votes";
+    Move::Say { cluster: name.clone(), sentence: sentence.into(), answers_wish: false }
 }
 
 fn listed(refusals: &[Refusal]) -> String {

@@ -105,6 +105,8 @@ pub struct ClusterView {
     pub lacks: BTreeSet<String>,
     /// Since when this manager has failed to use each route.
     pub lost: BTreeMap<Route, Mono>,
+    /// When each route last worked again after an outage of at least [`FRESH`].
+    pub regained: BTreeMap<Route, Mono>,
     /// The servers that answered this manager's newest probe.
     pub contacts: BTreeMap<ServerName, Contact>,
     /// How fast each replica applies its backlog.
@@ -350,10 +352,10 @@ impl ClusterView {
     /// Records whether a route worked just now. An outage counts from the end of the first failed try. Other managers
     /// need as long to notice it.
     pub fn tried(&mut self, route: Route, is_there: bool, now: Mono) {
-        if is_there {
-            self.lost.remove(&route);
-        } else {
+        if !is_there {
             self.lost.entry(route).or_insert(now);
+        } else if self.lost.remove(&route).is_some_and(|since| now.since(since) >= FRESH) {
+            self.regained.insert(route, now);
         }
     }
 }

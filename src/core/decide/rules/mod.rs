@@ -36,6 +36,7 @@ pub mod prospect;
 pub mod publish;
 pub mod publisher;
 pub mod readiness;
+pub mod reconnect;
 pub mod rejoin;
 pub mod replace;
 pub mod request;

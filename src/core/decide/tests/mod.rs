@@ -24,6 +24,7 @@ mod preflight;
 mod problem;
 mod progress;
 mod readiness;
+mod reconnect;
 mod rejoin;
 mod replace;
 mod rescue;

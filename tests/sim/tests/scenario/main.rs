@@ -17,6 +17,7 @@ mod operator;
 mod publisher;
 mod quarantine;
 mod random;
+mod reconnect;
 mod rescue;
 mod returning;
 mod second;

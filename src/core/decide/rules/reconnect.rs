@@ -1,0 +1,21 @@
+//! The end of a network outage can make a failover possible before the votes show that the primary is running.
+
+use crate::{
+    decide::{case::Case, view::FRESH},
+    model::{Mono, Route, ServerName},
+};
+
+/// Whether this manager has just regained a server, or the primary's host, while it suspected the primary. The votes
+/// may then rest on pings that were sent during the outage. Only an outage of at least [`FRESH`] is recorded, so one
+/// unstable route cannot delay a failover for ever.
+pub(in crate::decide) fn outdates_votes(case: Case<'_>, primary: &ServerName) -> bool {
+    let Case { view, seen, .. } = case;
+    // The first answered ping ends this manager's suspicion, while the votes of the outage still count.
+    let span = seen.doubt.map_or(FRESH, |suspected_for| suspected_for.min(FRESH));
+    let is_recent = |at: &Mono| view.now.since(*at) < span;
+    let counts = |route: &Route| match route {
+        Route::Server(_) => true,
+        Route::Host(server) => server == primary,
+    };
+    seen.regained.iter().any(|(route, at)| counts(route) && is_recent(at))
+}
