@@ -282,3 +282,20 @@ fn cold_start_of_everything_finds_its_primary_whatever_comes_back_first() {
     assert_eq!(stand::writable(&lab), ["db1"]);
     stand::nothing_lost(&lab, writer, "db1");
 }
+
+#[test]
+fn running_primary_stays_when_an_outage_of_all_database_hosts_ends() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    let writer = stand::writer(&lab);
+    // The lengths differ, so that each outage ends at another moment between two probes.
+    for outage_ms in [6000, 6300, 6600, 6900] {
+        ["db2", "db3", "db1"].iter().for_each(|host| lab.isolate(host).unwrap());
+        std::thread::sleep(Duration::from_millis(outage_ms));
+        lab.heal().unwrap();
+        let healthy = group.wait_healthy(SOON).expect("healthy again");
+        let found = (healthy["primary"].as_str(), healthy["epoch"].as_u64());
+        assert_eq!(found, (Some("db1"), Some(0)), "after an outage of {outage_ms} ms");
+    }
+    stand::nothing_lost(&lab, writer, "db1");
+}
