@@ -1,6 +1,6 @@
 //! Servers that come back: restarted at once, clean, or with transactions of their own.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::stand::{self, SOON};
 
@@ -291,7 +291,9 @@ fn running_primary_stays_when_an_outage_of_all_database_hosts_ends() {
     // The lengths differ, so that each outage ends at another moment between two probes.
     for outage_ms in [6000, 6300, 6600, 6900] {
         ["db2", "db3", "db1"].iter().for_each(|host| lab.isolate(host).unwrap());
-        std::thread::sleep(Duration::from_millis(outage_ms));
+        let ends = Instant::now() + Duration::from_millis(outage_ms);
+        stand::wait_problem(&group, "problem.primary_down");
+        std::thread::sleep(ends.saturating_duration_since(Instant::now()));
         lab.heal().unwrap();
         let healthy = group.wait_healthy(SOON).expect("healthy again");
         let found = (healthy["primary"].as_str(), healthy["epoch"].as_u64());

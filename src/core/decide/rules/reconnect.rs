@@ -5,9 +5,9 @@ use crate::{
     model::{Mono, Route, ServerName},
 };
 
-/// Whether this manager has just regained a server, or the primary's host, while it suspected the primary. The votes
-/// may then rest on pings that were sent during the outage. Only an outage of at least [`FRESH`] is recorded, so one
-/// unstable route cannot delay a failover for ever.
+/// Whether this manager has regained a server, or the primary's host, within the last [`FRESH`]. The votes may then
+/// rest on pings that were sent during the outage. An outage that ended before the current suspicion began does not
+/// count. Only an outage of at least [`FRESH`] is recorded, so one unstable route cannot delay a failover for ever.
 pub(in crate::decide) fn outdates_votes(case: Case<'_>, primary: &ServerName) -> bool {
     let Case { view, seen, .. } = case;
     // The first answered ping ends this manager's suspicion, while the votes of the outage still count.

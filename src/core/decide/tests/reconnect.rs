@@ -1,6 +1,10 @@
 //! The wait for newer votes after a network outage.
 
-use super::{bereft_view, seen, short, tick::wish};
+use super::{
+    bereft_view, seen, short,
+    switchover::lost_primary,
+    tick::{lost_candidate, wish},
+};
 use crate::{
     decide::{View, tick},
     fixture::*,
@@ -9,7 +13,16 @@ use crate::{
 
 /// The primary is voted down since `suspected_ms`. An outage of `route` lasted `outage_ms` and ended `ago_ms` ago.
 fn view(route: Route, outage_ms: u64, ago_ms: u64, suspected_ms: u64) -> View {
-    let mut view = bereft_view(&Group::adopted());
+    after_outage(bereft_view(&Group::adopted()), route, outage_ms, ago_ms, suspected_ms)
+}
+
+fn after_outage(
+    mut view: View,
+    route: Route,
+    outage_ms: u64,
+    ago_ms: u64,
+    suspected_ms: u64,
+) -> View {
     seen(&mut view).doubt = Some(Millis(suspected_ms).into());
     seen(&mut view).tried(route.clone(), false, NOW.minus(Millis(outage_ms + ago_ms)));
     seen(&mut view).tried(route, true, NOW.minus(Millis(ago_ms)));
@@ -36,6 +49,17 @@ fn failover_also_waits_when_the_leaders_own_suspicion_has_ended() {
     let mut view = view(Route::Server(name(2)), 3_000, 10, 12_000);
     seen(&mut view).doubt = None;
     assert!(!fails_over(&view));
+}
+
+#[test]
+fn failover_from_a_lost_candidate_or_during_a_switchover_also_waits() {
+    for (group, view) in [lost_candidate(), lost_primary()] {
+        let cause = &group.attempt().opening.cause;
+        let ended =
+            |ago_ms| after_outage(view.clone(), Route::Server(name(3)), 3_000, ago_ms, 12_000);
+        assert!(!fails_over(&ended(2_499)), "{cause:?}");
+        assert!(fails_over(&ended(2_500)), "{cause:?}");
+    }
 }
 
 #[test]

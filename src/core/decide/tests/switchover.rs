@@ -623,13 +623,19 @@ fn undo_that_forgets_to_open_the_primary_or_to_put_a_replica_back_is_refused() {
     assert_eq!(found, back);
 }
 
-#[test]
-fn primary_found_dead_before_the_point_of_no_return_is_failed_over_by_the_next_epoch() {
+/// A switchover before its point of no return, whose primary is voted down.
+pub(super) fn lost_primary() -> (Group, View) {
     let mut group = opened();
     group.meet("level", &run(1, 9));
     let mut view = view(&group, bereft());
     seen(&mut view).tally = Some(tally(Epoch(1), [Answer::Down, Answer::Down, Answer::Up]));
     seen(&mut view).doubt = Some(Micros(60_000));
+    (group, view)
+}
+
+#[test]
+fn primary_found_dead_before_the_point_of_no_return_is_failed_over_by_the_next_epoch() {
+    let (mut group, mut view) = lost_primary();
     let opens = |view: &View| {
         let moves = tick(view);
         let commands = moves.iter().filter_map(|each| match each {

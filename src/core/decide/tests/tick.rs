@@ -165,8 +165,8 @@ fn restarted_primary_is_replaced_if_the_policy_and_a_majority_say_so() {
     assert_eq!(moves(&view), [""; 0]);
 }
 
-#[test]
-fn lost_candidate_is_superseded_by_the_next_epoch() {
+/// A failover past its point of no return, whose candidate is voted down.
+pub(super) fn lost_candidate() -> (Group, View) {
     let mut group = Group::with(definition(4));
     let other = std::mem::replace(&mut group, Group::passed());
     group.cluster_mut().definition = other.cluster().definition.clone();
@@ -178,6 +178,12 @@ fn lost_candidate_is_superseded_by_the_next_epoch() {
     seen.tally = Some(ballots);
     seen.observations.insert(name(2), no_look(2));
     seen.observations.insert(name(4), look(4, replica_facts(4, 1, run(1, 9))));
+    (group, view)
+}
+
+#[test]
+fn lost_candidate_is_superseded_by_the_next_epoch() {
+    let (group, view) = lost_candidate();
     let moves = tick(&view);
     let [Move::Propose { command }] = &moves[..] else { panic!("one proposal, {moves:?}") };
     let Command::OpenAttempt { opening, expected, .. } = &**command else { panic!("an opening") };

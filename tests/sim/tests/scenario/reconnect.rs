@@ -34,6 +34,7 @@ fn running_primary_is_not_replaced_when_its_host_becomes_reachable_again() {
 fn running_primary_is_not_replaced_when_all_servers_become_reachable_again() {
     for outage_ms in (10_000..12_000).step_by(130) {
         let run = outage(Setup::quorum(), 3, outage_ms);
+        // Without new logins to the hosts, only the regained servers can make the leader wait.
         run.world(|world| world.knows_hosts = false);
         assert_primary_stays(run, outage_ms);
     }
