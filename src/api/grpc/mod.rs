@@ -6,7 +6,12 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{
+    panic::{RefUnwindSafe, UnwindSafe},
+    pin::Pin,
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::{Stream, TryStreamExt, stream};
 use tonic::{Request, Response, Status, transport::ClientTlsConfig};
@@ -33,6 +38,10 @@ pub struct Admin<D> {
     /// Callers must show a certificate.
     has_tls: bool,
 }
+
+// The release ac65961 has these traits. The service's `dyn Peers` hides them from the compiler.
+impl<D: RefUnwindSafe> UnwindSafe for Admin<D> {}
+impl<D: RefUnwindSafe> RefUnwindSafe for Admin<D> {}
 
 impl<D> Clone for Admin<D> {
     fn clone(&self) -> Self {
