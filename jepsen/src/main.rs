@@ -11,6 +11,7 @@ use conclave_jepsen::ledger::Ledger;
 use conclave_jepsen::nemesis::Nemesis;
 use conclave_jepsen::run::{self, Plan};
 use conclave_jepsen::soak::Totals;
+use conclave_jepsen::stage::CONNECTIONS;
 use conclave_jepsen::variant::Variant;
 use conclave_jepsen::{campaign, programs, soak};
 
@@ -62,7 +63,7 @@ struct Chosen {
     #[arg(long, default_value = "quorum")]
     variant: Variant,
     /// Connections that insert through the writer VIP, each up to 50 times a second
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=64))]
+    #[arg(long, default_value_t = CONNECTIONS, value_parser = clap::value_parser!(u32).range(1..=64))]
     connections: u32,
     /// Seconds under faults; a round that has begun is finished
     #[arg(long, default_value_t = 120)]

@@ -14,7 +14,7 @@ use crate::checker::{self, Finding, Verdict};
 use crate::nemesis::Nemesis;
 use crate::pulse::Pulse;
 use crate::record::{Aim, Ending, Record};
-use crate::stage::{Stage, Terms};
+use crate::stage::{CONNECTIONS, Stage, Terms};
 use crate::variant::{Mode, Variant};
 use crate::{bank, edn, ending, picture, servers};
 
@@ -239,7 +239,7 @@ fn play(plan: &Plan, record: &mut Record, out: Option<&Path>) -> anyhow::Result<
     let lab = servers::up(terms.variant, servers, terms.acks, &plan.program)
         .context("bring the lab up")?;
     let mut stage = Stage::set(&lab, plan.program.clone(), terms, Rng::new(plan.seed))?;
-    begin(&mut stage, record, plan.connections)?;
+    begin_with(&mut stage, record, plan.connections)?;
     let played = plan.nemesis.play(&mut stage, plan.time).context("play the nemesis");
     record.failures.extend(played.err().map(|error| format!("{error:#}")));
     let ended = conclude(&mut stage, record);
@@ -253,10 +253,15 @@ fn play(plan: &Plan, record: &mut Record, out: Option<&Path>) -> anyhow::Result<
 ///
 /// # Errors
 /// Nobody can write.
-pub fn begin(stage: &mut Stage<'_>, record: &mut Record, connections: u32) -> anyhow::Result<()> {
+pub fn begin(stage: &mut Stage<'_>, record: &mut Record) -> anyhow::Result<()> {
+    begin_with(stage, record, CONNECTIONS)
+}
+
+fn begin_with(stage: &mut Stage<'_>, record: &mut Record, connections: u32) -> anyhow::Result<()> {
     record.servers = stage.servers();
     record.managers = stage.managers();
-    stage.start_clients(connections, record.seed).context("start the clients")?;
+    stage.start_bank(record.seed).context("start the bank")?;
+    stage.start_writers(connections).context("start the clients")?;
     stage.look();
     record.began_us = now_us();
     Ok(())

@@ -17,6 +17,9 @@ use conclave_sim::rng::Rng;
 /// Choices by chance come from this; it is printed with the results.
 const SEED: u64 = 7;
 
+// The release ac65961 has this signature.
+const _: fn(&mut Stage<'static>) -> anyhow::Result<()> = Stage::start_clients;
+
 fn plan(nemesis: Nemesis, name: &str) -> Plan {
     let program = programs::built().expect("the program to test");
     Plan {
@@ -57,7 +60,7 @@ fn two_primaries_that_a_person_made_are_found() {
     let lab = Lab::up_replicated(LabSpec::default()).expect("a lab");
     let terms = Terms { acks: 1, ..Terms::default() };
     let mut stage = Stage::set(&lab, plan.program, terms, Rng::new(SEED)).expect("a group");
-    run::begin(&mut stage, &mut record, plan.connections).expect("clients");
+    run::begin(&mut stage, &mut record).expect("clients");
     let kill = Deed::KillServer { server: "db1".into() };
     stage.perform(kill).expect("kill db1");
     let is_replaced =

@@ -27,6 +27,8 @@ use crate::world::World;
 const DISK: &str = "/srv/conclave";
 /// Name of the cluster.
 pub const CLUSTER: &str = "app1";
+/// The default number of connections that insert through the writer VIP.
+pub const CONNECTIONS: u32 = 4;
 /// How long anything may take that must come by itself; the machine may be loaded.
 pub const SOON: Duration = Duration::from_secs(60);
 /// From one look at the record to the next while time passes.
@@ -194,13 +196,23 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Starts the clients: the bank, connections that insert through the address, and a watcher on each server's
-    /// own host, where no fault of the network keeps it from trying to commit.
+    /// Starts the bank's transfers and reads.
+    pub(crate) fn start_bank(&mut self, seed: u64) -> anyhow::Result<()> {
+        self.bank = Some(Workload::start(&self.lab.host("db1")?, &self.lab.host("client")?, seed)?);
+        Ok(())
+    }
+
+    /// Starts [`CONNECTIONS`] connections that insert through the writer VIP. It also starts a watcher on each
+    /// server's own host, where no network fault keeps the watcher from trying to commit.
     ///
     /// # Errors
     /// A host is off.
-    pub fn start_clients(&mut self, connections: u32, seed: u64) -> anyhow::Result<()> {
-        self.bank = Some(Workload::start(&self.lab.host("db1")?, &self.lab.host("client")?, seed)?);
+    pub fn start_clients(&mut self) -> anyhow::Result<()> {
+        self.start_writers(CONNECTIONS)
+    }
+
+    /// As [`Stage::start_clients`], with any number of connections.
+    pub(crate) fn start_writers(&mut self, connections: u32) -> anyhow::Result<()> {
         let spec = WriterSpec {
             connections,
             interval: Duration::from_millis(20),

@@ -104,20 +104,28 @@ impl Observer {
     /// Notes that the process runs. After a stall it discards all pings and votes, and returns the stall's length.
     /// Every method that records or judges evidence calls this first.
     pub fn beat(&mut self, now: Mono) -> Option<Micros> {
-        let gap = now.since(self.beat);
+        let stall = self.unnoted_stall(now);
         self.beat = self.beat.max(now);
-        if gap <= Micros(PULSE.0 + self.patience.0) {
-            return None;
-        }
+        let gap = stall?;
         self.stalled = Some((now, gap));
         self.clusters.values_mut().for_each(|watch| watch.discard_evidence(now));
         Some(gap)
     }
 
+    /// The time since the last beat, if it is long enough to be a stall.
+    fn unnoted_stall(&self, now: Mono) -> Option<Micros> {
+        Some(now.since(self.beat)).filter(|gap| *gap > Micros(PULSE.0 + self.patience.0))
+    }
+
     /// The process has stalled since that time.
     pub fn has_stalled_since(&mut self, since: Mono, now: Mono) -> bool {
         self.beat(now);
-        self.stalled.is_some_and(|(at, _)| at >= since)
+        self.sees_stall_since(since, now)
+    }
+
+    /// As [`Observer::has_stalled_since`], but it notes no beat and discards nothing.
+    pub fn sees_stall_since(&self, since: Mono, now: Mono) -> bool {
+        self.unnoted_stall(now).is_some() || self.stalled.is_some_and(|(at, _)| at >= since)
     }
 
     /// The plain notes about a cluster; `None`: it has not been observed yet.

@@ -64,6 +64,11 @@ impl Manager {
         Some(self.observer.pings(cluster, server)?.trouble()?.0 - self.ahead)
     }
 
+    /// Whether this manager's process has stalled since that time. Both times are on the manager's clock.
+    pub fn has_stalled_since(&self, since: Mono, now: Mono) -> bool {
+        self.observer.sees_stall_since(since, now)
+    }
+
     /// A process that has just started.
     pub fn new(id: u64, owner: Owner, ahead: Micros, managers: u64) -> Self {
         let now = Mono(ahead);
@@ -255,5 +260,21 @@ impl World {
             ctx.world().note(|_| format!("FAULT manager {id} goes on"));
             ctx.sim.resume(owner);
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manager_reports_a_stall_before_and_after_its_observer_notes_it() {
+        let at = |ms: u64| Mono(ms * 1000);
+        let mut manager = Manager::new(1, Owner::WORLD, 0, 3);
+        assert!(!manager.has_stalled_since(at(0), at(100)));
+        assert!(manager.has_stalled_since(at(0), at(1000)));
+        manager.observer.beat(at(1000));
+        assert!(manager.has_stalled_since(at(0), at(1010)));
+        assert!(!manager.has_stalled_since(at(1005), at(1010)));
     }
 }
