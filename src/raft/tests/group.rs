@@ -57,7 +57,9 @@ impl Drop for Hosts {
 impl Hosts {
     /// Three managers, empty.
     fn empty() -> Self {
-        let dir = tempfile::tempdir().expect("a directory");
+        // The files are in memory, because an fsync on a busy disk outlasts the group's timeouts.
+        let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+        let dir = dir.expect("a directory");
         let addrs = [1, 2, 3].map(|id| (id, free_address())).into();
         let mut hosts = Self { authority: Authority::new(), dir, addrs, managers: BTreeMap::new() };
         for id in [1, 2, 3] {
@@ -119,14 +121,18 @@ impl Hosts {
 
     /// The manager that proves to lead.
     async fn leader(&self) -> Node {
+        self.leader_and_term().await.0
+    }
+
+    async fn leader_and_term(&self) -> (Node, u64) {
         let deadline = Instant::now() + PATIENCE;
         loop {
             for manager in self.managers.values() {
                 let node = &manager.node;
                 if node.leadership().borrow().is_me
-                    && node.confirm_leadership(Duration::from_millis(500)).await.is_ok()
+                    && let Ok(term) = node.confirm_leadership(Duration::from_millis(500)).await
                 {
-                    return node.clone();
+                    return (node.clone(), term);
                 }
             }
             assert!(Instant::now() < deadline, "no leader within {PATIENCE:?}");
@@ -135,12 +141,32 @@ impl Hosts {
     }
 
     async fn put(&self, key: &str) -> Reply {
+        self.put_value(key, "v").await
+    }
+
+    /// Proposes until a leader commits the value. On a busy machine the leader may change meanwhile.
+    async fn put_value(&self, key: &str, value: &str) -> Reply {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            match self.leader().await.propose(put(key, "v")).await {
+            match self.leader().await.propose(put(key, value)).await {
                 Ok(reply) => return reply,
                 Err(e) => assert!(Instant::now() < deadline, "{key}: {e}"),
             }
+        }
+    }
+
+    /// Changes the members, and resumes an unfinished change as `conclave group` does. Returns the
+    /// leader that finished the change, and the members. Any other error fails the test.
+    async fn change(&self, mut change: Change) -> (Node, BTreeMap<u64, MemberNode>) {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let leader = self.leader().await;
+            match leader.change_group(change.clone()).await {
+                Ok(after) => return (leader, after),
+                Err(FormError::Unfinished(why)) => assert!(Instant::now() < deadline, "{why}"),
+                Err(e) => panic!("{e}"),
+            }
+            change.is_resumed = true;
         }
     }
 }
@@ -229,12 +255,13 @@ async fn empty_managers_wait_and_refuse_to_decide() {
 async fn a_killed_leader_loses_nothing_and_rejoins_from_its_disk() {
     let mut hosts = Hosts::formed().await;
     hosts.put("first").await;
-    let first = hosts.leader().await.id();
-    let before = hosts.leader().await.confirm_leadership(PATIENCE).await.expect("it leads");
+    let (first, before) = {
+        let (leader, term) = hosts.leader_and_term().await;
+        (leader.id(), term)
+    };
     hosts.kill(first);
     hosts.put("second").await;
-    let second = hosts.leader().await;
-    let after = second.confirm_leadership(PATIENCE).await.expect("it leads");
+    let (second, after) = hosts.leader_and_term().await;
     assert!(after > before, "terms {before}, {after}");
     assert!(get(&second.state().borrow(), "first").is_some());
 
@@ -425,7 +452,7 @@ async fn a_lost_manager_is_replaced_under_a_new_id() {
     assert!(matches!(refused, Err(FormError::Peers(_))), "{refused:?}");
     assert_eq!(leader.status().voters.len(), 3, "nothing was done");
     hosts.join(4, addr, lost);
-    let after = leader.change_group(change).await.expect("replaced");
+    let (leader, after) = hosts.change(change).await;
     assert!(after.contains_key(&4) && !after.contains_key(&lost) && after.len() == 3, "{after:?}");
     assert_eq!(leader.status().voters, after);
     hosts.put("second").await;
@@ -442,7 +469,7 @@ async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
     let members = hosts.members();
     let of = |ids: [u64; 2]| ids.into_iter().map(|id| (id, members[&id].clone())).collect();
     let grown = Change { added: of([2, 3]), ..Change::default() };
-    let after = hosts.leader().await.change_group(grown).await.expect("three");
+    let after = hosts.change(grown).await.1;
     assert_eq!(after.len(), 3);
     hosts.put("three").await;
     for id in [4, 5] {
@@ -451,7 +478,7 @@ async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
     let members = hosts.members();
     let of = |ids: [u64; 2]| ids.into_iter().map(|id| (id, members[&id].clone())).collect();
     let grown = Change { added: of([4, 5]), ..Change::default() };
-    hosts.leader().await.change_group(grown).await.expect("five");
+    assert_eq!(hosts.change(grown).await.1.len(), 5);
     hosts.put("five").await;
     sees(&hosts.node(5), "five").await;
     // Two of five may be lost now.
@@ -462,7 +489,7 @@ async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
     }
     hosts.put("without two").await;
     let shrunk = Change { removed: lost.into_iter().collect(), ..Change::default() };
-    let after = hosts.leader().await.change_group(shrunk).await.expect("three again");
+    let after = hosts.change(shrunk).await.1;
     assert_eq!(after.len(), 3);
     hosts.put("three again").await;
 }
@@ -507,7 +534,7 @@ async fn a_manager_moves_to_another_address_with_its_data_and_not_without() {
     empty.kill();
     hosts.addrs.insert(moving, addr);
     hosts.start(moving);
-    let after = leader.change_group(change).await.expect("moved");
+    let after = hosts.change(change).await.1;
     assert_eq!(after[&moving], node);
     hosts.put("second").await;
     sees(&hosts.node(moving), "second").await;
@@ -611,8 +638,7 @@ async fn a_follower_that_stood_still_does_not_disturb_the_leader() {
     for _ in 0..5 {
         let hosts = Hosts::formed().await;
         hosts.put("first").await;
-        let leader = hosts.leader().await;
-        let term = leader.confirm_leadership(PATIENCE).await.expect("it leads");
+        let (leader, term) = hosts.leader_and_term().await;
         let still = if leader.id() == 3 { 2 } else { 3 };
         stand_still(&hosts.managers[&still], Duration::from_secs(1));
         sleep(Duration::from_millis(800)).await;
@@ -631,22 +657,22 @@ async fn a_follower_that_stood_still_does_not_disturb_the_leader() {
 async fn a_leader_that_stood_still_follows_the_next_one() {
     let hosts = Hosts::formed().await;
     hosts.put("first").await;
-    let old = hosts.leader().await;
-    let before = old.confirm_leadership(PATIENCE).await.expect("it leads");
+    let (old, before) = hosts.leader_and_term().await;
     let still = Duration::from_secs(4);
     let until = Instant::now() + still;
     stand_still(&hosts.managers[&old.id()], still);
     let others = || hosts.managers.values().map(|m| &m.node).filter(|node| node.id() != old.id());
-    let new = loop {
-        match others().find(|node| node.leadership().borrow().is_me) {
-            Some(new) => break new.clone(),
-            None => assert!(Instant::now() < until, "no other one leads while it stands still"),
+    let after = loop {
+        if let Some(new) = others().find(|node| node.leadership().borrow().is_me)
+            && let Ok(term) = new.confirm_leadership(Duration::from_millis(500)).await
+            && new.propose(put("second", "v")).await.is_ok()
+        {
+            break term;
         }
+        assert!(Instant::now() < until, "no other manager commits while the leader stands still");
         sleep(Duration::from_millis(5)).await;
     };
-    let after = new.confirm_leadership(PATIENCE).await.expect("it leads");
     assert!(after > before, "terms {before}, {after}");
-    new.propose(put("second", "v")).await.expect("taken");
     sees(&old, "second").await;
     let refused = old.confirm_leadership(PATIENCE).await;
     assert!(matches!(refused, Err(ConfirmError::NotLeader { .. })), "{refused:?}");
@@ -684,7 +710,7 @@ async fn too_large_a_command_is_refused_the_largest_is_taken() {
     let leader = hosts.leader().await;
     let refused = leader.propose(put("k", &"x".repeat(300 << 10))).await;
     assert!(matches!(refused, Err(ProposeError::TooLarge { .. })), "{refused:?}");
-    leader.propose(put("large", &"x".repeat(255 << 10))).await.expect("taken");
+    hosts.put_value("large", &"x".repeat(255 << 10)).await;
     for id in [1, 2, 3] {
         sees(&hosts.node(id), "large").await;
     }
