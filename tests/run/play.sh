@@ -5,8 +5,12 @@
 # The test programs that start servers or managers. Their tests are "cases".
 case_programs='^(tests/main|tests/lab/tests/.*|jepsen/tests/.*)$'
 simulation_programs='^tests/(sim|model)/'
-# The tests of the Raft crate that run in virtual time.
-raft_simulation=tests::sim::
+# The tests of the Raft crate that compute for a long time and have no timeout in real time.
+raft_computing=(tests::sim:: tests::store::disk_use_stays_bounded)
+# openraft's own tests of the stores, which mostly sleep.
+raft_suite=tests::suite::
+# Options for the model's and the simulator's test programs.
+simulation_options=()
 # A case that runs longer than this hangs.
 case_limit=600
 beside=
@@ -43,12 +47,16 @@ record() {
 
 play_units() {
     say "unit and golden tests"
-    local name running=()
+    local name skipped running=()
     # They run at once, because many of their tests wait for timeouts.
     for name in $(names | grep -vE "$case_programs|$simulation_programs"); do
-        record "$name" within "$name" timeout "$case_limit" {} --skip "$raft_simulation" &
+        skipped=()
+        [ "$name" != src/raft/lib ] || skipped=("$raft_suite" "${raft_computing[@]}")
+        record "$name" within "$name" timeout "$case_limit" {} "${skipped[@]/#/--skip=}" &
         running+=($!)
     done
+    record "src/raft/lib $raft_suite" within src/raft/lib timeout "$case_limit" {} --test-threads=3 "$raft_suite" &
+    running+=($!)
     wait "${running[@]}"
 }
 
@@ -56,9 +64,9 @@ play_units() {
 play_simulations() {
     local name
     for name in $(names | grep -E "$simulation_programs"); do
-        record "$name" within "$name" "$@" timeout 3000 {}
+        record "$name" within "$name" "$@" timeout 3000 {} "${simulation_options[@]}"
     done
-    record "src/raft/lib $raft_simulation" within src/raft/lib "$@" timeout 3000 {} "$raft_simulation"
+    record "src/raft/lib ${raft_computing[*]}" within src/raft/lib "$@" timeout 3000 {} "${raft_computing[@]}"
 }
 
 # start_beside FUNCTION: runs it on the processor time that the cases leave. They mostly wait.
