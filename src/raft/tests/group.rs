@@ -121,18 +121,14 @@ impl Hosts {
 
     /// The manager that proves to lead.
     async fn leader(&self) -> Node {
-        self.leader_and_term().await.0
-    }
-
-    async fn leader_and_term(&self) -> (Node, u64) {
         let deadline = Instant::now() + PATIENCE;
         loop {
             for manager in self.managers.values() {
                 let node = &manager.node;
                 if node.leadership().borrow().is_me
-                    && let Ok(term) = node.confirm_leadership(Duration::from_millis(500)).await
+                    && node.confirm_leadership(Duration::from_millis(500)).await.is_ok()
                 {
-                    return (node.clone(), term);
+                    return node.clone();
                 }
             }
             assert!(Instant::now() < deadline, "no leader within {PATIENCE:?}");
@@ -141,32 +137,12 @@ impl Hosts {
     }
 
     async fn put(&self, key: &str) -> Reply {
-        self.put_value(key, "v").await
-    }
-
-    /// Proposes until a leader commits the value. On a busy machine the leader may change meanwhile.
-    async fn put_value(&self, key: &str, value: &str) -> Reply {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            match self.leader().await.propose(put(key, value)).await {
+            match self.leader().await.propose(put(key, "v")).await {
                 Ok(reply) => return reply,
                 Err(e) => assert!(Instant::now() < deadline, "{key}: {e}"),
             }
-        }
-    }
-
-    /// Changes the members, and resumes an unfinished change as `conclave group` does. Returns the
-    /// leader that finished the change, and the members. Any other error fails the test.
-    async fn change(&self, mut change: Change) -> (Node, BTreeMap<u64, MemberNode>) {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let leader = self.leader().await;
-            match leader.change_group(change.clone()).await {
-                Ok(after) => return (leader, after),
-                Err(FormError::Unfinished(why)) => assert!(Instant::now() < deadline, "{why}"),
-                Err(e) => panic!("{e}"),
-            }
-            change.is_resumed = true;
         }
     }
 }
@@ -255,13 +231,12 @@ async fn empty_managers_wait_and_refuse_to_decide() {
 async fn a_killed_leader_loses_nothing_and_rejoins_from_its_disk() {
     let mut hosts = Hosts::formed().await;
     hosts.put("first").await;
-    let (first, before) = {
-        let (leader, term) = hosts.leader_and_term().await;
-        (leader.id(), term)
-    };
+    let first = hosts.leader().await.id();
+    let before = hosts.leader().await.confirm_leadership(PATIENCE).await.expect("it leads");
     hosts.kill(first);
     hosts.put("second").await;
-    let (second, after) = hosts.leader_and_term().await;
+    let second = hosts.leader().await;
+    let after = second.confirm_leadership(PATIENCE).await.expect("it leads");
     assert!(after > before, "terms {before}, {after}");
     assert!(get(&second.state().borrow(), "first").is_some());
 
@@ -452,7 +427,7 @@ async fn a_lost_manager_is_replaced_under_a_new_id() {
     assert!(matches!(refused, Err(FormError::Peers(_))), "{refused:?}");
     assert_eq!(leader.status().voters.len(), 3, "nothing was done");
     hosts.join(4, addr, lost);
-    let (leader, after) = hosts.change(change).await;
+    let after = leader.change_group(change).await.expect("replaced");
     assert!(after.contains_key(&4) && !after.contains_key(&lost) && after.len() == 3, "{after:?}");
     assert_eq!(leader.status().voters, after);
     hosts.put("second").await;
@@ -469,7 +444,7 @@ async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
     let members = hosts.members();
     let of = |ids: [u64; 2]| ids.into_iter().map(|id| (id, members[&id].clone())).collect();
     let grown = Change { added: of([2, 3]), ..Change::default() };
-    let after = hosts.change(grown).await.1;
+    let after = hosts.leader().await.change_group(grown).await.expect("three");
     assert_eq!(after.len(), 3);
     hosts.put("three").await;
     for id in [4, 5] {
@@ -478,7 +453,7 @@ async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
     let members = hosts.members();
     let of = |ids: [u64; 2]| ids.into_iter().map(|id| (id, members[&id].clone())).collect();
     let grown = Change { added: of([4, 5]), ..Change::default() };
-    assert_eq!(hosts.change(grown).await.1.len(), 5);
+    hosts.leader().await.change_group(grown).await.expect("five");
     hosts.put("five").await;
     sees(&hosts.node(5), "five").await;
     // Two of five may be lost now.
@@ -489,7 +464,7 @@ async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
     }
     hosts.put("without two").await;
     let shrunk = Change { removed: lost.into_iter().collect(), ..Change::default() };
-    let after = hosts.change(shrunk).await.1;
+    let after = hosts.leader().await.change_group(shrunk).await.expect("three again");
     assert_eq!(after.len(), 3);
     hosts.put("three again").await;
 }
@@ -534,7 +509,7 @@ async fn a_manager_moves_to_another_address_with_its_data_and_not_without() {
     empty.kill();
     hosts.addrs.insert(moving, addr);
     hosts.start(moving);
-    let after = hosts.change(change).await.1;
+    let after = leader.change_group(change).await.expect("moved");
     assert_eq!(after[&moving], node);
     hosts.put("second").await;
     sees(&hosts.node(moving), "second").await;
@@ -638,7 +613,8 @@ async fn a_follower_that_stood_still_does_not_disturb_the_leader() {
     for _ in 0..5 {
         let hosts = Hosts::formed().await;
         hosts.put("first").await;
-        let (leader, term) = hosts.leader_and_term().await;
+        let leader = hosts.leader().await;
+        let term = leader.confirm_leadership(PATIENCE).await.expect("it leads");
         let still = if leader.id() == 3 { 2 } else { 3 };
         stand_still(&hosts.managers[&still], Duration::from_secs(1));
         sleep(Duration::from_millis(800)).await;
@@ -657,22 +633,22 @@ async fn a_follower_that_stood_still_does_not_disturb_the_leader() {
 async fn a_leader_that_stood_still_follows_the_next_one() {
     let hosts = Hosts::formed().await;
     hosts.put("first").await;
-    let (old, before) = hosts.leader_and_term().await;
+    let old = hosts.leader().await;
+    let before = old.confirm_leadership(PATIENCE).await.expect("it leads");
     let still = Duration::from_secs(4);
     let until = Instant::now() + still;
     stand_still(&hosts.managers[&old.id()], still);
     let others = || hosts.managers.values().map(|m| &m.node).filter(|node| node.id() != old.id());
-    let after = loop {
-        if let Some(new) = others().find(|node| node.leadership().borrow().is_me)
-            && let Ok(term) = new.confirm_leadership(Duration::from_millis(500)).await
-            && new.propose(put("second", "v")).await.is_ok()
-        {
-            break term;
+    let new = loop {
+        match others().find(|node| node.leadership().borrow().is_me) {
+            Some(new) => break new.clone(),
+            None => assert!(Instant::now() < until, "no other one leads while it stands still"),
         }
-        assert!(Instant::now() < until, "no other manager commits while the leader stands still");
         sleep(Duration::from_millis(5)).await;
     };
+    let after = new.confirm_leadership(PATIENCE).await.expect("it leads");
     assert!(after > before, "terms {before}, {after}");
+    new.propose(put("second", "v")).await.expect("taken");
     sees(&old, "second").await;
     let refused = old.confirm_leadership(PATIENCE).await;
     assert!(matches!(refused, Err(ConfirmError::NotLeader { .. })), "{refused:?}");
@@ -710,7 +686,7 @@ async fn too_large_a_command_is_refused_the_largest_is_taken() {
     let leader = hosts.leader().await;
     let refused = leader.propose(put("k", &"x".repeat(300 << 10))).await;
     assert!(matches!(refused, Err(ProposeError::TooLarge { .. })), "{refused:?}");
-    hosts.put_value("large", &"x".repeat(255 << 10)).await;
+    leader.propose(put("large", &"x".repeat(255 << 10))).await.expect("taken");
     for id in [1, 2, 3] {
         sees(&hosts.node(id), "large").await;
     }
