@@ -12,7 +12,7 @@ build() {
     cargo fmt --all --check
     export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/run/compile.sh
     export CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__
-    # Incremental compilation makes the first build and the simulators slower. Every run uses the same
+    # Incremental compilation makes the first build slower. Every run uses the same
     # setting, because Cargo builds the whole workspace again when the setting changes.
     export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
     cargo build --quiet --workspace --bins "$1" --message-format json-render-diagnostics >"$work/built"
