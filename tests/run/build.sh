@@ -15,7 +15,11 @@ build() {
     # Incremental compilation makes the first build slower. Every run uses the same
     # setting, because Cargo builds the whole workspace again when the setting changes.
     export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
-    cargo build --quiet --workspace --bins "$1" --message-format json-render-diagnostics >"$work/built"
+    # Line tables make the build slower. Without them, a panic still names its file and line.
+    export CARGO_PROFILE_DEV_DEBUG=${CARGO_PROFILE_DEV_DEBUG:-false}
+    # The compiler allocates with jemalloc, and huge pages reduce its page faults.
+    MALLOC_CONF=thp:always,metadata_thp:always \
+        cargo build --quiet --workspace --bins "$1" --message-format json-render-diagnostics >"$work/built"
     local pattern='"manifest_path":"([^"]*)/Cargo.toml".*"src_path":"([^"]*)\.rs"'
     pattern+='.*"profile":\{[^}]*"test":true\}.*"executable":"([^"]*)"'
     grep -v '"kind":\["bench"\]' "$work/built" | sed -nE "s|.*$pattern.*|\2\t\3\t\1|p" \
