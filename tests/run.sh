@@ -12,6 +12,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+# shellcheck source=tests/run/install.sh
+. tests/run/install.sh
 # shellcheck source=tests/run/build.sh
 . tests/run/build.sh
 # shellcheck source=tests/run/play.sh
@@ -42,11 +44,14 @@ if ! [[ $shard =~ ^([1-9][0-9]*)/([1-9][0-9]*)$ ]] || ((BASH_REMATCH[1] > BASH_R
 fi
 command -v cargo >/dev/null || refuse "cargo is not on PATH; install Rust with rustup"
 
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 work=$(mktemp -d)
-trap 'stop_beside; rm -rf "$work"' EXIT
+trap 'stop_beside; let_installer_end; rm -rf "$work"' EXIT
 # Only `soak` draws seeds.
 export PROPTEST_RNG_SEED=1
 unset SEED ROUNDS
+
+[ "$tier" = fast ] || start_installer
 
 case $tier in
 default)

@@ -1,13 +1,11 @@
 # shellcheck shell=bash disable=SC2154
 # Builds the tests and finds their programs. Sourced by tests/run.sh, which sets $work.
 
-target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-
 # build TARGETS: checks formatting, then lints and builds. Writes "NAME PROGRAM PACKAGE_FOLDER" to
 # $work/programs for each test program. NAME is the path of its source file without ".rs".
 build() {
     say "formatting, lints and build"
-    command -v cc >/dev/null || deploy/install-tools.sh --build
+    install_compiler
     { cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || rustup component add rustfmt clippy
     cargo fmt --all --check
     export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/run/compile.sh
@@ -26,16 +24,4 @@ build() {
         | while IFS= read -r line; do printf '%s\n' "${line#"$(pwd -P)/"}"; done \
         | sort >"$work/programs"
     [ -s "$work/programs" ] || refuse "cargo built no test program"
-}
-
-# as_root COMMAND...: the lab makes network namespaces.
-as_root() {
-    if [ "$(id -u)" = 0 ]; then "$@"; else sudo --preserve-env env "PATH=$PATH" "$@"; fi
-}
-
-install_servers() {
-    say "the lab's servers"
-    deploy/install-tools.sh --tests
-    shellcheck tests/run.sh tests/run/*.sh tests/cases/tutorial/*.sh deploy/*.sh deploy/package/*.sh
-    as_root "$target/debug/conclave-lab" install
 }

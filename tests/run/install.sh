@@ -1,0 +1,36 @@
+# shellcheck shell=bash disable=SC2154
+# Installs the C compiler, the lab's tools and MySQL. Sourced by tests/run.sh, which sets $target.
+
+# The process that installs the lab's tools during the build.
+installer=
+
+# as_root COMMAND...: the lab makes network namespaces.
+as_root() {
+    if [ "$(id -u)" = 0 ]; then "$@"; else sudo --preserve-env env "PATH=$PATH" "$@"; fi
+}
+
+install_compiler() { command -v cc >/dev/null || deploy/install-tools.sh --build; }
+
+# apt uses only one core, so it runs in the background. sudo asks for its password before that.
+start_installer() {
+    as_root true || refuse "the cases on real servers need root or sudo; tests/run.sh fast needs neither"
+    install_compiler
+    deploy/install-tools.sh --tests &
+    installer=$!
+}
+
+# An interrupted apt leaves packages half installed, so a failed run waits for the installer.
+let_installer_end() {
+    if [ -n "$installer" ] && kill -0 "$installer" 2>/dev/null; then
+        say "waiting for the installation of the lab's tools"
+        wait "$installer" || true
+    fi
+}
+
+install_servers() {
+    say "the lab's servers"
+    wait "$installer"
+    installer=
+    shellcheck tests/run.sh tests/run/*.sh tests/cases/tutorial/*.sh deploy/*.sh deploy/package/*.sh
+    as_root "$target/debug/conclave-lab" install
+}
