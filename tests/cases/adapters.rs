@@ -52,6 +52,8 @@ fn every_look_and_act_works_on_a_real_source_and_replicas() {
     write_secrets(&lab);
     play(&lab, "looks");
     play(&lab, "brief_probes");
+    play(&lab, "persisted_setting");
+    play(&lab, "changed_setting");
     play(&lab, "repoint_without_a_probe");
     play(&lab, "acts");
     play(&lab, "waits");
@@ -171,6 +173,8 @@ fn inside() {
         match scene.as_str() {
             "looks" => looks(&world).await,
             "brief_probes" => succession::brief_probes(&world).await,
+            "persisted_setting" => succession::persisted_setting(&world).await,
+            "changed_setting" => succession::changed_setting(&world).await,
             "repoint_without_a_probe" => succession::repoint_without_a_probe(&world).await,
             "replaced_channel" => succession::replaced_channel(&world).await,
             "acts" => acts(&world).await,

@@ -73,8 +73,8 @@ impl MysqlSession {
             SqlAction::Persist { setting: Setting::Plugins } => {
                 return self.install_plugins(deadline).await;
             }
-            SqlAction::Persist { .. } => self.eye.forget_seldom(),
-            SqlAction::StopReceiver
+            SqlAction::Persist { .. }
+            | SqlAction::StopReceiver
             | SqlAction::StartReceiver
             | SqlAction::StartApplier
             | SqlAction::StopReplica

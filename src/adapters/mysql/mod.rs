@@ -10,6 +10,7 @@
 mod act;
 mod admission;
 mod audit;
+mod cache;
 mod channels;
 mod claim;
 mod close;

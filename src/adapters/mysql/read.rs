@@ -10,7 +10,7 @@ use super::{
     dialect::{Dialect, receiver8},
     fault::Fault,
     neighbours,
-    reply::{Named, Odd, Plugins, Seldom, Wide},
+    reply::{Named, Odd, Plugins, Wide},
     wire::Wire,
 };
 use crate::adapters::clock::SystemClock;
@@ -114,10 +114,9 @@ pub(super) struct Eye {
     is_narrow: bool,
     /// The last probe found a server without GTIDs.
     lacks_gtids: bool,
-    seldom: Option<(Mono, Seldom)>,
+    /// When the first probe began. The server may have restarted before, so older cached replies do not count.
+    first_probe: Option<Mono>,
     settled: Option<Settled>,
-    /// The reply about a replica's settings, and when it was asked.
-    settings: Option<(Mono, Vec<Vec<Row>>)>,
     /// What its binary log leaves out, and over which connection it said so: only a restart changes it.
     binlog_filters: Option<(u32, String)>,
     /// The last look found a MySQL 5.6 that waits for the rest of a transaction.
@@ -182,17 +181,19 @@ impl Eye {
         wire: &mut Wire,
         dialect: Dialect,
         deadline: Mono,
-    ) -> Result<&[Vec<Row>], Fault> {
+    ) -> Result<Vec<Vec<Row>>, Fault> {
         let now = SystemClock.now();
-        let known = match self
-            .settings
-            .take()
-            .filter(|(at, _)| now.since(*at) < SELDOM_AGE.plus(self.grace))
-        {
-            Some(known) => known,
-            None => (now, wire.run(&dialect.ask_settings(), deadline).await?),
-        };
-        Ok(&self.settings.insert(known).1)
+        if let Some(known) = wire.target().cache().settings.since(self.earliest(now)) {
+            return Ok(known);
+        }
+        let reply = wire.run(&dialect.ask_settings(), deadline).await?;
+        wire.target().cache().settings.keep(now, reply.clone());
+        Ok(reply)
+    }
+
+    /// The time of the oldest cached reply that a probe may use now.
+    fn earliest(&mut self, now: Mono) -> Mono {
+        now.minus(SELDOM_AGE.plus(self.grace)).max(*self.first_probe.get_or_insert(now))
     }
 
     /// Looks. The first look at a server takes another round trip if it lacks a plugin.
@@ -207,8 +208,7 @@ impl Eye {
         // Plugins can be loaded and unloaded between and during looks; four times they are not.
         for _ in 0..4 {
             let now = SystemClock.now();
-            let known =
-                self.seldom.clone().filter(|(at, _)| now.since(*at) < SELDOM_AGE.plus(self.grace));
+            let known = wire.target().cache().seldom.since(self.earliest(now));
             let wide = match (sight, self.is_narrow, &known) {
                 (Sight::Brief, _, _) | (Sight::Whole, true, _) => Wide::No,
                 (Sight::Whole, false, Some(_)) => Wide::Inbound,
@@ -251,10 +251,12 @@ impl Eye {
             let there = dialect.plugins(&sets).map_err(odd)?;
             if there == plugins {
                 self.plugins = Some(plugins);
-                let seldom = dialect.seldom(&sets).map_err(odd)?;
-                self.seldom = seldom.map(|seldom| (now, seldom)).or(known);
-                let known = self.seldom.as_ref().map(|(_, seldom)| seldom.clone());
                 let target = wire.target().clone();
+                let seldom = dialect.seldom(&sets).map_err(odd)?;
+                if let Some(seldom) = &seldom {
+                    target.cache().seldom.keep(now, seldom.clone());
+                }
+                let known = seldom.or(known);
                 let channels = target.sources.sort(&mut sets).map_err(odd)?;
                 let mut facts = dialect.facts(&sets, plugins, known).map_err(odd)?;
                 target.sources.identify(target.address(), &facts.uuid);
@@ -263,7 +265,7 @@ impl Eye {
                 tell_counters(&mut facts, sets.get(2).map_or(&[], Vec::as_slice)).map_err(odd)?;
                 if sight == Sight::Whole && facts.replica.is_some() {
                     let settings = self.settings(wire, dialect, deadline).await?;
-                    dialect.tell_settings(&mut facts, &sets, settings).map_err(odd)?;
+                    dialect.tell_settings(&mut facts, &sets, &settings).map_err(odd)?;
                 }
                 if let Some(ask) = dialect.ask_places(&facts) {
                     let sets = wire.run(&ask, deadline).await?;
@@ -291,11 +293,6 @@ impl Eye {
 }
 
 impl Eye {
-    /// Something was set for the next start: it is asked for anew.
-    pub(super) fn forget_seldom(&mut self) {
-        self.seldom = None;
-    }
-
     /// Links or sessions were changed: they are asked for anew.
     pub(super) fn forget_settled(&mut self) {
         self.settled = None;

@@ -263,6 +263,10 @@ impl Session for MysqlSession {
             }
             other => self.carry_out_beside_others(other, deadline).await.map(|()| Done::default()),
         };
+        // A statement that failed may have taken effect too.
+        if matches!(action, SqlAction::Persist { .. }) {
+            self.wire.target().cache().seldom.discard(SystemClock.now());
+        }
         let (server, took) = (&self.place.server.name, SystemClock.now().since(began));
         tracing::debug!(%server, %took, is_ok = done.is_ok(), "{}", describe(action));
         self.awaits_login = *action == SqlAction::StartReplica

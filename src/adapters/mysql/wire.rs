@@ -18,6 +18,7 @@ use secrecy::{ExposeSecret, SecretString};
 use tokio::{net::lookup_host, time::timeout};
 
 use super::{
+    cache::Cache,
     channels::Sources,
     dial::Dialer,
     dialect::Dialect,
@@ -52,6 +53,7 @@ pub(super) struct Target {
     dialer: Arc<Dialer>,
     /// The shortest recent round trip, in microseconds; zero before the first connection.
     round_trip: AtomicU64,
+    cache: Cache,
     /// The servers of its cluster.
     pub(super) sources: Sources,
     /// The same server, with the password and the TLS files that were read later.
@@ -125,6 +127,7 @@ impl Target {
             trial: tls.is_optional.then(Trial::default),
             dialer: Arc::default(),
             round_trip: AtomicU64::new(0),
+            cache: Cache::default(),
             sources: Sources::default(),
             successor: OnceLock::new(),
         }
@@ -133,6 +136,11 @@ impl Target {
     /// For a server of a cluster.
     pub(super) fn among(self, sources: Sources) -> Self {
         Self { sources, ..self }
+    }
+
+    /// The server's cached replies. Connections from before a reload share them with later connections.
+    pub(super) fn cache(&self) -> &Cache {
+        self.successor.get().map_or(&self.cache, |successor| successor.cache())
     }
 
     pub(super) fn address(&self) -> (&str, u16) {

@@ -1,5 +1,8 @@
 //! Probes and statements that reuse the replies of an earlier probe.
 
+use conclave_core::model::{Boot, Setting};
+use mysql_async::prelude::Queryable;
+
 use super::*;
 
 /// A brief probe has the same replication state as a whole one, and does not take the sessions from a later whole one.
@@ -52,4 +55,33 @@ pub(super) async fn replaced_channel(world: &World) {
         let facts = world.mysql.glimpse(&db2, soon_enough()).await.unwrap();
         assert_eq!(replica_of(&facts).options.channel, channel);
     }
+}
+
+/// A probe shows a persisted setting at once, also over another connection than the statement's.
+pub(super) async fn persisted_setting(world: &World) {
+    let db1 = place("db1");
+    world.mysql.stand_by(&db1, soon_enough()).await.unwrap();
+    assert_eq!(world.look("db1").await.boot, Boot::Unknown);
+    let mut session = world.mysql.lock(&db1, token(1, 1, 1), soon_enough()).await.unwrap();
+    let persist = SqlAction::Persist { setting: Setting::BootReadOnly };
+    session.act(&persist, soon_enough()).await.unwrap();
+    assert_eq!(world.look("db1").await.boot, Boot::ReadOnly);
+    assert_eq!(session.look(soon_enough()).await.unwrap().boot, Boot::ReadOnly);
+}
+
+/// Once a probe has shown an operator's change, a probe over an older connection shows it too.
+pub(super) async fn changed_setting(world: &World) {
+    let db2 = place("db2");
+    let mut session = world.mysql.lock(&db2, token(1, 1, 1), soon_enough()).await.unwrap();
+    let before = session.look(soon_enough()).await.unwrap().settings.purges_relay_logs;
+    let login = mysql_async::OptsBuilder::default()
+        .ip_or_hostname(db2.server.host)
+        .user(Some(ADMIN_USER))
+        .pass(Some(ADMIN_PASSWORD));
+    let mut operator = mysql_async::Conn::new(login).await.unwrap();
+    operator.query_drop(format!("SET GLOBAL relay_log_purge = {}", !before)).await.unwrap();
+    // The session holds the only open connection, so this probe opens a new one.
+    assert_eq!(world.look("db2").await.settings.purges_relay_logs, !before);
+    assert_eq!(session.look(soon_enough()).await.unwrap().settings.purges_relay_logs, !before);
+    operator.query_drop(format!("SET GLOBAL relay_log_purge = {before}")).await.unwrap();
 }

@@ -1,0 +1,79 @@
+//! Replies that rarely change. All connections to a server share them, so that a probe never shows an older reply than
+//! the probe before it.
+
+use std::sync::{Mutex, MutexGuard};
+
+use conclave_core::model::Mono;
+use mysql_async::Row;
+
+use super::reply::Seldom;
+
+/// The cached replies of one server.
+#[derive(Default)]
+pub(super) struct Cache {
+    /// The start-up settings and the privileges.
+    pub(super) seldom: Newest<Seldom>,
+    /// A replica's relay log settings.
+    pub(super) settings: Newest<Vec<Vec<Row>>>,
+}
+
+/// The reply to the latest query of one kind.
+#[derive(Default)]
+pub(super) struct Newest<T>(Mutex<Entry<T>>);
+
+#[derive(Default)]
+struct Entry<T> {
+    /// When the query was sent, or when the reply was discarded.
+    at: Mono,
+    reply: Option<T>,
+}
+
+impl<T: Clone> Newest<T> {
+    /// The reply, if its query was sent at `earliest` or later.
+    pub(super) fn since(&self, earliest: Mono) -> Option<T> {
+        let entry = self.entry();
+        entry.reply.as_ref().filter(|_| entry.at >= earliest).cloned()
+    }
+
+    /// Keeps the reply to a query that was sent at `at`, unless a later query or a later change is known.
+    pub(super) fn keep(&self, at: Mono, reply: T) {
+        let mut entry = self.entry();
+        if at >= entry.at {
+            *entry = Entry { at, reply: Some(reply) };
+        }
+    }
+
+    /// Discards the reply after a change on the server, and also the replies to queries that are still running.
+    pub(super) fn discard(&self, now: Mono) {
+        *self.entry() = Entry { at: now, reply: None };
+    }
+
+    fn entry(&self) -> MutexGuard<'_, Entry<T>> {
+        self.0.lock().expect("no panic under this lock")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_reply_does_not_replace_the_reply_to_a_later_query() {
+        let newest = Newest::default();
+        newest.keep(Mono(20), "new");
+        newest.keep(Mono(10), "old");
+        assert_eq!(newest.since(Mono(20)), Some("new"));
+        assert_eq!(newest.since(Mono(21)), None);
+    }
+
+    #[test]
+    fn reply_to_a_query_from_before_a_change_is_not_kept() {
+        let newest = Newest::default();
+        newest.keep(Mono(10), "old");
+        newest.discard(Mono(30));
+        newest.keep(Mono(20), "old");
+        assert_eq!(newest.since(Mono(0)), None);
+        newest.keep(Mono(40), "new");
+        assert_eq!(newest.since(Mono(0)), Some("new"));
+    }
+}
