@@ -21,33 +21,24 @@ needs=(
     systemctl:systemd
     apt-get:apt
 )
-crates=()
-case ${1:-} in
+purpose=${1:-}
+case $purpose in
 --build) needs+=(cc:gcc cc:libc6-dev) ;;
 --tests)
     needs+=(shellcheck:shellcheck openssl:openssl sysbench:sysbench sudo:sudo script:bsdutils strip:binutils)
     needs+=(curl:curl prometheus:prometheus promtool:prometheus chromium:chromium chromedriver:chromium-driver)
     needs+=(haproxy:haproxy ndptool:libndp-tools etcd:etcd-server named:bind9 nsupdate:bind9-dnsutils sqlite3:sqlite3)
-    crates=(cargo-deb) ;;
---package)
-    needs=(cc:gcc cc:libc6-dev strip:binutils)
-    crates=(cargo-deb cargo-generate-rpm) ;;
+    ;;
+--package) needs=(cc:gcc cc:libc6-dev strip:binutils dpkg-deb:dpkg) ;;
 esac
 export PATH="$PATH:/usr/sbin:/sbin:${CARGO_HOME:-${HOME:-/root}/.cargo}/bin"
 
-# Debian 12 has no package of these. They do little work, so they are built without optimisation.
+# Debian 12 has no package of cargo-generate-rpm. It does little work, so it is built without optimisation.
 install_crates() {
-    local crate options
-    for crate in "${crates[@]}"; do
-        ! command -v "$crate" >/dev/null 2>&1 || continue
-        echo "install-tools: building $crate with cargo" >&2
-        case $crate in
-            cargo-deb) options=(--version 3.8.0 --no-default-features --features gzip) ;;
-            cargo-generate-rpm) options=(--version 0.21.1) ;;
-        esac
-        env -u RUSTC_WORKSPACE_WRAPPER CARGO_PROFILE_DEV_DEBUG=false \
-            cargo install --quiet --debug --locked "$crate" "${options[@]}"
-    done
+    [ "$purpose" = --package ] || return 0
+    ! command -v cargo-generate-rpm >/dev/null 2>&1 || return 0
+    echo "install-tools: building cargo-generate-rpm with cargo" >&2
+    CARGO_PROFILE_DEV_DEBUG=false cargo install --quiet --debug --locked cargo-generate-rpm --version 0.21.1
 }
 
 missing=()

@@ -39,7 +39,7 @@ done
 
 # The tools are checked first, because the build takes minutes.
 for kind in "${kinds[@]}"; do
-    case $kind in deb) tool=cargo-deb ;; rpm) tool=cargo-generate-rpm ;; tar) tool=tar ;; esac
+    case $kind in deb) tool=dpkg-deb ;; rpm) tool=cargo-generate-rpm ;; tar) tool=tar ;; esac
     command -v "$tool" >/dev/null || die "$tool is missing; run deploy/install-tools.sh --package"
 done
 
@@ -57,8 +57,8 @@ build() {
 
 # Gathers the files of all packages in the current folder.
 gather() {
-    local doc=share/doc/conclave name links=
-    mkdir -p bin systemd debian debian-mha mha $doc/examples share/bash-completion/completions \
+    local doc=share/doc/conclave name
+    mkdir -p bin systemd mha $doc/examples share/bash-completion/completions \
         share/zsh/site-functions share/fish/vendor_completions.d
     strip -o bin/conclave "$binary"
     bin/conclave man-pages share/man/man1
@@ -70,25 +70,44 @@ gather() {
     cp "$repo"/deploy/samples/*.toml "$repo"/deploy/samples/haproxy.cfg $doc/examples
     cp "$repo"/deploy/samples/*.service systemd
     install -m 755 "$repo"/deploy/package/*.sh .
-    cp after-install.sh debian/postinst
-    cp before-remove.sh debian/prerm
 
     bin/conclave install-mha-names mha >/dev/null
     for name in mha/*; do
         rm "$name"
         # shellcheck disable=SC2016
         printf '#!/bin/bash\nexec -a "$0" /usr/bin/conclave "$@"\n' >"$name"
-        links+="{ dest = \"usr/bin/${name#mha/}\", link_name = \"conclave\" }, "
     done
     touch empty.rs
-    sed "s/@VERSION@/$version/; s|# @MHA_LINKS@|$links|" "$repo/deploy/package/manifest.toml" >Cargo.toml
+    sed "s/@VERSION@/$version/" "$repo/deploy/package/manifest.toml" >Cargo.toml
+}
+
+# pack_deb NAME: builds the Debian package of that name from the folder deb/NAME.
+pack_deb() {
+    local root=deb/$1 architecture size
+    # In Debian's order of versions, a tilde marks a pre-release.
+    local revision=${version/-/\~}-1
+    install -D -m 644 "$repo/deploy/package/debian/copyright" "$root/usr/share/doc/$1/copyright"
+    architecture=$(dpkg --print-architecture)
+    size=$(du --summarize --apparent-size -k "$root" | cut -f1)
+    mkdir -p "$root/DEBIAN"
+    sed "s/@VERSION@/$revision/; s/@ARCHITECTURE@/$architecture/; s/@SIZE@/$size/" \
+        "$repo/deploy/package/debian/$1.control" >"$root/DEBIAN/control"
+    dpkg-deb --root-owner-group -Zgzip "-z$level" --build "$root" made >/dev/null
 }
 
 make_deb() {
-    local options=(--no-build --no-strip --compress-system --compress-type gz --output "$stage/made/")
-    [ "$level" = 9 ] || options+=(--fast)
-    cargo-deb --quiet "${options[@]}" >/dev/null
-    cargo-deb --quiet "${options[@]}" --variant mha >/dev/null
+    local root=deb/conclave name
+    install -D -t $root/usr/bin bin/conclave
+    install -D -m 644 -t $root/lib/systemd/system systemd/*
+    cp -r --no-preserve=mode share $root/usr
+    mv $root/usr/share/zsh/{site-functions,vendor-completions}
+    install -D after-install.sh $root/DEBIAN/postinst
+    install -D before-remove.sh $root/DEBIAN/prerm
+    pack_deb conclave
+
+    mkdir -p deb/conclave-mha/usr/bin
+    for name in mha/*; do ln -s conclave "deb/conclave-mha/usr/bin/${name#mha/}"; done
+    pack_deb conclave-mha
 }
 
 make_rpm() {
