@@ -55,16 +55,16 @@ unset SEED ROUNDS
 
 case $tier in
 default)
-    build --tests
-    install_servers
+    build --tests "${without_unsafe_checks[@]}"
     start_beside play_simulations
+    install_servers
     play_units
     say "cases on real servers"
     play_cases < <(listed_cases)
     wait_beside
     ;;
 fast)
-    build --tests
+    build --tests "${without_unsafe_checks[@]}"
     # This one test takes about half of the simulator's time. The default tier and `full` play it.
     simulation_options=(--skip=random::five_hundred_seeds)
     start_beside play_simulations
@@ -81,7 +81,7 @@ soak)
     play_soak
     ;;
 *)
-    build --tests
+    build --tests "${without_unsafe_checks[@]}"
     install_servers
     play_cases < <(every_case | grep -F -- "$tier")
     ;;

@@ -1,7 +1,13 @@
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2034,SC2154
 # Builds the tests and finds their programs. Sourced by tests/run.sh, which sets $work.
 
-# build TARGETS: checks formatting, then lints and builds. Writes "NAME PROGRAM PACKAGE_FOLDER" to
+# Cargo options that leave out the standard library's checks of unsafe code, which slow unoptimised programs.
+# Stable Rust has no option for that alone, so debug assertions and overflow checks are turned on again.
+# tests/compiler.rs checks both.
+without_unsafe_checks=(--config 'build.rustflags = ["-Cdebug-assertions=off", "-Coverflow-checks=on",
+    "--cfg=debug_assertions", "-Aexplicit_builtin_cfgs_in_flags"]')
+
+# build CARGO_OPTION...: checks formatting, then lints and builds. Writes "NAME PROGRAM PACKAGE_FOLDER" to
 # $work/programs for each test program. NAME is the path of its source file without ".rs".
 build() {
     say "formatting, lints and build"
@@ -17,7 +23,7 @@ build() {
     export CARGO_PROFILE_DEV_DEBUG=${CARGO_PROFILE_DEV_DEBUG:-false}
     # The compiler allocates with jemalloc, and huge pages reduce its page faults.
     MALLOC_CONF=thp:always,metadata_thp:always \
-        cargo build --quiet --workspace --bins "$1" --message-format json-render-diagnostics >"$work/built"
+        cargo build --quiet --workspace --bins "$@" --message-format json-render-diagnostics >"$work/built"
     local pattern='"manifest_path":"([^"]*)/Cargo.toml".*"src_path":"([^"]*)\.rs"'
     pattern+='.*"profile":\{[^}]*"test":true\}.*"executable":"([^"]*)"'
     grep -v '"kind":\["bench"\]' "$work/built" | sed -nE "s|.*$pattern.*|\2\t\3\t\1|p" \

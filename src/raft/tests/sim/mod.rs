@@ -123,7 +123,7 @@ fn random_faults_leave_one_history() {
     assert!(all.installed > 0 && all.terms > 8, "too quiet: {all:?}");
 }
 
-/// `CONCLAVE_GLUE_SEEDS=0..1000 cargo test --release -p conclave --lib many_seeds -- --ignored
+/// `CONCLAVE_GLUE_SEEDS=0..1000 cargo test --release -p conclave-raft --lib many_seeds -- --ignored
 /// --nocapture`
 #[test]
 #[ignore = "takes as long as it is told to"]
