@@ -209,6 +209,8 @@ impl Eye {
         for _ in 0..4 {
             let now = SystemClock.now();
             let known = wire.target().cache().seldom.since(self.earliest(now));
+            // Without the privileges, this connection cannot renew the reply, so its probes would alternate.
+            let known = known.filter(|_| !self.is_narrow);
             let wide = match (sight, self.is_narrow, &known) {
                 (Sight::Brief, _, _) | (Sight::Whole, true, _) => Wide::No,
                 (Sight::Whole, false, Some(_)) => Wide::Inbound,
