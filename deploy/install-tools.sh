@@ -29,7 +29,7 @@ case $purpose in
     needs+=(curl:curl prometheus:prometheus promtool:prometheus chromium:chromium chromedriver:chromium-driver)
     needs+=(haproxy:haproxy ndptool:libndp-tools etcd:etcd-server named:bind9 nsupdate:bind9-dnsutils sqlite3:sqlite3)
     ;;
---package) needs=(cc:gcc cc:libc6-dev strip:binutils dpkg-deb:dpkg) ;;
+--package) needs=(cc:gcc cc:libc6-dev strip:binutils) ;;
 esac
 export PATH="$PATH:/usr/sbin:/sbin:${CARGO_HOME:-${HOME:-/root}/.cargo}/bin"
 

@@ -39,8 +39,12 @@ done
 
 # The tools are checked first, because the build takes minutes.
 for kind in "${kinds[@]}"; do
-    case $kind in deb) tool=dpkg-deb ;; rpm) tool=cargo-generate-rpm ;; tar) tool=tar ;; esac
-    command -v "$tool" >/dev/null || die "$tool is missing; run deploy/install-tools.sh --package"
+    case $kind in
+        deb) tool=dpkg-deb remedy="install the package dpkg, or name only the kinds rpm and tar" ;;
+        rpm) tool=cargo-generate-rpm remedy="run deploy/install-tools.sh --package" ;;
+        tar) tool=tar remedy="install the package tar" ;;
+    esac
+    command -v "$tool" >/dev/null || die "$tool is missing; $remedy"
 done
 
 build() {
