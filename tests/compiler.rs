@@ -1,4 +1,5 @@
-//! The compiler options of `tests/run.sh` keep debug assertions and overflow checks.
+//! The compiler options of `tests/run.sh` keep debug assertions and overflow checks. These tests fail in a release
+//! build, which has neither.
 
 use std::hint::black_box;
 

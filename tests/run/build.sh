@@ -3,7 +3,7 @@
 
 # Cargo options that leave out the standard library's checks of unsafe code, which slow unoptimised programs.
 # Stable Rust has no option for that alone, so debug assertions and overflow checks are turned on again.
-# tests/compiler.rs checks both.
+# tests/compiler.rs checks both. Cargo ignores these options if RUSTFLAGS is set.
 without_unsafe_checks=(--config 'build.rustflags = ["-Cdebug-assertions=off", "-Coverflow-checks=on",
     "--cfg=debug_assertions", "-Aexplicit_builtin_cfgs_in_flags"]')
 
