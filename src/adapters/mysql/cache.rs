@@ -1,5 +1,5 @@
-//! Replies that rarely change. All connections to a server share them, so that a probe never shows an older reply than
-//! the probe before it.
+//! A server's start-up settings, privileges and relay log settings, which rarely change. All of one manager's
+//! connections to the server share the newest reply, so that a change of connection does not bring an older one back.
 
 use std::sync::{Mutex, MutexGuard};
 

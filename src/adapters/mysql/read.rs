@@ -209,7 +209,7 @@ impl Eye {
         for _ in 0..4 {
             let now = SystemClock.now();
             let known = wire.target().cache().seldom.since(self.earliest(now));
-            // Without the privileges, this connection cannot renew the reply, so its probes would alternate.
+            // This connection lacks the privileges for the query, so the settings would vanish when the reply expires.
             let known = known.filter(|_| !self.is_narrow);
             let wide = match (sight, self.is_narrow, &known) {
                 (Sight::Brief, _, _) | (Sight::Whole, true, _) => Wide::No,
