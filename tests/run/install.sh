@@ -9,7 +9,15 @@ as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"; else sudo --preserve-env env "PATH=$PATH" "$@"; fi
 }
 
-install_compiler() { command -v cc >/dev/null || deploy/install-tools.sh --build; }
+# The build needs a C compiler. Cargo downloads the libraries meanwhile, and the build reports a failed download.
+install_compiler() {
+    ! command -v cc >/dev/null || return 0
+    cargo fetch --quiet --target "$(rustc --print host-tuple)" 2>/dev/null &
+    local download=$! status=0
+    deploy/install-tools.sh --compiler || status=$?
+    wait "$download" || true
+    return "$status"
+}
 
 # apt uses only one core, so it runs in the background. sudo asks for its password before that.
 start_installer() {
