@@ -10,4 +10,8 @@ case " $* " in
 # One code generation unit takes less processor time than several. Other crates keep the second core busy.
 *" -C opt-level=2 "*) [ "$(nproc)" -gt 2 ] || options=(-C codegen-units=1) ;;
 esac
+# Less inlining shortens the core's compilation by more than it slows the simulator.
+case " $* " in
+*" src/core/lib.rs "*) options+=(-C llvm-args=-inline-threshold=50 -C no-vectorize-loops -C no-vectorize-slp) ;;
+esac
 exec clippy-driver "$@" "${options[@]}"

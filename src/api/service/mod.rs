@@ -23,6 +23,7 @@ use conclave_core::{
     ports::ProposeError,
     state::{Command, Reply},
 };
+use futures::future::BoxFuture;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -76,7 +77,17 @@ impl<D: Desk> Service<D> {
     ///
     /// # Errors
     /// Nothing was changed, unless the kind is [`ErrorKind::Unknown`].
-    pub async fn call(&self, asker: &Asker, mut call: Call) -> Result<Answer, ApiError> {
+    pub async fn call(&self, asker: &Asker, call: Call) -> Result<Answer, ApiError> {
+        // Without the box, the compiler checks the futures of all calls again for each HTTP and gRPC handler.
+        let answer: BoxFuture<'_, _> = Box::pin(self.authorize_and_answer(asker, call));
+        answer.await
+    }
+
+    async fn authorize_and_answer(
+        &self,
+        asker: &Asker,
+        mut call: Call,
+    ) -> Result<Answer, ApiError> {
         self.authorize(asker, &call)?;
         *call.caller() = Some(asker.passed_on());
         let is_status = matches!(call, Call::Status(_));
