@@ -2,7 +2,7 @@
 # Conclave's test command. docs/testing.md describes each tier.
 #
 #   tests/run.sh                     formatting, lints, all tests without servers, and tests/cases.txt
-#   tests/run.sh fast                the same without servers and without the simulator's 500 seeds; needs no root
+#   tests/run.sh fast                the same without servers and without the slowest simulations; needs no root
 #   tests/run.sh full [--shard I/N]  every case on every release, and the upgrade from the released commit
 #   tests/run.sh soak                mutants, fresh seeds and chaos
 #   tests/run.sh TEXT                the cases on real servers whose names contain TEXT
@@ -65,8 +65,8 @@ default)
     ;;
 fast)
     build --tests "${without_unsafe_checks[@]}"
-    # This one test takes about half of the simulator's time. The default tier and `full` play it.
-    simulation_options=(--skip=random::five_hundred_seeds)
+    # The default tier and `full` play these slow tests: the series of random seeds, and the Raft log's disk use.
+    simulation_options=(--skip={seeds_of_random_faults,random_faults_leave_one_history,disk_use_stays_bounded})
     start_beside play_simulations
     play_units
     wait_beside

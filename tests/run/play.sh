@@ -9,7 +9,7 @@ simulation_programs='^tests/(sim|model)/'
 raft_computing=(tests::sim:: tests::store::disk_use_stays_bounded)
 # openraft's own tests of the stores, which mostly sleep.
 raft_suite=tests::suite::
-# Options for the model's and the simulator's test programs.
+# Options for the programs of play_simulations.
 simulation_options=()
 # A case that runs longer than this hangs.
 case_limit=600
@@ -63,10 +63,12 @@ play_units() {
 # play_simulations [WRAPPER...]
 play_simulations() {
     local name
+    # The Raft crate's tests come first, because their longest test would leave a core idle at the end.
+    record "src/raft/lib ${raft_computing[*]}" \
+        within src/raft/lib "$@" timeout 3000 {} "${simulation_options[@]}" "${raft_computing[@]}"
     for name in $(names | grep -E "$simulation_programs"); do
         record "$name" within "$name" "$@" timeout 3000 {} "${simulation_options[@]}"
     done
-    record "src/raft/lib ${raft_computing[*]}" within src/raft/lib "$@" timeout 3000 {} "${raft_computing[@]}"
 }
 
 # start_beside FUNCTION: runs it on the processor time that the cases leave. They mostly wait.
