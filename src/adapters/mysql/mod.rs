@@ -35,6 +35,7 @@ mod read;
 mod reply;
 mod sentry;
 mod session;
+mod targets;
 mod tls;
 mod trail;
 mod trial;
@@ -75,6 +76,7 @@ use self::{
     dialect::Dialect,
     fault::Fault,
     read::Eye,
+    targets::Targets,
     tls::TlsTable,
     wire::{Target, Wire},
 };
@@ -143,10 +145,7 @@ type Hash = (ClusterName, String, Vec<u8>);
 struct Shared {
     secrets: Arc<Secrets>,
     tls: Mutex<TlsTable>,
-    /// One per server that was ever named; bounded by the definitions.
-    targets: Mutex<HashMap<Key, Arc<Target>>>,
-    /// The targets from before a reload. A pinger may still hold one.
-    outdated: Mutex<BTreeMap<Key, Arc<Target>>>,
+    targets: Targets,
     /// The servers of each cluster.
     sources: Mutex<BTreeMap<ClusterName, Sources>>,
     /// How this manager's password compares with each hash that an account was seen with.
@@ -198,9 +197,7 @@ impl MysqlPort {
     pub fn reload(&self, settings: &TlsSettings) -> Result<(), PortError> {
         let loaded = TlsTable::load(settings)
             .map(|table| *self.shared.tls.lock().expect("no panic under this lock") = table);
-        let old =
-            std::mem::take(&mut *self.shared.targets.lock().expect("no panic under this lock"));
-        self.shared.outdated.lock().expect("no panic under this lock").extend(old);
+        self.shared.targets.outdate();
         loaded
     }
 
@@ -226,8 +223,7 @@ impl MysqlPort {
         let shared = Shared {
             secrets,
             tls,
-            targets: Mutex::default(),
-            outdated: Mutex::default(),
+            targets: Targets::default(),
             sources: Mutex::default(),
             hashes: Default::default(),
             wrong_passwords: Mutex::default(),
@@ -375,24 +371,14 @@ impl Shared {
     }
 
     fn target(&self, place: &Place) -> Result<Arc<Target>, PortError> {
-        let key = Self::key(place);
-        if let Some(found) = self.targets.lock().expect("no panic under this lock").get(&key) {
-            return Ok(found.clone());
-        }
-        let (server, account) = (&place.server, &place.admin_account);
-        let password = self.admin_password(place)?;
-        let label = format!("{} ({}:{})", server.name, server.host, server.port);
-        let (host, port) = (&server.host, server.port);
-        let made = Target::new(label, host, port, account, &password, &self.tls(&place.cluster));
-        let made = Arc::new(made.among(self.sources(&place.cluster)));
-        // Tasks that arrive here together must share one target, and with it one trial of TLS.
-        let mut targets = self.targets.lock().expect("no panic under this lock");
-        let made = targets.entry(key.clone()).or_insert(made).clone();
-        drop(targets);
-        if let Some(old) = self.outdated.lock().expect("no panic under this lock").remove(&key) {
-            old.successor.get_or_init(|| made.clone());
-        }
-        Ok(made)
+        self.targets.current(Self::key(place), || {
+            let (server, account) = (&place.server, &place.admin_account);
+            let password = self.admin_password(place)?;
+            let label = format!("{} ({}:{})", server.name, server.host, server.port);
+            let (host, port, tls) = (&server.host, server.port, self.tls(&place.cluster));
+            let made = Target::new(label, host, port, account, &password, &tls);
+            Ok(made.among(self.sources(&place.cluster)))
+        })
     }
 
     fn tls(&self, cluster: &ClusterName) -> tls::Tls {
