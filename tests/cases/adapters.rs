@@ -53,7 +53,9 @@ fn every_look_and_act_works_on_a_real_source_and_replicas() {
     play(&lab, "looks");
     play(&lab, "brief_probes");
     play(&lab, "persisted_setting");
+    play(&lab, "denied_settings");
     play(&lab, "changed_setting");
+    play(&lab, "changed_setting_after_a_reload");
     play(&lab, "repoint_without_a_probe");
     play(&lab, "acts");
     play(&lab, "waits");
@@ -174,7 +176,9 @@ fn inside() {
             "looks" => looks(&world).await,
             "brief_probes" => succession::brief_probes(&world).await,
             "persisted_setting" => succession::persisted_setting(&world).await,
-            "changed_setting" => succession::changed_setting(&world).await,
+            "denied_settings" => succession::denied_settings().await,
+            "changed_setting" => succession::changed_setting(&world, false).await,
+            "changed_setting_after_a_reload" => succession::changed_setting(&world, true).await,
             "repoint_without_a_probe" => succession::repoint_without_a_probe(&world).await,
             "replaced_channel" => succession::replaced_channel(&world).await,
             "acts" => acts(&world).await,

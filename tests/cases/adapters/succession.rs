@@ -1,5 +1,6 @@
 //! Probes and statements that reuse the replies of an earlier probe.
 
+use conclave::adapters::mysql::TlsSettings;
 use conclave_core::model::{Boot, Setting};
 use mysql_async::prelude::Queryable;
 
@@ -70,18 +71,50 @@ pub(super) async fn persisted_setting(world: &World) {
 }
 
 /// Once a probe has shown an operator's change, a probe over an older connection shows it too.
-pub(super) async fn changed_setting(world: &World) {
+/// With `is_reloaded`, the older connection is from before a reload of the secrets.
+pub(super) async fn changed_setting(world: &World, is_reloaded: bool) {
     let db2 = place("db2");
     let mut session = world.mysql.lock(&db2, token(1, 1, 1), soon_enough()).await.unwrap();
     let before = session.look(soon_enough()).await.unwrap().settings.purges_relay_logs;
-    let login = mysql_async::OptsBuilder::default()
-        .ip_or_hostname(db2.server.host)
-        .user(Some(ADMIN_USER))
-        .pass(Some(ADMIN_PASSWORD));
-    let mut operator = mysql_async::Conn::new(login).await.unwrap();
+    if is_reloaded {
+        let settings = TlsSettings { usual: MysqlTls::default(), clusters: Default::default() };
+        world.mysql.reload(&settings).unwrap();
+    }
+    let mut operator = connect_as_operator(&db2).await;
     operator.query_drop(format!("SET GLOBAL relay_log_purge = {}", !before)).await.unwrap();
     // The session holds the only open connection, so this probe opens a new one.
     assert_eq!(world.look("db2").await.settings.purges_relay_logs, !before);
     assert_eq!(session.look(soon_enough()).await.unwrap().settings.purges_relay_logs, !before);
     operator.query_drop(format!("SET GLOBAL relay_log_purge = {before}")).await.unwrap();
+}
+
+/// A connection that was denied the start-up settings does not show another connection's reply, which would expire.
+/// [`persisted_setting`] has run before.
+pub(super) async fn denied_settings() {
+    const ACCOUNT: &str = "few_privileges";
+    let db1 = Place { admin_account: ACCOUNT.into(), ..place("db1") };
+    let mut operator = connect_as_operator(&db1).await;
+    let create = format!(
+        "SET sql_log_bin = OFF; CREATE USER {ACCOUNT} IDENTIFIED BY '{ADMIN_PASSWORD}'; \
+         GRANT PROCESS, REPLICATION CLIENT ON *.* TO {ACCOUNT}; \
+         GRANT SELECT ON performance_schema.* TO {ACCOUNT}"
+    );
+    operator.query_drop(create).await.unwrap();
+    let secrets = Arc::new(Secrets::of_account(ACCOUNT, ADMIN_PASSWORD.into()));
+    let mysql = MysqlPort::new(secrets, &MysqlPortOptions::default()).unwrap();
+    let mut session = mysql.attend(&db1, soon_enough()).await.unwrap();
+    assert_eq!(session.look(soon_enough()).await.unwrap().boot, Boot::Unknown);
+    operator.query_drop(format!("GRANT SELECT ON *.* TO {ACCOUNT}")).await.unwrap();
+    // The session holds the only open connection, so this probe opens a new one.
+    assert_eq!(mysql.look(&db1, soon_enough()).await.unwrap().boot, Boot::ReadOnly);
+    assert_eq!(session.look(soon_enough()).await.unwrap().boot, Boot::Unknown);
+    operator.query_drop(format!("DROP USER {ACCOUNT}")).await.unwrap();
+}
+
+async fn connect_as_operator(place: &Place) -> mysql_async::Conn {
+    let login = mysql_async::OptsBuilder::default()
+        .ip_or_hostname(place.server.host.as_str())
+        .user(Some(ADMIN_USER))
+        .pass(Some(ADMIN_PASSWORD));
+    mysql_async::Conn::new(login).await.unwrap()
 }
