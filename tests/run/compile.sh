@@ -10,7 +10,7 @@ case " $* " in
 # One code generation unit takes less processor time than several. Other crates keep the second core busy.
 *" -C opt-level=2 "*) [ "$(nproc)" -gt 2 ] || options=(-C codegen-units=1) ;;
 esac
-# Less inlining shortens the core's compilation by more than it slows the simulator.
+# Less inlining shortens the core's compilation, and makes the simulator slightly slower.
 case " $* " in
 *" src/core/lib.rs "*) options+=(-C llvm-args=-inline-threshold=50 -C no-vectorize-loops -C no-vectorize-slp) ;;
 esac
