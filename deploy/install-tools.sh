@@ -2,7 +2,7 @@
 # Installs the Debian packages that the lab shells out to, if they are missing; silent when nothing is.
 # Starts no service: the hosts of the lab run their own sshd inside their namespaces.
 # With --build also a C compiler, which cargo build needs. With --tests also the tools of tests/run.sh.
-# With --package only the tools of deploy/package.sh. With --compiler only a C compiler.
+# With --package only the tools of deploy/package.sh. With --fast only the tools of tests/run.sh fast.
 set -euo pipefail
 
 # program:package
@@ -29,7 +29,7 @@ case $purpose in
     needs+=(curl:curl prometheus:prometheus promtool:prometheus chromium:chromium chromedriver:chromium-driver)
     needs+=(haproxy:haproxy ndptool:libndp-tools etcd:etcd-server named:bind9 nsupdate:bind9-dnsutils sqlite3:sqlite3)
     ;;
---compiler) needs=(cc:gcc cc:libc6-dev) ;;
+--fast) needs=(cc:gcc cc:libc6-dev ssh:openssh-client ssh-keygen:openssh-client) ;;
 --package) needs=(cc:gcc cc:libc6-dev strip:binutils) ;;
 esac
 export PATH="$PATH:/usr/sbin:/sbin:${CARGO_HOME:-${HOME:-/root}/.cargo}/bin"

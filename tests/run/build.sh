@@ -11,7 +11,7 @@ without_unsafe_checks=(--config 'build.rustflags = ["-Cdebug-assertions=off", "-
 # $work/programs for each test program. NAME is the path of its source file without ".rs".
 build() {
     say "formatting, lints and build"
-    install_compiler
+    install_basic_tools
     { cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || rustup component add rustfmt clippy
     cargo fmt --all --check
     export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/run/compile.sh

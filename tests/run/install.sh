@@ -9,12 +9,13 @@ as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"; else sudo --preserve-env env "PATH=$PATH" "$@"; fi
 }
 
-# The build needs a C compiler. Cargo downloads the libraries meanwhile, and the build reports a failed download.
-install_compiler() {
-    ! command -v cc >/dev/null || return 0
+# The build needs a C compiler, and the unit tests need OpenSSH's client.
+# Cargo downloads the libraries meanwhile, and the build reports a failed download.
+install_basic_tools() {
+    ! type cc ssh ssh-keygen >/dev/null 2>&1 || return 0
     cargo fetch --quiet --target "$(rustc --print host-tuple)" 2>/dev/null &
     local download=$! status=0
-    deploy/install-tools.sh --compiler || status=$?
+    deploy/install-tools.sh --fast || status=$?
     wait "$download" || true
     return "$status"
 }
@@ -22,7 +23,7 @@ install_compiler() {
 # apt uses only one core, so it runs in the background. sudo asks for its password before that.
 start_installer() {
     as_root true || refuse "the cases on real servers need root or sudo; tests/run.sh fast needs neither"
-    install_compiler
+    install_basic_tools
     deploy/install-tools.sh --tests &
     installer=$!
 }
