@@ -14,5 +14,6 @@ fn main() -> ExitCode {
         // SAFETY: no other thread has been started yet.
         unsafe { std::env::set_var(KEPT_BUFFER.0, KEPT_BUFFER.1) };
     }
+    conclave::contain::abort_on_other_panics();
     conclave::cli::main(|config| Box::pin(conclave::run::manager(config)))
 }

@@ -45,6 +45,7 @@ mod cases {
     mod names;
     mod operator;
     mod places;
+    mod promise;
     mod publishers;
     mod quorum;
     mod rebuild;

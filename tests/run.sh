@@ -3,7 +3,7 @@
 #
 #   tests/run.sh                     formatting, lints, all tests without servers, and tests/cases.txt
 #   tests/run.sh fast                the same without servers and without the slowest simulations; needs no root
-#   tests/run.sh full [--shard I/N]  every case on every release, and the upgrade from the released commit
+#   tests/run.sh full [--shard I/N]  every case on every release, and the upgrade from each released commit
 #   tests/run.sh soak                mutants, fresh seeds and chaos
 #   tests/run.sh TEXT                the cases on real servers whose names contain TEXT
 #

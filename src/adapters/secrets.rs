@@ -46,7 +46,10 @@ use serde::Deserialize;
 use thiserror::Error;
 
 use self::file::{Account, File};
-use crate::input::{self, Limit, Note};
+use crate::{
+    contain::Unpoisoned,
+    input::{self, Limit, Note},
+};
 
 /// Why there are no secrets.
 #[derive(Debug, Error)]
@@ -289,13 +292,13 @@ impl Secrets {
                 return Err(SecretsError::Read { path, cause });
             }
             let content = Arc::new(origin.read()?);
-            *self.current.write().expect("no panic under this lock") = content;
+            *self.current.write().unpoisoned() = content;
         }
         Ok(())
     }
 
     fn content(&self) -> Arc<Content> {
-        self.current.read().expect("no panic under this lock").clone()
+        self.current.read().unpoisoned().clone()
     }
 
     /// Notes on values that a user should check, such as a password that ends in a no-break space.

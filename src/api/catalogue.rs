@@ -68,8 +68,8 @@ fn refusal_cause(refusal: &Refusal) -> &'static str {
     match refusal {
         Refusal::NotReady { .. } => {
             "The managers check each server for locks, accounts and binary logs. With this \
-             finding, a failover would start and then wait until the cause is removed. A \
-             switchover is refused."
+             finding, a failover waits until the cause is removed, and a primary that may be \
+             alive is left running. A switchover is refused."
         }
         Refusal::Paused { .. } => {
             "An operator ran `conclave pause`. The managers keep monitoring the cluster. They do \
@@ -144,6 +144,10 @@ fn refusal_cause(refusal: &Refusal) -> &'static str {
         Refusal::PrimaryAlive { .. } => {
             "The primary answers the managers, so clients may still be writing to it."
         }
+        Refusal::WritesMissing { .. } => {
+            "The only semi-sync replica that had received these transactions has lost its relay log, \
+             or is unreachable."
+        }
         Refusal::Requirement { .. } => {
             "Quorum mode prevents the loss of committed writes only if the servers have certain \
              settings. One of them is wrong."
@@ -202,6 +206,10 @@ pub fn problem_remedy(problem: &Problem) -> &'static str {
         Problem::RowsMayBeLost { .. } => {
             "If the host of SERVER lost power, restore SERVER from a copy of the primary. Then, or \
              if only mysqld died, run `conclave undrain CLUSTER SERVER`."
+        }
+        Problem::InternalError { .. } => {
+            "Report this message as a bug. Until the problem ends, do not rely on an automatic \
+             failover of CLUSTER."
         }
         Problem::Publisher { fault, .. } => publisher::remedy(*fault),
         Problem::EventsNotMoved { .. } => {
@@ -349,6 +357,10 @@ fn problem_cause(problem: &Problem) -> &'static str {
             "A candidate applies a large backlog with innodb_flush_log_at_trx_commit = 2. After a \
              power loss in that time, its binary log can hold transactions that InnoDB has lost."
         }
+        Problem::InternalError { .. } => {
+            "A bug in Conclave or in a library. The manager repeats the failed work, and its other \
+             clusters are not affected."
+        }
         Problem::Publisher { fault, .. } => publisher::cause(*fault),
         Problem::EventsNotMoved { .. } => {
             "Replication disables scheduled events on replicas. The managers enable the primary's \
@@ -431,7 +443,8 @@ fn problem_cause(problem: &Problem) -> &'static str {
              copied together with its auto.cnf."
         }
         Problem::Requirement { .. } => {
-            "A server setting that failover depends on was changed or was never set."
+            "A setting, a table, an account or a systemd unit is not as a failover needs it, or the \
+             managers cannot check it."
         }
         Problem::OtherManager { .. } => OTHER_MANAGER,
         Problem::ManagerLacks { .. } => {
@@ -473,6 +486,7 @@ fn refusals() -> Vec<Refusal> {
         Refusal::NoPrimary { why: "none has been found yet".into() },
         Refusal::PrimaryAlive { server: "db1".into() },
         Refusal::Requirement { server: "db1".into(), what: "sync_binlog = 0".into() },
+        Refusal::WritesMissing { server: "db1".into(), gtids: "3e11fa47-...:394-612".into() },
         Refusal::PrimaryNotWell { server: "db1".into(), why: "is read-only".into() },
         Refusal::Lagging { server: "db2".into(), transactions: 51_000, seconds: Some(90) },
         Refusal::SessionsInTheWay {
@@ -559,6 +573,10 @@ fn problems() -> Vec<Problem> {
         Problem::EventsNotMoved { primary: primary(), why: "error 1227 (Access denied)".into() },
         Problem::RelayBypassed { server: "db5".into(), relay: "db4".into(), source: primary() },
         Problem::RowsMayBeLost { server: "db2".into() },
+        Problem::InternalError {
+            server: Some("db2".into()),
+            why: "panic in reply.rs:12: ...".into(),
+        },
     ]
     .into_iter()
     .chain(publisher::examples())

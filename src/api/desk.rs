@@ -18,7 +18,7 @@ use conclave_core::{
 use tokio::sync::{mpsc, oneshot};
 
 use super::admission::Entries;
-use crate::{adapters::ssh::Trial, raft};
+use crate::{adapters::ssh::Trial, contain, raft};
 
 /// All that this manager knows at one moment.
 #[derive(Clone, Debug)]
@@ -129,6 +129,11 @@ pub trait Desk: Send + Sync + 'static {
         account: &str,
     ) -> impl Future<Output = Admission> + Send;
 
+    /// Audits each server's host and data now, so that the next snapshot shows an operator's latest changes.
+    fn audit_now(&self, _cluster: &ClusterName) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// Asks the host of each server that has a service unit which signal ends it (`KillSignal`).
     fn kill_signals(
         &self,
@@ -231,18 +236,28 @@ pub struct Findings {
 impl Findings {
     /// Asks the decisions.
     pub fn of(view: &View, cluster: &ClusterName) -> Self {
-        let field = forecast::rank(view, cluster, None);
-        Self {
-            ranking: field.map(|field| field.ranking).unwrap_or_default(),
+        Self::contained(|| Self {
+            ranking: forecast::rank(view, cluster, None).map(|it| it.ranking).unwrap_or_default(),
             refusals: once(gate::refusals(view, cluster, None)),
             ..Self::for_status(view, cluster)
-        }
+        })
     }
 
     /// Only the problems and the forecasts. Status shows no more.
     pub(super) fn for_status(view: &View, cluster: &ClusterName) -> Self {
-        let (problems, forecasts) = (problem::list(view, cluster), forecast::list(view, cluster));
-        Self { problems, forecasts, ..Self::default() }
+        Self::contained(|| Self {
+            problems: problem::list(view, cluster),
+            forecasts: forecast::list(view, cluster),
+            ..Self::default()
+        })
+    }
+
+    /// A panic in the rules for one cluster must not hide the other clusters.
+    fn contained(find: impl FnOnce() -> Self) -> Self {
+        contain::call(find).unwrap_or_else(|panic| {
+            let problem = Problem::InternalError { server: None, why: panic.to_string() };
+            Self { problems: vec![problem], ..Self::default() }
+        })
     }
 }
 

@@ -5,12 +5,14 @@
 mod access;
 mod publisher;
 mod report;
+mod risk;
 
 pub use self::access::{AccessDocument, AuditDocument, AuditLine, RevokedLine, TokenLine};
 pub use self::publisher::PublisherDocument;
 pub use self::report::{
     ElectionDocument, MailDocument, Moment, ReportDocument, WriteBlockDocument,
 };
+pub use self::risk::RiskDocument;
 use conclave_core::model::GtidSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -277,6 +279,14 @@ pub struct ClusterDocument {
     pub ballots: Vec<BallotDocument>,
     /// The cluster's current problems.
     pub problems: Vec<ProblemDocument>,
+    /// The premises of the mode's guarantees that are false or could not be checked. Each is also among the problems
+    /// while its server answers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub risks: Vec<RiskDocument>,
+    /// The guarantees that hold in spite of `risks`: `no_lost_write` and `one_primary`. Missing if there is no risk:
+    /// the mode's guarantees then hold.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guarantees_left: Option<Vec<String>>,
     /// The failover or switchover in progress.
     pub attempt: Option<AttemptDocument>,
     /// The last finished failover or switchover.

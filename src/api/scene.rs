@@ -465,6 +465,7 @@ pub fn tally(answer: Answer) -> Tally {
         let ballot = Ballot {
             manager: ManagerId(id),
             nonce: Nonce(77),
+            committed: Default::default(),
             answer,
             evidence: evidence(id),
             hearing: match answer {

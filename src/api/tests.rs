@@ -183,7 +183,7 @@ fn dead_primary_with_a_lost_acker_says_what_is_missing() {
 #[test]
 fn what_is_missing_is_shown_with_what_cures_it() {
     let mut lax = primary(UUIDS[0], to(5012));
-    (lax.sync_binlog, lax.boot) = (100, Boot::Unknown);
+    (lax.sync_binlog, lax.boot) = (100, Boot::Open);
     let semi_sync = lax.semi_sync.get_or_insert_default();
     (semi_sync.wait_no_replica, semi_sync.source_enabled) = (false, false);
     let mut slow = replica(UUIDS[1], "198.51.100.11", to(5012));
@@ -220,11 +220,9 @@ fn after_a_failover_the_former_primary_and_the_interval_are_shown() {
     let mut former = primary(UUIDS[0], to(5012));
     former.read_only = true;
     former.super_read_only = true;
-    let seen = looks(vec![
-        ("db1", Ok(former)),
-        ("db2", Ok(primary(UUIDS[1], to(5012).union(&GtidSet::run(UUIDS[1], 1, 40))))),
-        ("db3", Ok(third)),
-    ]);
+    let mut second = primary(UUIDS[1], to(5012).union(&GtidSet::run(UUIDS[1], 1, 40)));
+    second.semi_sync.get_or_insert_default().clients = 1;
+    let seen = looks(vec![("db1", Ok(former)), ("db2", Ok(second)), ("db3", Ok(third))]);
     table("status_after_failover.txt", &status(&story.seen(seen)));
 }
 

@@ -503,6 +503,12 @@ fn policy(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Policy 
             .flag("needs_sync_relay_log")
             .unwrap_or(usual.needs_sync_relay_log),
         moved_channels: section.texts("moved_channels").into_iter().flatten().collect(),
+        assume: section
+            .choices("assume", conclave_core::model::Assumption::NAMED)
+            .into_iter()
+            .flatten()
+            .collect(),
+        administrators: section.texts("administrators").into_iter().flatten().collect(),
         layout: usual.layout,
         publishers: usual.publishers,
     };

@@ -230,6 +230,24 @@ impl<'a, 't> Section<'a, 't> {
         hit.map(|(_, value)| *value)
     }
 
+    /// A list of some of a few words.
+    pub(super) fn choices<T: Copy>(
+        &self,
+        key: &'static str,
+        words: &[(&str, T)],
+    ) -> Option<Vec<T>> {
+        let value = self.get(key)?.get_ref();
+        let meant = |word: Option<&str>| Some(words.iter().find(|(name, _)| word == Some(name))?.1);
+        let hits: Option<Vec<T>> = value
+            .as_array()
+            .and_then(|all| all.iter().map(|it| meant(it.get_ref().as_str())).collect());
+        if hits.is_none() {
+            let names: Vec<String> = words.iter().map(|(name, _)| quoted(name)).collect();
+            self.wrong(key, &format!("a list with some of {}", names.join(", ")), value);
+        }
+        hits
+    }
+
     /// A table inside this one.
     pub(super) fn section(&self, key: &'static str) -> Option<Section<'a, 't>> {
         let value = self.get(key)?;

@@ -342,6 +342,7 @@ pub fn tally(epoch: Epoch, answers: [Answer; 3]) -> Tally {
             vouched: names(&[2, 3]),
             is_restarted: false,
             cannot_commit: false,
+            committed: Default::default(),
             is_unarmed: false,
             unarmed_age: None,
             lacks: Default::default(),
@@ -456,7 +457,13 @@ pub fn guard(is_backed: bool) -> Guard {
         true => Backing::Watchdog { name: "/dev/watchdog".into() },
         false => Backing::Nothing { why: "its guard has no watchdog".into() },
     };
-    Guard { run: "a".into(), lease: Lease(Millis(15_000)), backing, has_closed: false }
+    Guard {
+        run: "a".into(),
+        lease: Lease(Millis(15_000)),
+        backing,
+        has_closed: false,
+        keeps_waits: false,
+    }
 }
 
 /// Changes the link of a replica.

@@ -143,7 +143,7 @@ impl Warden {
             }
         };
         let (run, has_closed) = (self.memory.run.clone(), self.keeper.has_closed());
-        Guard { run, lease: self.keeper.terms(), backing, has_closed }
+        Guard { run, lease: self.keeper.terms(), backing, has_closed, keeps_waits: true }
     }
 
     fn beat(&mut self) {

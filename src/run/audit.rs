@@ -1,13 +1,12 @@
-//! The audit loops of one manager. For each server the leader asks for its blockages every second, for its setup
-//! every five seconds, and checks its host now and then. A follower asks less often.
+//! The audit loops of one manager. For each server the leader asks for its blockages every second, and for its
+//! setup every five seconds. A follower asks less often. [`super::inspect`] has the slower audits.
 
 use std::collections::BTreeSet;
 
 use conclave_core::{
     decide::view::place,
-    model::{ClusterName, HostFault, HostReport, Micros, Millis, ServerName, StallPolicy},
-    ports::{Clock, Place},
-    state::ClusterState,
+    model::{ClusterName, Micros, Millis, ServerName, StallPolicy},
+    ports::Clock,
 };
 
 use super::{
@@ -28,15 +27,15 @@ const PATIENCE: Micros = Micros(3_000_000);
 /// The leader of a small group keeps this many connections to each replica. The first step of a failover then finds one
 /// beside that of a running poll.
 const CONNECTIONS: usize = 2;
-/// Pause after a check of a host that found nothing wrong, and after any other.
-const HOST_AGAIN: Micros = Micros(600_000_000);
-const HOST_SOON: Micros = Micros(5_000_000);
+/// A primary that is still suspected after this time may be alive. Its failover then depends on a fresh audit of the
+/// candidate.
+const SUSPECTED: Millis = Millis(100);
 
 impl Supervisor {
     pub(super) async fn audits(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
         tokio::join!(
             self.audit_server(state, cluster, server),
-            Box::pin(self.audit_host(state, cluster, server))
+            Box::pin(self.inspections(state, cluster, server))
         );
     }
 
@@ -97,6 +96,11 @@ impl Supervisor {
                 let is_needed = is_blocked || is_woken && self.is_leader();
                 let rank = if is_needed { Rank::Needed } else { Rank::Spare };
                 match votes || is_blocked || is_woken || self.is_leader() {
+                    true if self.is_leader() && !self.pace.load.is_large() => {
+                        if self.pace.is_woken(&mut alarm, PAUSE, rank).await {
+                            self.pace.rest(SUSPECTED).await;
+                        }
+                    }
                     true => self.pace.ranked(PAUSE, rank).await,
                     false => is_new_leader = Box::pin(self.leads_within(STANDBY)).await,
                 }
@@ -115,55 +119,4 @@ impl Supervisor {
         }
         self.is_leader()
     }
-
-    /// A server's files can move only while it is down, so its host is checked again after each restart.
-    async fn audit_host(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
-        let (mut due, mut uptime) = (SystemClock.now(), 0);
-        // This loop begins anew with each definition, which may have corrected the earlier findings.
-        self.live.audited(cluster, server, |audit| audit.host = None);
-        loop {
-            let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
-            let Some(at) = defined(&agreed, server) else { return };
-            let now = self.live.uptime(cluster, server).filter(|_| agreed.attempt.is_none());
-            if let Some(now) = now
-                && (std::mem::replace(&mut uptime, now) > now || SystemClock.now() >= due)
-            {
-                let report = Box::pin(self.check_host(&agreed, &at)).await;
-                let is_fine = report.as_ref().is_some_and(|report| report.faults.is_empty());
-                due = SystemClock.now().plus(if is_fine { HOST_AGAIN } else { HOST_SOON });
-                if report.is_some() {
-                    self.live.audited(cluster, server, |audit| audit.host = report);
-                }
-            }
-            drop(agreed);
-            self.pace.routine(self.pace.stretched(Millis(PAUSE.0 / 4), STRETCHED)).await;
-        }
-    }
-
-    /// mysqld is also missing from its host if it dies during the check. So that finding counts only if the
-    /// server answers again, and a second check repeats it while the server still answers afterwards.
-    async fn check_host(&self, cluster: &ClusterState, at: &Place) -> Option<HostReport> {
-        let ask = async || self.mysql.whereabouts(at, SystemClock.now().plus(PATIENCE)).await.ok();
-        let check = async || {
-            self.remote.check_host(at, &ask().await?, &cluster.vips(), PATIENCE).await.ok()
-        };
-        let is_doubtful = |fault: &HostFault| {
-            matches!(
-                fault,
-                HostFault::OtherHost | HostFault::DataDirUnknown | HostFault::OtherUnit { .. }
-            )
-        };
-        let first = check().await?;
-        if !first.faults.iter().any(is_doubtful) {
-            return Some(first);
-        }
-        let second = check().await?;
-        ask().await.map(|_| second)
-    }
-}
-
-/// A server with SSH, as its definition has it.
-fn defined(cluster: &ClusterState, name: &ServerName) -> Option<Place> {
-    let server = cluster.definition.server(name).filter(|server| server.ssh.is_some())?.clone();
-    Some(Place { server, ..place(cluster, name)? })
 }

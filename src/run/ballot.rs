@@ -33,6 +33,7 @@ use super::live::{Live, Question};
 use crate::{
     adapters::clock::SystemClock,
     api::desk::Pacing,
+    contain::Unpoisoned,
     raft::{self, Node},
     tls::Keyring,
 };
@@ -170,7 +171,7 @@ impl Booths {
     }
 
     fn client(&self, addr: &str) -> Option<BallotsClient<Channel>> {
-        let mut clients = self.clients.lock().expect("no panic while held");
+        let mut clients = self.clients.lock().unpoisoned();
         if let Some(client) = clients.get(addr) {
             return Some(client.clone());
         }
@@ -190,12 +191,12 @@ impl Booths {
 
     /// Closes all connections, so that the next ones show a renewed certificate.
     pub(super) fn forget_all(&self) {
-        self.clients.lock().expect("no panic while held").clear();
+        self.clients.lock().unpoisoned().clear();
     }
 
     /// A connection that brought no answer is made anew: after a partition TCP would wait long.
     fn forget(&self, addr: &str) {
-        self.clients.lock().expect("no panic while held").remove(addr);
+        self.clients.lock().unpoisoned().remove(addr);
     }
 
     /// Sends questions to every voter, all in one message; answers go into `live` as they come.
@@ -254,9 +255,9 @@ impl Booths {
             span_us: span,
             ..Trouble::default()
         };
-        self.troubles.lock().expect("no panic while held").insert(cluster.clone(), told(span.0));
+        self.troubles.lock().unpoisoned().insert(cluster.clone(), told(span.0));
         let _turn = self.turn.lock().await;
-        let troubles = std::mem::take(&mut *self.troubles.lock().expect("no panic while held"));
+        let troubles = std::mem::take(&mut *self.troubles.lock().unpoisoned());
         let leader = self.node.leadership().borrow().leader.clone();
         let (Some(group), Some(leader)) = (self.node.group(), leader) else { return };
         if leader.id == self.node.id() || troubles.is_empty() {

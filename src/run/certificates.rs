@@ -9,7 +9,7 @@ use std::{
 use futures::future::join_all;
 
 use super::ballot::Booths;
-use crate::{api::desk::ManagerCertificate, raft::Node, tls::Keyring};
+use crate::{api::desk::ManagerCertificate, contain::Unpoisoned, raft::Node, tls::Keyring};
 
 /// The pause between two rounds of asking.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -53,6 +53,6 @@ impl Certificates {
     }
 
     fn others(&self) -> MutexGuard<'_, BTreeMap<u64, ManagerCertificate>> {
-        self.others.lock().expect("no panic while held")
+        self.others.lock().unpoisoned()
     }
 }

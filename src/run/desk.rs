@@ -13,6 +13,7 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 
 use super::{
     certificates::Certificates,
+    inspect::Inspector,
     live::{Frame, Live},
     ports,
     takeover::Takeover,
@@ -219,6 +220,17 @@ impl Desk for Office {
             Err(error) if error.trouble == Trouble::Denied => Admission::Refused,
             Err(error) => Admission::Unknown { why: error.to_string() },
         }
+    }
+
+    async fn audit_now(&self, cluster: &ClusterName) {
+        let group = self.group();
+        let Some(cluster) = group.clusters.get(cluster) else { return };
+        let inspector = &Inspector { live: &self.live, mysql: &self.mysql, remote: &self.remote };
+        let audits = cluster.members.keys().map(|server| async move {
+            inspector.data(cluster, server, &mut Default::default()).await;
+            inspector.host(cluster, server).await
+        });
+        drop(tokio::time::timeout(ASKED, join_all(audits)).await);
     }
 
     async fn kill_signals(

@@ -32,6 +32,7 @@ use super::{
 use crate::{
     adapters::{clock::SystemClock, ssh::turnstile::Wait},
     clock::wall_ms,
+    contain,
     raft::{Leadership, Node},
 };
 
@@ -173,8 +174,7 @@ impl Loop {
                 self.steps.remove(&(cluster, id));
             }
             Ok(Done::Survey | Done::StoodBy | Done::HandedOver) => {}
-            Err(error) if error.is_cancelled() => {}
-            Err(error) => tracing::error!(%error, "a task of the leader panicked"),
+            Err(_cancelled) => {}
         }
     }
 
@@ -257,25 +257,22 @@ impl Loop {
             if waits {
                 self.agenda.plan(name, Due::Urgent, now);
             }
-            !waits && !self.asks_at_rest(&frame, name)
+            !waits && self.contained(name, |me| me.asks_at_rest(&frame, name)) != Some(true)
         });
         let view = self.live.view_of(frame, &due);
-        let mut moves = Vec::new();
         if now >= self.group_due {
             self.group_due = now.plus(SOON);
-            moves = decide::tick_group(&view);
+            decide::tick_group(&view).into_iter().for_each(|next| self.perform(&view, next));
         }
-        // A cluster with work to do is decided again soon, whatever becomes of that work.
-        let mut busy = BTreeSet::new();
-        for next in moves.into_iter().chain(decide::tick_clusters(&view)) {
-            busy.extend(worked_on(&next).cloned());
-            self.perform(&view, next);
-        }
+        let is_busy = |name| self.contained(name, |me| me.decide(&view, name));
+        let busy: Vec<Option<bool>> = view.clusters.keys().map(is_busy).collect();
         self.booths.ask(&self.live, std::mem::take(&mut self.questions));
-        for (name, seen) in &view.clusters {
+        for ((name, seen), is_busy) in view.clusters.iter().zip(busy) {
             let Some(cluster) = view.group.get(name) else { continue };
-            let due = self.live.decided(&view, (cluster, seen), busy.contains(name));
-            self.agenda.plan(name, due, now);
+            let due = is_busy.and_then(|is_busy| {
+                self.contained(name, |me| me.live.decided(&view, (cluster, seen), is_busy))
+            });
+            self.agenda.plan(name, due.unwrap_or(Due::Soon), now);
             if change::is_reached_by_others(view.me, seen, now) {
                 self.out_of_reach.insert(name.clone());
             }
@@ -283,6 +280,19 @@ impl Loop {
         self.consider_transfer();
         let now = SystemClock.now();
         self.agenda.pause(now).unwrap_or(SOON).min(self.group_due.since(now))
+    }
+
+    /// Makes the moves for one cluster, and returns whether it has work to do. Such a cluster is decided again soon.
+    fn decide(&mut self, view: &View, name: &ClusterName) -> bool {
+        let moves = decide::tick_one(view, name);
+        let is_busy = moves.iter().any(|next| worked_on(next).is_some());
+        moves.into_iter().for_each(|next| self.perform(view, next));
+        is_busy
+    }
+
+    /// Does work for one cluster. A panic becomes a problem of that cluster.
+    fn contained<T>(&mut self, name: &ClusterName, work: impl FnOnce(&mut Self) -> T) -> Option<T> {
+        contain::call(|| work(self)).inspect_err(|panic| self.live.panicked(name, None, panic)).ok()
     }
 
     /// Asks for the votes on a cluster at rest, in place of a decision. `false`: the cluster is not at rest.
@@ -302,7 +312,10 @@ impl Loop {
         }
         let frame = self.frame();
         let view = self.live.view(frame);
-        handover::next(&view).into_iter().for_each(|next| self.perform(&view, next));
+        match contain::call(|| handover::next(&view)) {
+            Ok(next) => next.into_iter().for_each(|next| self.perform(&view, next)),
+            Err(panic) => tracing::error!(%panic, "cannot decide on a transfer of leadership"),
+        }
         drop(view);
         self.transfer_due = began.plus(Micros(SystemClock.now().since(began).0 * TRANSFER_SHARE));
     }
@@ -350,8 +363,12 @@ impl Loop {
         let (world, live) = (self.world.clone(), self.live.clone());
         self.tasks.spawn(async move {
             let deadline = began.plus(SURVEY);
-            let answer = world.mysql().survey(&place, deadline).await;
-            live.surveyed(&place.cluster, began, answer.map_err(|error| error.to_string()));
+            let answer =
+                match contain::future(Box::pin(world.mysql().survey(&place, deadline))).await {
+                    Ok(answer) => answer.map_err(|error| error.to_string()),
+                    Err(panic) => Err(panic.to_string()),
+                };
+            live.surveyed(&place.cluster, began, answer);
             Done::Survey
         });
     }
@@ -379,7 +396,13 @@ impl Loop {
             let (goal, target) = (order.record.goal.code(), order.record.target.clone());
             tracing::info!(%cluster, step = %id, goal, server = %target, "step begins");
             let began = SystemClock.now();
-            let end = step::run(&world, &order).await;
+            let end = match contain::future(Box::pin(step::run(&world, &order))).await {
+                Ok(end) => end,
+                Err(panic) => {
+                    live.panicked(&cluster, Some(&target), &panic);
+                    step::abandon(&world, &order, began, panic.to_string()).await
+                }
+            };
             let took = SystemClock.now().since(began);
             let mut left = Vec::new();
             if let step::End::Recorded(outcome) = &end {

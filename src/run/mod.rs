@@ -17,6 +17,7 @@ pub mod ballot;
 mod certificates;
 mod changes;
 pub mod desk;
+mod inspect;
 pub mod leader;
 pub mod live;
 mod load;
@@ -39,7 +40,7 @@ use std::{sync::Arc, time::Duration};
 use anyhow::Context;
 use conclave_core::{
     model::{ManagerId, Micros},
-    ports::{Clock, HookOrder},
+    ports::{Clock, HookOrder, Place},
 };
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::{
@@ -59,6 +60,7 @@ use crate::{
     },
     api::{self, service::Service},
     config::{ManagerConfig, Security},
+    contain,
     raft::{self, Node, NodeOptions, Timings},
     tls::Keyring,
 };
@@ -237,23 +239,9 @@ async fn warm(remote: Arc<SshPort>, node: Node, live: live::Live, mut stop: watc
                     let delay = WARM_PAUSE * (warming.len() / WARM_BATCH) as u32;
                     warming.spawn(async move {
                         tokio::time::sleep(delay).await;
-                        let deadline = SystemClock.now().plus(WARM);
-                        let login = remote.warm(&at, deadline).await;
-                        let login = login.map_err(|error| error.to_string());
-                        if let Err(error) = &login {
-                            tracing::debug!(server = %at.server.name, error, "no ssh session");
-                        }
-                        let is_in = login.is_ok();
-                        let (cluster, server) = (&at.cluster, &at.server.name);
-                        live.saw_host(cluster, server, login, SystemClock.now());
-                        let is_located = at.server.is_copy() || !at.server.data_dir.is_empty();
-                        if is_in
-                            && is_located
-                            && live.wants_inspection(cluster, server, SystemClock.now())
-                        {
-                            let found = remote.inspect(&at, WARM).await;
-                            let found = found.map_err(|error| error.to_string());
-                            live.inspected(cluster, server, found, SystemClock.now());
+                        let warmed = Box::pin(warm_host(&remote, &live, &at));
+                        if let Err(panic) = contain::future(warmed).await {
+                            live.panicked(&at.cluster, Some(&at.server.name), &panic);
                         }
                     });
                 }
@@ -267,5 +255,22 @@ async fn warm(remote: Arc<SshPort>, node: Node, live: live::Live, mut stop: watc
             () = all_warm => {}
             _ = stop.changed() => return,
         }
+    }
+}
+
+/// Logs in to one host, and checks the prerequisites of binlog recovery there if that is due.
+async fn warm_host(remote: &SshPort, live: &live::Live, at: &Place) {
+    let (cluster, server) = (&at.cluster, &at.server.name);
+    let login = remote.warm(at, SystemClock.now().plus(WARM)).await;
+    let login = login.map_err(|error| error.to_string());
+    if let Err(error) = &login {
+        tracing::debug!(%server, error, "no ssh session");
+    }
+    let is_in = login.is_ok();
+    live.saw_host(cluster, server, login, SystemClock.now());
+    let is_located = at.server.is_copy() || !at.server.data_dir.is_empty();
+    if is_in && is_located && live.wants_inspection(cluster, server, SystemClock.now()) {
+        let found = remote.inspect(at, WARM).await.map_err(|error| error.to_string());
+        live.inspected(cluster, server, found, SystemClock.now());
     }
 }

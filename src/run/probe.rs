@@ -34,6 +34,7 @@ use super::{
 };
 use crate::{
     adapters::{clock::SystemClock, hook::HookPort, mysql::MysqlPort, ssh::SshPort},
+    contain,
     raft::Node,
 };
 
@@ -41,6 +42,9 @@ pub(super) type State = watch::Receiver<Arc<GroupState>>;
 
 /// How long a routine probe waits for another one of the same server.
 const TURN: Duration = Duration::from_millis(400);
+
+/// Pause before a probe loop that has panicked is started again.
+const AFTER_PANIC: Duration = Duration::from_secs(1);
 
 /// How long a new primary is left alone.
 const WAY: Duration = Duration::from_millis(400);
@@ -131,11 +135,7 @@ impl Supervisor {
                 _ = stop.changed() => break,
                 Some(ended) = tasks.join_next() => match ended {
                     Ok(cluster) => again.push(cluster),
-                    Err(error) if error.is_panic() => {
-                        tracing::error!(%error, "a probe panicked");
-                        again.extend(running.keys().cloned());
-                    }
-                    Err(_) => {}
+                    Err(_cancelled) => {}
                 }
             }
         }
@@ -158,7 +158,10 @@ impl Supervisor {
             leave_way(&state, cluster).await;
         }
         self.pace.first().await;
-        self.work(&job, &state).await;
+        if let Err(panic) = contain::future(self.work(&job, &state)).await {
+            self.live.panicked(job.cluster(), job.server(), &panic);
+            tokio::time::sleep(AFTER_PANIC).await;
+        }
         job.cluster().clone()
     }
 
@@ -258,6 +261,15 @@ impl Supervisor {
 }
 
 impl Job {
+    fn server(&self) -> Option<&ServerName> {
+        match self {
+            Job::Pings(_, server, _)
+            | Job::Looks(_, server, _)
+            | Job::Audits(_, server, _)
+            | Job::Rivals(_, server, _) => Some(server),
+            Job::Vips(..) | Job::Claims(..) | Job::Failovers(..) => None,
+        }
+    }
     fn cluster(&self) -> &ClusterName {
         match self {
             Job::Pings(cluster, ..)

@@ -95,9 +95,13 @@ impl Publishers {
     }
 
     async fn watch(self, duty: Duty) {
-        match duty.is_leader {
+        let work = async || match duty.is_leader {
             true => self.compare(&duty).await,
             false => self.try_secret(&duty).await,
+        };
+        while let Err(panic) = crate::contain::future(Box::pin(work())).await {
+            self.live.panicked(&duty.cluster, None, &panic);
+            tokio::time::sleep(CONFIRM).await;
         }
     }
 

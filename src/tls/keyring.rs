@@ -17,6 +17,7 @@ use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use tonic::transport::ClientTlsConfig;
 
 use super::{Holder, TlsError, TlsFiles, certificates, identity, read, read_key};
+use crate::contain::Unpoisoned;
 
 /// The longest time for a client's TLS handshake.
 const HANDSHAKE: Duration = Duration::from_secs(10);
@@ -59,7 +60,7 @@ impl Keyring {
     /// As [`TlsFiles::load`]. The previous certificate then stays in use.
     pub fn reload(&self) -> Result<(), TlsError> {
         let loaded = Arc::new(load(&self.files)?);
-        *self.loaded.write().expect("no panic while held") = loaded;
+        *self.loaded.write().unpoisoned() = loaded;
         Ok(())
     }
 
@@ -88,7 +89,7 @@ impl Keyring {
     }
 
     fn loaded(&self) -> Arc<Loaded> {
-        self.loaded.read().expect("no panic while held").clone()
+        self.loaded.read().unpoisoned().clone()
     }
 }
 

@@ -62,6 +62,10 @@ fn empty_server_becomes_an_acker_and_any_other_is_refused_untouched() {
     refused(&db4, ACCOUNT, "a clone would delete its schemas: app");
     assert_eq!(db4.sql("SELECT id, @@read_only FROM app.t").unwrap(), [["7", "0"]]);
     db4.sql("DROP DATABASE app").unwrap();
+    let db1 = lab.host("db1").unwrap();
+    db1.sql("CREATE TABLE app.m (id INT) ENGINE = MyISAM").unwrap();
+    refused(&db4, &format!("{ACCOUNT} --donor db1"), "MyISAM");
+    db1.sql("DROP TABLE app.m").unwrap();
     refused(&db4, "", "needs a separate replication account");
     refused(&db4, "--replication-account repl_db9", "has no password for repl_db9");
     refused(&db4, &format!("{ACCOUNT} --donor db7"), "the donor must be");

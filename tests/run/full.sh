@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # The tiers `full` and `soak`. Sourced by tests/run.sh, which sets $work and $target.
 
-released=ac65961
+released=(ac65961 20b5d2d)
 
 # Cases that bring their own servers, and cases that need one release of MySQL.
 own_servers='mariadb|five_six|five_seven'
@@ -21,14 +21,18 @@ full_cases() {
     every_case | grep replica_of_a_newer_release | sed 's/$/ CONCLAVE_LAB_MYSQL=8.4/'
     grep -E "$own_servers" <<<"$all"
     grep mariadb <<<"$all" | sed 's/$/ CONCLAVE_LAB_MARIADB=10.11/'
-    every_case | grep cases::upgrade:: | sed "s|$| CONCLAVE_BEFORE=$target/released/debug/conclave|"
+    for release in "${released[@]}"; do
+        every_case | grep cases::upgrade:: | sed "s|$| CONCLAVE_BEFORE=$target/released/$release/debug/conclave|"
+    done
 }
 
+# build_released COMMIT
 build_released() {
-    mkdir -p "$target/released/source"
-    git archive "$released" | tar -x -C "$target/released/source"
+    local folder=$target/released/$1
+    mkdir -p "$folder/source"
+    git archive "$1" | tar -x -C "$folder/source"
     env -u RUSTC_WORKSPACE_WRAPPER cargo build --quiet --locked --bin conclave \
-        --manifest-path "$target/released/source/Cargo.toml" --target-dir "$target/released"
+        --manifest-path "$folder/source/Cargo.toml" --target-dir "$folder"
 }
 
 play_openapi() {
@@ -52,9 +56,12 @@ play_full() {
         record "the HTTP API against its OpenAPI document" play_openapi
     fi
     full_cases | awk -v shard="$1" -v shards="$2" '(NR - shard) % shards == 0' >"$work/shard"
-    if grep -q CONCLAVE_BEFORE "$work/shard"; then
-        record "build of the released commit $released" build_released
-    fi
+    local commit
+    for commit in "${released[@]}"; do
+        if grep -q "CONCLAVE_BEFORE=.*/$commit/" "$work/shard"; then
+            record "build of the released commit $commit" build_released "$commit"
+        fi
+    done
     say "shard $1 of $2: $(wc -l <"$work/shard") cases on real servers"
     case_limit=3600
     play_cases <"$work/shard"

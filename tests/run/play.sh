@@ -91,8 +91,15 @@ stop_beside() {
     [ -z "$beside" ] || kill "$beside" "$(cat "$work/beside.pid")" 2>/dev/null || true
 }
 
-# The lines of tests/cases.txt as "PROGRAM TEST".
-listed_cases() { awk '!/^#/ && NF { print $1, $2 }' tests/cases.txt; }
+# The lines of tests/cases.txt as "PROGRAM TEST". Debian has no MySQL 5.7, so its cases need micromamba.
+listed_cases() {
+    local skipped='^$'
+    if ! command -v micromamba >/dev/null && [ -z "${CONCLAVE_SKIP_NOTHING:-}" ]; then
+        say "skipping the cases on MySQL 5.7: install micromamba to play them" >&2
+        skipped=five_seven
+    fi
+    awk -v skipped="$skipped" '!/^#/ && NF && $2 !~ skipped { print $1, $2 }' tests/cases.txt
+}
 
 # every_case [--ignored]: "PROGRAM TEST" for each case, or for each case that has #[ignore].
 every_case() {

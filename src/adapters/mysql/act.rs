@@ -22,7 +22,7 @@ use super::{
 /// No such database, no such table.
 const NO_TABLE: [u16; 2] = [1049, 1146];
 /// The clone plugin is not loaded: its settings are not known.
-const UNKNOWN_VARIABLE: u16 = 1193;
+pub(super) const UNKNOWN_VARIABLE: u16 = 1193;
 /// The copy is complete, and the server stops, since nothing supervises it [ran].
 const NOT_SUPERVISED: u16 = 3707;
 pub(super) const MARKER_SETTINGS: &str =
@@ -40,6 +40,7 @@ impl MysqlSession {
         }
         match action {
             SqlAction::WriteMarker { step } => return self.write_marker(*step, deadline).await,
+            SqlAction::EndWaits => return self.end_waits(deadline).await,
             SqlAction::EnableEvents { duties } => {
                 let enabled = self.enable_events(duties, deadline).await;
                 return enabled.map_err(|fault| self.failed(&fault, &describe(action)));
@@ -475,6 +476,7 @@ fn account(action: &SqlAction) -> Option<&str> {
         | SqlAction::SetLogSync { .. }
         | SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
+        | SqlAction::EndWaits
         | SqlAction::WriteMarker { .. }
         | SqlAction::ChangeChannel { .. }
         | SqlAction::StopScheduler
@@ -514,6 +516,7 @@ fn needs_link(action: &SqlAction) -> bool {
         | SqlAction::SetLogSync { .. }
         | SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
+        | SqlAction::EndWaits
         | SqlAction::Clone { .. }
         | SqlAction::WriteMarker { .. }
         | SqlAction::ChangeChannel { .. }
@@ -562,6 +565,7 @@ pub(super) fn describe(action: &SqlAction) -> String {
         SqlAction::SetSemiSyncSource { on, acks } => {
             format!("switch waiting for {acks} acknowledgements {}", switch(on))
         }
+        SqlAction::EndWaits => "disconnect all clients and disable semi-sync".into(),
         SqlAction::SetWritable => "switch read_only off".into(),
         SqlAction::SetReadOnly => "switch super_read_only on".into(),
         SqlAction::SetOffline { on } => format!("switch offline_mode {}", switch(on)),

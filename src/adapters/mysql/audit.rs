@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     MysqlPort, Shared,
-    dialect::audit,
+    dialect::{Dialect, audit},
     fault::Fault,
     password,
     privilege::{self, Release},
@@ -20,6 +20,7 @@ use super::{
     reply::{Named, Odd},
     wire::Wire,
 };
+use crate::contain::Unpoisoned;
 
 /// The server has no free connection.
 const TOO_MANY_CONNECTIONS: u16 = 1040;
@@ -34,6 +35,8 @@ pub struct Whereabouts {
     pub port: u16,
     /// The other port of the open connection, as the server sees it.
     pub peer_port: u16,
+    /// The release boots read-only only with `super_read_only`.
+    pub(crate) needs_super_read_only: bool,
     _wire: Wire,
 }
 
@@ -80,10 +83,12 @@ impl MysqlPort {
             let settings = optional(wire, audit::ASK_SETTINGS, deadline).await?.unwrap_or_default();
             let settings = variables(set(&settings, 0)).map_err(odd)?;
             let locked = locked_on_mariadb(wire, deadline).await?;
-            Ok((lacking, (users, locked), duties.transpose().map_err(odd)?, settings))
+            let privileged = privileged(wire, deadline).await?;
+            Ok((lacking, (users, locked, privileged), duties.transpose().map_err(odd)?, settings))
         });
         let failed = |fault: Fault| fault.not_done(&format!("audit {}", place.server.name));
-        let (lacking, (users, locked), duties, settings) = asked.await?.map_err(failed)?;
+        let (lacking, (users, locked, privileged), duties, settings) =
+            asked.await?.map_err(failed)?;
         let mut accounts = match users {
             Some(sets) => {
                 Some(self.shared.accounts(place, &sets).await.map_err(odd).map_err(failed)?)
@@ -98,6 +103,7 @@ impl MysqlPort {
             lacking,
             accounts,
             duties,
+            privileged,
             logs_statements: is("binlog_format", "STATEMENT"),
             is_scheduler_disabled: is("event_scheduler", "DISABLED") == Some(true),
         })
@@ -135,6 +141,10 @@ impl MysqlPort {
                 .next()
                 .and_then(|port| port.parse().ok())
                 .unwrap_or_default(),
+            needs_super_read_only: matches!(
+                Dialect::of(wire.version()),
+                Ok(Dialect::Mysql8 { .. })
+            ),
             _wire: wire,
         })
     }
@@ -142,7 +152,7 @@ impl MysqlPort {
 
 impl Shared {
     /// Lends an idle connection, or else a new one.
-    async fn borrow<T>(
+    pub(super) async fn borrow<T>(
         &self,
         place: &Place,
         deadline: Mono,
@@ -190,7 +200,7 @@ impl Shared {
             });
         }
         let server = &place.server;
-        let mut wrong = self.wrong_passwords.lock().expect("no panic under this lock");
+        let mut wrong = self.wrong_passwords.lock().unpoisoned();
         for user in out.iter().map(|account| &account.user) {
             let key = (place.cluster.clone(), user.clone(), server.host.clone(), server.port);
             match out.iter().filter(|it| it.user == *user).all(|it| it.password == Password::Wrong)
@@ -252,6 +262,15 @@ async fn blockages(wire: &mut Wire, deadline: Mono) -> Result<Vec<Blockage>, Fau
     Ok(out)
 }
 
+/// See [`conclave_core::model::Traits::privileged`].
+async fn privileged(wire: &mut Wire, deadline: Mono) -> Result<Option<BTreeSet<String>>, Fault> {
+    let ask = Dialect::of(wire.version()).ok().and_then(|it| it.ask_privileged(wire.version()));
+    let Some(ask) = ask else { return Ok(None) };
+    let accounts =
+        |sets: Vec<Vec<Row>>| set(&sets, 0).iter().map(|row| Named(row).text("account")).collect();
+    optional(wire, &ask, deadline).await?.map(accounts).transpose().map_err(odd)
+}
+
 /// The user and the host of each locked account. Empty on MySQL, whose `mysql.user` tells.
 async fn locked_on_mariadb(
     wire: &mut Wire,
@@ -283,7 +302,7 @@ fn duties(sets: &[Vec<Row>]) -> Result<Duties, Odd> {
 }
 
 /// The replies, or `None` if the server refuses the statement.
-async fn optional(
+pub(super) async fn optional(
     wire: &mut Wire,
     sql: &str,
     deadline: Mono,

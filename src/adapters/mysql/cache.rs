@@ -7,6 +7,7 @@ use conclave_core::model::Mono;
 use mysql_async::Row;
 
 use super::reply::Seldom;
+use crate::contain::Unpoisoned;
 
 /// The cached replies of one server.
 #[derive(Default)]
@@ -49,7 +50,7 @@ impl<T: Clone> Newest<T> {
     }
 
     fn entry(&self) -> MutexGuard<'_, Entry<T>> {
-        self.0.lock().expect("no panic under this lock")
+        self.0.lock().unpoisoned()
     }
 }
 

@@ -12,6 +12,7 @@ use super::{
     dialect::link_options,
     reply::{Named, Odd},
 };
+use crate::contain::Unpoisoned;
 
 /// The servers of one cluster, shared by the connections to them. It is empty in a program that has no
 /// definition of the cluster.
@@ -94,7 +95,7 @@ impl Sources {
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().expect("no panic under this lock")
+        self.0.lock().unpoisoned()
     }
 }
 

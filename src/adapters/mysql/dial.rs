@@ -19,7 +19,10 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::{net::TcpStream, sync::watch, task::JoinHandle, time::timeout};
 
 use super::fault::Fault;
-use crate::adapters::clock::SystemClock;
+use crate::{
+    adapters::clock::SystemClock,
+    contain::{self, Unpoisoned},
+};
 
 /// After this time a late handshake is a sign that the server hangs.
 const SLOW: Duration = Duration::from_millis(500);
@@ -29,7 +32,7 @@ const LINGER: Duration = Duration::from_secs(10);
 const SPARE: Duration = Duration::from_secs(2);
 const SECOND: Duration = Duration::from_secs(1);
 
-type Handshake = JoinHandle<mysql_async::Result<Conn>>;
+type Handshake = JoinHandle<Result<Conn, Fault>>;
 
 /// The handshakes with one server.
 #[derive(Default)]
@@ -58,11 +61,12 @@ impl Dialer {
         let speaks = async { drop(is_mute.wait_for(|is_mute| !is_mute).await) };
         timeout(SystemClock.left(deadline), speaks).await.map_err(|_| Fault::Late)?;
         let mut pending = Pending { dialer: self.clone(), address, handshake: None };
+        let handshake = async { contain::future(Box::pin(handshake)).await?.map_err(Fault::Error) };
         let handshake = pending.handshake.insert(tokio::spawn(handshake));
         let ended =
             timeout(SystemClock.left(deadline), handshake).await.map_err(|_| Fault::Late)?;
         pending.handshake = None;
-        ended.map_err(|cause| Fault::Local(cause.to_string()))?.map_err(Fault::Error)
+        ended.map_err(|cause| Fault::Local(cause.to_string()))?
     }
 
     async fn linger(self: Arc<Self>, address: SocketAddr, mut handshake: Handshake) {
@@ -94,7 +98,7 @@ impl Dialer {
     }
 
     fn spares(&self) -> MutexGuard<'_, Vec<Conn>> {
-        self.spares.lock().expect("no panic under this lock")
+        self.spares.lock().unpoisoned()
     }
 }
 

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use conclave_core::ports::{Certainty, PortError, Trouble};
 use mysql_async::{DriverError, Error, IoError};
 
-use crate::adapters::trouble_of_io;
+use crate::{adapters::trouble_of_io, contain::Panic};
 
 /// What went wrong on a connection.
 #[derive(Debug)]
@@ -70,6 +70,13 @@ impl Fault {
     /// As the port reports it, for something that changes nothing.
     pub(super) fn not_done(&self, wanted: &str) -> PortError {
         PortError::not_done(self.trouble(), format!("{wanted}: {}", self.found()))
+    }
+}
+
+/// The driver panics on some malformed packets. The server has answered, so it is not down.
+impl From<Panic> for Fault {
+    fn from(panic: Panic) -> Self {
+        Fault::Odd(format!("the MySQL driver cannot read the server's reply ({panic})"))
     }
 }
 

@@ -22,6 +22,7 @@ mod fault;
 mod filters;
 mod hangup;
 mod home;
+mod inventory;
 mod login;
 mod moved;
 mod neighbours;
@@ -32,6 +33,7 @@ mod ping;
 pub mod privilege;
 mod query;
 mod read;
+mod release;
 mod reply;
 mod sentry;
 mod session;
@@ -81,6 +83,7 @@ use self::{
     wire::{Target, Wire},
 };
 use super::{clock::SystemClock, secrets::Secrets};
+use crate::contain::Unpoisoned;
 
 /// The replication channel over which a server executes what was rescued from a dead one's disk.
 pub(crate) const RESCUE_CHANNEL: &str = "conclave_rescue";
@@ -195,8 +198,8 @@ impl MysqlPort {
     /// # Errors
     /// A file cannot be used. The previous files then stay in use.
     pub fn reload(&self, settings: &TlsSettings) -> Result<(), PortError> {
-        let loaded = TlsTable::load(settings)
-            .map(|table| *self.shared.tls.lock().expect("no panic under this lock") = table);
+        let loaded =
+            TlsTable::load(settings).map(|table| *self.shared.tls.lock().unpoisoned() = table);
         self.shared.targets.outdate();
         loaded
     }
@@ -295,7 +298,7 @@ impl MysqlPort {
 
     /// Closes all idle connections to a server but the newest.
     pub fn trim(&self, place: &Place) {
-        let mut all = self.shared.idle.lock().expect("no panic under this lock");
+        let mut all = self.shared.idle.lock().unpoisoned();
         if let Some(idle) = all.get_mut(&Shared::key(place)) {
             idle.drain(..idle.len().saturating_sub(1));
         }
@@ -382,11 +385,11 @@ impl Shared {
     }
 
     fn tls(&self, cluster: &ClusterName) -> tls::Tls {
-        self.tls.lock().expect("no panic under this lock").of(cluster)
+        self.tls.lock().unpoisoned().of(cluster)
     }
 
     fn sources(&self, cluster: &ClusterName) -> Sources {
-        let mut all = self.sources.lock().expect("no panic under this lock");
+        let mut all = self.sources.lock().unpoisoned();
         all.entry(cluster.clone()).or_default().clone()
     }
 
@@ -407,7 +410,7 @@ impl Shared {
             return Some(PasswordFault::TooLong);
         }
         let key = (cluster.clone(), account.to_owned(), host.to_owned(), port);
-        let wrong = self.wrong_passwords.lock().expect("no panic under this lock");
+        let wrong = self.wrong_passwords.lock().unpoisoned();
         wrong.contains(&key).then_some(PasswordFault::Wrong)
     }
 
@@ -482,7 +485,7 @@ impl Shared {
     }
 
     fn take_idle(&self, place: &Place) -> Option<Idle> {
-        let mut all = self.idle.lock().expect("no panic under this lock");
+        let mut all = self.idle.lock().unpoisoned();
         let idle = all.get_mut(&Self::key(place))?;
         let now = SystemClock.now();
         idle.retain(|found| Duration::from(now.since(found.since)) < IDLE_LIMIT);
@@ -490,40 +493,40 @@ impl Shared {
     }
 
     fn take_closing(&self, place: &Place) -> Option<(Wire, Eye)> {
-        self.closing.lock().expect("no panic under this lock").remove(&Self::key(place))
+        self.closing.lock().unpoisoned().remove(&Self::key(place))
     }
 
     fn put_closing(&self, place: &Place, wire: Wire, eye: Eye) {
-        let mut all = self.closing.lock().expect("no panic under this lock");
+        let mut all = self.closing.lock().unpoisoned();
         all.insert(Self::key(place), (wire, eye));
     }
 
     fn take_held(&self, place: &Place) -> Option<Held> {
-        self.held.lock().expect("no panic under this lock").remove(&Self::key(place))
+        self.held.lock().unpoisoned().remove(&Self::key(place))
     }
 
     /// Returns the one that has waited there.
     fn put_held(&self, place: &Place, held: Held) -> Option<Held> {
-        self.held.lock().expect("no panic under this lock").insert(Self::key(place), held)
+        self.held.lock().unpoisoned().insert(Self::key(place), held)
     }
 
     /// Takes the connection that a step left at `since`, unless a later step has used it.
     fn take_held_back(&self, place: &Place, since: Mono) -> Option<Held> {
-        let mut all = self.held.lock().expect("no panic under this lock");
+        let mut all = self.held.lock().unpoisoned();
         let key = Self::key(place);
         all.get(&key).filter(|held| held.since == since)?;
         all.remove(&key)
     }
 
     fn count_idle(&self, place: &Place) -> usize {
-        let all = self.idle.lock().expect("no panic under this lock");
+        let all = self.idle.lock().unpoisoned();
         all.get(&Self::key(place)).map_or(0, Vec::len)
     }
 
     fn put_idle(&self, place: &Place, wire: Wire, eye: Eye) {
         if !wire.is_broken() {
             let idle = Idle { wire, eye, since: SystemClock.now() };
-            let mut all = self.idle.lock().expect("no panic under this lock");
+            let mut all = self.idle.lock().unpoisoned();
             let others = all.entry(Self::key(place)).or_default();
             others.push(idle);
             // The oldest goes.
@@ -560,12 +563,21 @@ impl Mysql for MysqlPort {
     }
 
     fn read_back(&self, place: &Place) -> Option<(Mono, ServerFacts)> {
-        let held = self.shared.held.lock().expect("no panic under this lock");
+        let held = self.shared.held.lock().unpoisoned();
         held.get(&Shared::key(place))?.known.clone()
     }
 
     async fn is_applying(&self, place: &Place, deadline: Mono) -> bool {
         self.count_busy_appliers(place, deadline).await.is_ok_and(|count| count > 0)
+    }
+
+    async fn inventory(
+        &self,
+        place: &Place,
+        transactions: &conclave_core::model::GtidSet,
+        deadline: Mono,
+    ) -> Result<conclave_core::model::Inventory, PortError> {
+        self.list_tables(place, transactions, deadline).await
     }
 
     async fn survey(&self, place: &Place, deadline: Mono) -> Result<Survey, PortError> {

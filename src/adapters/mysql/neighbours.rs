@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    model::{Mono, ServerFacts},
+    model::{Mono, ServerFacts, gtid::server_identity},
     ports::{Place, PortError},
 };
 
 use super::{
     MysqlPort,
-    dialect::Dialect,
+    audit::optional,
+    dialect::{Age, Dialect},
     fault::Fault,
     reply::{Named, Odd},
     wire::Wire,
@@ -73,6 +74,41 @@ pub(super) async fn discount_stale_dumps(
     let hosts: BTreeSet<&String> = found.dump_hosts.iter().collect();
     let servers = accounts.len().max(hosts.len()).max(found.replicas.len());
     semi_sync.clients = semi_sync.clients.min(u32::try_from(servers).unwrap_or(u32::MAX));
+    Ok(())
+}
+
+/// Notes the identities of the replicas of a server with semi-sync clients. The clients are counted again after the
+/// listing, so a replica that connects or disconnects meanwhile is never taken for an unknown one.
+pub(super) async fn note_connected(
+    wire: &mut Wire,
+    facts: &mut ServerFacts,
+    deadline: Mono,
+) -> Result<(), Fault> {
+    let Some(semi_sync) = facts.semi_sync.as_mut().filter(|it| it.source_enabled && it.clients > 0)
+    else {
+        return Ok(());
+    };
+    let (show, column) = match Dialect::of(wire.version()).map_err(Fault::Local)? {
+        Dialect::Mysql8 { .. } => ("SHOW REPLICAS", Some("Replica_UUID")),
+        Dialect::Older(Age::Five5) => return Ok(()),
+        Dialect::Older(_) => ("SHOW SLAVE HOSTS", Some("Slave_UUID")),
+        Dialect::MariaDb => ("SHOW SLAVE HOSTS", None),
+    };
+    let ask = format!(
+        "{show}; SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_source_clients', \
+         'Rpl_semi_sync_master_clients')"
+    );
+    let Some(sets) = optional(wire, &ask, deadline).await? else { return Ok(()) };
+    let [replicas, status] = &sets[..] else { return Ok(()) };
+    let identity = |row| match column {
+        Some(column) => Named(row).text(column),
+        None => Named(row).value("Server_id").map(server_identity),
+    };
+    // A replica registers before it sends its identity.
+    let identities = replicas.iter().map(identity).collect::<Result<BTreeSet<_>, _>>();
+    semi_sync.connected = identities.ok().filter(|all| !all.contains(""));
+    let clients = status.first().and_then(|row| Named(row).value("Value").ok());
+    semi_sync.clients = semi_sync.clients.min(clients.unwrap_or(u32::MAX));
     Ok(())
 }
 

@@ -155,11 +155,15 @@ impl MysqlPort {
 
 /// `SHOW DATABASES` silently leaves out the schemas on which the account has no privilege.
 fn sees_all_schemas(grants: &[String]) -> bool {
+    has_global(grants, &SEES_ALL)
+}
+
+/// Whether these lines of `SHOW GRANTS` give one of the `wanted` privileges on every schema.
+pub(super) fn has_global(grants: &[String], wanted: &[&str]) -> bool {
     let global =
         grants.iter().filter_map(|it| it.strip_prefix("GRANT ")?.split_once(" ON *.* TO "));
     let mut privileges = global.flat_map(|(list, _)| list.split(',')).map(str::trim);
-    privileges.any(|it| SEES_ALL.contains(&it))
-        && !grants.iter().any(|it| it.starts_with("REVOKE "))
+    privileges.any(|it| wanted.contains(&it)) && !grants.iter().any(|it| it.starts_with("REVOKE "))
 }
 
 #[cfg(test)]

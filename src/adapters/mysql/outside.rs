@@ -15,6 +15,7 @@ use super::{
     fault::Fault,
     reply::Named,
 };
+use crate::contain::Unpoisoned;
 
 const ASK_RECEIVERS: &str = "SHOW GLOBAL STATUS WHERE Value = 'ON' \
     AND Variable_name IN ('Rpl_semi_sync_replica_status', 'Rpl_semi_sync_slave_status'); \
@@ -57,14 +58,14 @@ impl MysqlSession {
             sets.get(1).into_iter().flatten().filter_map(|row| Named(row).text("name").ok());
         let disturbed =
             running.filter(|name| is_semi_sync && self.outside.iter().any(|it| it.name == *name));
-        let mut all = self.shared.disturbed.lock().expect("no panic under this lock");
+        let mut all = self.shared.disturbed.lock().unpoisoned();
         all.entry(Shared::key(&self.place)).or_default().extend(disturbed);
         Ok(())
     }
 
     async fn reconnect_receivers(&mut self, deadline: Mono) {
         let key = Shared::key(&self.place);
-        let channels = self.shared.disturbed.lock().expect("no panic under this lock").remove(&key);
+        let channels = self.shared.disturbed.lock().unpoisoned().remove(&key);
         // All are stopped first, as each stop disturbs the running ones.
         for action in [SqlAction::StopReceiver, SqlAction::StartReceiver] {
             for channel in channels.iter().flatten() {

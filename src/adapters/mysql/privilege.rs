@@ -104,7 +104,9 @@ impl Purpose {
             | SqlAction::SetLogSync { .. }
             | SqlAction::StopScheduler
             | SqlAction::AllowRebuild => Purpose::Set,
-            SqlAction::CutClients | SqlAction::SetOffline { .. } => Purpose::Kill,
+            SqlAction::EndWaits | SqlAction::CutClients | SqlAction::SetOffline { .. } => {
+                Purpose::Kill
+            }
             SqlAction::Persist { .. } => Purpose::Persist,
             SqlAction::EnableEvents { .. } => Purpose::Events,
             SqlAction::WriteMarker { .. } => Purpose::Marker,

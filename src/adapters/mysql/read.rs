@@ -1,13 +1,14 @@
 //! Looking at a server: one round trip for everything, in most cases.
 
 use conclave_core::{
-    model::{Micros, Mono, ServerFacts},
+    model::{Applier, GtidSet, Micros, Mono, Receiver, ServerFacts},
     ports::Clock,
 };
 use mysql_async::Row;
 
 use super::{
-    dialect::{Dialect, receiver8},
+    audit::optional,
+    dialect::{Age, Dialect, premises, receiver8},
     fault::Fault,
     neighbours,
     reply::{Named, Odd, Plugins, Wide},
@@ -160,6 +161,9 @@ impl Eye {
     ) -> Result<ServerFacts, Fault> {
         let mut facts = self.see(wire, sight, deadline).await?;
         neighbours::discount_stale_dumps(wire, &mut facts, deadline).await?;
+        if sight == Sight::Whole {
+            neighbours::note_connected(wire, &mut facts, deadline).await?;
+        }
         if sight == Sight::Whole && facts.replica.is_some() {
             let filters = match self.binlog_filters.take() {
                 Some((connection, filters)) if connection == wire.id() => filters,
@@ -286,6 +290,7 @@ impl Eye {
                     let sets = wire.run(ask, deadline).await?;
                     dialect.tell_cause(&mut facts, &sets).map_err(odd)?;
                 }
+                self.note_hazards(wire, dialect, &mut facts, deadline).await?;
                 return Ok(facts);
             }
             plugins = there;
@@ -295,18 +300,56 @@ impl Eye {
 }
 
 impl Eye {
+    /// Asks a replica the further questions whose answer can be yes: whether it has begun a partial transaction, and
+    /// whether it would repeat transactions after a restart.
+    async fn note_hazards(
+        &self,
+        wire: &mut Wire,
+        dialect: Dialect,
+        facts: &mut ServerFacts,
+        deadline: Mono,
+    ) -> Result<(), Fault> {
+        let Some(link) = &facts.replica else { return Ok(()) };
+        let is_routine = self.is_stretched && link.receiver == Receiver::On;
+        let may_be_partial = link.applier == Applier::On
+            && link.read_to.is_beyond(&link.applied_to)
+            && link.is_applied(&facts.executed);
+        if may_be_partial && !is_routine && facts.changes_links() && facts.gtid_mode {
+            let sets = optional(wire, premises::ASK_OWNED, deadline).await?.unwrap_or_default();
+            let owned = sets.iter().flatten().find_map(|row| Named(row).text("owned").ok());
+            let owned = owned_gtids(&owned.unwrap_or_default()).of_origins(&[&link.source_uuid]);
+            facts.conditions.has_partial_transaction = !owned.is_subset(&facts.received());
+        }
+        if dialect == Dialect::Older(Age::Five7) && facts.has_no_gtids() {
+            let sets = wire.run(premises::ASK_REPOSITORY, deadline).await?;
+            let is_table = sets.iter().flatten().any(|row| Named(row).flag("is_table") == Ok(true));
+            facts.conditions.repeats_under_super_read_only = is_table;
+        }
+        Ok(())
+    }
+
     /// Links or sessions were changed: they are asked for anew.
     pub(super) fn forget_settled(&mut self) {
         self.settled = None;
     }
 }
 
+/// The GTIDs in `gtid_owned`, which puts `#` and a thread's id behind each number.
+fn owned_gtids(owned: &str) -> GtidSet {
+    let without_threads = |origin: &str| {
+        let words = origin.split(':').map(|word| word.split('#').next().unwrap_or_default());
+        words.collect::<Vec<_>>().join(":")
+    };
+    owned.split(',').map(without_threads).collect::<Vec<_>>().join(",").parse().unwrap_or_default()
+}
+
 /// Puts the rows of `SHOW GLOBAL STATUS` that mean the same on all releases into the facts.
 fn tell_counters(facts: &mut ServerFacts, rows: &[Row]) -> Result<(), Odd> {
     for row in rows.iter().map(Named) {
         let (name, value) = (row.text("Variable_name")?.to_lowercase(), row.text("Value")?);
-        // A look asks for no other `Com_` counters than those of START REPLICA and STOP REPLICA.
-        facts.conditions.were_threads_switched |= name.starts_with("com_") && value != "0";
+        // The other `Com_` counters of a probe are those of START REPLICA and STOP REPLICA.
+        facts.conditions.were_threads_switched |=
+            name.starts_with("com_") && name != "com_kill" && value != "0";
         let is_status =
             ["rpl_semi_sync_source_status", "rpl_semi_sync_master_status"].contains(&&*name);
         if let Some(semi_sync) = facts.semi_sync.as_mut().filter(|_| is_status) {

@@ -43,6 +43,7 @@ pub(super) enum Wide {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Seldom {
     pub(super) boot: Boot,
+    pub(super) is_boot_persisted: bool,
     /// `skip_replica_start`, if it is persisted.
     pub(super) skips_start: Option<bool>,
     /// [`conclave_core::model::Inbound::privileged`].

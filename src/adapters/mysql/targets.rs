@@ -8,6 +8,7 @@ use std::{
 use conclave_core::ports::PortError;
 
 use super::{Key, wire::Target};
+use crate::contain::Unpoisoned;
 
 /// One [`Target`] for each server that a definition has ever named.
 #[derive(Default)]
@@ -57,7 +58,7 @@ impl Targets {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().expect("no panic under this lock")
+        self.0.lock().unpoisoned()
     }
 }
 

@@ -27,7 +27,7 @@ use super::{
     tls::Tls,
     trial::{Transport, Trial},
 };
-use crate::adapters::clock::SystemClock;
+use crate::{adapters::clock::SystemClock, contain};
 
 /// Bound of the effort to end a statement whose answer nobody waits for any more.
 const KILL_LIMIT: Duration = Duration::from_secs(2);
@@ -80,6 +80,11 @@ impl Running {
         let id = row.get_opt("Id")?.ok()?;
         let user = row.get_opt("User")?.ok()?;
         let statement = row.get_opt::<Option<String>, _>("Info")?.ok()??;
+        // On MariaDB a `KILL` ends the wait of every commit in the same group, and their clients get OK.
+        let state = row.get_opt::<Option<String>, _>("State").and_then(Result::ok).flatten();
+        if state.is_some_and(|state| state.contains("semi-sync") || state == "Commit") {
+            return None;
+        }
         Some(Self { id, user, statement })
     }
 
@@ -250,22 +255,14 @@ impl Wire {
         sql: &str,
         deadline: Mono,
     ) -> Result<Vec<Vec<Row>>, Fault> {
-        let Some(mut conn) = self.conn.take() else { return Err(Fault::Gone) };
-        match timeout(SystemClock.left(deadline), read_all(&mut conn, sql)).await {
-            Ok(Ok(sets)) => {
-                self.conn = Some(conn);
-                Ok(sets)
-            }
-            Ok(Err(Error::Server(error))) => {
-                self.conn = Some(conn);
-                Err(Fault::Error(Error::Server(error)))
-            }
-            Ok(Err(error)) => Err(Fault::Error(error)),
-            Err(_) => {
-                let_go(conn);
-                Err(Fault::Late)
-            }
+        let mut busy = Busy(self.conn.take());
+        let Some(conn) = &mut busy.0 else { return Err(Fault::Gone) };
+        let reply = contain::future(Box::pin(read_all(conn, sql)));
+        let reply = timeout(SystemClock.left(deadline), reply).await.map_err(|_| Fault::Late)??;
+        if matches!(reply, Ok(_) | Err(Error::Server(_))) {
+            self.conn = busy.0.take();
         }
+        reply.map_err(Fault::Error)
     }
 
     /// Best effort, bounded, over a new connection: ends this connection on the server if it still
@@ -290,16 +287,24 @@ impl Wire {
     /// Says goodbye, so that the server does not count an aborted client.
     pub(super) async fn close(mut self, deadline: Mono) {
         if let Some(conn) = self.conn.take() {
-            drop(timeout(SystemClock.left(deadline), conn.disconnect()).await);
+            let goodbye = contain::future(Box::pin(conn.disconnect()));
+            drop(timeout(SystemClock.left(deadline), goodbye).await);
         }
     }
 }
 
-/// Closes a connection at once, whatever it was in the middle of. Dropped inside a runtime, the
-/// driver would read the rest of a half-read result first, which a hung server never sends; on a
-/// thread without one it just closes the socket.
-fn let_go(conn: Conn) {
-    drop(std::thread::Builder::new().name("mysql-close".into()).spawn(move || drop(conn)));
+/// A connection with a statement in progress. A drop closes it at once. Dropped inside a runtime, the driver would
+/// read the rest of the result in a task of its own. A hung server never sends that rest, and a panic in that task
+/// would not be contained. On a thread without a runtime the driver only closes the socket.
+struct Busy(Option<Conn>);
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        if let Some(conn) = self.0.take() {
+            let close = move || contain::call(|| drop(conn));
+            drop(std::thread::Builder::new().name("mysql-close".into()).spawn(close));
+        }
+    }
 }
 
 /// The first address of a name; an address is itself.
@@ -369,7 +374,7 @@ mod tests {
         static PANICS: Cell<usize> = const { Cell::new(0) };
     }
 
-    /// A panic in a task of the driver would end a process built with `panic = "abort"`.
+    /// A panic in a task of the driver would end the process.
     #[tokio::test]
     async fn a_tls_handshake_that_is_cut_short_panics_nowhere() {
         rustls::crypto::ring::default_provider().install_default().ok();

@@ -32,6 +32,7 @@ use conclave_core::{
 use secrecy::SecretString;
 
 use super::{clock::SystemClock, secrets::Secrets};
+use crate::contain::Unpoisoned;
 
 type Result<T> = std::result::Result<T, PublishError>;
 
@@ -189,5 +190,5 @@ impl Call<'_> {
 }
 
 fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().expect("no panic under this lock")
+    shared.lock().unpoisoned()
 }

@@ -33,12 +33,12 @@ is_gone() {
   return 0
 }
 scan() {
-  found=
+  found= others=
   for path in /proc/[0-9]*; do
     read -r name 2>/dev/null <"$path/comm" || continue
     case $name in mysqld|mariadbd) ;; *) continue ;; esac
     pid=${path#/proc/}
-    ours "$pid" || continue
+    ours "$pid" || { others="$others $pid"; continue; }
     is_gone "$pid" || found="$found $pid"
   done
 }
@@ -69,7 +69,8 @@ wait_gone() {
 }
 "#;
 
-/// Kills first, as holding the unit costs time; then holds it; then kills what was started in between.
+/// Kills mysqld, stops its unit, and keeps the unit from starting. systemd may be starting a new mysqld meanwhile, which no
+/// scan finds before it has reached its data directory. So the proof is that no mysqld runs *and* the unit is stopped.
 const FENCE: &str = r#"
 unproved=0
 scan
@@ -87,9 +88,26 @@ if [ -z "$found" ]; then
     unproved=1
   fi
 fi
+was_running=$found has_unit=
 kill_found
+if [ -n "$unit" ]; then
+  if is_stoppable; then has_unit=1; stop_unit; else unproved=1; fi
+fi
 for address in $addresses; do drop_vip "$address" || unproved=1; done
-if [ -n "$unit" ]; then hold || unproved=1; fi
+if [ -n "$has_unit" ]; then
+  hold || unproved=1
+  rounds=0
+  until stop_unit; do
+    rounds=$((rounds + 1))
+    if [ "$rounds" -ge 40 ]; then
+      echo "fence: not proved: systemd has not stopped $id"
+      unproved=1
+      break
+    fi
+    sleep 0.05
+  done
+  [ "$rounds" -ge 40 ] || echo "fence: $id is stopped"
+fi
 rounds=0
 until wait_gone 20; do
   kill_found

@@ -11,10 +11,10 @@ use conclave_core::{
 };
 use tokio::time::timeout;
 
-use super::{SshPort, command::quote, session};
+use super::{SshPort, command::quote, session, traits, unit};
 use crate::adapters::mysql::Whereabouts;
 
-/// Prints one finding per line, and `end` last. It confirms paths by name, as a path may contain a line end.
+/// Prints one finding per line. It confirms paths by name, as a path may contain a line end.
 const CHECK: &str = r#"
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 found=
@@ -67,7 +67,11 @@ while read -r key mask; do
   [ $((0x$mask >> 5 & 1)) = 1 ] || echo "no_capability CAP_KILL"
   [ -z "$interfaces" ] || [ $((0x$mask >> 12 & 1)) = 1 ] || echo "no_capability CAP_NET_ADMIN"
 done </proc/self/status
-echo end
+if [ -n "$found" ] && [ -n "$unit" ] && find_unit; then
+  for file in /etc/systemd/system/"$id".d/"$held_by" /run/systemd/system/"$id".d/"$held_by"; do
+    [ ! -e "$file" ] || echo "fenced $file"
+  done
+fi
 "#;
 
 /// The most output that is read.
@@ -85,6 +89,17 @@ impl SshPort {
         vips: &[Vip],
         patience: Micros,
     ) -> Result<HostReport, PortError> {
+        self.audit_host(place, server, (vips, true), patience).await
+    }
+
+    /// [`SshPort::check_host`]. The data directory is searched for tables only if `scans_tables` is set.
+    pub(crate) async fn audit_host(
+        &self,
+        place: &Place,
+        server: &Whereabouts,
+        (vips, scans_tables): (&[Vip], bool),
+        patience: Micros,
+    ) -> Result<HostReport, PortError> {
         let failed = |trouble, why: &str| {
             PortError::not_done(trouble, format!("check the host of {}: {why}", place.server.name))
         };
@@ -93,16 +108,17 @@ impl SshPort {
             .ssh
             .as_ref()
             .ok_or_else(|| failed(Trouble::Local, "the server has no ssh setting"))?;
-        let mut channel = self.shared.start(target, &script(place, server, vips), patience).await?;
+        let mut channel =
+            self.shared.start(target, &script(place, server, vips, scans_tables), patience).await?;
         let ended =
             timeout(patience.into(), session::read_to_end(&mut channel, OUTPUT_BYTES)).await;
         let printed = ended.map_err(|_| failed(Trouble::Silent, "no answer"))?.text;
-        read(&printed, &server.files, &place.server.data_dir)
+        read(&printed, server, &place.server.data_dir)
             .ok_or_else(|| failed(Trouble::Answered, printed.trim()))
     }
 }
 
-fn script(place: &Place, server: &Whereabouts, vips: &[Vip]) -> String {
+fn script(place: &Place, server: &Whereabouts, vips: &[Vip], scans_tables: bool) -> String {
     let interfaces = |is_wanted: fn(&&Vip) -> bool| {
         let names: BTreeSet<&str> =
             vips.iter().filter(is_wanted).map(|vip| &*vip.interface).collect();
@@ -124,15 +140,19 @@ fn script(place: &Place, server: &Whereabouts, vips: &[Vip]) -> String {
         ("ipv4", &interfaces(|vip| !vip.is_ipv6())),
         ("ipv6", &interfaces(|vip| vip.is_ipv6())),
         ("listener", &listener),
+        ("scans_tables", if scans_tables { "1" } else { "" }),
     ];
-    values.map(|(name, value)| format!("{name}={}\n", quote(value))).concat() + CHECK
+    let values = values.map(|(name, value)| format!("{name}={}\n", quote(value))).concat();
+    [&values, unit::FIND, CHECK, traits::READ, "echo end\n"].concat()
 }
 
-/// `None` if the output does not end as [`CHECK`] ends it.
-fn read(printed: &str, own: &Files, defined_dir: &str) -> Option<HostReport> {
-    let (mut files, mut faults) = (Files::default(), Vec::new());
-    for line in printed.trim_end().strip_suffix("end")?.lines() {
-        let (word, value) = line.split_once(' ').unwrap_or((line, ""));
+/// `None` if the script has not run to its end.
+fn read(printed: &str, server: &Whereabouts, defined_dir: &str) -> Option<HostReport> {
+    let (mut files, mut faults, own) = (Files::default(), Vec::new(), &server.files);
+    let lines = printed.trim_end().strip_suffix("end")?.lines();
+    let lines: Vec<(&str, &str)> =
+        lines.map(|line| line.split_once(' ').unwrap_or((line, ""))).collect();
+    for &(word, value) in &lines {
         let value = value.to_owned();
         match word {
             "own_dir" => files.data_dir.clone_from(&own.data_dir),
@@ -142,6 +162,7 @@ fn read(printed: &str, own: &Files, defined_dir: &str) -> Option<HostReport> {
             "other_host" => faults.push(HostFault::OtherHost),
             "no_data_dir" => faults.push(HostFault::DataDirUnknown),
             "other_unit" => faults.push(HostFault::OtherUnit { unit: value }),
+            "fenced" => faults.push(HostFault::Fenced { file: value }),
             "no_program" => faults.push(HostFault::NoProgram { program: value }),
             "no_interface" => faults.push(HostFault::NoInterface { interface: value }),
             "no_ipv6" => faults.push(HostFault::NoIpv6 { interface: value }),
@@ -151,5 +172,10 @@ fn read(printed: &str, own: &Files, defined_dir: &str) -> Option<HostReport> {
             _ => {}
         }
     }
-    Some(HostReport { files: Some(files).filter(|files| !files.data_dir.is_empty()), faults })
+    let traits = traits::of(&lines, server.needs_super_read_only);
+    Some(HostReport {
+        files: Some(files).filter(|files| !files.data_dir.is_empty()),
+        faults,
+        traits,
+    })
 }

@@ -26,6 +26,7 @@ use tokio::time::timeout;
 use super::user_config::LocalUser;
 use crate::{
     adapters::secrets::SshSecrets,
+    contain::Unpoisoned,
     input::{self, Limit},
 };
 
@@ -50,12 +51,12 @@ struct Cached {
 
 impl KeyCache {
     pub(super) fn clear(&self) {
-        self.0.lock().expect("no panic under this lock").keys.clear();
+        self.0.lock().unpoisoned().keys.clear();
     }
 
     fn get(&self, path: &Path, settings: &Arc<SshSecrets>) -> Result<Arc<PrivateKey>, String> {
         let cached = || {
-            let mut cached = self.0.lock().expect("no panic under this lock");
+            let mut cached = self.0.lock().unpoisoned();
             // Each reload of the secrets makes new settings.
             if !Arc::ptr_eq(&cached.settings, settings) {
                 *cached = Cached { settings: settings.clone(), keys: BTreeMap::new() };

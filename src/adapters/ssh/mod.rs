@@ -18,6 +18,7 @@ mod reader;
 mod rescue;
 mod save;
 mod session;
+mod traits;
 pub(crate) mod turnstile;
 mod unit;
 mod upload;
@@ -40,6 +41,7 @@ pub(crate) use self::command::{is_down, script};
 use self::session::{Exit, KeyRing, Login};
 use super::{clock::SystemClock, secrets::Secrets};
 use crate::{
+    contain::Unpoisoned,
     input::quoted,
     turnstile::{BUSY, HOMES, Request, SUPERSEDED, TIMED_OUT, UNUSABLE},
 };
@@ -287,7 +289,7 @@ fn target(place: &Place) -> Result<&SshTarget, PortError> {
 impl Shared {
     fn slot(&self, target: &SshTarget) -> Slot {
         let key = (target.host.clone(), target.port, target.user.clone());
-        self.slots.lock().expect("no panic under this lock").entry(key).or_default().clone()
+        self.slots.lock().unpoisoned().entry(key).or_default().clone()
     }
 
     /// The standing session, opened if need be, and whether it stood before.

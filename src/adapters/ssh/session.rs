@@ -25,6 +25,7 @@ use super::{
 };
 use crate::{
     adapters::{clock::SystemClock, secrets::Secrets, trouble_of_io},
+    contain::Unpoisoned,
     input::quoted,
 };
 
@@ -141,16 +142,16 @@ const CLOCK_MARGIN_CS: u64 = 50;
 impl Login {
     /// The host's uptime at that moment, in hundredths of a second.
     pub(super) fn uptime_at(&self, moment: Mono) -> u64 {
-        let clock = *self.clock.lock().expect("no panic under this lock");
+        let clock = *self.clock.lock().unpoisoned();
         clock.uptime_cs + moment.since(clock.read_at).0 / 10_000 + CLOCK_MARGIN_CS
     }
 
     /// Reads the host's clock again if that was done a while ago.
     pub(super) async fn keep_time(&self) -> Result<(), PortError> {
-        let read_at = self.clock.lock().expect("no panic under this lock").read_at;
+        let read_at = self.clock.lock().unpoisoned().read_at;
         if SystemClock.now().since(read_at) > CLOCK_AGE {
             let clock = read_clock(&self.handle, &self.label).await?;
-            *self.clock.lock().expect("no panic under this lock") = clock;
+            *self.clock.lock().unpoisoned() = clock;
         }
         Ok(())
     }
@@ -182,7 +183,7 @@ impl Login {
 
     /// The shell that stands by, if it has not done so for long.
     pub(super) fn take_standby(&self) -> Option<Channel> {
-        let (since, shell) = self.standby.lock().expect("no panic under this lock").take()?;
+        let (since, shell) = self.standby.lock().unpoisoned().take()?;
         (SystemClock.now().since(since) < STANDBY_AGE).then_some(shell)
     }
 
@@ -192,7 +193,7 @@ impl Login {
             Some(shell) => shell,
             None => self.begin(user, turnstile::waiting_shell(wait)).await?,
         };
-        *self.standby.lock().expect("no panic under this lock") = Some((SystemClock.now(), shell));
+        *self.standby.lock().unpoisoned() = Some((SystemClock.now(), shell));
         Ok(())
     }
 
@@ -200,7 +201,7 @@ impl Login {
     pub(super) async fn stand_down(&self) {
         let is_old =
             |(since, _): &mut (Mono, Channel)| SystemClock.now().since(*since) >= STANDBY_AGE;
-        let old = self.standby.lock().expect("no panic under this lock").take_if(is_old);
+        let old = self.standby.lock().unpoisoned().take_if(is_old);
         if let Some((_, shell)) = old {
             // It ends with the session otherwise.
             let _ = shell.close().await;
@@ -261,7 +262,7 @@ impl KeyRing {
             }
         })?;
         let clock = Mutex::new(read_clock(&handle, &label).await?);
-        let host_key = shown.lock().expect("no panic under this lock").clone();
+        let host_key = shown.lock().unpoisoned().clone();
         let (user, standby) = (target.user, Mutex::default());
         Ok(Login { handle, label, user, key_file, host_key, clock, standby })
     }
@@ -352,7 +353,7 @@ impl client::Handler for HostKeys {
         if let PublicKeyOrCertificate::PublicKey { key, .. } = shown {
             let print = key.fingerprint(HashAlg::Sha256);
             let seen = format!("{} {print}", key.algorithm());
-            *self.shown.lock().expect("no panic under this lock") = seen;
+            *self.shown.lock().unpoisoned() = seen;
         }
         let Some(known) = &self.known else { return Ok(true) };
         let (host, port, file) = (&self.host, self.port, &self.file);

@@ -8,6 +8,7 @@
 /// Sets `id`, the unit's own name, and `state`, whether systemd has a unit of that name.
 pub(super) const FIND: &str = r#"
 held_by=fenced-by-conclave.conf
+stopped_note='# The fence stopped mysqld. An undone failover starts it again.'
 find_unit() {
   id= state=
   while IFS='=' read -r key value; do
@@ -23,6 +24,8 @@ END
 pub(super) const HOLD: &str = r##"
 write_hold() (
   umask 022
+  note=
+  if [ -n "$was_running" ] || grep -qsxF "$stopped_note" "$1"; then note=$stopped_note; fi
   mkdir -p "${1%/*}" && printf '%s\n' \
     "# Conclave fenced this server: another server is the primary, or was about to become it." \
     "# systemd does not start mysqld, at boot or by hand, while this file exists." \
@@ -30,10 +33,10 @@ write_hold() (
     "#   conclave rejoin CLUSTER SERVER" \
     "# To start it by hand, if it boots read-only:" \
     "#   rm '$1'; systemctl daemon-reload; systemctl start '$id'" \
-    "[Unit]" "AssertPathExists=!${1%/*/*}/%n.d/$held_by" >"$1.new" &&
+    "$note" "[Unit]" "AssertPathExists=!${1%/*/*}/%n.d/$held_by" >"$1.new" &&
     sync "$1.new" && mv -f "$1.new" "$1" && sync "${1%/*}" "${1%/*/*}"
 )
-hold() {
+is_stoppable() {
   if [ ! -d /run/systemd/system ] || ! command -v systemctl >/dev/null 2>&1; then
     echo "fence: not proved: this host does not run systemd, so $unit cannot be kept from starting"
     return 1
@@ -42,6 +45,29 @@ hold() {
     echo "fence: not proved: systemd has no unit $unit; check this server's service setting"
     return 1
   fi
+  for pid in $others; do
+    if [ -e "/proc/$pid/cwd/ibdata1" ] && grep -qsF "/$id" "/proc/$pid/cgroup"; then
+      echo "fence: not proved: $id runs another mysqld (pid $pid); check this server's service setting"
+      return 1
+    fi
+  done
+}
+is_stopped() {
+  case $(timeout 5 systemctl show -p ActiveState -p Job -- "$id" 2>/dev/null | sort | tr '\n' ' ') in
+    *' Job='[0-9]*) return 1 ;;
+    ActiveState=inactive*|ActiveState=failed*) return 0 ;;
+    *) return 1 ;;
+  esac
+}
+# SIGKILL comes first, so the stop never asks a mysqld with clients for an orderly shutdown.
+stop_unit() {
+  is_stopped && return 0
+  was_running=1
+  timeout 5 systemctl kill --signal=KILL -- "$id" 2>/dev/null
+  timeout 5 systemctl stop --no-block -- "$id" 2>/dev/null
+  return 1
+}
+hold() {
   until_when="conclave rejoin removes it"
   file=/etc/systemd/system/$id.d/$held_by
   if ! write_hold "$file" 2>/dev/null; then
@@ -64,10 +90,11 @@ hold() {
 const LET_GO: &str = r#"
 let_go() {
   find_unit || { echo "systemd has no unit $unit"; return 1; }
-  is_held=
+  is_held= was_stopped=
   for file in /etc/systemd/system/"$id".d/"$held_by" /run/systemd/system/"$id".d/"$held_by"; do
     [ -e "$file" ] || continue
     is_held=1
+    ! grep -qsxF "$stopped_note" "$file" || was_stopped=1
     refused=$(rm -f "$file" 2>&1) || { echo "$id stays fenced: cannot remove $file: $refused"; return 1; }
     rmdir "${file%/*}" 2>/dev/null
   done
@@ -78,7 +105,6 @@ let_go() {
 
 /// A server that goes through its logs first is long on its way: it is looked for over SQL.
 const START: &str = r#"
-let_go || exit 1
 systemctl reset-failed "$id" 2>/dev/null
 timeout 8 systemctl start "$id" 2>&1
 state=$(systemctl is-active "$id" 2>&1)
@@ -88,10 +114,10 @@ echo "start: $id is $state"
 
 /// The unit is let go and started; `unit` is set before.
 pub(super) fn start() -> String {
-    format!("{FIND}{LET_GO}{START}")
+    format!("{FIND}{LET_GO}let_go || exit 1\n{START}")
 }
 
-/// The unit is let go; `unit` is set before.
+/// Ends the fence, and starts the unit if the fence has stopped it. `unit` is set before.
 pub(super) fn release() -> String {
-    format!("{FIND}{LET_GO}let_go\n")
+    format!("{FIND}{LET_GO}let_go || exit 1\n[ -n \"$was_stopped\" ] || exit 0\n{START}")
 }

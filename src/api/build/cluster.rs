@@ -1,7 +1,7 @@
 //! How is one cluster?
 
 use conclave_core::{
-    decide::{ClusterView, View},
+    decide::{ClusterView, View, check},
     model::{Attempt, ClusterName, Mono, Problem, Tally},
     state::ClusterState,
 };
@@ -12,7 +12,7 @@ use crate::api::{
     desk::Findings,
     document::{
         AttemptDocument, ClusterDocument, Health, LastAttemptDocument, ProblemDocument,
-        ReasonDocument, VipDocument,
+        ReasonDocument, RiskDocument, VipDocument,
     },
     sentence,
 };
@@ -32,9 +32,20 @@ pub(super) fn document(
     let step = |record| sentence::live_step(record, seen, view.now);
     let publishers = publisher::documents(cluster, seen);
     let failing = publisher::failing(&publishers);
+    let risks = crate::contain::call(|| check::risks(view, name)).unwrap_or_default();
+    let left = check::guarantees(cluster.definition.mode, &risks);
+    let health = health(cluster, findings);
+    let risk = |it: &check::Unmet| RiskDocument {
+        check: it.check.code.into(),
+        server: it.server.to_string(),
+        is_certain: it.need.is_certain,
+    };
     Some(ClusterDocument {
+        guarantees_left: (!risks.is_empty())
+            .then(|| left.iter().map(|it| it.code().into()).collect()),
+        risks: risks.iter().map(risk).collect(),
         name: name.to_string(),
-        health: health(cluster, findings),
+        health,
         mode: cluster.definition.mode.as_str().into(),
         epoch: cluster.epoch.0,
         version: cluster.version,

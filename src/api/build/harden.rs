@@ -7,7 +7,7 @@ use conclave_core::{
         requirement::{Need, Remedy},
         view::FRESH,
     },
-    model::{ClusterName, ServerDefinition, ServerFacts, Setting},
+    model::{ClusterName, ServerDefinition, ServerFacts, Syntax},
     state::{ClusterState, Planned},
 };
 
@@ -15,17 +15,6 @@ use crate::api::{
     document::{FORMAT, HardenDocument, HardenServer, NeedDocument},
     sentence,
 };
-
-/// Lines for every server's configuration file besides the settings.
-const FILE: [&str; 7] = [
-    "gtid_mode = ON",
-    "enforce_gtid_consistency = ON",
-    "log_replica_updates = ON",
-    "plugin_load_add = semisync_source.so",
-    "plugin_load_add = semisync_replica.so",
-    "plugin_load_add = mysql_clone.so     # for conclave rejoin",
-    "rpl_semi_sync_source_enabled = OFF   # the managers enable it on the primary",
-];
 
 /// Lines for every server's service unit: an orderly stop answers OK to whoever waits for an
 /// acknowledgement (docs/internals/safety-argument.md), whatever begins it.
@@ -48,7 +37,7 @@ pub fn harden(
         missing: needs().count(),
         applicable: needs().filter(|need| need.is_applicable).count(),
         planned: planned.iter().map(sentence::planned).collect(),
-        my_cnf: common(cluster),
+        my_cnf: common(cluster, usual_syntax(view, name)),
         unit: UNIT.map(str::to_owned).into(),
         servers,
     }
@@ -61,23 +50,37 @@ fn server(view: &View, name: &ClusterName, each: &Hardening) -> HardenServer {
     let seen = view.clusters.get(name);
     let facts = seen.and_then(|seen| seen.facts(&each.server, view.now, FRESH));
     let defined = cluster.and_then(|cluster| cluster.definition.server(&each.server));
+    let syntax = seen.and_then(|seen| seen.last_answer(&each.server)).map(Syntax::of);
+    let syntax = syntax.unwrap_or_else(|| usual_syntax(view, name));
     HardenServer {
         name: each.server.to_string(),
         is_primary: cluster.and_then(ClusterState::primary) == Some(&each.server),
         is_reached: each.is_reached,
-        missing: each.needs.iter().map(need).collect(),
+        missing: each.needs.iter().map(|it| need(it, syntax)).collect(),
         step: last.map(sentence::step),
         is_under_way: last.is_some() && !is_over,
-        my_cnf: [own(defined, facts), common(cluster)].concat(),
+        my_cnf: [own(defined, facts), common(cluster, syntax)].concat(),
         unit: UNIT.map(str::to_owned).into(),
     }
 }
 
-fn need(need: &Need) -> NeedDocument {
+/// The syntax of the primary, or else of any server that has answered.
+fn usual_syntax(view: &View, name: &ClusterName) -> Syntax {
+    let facts = view.cluster(name).and_then(|(cluster, seen)| {
+        cluster
+            .primary()
+            .into_iter()
+            .chain(cluster.members.keys())
+            .find_map(|it| seen.last_answer(it))
+    });
+    facts.map(Syntax::of).unwrap_or_default()
+}
+
+fn need(need: &Need, syntax: Syntax) -> NeedDocument {
     NeedDocument {
         what: need.what.clone(),
         is_certain: need.is_certain,
-        lines: need.remedy.lines(),
+        lines: need.remedy.lines_in(syntax),
         is_applicable: !matches!(need.remedy, Remedy::Hand { .. }),
     }
 }
@@ -99,11 +102,6 @@ fn own(defined: Option<&ServerDefinition>, facts: Option<&ServerFacts>) -> Vec<S
 }
 
 /// What all have in common.
-fn common(cluster: Option<&ClusterState>) -> Vec<String> {
-    let settings = Setting::ALL.into_iter().filter(|setting| *setting != Setting::SourceOff);
-    let pairs = settings.flat_map(|setting| setting.variables());
-    let lines = pairs.map(|(name, value)| format!("{name} = {value}"));
-    let acks = cluster.map(|cluster| cluster.definition.acks);
-    let acks = acks.map(|acks| format!("rpl_semi_sync_source_wait_for_replica_count = {acks}"));
-    FILE.into_iter().map(str::to_owned).chain(lines).chain(acks).collect()
+fn common(cluster: Option<&ClusterState>, syntax: Syntax) -> Vec<String> {
+    syntax.option_file(cluster.map(|cluster| cluster.definition.acks))
 }

@@ -77,6 +77,7 @@ fn summary(cluster: &ClusterDocument) -> serde_json::Value {
         "mode": cluster.mode,
         "primary": cluster.primary,
         "problems": cluster.problems.iter().map(|it| json!({"code": it.reason.code})).collect::<Vec<_>>(),
+        "risks": cluster.risks,
         "stage": cluster.attempt.as_ref().map(|it| &it.stage),
         "forecasts": cluster.forecasts.iter().map(|it| json!({"code": it.code, "to": it.to})).collect::<Vec<_>>(),
         "reason": problems.or(refusal).map(|it| &it.sentence),

@@ -1,5 +1,6 @@
 //! Limits on connections and on the rate of requests, for each client address.
 
+use crate::contain::Unpoisoned;
 use std::{
     collections::HashMap,
     net::IpAddr,
@@ -88,7 +89,7 @@ impl Limits {
     }
 
     fn clients(&self) -> MutexGuard<'_, HashMap<IpAddr, Client>> {
-        self.clients.lock().expect("no panic while held")
+        self.clients.lock().unpoisoned()
     }
 }
 

@@ -36,6 +36,7 @@ use crate::{
         sentence,
         service::ApiError,
     },
+    contain::Unpoisoned,
     raft,
 };
 
@@ -65,7 +66,7 @@ impl Default for Attempts {
 
 impl Attempts {
     fn count_new(&self, group: &GroupState) {
-        let mut counted = self.counted.lock().expect("no panic while held");
+        let mut counted = self.counted.lock().unpoisoned();
         for (name, cluster) in group.iter() {
             // A counter that starts at zero lets increase() see the first attempt.
             for kind in ["failover", "switchover"] {

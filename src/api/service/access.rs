@@ -17,6 +17,7 @@ use crate::{
         pb::{AccessRequest, Document},
     },
     clock::{utc, wall_s},
+    contain::Unpoisoned,
 };
 
 /// Status warns this long before an expiry.
@@ -33,13 +34,13 @@ pub(super) struct GuardCertificates(Mutex<BTreeMap<(String, String), (u64, u64)>
 impl GuardCertificates {
     pub(super) fn record(&self, guard: (String, String), asker: &Asker) {
         if let Some(certificate) = asker.certificate.as_ref().filter(|_| !asker.is_forwarded) {
-            let mut all = self.0.lock().expect("no panic while held");
+            let mut all = self.0.lock().unpoisoned();
             all.insert(guard, (certificate.expires_s, wall_s()));
         }
     }
 
     fn warnings(&self) -> Vec<String> {
-        let mut all = self.0.lock().expect("no panic while held");
+        let mut all = self.0.lock().unpoisoned();
         all.retain(|_, (_, asked_s)| *asked_s + GONE_S > wall_s());
         let expiring = all.iter().filter(|(_, (expires_s, _))| is_soon(*expires_s));
         let warning = |((cluster, server), (expires_s, _)): (&(String, String), &(u64, u64))| {

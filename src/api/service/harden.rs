@@ -57,15 +57,9 @@ impl<D: Desk> Service<D> {
 
     /// The unmet requirements of every server, including those that only its host or another manager can check.
     async fn lacking(&self, asker: &Asker, name: &ClusterName) -> Vec<Hardening> {
-        let signals = self.desk.kill_signals(name).await;
+        self.desk.audit_now(name).await;
         let mut list = harden::list(&self.desk.snapshot_of(name).view, name);
         for each in &mut list {
-            let view = self.desk.snapshot_of(name).view;
-            let cluster = view.group.clusters.get(name);
-            let defined = cluster.and_then(|cluster| cluster.definition.server(&each.server));
-            let unit = defined.and_then(|server| server.service.as_ref());
-            let lacks = unit.zip(signals.get(&each.server));
-            each.needs.extend(lacks.and_then(|(unit, found)| harden::of_unit(unit, found)));
             if let Some(account) = each.account() {
                 let tried = self.try_everywhere(asker, name, account).await;
                 each.try_out(name, &tried);

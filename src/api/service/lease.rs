@@ -2,7 +2,7 @@
 
 use conclave_core::{
     model::{ClusterName, Epoch, Guard, Lease, ServerName},
-    state::{Command, Word},
+    state::{Command, GroupState, Word},
 };
 
 use super::{Service, error::ApiError};
@@ -19,6 +19,9 @@ impl<D: Desk> Service<D> {
         self.known(&cluster)?;
         let guard = read(&ask.guard)?;
         let group = self.desk.group();
+        let is_stored = group.format >= GroupState::CHECKS_PREMISES;
+        let guard =
+            guard.map(|guard| Guard { keeps_waits: guard.keeps_waits && is_stored, ..guard });
         let agreed = group.cluster(&cluster).map_err(|it| ApiError::not_found(it.to_string()))?;
         let Some(member) = agreed.members.get(&server) else {
             let text = format!("cluster {cluster} has no server {server}");

@@ -80,7 +80,11 @@ impl<D: Desk> Service<D> {
     pub async fn call(&self, asker: &Asker, call: Call) -> Result<Answer, ApiError> {
         // Without the box, the compiler checks the futures of all calls again for each HTTP and gRPC handler.
         let answer: BoxFuture<'_, _> = Box::pin(self.authorize_and_answer(asker, call));
-        answer.await
+        crate::contain::future(answer).await.unwrap_or_else(|panic| {
+            let message =
+                format!("the manager has an internal error ({panic}); report it as a bug");
+            Err(ApiError::new(ErrorKind::Unknown, message))
+        })
     }
 
     async fn authorize_and_answer(

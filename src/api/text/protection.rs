@@ -1,5 +1,7 @@
 //! Whether a failover would work now: the one-line answer, and the reasons behind it.
 
+use conclave_core::model::Guarantee;
+
 use super::layout::{Paint, reason, width_of, wrap};
 use crate::api::{
     document::{
@@ -17,6 +19,8 @@ pub(super) enum Protection {
     Unknown,
     /// A failover or switchover is running.
     Changing,
+    /// A failover would work, but a premise of its guarantees is false or unchecked.
+    AtRisk,
     /// A failover would work after some kinds of failure only.
     Partial,
     /// A failover would work after every kind of failure.
@@ -48,6 +52,10 @@ impl Protection {
         }
         let backlog = cluster.forecasts.first().map(backlog).unwrap_or_default();
         match (to, refused) {
+            (Some(to), _) if !cluster.risks.is_empty() => (Self::AtRisk, risk(cluster, to)),
+            (Some(_), _) if has_problem(cluster, Reason::TwoWritable) => {
+                (Self::AtRisk, "two servers are writable".into())
+            }
             (Some(to), None)
                 if cluster.publishers.iter().any(|it| it.is_working == Some(false)) =>
             {
@@ -69,6 +77,7 @@ impl Protection {
             Self::Missing => "NOT protected",
             Self::Unknown => "in an unknown state",
             Self::Changing => "changing its primary",
+            Self::AtRisk => "AT RISK",
             Self::Partial => "partly protected",
             Self::Full => "protected",
         }
@@ -78,9 +87,19 @@ impl Protection {
     pub(super) fn dress(self, text: &str, paint: Paint) -> String {
         match self {
             Self::Missing | Self::Unknown => paint.bad(text),
-            Self::Changing | Self::Partial => paint.odd(text),
+            Self::Changing | Self::AtRisk | Self::Partial => paint.odd(text),
             Self::Full => paint.good(text),
         }
+    }
+}
+
+/// The clause about the guarantees that the cluster's risks leave.
+fn risk(cluster: &ClusterDocument, to: &str) -> String {
+    let is_left =
+        |it: Guarantee| cluster.guarantees_left.iter().flatten().any(|code| code == it.code());
+    match is_left(Guarantee::OnePrimary) {
+        true => format!("a failover to {to} could lose writes, but leaves one primary"),
+        false => format!("a failover to {to} could lose writes or leave two primaries"),
     }
 }
 

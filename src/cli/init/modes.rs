@@ -2,7 +2,9 @@
 
 use conclave_core::{
     decide::mariadb,
-    model::{Boot, ClusterDefinition, Family, Mode, ServerDefinition, ServerFacts, Setting},
+    model::{
+        Boot, ClusterDefinition, Family, Mode, ServerDefinition, ServerFacts, Setting, Syntax,
+    },
 };
 use serde::Serialize;
 
@@ -19,6 +21,7 @@ pub(super) enum Need {
     StaysDown,
     SemiSync,
     OwnAccount,
+    StrictGtids,
     #[serde(untagged)]
     Setting(Setting),
 }
@@ -26,14 +29,24 @@ pub(super) enum Need {
 impl Need {
     /// The mode cannot be chosen without it. The other needs can be met while the managers watch.
     fn is_precondition(self) -> bool {
-        !matches!(self, Self::StaysDown | Self::SemiSync | Self::OwnAccount | Self::Setting(_))
+        !matches!(
+            self,
+            Self::StaysDown
+                | Self::SemiSync
+                | Self::OwnAccount
+                | Self::StrictGtids
+                | Self::Setting(_)
+        )
     }
 
-    fn text(self) -> String {
+    fn text(self, syntax: Syntax) -> String {
         let text = match self {
-            Self::BinaryLog => "log_bin and log_replica_updates",
+            Self::BinaryLog => {
+                return format!("log_bin and {}", syntax.name("log_replica_updates"));
+            }
+            Self::StrictGtids => "gtid_strict_mode = ON",
             Self::Gtids => "gtid_mode = ON",
-            Self::AutoPosition => "SOURCE_AUTO_POSITION = 1",
+            Self::AutoPosition => return format!("{}_AUTO_POSITION = 1", syntax.source()),
             Self::Ssh => "SSH (--new-ssh-key or --ssh-key)",
             Self::Mysql57 => "MySQL 5.7, MariaDB 10.11.9 or MariaDB 11.4.3, or a newer release",
             Self::ThreeServers => "a third server, so that the new primary has a semi-sync replica",
@@ -42,10 +55,8 @@ impl Need {
             Self::OwnAccount => "a separate replication account for each server",
             Self::Setting(Setting::Plugins) => "the semi-sync source and replica plugins",
             Self::Setting(setting) => {
-                let pairs =
-                    setting.variables().iter().map(|(name, value)| format!("{name} = {value}"));
                 let when = if setting.is_of_boot() { " at startup" } else { "" };
-                return pairs.collect::<Vec<_>>().join(" and ") + when;
+                return syntax.assignments(setting).join(" and ") + when;
             }
         };
         text.to_owned()
@@ -80,7 +91,7 @@ pub(super) struct Assessment {
 pub(super) fn assess(definition: &ClusterDefinition, facts: &[&ServerFacts]) -> Vec<Assessment> {
     let assess = |mode| {
         let mut needs: Vec<Lack> = Vec::new();
-        let text = |code: Need| mariadb::in_its_terms(facts[0], &code.text());
+        let text = |code: Need| code.text(Syntax::of(facts[0]));
         let lack = |code: Need, servers| Lack { code, text: text(code), servers };
         if mode == Mode::Quorum && facts.len() < 3 {
             needs.push(lack(Need::ThreeServers, Vec::new()));
@@ -164,6 +175,7 @@ fn of_quorum(definition: &ClusterDefinition, facts: &ServerFacts, at: usize) -> 
         (Need::BinaryLog, facts.not_logging().is_some()),
         (Need::SemiSync, !is_active),
         (Need::OwnAccount, shares_account),
+        (Need::StrictGtids, facts.family() == Family::MariaDb && !facts.gtid_mode),
     ]);
     needs.extend(settings.map(Need::Setting));
     needs

@@ -178,7 +178,10 @@ fn each_mode_names_its_own_needs() {
     servers.iter_mut().for_each(|it| it.facts.gtid_mode = false);
     assert_eq!(assessed(&servers, |_| {}), [(NotPossible, vec![Need::Gtids]), ready(), ready()]);
     servers.iter_mut().for_each(|it| it.facts.version = "11.8.9-MariaDB".into());
-    assert_eq!(assessed(&servers, |_| {}), [ready(), ready(), ready()]);
+    assert_eq!(
+        assessed(&servers, |_| {}),
+        [(NeedsChanges, vec![Need::StrictGtids]), ready(), ready()]
+    );
     servers.iter_mut().for_each(|it| it.facts.version = "10.11.8-MariaDB".into());
     assert_eq!(assessed(&servers, |_| {}), [(NotPossible, vec![Need::Mysql57]), ready(), ready()]);
 }

@@ -145,6 +145,31 @@ pub(super) async fn run(reach: &Reach, Command::Add(args): Command) -> Done {
         refused([format!("{error}; start its mysqld, and create the account {account} there with the privileges of conclave grants --all")])
     })?;
     let plan = newcomer::plan(&definition, &source, &members, &found).map_err(refused)?;
+    if plan == Plan::Clone {
+        let tables = mysql
+            .inventory(
+                &place(&definition, donor),
+                &Default::default(),
+                crate::adapters::clock::SystemClock.after(PATIENCE),
+            )
+            .await;
+        let tables = tables.map_err(|error| refused([error]))?;
+        if let Some((table, engine)) = tables.others.first_key_value() {
+            return Err(refused([conclave_core::model::not_cloned(
+                donor.name.as_str(),
+                table,
+                engine,
+            )]));
+        }
+        let is_at_risk = status.risks.iter().any(|it| it.check == "transactional_tables");
+        if !tables.is_complete && is_at_risk {
+            return Err(refused([format!(
+                "a clone copies the rows of InnoDB tables only, and other tables are not ruled out; see \
+                 conclave status {}",
+                args.cluster
+            )]));
+        }
+    }
     match (plan, args.dry_run) {
         (Plan::Clone, true) => println!(
             "{} is empty, and would be cloned from {}; nothing was changed",

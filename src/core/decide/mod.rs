@@ -12,10 +12,11 @@ mod tick;
 pub mod view;
 
 pub use public::{
-    ackers, candidate, classify, coverage, fence, forecast, forgetful, gate, handover, harden,
-    hear, learn, lease, mail, order, places, preflight, problem, progress, readiness, rejoin,
-    replace, requirement, rescue, stage, stuck, suspect, switchover, upkeep, verdict, vouch,
+    ackers, candidate, check, classify, coverage, fence, forecast, forgetful, gate, handover,
+    harden, hear, learn, lease, mail, order, places, preflight, problem, progress, readiness,
+    rejoin, replace, requirement, rescue, stage, stuck, suspect, switchover, upkeep, verdict,
+    vouch,
 };
 pub use rules::{errant, listing, mariadb, request::awaits_probes};
-pub use tick::{CALM_ASK, refusals_of_wish, tick, tick_clusters, tick_group};
+pub use tick::{CALM_ASK, refusals_of_wish, tick, tick_clusters, tick_group, tick_one};
 pub use view::{ClusterView, LastWrites, Leeway, Move, StepOrder, View, Wish};

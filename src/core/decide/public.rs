@@ -351,6 +351,17 @@ pub mod places {
     }
 }
 
+/// The table of the checks on a server.
+pub mod check {
+    use super::*;
+    pub use crate::decide::rules::check::{Check, Effect, TABLE, Unmet, guarantees};
+
+    /// The premises of a cluster's guarantees that are false, or that the managers cannot check.
+    pub fn risks(view: &View, name: &crate::model::ClusterName) -> Vec<Unmet> {
+        Case::of(view, name).map(rules::check::risks).unwrap_or_default()
+    }
+}
+
 pub mod preflight {
     pub use crate::decide::rules::preflight::{Finding, list};
 }

@@ -2,8 +2,8 @@
 
 use super::{
     rules::{
-        gate, handover, learn, mail, member, progress, publisher, reconnect, replace, request,
-        stage, switchover, upkeep,
+        gate, handover, learn, mail, member, progress, prospect, publisher, reconnect, replace,
+        request, stage, switchover, upkeep,
     },
     view,
 };
@@ -16,7 +16,7 @@ use crate::{
         Actor, Answer, Cause, ClusterName, LastAckerPolicy, Micros, Opening, Refusal,
         RestartPolicy, ServerFacts, ServerName, Tally, Term,
     },
-    state::{ClusterState, Command},
+    state::{ClusterState, Command, GroupState},
 };
 
 /// Pause between two rounds of votes while the primary is healthy. Status shows these votes.
@@ -43,9 +43,13 @@ pub fn tick_group(view: &View) -> Vec<Move> {
 
 /// The part of [`tick`] for the clusters whose observations the view has. No cluster depends on another one.
 pub fn tick_clusters(view: &View) -> Vec<Move> {
-    let Some(term) = view.term else { return Vec::new() };
-    let cases = view.clusters.keys().filter_map(|name| Case::of(view, name));
-    known_to_all(view, cases.flat_map(|case| tick_cluster(case, term)).collect())
+    view.clusters.keys().flat_map(|name| tick_one(view, name)).collect()
+}
+
+/// The part of [`tick_clusters`] for one cluster.
+pub fn tick_one(view: &View, name: &ClusterName) -> Vec<Move> {
+    let Some((case, term)) = Case::of(view, name).zip(view.term) else { return Vec::new() };
+    known_to_all(view, tick_cluster(case, term))
 }
 
 fn known_to_all(view: &View, mut moves: Vec<Move>) -> Vec<Move> {
@@ -166,12 +170,16 @@ fn open(case: Case<'_>, primary: &ServerName) -> Opened {
     let refusals = match &cause {
         Cause::CandidateLost { .. } => gate::superseding(case),
         Cause::CandidateReplaced { .. } => return Opened::NoCause,
-        Cause::PrimaryRestarted | Cause::PrimaryStalled => gate::without_keys(case),
-        Cause::AckersLost if wish.is_none() => gate::without_keys(case),
-        Cause::PrimaryDown if cluster.attempt.is_some() => gate::taking_over(case),
-        Cause::Manual | Cause::PrimaryDown | Cause::AckersLost | Cause::Switchover { .. } => {
-            request::refusals(view, name, wish)
+        Cause::PrimaryRestarted | Cause::PrimaryStalled | Cause::AckersLost if wish.is_none() => {
+            gate::without_keys(case).into_iter().chain(prospect::too_early(case)).collect()
         }
+        Cause::PrimaryDown if cluster.attempt.is_some() => gate::taking_over(case),
+        Cause::PrimaryRestarted
+        | Cause::PrimaryStalled
+        | Cause::Manual
+        | Cause::PrimaryDown
+        | Cause::AckersLost
+        | Cause::Switchover { .. } => request::refusals(view, name, wish),
     };
     if !refusals.is_empty() {
         return Opened::Refused(refusals);
@@ -198,7 +206,7 @@ fn open(case: Case<'_>, primary: &ServerName) -> Opened {
         cause,
         leaves_read_only,
         actor: wish.map_or_else(group, |wish| wish.actor.clone()),
-        tally: tally.clone(),
+        tally: storable(tally, view.group.format),
         wanted,
         asserted_dead: wish.is_some_and(|wish| wish.asserted_dead),
         detected_us: seen.doubt.unwrap_or_default(),
@@ -213,6 +221,14 @@ fn open(case: Case<'_>, primary: &ServerName) -> Opened {
         steps,
     };
     Opened::Yes(Box::new(Move::Propose { command: Box::new(command) }))
+}
+
+/// The votes without the fields that an older manager would not store.
+fn storable(tally: &Tally, format: u32) -> Tally {
+    let mut tally = tally.clone();
+    let votes = tally.ballots.values_mut().filter(|_| format < GroupState::CHECKS_PREMISES);
+    votes.for_each(|vote| vote.ballot.committed = Default::default());
+    tally
 }
 
 /// Lists the reasons against a failover while the primary is suspected, so that each change in them is logged.

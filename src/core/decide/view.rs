@@ -48,6 +48,12 @@ pub struct ClusterView {
     /// Why the primary's commits did not wait for acknowledgements as agreed, at this manager's last probe. No acker
     /// counts as intact then.
     pub unarmed: Option<String>,
+    /// The primary's own transactions that this manager has seen committed.
+    pub committed: GtidSet,
+    /// The last answer of each server whose newest probe has failed.
+    pub last_answers: BTreeMap<ServerName, ServerFacts>,
+    /// When this manager last saw that a client had run `KILL` on a MariaDB primary.
+    pub killed_at: Option<Mono>,
     /// Since when each server was not seen to acknowledge the primary's commits.
     pub absent: BTreeMap<ServerName, Mono>,
     /// Since when sessions wait on the primary while nothing is committed.
@@ -111,6 +117,8 @@ pub struct ClusterView {
     pub contacts: BTreeMap<ServerName, Contact>,
     /// How fast each replica applies its backlog.
     pub apply_rates: BTreeMap<ServerName, ApplyRate>,
+    /// The last panic in this manager's work for each server (`None`: for the whole cluster), and its time.
+    pub panics: BTreeMap<Option<ServerName>, (Mono, String)>,
 }
 
 /// How a server answers this manager's probes.
@@ -241,6 +249,14 @@ pub struct Leeway {
     pub are_vips_released: bool,
     /// The events and outside channels that move with the primary's role. No step touches any others.
     pub duties: crate::model::Duties,
+    /// The server is known to have tables that cannot roll back.
+    pub has_nontransactional_tables: bool,
+    /// Every manager can store [`crate::model::Obstacle::Torn`].
+    pub may_record_torn: bool,
+    /// The donor has errant transactions that the server must not execute.
+    pub is_donor_errant: bool,
+    /// The donor of a rebuild has only transactional tables, by an audit or by an operator's word.
+    pub is_donor_transactional: bool,
 }
 
 /// An action that a tick asks for. `run` performs it, in one `match`.
@@ -322,6 +338,11 @@ impl ClusterView {
     /// A server's state from its newest probe, however old that is.
     pub fn last_facts(&self, server: &ServerName) -> Option<&ServerFacts> {
         self.observations.get(server)?.seen.as_ref().ok()
+    }
+
+    /// A server's state from its last answer, even if later probes have failed.
+    pub fn last_answer(&self, server: &ServerName) -> Option<&ServerFacts> {
+        self.last_facts(server).or_else(|| self.last_answers.get(server))
     }
 
     /// The servers that answered a probe that began at most `age` ago.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Micros, Mono};
+use super::{GtidSet, Micros, Mono, NontransactionalTables, Traits};
 
 /// A lock on a whole server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -156,6 +156,8 @@ pub struct Setup {
     pub logs_statements: Option<bool>,
     /// `event_scheduler` is `DISABLED`, which only a restart changes.
     pub is_scheduler_disabled: bool,
+    /// See [`Traits::privileged`].
+    pub privileged: Option<BTreeSet<String>>,
 }
 
 /// Why a fence or a VIP move would not work on a server's host.
@@ -178,6 +180,8 @@ pub enum HostFault {
     NoIpv6 { interface: String },
     /// mysqld accepts no connections at an IPv6 VIP.
     NotListeningOnIpv6,
+    /// mysqld runs, but a fence's file keeps its unit from starting again.
+    Fenced { file: String },
 }
 
 impl HostFault {
@@ -193,6 +197,7 @@ impl HostFault {
             HostFault::NoCapability { capability } => format!("its SSH user lacks {capability}"),
             HostFault::NoInterface { interface } => format!("its host has no interface {interface} that is up"),
             HostFault::NoIpv6 { interface } => format!("IPv6 is disabled on its interface {interface}"),
+            HostFault::Fenced { file } => format!("the fence {file} would keep its mysqld from starting again"),
             HostFault::NotListeningOnIpv6 => "its mysqld does not listen on all IPv6 addresses".into(),
         }
     }
@@ -205,6 +210,17 @@ pub struct HostReport {
     pub files: Option<Files>,
     /// Empty if a fence and a VIP move would work.
     pub faults: Vec<HostFault>,
+    /// The traits that the option files, the service manager and the data directory show.
+    pub traits: Traits,
+}
+
+/// The part of an audit that may take long on a large server.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DataReport {
+    /// See [`Traits::tables`]. `None`: the managers' account does not see every table.
+    pub tables: Option<NontransactionalTables>,
+    /// See [`Traits::harmless`].
+    pub harmless: Option<GtidSet>,
 }
 
 /// One manager's audits of one server.
@@ -218,6 +234,10 @@ pub struct Audit {
     pub setup: Option<(Mono, Setup)>,
     /// The newest check of the host.
     pub host: Option<HostReport>,
+    /// When that check began.
+    pub host_at: Mono,
+    /// The newest reading of the server's data, and when it began.
+    pub data: Option<(Mono, DataReport)>,
 }
 
 impl Audit {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Epoch, ManagerId, Micros, Nonce, ServerName};
+use super::{Epoch, GtidSet, ManagerId, Micros, Nonce, ServerName};
 
 /// What a manager says of the primary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,6 +121,9 @@ pub struct Ballot {
     /// What this manager reaches. Empty from one that does not tell yet: it is asked for nothing.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub routes: BTreeSet<Route>,
+    /// The primary's own transactions that this manager has seen committed.
+    #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
+    pub committed: GtidSet,
 }
 
 /// A ballot as the leader holds it.
@@ -155,6 +158,11 @@ impl Tally {
     /// so.
     pub fn is_unarmed(&self) -> bool {
         self.counted().any(|counted| counted.ballot.is_unarmed)
+    }
+
+    /// The primary's own transactions that any counted manager has seen committed.
+    pub fn committed(&self) -> GtidSet {
+        GtidSet::union_of(self.counted().map(|counted| &counted.ballot.committed))
     }
 
     fn counted(&self) -> impl Iterator<Item = &CountedBallot> {

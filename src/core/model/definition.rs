@@ -201,6 +201,11 @@ pub struct ClusterDefinition {
 }
 
 impl ClusterDefinition {
+    /// Whether two different servers have the same SSH host.
+    pub(crate) fn share_a_host(&self, one: &ServerName, other: &ServerName) -> bool {
+        let host = |name| self.server(name)?.ssh.as_ref().map(|ssh| (&ssh.host, ssh.port));
+        one != other && host(one).is_some() && host(one) == host(other)
+    }
     /// The declared source of `server` while `primary` is the primary. `None`: `server` is the primary, or the source
     /// is not defined.
     pub fn source_for(

@@ -122,6 +122,8 @@ pub enum LogMark {
     Ready,
     /// An orderly shutdown was asked for, by a signal or a statement.
     ShutdownAsked,
+    /// A wait for an acknowledgement has timed out.
+    TimedOut,
 }
 
 /// What a server's own logs tell of its past.

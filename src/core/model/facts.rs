@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Channel, GtidSet, Logs, Micros, Mono, ServerName};
+use super::{Channel, GtidSet, Logs, Micros, Mono, ServerName, Syntax};
 
 /// Something looked at: known with an age, or unknown with a reason. Never a default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -269,6 +269,35 @@ pub struct SemiSync {
     /// are acknowledged without a replica until one has caught up.
     #[serde(default)]
     pub has_fallen_back: bool,
+    /// MySQL 8.0.26 and newer: the plugins' variables are called `master` and `slave`.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub has_old_names: bool,
+    /// The identities of all connected replicas, semi-sync or not. Only a poll of a server with semi-sync clients asks
+    /// for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connected: Option<BTreeSet<String>>,
+}
+
+/// A condition under which every commit waits for its acknowledgements.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wait {
+    Enabled,
+    Count,
+    AfterSync,
+    WithoutReplicas,
+    Active,
+    Long,
+}
+
+impl Wait {
+    const ALL: [Wait; 6] = [
+        Wait::Enabled,
+        Wait::Count,
+        Wait::AfterSync,
+        Wait::WithoutReplicas,
+        Wait::Active,
+        Wait::Long,
+    ];
 }
 
 impl SemiSync {
@@ -283,17 +312,35 @@ impl SemiSync {
 
     /// Why commits here do not wait for so many acknowledgements, by setting; empty: they do.
     pub fn slack(&self, acks: u32) -> Vec<String> {
-        let mut out = Vec::new();
-        let mut odd = |is_odd: bool, what: String| out.extend(is_odd.then_some(what));
-        odd(!self.source_enabled, "rpl_semi_sync_source_enabled is OFF".into());
-        let name = "rpl_semi_sync_source_wait_for_replica_count";
-        odd(self.acks < acks, format!("{name} is {}", self.acks));
-        odd(!self.after_sync, "rpl_semi_sync_source_wait_point is not AFTER_SYNC".into());
-        odd(!self.wait_no_replica, "rpl_semi_sync_source_wait_no_replica is OFF".into());
-        odd(self.has_fallen_back, Self::FALLEN_BACK.into());
-        let timeout = self.timeout_ms;
-        odd(timeout < Self::LONG_MS, format!("rpl_semi_sync_source_timeout is {timeout} ms"));
-        out
+        self.slack_in(Syntax::default(), acks)
+    }
+
+    /// [`SemiSync::slack`], with the names of a server's release.
+    pub(crate) fn slack_in(&self, syntax: Syntax, acks: u32) -> Vec<String> {
+        Wait::ALL.into_iter().filter_map(|wait| self.breach(wait, syntax, acks)).collect()
+    }
+
+    /// How these settings break one condition of the wait for `acks` acknowledgements.
+    pub(crate) fn breach(&self, wait: Wait, syntax: Syntax, acks: u32) -> Option<String> {
+        let is = |name, value: &str| format!("{} is {value}", syntax.name(name));
+        match wait {
+            Wait::Enabled => {
+                (!self.source_enabled).then(|| is("rpl_semi_sync_source_enabled", "OFF"))
+            }
+            Wait::Count => (self.acks < acks).then(|| is(Syntax::ACKS, &self.acks.to_string())),
+            Wait::AfterSync => {
+                (!self.after_sync).then(|| is("rpl_semi_sync_source_wait_point", "not AFTER_SYNC"))
+            }
+            Wait::WithoutReplicas => {
+                (!self.wait_no_replica).then(|| is("rpl_semi_sync_source_wait_no_replica", "OFF"))
+            }
+            Wait::Active => self.has_fallen_back.then(|| {
+                let why = "OFF: semi-sync has timed out and fallen back to asynchronous";
+                is("Rpl_semi_sync_source_status", why)
+            }),
+            Wait::Long => (self.timeout_ms < Self::LONG_MS)
+                .then(|| is("rpl_semi_sync_source_timeout", &format!("{} ms", self.timeout_ms))),
+        }
     }
 
     /// Commits here wait for so many acknowledgements, however long it takes.
@@ -365,6 +412,22 @@ pub struct Conditions {
     /// MariaDB: it runs with `init_rpl_role = SLAVE`, so crash recovery truncates its binary log.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub truncates_binlog: bool,
+    /// [`ServerFacts::boot`] comes from a persisted value, which overrides the option files.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub is_boot_persisted: bool,
+    /// The same for [`ServerFacts::skips_replica_start`].
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub is_skip_persisted: bool,
+    /// MariaDB: `Com_kill`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kills: Option<u64>,
+    /// MySQL 5.7 and newer: an applier has begun a transaction that is not wholly received.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub has_partial_transaction: bool,
+    /// MySQL 5.7 without GTIDs, with its replication state in tables. Under `super_read_only` it does not store its
+    /// receiver's position, and executes transactions again after a restart.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub repeats_under_super_read_only: bool,
 }
 
 /// Everything looked at on one server, at one moment.

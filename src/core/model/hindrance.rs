@@ -46,6 +46,8 @@ pub enum Hindrance {
     Privileges { account: String, lacking: BTreeSet<String> },
     /// A fence or a VIP move would not work on its host.
     Host { fault: HostFault },
+    /// It needs about this long to apply the transactions that it has received.
+    Backlog { ms: super::Millis },
 }
 
 impl Hindrance {
@@ -60,6 +62,7 @@ impl Hindrance {
             | Hindrance::LogsRows { .. }
             | Hindrance::NoScheduler
             | Hindrance::Privileges { .. }
+            | Hindrance::Backlog { .. }
             | Hindrance::Host { .. } => None,
         }
     }
@@ -98,6 +101,9 @@ impl Hindrance {
                 format!("the managers' account {account} lacks {}", lacking.join(", "))
             }
             Hindrance::Host { fault } => fault.sentence(),
+            Hindrance::Backlog { ms } => {
+                format!("it needs about {} s to apply its backlog", ms.0.div_ceil(1000))
+            }
         }
     }
 
@@ -121,7 +127,15 @@ impl Hindrance {
                 "Run `conclave grants` to print the GRANT statements, and execute them on the \
                  primary."
             }
+            Hindrance::Backlog { .. } => {
+                "Wait. The failover starts once SERVER has caught up, unless the primary answers \
+                 again. If the primary is dead, `conclave failover CLUSTER` starts it now."
+            }
             Hindrance::Host { fault } => match fault {
+                HostFault::Fenced { .. } => {
+                    "The managers remove that file. If it stays, remove it on the host of SERVER \
+                     and run `systemctl daemon-reload`."
+                }
                 HostFault::OtherHost | HostFault::DataDirUnknown | HostFault::OtherUnit { .. } => {
                     "Correct ssh, data_dir or service for SERVER in the cluster configuration."
                 }

@@ -31,6 +31,10 @@ pub struct Guard {
     /// It has closed the server because its lease had run out: nobody else did.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_closed: bool,
+    /// It can close a primary without ending its waits for acknowledgements. Mode `quorum` grants a lease to no other
+    /// guard.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_waits: bool,
 }
 
 /// What a guard is told to look after.
@@ -48,6 +52,9 @@ pub struct Charge {
     pub writer: Option<Vip>,
     /// Those for reading.
     pub readers: Vec<Vip>,
+    /// The cluster is in `quorum` mode, so the guard must leave semi-sync enabled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_waits: bool,
 }
 
 /// What stands behind a guard.

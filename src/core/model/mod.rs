@@ -18,6 +18,7 @@ mod layout;
 pub mod lease;
 pub mod mail;
 mod opening;
+mod premise;
 pub mod published;
 pub mod publisher;
 pub mod reason;
@@ -27,6 +28,7 @@ pub mod retry;
 pub mod setting;
 mod step;
 pub mod switchover;
+mod syntax;
 #[cfg(test)]
 mod tests;
 pub mod time;
@@ -34,8 +36,8 @@ mod vip;
 
 pub use apply_rate::ApplyRate;
 pub use audit::{
-    Account, Audit, Blockage, Duties, Event, Files, HostFault, HostReport, Lock, LockKind,
-    Password, Setup,
+    Account, Audit, Blockage, DataReport, Duties, Event, Files, HostFault, HostReport, Lock,
+    LockKind, Password, Setup,
 };
 pub use ballot::{Answer, Ballot, CountedBallot, Evidence, Hearing, Route, Tally};
 pub use channel::{Channel, ChannelChange, ChannelSettings, Source};
@@ -60,6 +62,9 @@ pub use id::{ClusterName, Epoch, FailoverId, ManagerId, Nonce, ServerName, StepI
 pub use layout::Layout;
 pub use lease::{Backing, Charge, Guard, Lease};
 pub use mail::{MailDefinition, MailTls};
+pub use premise::{
+    Assumption, Guarantee, Inventory, NontransactionalTables, Supervision, Traits, not_cloned,
+};
 pub use published::{
     Comparison, Entries, Listed, Listing, PublishError, PublishOrder, PublisherFault,
     PublisherStatus, Reading, Stamp,
@@ -76,6 +81,7 @@ pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Obstacle, Progress, 
 pub use retry::Retry;
 pub use setting::Setting;
 pub use switchover::{Busy, Closing, Survey, Switchover, Work};
+pub use syntax::Syntax;
 pub use time::{Micros, Millis, Mono};
 
 /// What is false is left out of what is stored.

@@ -70,8 +70,10 @@ pub enum Refusal {
     Unsupported { server: ServerName, what: String },
     /// Managers that are none of ours watch the same primary.
     OtherManager { who: String },
-    /// The best candidate could not be promoted as it is now. Only forecasts say this: a failover begins all
-    /// the same, and ends when the hindrance does.
+    /// A manager saw these transactions committed on the primary, and no reachable replica has them.
+    WritesMissing { server: ServerName, gtids: String },
+    /// The best candidate could not be promoted as it is now. The failover of a primary that may be alive waits. Any
+    /// other failover begins, and ends when the hindrance does.
     NotReady { server: ServerName, hindrance: Hindrance },
 }
 
@@ -107,6 +109,7 @@ impl Refusal {
             Refusal::OtherManager { .. } => "gate.other_manager",
             Refusal::Unsupported { .. } => "gate.unsupported",
             Refusal::NotReady { .. } => "gate.not_ready",
+            Refusal::WritesMissing { .. } => "gate.writes_missing",
         }
     }
 
@@ -126,6 +129,7 @@ impl Refusal {
             | Refusal::OlderVersion { server, .. }
             | Refusal::NotSurveyed { server, .. }
             | Refusal::Unsupported { server, .. }
+            | Refusal::WritesMissing { server, .. }
             | Refusal::NotReady { server, .. } => Some(server),
             Refusal::Paused { .. }
             | Refusal::NotAutomatic
@@ -270,6 +274,10 @@ impl Refusal {
                     hindrance.sentence()
                 )
             }
+            Refusal::WritesMissing { server, gtids } => format!(
+                "a failover would lose transactions that a manager saw committed on {server}, and \
+                 that no reachable replica has: {gtids}"
+            ),
             Refusal::OtherManager { who } => {
                 format!("a manager outside this group also monitors the primary: {who}")
             }
@@ -306,6 +314,7 @@ impl Refusal {
             | Refusal::NotSurveyed { .. }
             | Refusal::OtherManager { .. }
             | Refusal::NotReady { .. }
+            | Refusal::WritesMissing { .. }
             | Refusal::Unsupported { .. } => false,
         }
     }
@@ -341,7 +350,7 @@ impl Refusal {
             Refusal::NoReplicaReached => {
                 "Start the replicas, or repair the network between them and the managers."
             }
-            Refusal::NoCoverage { .. } => {
+            Refusal::NoCoverage { .. } | Refusal::WritesMissing { .. } => {
                 "Bring back the missing semi-sync replica, or the primary's host if it is down. A \
                  failover that is due then starts automatically."
             }
@@ -505,6 +514,8 @@ pub enum Problem {
     RelayBypassed { server: ServerName, relay: ServerName, source: ServerName },
     /// A server restarted while a catch-up had relaxed its flushing.
     RowsMayBeLost { server: ServerName },
+    /// The work for this cluster, or for one of its servers, has panicked in the manager.
+    InternalError { server: Option<ServerName>, why: String },
     /// A publisher does not work, or another client has changed its values.
     Publisher { publisher: String, fault: super::PublisherFault, why: String, is_behind: bool },
 }
@@ -546,6 +557,7 @@ impl Problem {
             Problem::EventsNotMoved { .. } => "problem.events_not_moved",
             Problem::RelayBypassed { .. } => "problem.relay_bypassed",
             Problem::RowsMayBeLost { .. } => "problem.rows_may_be_lost",
+            Problem::InternalError { .. } => "problem.internal_error",
             Problem::Publisher { fault, .. } => fault.code(),
         }
     }
@@ -572,6 +584,7 @@ impl Problem {
             | Problem::EventsNotMoved { primary, .. }
             | Problem::AcksLowered { primary, .. } => Some(primary),
             Problem::TwoWritable { other, .. } => Some(other),
+            Problem::InternalError { server, .. } => server.as_ref(),
             Problem::AckerDropped { server, .. }
             | Problem::ReplicaBroken { server, .. }
             | Problem::ServerUnreachable { server, .. }
@@ -605,6 +618,7 @@ impl Problem {
             | Problem::OtherManager { .. }
             | Problem::CannotCommit { .. }
             | Problem::AttemptStuck { .. }
+            | Problem::InternalError { .. }
             | Problem::WrongIdentity { .. } => true,
             // Without any, what is acknowledged may be lost.
             Problem::AcksLowered { acks, .. } => *acks == 0,
@@ -739,6 +753,10 @@ impl Problem {
             }
             Problem::RelayBypassed { server, relay, source } => {
                 format!("{server} replicates from {source} until its source {relay} is healthy")
+            }
+            Problem::InternalError { server, why } => {
+                let subject = server.as_ref().map_or("this cluster", ServerName::as_str);
+                format!("the manager has an internal error in its work for {subject}: {why}")
             }
             Problem::RowsMayBeLost { server } => format!(
                 "{server} restarted while a failover had relaxed its flushing; if its host lost \

@@ -43,13 +43,15 @@ pub enum Obstacle {
     Down,
     /// It cannot execute them: a row is in the way, or it does not stand where they begin.
     Applier,
+    /// Its applier has committed a part of a transaction under that transaction's GTID.
+    Torn,
 }
 
 impl Obstacle {
     /// Another server need not meet it.
     pub fn is_its_own(self) -> bool {
         match self {
-            Self::Purged | Self::Host | Self::Down | Self::Applier => true,
+            Self::Purged | Self::Host | Self::Down | Self::Applier | Self::Torn => true,
             Self::Origin => false,
         }
     }

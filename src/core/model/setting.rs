@@ -88,21 +88,9 @@ impl Setting {
         }
     }
 
-    /// The statements that set it for good.
-    /// **Source:** MySQL manual, "Persisted System Variables".
+    /// The statements that make it last on MySQL 8.4.
     pub fn statements(self) -> Vec<String> {
-        if self == Setting::Plugins {
-            let install = |(name, file)| format!("INSTALL PLUGIN {name} SONAME '{file}'");
-            return Self::PLUGINS.map(install).into();
-        }
-        let scope = if self.is_of_boot() { "PERSIST_ONLY" } else { "PERSIST" };
-        let quoted = |value: &str| match value {
-            "AFTER_SYNC" => format!("'{value}'"),
-            plain => plain.to_owned(),
-        };
-        let set = |(name, value): &(&str, &str)| format!("{scope} {name} = {}", quoted(value));
-        let all: Vec<String> = self.variables().iter().map(set).collect();
-        vec![format!("SET {}", all.join(", "))]
+        super::Syntax::default().statements(self)
     }
 
     /// Whether a server has it, as far as the server tells.

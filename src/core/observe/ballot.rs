@@ -56,12 +56,14 @@ impl Observer {
             unarmed_age: None,
             lacks: BTreeSet::new(),
             routes: BTreeSet::new(),
+            committed: Default::default(),
         };
         let (Some(state), Some(watch)) = (state, self.clusters.get(cluster)) else {
             return abstention;
         };
         let (seen, policy) = (&watch.view, &state.definition.policy);
-        let abstention = Ballot { lacks: seen.lacks.clone(), ..abstention };
+        let committed = watch.vouches.committed(primary);
+        let abstention = Ballot { lacks: seen.lacks.clone(), committed, ..abstention };
         if self.stalled.is_some_and(|(at, _)| now.since(at) < Micros::from(policy.stall_ms)) {
             return Ballot { evidence: Evidence::Stalled, ..abstention };
         }

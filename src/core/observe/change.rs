@@ -62,6 +62,11 @@ pub(super) fn is_news(before: Option<Observation>, after: &Observation) -> bool 
 pub fn complete(mut brief: ServerFacts, full: &ServerFacts) -> Option<ServerFacts> {
     brief.inbound.clone_from(&full.inbound);
     (brief.boot, brief.skips_replica_start) = (full.boot, full.skips_replica_start);
+    brief.conditions.is_boot_persisted = full.conditions.is_boot_persisted;
+    brief.conditions.is_skip_persisted = full.conditions.is_skip_persisted;
+    if let Some((brief, full)) = brief.semi_sync.as_mut().zip(full.semi_sync.as_ref()) {
+        brief.connected.clone_from(&full.connected);
+    }
     differs_by_traffic_only(full.clone(), &brief).then_some(brief)
 }
 
@@ -76,6 +81,7 @@ fn differs_by_traffic_only(mut before: ServerFacts, after: &ServerFacts) -> bool
         before.executed = before.executed.union(&after.executed.of_origins(&[writer]));
     }
     before.log_end.clone_from(&after.log_end);
+    before.conditions.has_partial_transaction = after.conditions.has_partial_transaction;
     if let Some((before, after)) = before.replica.as_mut().zip(after.replica.as_ref()) {
         before.heartbeats = after.heartbeats;
         before.retrieved.clone_from(&after.retrieved);

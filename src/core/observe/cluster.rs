@@ -10,8 +10,8 @@ use crate::{
     },
     model::{
         Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId, Hearing, ManagerId,
-        MhaScript, Micros, Mono, Observation, Outcome, Receiver, ServerDefinition, ServerName,
-        Tally,
+        MhaScript, Micros, Mono, Observation, Outcome, Receiver, ServerDefinition, ServerFacts,
+        ServerName, Tally,
     },
     state::ClusterState,
 };
@@ -111,9 +111,11 @@ impl Watch {
                 self.view.seen_writable = Some(look.at);
             }
             match facts.boot {
-                Boot::Open => self.view.start_open.insert(look.server.clone()),
-                Boot::ReadOnly | Boot::Unknown => self.view.start_open.remove(&look.server),
-            };
+                Boot::Open => drop(self.view.start_open.insert(look.server.clone())),
+                Boot::ReadOnly => drop(self.view.start_open.remove(&look.server)),
+                Boot::Unknown => {}
+            }
+            self.note_kills(state, &look, facts, now);
         }
         if let Some(regime) = state.regime() {
             self.vouches.record_ended(regime, &look, now);
@@ -127,11 +129,40 @@ impl Watch {
         if self.catch_up.record(state, &self.view, &look) {
             self.view.progress_at = now;
         }
-        let is_news = change::is_news(self.view.observations.remove(&look.server), &look);
+        let mut before = self.view.observations.remove(&look.server);
+        let last_answer = before.take_if(|it| it.seen.is_ok() && look.seen.is_err());
+        match last_answer.and_then(|it| it.seen.ok()) {
+            Some(facts) => drop(self.view.last_answers.insert(look.server.clone(), facts)),
+            None if look.seen.is_ok() => drop(self.view.last_answers.remove(&look.server)),
+            None => {}
+        }
+        let is_news = change::is_news(before, &look);
         self.view.observe(look, now);
         self.view.vouched = self.vouches.standing(self.view.observations.values());
         self.view.unarmed = self.vouches.unarmed();
+        self.view.committed =
+            state.primary().map(|it| self.vouches.committed(it)).unwrap_or_default();
         is_news
+    }
+
+    /// Notes a `KILL` on a MariaDB primary since its last probe. The managers' own steps also run `KILL`.
+    fn note_kills(
+        &mut self,
+        state: &ClusterState,
+        look: &Observation,
+        facts: &ServerFacts,
+        now: Mono,
+    ) {
+        let Some(before) = self.view.observations.get(&look.server) else { return };
+        let kills = before.seen.as_ref().ok().and_then(|it| it.conditions.kills);
+        let has_risen = kills.is_some() && facts.conditions.kills > kills;
+        if has_risen && state.primary() == Some(&look.server) {
+            let mut changes = self.view.ended.values().chain([&self.view.progress_at]);
+            let is_quiet = state.attempt.is_none() && !state.chores.contains_key(&look.server);
+            if is_quiet && changes.all(|at| *at < before.at) {
+                self.view.killed_at = Some(now);
+            }
+        }
     }
 
     /// Whether each other server still receives from the primary.

@@ -28,6 +28,7 @@ impl fmt::Display for SqlAction {
             Self::ReadUntil { .. } => "replicate up to a position",
             Self::ChangeLink { .. } => "change the replication settings",
             Self::SetSemiSyncReplica { .. } => "change semi-sync on the replica",
+            Self::EndWaits => "disconnect the clients and disable semi-sync",
             Self::SetSemiSyncSource { .. } => "change semi-sync on the source",
             Self::CloseForWrites { .. } => "block writes",
             Self::SetOffline { .. } => "change offline_mode",

@@ -172,6 +172,9 @@ pub enum SqlAction {
         /// How many; ignored when off.
         acks: u32,
     },
+    /// Disable semi-sync on a former primary without any client hearing OK for a commit that waits. Either the action
+    /// blocks new writes and disconnects every other session first, or it fails while a client waits.
+    EndWaits,
     /// Let applications write (`read_only` off, which takes `super_read_only` with it).
     SetWritable,
     /// Let nobody write (`super_read_only` on, which takes `read_only` with it). A server that has no
@@ -192,7 +195,7 @@ pub enum SqlAction {
         /// On or off.
         on: bool,
     },
-    /// Let the server replace its own data (`super_read_only` off); `read_only` stays on.
+    /// Switch `super_read_only` off, for example before a clone. `read_only` stays on.
     AllowRebuild,
     /// Replace all data by a copy of another server's (clone plugin). The server stops at its end,
     /// and starts again if something supervises it.
@@ -315,7 +318,7 @@ pub enum RemoteCommand {
         /// The unit.
         service: String,
     },
-    /// End what a fence did to a systemd unit: it may be started again, and is at the next boot.
+    /// End what a fence did to a systemd unit: it may be started again, and it is started if the fence stopped it.
     ReleaseService {
         /// The unit.
         service: String,
@@ -555,6 +558,20 @@ pub trait Mysql: Send + Sync {
     /// does not tell.
     fn is_applying(&self, _place: &Place, _deadline: Mono) -> impl Future<Output = bool> + Send {
         async { false }
+    }
+
+    /// Lists a server's tables, and the statements of `transactions` in its binary log.
+    ///
+    /// # Errors
+    /// Nothing was done.
+    fn inventory(
+        &self,
+        place: &Place,
+        _transactions: &GtidSet,
+        _deadline: Mono,
+    ) -> impl Future<Output = Result<crate::model::Inventory, PortError>> + Send {
+        let why = format!("the tables of {} cannot be listed", place.server.name);
+        async { Err(PortError::not_done(Trouble::Local, why)) }
     }
 
     /// Asks a server who is busy on it, over a connection of its own.

@@ -30,6 +30,9 @@ impl GroupState {
             Command::LearnFiles { cluster, server, files } => {
                 self.cluster_mut(&cluster)?.learn_files(&server, files)
             }
+            Command::LearnTraits { cluster, server, traits } => {
+                self.cluster_mut(&cluster)?.learn_traits(&server, *traits)
+            }
             Command::LearnDuties { cluster, epoch, duties } => {
                 self.cluster_mut(&cluster)?.learn_duties(epoch, duties)
             }

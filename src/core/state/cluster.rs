@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{HeldDuties, lease::Runs, shared::Shared};
 use crate::model::{
     Actor, Attempt, Cause, ClusterDefinition, Election, Epoch, Files, Findings, GtidSet, Guard,
-    Joint, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind, StepRecord, Vip,
+    Joint, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind, StepRecord, Traits, Vip,
 };
 
 /// Where a server stands in its cluster.
@@ -74,6 +74,13 @@ pub struct Member {
     /// rebuilt or accepted by an operator since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unflushed: bool,
+    /// The newest known value of each trait.
+    #[serde(default, skip_serializing_if = "Traits::is_unknown")]
+    pub traits: Traits,
+    /// It has committed a part of a transaction under that transaction's GTID, and has not been rebuilt or accepted by an
+    /// operator since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_torn: bool,
 }
 
 /// Automatic failover is switched off by a person.
@@ -302,6 +309,8 @@ impl Member {
             guards: Runs::default(),
             files: None,
             is_unflushed: false,
+            traits: Traits::default(),
+            is_torn: false,
         }
     }
 }

@@ -95,6 +95,15 @@ pub enum Command {
         /// Its files.
         files: Files,
     },
+    /// Notes the newest known traits of a server.
+    LearnTraits {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The server.
+        server: ServerName,
+        /// Its traits.
+        traits: Box<crate::model::Traits>,
+    },
     /// Notes what the primary does that its replicas do not.
     LearnDuties {
         /// The cluster.
@@ -324,6 +333,7 @@ impl Command {
             | Command::Adopt { cluster, .. }
             | Command::Identify { cluster, .. }
             | Command::LearnFiles { cluster, .. }
+            | Command::LearnTraits { cluster, .. }
             | Command::LearnDuties { cluster, .. }
             | Command::OpenAttempt { cluster, .. }
             | Command::BeginStep { cluster, .. }
@@ -349,6 +359,13 @@ impl Command {
     /// too.
     pub fn since(&self) -> u32 {
         match self {
+            Command::LearnTraits { .. } => GroupState::CHECKS_PREMISES,
+            Command::ApplyDefinition { definition, .. }
+                if !definition.policy.assume.is_empty()
+                    || !definition.policy.administrators.is_empty() =>
+            {
+                GroupState::CHECKS_PREMISES
+            }
             Command::ApplyDefinition { definition, .. } if definition.policy.adaptive_silence => {
                 GroupState::ADAPTS_SILENCE
             }
@@ -452,6 +469,7 @@ impl Command {
             Command::Adopt { .. } => "adopt",
             Command::Identify { .. } => "identify",
             Command::LearnFiles { .. } => "learn_files",
+            Command::LearnTraits { .. } => "learn_traits",
             Command::LearnDuties { .. } => "learn_duties",
             Command::OpenAttempt { .. } => "open_attempt",
             Command::BeginStep { .. } => "begin_step",
@@ -512,6 +530,7 @@ mod tests {
             is_unarmed: false,
             unarmed_age: None,
             cannot_commit: false,
+            committed: Default::default(),
             lacks: Default::default(),
             routes: [Route::Server("db2".into()), Route::Host("db2".into())].into(),
         };

@@ -204,6 +204,33 @@ fn commands_of_formats_12_and_13_are_written_as_they_were_and_read_back() {
 }
 
 #[test]
+fn commands_of_format_14_are_written_as_they_were_and_read_back() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_format_14.json");
+    let mut definition = Box::new(definition(2));
+    definition.policy.assume = Assumption::NAMED.iter().map(|(_, it)| *it).collect();
+    definition.policy.administrators.insert("dba".into());
+    let traits = Box::new(Traits {
+        boot: Boot::Open,
+        skips_replica_start: Some(true),
+        tables: Some([("MyISAM".into(), "app.m".into())].into()),
+        supervision: Some(Supervision::Unit {
+            name: "mysql.service".into(),
+            kill_signal: "9".into(),
+            has_stop_command: false,
+            restarts: true,
+        }),
+        privileged: Some(["app".into()].into()),
+        harmless: Some(run(2, 1)),
+    });
+    let commands = vec![
+        Command::ApplyDefinition { definition, actor: ann(), replaces: None },
+        Command::LearnTraits { cluster: "app1".into(), server: name(2), traits },
+    ];
+    assert!(commands.iter().all(|command| command.since() == 14));
+    assert_eq!(compared(&path, &commands), commands);
+}
+
+#[test]
 fn commands_of_format_9_are_written_as_they_were_and_read_back() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_format_9.json");
     let cluster = ClusterName::from("app1");

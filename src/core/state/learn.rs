@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterState, Reply, apply::Applied};
-use crate::model::{Duties, Epoch, Files, Rejection, ServerDefinition, ServerName};
+use super::{ClusterState, Member, Reply, apply::Applied};
+use crate::model::{Duties, Epoch, Files, Rejection, ServerDefinition, ServerName, Traits};
 
 /// The primary's duties, and the server that last had them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,11 +38,19 @@ impl ClusterState {
     }
 
     pub(super) fn learn_files(&mut self, server: &ServerName, files: Files) -> Applied {
-        let why = || format!("server {server} is not defined");
-        let member =
-            self.members.get_mut(server).ok_or_else(|| Rejection::NotNow { why: why() })?;
-        member.files = Some(files);
+        self.member_mut(server)?.files = Some(files);
         Ok(Reply::Ok)
+    }
+
+    pub(super) fn learn_traits(&mut self, server: &ServerName, traits: Traits) -> Applied {
+        let member = self.member_mut(server)?;
+        member.traits = traits.or(&member.traits);
+        Ok(Reply::Ok)
+    }
+
+    fn member_mut(&mut self, server: &ServerName) -> Result<&mut Member, Rejection> {
+        let why = || format!("server {server} is not defined");
+        self.members.get_mut(server).ok_or_else(|| Rejection::NotNow { why: why() })
     }
 
     /// A new primary has no enabled events until it has taken the duties, so its word counts only after that.

@@ -76,21 +76,24 @@ impl ClusterState {
     pub fn lease_for(&self, server: &ServerName, guard: &Guard) -> Word {
         match self.members.get(server).is_some_and(|member| member.guards.is_past(&guard.run)) {
             true => Word::Unwanted,
-            false => self.lease_of(server),
+            false => self.word_for(server, Some(guard)),
         }
     }
 
-    /// Whether a server is granted a lease. A replica is, too: it may be opened at any moment.
+    /// Whether a server's recorded guard is granted a lease. A replica's is, too: it may be opened at any moment.
     pub fn lease_of(&self, server: &ServerName) -> Word {
-        let standing = self.members.get(server).map(|member| &member.standing);
-        match (self.definition.mode, standing) {
-            // There it is told by counting, and waits for nobody's clock.
-            (Mode::Quorum, _) | (_, None) => Word::Unwanted,
-            (_, Some(standing)) => match (self.revoked_by(server), standing) {
-                (Some(epoch), _) => Word::ShutOut { epoch },
-                (None, Standing::Former { .. } | Standing::Quarantined { .. }) => Word::Former,
-                (None, Standing::Member) => Word::Held,
-            },
+        self.word_for(server, self.members.get(server).and_then(|member| member.guard.as_ref()))
+    }
+
+    fn word_for(&self, server: &ServerName, guard: Option<&Guard>) -> Word {
+        let is_fit = self.definition.mode != Mode::Quorum || guard.is_some_and(|it| it.keeps_waits);
+        let Some(member) = self.members.get(server).filter(|_| is_fit) else {
+            return Word::Unwanted;
+        };
+        match (self.revoked_by(server), &member.standing) {
+            (Some(epoch), _) => Word::ShutOut { epoch },
+            (None, Standing::Former { .. } | Standing::Quarantined { .. }) => Word::Former,
+            (None, Standing::Member) => Word::Held,
         }
     }
 
@@ -104,17 +107,18 @@ impl ClusterState {
             uuid: self.members.get(server)?.uuid.clone(),
             writer: self.definition.writer.clone(),
             readers: self.definition.readers.clone(),
+            keeps_waits: self.definition.mode == Mode::Quorum,
         })
     }
 
     /// The attempt that rests on it having no lease. The old primary of a switchover has one until it is
-    /// closed for good.
+    /// closed for good. So has the old primary in `quorum` mode, whose failover needs no fence.
     pub fn revoked_by(&self, server: &ServerName) -> Option<Epoch> {
         let rests_on_it = |attempt: &&Attempt| {
             let is_spared = match attempt.stage {
                 Stage::Undo { .. } => true,
                 Stage::Freeze | Stage::Recover { .. } => {
-                    attempt.opening.cause.switchover().is_some()
+                    attempt.opening.cause.switchover().is_some() || attempt.mode == Mode::Quorum
                 }
                 Stage::Promote { .. } | Stage::Repoint { .. } => false,
             };
@@ -131,7 +135,10 @@ impl ClusterState {
         guard: Option<Guard>,
         stopped: Option<String>,
     ) -> Applied {
-        let is_granted = match self.lease_of(server) {
+        let word = guard
+            .as_ref()
+            .map_or_else(|| self.lease_of(server), |it| self.word_for(server, Some(it)));
+        let is_granted = match word {
             Word::Held => true,
             Word::Unwanted => guard.is_none(),
             Word::ShutOut { .. } | Word::Former => false,

@@ -53,7 +53,7 @@ impl ClusterState {
                     && (&old.data_dir, &old.log_bin) == (&server.data_dir, &server.log_bin)
             });
             if !is_same_place {
-                member.files = None;
+                (member.files, member.traits) = (None, Default::default());
             }
         }
         self.chores.clear();
@@ -255,6 +255,7 @@ impl ClusterState {
         match self.members.get_mut(server) {
             Some(member) => {
                 member.is_unflushed &= by.is_some();
+                member.is_torn &= by.is_some();
                 member.left_out = by;
             }
             None => return refused(format!("server {server} is not defined")),

@@ -90,8 +90,12 @@ impl GroupState {
     /// and joints of logs that are remembered late, 6 [`crate::model::BinlogServer`], 7
     /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`], 9 [`Self::AUDITS`], 10
     /// [`Self::TOLERATES_ERRANT`], 11 [`Self::HAS_ACCESS`], 12 [`Self::HAS_PUBLISHERS`], 13
-    /// [`Self::RELAXES_FLUSHING`].
-    pub const FORMAT: u32 = 13;
+    /// [`Self::RELAXES_FLUSHING`], 14 [`Self::CHECKS_PREMISES`].
+    pub const FORMAT: u32 = 14;
+
+    /// The format that came with [`crate::model::Traits`], [`crate::model::Policy::assume`],
+    /// [`crate::model::Obstacle::Torn`], and guards in `quorum` mode.
+    pub const CHECKS_PREMISES: u32 = 14;
 
     /// The format that came with failovers that leave the new primary read-only.
     pub const LEAVES_READ_ONLY: u32 = 3;

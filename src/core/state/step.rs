@@ -5,7 +5,7 @@ use super::{
     apply::{Applied, wrong_stage},
 };
 use crate::model::{
-    Attempt, Durability, GtidSet, HookCall, HookEvent, Micros, Regime, Rejection, Saved,
+    Attempt, Durability, GtidSet, HookCall, HookEvent, Micros, Obstacle, Regime, Rejection, Saved,
     ServerName, StepEvidence, StepId, StepKind, StepOutcome, StepRecord, StepRun, Term,
 };
 
@@ -230,7 +230,11 @@ impl ClusterState {
         run.outcome = Some(outcome);
         run.took_us = took_us;
         run.ended_at_us = at_us;
+        let is_torn = run.obstacle() == Some(Obstacle::Torn);
         let (target, goal) = (record.target.clone(), record.goal.clone());
+        if let Some(member) = self.members.get_mut(&target) {
+            member.is_torn |= is_torn;
+        }
         if is_met && matches!(goal, StepKind::OpenForWrites { .. }) {
             let open = self.regimes.last_mut().filter(|regime| regime.primary == target);
             open.into_iter().for_each(|regime| regime.is_open = true);
@@ -290,8 +294,8 @@ impl Member {
                 self.rejoined = self.rejoin.take().or(self.rejoined.take());
             }
             StepKind::Rebuild { .. } => {
-                (self.standing, self.is_unflushed) =
-                    (Standing::Former { vips_dropped: true }, false);
+                self.standing = Standing::Former { vips_dropped: true };
+                (self.is_unflushed, self.is_torn) = (false, false);
             }
             StepKind::MakeReadOnly => {
                 if let Some(StepEvidence::Server { waited_for, .. }) = evidence {

@@ -7,6 +7,7 @@ pub(super) mod channel;
 mod durability;
 pub(super) mod next;
 mod outside;
+pub(super) mod rebuild;
 mod recover;
 mod replication;
 mod setup;
@@ -14,16 +15,17 @@ mod writes;
 
 pub use self::{
     next::{Next, Run},
+    replication::torn,
     replication::{is_applier_held, is_receiver_held},
-    writes::{harmless, has_ended_writes},
+    writes::{harmless, has_ended_writes, keep_out},
 };
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::{
     durability::{durability, hurried},
-    recover::{apply, catch_up, rebuild, rescue},
-    replication::{detach, follow, resume, stop_receiver},
+    recover::{apply, catch_up, rescue},
+    replication::{detach, follow, resume, stop_receiver, stores_position},
     setup::{
         harden, let_in, lock_out, make_account, relink, resume_events, stop_events, take_duties,
     },
@@ -62,6 +64,13 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
             let primary = order.primary.iter().filter(|primary| *primary != source);
             primary.chain([source]).cloned().collect()
         }
+        StepKind::Rebuild { donor, .. } => order
+            .primary
+            .iter()
+            .filter(|primary| *primary != donor)
+            .chain([donor])
+            .cloned()
+            .collect(),
         StepKind::Arm { ackers, .. } | StepKind::MakeAccount { ackers, .. } => {
             ackers.iter().cloned().collect()
         }
@@ -87,7 +96,6 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
         | StepKind::MakeReadOnly
         | StepKind::Examine { .. }
         | StepKind::SaveExtra { .. }
-        | StepKind::Rebuild { .. }
         | StepKind::StartServer
         | StepKind::Unfence
         | StepKind::LockOut { .. }
@@ -181,7 +189,10 @@ pub fn next(
             let next = follow(order, facts, seen, (source, *acker, options), run);
             // The primary of a switchover that is being undone keeps its channels.
             let is_primary = order.primary.as_ref() == Some(&order.place.server.name);
-            then_act(next, outside::remove(facts, moved).filter(|_| !is_primary))
+            then_act(
+                next,
+                outside::remove(facts, moved).filter(|_| !is_primary).or(stores_position(facts)),
+            )
         }
         StepKind::MakeReady { acks, ackers, recruits } => {
             make_ready(order, facts, seen, (*acks, ackers, recruits))
@@ -196,7 +207,7 @@ pub fn next(
                 next => next,
             }
         }
-        StepKind::ResumeReceiver => resume(order, facts, run),
+        StepKind::ResumeReceiver => then_act(resume(order, facts, run), stores_position(facts)),
         StepKind::Wake => wake(order, facts, acts),
         StepKind::TakeDuties { duties } => take_duties(facts, duties, run),
         StepKind::MakeReadOnly => harmless(facts).map_or(Next::Met, Next::Act),
@@ -222,7 +233,7 @@ pub fn next(
         StepKind::Examine { .. } | StepKind::ReadLog => {
             Next::Impossible("this step only reads".into())
         }
-        StepKind::Rebuild { donor, extra } => rebuild(order, facts, donor, extra),
+        StepKind::Rebuild { donor, extra } => rebuild::rebuild(order, facts, seen, (donor, extra)),
         StepKind::Publish { .. } | StepKind::Drain { .. } => {
             Next::Impossible("this step acts on a publisher, not on the server".into())
         }

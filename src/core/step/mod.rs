@@ -28,7 +28,7 @@ use self::{
 };
 use crate::{
     decide::StepOrder,
-    model::{Micros, Obstacle, StepKind, StepOutcome},
+    model::{Micros, Mono, Obstacle, StepKind, StepOutcome},
     ports::{Clock, Mysql, PortError, Ports, Trouble},
 };
 
@@ -71,6 +71,11 @@ pub async fn run<P: Ports>(ports: &P, order: &StepOrder) -> End {
         Err(error) => not_there(order, &error),
     };
     end(ports, order, began, outcome).await
+}
+
+/// Records that a run, which began at `began`, has ended with an unknown effect. It counts as a failed try.
+pub async fn abandon<P: Ports>(ports: &P, order: &StepOrder, began: Mono, why: String) -> End {
+    end(ports, order, began, StepOutcome::Unknown { why }).await
 }
 
 /// The outcome of a step that could not connect to its server or take the lock.

@@ -5,7 +5,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::{
     goal::{self, Next},
-    join::either,
+    join::{both, either},
     journal::{broken, broken_act, failed_at, is_void, stalled, wrong_identity},
     look::{LOOK, Looks, Witnesses, YOUNG, looks, witnesses},
     pause::{self, Backlog},
@@ -14,7 +14,7 @@ use super::{
 use crate::{
     decide::StepOrder,
     model::{
-        Applied, Applier, Closing, LogPoint, Micros, Mono, Obstacle, ReplicaFacts, Rescue,
+        Applied, Applier, Closing, GtidSet, LogPoint, Micros, Mono, Obstacle, ReplicaFacts, Rescue,
         ServerFacts, StepEvidence, StepKind, StepOutcome,
     },
     ports::{Clock, Mysql, Ports, Session, SqlAction},
@@ -29,6 +29,9 @@ const ACTS: usize = 20;
 
 /// Longest time for cloning a server. A new leader ends the clone and starts it again.
 const CLONE: Micros = Micros(86_400_000_000);
+
+/// Longest time for listing a server's tables.
+const INVENTORY: Micros = Micros(120_000_000);
 
 /// Pause between two questions whether an applier is at work on one long transaction.
 const AT_WORK: Micros = Micros(1_000_000);
@@ -68,6 +71,8 @@ struct Pursuit<'a, P: Ports> {
     closed_since: Option<Mono>,
     /// The logs that this run has copied to the server's host.
     carried: Option<rescue::Carried<P>>,
+    /// The probe before this run stopped the applier, until the next probe.
+    before_stop: Option<Box<ServerFacts>>,
     notes: Notes,
 }
 
@@ -117,6 +122,7 @@ pub(super) async fn pursue<P: Ports>(
         witnessed: None,
         closed_since: None,
         carried: None,
+        before_stop: None,
         notes: Notes::default(),
     };
     loop {
@@ -129,6 +135,7 @@ pub(super) async fn pursue<P: Ports>(
 impl<P: Ports> Pursuit<'_, P> {
     async fn round(&mut self, first: Option<(Mono, Looks)>) -> Round {
         let probe = self.probe(first).await?;
+        self.check_whole(&probe.facts)?;
         self.note_progress(&probe.facts);
         self.share_last_writes(&probe.facts);
         self.run.waited = self.now().since(self.waits_since);
@@ -185,6 +192,43 @@ impl<P: Ports> Pursuit<'_, P> {
         }
     }
 
+    /// Ends the run if the stop of the applier has committed half of a transaction.
+    fn check_whole(&mut self, facts: &ServerFacts) -> Round {
+        let torn =
+            self.before_stop.take().map(|before| goal::torn(&before, facts)).unwrap_or_default();
+        if torn.is_empty() {
+            return Continue(());
+        }
+        let why = format!(
+            "it had received only a part of {torn}, and has kept that part: a table such as MyISAM cannot \
+             roll back"
+        );
+        let obstacle = self.order.leeway.may_record_torn.then_some(Obstacle::Torn);
+        Break(StepOutcome::Failed { why, obstacle })
+    }
+
+    /// Ends a rebuild before an action that leads to a clone which would lose a table or its rows.
+    async fn check_tables(&mut self, action: &SqlAction) -> Round {
+        let (mysql, order) = (self.ports.mysql(), self.order);
+        let StepKind::Rebuild { donor, extra } = &order.record.goal else { return Continue(()) };
+        let Some(place) = order.others.get(donor).filter(|_| goal::rebuild::leads_to_clone(action))
+        else {
+            return Continue(());
+        };
+        let deadline = self.now().plus(INVENTORY);
+        let (own, theirs) = both(
+            mysql.inventory(&order.place, extra, deadline),
+            mysql.inventory(place, &GtidSet::empty(), deadline),
+        )
+        .await;
+        self.deadline = self.now().plus(order.deadline);
+        let why = match (own, theirs) {
+            (Ok(own), Ok(theirs)) => goal::rebuild::tables_at_stake(order, &own, (donor, &theirs)),
+            (Err(error), _) | (_, Err(error)) => Some(error.to_string()),
+        };
+        why.map_or(Continue(()), |why| Break(StepOutcome::failed(why)))
+    }
+
     /// A server that receives or executes transactions gets a new deadline.
     fn note_progress(&mut self, facts: &ServerFacts) {
         let (ports, order) = (self.ports, self.order);
@@ -226,6 +270,10 @@ impl<P: Ports> Pursuit<'_, P> {
 
     /// Executes a statement, and any statement that may follow it without a probe.
     async fn act(&mut self, action: SqlAction, probe: &Probe) -> Round {
+        self.check_tables(&action).await?;
+        if action == SqlAction::StopApplier && self.order.record.goal != StepKind::Detach {
+            self.before_stop = Some(Box::new(probe.facts.clone()));
+        }
         let is_long = matches!(action, SqlAction::Clone { .. });
         let limit = if is_long { self.now().plus(CLONE) } else { self.deadline };
         if matches!(action, SqlAction::CloseForWrites { .. } | SqlAction::CutClients) {

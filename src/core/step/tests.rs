@@ -484,10 +484,7 @@ fn server_that_takes_writes_is_made_harmless_in_the_order_that_answers_nobody_ok
     while let Next::Act(action) = act(2, StepKind::MakeReadOnly, &facts) {
         match &action {
             SqlAction::SetOffline { on } => facts.offline = *on,
-            SqlAction::SetSemiSyncSource { on, .. } => {
-                let semi_sync = facts.semi_sync.get_or_insert_default();
-                semi_sync.source_enabled = *on;
-            }
+            SqlAction::EndWaits => facts.semi_sync.get_or_insert_default().source_enabled = false,
             SqlAction::SetReadOnly => (facts.read_only, facts.super_read_only) = (true, true),
             other => panic!("{other:?} is no way to be harmless"),
         }
@@ -495,7 +492,7 @@ fn server_that_takes_writes_is_made_harmless_in_the_order_that_answers_nobody_ok
     }
     let expected = [
         SqlAction::SetOffline { on: true },
-        SqlAction::SetSemiSyncSource { on: false, acks: 0 },
+        SqlAction::EndWaits,
         SqlAction::SetReadOnly,
         SqlAction::SetOffline { on: false },
     ];
@@ -508,8 +505,7 @@ fn server_that_takes_writes_is_made_harmless_in_the_order_that_answers_nobody_ok
     let mut other = of_mariadb(primary_facts(2, run(1, 9)));
     assert_eq!(act(2, StepKind::MakeReadOnly, &other), Next::Act(SqlAction::SetReadOnly));
     (other.read_only, other.super_read_only) = (true, true);
-    let off = SqlAction::SetSemiSyncSource { on: false, acks: 0 };
-    assert_eq!(act(2, StepKind::MakeReadOnly, &other), Next::Act(off));
+    assert_eq!(act(2, StepKind::MakeReadOnly, &other), Next::Act(SqlAction::EndWaits));
     other.semi_sync = None;
     assert_eq!(act(2, StepKind::MakeReadOnly, &other), Next::Met);
     // Whoever is to follow is made harmless first.
@@ -857,6 +853,40 @@ fn rebuild_cuts_clients_then_copies_then_forgets_what_the_copy_follows() {
     assert_eq!(rebuilt(|f| f.offline = true), offline(false));
     assert_eq!(rebuilt(|_| {}), Next::Act(SqlAction::ForgetSource));
     assert_eq!(act(2, goal(), &alone()), Next::Met);
+}
+
+#[test]
+fn rebuild_is_impossible_while_the_donor_lacks_a_transaction_that_was_not_saved() {
+    let facts = ServerFacts { executed: run(1, 10).union(&run(2, 2)), ..alone() };
+    let next = act(2, StepKind::Rebuild { donor: name(3), extra: run(2, 2) }, &facts);
+    let lost = run(1, 10).minus(&run(1, 9));
+    assert_eq!(
+        next,
+        impossible(&format!("a clone would lose {lost}, which its donor db3 has not executed"))
+    );
+}
+
+#[test]
+fn clone_may_destroy_only_tables_that_the_donor_has_or_that_the_saved_transactions_create() {
+    use crate::model::Inventory;
+    let order = order(2, StepKind::Rebuild { donor: name(3), extra: run(2, 2) });
+    let tables = |names: &[&str]| Inventory {
+        innodb: names.iter().map(|it| it.to_string()).collect(),
+        is_complete: true,
+        ..Inventory::default()
+    };
+    let is_at_stake = |own: &Inventory, donor: &Inventory| {
+        super::goal::rebuild::tables_at_stake(&order, own, (&name(3), donor)).is_some()
+    };
+    let (one, two) = (tables(&["app.t"]), tables(&["app.t", "app.u"]));
+    let after = |it: &str| Inventory { statements: vec![it.into()], ..two.clone() };
+    assert!(!is_at_stake(&one, &two));
+    assert!(is_at_stake(&two, &one));
+    assert!(!is_at_stake(&after("use `app`; CREATE TABLE `u` (id INT)"), &one));
+    assert!(is_at_stake(&after("use `app`; RENAME TABLE old TO u"), &one));
+    let others = [("app.m".to_owned(), "MyISAM".to_owned())].into();
+    assert!(is_at_stake(&one, &Inventory { others, ..one.clone() }));
+    assert!(is_at_stake(&one, &Inventory { is_complete: false, ..one.clone() }));
 }
 
 #[test]

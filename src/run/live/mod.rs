@@ -20,13 +20,17 @@ use conclave_core::{
         Survey, Vip,
     },
     observe::{Observer, Pinged},
-    ports::Place,
+    ports::{Clock, Place},
     state::{ClusterState, GroupState},
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use self::attention::{Bells, Vote};
-use crate::{adapters::mysql::MhaLock, api::desk::Pacing};
+use crate::{
+    adapters::{clock::SystemClock, mysql::MhaLock},
+    api::desk::Pacing,
+    contain::{self, Panic, Unpoisoned},
+};
 
 /// Shortest pause between two alarms for one cluster.
 const ALARM: Micros = Micros(250_000);
@@ -105,6 +109,14 @@ impl Inner {
     fn touch(&mut self, cluster: &ClusterName) {
         if self.changed.insert(cluster.clone()) {
             self.wake.notify_one();
+        }
+    }
+
+    fn note_panic(&mut self, cluster: &ClusterName, server: Option<&ServerName>, panic: &Panic) {
+        let (now, why) = (SystemClock.now(), panic.to_string());
+        let panics = &mut self.observer.notes(cluster, now).panics;
+        if panics.insert(server.cloned(), (now, why.clone())).is_none_or(|(_, last)| last != why) {
+            tracing::error!(%cluster, server = server.map(ServerName::as_str), "internal error: {why}");
         }
     }
 
@@ -212,6 +224,19 @@ impl Live {
         self.polled(state, look, now);
     }
 
+    /// The audits of a server begin with each definition, which may have corrected the earlier findings on its host.
+    pub(super) fn begin_audits(&self, cluster: &ClusterName, server: &ServerName) {
+        let mut inner = self.held();
+        inner
+            .observer
+            .notes(cluster, SystemClock.now())
+            .audits
+            .entry(server.clone())
+            .or_default()
+            .host = None;
+        inner.touch(cluster);
+    }
+
     /// An audit of a server has ended, and `note` puts its findings in.
     pub fn audited(
         &self,
@@ -222,10 +247,14 @@ impl Live {
         self.change(cluster, |seen| {
             let audit = seen.audits.entry(server.clone()).or_default();
             let (host, setup) = (audit.host.clone(), audit.setup.clone());
+            let (data, host_at) = (audit.data.clone().map(|(_, it)| it), audit.host_at);
             let files = |audit: &Audit| audit.host.as_ref().and_then(|host| host.files.clone());
             let before = files(audit);
             note(audit);
             let is_news = audit.host != host
+                || audit.host_at != host_at
+                    && audit.host.as_ref().is_some_and(|it| !it.faults.is_empty())
+                || audit.data.as_ref().map(|(_, it)| it) != data.as_ref()
                 || audit.setup.as_ref().map(|(_, it)| it) != setup.as_ref().map(|(_, it)| it)
                 || audit.lasting(Micros(0), Mono::default()).next().is_some();
             // A failed check for binlog recovery may have used the wrong directory, so it is repeated.
@@ -234,6 +263,16 @@ impl Live {
             }
             is_news
         });
+    }
+
+    /// Records a panic in the work for a cluster or for one of its servers. A repeated panic is logged once.
+    pub(super) fn panicked(
+        &self,
+        cluster: &ClusterName,
+        server: Option<&ServerName>,
+        panic: &Panic,
+    ) {
+        self.held().note_panic(cluster, server, panic);
     }
 
     /// Reads the observations of one cluster, without a copy.
@@ -603,7 +642,11 @@ impl Live {
             if requester.and_then(|it| it.take_if(|it| it.sentences.is_closed())).is_some() {
                 inner.observer.end_wish(cluster);
             }
-            inner.observer.add_to(&mut view, cluster);
+            if let Err(panic) = contain::call(|| inner.observer.add_to(&mut view, cluster)) {
+                inner.note_panic(cluster, None, &panic);
+                let panics = inner.observer.notes(cluster, view.now).panics.clone();
+                view.clusters.insert(cluster.clone(), ClusterView { panics, ..Default::default() });
+            }
             if count % COPIED == 0 {
                 drop(inner);
                 std::thread::yield_now();
@@ -628,7 +671,7 @@ impl Live {
     }
 
     fn held(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().expect("no panic while held")
+        self.inner.lock().unpoisoned()
     }
 
     /// [`Live::wish`], with a second channel that gets the refusals before the first gets their sentence.

@@ -10,7 +10,7 @@ use self::mock::{Mocks, account};
 use super::local::{Local, wait};
 
 pub mod mock;
-mod packet;
+pub mod packet;
 mod statement;
 
 /// What is played, and under which conditions.
@@ -56,13 +56,14 @@ fn definition(mocks: &Mocks, cluster: usize, policy: &str) -> String {
         )
     });
     format!(
-        "name = \"{}\"\nmode = \"quorum\"\nacks = 1\nadmin_account = \"conclave\"\n{}[policy]\n{policy}",
+        "name = \"{}\"\nmode = \"quorum\"\nacks = 1\nadmin_account = \"conclave\"\n{}[policy]\n\
+         assume = [\"kill_signal\", \"transactional_tables\"]\n{policy}",
         name(cluster),
         servers.collect::<String>()
     )
 }
 
-fn clusters(status: &Value) -> impl Iterator<Item = &Value> {
+pub fn clusters(status: &Value) -> impl Iterator<Item = &Value> {
     status["clusters"].as_array().into_iter().flatten()
 }
 
@@ -154,7 +155,7 @@ impl Storm {
     }
 
     /// Kills the primaries and waits for new ones.
-    fn strike(self, mocks: &Mocks) -> Vec<Duration> {
+    pub fn strike(self, mocks: &Mocks) -> Vec<Duration> {
         (0..self.losers).for_each(|cluster| mocks.kill(cluster, 0));
         wait("new primaries that take writes", || {
             (0..self.losers).all(|cluster| mocks.writable(cluster).len() == 1)

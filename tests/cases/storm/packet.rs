@@ -53,8 +53,8 @@ pub fn table<const N: usize>(row: Option<[(&str, String); N]>) -> Reply {
     table_of(row.map(|row| row.map(|(name, value)| (name, Some(value)))))
 }
 
-/// Greets a client and lets it in, whoever it says it is.
-pub async fn greet(stream: &mut Stream, id: u32, version: &str) -> io::Result<()> {
+/// The server's first packet.
+pub fn greeting(id: u32, version: &str, plugin: &str) -> Vec<u8> {
     let mut body = vec![10];
     body.extend(version.as_bytes());
     body.push(0);
@@ -66,9 +66,14 @@ pub async fn greet(stream: &mut Stream, id: u32, version: &str) -> io::Result<()
     body.extend(&CAPABILITIES.to_le_bytes()[2..]);
     body.push(21);
     body.extend([0; 10]);
-    body.extend(b"saltsaltsalt\0mysql_native_password\0");
+    body.extend(format!("saltsaltsalt\0{plugin}\0").bytes());
+    body
+}
+
+/// Greets a client, and accepts any login.
+pub async fn greet(stream: &mut Stream, id: u32, version: &str) -> io::Result<()> {
     let mut out = Vec::new();
-    push(&mut out, &mut 0, &body);
+    push(&mut out, &mut 0, &greeting(id, version, "mysql_native_password"));
     stream.write_all(&out).await?;
     let (number, _) = read(stream).await?;
     let mut out = Vec::new();

@@ -11,6 +11,8 @@ use serde_json::Value;
 
 use super::stand::{self, SOON};
 
+mod repeated;
+
 const CHECKOUT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// Runs `$1` in root's home, beside the host's systemd.
@@ -61,11 +63,14 @@ impl Drop for Logs {
     }
 }
 
-#[test]
-fn tutorial_leads_from_the_debian_package_to_a_failover_and_a_rejoin() {
+fn lab() -> (Lab, Vec<Process>) {
     let lab = Lab::up(LabSpec { managers: 0, start_mysqld: false, ..LabSpec::default() }).unwrap();
-    let _systemds: Vec<Process> = lab.servers().iter().map(|host| boot(&lab, host)).collect();
-    let hosts = Logs(lab.servers());
+    let systemds = lab.servers().iter().map(|host| boot(&lab, host)).collect();
+    (lab, systemds)
+}
+
+/// Runs the page's commands on db1, and returns their output.
+fn follow_page(hosts: &Logs) -> String {
     let db1 = &hosts.0[0];
     let mut package = Command::new(format!("{CHECKOUT}/deploy/package.sh"));
     // The variable lets the case run with the static binary of deploy/package.sh.
@@ -101,6 +106,15 @@ fn tutorial_leads_from_the_debian_package_to_a_failover_and_a_rejoin() {
         println!("[{:.1?}] # {block}{output}", began.elapsed());
         printed += &output;
     }
+    printed
+}
+
+#[test]
+fn tutorial_leads_from_the_debian_package_to_a_failover_and_a_rejoin() {
+    let (lab, _systemds) = lab();
+    let hosts = Logs(lab.servers());
+    let db1 = &hosts.0[0];
+    let printed = follow_page(&hosts);
 
     let primary = cluster(db1)["primary"].as_str().unwrap().to_owned();
     assert_ne!(primary, "db1");

@@ -39,6 +39,8 @@ pub(crate) struct Product {
     pub suite: &'static str,
     /// Debian packages of server and clients.
     pub packages: &'static [&'static str],
+    /// Packages that are unpacked without their dependencies, for their plugins.
+    pub extras: &'static [&'static str],
     /// How the names of its programs begin; no other is kept.
     pub programs: &'static [&'static str],
 }
@@ -48,6 +50,7 @@ pub(crate) const MYSQL: Product = Product {
     title: "MySQL 9.7",
     suite: "sid",
     packages: &["mysql-server-core", "mysql-client-core"],
+    extras: &[],
     programs: &["my", "ibd2sdi", "innochecksum"],
 };
 
@@ -137,7 +140,8 @@ impl Install {
     pub(crate) fn fetch(&self, product: &Product) -> Result<()> {
         let prefix = self.cache.join(product.folder);
         let done = prefix.join(".done");
-        if done.exists() {
+        let extras = product.extras.join(" ");
+        if fs::read_to_string(&done).is_ok_and(|found| found == extras) {
             return Ok(());
         }
         eprintln!("conclave-lab: installing {} into {}", product.title, prefix.display());
@@ -151,7 +155,7 @@ impl Install {
         relink(&part, &prefix)?;
         let _ = fs::remove_dir_all(&debs);
         fs::rename(&part, &prefix).context(|| "move the installation in place".into())?;
-        fs::write(&done, b"").context(|| format!("write {}", done.display()))
+        fs::write(&done, extras).context(|| format!("write {}", done.display()))
     }
 
     /// Writes an apt configuration that shares nothing with the machine's, and fetches the lists.
@@ -203,7 +207,7 @@ impl Install {
         let _ = fs::remove_dir_all(&debs);
         fs::create_dir_all(&debs).context(|| format!("make {}", debs.display()))?;
         let mut download = apt_get(apt_conf);
-        download.args(["-qq", "download"]).args(packages).current_dir(&debs);
+        download.args(["-qq", "download"]).args(packages).args(product.extras).current_dir(&debs);
         run(&format!("download {}", product.title), &mut download)?;
         Ok(debs)
     }

@@ -24,6 +24,7 @@ const NEWEST: Product = Product {
     title: "MariaDB",
     suite: "sid",
     packages: &["mariadb-server-core", "mariadb-client-core", "mariadb-client"],
+    extras: &["mariadb-server"],
     programs: &["maria", "my_print_defaults", "resolveip"],
 };
 
@@ -112,6 +113,7 @@ pub fn up_replicated(spec: LabSpec) -> Result<Lab> {
 /// As [`up_replicated`].
 pub fn up_semi_sync(mut spec: LabSpec) -> Result<Lab> {
     spec.my_cnf.insert(0, "rpl_semi_sync_slave_kill_conn_timeout=1".into());
+    spec.my_cnf.insert(0, "gtid_strict_mode=ON".into());
     let lab = up(spec)?;
     lab.host("db1")?.sql("SET GLOBAL rpl_semi_sync_master_enabled = ON")?;
     for replica in &lab.servers()[1..] {

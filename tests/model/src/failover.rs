@@ -443,6 +443,7 @@ impl State {
             }
             SqlAction::SetSemiSyncReplica { on } => server.acknowledges = *on,
             SqlAction::SetSemiSyncSource { on, .. } => server.waits = *on,
+            SqlAction::EndWaits => server.waits = false,
             SqlAction::SetWritable => server.is_writable = true,
             SqlAction::SetReadOnly | SqlAction::CloseForWrites { .. } => server.is_writable = false,
             SqlAction::StartApplier
@@ -558,6 +559,8 @@ impl State {
                 wait_no_replica: true,
                 has_fallen_back: false,
                 waiting: 0,
+                connected: None,
+                has_old_names: false,
             }),
         }
     }
@@ -611,6 +614,7 @@ impl State {
             cannot_commit: false,
             is_unarmed: false,
             unarmed_age: None,
+            committed: Default::default(),
             lacks: Default::default(),
             routes: BTreeSet::new(),
         };

@@ -522,6 +522,7 @@ fn told(command: &Command) -> String {
         Command::Pause { .. }
         | Command::LearnFiles { .. }
         | Command::LearnDuties { .. }
+        | Command::LearnTraits { .. }
         | Command::Resume { .. }
         | Command::ApplyDefinition { .. }
         | Command::RemoveCluster { .. }

@@ -230,7 +230,8 @@ impl Ctx {
             let Some(warden) = world.warden(ix, run) else { return };
             let backing = Backing::Watchdog { name: "/dev/watchdog".into() };
             let (lease, has_closed) = (warden.keeper.terms(), warden.keeper.has_closed());
-            let guard = Guard { run: run.to_string(), lease, backing, has_closed };
+            let guard =
+                Guard { run: run.to_string(), lease, backing, has_closed, keeps_waits: false };
             let (stops, closed_in) = (warden.is_leaving, warden.keeper.closed_in());
             (leader, Question { guard, stops, closed_in })
         };

@@ -2,8 +2,8 @@
 
 use conclave_core::{
     model::{
-        Amount, ClusterName, DiskLog, GtidSet, Known, Micros as Span, Mono, ServerFacts, StepId,
-        Survey, Token, Trail,
+        Amount, ClusterName, DiskLog, GtidSet, Inventory, Known, Micros as Span, Mono, ServerFacts,
+        StepId, Survey, Token, Trail,
     },
     ports::{
         Brought, Clock, Consensus, Done, Logs, Mysql, NotBrought, Place, PortError, Ports,
@@ -196,6 +196,18 @@ impl Mysql for SimPorts {
     }
 
     /// Nobody is ever busy for long.
+    /// The simulated servers have no tables.
+    async fn inventory(
+        &self,
+        place: &Place,
+        _: &GtidSet,
+        deadline: Mono,
+    ) -> Result<Inventory, PortError> {
+        self.look(place, deadline)
+            .await
+            .map(|_| Inventory { is_complete: true, ..Inventory::default() })
+    }
+
     async fn survey(&self, place: &Place, deadline: Mono) -> Result<Survey, PortError> {
         self.look(place, deadline).await.map(|_| Survey::default())
     }

@@ -629,6 +629,8 @@ impl Server {
                 wait_no_replica: true,
                 has_fallen_back: false,
                 waiting: self.waits.len() as u32,
+                connected: None,
+                has_old_names: false,
             }),
         }
     }

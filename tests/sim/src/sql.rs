@@ -389,6 +389,11 @@ impl World {
                 self.servers[at].set_log_sync(*change);
                 Ok(())
             }
+            // The simulated clients have no privileges, so `offline_mode` has disconnected them all.
+            SqlAction::EndWaits => {
+                self.servers[at].set_semi_source(false, 0);
+                Ok(())
+            }
             SqlAction::AllowRebuild => {
                 self.servers[at].super_read_only = false;
                 Ok(())

@@ -181,6 +181,7 @@ pub(super) fn verb(action: &SqlAction, named: impl Fn(&str, &str) -> String) -> 
         | SqlAction::SetOffline { .. }
         | SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
+        | SqlAction::EndWaits
         | SqlAction::ApplyRescued { .. }
         | SqlAction::DropRescued
         | SqlAction::Renumber { .. }

@@ -16,7 +16,7 @@ pub(super) const LIST: &str = "SHOW BINARY LOGS; SELECT @@log_bin_basename AS ba
 /// which would sort the rows of a longer log by their codes.
 /// **Source:** MySQL manual, "The error_log Table"; error reference for the codes.
 pub(super) const MARKS: &str = "SELECT ERROR_CODE AS code FROM performance_schema.error_log \
-    WHERE CONCAT(ERROR_CODE) IN ('MY-010116', 'MY-010931', 'MY-013172')";
+    WHERE CONCAT(ERROR_CODE) IN ('MY-010116', 'MY-010931', 'MY-013172', 'MY-011153')";
 
 /// A binary log file as it is listed.
 #[derive(Debug, PartialEq, Eq)]
@@ -80,9 +80,10 @@ pub(super) fn marks(sets: &[Vec<Row>]) -> Result<Vec<LogMark>, Odd> {
         "MY-010116" => Ok(LogMark::Starting),
         "MY-010931" => Ok(LogMark::Ready),
         "MY-013172" => Ok(LogMark::ShutdownAsked),
-        other => Err(Odd(format!(
-            "the error log query asked for three error codes and returned {other}"
-        ))),
+        "MY-011153" => Ok(LogMark::TimedOut),
+        other => {
+            Err(Odd(format!("the error log query asked for four error codes and returned {other}")))
+        }
     };
     sets.first().into_iter().flatten().map(of_row).collect()
 }

@@ -43,7 +43,7 @@ const STATE: &str = "SELECT @@version AS version, \
     SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', 'Rpl_semi_sync_master_clients', \
     'Rpl_semi_sync_master_wait_sessions', 'Rpl_semi_sync_slave_status', \
      'Rpl_semi_sync_master_status', 'Com_start_slave', 'Com_stop_slave', 'Com_start_all_slaves', \
-     'Com_stop_all_slaves', 'Rpl_status')";
+     'Com_stop_all_slaves', 'Rpl_status', 'Com_kill')";
 
 /// The options of a connection that filter by GTID domain, and their columns in the status.
 const DOMAIN_FILTERS: [(&str, &str); 2] = [
@@ -102,6 +102,7 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
         conditions: Conditions {
             applier_ids: appliers.split(',').filter_map(|id| id.parse().ok()).collect(),
             truncates_binlog: status("Rpl_status").is_ok_and(|role| role != "AUTH_MASTER"),
+            kills: status("Com_kill").ok().and_then(|count| count.parse().ok()),
             ..Conditions::default()
         },
         rescued_to: None,
@@ -120,6 +121,8 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
             after_sync: row.text("wait_point")?.eq_ignore_ascii_case("AFTER_SYNC"),
             wait_no_replica: row.flag("wait_no_replica")?,
             has_fallen_back: false,
+            has_old_names: false,
+            connected: None,
             waiting: count("Rpl_semi_sync_master_wait_sessions")?,
         }),
     };
@@ -265,6 +268,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         | SqlAction::SetOffline { .. }
         | SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
+        | SqlAction::EndWaits
         | SqlAction::AllowRebuild
         | SqlAction::SetLogSync { .. }
         | SqlAction::Clone { .. }
@@ -347,6 +351,7 @@ pub(super) fn list_clients(admin: &str) -> String {
         "SELECT p.ID AS id, p.USER AS account, p.HOST AS host, p.COMMAND AS command, \
          p.TIME AS seconds FROM information_schema.processlist p WHERE p.ID <> CONNECTION_ID() \
          AND p.USER NOT IN ('system user', 'event_scheduler', 'unauthenticated user', {}) \
+         AND COALESCE(p.STATE, '') NOT LIKE IF(@@version LIKE '%MariaDB%', 'Waiting for semi-sync ACK%', '-') \
          AND p.COMMAND NOT LIKE 'Binlog Dump%' AND p.COMMAND NOT IN ('Daemon', 'Killed'); \
          SELECT trx_mysql_thread_id AS id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) AS seconds \
          FROM information_schema.innodb_trx WHERE trx_mysql_thread_id > 0; \

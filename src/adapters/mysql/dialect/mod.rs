@@ -10,16 +10,18 @@ mod mariadb;
 mod mysql8;
 mod older;
 mod places;
+pub(super) mod premises;
 mod receiver;
 pub(super) mod receiver8;
 mod release;
+pub(super) mod release_waits;
 mod sessions8;
 mod settings;
 mod terms;
 
 pub(super) use self::{
     mysql8::options as link_options,
-    release::Dialect,
+    release::{Age, Dialect},
     terms::{Link, Terms, quote},
 };
 
@@ -34,10 +36,25 @@ use conclave_core::{
 };
 use mysql_async::Row;
 
-use self::release::Age;
 use super::reply::{Named, Naming, Odd, Plugins, Seldom, Wide};
 
 impl Dialect {
+    /// The variable that enables the source's side of semi-sync, and its name under the old plugin.
+    pub(super) fn source_switch(self) -> [&'static str; 2] {
+        const OLD: &str = "rpl_semi_sync_master_enabled";
+        match self {
+            Dialect::Mysql8 { .. } => ["rpl_semi_sync_source_enabled", OLD],
+            Dialect::Older(_) | Dialect::MariaDb => [OLD, OLD],
+        }
+    }
+    /// Asks for the accounts that can write through `read_only`. `None`: the release boots with `super_read_only`.
+    pub(super) fn ask_privileged(self, version: (u16, u16, u16)) -> Option<String> {
+        match self {
+            Dialect::Mysql8 { .. } => None,
+            Dialect::Older(age) => Some(premises::ask_privileged_on_older(age)),
+            Dialect::MariaDb => Some(premises::ask_privileged_on_mariadb(version)),
+        }
+    }
     /// By the version the server greets with. MariaDB greets with 10 and above, and MySQL after 9 with
     /// the year of its release, from 26 on. A look makes sure.
     ///
@@ -485,6 +502,8 @@ impl Dialect {
     }
 }
 
+#[cfg(test)]
+mod fuzz_tests;
 #[cfg(test)]
 pub(super) mod other_tests;
 #[cfg(test)]

@@ -195,7 +195,7 @@ pub(super) fn facts(
     let replies = Replies::of(sets)?;
     let row = &replies.variables;
     let known = seldom(sets)?.or(known).unwrap_or_default();
-    let Seldom { boot, skips_start, privileged, lacking } = known;
+    let Seldom { boot, is_boot_persisted, skips_start, privileged, lacking } = known;
     let inbound = replies.inbound.map(|(all, locked)| inbound(all, locked)).transpose()?;
     let uptime = replies.status("Uptime")?.unwrap_or_default();
     Ok(ServerFacts {
@@ -220,7 +220,11 @@ pub(super) fn facts(
         purged: row.value("purged")?,
         replica: replica(&replies)?,
         rescue: rescue(&replies)?,
-        conditions: Default::default(),
+        conditions: conclave_core::model::Conditions {
+            is_boot_persisted,
+            is_skip_persisted: skips_start.is_some(),
+            ..Default::default()
+        },
         rescued_to: None,
         settings: Default::default(),
         log_end: None,
@@ -229,11 +233,17 @@ pub(super) fn facts(
     })
 }
 
+/// The highest value of `max_connections`.
+const MOST_CONNECTIONS: usize = 100_000;
+
 pub(super) fn inbound(connected: &[Row], locked: &[Row]) -> Result<Inbound, Odd> {
     let mut out = Inbound::default();
     for row in connected.iter().map(Named) {
         let account = row.text("account")?;
         let dumps: usize = row.value("dumps")?;
+        if out.dumps.len().saturating_add(dumps) > MOST_CONNECTIONS {
+            return Err(Odd(format!("the server reports {dumps} replication connections")));
+        }
         out.dumps.extend(std::iter::repeat_n(account.clone(), dumps));
         out.connected.insert(account);
     }
@@ -260,9 +270,12 @@ pub(super) fn seldom(sets: &[Vec<Row>]) -> Result<Option<Seldom>, Odd> {
     };
     let is_on = |text: &String| ["1", "ON"].iter().any(|on| text.eq_ignore_ascii_case(on));
     let (origin, persisted) = find("super_read_only")?;
-    let (plain_origin, _) = find("read_only")?;
+    let (plain_origin, plain) = find("read_only")?;
+    // A persisted `read_only = OFF` switches `super_read_only` off at the next start.
+    let persisted = plain.filter(|text| !is_on(text)).or(persisted);
     let is_dynamic = origin == "DYNAMIC" || plain_origin == "DYNAMIC";
     let is_read_only = replies.variables.flag("super_read_only")?;
+    let is_boot_persisted = persisted.is_some();
     let boot = match (persisted, is_dynamic) {
         (Some(text), _) if is_on(&text) => Boot::ReadOnly,
         (Some(_), _) => Boot::Open,
@@ -279,7 +292,13 @@ pub(super) fn seldom(sets: &[Vec<Row>]) -> Result<Option<Seldom>, Odd> {
     let own: BTreeSet<&str> = own.iter().flat_map(|line| global(line)).collect();
     let has = |wanted: &str| ["ALL PRIVILEGES", "SUPER", wanted].iter().any(|it| own.contains(it));
     let lacking = NEEDED.into_iter().filter(|wanted| !has(wanted)).map(str::to_owned).collect();
-    Ok(Some(Seldom { boot, skips_start: persisted.as_ref().map(is_on), privileged, lacking }))
+    Ok(Some(Seldom {
+        boot,
+        is_boot_persisted,
+        skips_start: persisted.as_ref().map(is_on),
+        privileged,
+        lacking,
+    }))
 }
 
 /// The privileges for the whole server in a line of `SHOW GRANTS`.
@@ -293,7 +312,8 @@ fn semi_sync(replies: &Replies<'_>, asked: Plugins) -> Result<Option<SemiSync>, 
         return Ok(None);
     }
     let row = &replies.variables;
-    let mut seen = SemiSync::default();
+    let has_old_names = asked.source.or(asked.replica) == Some(Naming::Old);
+    let mut seen = SemiSync { has_old_names, ..SemiSync::default() };
     if let Some(naming) = asked.source {
         let [clients, waiting] = match naming {
             Naming::Today => ["Rpl_semi_sync_source_clients", "Rpl_semi_sync_source_wait_sessions"],
@@ -544,6 +564,7 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         }
         SqlAction::CloseForWrites { .. }
         | SqlAction::CutClients
+        | SqlAction::EndWaits
         | SqlAction::WriteMarker { .. }
         | SqlAction::ChangeChannel { .. }
         | SqlAction::StopScheduler

@@ -353,6 +353,7 @@ impl Age {
             }
             SqlAction::SetWritable => Some("SET GLOBAL read_only = OFF".into()),
             SqlAction::SetReadOnly => Some(self.read_only().into()),
+            SqlAction::AllowRebuild => is_later.then(|| "SET GLOBAL super_read_only = OFF".into()),
             SqlAction::SetOffline { on: wanted } => {
                 is_later.then(|| format!("SET GLOBAL offline_mode = {}", on(wanted)))
             }
@@ -365,7 +366,7 @@ impl Age {
             | SqlAction::ForgetSource
             | SqlAction::CloseForWrites { .. }
             | SqlAction::CutClients
-            | SqlAction::AllowRebuild
+            | SqlAction::EndWaits
             | SqlAction::SetLogSync { .. }
             | SqlAction::Clone { .. }
             | SqlAction::WriteMarker { .. }

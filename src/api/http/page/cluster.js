@@ -2,7 +2,7 @@
 
 import { pause, switchover } from "./actions.js";
 import { api, badge, clusterPath, el, FAULTS, note, reason, show } from "./base.js";
-import { groupNotes, isDown, isProtected } from "./overview.js";
+import { groupNotes, isAtRisk, isDown, isProtected } from "./overview.js";
 import { pastAttempt, runningAttempt } from "./timeline.js";
 
 const SEMI_SYNC = { source: "semi-sync source", replica: "semi-sync replica", off: "asynchronous", absent: "asynchronous" };
@@ -86,6 +86,8 @@ function verdict(cluster, status) {
   if (isDown(cluster)) return note("critical", el("b", {}, `${cluster.primary} is down.`), " No failover has started.");
   if (!isProtected(cluster, status)) return note("critical", el("b", {}, "Not protected."), " No failover would follow if the primary died now.");
   const outlook = ` If ${cluster.primary} dies now, ${cluster.forecasts[0].to} becomes the primary.`;
+  const danger = cluster.guarantees_left?.includes("one_primary") ? ", but leaves one primary" : " or leave two primaries";
+  if (isAtRisk(cluster)) return note("warning", el("b", {}, "At risk."), outlook, ` That failover could lose writes${danger}.`);
   const unsurvived = cluster.forecasts.filter((it) => !it.to).map((it) => FAULTS[it.code] ?? it.fault);
   if (unsurvived.length === 0) return note("ok", el("b", {}, "Protected."), outlook);
   return note("warning", el("b", {}, "Partly protected."), outlook, ` No failover would follow if ${unsurvived.join(", or if ")}.`);

@@ -11,6 +11,9 @@ const sortKey = (cluster) => cluster.name.toLowerCase().replace(/\d+/g, (digits)
 export const isProtected = (cluster, status) =>
   !status.notice && status.group.health !== "critical" && !isDown(cluster) && cluster.forecasts.some((it) => it.code === "process" && it.to);
 
+// At risk: a failover would follow, but a premise of its guarantees is false or unchecked.
+export const isAtRisk = (cluster) => cluster.risks?.length > 0;
+
 export const isDown = (cluster) => cluster.problems.some((it) => it.code === "problem.primary_down");
 
 export const groupNotes = (status) => [status.notice && note("critical", status.notice), status.group.warnings.map((it) => note("warning", it))];
@@ -18,7 +21,7 @@ export const groupNotes = (status) => [status.notice && note("critical", status.
 function row(cluster, status) {
   const outcome = (code) => {
     const to = !status.notice && cluster.forecasts.find((it) => it.code === code)?.to;
-    return el("td", { class: code === "process" ? false : "wide" }, to ? badge("ok", `→ ${to}`) : badge("critical", "no failover"));
+    return el("td", { class: code === "process" ? false : "wide" }, to ? badge(isAtRisk(cluster) ? "warning" : "ok", `→ ${to}`) : badge("critical", "no failover"));
   };
   const link = el("a", { href: `#/${new URLSearchParams({ cluster: cluster.name })}`, "data-key": cluster.name }, cluster.name);
   return el("tr", {},
@@ -41,11 +44,12 @@ export function overview() {
     const rank = (it) => ORDER.indexOf(it.health) * 2 + Number(isProtected(it, status));
     const all = [...status.clusters].sort((a, b) => rank(a) - rank(b) || (sortKey(a) < sortKey(b) ? -1 : 1));
     const open = all.filter((it) => !isProtected(it, status)).length;
-    const count = open || all.filter((it) => it.forecasts.some((forecast) => !forecast.to)).length;
-    const degree = open ? "not " : count ? "partly " : "";
+    const risky = all.filter(isAtRisk).length;
+    const count = open || risky || all.filter((it) => it.forecasts.some((forecast) => !forecast.to)).length;
+    const state = open ? "not protected" : risky ? "at risk" : count ? "partly protected" : "protected";
     if (all.length === 0) show(title, "No cluster is defined");
-    else if (all.length === 1) show(title, `${all[0].name} is ${degree}protected`);
-    else if (degree) show(title, `${count} of ${all.length} clusters ${count === 1 ? "is" : "are"} ${degree}protected`);
+    else if (all.length === 1) show(title, `${all[0].name} is ${state}`);
+    else if (count) show(title, `${count} of ${all.length} clusters ${count === 1 ? "is" : "are"} ${state}`);
     else show(title, `All ${all.length} clusters are protected`);
     show(notes, groupNotes(status), all.length === 0 && note("unknown", "Add a cluster with: conclave cluster apply FILE"));
     show(rows, all.filter((it) => it.name.toLowerCase().includes(filter.value.trim().toLowerCase())).map((it) => row(it, status)));

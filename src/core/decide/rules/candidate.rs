@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    backlog, chain, durability, errant, filter, forgetful, lag, mariadb, places, readiness,
-    requirement, rescue,
+    backlog, chain,
+    check::{self, Effect, Subject},
+    durability, errant, filter, forgetful, lag, places, readiness, requirement, rescue, traits,
 };
 use crate::{
     decide::{case::Case, view::ClusterView},
     model::{
-        Applier, Attempt, Family, GtidSet, Hindrance, LinkOptions, Mode, PromotionRule, Ranked,
-        ServerDefinition, ServerFacts, ServerName,
+        Attempt, GtidSet, Hindrance, LinkOptions, Mode, PromotionRule, Ranked, ServerDefinition,
+        ServerFacts, ServerName,
     },
     state::{ClusterState, GroupState, Member, Standing},
 };
@@ -91,6 +92,9 @@ pub fn rank(
             is_eligible: std::cmp::Reverse(true),
             is_wanted: std::cmp::Reverse(wanted == Some(&server.name)),
             was_replaced: cluster.was_replaced(&server.name),
+            may_tear: cluster.attempt.is_some()
+                && facts.is_some_and(|it| it.conditions.has_partial_transaction)
+                && traits::of(case, &server.name).tables.is_none_or(|it| !it.is_empty()),
             is_errant: own.is_some(),
             is_purged,
             is_blocked: hindrances
@@ -150,7 +154,7 @@ pub fn rank(
         );
         rows.push((keys, Ranked { server: server.name.clone(), against, keys: named }));
     }
-    prefer_clean(cluster.definition.mode, &tolerated, &mut rows);
+    prefer_clean(case, &tolerated, &mut rows);
     rows.sort_by(|a, b| a.0.cmp(&b.0));
     let best = rows.iter().find(|(_, ranked)| ranked.against.is_empty());
     let levels_all = best.is_some_and(|(keys, _)| keys.is_forgetful);
@@ -169,8 +173,9 @@ pub fn rank(
 }
 
 /// Rules out the servers with errant transactions if a clean one is eligible. Outside mode `quorum` an operator
-/// may still ask for one.
-fn prefer_clean(mode: Mode, tolerated: &errant::Errant, rows: &mut [(Keys, Ranked)]) {
+/// may still ask for one. In mode `quorum` only an operator can have errant row changes replayed on the other servers.
+fn prefer_clean(case: Case<'_>, tolerated: &errant::Errant, rows: &mut [(Keys, Ranked)]) {
+    let mode = case.cluster.definition.mode;
     let has_clean = rows.iter().any(|(keys, _)| keys.is_eligible.0 && !keys.is_errant);
     for (keys, ranked) in rows.iter_mut().filter(|(keys, _)| keys.is_eligible.0) {
         let Some(own) = tolerated.get(&ranked.server) else { continue };
@@ -178,6 +183,14 @@ fn prefer_clean(mode: Mode, tolerated: &errant::Errant, rows: &mut [(Keys, Ranke
         if has_clean && (!keys.is_wanted.0 || mode == Mode::Quorum) {
             keys.is_eligible.0 = false;
             ranked.against.push(sentence);
+        } else if mode == Mode::Quorum
+            && !keys.is_wanted.0
+            && errant::may_change_rows(case, &ranked.server, own)
+        {
+            keys.is_eligible.0 = false;
+            ranked.against.push(format!(
+                "{sentence} may change rows, and its replicas would replay them (--to overrides this)"
+            ));
         } else {
             ranked.keys.insert(0, format!("warning: {sentence}"));
         }
@@ -208,6 +221,8 @@ fn target(
 struct Keys {
     is_eligible: std::cmp::Reverse<bool>,
     is_wanted: std::cmp::Reverse<bool>,
+    /// Its applier has begun a transaction that it will never finish, and may be unable to roll that back.
+    may_tear: bool,
     /// It has errant transactions.
     is_errant: bool,
     /// Its binary log no longer holds all of them, so no replica could follow it.
@@ -258,6 +273,9 @@ impl Keys {
             out.push("requested by the operator".into());
         }
         out.extend(self.was_replaced.then(|| "ranked last because its promotion was stuck".into()));
+        out.extend(
+            self.may_tear.then(|| "ranked last because it may keep half of a statement".into()),
+        );
         if self.refuses {
             out.push("ranked last because the admin account lacks privileges there".into());
         }
@@ -366,38 +384,14 @@ fn reasons_against(
         out.push(format!("errant transactions {errant}"));
     }
     if let Some(facts) = facts {
-        if !facts.can_be_followed() {
-            out.push(
-                "log_bin or log_replica_updates is off, so no server could replicate from it"
-                    .into(),
-            );
-        }
-        let has_source = facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.has_source);
-        match (cluster.definition.mode, facts.family()) {
-            (Mode::Quorum, Family::MariaDb) => {
-                out.extend(mariadb::no_quorum(&cluster.definition, facts).map(str::to_owned));
-            }
-            (Mode::Quorum, Family::Mysql) if !has_source => out.push(
-                "the semi-sync source plugin is not installed, so its commits could not wait for \
-                 acknowledgements"
-                    .into(),
-            ),
-            (Mode::Quorum | Mode::Fenced | Mode::BestEffort, _) => {}
-        }
+        let subject = Subject::by_own_answer(cluster, server, facts);
+        let unmet = check::unmet(subject, |it| it.effect == Effect::Excludes);
+        out.extend(unmet.into_iter().map(|it| it.need.what));
         let is_comparable = facts.goes_by_place()
             && cluster.definition.mode != Mode::Quorum
             && received.is_some_and(GtidSet::is_of_places);
         if facts.has_no_gtids() && !is_comparable {
             out.push("gtid_mode is off".into());
-        }
-        let delay = facts.replica.as_ref().map_or(0, |replica| replica.delay_seconds);
-        if delay > 0 {
-            out.push(format!("it is a delayed replica (SOURCE_DELAY = {delay})"));
-        }
-        let applier = facts.replica.as_ref().map(|replica| &replica.applier);
-        let applier = applier.filter(|it| !(facts.goes_by_place() && it.is_cut_short()));
-        if let Some(Applier::Broken { code, text }) = applier {
-            out.push(format!("{} {code}: {text}", Applier::STOPPED));
         }
     }
     out
@@ -488,10 +482,8 @@ fn errants(
     let primaries: BTreeSet<_> = cluster.regimes.iter().map(|regime| &regime.primary).collect();
     let uuids: Vec<&str> =
         primaries.iter().filter_map(|name| cluster.members.get(*name)?.uuid.as_deref()).collect();
-    let seen_on_primaries = primaries.iter().filter_map(|name| {
-        let look = view.observations.get(*name)?;
-        Some(&look.seen.as_ref().ok()?.executed)
-    });
+    let seen_on_primaries =
+        primaries.iter().filter_map(|name| Some(&view.last_facts(name)?.executed));
     let bases = cluster.regimes.iter().map(|regime| &regime.base);
     let known = GtidSet::union_of(seen_on_primaries.chain(bases));
     let is_member = |name: &ServerName| {

@@ -3,6 +3,7 @@
 //! A replica follows its nearest declared relay that works, or else the primary. It leaves a relay soon after the relay
 //! has failed, and returns only when the relay has been healthy for a while.
 
+pub use super::check::unfit_relay;
 use super::member;
 use crate::{
     decide::{case::Case, view::ClusterView},
@@ -121,19 +122,6 @@ pub fn path<'a>(case: Case<'a>, server: &ServerName) -> Option<Vec<&'a ServerNam
         relays.push(source);
     }
     None
-}
-
-/// Why a server cannot serve as a relay, as the setting that it needs.
-pub fn unfit_relay(facts: &ServerFacts) -> Option<&'static str> {
-    let link = facts.replica.as_ref();
-    let faults = [
-        (facts.goes_by_place(), "gtid_mode = ON"),
-        (facts.not_logging().is_some(), "log_bin and log_replica_updates"),
-        (link.is_some_and(|it| !it.filters.is_empty()), "no replication filters"),
-        (!facts.settings.binlog_filters.is_empty(), "no binlog filters"),
-        (link.is_some_and(|it| it.delay_seconds > 0), "no SOURCE_DELAY"),
-    ];
-    faults.into_iter().find_map(|(is_so, need)| is_so.then_some(need))
 }
 
 /// The relay of `server` that filters rows out. `server` then has the GTIDs of those rows, but not the rows.

@@ -202,17 +202,22 @@ fn why_not(run: &Run, later: usize, suspicion: &Suspicion, trail: &Trail) -> Opt
              written to a file), so a shutdown cannot be ruled out",
         );
     };
-    match was_shut_down(marks, later) {
+    match marks_of_run(marks, later) {
         None => Some("its error log does not reach back to the mysqld process that wrote them"),
-        Some(true) => Some("its error log shows a shutdown, which returns OK to waiting commits"),
-        Some(false) => None,
+        Some(marks) if marks.contains(&LogMark::ShutdownAsked) => {
+            Some("its error log shows a shutdown, which returns OK to waiting commits")
+        }
+        Some(marks) if marks.contains(&LogMark::TimedOut) => {
+            Some("its error log shows a semi-sync timeout, which returns OK to waiting commits")
+        }
+        Some(_) => None,
     }
 }
 
-/// Whether a shutdown was asked for since the run that had `later` runs after it let clients in, up
+/// The marks since the run that had `later` runs after it let clients in, up
 /// to the start of the present run. A start that failed early may have left no file and no
 /// `Ready`: then this looks further back than needed, never less far.
-fn was_shut_down(marks: &[LogMark], later: usize) -> Option<bool> {
+fn marks_of_run(marks: &[LogMark], later: usize) -> Option<&[LogMark]> {
     let at = |mark: LogMark| move |(at, found): (usize, &LogMark)| (*found == mark).then_some(at);
     let mut ready = marks.iter().enumerate().rev().filter_map(at(LogMark::Ready));
     let from = ready.nth(later)?;
@@ -221,5 +226,5 @@ fn was_shut_down(marks: &[LogMark], later: usize) -> Option<bool> {
         0 => marks.len(),
         1.. => last_start.filter(|until| *until > from)?,
     };
-    Some(marks[from..until].contains(&LogMark::ShutdownAsked))
+    Some(&marks[from..until])
 }

@@ -3,7 +3,22 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::{GtidSet, Regime, ServerName};
+use crate::{
+    decide::case::Case,
+    model::{GtidSet, Regime, ServerName},
+};
+
+/// The last guard, which needs no history: the primary's own transactions that any manager saw committed. A new primary
+/// must get all of them.
+pub fn committed(case: Case<'_>) -> GtidSet {
+    let Case { cluster, seen, .. } = case;
+    let Some(regime) = cluster.regime() else { return GtidSet::empty() };
+    let opening = cluster.attempt.as_ref().map(|attempt| &attempt.opening.tally);
+    let tallies = seen.tally.iter().chain(opening).filter(|tally| tally.primary == regime.primary);
+    let all = tallies.fold(seen.committed.clone(), |all, tally| all.union(&tally.committed()));
+    // The observations may still be those of the previous primary.
+    all.of_origins(&[super::member::known_uuid(cluster, &regime.primary).unwrap_or_default()])
+}
 
 /// `recruits` are servers whose receivers were read back as stopped.
 ///

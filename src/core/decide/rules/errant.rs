@@ -1,12 +1,13 @@
 //! Which errant transactions a failover or switchover tolerates.
 //!
 //! A clean replica is always promoted first. Without one, a replica with errant transactions is promoted, and its
-//! replicas execute them. In mode `quorum` such a replica acknowledges commits only if the clean ones are too few.
+//! replicas execute them. In mode `quorum` that needs an operator's request, unless these transactions change no row.
+//! Such a replica acknowledges commits there only if the clean ones are too few.
 //! That keeps the promise: coverage counts the transactions that an acker has received, whatever else it has.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::member;
+use super::{member, traits};
 use crate::{
     decide::case::Case,
     model::{ErrantPolicy, GtidSet, Mode, ServerFacts, ServerName},
@@ -23,6 +24,36 @@ pub(super) fn is_tolerable(case: Case<'_>, set: &GtidSet) -> bool {
         && case.view.group.format >= GroupState::TOLERATES_ERRANT
         && set.is_exact()
         && !set.is_of_places()
+}
+
+/// Whether a statement from a binary log is sure to change no row of an application.
+pub fn changes_no_row(statement: &str) -> bool {
+    const HARMLESS: [&str; 15] = [
+        "FLUSH ",
+        "ANALYZE ",
+        "OPTIMIZE ",
+        "GRANT ",
+        "REVOKE ",
+        "SET PASSWORD",
+        "ALTER USER ",
+        "DROP USER ",
+        "CREATE USER ",
+        "CREATE ROLE ",
+        "CREATE DATABASE ",
+        "CREATE SCHEMA ",
+        "CREATE TABLE ",
+        "CREATE INDEX ",
+        "CREATE UNIQUE INDEX ",
+    ];
+    let upper = statement.to_ascii_uppercase();
+    let in_schema = upper.strip_prefix("USE `").and_then(|rest| rest.split_once("`; "));
+    let statement = in_schema.map_or(upper.as_str(), |(_, statement)| statement);
+    HARMLESS.iter().any(|verb| statement.starts_with(verb))
+}
+
+/// Whether some of a server's errant transactions were not read as harmless.
+pub(super) fn may_change_rows(case: Case<'_>, server: &ServerName, errant: &GtidSet) -> bool {
+    !errant.is_empty() && !errant.is_subset(&traits::of(case, server).harmless.unwrap_or_default())
 }
 
 /// The part of `errant` that is tolerated. Transactions from an outside channel never are. Neither are those of a server

@@ -13,8 +13,8 @@
 use super::{
     fault::Fault,
     lease,
-    order::{TRIES, failures, is_called_out},
-    postponement,
+    order::{TRIES, failures, is_called_out, service},
+    postponement, traits,
 };
 use crate::{
     decide::{
@@ -22,7 +22,7 @@ use crate::{
         view::{ClusterView, FRESH, View},
     },
     model::{
-        Attempt, Backing, Cause, HookCall, HostFault, Micros, Mode, Refusal, ServerName,
+        Attempt, Backing, Boot, Cause, HookCall, HostFault, Micros, Mode, Refusal, ServerName,
         StepEvidence, StepKind, StepOutcome, StepRecord,
     },
     state::ClusterState,
@@ -72,7 +72,7 @@ pub fn judge(case: Case<'_>, attempt: &Attempt) -> Fence {
     let waited = view.now.since(seen.opened_at.unwrap_or(seen.progress_at));
     let is_late = |step: &StepRecord| {
         let silent = seen.silent_hosts.get(&step.target).map(|since| view.now.since(*since));
-        let waited = match postponement::is_possible(cluster, attempt) {
+        let waited = match postponement::may_be_late(cluster, attempt) {
             true => seen.running.get(&step.id).map_or(Micros(0), |began| view.now.since(*began)),
             false => waited,
         };
@@ -216,6 +216,14 @@ fn no_lease<'a>(cluster: &'a ClusterState, server: &ServerName) -> &'a str {
     }
 }
 
+/// Whether a killed mysqld would take writes again. A server whose option files alone show that is refused only if
+/// systemd restarts it.
+fn comes_back_writable(case: Case<'_>, server: &ServerName) -> bool {
+    let traits = traits::of(case, server);
+    let is_told = case.seen.start_open.contains(server) && traits.boot != Boot::ReadOnly;
+    is_told || traits.boot == Boot::Open && traits.is_restarted_by_systemd()
+}
+
 /// Why no rung would hold: mode `fenced` opens no attempt then.
 pub fn refusal(case: Case<'_>, fault: Fault) -> Option<Refusal> {
     let Case { cluster, seen, .. } = case;
@@ -238,7 +246,8 @@ pub fn refusal(case: Case<'_>, fault: Fault) -> Option<Refusal> {
         }
         (Fault::Present | Fault::Process | Fault::ProcessAndLeader, true, Some(Ok(())) | None) => {
             let server = cluster.definition.server(primary)?;
-            if server.service.is_some() || !seen.start_open.contains(primary) {
+            if service(cluster, seen, &server.name).is_some() || !comes_back_writable(case, primary)
+            {
                 return None;
             }
             let sql = "SQL is tried only if SSH fails".to_owned();

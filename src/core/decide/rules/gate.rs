@@ -178,6 +178,11 @@ pub fn feasible(case: Case<'_>, fault: Fault, wish: Option<&Wish>) -> Vec<Refusa
         facts.is_some_and(|facts| member::is_itself(cluster, name, facts))
     };
     reached.retain(|name| !cluster.is_set_apart(name) && is_itself(name));
+    if fault == Fault::Host {
+        reached.retain(|name| {
+            !cluster.primary().is_some_and(|it| cluster.definition.share_a_host(it, name))
+        });
+    }
     let received: BTreeMap<ServerName, GtidSet> = reached
         .iter()
         .filter_map(|name| Some((name.clone(), case.facts(name)?.received())))
@@ -190,6 +195,9 @@ pub fn feasible(case: Case<'_>, fault: Fault, wish: Option<&Wish>) -> Vec<Refusa
                 let disks = readable(cluster, seen, fault);
                 let held = (&vouched, &disks);
                 out.extend(coverage_refusals(cluster, seen, &reached, &received, held));
+                if out.is_empty() {
+                    out.extend(missing_writes(case, &received, &disks));
+                }
             }
         },
         Mode::Fenced if wish.is_some_and(|wish| wish.asserted_dead) => {}
@@ -364,6 +372,31 @@ fn coverage_refusals(
         acks: regime.acks,
     });
     refusal.into_iter().collect()
+}
+
+/// Whether the reached ackers alone do not prove the acknowledged writes. The primary is then killed first, so that its
+/// binlog can be read.
+pub(super) fn needs_binlog(case: Case<'_>) -> bool {
+    let mut reached = case.reached();
+    reached.retain(|name| !case.cluster.is_set_apart(name));
+    let received = reached.iter().filter_map(|it| Some((it.clone(), case.facts(it)?.received())));
+    let held = (&vouched(case, Fault::Present), &BTreeSet::new());
+    !coverage_refusals(case.cluster, case.seen, &reached, &received.collect(), held).is_empty()
+}
+
+/// The refusal of [`coverage::committed`]. While the primary commits, each of its probes is ahead of the replicas'.
+fn missing_writes(
+    case: Case<'_>,
+    received: &BTreeMap<ServerName, GtidSet>,
+    disks: &BTreeSet<ServerName>,
+) -> Option<Refusal> {
+    let server = case.cluster.primary().filter(|it| !disks.contains(*it))?;
+    let is_over = case.seen.doubt.is_some() && dead(case, None).is_empty()
+        || case.facts(server).is_some_and(|facts| !facts.is_writable());
+    let missing =
+        is_over.then(|| coverage::committed(case).beyond(&GtidSet::union_of(received.values())))?;
+    (!missing.is_empty())
+        .then(|| Refusal::WritesMissing { server: server.clone(), gtids: missing.to_string() })
 }
 
 /// Acknowledgements that a new primary's commits will wait for.

@@ -170,6 +170,7 @@ fn cure(cluster: &ClusterState, refusal: &Refusal) -> Option<Vec<Route>> {
         }
         Refusal::NoCoverage { .. }
         | Refusal::NoCandidate { .. }
+        | Refusal::WritesMissing { .. }
         | Refusal::TooFewAckers { .. }
         | Refusal::ReplicaNeeded { .. }
         | Refusal::CandidateRefused { .. } => {

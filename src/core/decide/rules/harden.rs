@@ -11,7 +11,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::requirement::{self, Need, Remedy};
+pub use super::check::kill_signal_in as of_unit;
+use super::check::{self, Effect, Need, Remedy, Subject};
 use crate::{
     decide::{
         case::Case,
@@ -84,9 +85,12 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Hardening> {
     let Case { cluster, .. } = case;
     let of = |server: &ServerDefinition| {
         let facts = case.facts(&server.name);
-        let mut needs = requirement::of(case, server);
-        needs.extend(facts.and_then(|it| requirement::of_managers(cluster, server, it)));
-        needs.extend(facts.map(|it| requirement::beside(cluster, server, it)).unwrap_or_default());
+        let found = facts.map(|facts| {
+            let subject = Subject::of(case, server, facts);
+            [check::warnings(subject), check::unmet(subject, |it| it.effect == Effect::Hardens)]
+                .concat()
+        });
+        let needs = found.into_iter().flatten().map(|it| it.need).collect();
         let step = cluster.chores.get(&server.name);
         Hardening {
             server: server.name.clone(),
@@ -211,17 +215,6 @@ impl Hardening {
             need.remedy = Remedy::Hand { text };
         }
     }
-}
-
-/// What a server's service unit lacks, where its host was asked; `found` is systemd's answer.
-pub fn of_unit(unit: &str, found: &Result<String, String>) -> Option<Need> {
-    let (what, is_certain) = match found.as_deref() {
-        Ok("9" | "SIGKILL") => return None,
-        Ok(found) => (format!("KillSignal=SIGKILL in its unit {unit} (it is {found})"), true),
-        Err(why) => (format!("KillSignal=SIGKILL in its unit {unit} ({why})"), false),
-    };
-    let text = "-- the lines for its unit are below";
-    Some(Need { what, remedy: Remedy::Hand { text: text.into() }, is_certain })
 }
 
 fn setting(need: &Need) -> Option<Setting> {

@@ -48,5 +48,6 @@ fn may_be_started(case: Case<'_>, server: &ServerName) -> bool {
         && seen.observations.get(server).is_some_and(|look| look.seen.is_err())
         && !matches!(seen.logins.get(server), Some(Err(_)))
         && !seen.start_open.contains(server)
+        && super::traits::of(case, server).boot != crate::model::Boot::Open
         && cluster.definition.server(server).is_some_and(rejoin::can_start)
 }

@@ -1,5 +1,5 @@
-//! Puts into the agreed state what the leader has learnt from running servers: their files, and the
-//! primary's duties. A failover needs both after the server has died.
+//! Puts into the agreed state what the leader has learnt from running servers: their files, their traits, and the
+//! primary's duties. A failover needs these after the server has died.
 
 use crate::{
     decide::{
@@ -16,7 +16,7 @@ pub fn next(case: Case<'_>) -> Option<Move> {
     if case.view.group.format < GroupState::AUDITS || seen.doubt.is_some() {
         return None;
     }
-    let command = files(case.cluster, seen).or_else(|| duties(case))?;
+    let command = files(case.cluster, seen).or_else(|| traits(case)).or_else(|| duties(case))?;
     Some(Move::Propose { command: Box::new(command) })
 }
 
@@ -28,6 +28,22 @@ fn files(cluster: &ClusterState, seen: &ClusterView) -> Option<Command> {
             cluster: cluster.definition.name.clone(),
             server: server.clone(),
             files: files.clone(),
+        })
+    })
+}
+
+/// Only a manager that audits the server records its traits.
+fn traits(case: Case<'_>) -> Option<Command> {
+    let Case { view, cluster, seen } = case;
+    let members =
+        cluster.members.iter().filter(|_| view.group.format >= GroupState::CHECKS_PREMISES);
+    members.filter(|(server, _)| seen.audits.contains_key(*server)).find_map(|(server, member)| {
+        let is_itself = member.uuid.as_ref() == Some(&seen.last_facts(server)?.uuid);
+        let traits = super::traits::of(case, server);
+        (is_itself && traits != member.traits).then(|| Command::LearnTraits {
+            cluster: cluster.definition.name.clone(),
+            server: server.clone(),
+            traits: Box::new(traits),
         })
     })
 }

@@ -17,8 +17,9 @@ use crate::{
 /// began to lead, as a former one cannot have been confirmed by a majority since.
 pub fn left(case: Case<'_>, server: &ServerName) -> Option<Micros> {
     let Case { view, seen, .. } = case;
-    let guard =
-        case.cluster.members.get(server)?.guard.as_ref().filter(|guard| guard.is_proof())?;
+    // In `quorum` mode a guard keeps its lease until the point of no return, and the stopped receivers are the proof.
+    let guard = case.cluster.members.get(server)?.guard.as_ref();
+    let guard = guard.filter(|it| it.is_proof() && case.cluster.definition.mode != Mode::Quorum)?;
     Some(over_at(view.leads_since, seen, server, guard).since(view.now))
 }
 
@@ -42,13 +43,13 @@ fn over_at(leads_since: Mono, seen: &ClusterView, server: &ServerName, guard: &G
     granted.max(leads_since).plus(guard.lease.is_over())
 }
 
-/// When the lease of the primary's guard ends; `None`: it has no guard, or the mode needs none.
+/// When the lease of the primary's guard ends; `None`: it has no guard.
 fn end_of_primary_lease(
     cluster: &ClusterState,
     seen: &ClusterView,
     leads_since: Mono,
 ) -> Option<Mono> {
-    let primary = cluster.primary().filter(|_| cluster.definition.mode != Mode::Quorum)?;
+    let primary = cluster.primary()?;
     let guard = cluster.members.get(primary)?.guard.as_ref()?;
     Some(over_at(leads_since, seen, primary, guard))
 }

@@ -33,14 +33,16 @@ pub fn no_quorum(definition: &ClusterDefinition, facts: &ServerFacts) -> Option<
 /// ends the wait for an acknowledgement on MariaDB, and the other commits of the same group would then get OK.
 pub fn must_be_fenced(cluster: &ClusterState, server: &ServerName, facts: &ServerFacts) -> bool {
     let standing = cluster.members.get(server).map(|member| &member.standing);
-    cluster.definition.mode == Mode::Quorum
-        && facts.family() == Family::MariaDb
-        && facts.is_writable()
-        && facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.source_enabled)
-        && matches!(standing, Some(Standing::Former { .. }))
+    let is_former = matches!(standing, Some(Standing::Former { .. }));
+    let may_wait = cluster.definition.mode == Mode::Quorum && facts.is_writable();
+    let semi_sync = facts.semi_sync.as_ref().filter(|semi_sync| semi_sync.source_enabled);
+    facts.family() == Family::MariaDb
+        && is_former
+        && semi_sync.is_some_and(|it| may_wait || it.waiting > 0)
 }
 
-/// A text about MySQL's settings and statements, with the names that this server uses. For display only.
+/// A text about MySQL's settings and statements, with MariaDB's names. No rule calls it: remedies are printed by
+/// [`crate::model::Syntax`].
 pub fn in_its_terms(facts: &ServerFacts, text: &str) -> String {
     const NAMES: [(&str, &str); 7] = [
         ("_semi_sync_source_", "_semi_sync_master_"),

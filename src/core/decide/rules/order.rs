@@ -2,17 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use super::{chain, errant, filter, forgetful, listing, postponement, stopped};
+use super::{chain, errant, filter, forgetful, listing, postponement, stopped, traits};
 use crate::{
     decide::{
         case::Case,
         view::{ClusterView, LastWrites, Leeway, Move, StepOrder, place},
     },
     model::{
-        Attempt, Blockage, GtidSet, HookCall, HookEvent, HostFault, Known, LockKind, Micros, Mode,
-        Mono, ServerFacts, ServerName, StepEvidence, StepKind, StepRecord, Term, Token,
+        Assumption, Attempt, Audit, Blockage, GtidSet, HookCall, HookEvent, HostFault, Known,
+        LockKind, Micros, Mode, Mono, ServerFacts, ServerName, Stage, StepEvidence, StepKind,
+        StepRecord, Term, Token,
     },
-    state::{ClusterState, Member, Standing},
+    state::{ClusterState, GroupState, Member, Standing},
 };
 
 /// Failed runs in a row after which a step before the point of no return counts as impossible.
@@ -43,15 +44,27 @@ pub fn due(case: Case<'_>, step: &StepRecord, term: Term, pause: Micros) -> Opti
     if step.met().is_some() || seen.running.contains_key(&step.id) || ended.is_some_and(rests) {
         return None;
     }
-    step_order(case.cluster, seen, step, term)
+    step_order(case, step, term)
 }
 
-pub(super) fn step_order(
-    cluster: &ClusterState,
+/// The server's configured systemd unit, unless an audit found that another unit runs its mysqld.
+pub(super) fn service<'a>(
+    cluster: &'a ClusterState,
     seen: &ClusterView,
-    step: &StepRecord,
-    term: Term,
-) -> Option<Move> {
+    server: &ServerName,
+) -> Option<&'a String> {
+    let unit = cluster.definition.server(server)?.service.as_ref()?;
+    let is_wrong = |audit: &Audit| audit.has(&HostFault::OtherUnit { unit: unit.clone() });
+    (!seen.audits.get(server).is_some_and(is_wrong)).then_some(unit)
+}
+
+pub(super) fn step_order(case: Case<'_>, step: &StepRecord, term: Term) -> Option<Move> {
+    let Case { cluster, seen, .. } = case;
+    let mut target = place(cluster, &step.target)?;
+    // A fence stops the unit, so it must not be given the unit of another program.
+    if matches!(step.goal, StepKind::Fence { .. }) {
+        target.server.service = service(cluster, seen, &step.target).cloned();
+    }
     let servers = cluster.definition.servers.iter().map(|server| &server.name);
     // Nothing else is ever done with these.
     let is_rescue = matches!(step.goal, StepKind::Rescue { .. });
@@ -66,7 +79,7 @@ pub(super) fn step_order(
     let order = StepOrder {
         token: Token { epoch: cluster.epoch, term, seq: step.id.seq },
         record: step.clone(),
-        place: place(cluster, &step.target)?,
+        place: target,
         uuid: cluster.members.get(&step.target).and_then(|member| member.uuid.clone()),
         others: others.collect(),
         primary: cluster.primary().cloned(),
@@ -98,7 +111,7 @@ pub(super) fn step_order(
         },
         is_chore,
         was_replaced: cluster.was_replaced(&step.target),
-        leeway: leeway(cluster, seen, step),
+        leeway: leeway(case, step),
         publish: listing::for_step(cluster, seen, step, term),
         is_on_other_host: seen
             .audits
@@ -110,7 +123,9 @@ pub(super) fn step_order(
     Some(Move::Run { order: Box::new(order) })
 }
 
-fn leeway(cluster: &ClusterState, seen: &ClusterView, step: &StepRecord) -> Leeway {
+fn leeway(case: Case<'_>, step: &StepRecord) -> Leeway {
+    let Case { cluster, seen, .. } = case;
+    let tables = |server| traits::of(case, server).tables;
     let policy = &cluster.definition.policy;
     let steps = || cluster.attempt.iter().flat_map(|attempt| &attempt.steps);
     // With several regimes the primary in force is a lost candidate, which this server never followed.
@@ -133,7 +148,22 @@ fn leeway(cluster: &ClusterState, seen: &ClusterView, step: &StepRecord) -> Leew
             it.is_fenced(&it.old_primary) || postponement::is_fence_to_come(cluster, seen, it)
         }),
         duties: cluster.duties.as_ref().map(|held| held.duties.clone()).unwrap_or_default(),
+        has_nontransactional_tables: tables(&step.target).is_some_and(|it| !it.is_empty()),
+        may_record_torn: case.view.group.format >= GroupState::CHECKS_PREMISES,
+        is_donor_errant: step.goal.donor().is_some_and(|donor| would_replay_rows(case, donor)),
+        is_donor_transactional: matches!(&step.goal, StepKind::Rebuild { donor, .. }
+            if tables(donor).map_or(policy.assume.contains(&Assumption::TransactionalTables), |it| it.is_empty())),
     }
+}
+
+/// In `quorum` mode: whether the donor has received transactions beyond the election's target that may change rows. A
+/// replica of the donor would get them too.
+fn would_replay_rows(case: Case<'_>, donor: &ServerName) -> bool {
+    case.cluster.attempt.as_ref().is_some_and(|attempt| {
+        let Stage::Recover { election } = &attempt.stage else { return false };
+        let own = attempt.received().remove(donor).unwrap_or_default().beyond(&election.target);
+        attempt.mode == Mode::Quorum && errant::may_change_rows(case, donor, &own)
+    })
 }
 
 /// Whether an audit found the global read lock on the server around the time of its last probe.

@@ -1,4 +1,5 @@
-//! Decides when the fence of a dead mysqld comes after the move of the writer VIP.
+//! Decides when a fence waits. The fence of a mysqld that may be alive is withheld until the point of no return. The fence
+//! of a dead mysqld is postponed until the writer VIP has moved.
 //!
 //! The fence removes the VIP from the old primary's host. While no host has the VIP, a connection attempt gets no answer,
 //! and Linux repeats it only after a second. A host that keeps the VIP refuses the attempt at once. In `quorum` mode the
@@ -34,6 +35,33 @@ pub fn is_possible(cluster: &ClusterState, attempt: &Attempt) -> bool {
         && has_separate_hosts(definition)
 }
 
+/// Whether a failover of this cluster can leave the old primary running until the point of no return. The stopped
+/// receivers must be the proof, and no earlier step may act on the primary's host.
+pub fn can_withhold(definition: &ClusterDefinition, old: &ServerName) -> bool {
+    definition.mode == Mode::Quorum
+        && !definition.servers.iter().any(|it| definition.share_a_host(old, &it.name))
+}
+
+/// Whether the fence of this attempt begins only at the point of no return, unless the binlog must be read.
+pub fn waits_for_successor(cluster: &ClusterState, attempt: &Attempt) -> bool {
+    can_withhold(&cluster.definition, &attempt.old_primary)
+        && attempt.opening.cause.switchover().is_none()
+        && !attempt.opening.asserted_dead
+        && !is_refusing_a_majority(&attempt.opening.tally)
+}
+
+/// Whether the fence waits for the point of no return now.
+pub fn is_withheld(cluster: &ClusterState, attempt: &Attempt) -> bool {
+    attempt.stage.point_of_no_return().is_none()
+        && waits_for_successor(cluster, attempt)
+        && attempt.fences().all(|step| step.runs.is_empty())
+}
+
+/// Whether the fence of this attempt may begin later than the attempt.
+pub fn may_be_late(cluster: &ClusterState, attempt: &Attempt) -> bool {
+    is_possible(cluster, attempt) || waits_for_successor(cluster, attempt)
+}
+
 /// Whether the fence has to wait now. The first sign of a slow or unusual failover ends the wait.
 pub fn is_in_effect(case: Case<'_>, attempt: &Attempt) -> bool {
     let Case { view, cluster, seen } = case;
@@ -65,7 +93,7 @@ pub fn left_unfenced(cluster: &ClusterState) -> impl Iterator<Item = &ServerName
     let is_superseded = |it: &&Attempt| matches!(it.outcome, Some(Outcome::Superseded { .. }));
     let earlier = cluster.closed().rev().take_while(is_superseded);
     let postponed =
-        earlier.filter(|attempt| is_possible(cluster, attempt)).flat_map(Attempt::fences);
+        earlier.filter(|attempt| may_be_late(cluster, attempt)).flat_map(Attempt::fences);
     let is_planned_again = |name: &&ServerName| {
         cluster.attempt.iter().flat_map(Attempt::fences).any(|step| step.target == **name)
     };
@@ -81,7 +109,7 @@ fn has_separate_hosts(definition: &ClusterDefinition) -> bool {
 }
 
 /// A host that refuses connections is up, and its mysqld is most likely dead.
-fn is_refusing_a_majority(tally: &Tally) -> bool {
+pub fn is_refusing_a_majority(tally: &Tally) -> bool {
     let votes = tally.ballots.iter().filter(|(manager, _)| tally.voters.contains(manager));
     let refused =
         votes.filter(|(_, vote)| matches!(vote.ballot.evidence, Evidence::Refused { .. }));

@@ -1,10 +1,13 @@
 //! What would keep a failover from working, beside what [`super::problem`] lists: settings that matter
 //! only once a server is promoted or has to follow another one. Looked at before the fact.
 
-use super::filter;
+use super::{
+    check::{self, Effect, Subject},
+    filter,
+};
 use crate::{
     decide::view::{FRESH, View},
-    model::{ClusterName, Family, PromotionRule, ServerDefinition, ServerFacts, ServerName},
+    model::{ClusterName, PromotionRule, ServerDefinition, ServerFacts, ServerName},
 };
 
 /// One such thing.
@@ -28,7 +31,7 @@ pub fn list(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
     let mut ids: Vec<(u32, &ServerName)> = Vec::new();
     for server in &cluster.definition.servers {
         let Some(facts) = facts(server) else { continue };
-        out.extend(of_server(server, facts));
+        out.extend(advice(Subject::by_own_answer(cluster, server, facts)));
         if cluster.primary() != Some(&server.name) {
             let omitted = filter::omitted(cluster, seen, &server.name);
             let omitted = omitted.or_else(|| filter::unlogged(cluster, seen, &server.name));
@@ -51,33 +54,12 @@ pub fn list(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
     out
 }
 
-fn of_server(server: &ServerDefinition, facts: &ServerFacts) -> Vec<Finding> {
-    let mut out = Vec::new();
-    let mut find = |is_so: bool, is_serious: bool, what: &str, remedy: &'static str| {
-        let found =
-            || Finding { server: server.name.clone(), is_serious, what: what.to_owned(), remedy };
-        out.extend(is_so.then(found));
-    };
-    let may_be_promoted = server.promotion != PromotionRule::Never;
-    find(
-        !facts.log_bin && may_be_promoted,
-        false,
-        "writes no binary log, so it cannot be promoted",
-        "set log_bin in its my.cnf and restart it; or set promotion = \"never\" for it",
-    );
-    find(
-        facts.log_bin && !facts.can_be_followed() && may_be_promoted,
-        false,
-        "does not log replicated transactions, so no server could replicate from it",
-        "set log_replica_updates = ON in its my.cnf and restart it",
-    );
-    find(
-        !facts.gtid_mode && facts.family() == Family::MariaDb,
-        false,
-        "would not report writes made directly on it as a replica (gtid_strict_mode is OFF)",
-        "SET GLOBAL gtid_strict_mode = ON, and in its configuration file",
-    );
-    out
+fn advice(subject: Subject<'_>) -> impl Iterator<Item = Finding> {
+    let found = check::unmet(subject, |it| matches!(it.effect, Effect::Advises(_)));
+    found.into_iter().filter_map(|it| {
+        let Effect::Advises(remedy) = it.check.effect else { return None };
+        Some(Finding { server: it.server, is_serious: false, what: it.need.what, remedy })
+    })
 }
 
 /// `omitted`: its filters, if they differ from those of others.
@@ -93,13 +75,6 @@ fn of_replica(
         let finding = Finding { server: server.name.clone(), is_serious, what, remedy };
         out.extend(is_so.then_some(finding));
     };
-    find(
-        !replica.auto_position && !facts.goes_by_place(),
-        false,
-        "replicates by binlog file and position".into(),
-        "CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1 (MariaDB: MASTER_USE_GTID = \
-         slave_pos); the first failover does it otherwise",
-    );
     if let Some(filters) = omitted {
         find(
             true,
@@ -111,22 +86,6 @@ fn of_replica(
             "remove the filters; or never promote it, and let it keep its relay logs",
         );
     }
-    find(
-        (facts.goes_by_place() || facts.is_forgetful()) && facts.settings.purges_relay_logs,
-        false,
-        "purges its relay logs: if the primary's host is lost, it may no longer have the \
-         transactions that another replica lacks, and the failover is refused"
-            .into(),
-        "set relay_log_purge = OFF, and run conclave node purge-relay-logs from cron",
-    );
-    find(
-        facts.goes_by_place() && facts.settings.commits_out_of_order,
-        false,
-        "commits in a different order than its source: after an error or a kill it may have \
-         executed more than it reports"
-            .into(),
-        "set replica_preserve_commit_order = ON, or use one applier worker",
-    );
     if let Some(lag) = replica.lag_seconds.filter(|lag| *lag > lag_s) {
         let what = format!("lags {lag} s behind, more than {lag_s} s");
         find(true, true, what, "wait until it has caught up, and find the cause of the lag");

@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ackers, chain, durability, lease, member, places, publish, publisher, readiness, requirement,
-    stuck, upkeep,
+    ackers, chain,
+    check::{self, Subject},
+    durability, lease, member, places, publish, publisher, readiness, stuck, upkeep,
     verdict::{self, Outcome},
 };
 use crate::{
@@ -14,8 +15,8 @@ use crate::{
         view::{ClusterView, View},
     },
     model::{
-        Applier, ClusterName, ManagerId, Mode, Policy, Problem, PromotionRule, Receiver, Regime,
-        ServerDefinition, ServerFacts, ServerName,
+        Applier, ClusterName, ManagerId, Micros, Mode, Policy, Problem, PromotionRule, Receiver,
+        Regime, ServerDefinition, ServerFacts, ServerName,
     },
     state::{ClusterState, Standing},
 };
@@ -52,6 +53,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
     out.extend(of_vips(case));
     out.extend(publisher::problems(case));
     out.extend(of_managers(view, seen));
+    out.extend(of_panics(view, seen));
     out.sort_by_key(|problem| !problem.is_critical());
     out
 }
@@ -183,6 +185,17 @@ fn of_managers(view: &View, seen: &ClusterView) -> Vec<Problem> {
     all.filter_map(lacks).collect()
 }
 
+/// Status shows a panic for this long. Work that panics is repeated sooner.
+const PANIC_SHOWN: Micros = Micros(60_000_000);
+
+fn of_panics<'a>(view: &'a View, seen: &'a ClusterView) -> impl Iterator<Item = Problem> + 'a {
+    let recent = seen.panics.iter().filter(|(_, (at, _))| view.now.since(*at) < PANIC_SHOWN);
+    recent.map(|(server, (_, why))| Problem::InternalError {
+        server: server.clone(),
+        why: why.clone(),
+    })
+}
+
 /// Copies of the binary log that would not help.
 fn of_copies(cluster: &ClusterState, seen: &ClusterView) -> Vec<Problem> {
     let names = cluster.definition.binlog_servers.iter().map(|host| &host.name);
@@ -193,10 +206,6 @@ fn of_copies(cluster: &ClusterState, seen: &ClusterView) -> Vec<Problem> {
     names
         .filter_map(|name| Some(Problem::NoRescue { server: name.clone(), why: trouble(name)? }))
         .collect()
-}
-
-fn requirement(server: &ServerName, what: String) -> Problem {
-    Problem::Requirement { server: server.clone(), what }
 }
 
 fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
@@ -240,12 +249,8 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         let (server, other, uuid) = (name.clone(), other.clone(), facts.uuid.clone());
         out.push(Problem::SameServer { server, other, uuid });
     }
-    let needs = requirement::of(case, server).into_iter();
-    let beside = requirement::beside(cluster, server, facts).into_iter();
-    let beside = beside.filter(|_| is_member(cluster, name) && cluster.attempt.is_none());
-    let needs = needs.chain(requirement::of_managers(cluster, server, facts));
-    let certain = needs.chain(beside).filter(|need| need.is_certain);
-    out.extend(certain.map(|need| requirement(name, need.what)));
+    let unmet = check::warnings(Subject::of(case, server, facts)).into_iter();
+    out.extend(unmet.map(|it| Problem::Requirement { server: it.server, what: it.need.what }));
     if !is_primary && !is_member(cluster, name) && member::has_lost_its_own(case, facts) {
         let why = "it lacks transactions that originated on it, and a replica skips events with \
              its own server_id; rebuild it from a copy of the primary's data (CLONE)";
@@ -309,11 +314,6 @@ fn of_replica(
             out.push(broken(format!("it replicates from {found} instead of {declared}")));
         }
     }
-    let is_relay = cluster.definition.policy.layout.sources.values().any(|it| it == name);
-    out.extend(chain::unfit_relay(facts).filter(|_| is_relay).map(|need| {
-        requirement(name, format!("{need}, because other servers name it as their source"))
-    }));
-    out.extend(requirement::of_link(facts).map(|need| requirement(name, need.what)));
     match replica.receiver {
         Receiver::On => {}
         Receiver::Connecting => {

@@ -1,10 +1,13 @@
 //! The candidates as they stand before any receiver is stopped.
 
-use super::{candidate, gate, readiness};
+use super::{backlog, candidate, gate, postponement, readiness, traits};
 use crate::{
     decide::case::Case,
-    model::{Refusal, ServerName},
+    model::{Applier, Hindrance, Micros, Millis, Refusal, ServerName},
 };
+
+/// A candidate with a shorter backlog counts as ready.
+const SHORT_BACKLOG: Millis = Millis(2_000);
 
 pub(super) fn field(case: Case<'_>, wanted: Option<&ServerName>) -> candidate::Field {
     let Case { cluster, .. } = case;
@@ -25,4 +28,39 @@ pub(super) fn not_ready(case: Case<'_>, field: &candidate::Field) -> Option<Refu
     let hindrances = readiness::of_candidate(case, &server);
     let hindrance = readiness::fatal(hindrances, &ackers, gate::wanted_acks(cluster))?;
     Some(Refusal::NotReady { server, hindrance })
+}
+
+/// The refusal of an automatic failover while the primary may be alive, or about to restart, and its successor is not
+/// ready. The failover would only add an outage.
+pub(in crate::decide) fn too_early(case: Case<'_>) -> Option<Refusal> {
+    let Case { cluster, seen, .. } = case;
+    let primary = cluster.primary().filter(|_| cluster.attempt.is_none())?;
+    let is_silent = !seen.tally.as_ref().is_some_and(postponement::is_refusing_a_majority);
+    if !is_silent && !traits::of(case, primary).is_restarted_by_systemd() {
+        return None;
+    }
+    let field = field(case, None);
+    // Only a blockage is observed. Any other hindrance is a guess, and holds the failover up for a limited time.
+    let budget = Micros::from(cluster.definition.policy.progress_budget_ms);
+    let is_fresh = seen.doubt.is_some_and(|doubt| doubt < budget);
+    let is_sure =
+        |it: &Refusal| matches!(it, Refusal::NotReady { hindrance: Hindrance::Blocked { .. }, .. });
+    let refusal = not_ready(case, &field).filter(|it| is_sure(it) || is_silent && is_fresh);
+    refusal.or_else(|| backlog(case, primary, field.best?).filter(|_| is_silent))
+}
+
+/// Where the fence comes first, the candidate applies a long backlog before the failover begins.
+fn backlog(case: Case<'_>, primary: &ServerName, server: ServerName) -> Option<Refusal> {
+    let Case { cluster, seen, .. } = case;
+    let has_host =
+        seen.logins.get(primary) == Some(&Ok(())) && !seen.silent_hosts.contains_key(primary);
+    let kills_first = cluster.definition.has_power_switch()
+        || has_host
+            && (!postponement::can_withhold(&cluster.definition, primary)
+                || gate::needs_binlog(case));
+    let facts = case.facts(&server).filter(|_| kills_first)?;
+    facts.replica.as_ref().filter(|link| link.applier == Applier::On)?;
+    let ms = backlog::estimate(case, &server, &facts.received());
+    (ms > SHORT_BACKLOG)
+        .then_some(Refusal::NotReady { server, hindrance: Hindrance::Backlog { ms } })
 }

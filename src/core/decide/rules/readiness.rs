@@ -128,6 +128,7 @@ pub fn fatal(
         }
         Hindrance::Offline
         | Hindrance::LogsRows { .. }
+        | Hindrance::Backlog { .. }
         | Hindrance::NoScheduler
         | Hindrance::Privileges { .. }
         | Hindrance::Host { .. } => false,

@@ -5,10 +5,10 @@
 //! primary lacks is rebuilt from a copy once these are saved, and only if no other server has any
 //! that it numbered itself: it will give their numbers to other transactions when it is primary again.
 
-use super::{member, publish};
+use super::{member, publish, traits};
 use crate::{
     decide::{case::Case, view::View},
-    model::{ClusterName, Discard, GtidSet, ServerDefinition, ServerName, StepKind},
+    model::{ClusterName, Discard, GtidSet, ServerDefinition, ServerFacts, ServerName, StepKind},
     state::{Planned, Standing},
 };
 
@@ -58,7 +58,14 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
     });
     match &member.standing {
         Standing::Member => out.refusals.push(format!("{server} is already part of the cluster")),
-        Standing::Former { .. } => {}
+        Standing::Former { .. } if !case.facts(server).is_some_and(|it| needs_clone(case, it)) => {}
+        Standing::Former { .. } if discard == Discard::Nothing => out.refusals.push(format!(
+            "{server} lacks transactions that originated on it; --discard-all replaces its data by a clone"
+        )),
+        Standing::Former { .. } => match rebuild(case, server, &GtidSet::empty()) {
+            Ok(goal) => goals.push(goal),
+            Err(why) => out.refusals.push(why),
+        },
         Standing::Quarantined { errant, .. } if errant.is_of_places() => {
             out.extra = errant.clone();
             out.refusals.push(format!(
@@ -91,15 +98,29 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
                     facts.product()
                 )
             }));
-            match donor(case, server) {
-                Some(donor) => goals.push(StepKind::Rebuild { donor, extra: errant.clone() }),
-                None => out.refusals.push("no healthy server is available to clone from".into()),
+            match rebuild(case, server, errant) {
+                Ok(goal) => goals.push(goal),
+                Err(why) => out.refusals.push(why),
             }
         }
     }
     goals.extend(follow);
     out.steps = goals.into_iter().map(|goal| Planned { target: server.clone(), goal }).collect();
     out
+}
+
+/// The step that clones a donor over `server`. The step repeats these checks before it changes the server.
+fn rebuild(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Result<StepKind, String> {
+    let donor = donor(case, server).ok_or("no healthy server is available to clone from")?;
+    match traits::of(case, &donor).tables.and_then(|mut tables| tables.pop_first()) {
+        Some((engine, table)) => Err(crate::model::not_cloned(donor.as_str(), &table, &engine)),
+        None => Ok(StepKind::Rebuild { donor, extra: extra.clone() }),
+    }
+}
+
+/// Whether only a clone can give the server the transactions that originated on it.
+pub fn needs_clone(case: Case<'_>, facts: &ServerFacts) -> bool {
+    facts.has_clone() && !facts.has_no_gtids() && member::has_lost_its_own(case, facts)
 }
 
 /// Its mysqld can be started from here, whatever fence holds it.
@@ -168,10 +189,20 @@ pub fn holders(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Vec<Stri
 /// and may wait for this very server to acknowledge before it is opened again.
 pub fn donor(case: Case<'_>, server: &ServerName) -> Option<ServerName> {
     let homes = publish::reader_homes(case);
-    // A copy of one that leaves something out would lack it unnoticed.
+    // A donor with filters, a lag or errant transactions would give the server other data than the primary's.
     let is_whole = |name: &ServerName| {
-        let replica = case.facts(name).and_then(|facts| facts.replica.as_ref());
-        replica.is_none_or(|replica| replica.filters.is_empty())
+        let Some((facts, primary)) =
+            case.facts(name).zip(case.cluster.primary().and_then(|it| case.facts(it)))
+        else {
+            return false;
+        };
+        let kept = case.facts(server).map(|it| {
+            it.executed.common(&primary.executed).union(&primary.executed.of_origins(&[&it.uuid]))
+        });
+        facts.replica.as_ref().is_none_or(|replica| replica.filters.is_empty())
+            && kept.is_none_or(|kept| kept.is_subset(&facts.executed))
+            && member::errant(primary, facts).is_empty()
+            && case.cluster.members.get(name).is_some_and(|it| !it.is_torn && !it.is_unflushed)
     };
     let home = homes.into_iter().find(|home| *home != server && is_whole(home)).cloned();
     let waiting = || {

@@ -2,7 +2,7 @@
 
 use super::{
     gate::{self, Fault},
-    readiness, replace, switchover,
+    prospect, readiness, replace, switchover,
 };
 use crate::{
     decide::{
@@ -33,6 +33,9 @@ pub fn refusals(view: &View, name: &ClusterName, wish: Option<&Wish>) -> Vec<Ref
     out.extend(gate::agreed(case, wish));
     if cluster.primary().is_some() {
         out.extend(gate::feasible(case, Fault::Present, wish));
+    }
+    if out.is_empty() && wish.is_none() {
+        out.extend(prospect::too_early(case));
     }
     out
 }

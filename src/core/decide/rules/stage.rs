@@ -11,7 +11,7 @@ use crate::{
     model::{
         Actor, Attempt, Election, ErrantPolicy, GtidSet, HookCall, HookDefinition, HookEvent,
         LinkOptions, MhaScript, Mode, Outcome, PromotedPolicy, Regime, Rescue, ServerName, Setting,
-        Stage, StepKind, StepOutcome, StepRun, Switchover,
+        Stage, StepKind, StepRun, Switchover,
     },
     state::{ClusterState, Planned, Standing},
 };
@@ -514,8 +514,7 @@ fn moved_to_lost_candidate<'a>(
 /// next boot nor a person.
 fn is_held(cluster: &ClusterState, attempt: &Attempt) -> bool {
     let old = cluster.definition.server(&attempt.old_primary);
-    let is_known_not_to_be =
-        |run: &StepRun| matches!(run.outcome, Some(StepOutcome::Failed { .. }));
+    let is_known_not_to_be = |run: &StepRun| run.obstacle() == Some(crate::model::Obstacle::Host);
     let mut fences = attempt.steps.iter().filter(|step| {
         matches!(step.goal, StepKind::Fence { .. }) && step.target == attempt.old_primary
     });

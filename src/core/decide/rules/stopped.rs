@@ -112,9 +112,11 @@ mod tests {
         let view = view(&group, healthy());
         let (cluster, seen) = view.cluster(&"app1".into()).unwrap();
         let step = cluster.step(group.steps("follow")[0]).unwrap();
-        let Some(crate::decide::Move::Run { mut order }) =
-            order::step_order(cluster, seen, step, Term(TERM))
-        else {
+        let Some(crate::decide::Move::Run { mut order }) = order::step_order(
+            crate::decide::case::Case { view: &view, cluster, seen },
+            step,
+            Term(TERM),
+        ) else {
             panic!("wanted an order");
         };
         let mut facts = replica_facts(3, 2, run(1, 9));

@@ -11,12 +11,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::mariadb;
+use super::check::{self, Acker};
 use crate::{
     decide::view::{FRESH, StepOrder},
     model::{
         Applier, Family, GtidSet, Micros, Mono, Observation, Receiver, Regime, ServerFacts,
-        ServerName, StepEvidence, StepKind, StepOutcome,
+        ServerName, StepEvidence, StepKind, StepOutcome, Syntax,
     },
 };
 
@@ -47,6 +47,10 @@ pub struct Vouches {
     level_at: BTreeMap<ServerName, Option<Mono>>,
     /// Servers seen to acknowledge its commits without being on record for it.
     strangers: BTreeSet<ServerName>,
+    /// The identities of the replicas at the primary's newest probe, if all of them acknowledged.
+    connected: Option<(Mono, BTreeSet<String>)>,
+    /// Ackers whose receivers are stopped while another server acknowledges under their identity.
+    impersonated: BTreeSet<ServerName>,
     /// When each acker booted that was seen to acknowledge and to lack nothing, and what it had.
     boots: Boots,
     /// The same of those that were put behind the candidate of a switchover, which was not primary
@@ -54,6 +58,22 @@ pub struct Vouches {
     ahead: BTreeMap<ServerName, Boots>,
     /// MariaDB: the applier threads of each acker, and since when they have been seen.
     appliers: BTreeMap<ServerName, (Vec<u64>, Mono)>,
+    /// The newest probe of each acker.
+    runs: BTreeMap<ServerName, Run>,
+    /// The primary's own transactions that were seen committed.
+    committed: GtidSet,
+}
+
+/// An acker since it last restarted or lost a transaction.
+#[derive(Clone, Debug)]
+struct Run {
+    /// A probe of the primary that began after this time shows every transaction that the acker has lost.
+    since: Mono,
+    /// Since when its receiver has been seen stopped.
+    stopped: Option<Mono>,
+    booted: i64,
+    received: GtidSet,
+    acker: Acker,
 }
 
 /// When a server booted, on the observer's clock, and what it had received.
@@ -70,6 +90,11 @@ impl Vouches {
 
     /// Takes a look into account. `regime` is the one in force.
     pub fn record(&mut self, regime: &Regime, look: &Observation) {
+        self.record_ended(regime, look, look.at);
+    }
+
+    /// [`Vouches::record`], for a probe that has ended at `now`.
+    pub fn record_ended(&mut self, regime: &Regime, look: &Observation, now: Mono) {
         let primary = &regime.primary;
         self.turn_to(primary);
         if !self.level_at.keys().eq(&regime.ackers) {
@@ -77,7 +102,11 @@ impl Vouches {
         }
         let Ok(facts) = &look.seen else { return };
         if look.server == *primary {
-            return self.record_primary(regime, look.at, facts);
+            self.record_primary(regime, look.at, facts);
+            if facts.is_writable() {
+                self.unarmed_at = self.unarmed.as_ref().map(|_| now);
+            }
+            return;
         }
         let acknowledges = self.acknowledges(facts);
         if !regime.ackers.contains(&look.server) {
@@ -88,9 +117,17 @@ impl Vouches {
             return;
         }
         self.strangers.remove(&look.server);
-        let Some(since) = self.kept_since(look, facts) else { return };
-        let before = |(at, _): &&(Mono, GtidSet)| at.plus(HEAD_START) <= look.at && *at >= since;
         let received = facts.received();
+        let intact_since = self.note_run(look, facts, (&received, now));
+        // MariaDB shows a transaction as executed while its commit still waits. One acknowledgement commits it.
+        if let Some(uuid) =
+            self.uuid.as_ref().filter(|_| acknowledges && facts.family() == Family::MariaDb)
+        {
+            self.committed = self.committed.union(&received.of_origins(&[uuid]));
+        }
+        let Some(since) = self.kept_since(look, facts) else { return };
+        let since = since.max(intact_since);
+        let before = |(at, _): &&(Mono, GtidSet)| at.plus(HEAD_START) <= look.at && *at >= since;
         let theirs = self.executed.iter().rev().find(before);
         if let Some((at, _)) = theirs.filter(|(_, it)| acknowledges && it.is_subset(&received)) {
             self.level_at.insert(look.server.clone(), Some(*at));
@@ -99,18 +136,58 @@ impl Vouches {
         }
     }
 
-    /// [`Vouches::record`], for a probe that has ended at `now`.
-    pub fn record_ended(&mut self, regime: &Regime, look: &Observation, now: Mono) {
-        self.record(regime, look);
-        if look.server == regime.primary && look.seen.as_ref().is_ok_and(ServerFacts::is_writable) {
-            self.unarmed_at = self.unarmed.as_ref().map(|_| now);
+    /// Notes a probe of an acker, and returns [`Run::since`]. An older probe of the primary cannot excuse a later
+    /// restart or a later loss of the relay log.
+    fn note_run(
+        &mut self,
+        look: &Observation,
+        facts: &ServerFacts,
+        (received, now): (&GtidSet, Mono),
+    ) -> Mono {
+        let booted = boot(look.at, facts.uptime_seconds);
+        let since = match self.runs.get(&look.server) {
+            Some(run)
+                if (booted - run.booted).abs() <= SLACK && run.received.is_subset(received) =>
+            {
+                run.since
+            }
+            Some(_) => now,
+            None => now.min(Mono(u64::try_from(booted + SLACK).unwrap_or(0))),
+        };
+        let link = facts.replica.as_ref().filter(|link| link.receiver == Receiver::Off);
+        let stopped =
+            link.map(|_| self.runs.get(&look.server).and_then(|it| it.stopped).unwrap_or(now));
+        // The primary keeps the connection of a stopped replica until heartbeats to it fail.
+        let period = link.map(|link| link.options.heartbeat_ms).filter(|ms| *ms > 0);
+        let gone = stopped.zip(period).map(|(at, ms)| at.plus(Micros(ms * 3_000).plus(FRESH)));
+        let is_listed = self
+            .connected
+            .as_ref()
+            .zip(gone)
+            .is_some_and(|((at, all), gone)| *at >= gone && all.contains(&facts.uuid));
+        match is_listed {
+            true => self.impersonated.insert(look.server.clone()),
+            false => self.impersonated.remove(&look.server),
+        };
+        let run =
+            Run { since, stopped, booted, received: received.clone(), acker: Acker::of(facts) };
+        self.runs.insert(look.server.clone(), run);
+        since
+    }
+
+    /// The transactions of `primary` itself that were seen committed.
+    pub fn committed(&self, primary: &ServerName) -> GtidSet {
+        if self.primary.as_ref() == Some(primary) {
+            self.committed.clone()
+        } else {
+            GtidSet::empty()
         }
     }
 
     /// When the last probe ended that showed a primary whose commits do not wait as agreed. `None` also while a server
     /// acknowledges that is not on record.
     pub fn unarmed_at(&self) -> Option<Mono> {
-        self.unarmed_at.filter(|_| self.strangers.is_empty())
+        self.unarmed_at.filter(|_| self.strangers.is_empty() && self.impersonated.is_empty())
     }
 
     /// Whether the primary was seen to wait as agreed after `since`, and every recorded acker was seen to have all its
@@ -189,7 +266,18 @@ impl Vouches {
     fn record_primary(&mut self, regime: &Regime, at: Mono, facts: &ServerFacts) {
         self.uuid = Some(facts.uuid.clone());
         if facts.is_writable() {
-            self.unarmed = unarmed(regime, facts);
+            let acker = |name: &ServerName| {
+                self.runs.get(name).map(|it| it.acker.clone()).unwrap_or_default()
+            };
+            self.unarmed = unarmed(regime, facts, acker);
+            self.connected = facts.semi_sync.as_ref().and_then(|it| {
+                let all = it.connected.clone()?;
+                let others = all.len().saturating_sub(it.clients as usize);
+                (others == 0).then_some((at, all))
+            });
+            if facts.family() == Family::Mysql && !facts.goes_by_place() {
+                self.committed = facts.executed.of_origins(&[&facts.uuid]);
+            }
         }
         if self.unarmed.is_some() {
             self.executed.clear();
@@ -209,7 +297,10 @@ impl Vouches {
         let stranger = stranger.map(|name| {
             format!("{name} acknowledges its commits but is not one of its recorded ackers")
         });
-        self.unarmed.clone().or(stranger)
+        let twin = self.impersonated.first().map(|name| {
+            format!("the receiver of {name} is stopped, but another server acknowledges under its identity")
+        });
+        self.unarmed.clone().or(stranger).or(twin)
     }
 
     /// The ackers that have not restarted since they were seen to lack nothing.
@@ -255,21 +346,23 @@ impl Vouches {
 }
 
 /// What is wrong with a primary that takes writes.
-fn unarmed(regime: &Regime, facts: &ServerFacts) -> Option<String> {
+fn unarmed(
+    regime: &Regime,
+    facts: &ServerFacts,
+    acker: impl Fn(&ServerName) -> Acker,
+) -> Option<String> {
     if regime.acks == 0 {
         return None;
     }
-    let semi_sync = facts.semi_sync.clone().unwrap_or_default();
-    let slack = semi_sync.slack(regime.acks);
+    let absent = Default::default();
+    let slack =
+        facts.semi_sync.as_ref().unwrap_or(&absent).slack_in(Syntax::of(facts), regime.acks);
     if !slack.is_empty() {
         let (acks, why) = (regime.acks, slack.join(", "));
-        let why = mariadb::in_its_terms(facts, &why);
         return Some(format!("its commits did not wait for {acks} acknowledgement(s): {why}"));
     }
-    let (clients, ackers) = (semi_sync.clients, regime.ackers.len());
-    (clients as usize > ackers).then(|| {
-        format!("{clients} servers acknowledge its commits, but {ackers} are recorded as ackers")
-    })
+    let (clients, known) = check::unknown_ackers(regime, facts, acker)?;
+    Some(format!("{clients} servers acknowledge its commits, but {known} are recorded as ackers"))
 }
 
 /// Whether a server was up before any ballot that counted when an attempt was opened `since` ago: it
@@ -356,6 +449,33 @@ mod tests {
         let mut loose = primary(9);
         loose.semi_sync.as_mut().unwrap().source_enabled = false;
         assert!(!awaited(&[at(10, 1, loose), at(11, 2, acker(2, 8))]));
+    }
+
+    #[test]
+    fn probe_of_the_primary_from_before_a_restart_or_a_lost_relay_log_vouches_for_no_acker() {
+        let before = [at(10, 1, primary(9)), at(11, 2, acker(2, 9)), at(20, 2, acker(2, 30))];
+        let mut restarted = at(25, 2, acker(2, 12));
+        restarted.seen.as_mut().unwrap().uptime_seconds = 2;
+        assert_eq!(vouched(&[&before[..], &[restarted.clone()]].concat()), names(&[]));
+        assert_eq!(vouched(&[before[0].clone(), restarted.clone()]), names(&[]));
+        let mut level = at(27, 2, acker(2, 30));
+        level.seen.as_mut().unwrap().uptime_seconds = 4;
+        let later = [restarted, at(26, 1, primary(30)), level];
+        assert_eq!(vouched(&[&before[..], &later].concat()), names(&[2]));
+    }
+
+    #[test]
+    fn unknown_replica_in_the_place_of_a_stopped_acker_leaves_no_acker_intact() {
+        let with = |connected: [u64; 2]| {
+            let mut facts = primary(9);
+            let semi_sync = facts.semi_sync.as_mut().unwrap();
+            (semi_sync.clients, semi_sync.connected) =
+                (2, Some(connected.map(|n| acker(n, 9).uuid).into()));
+            let ackers = [at(9, 2, acker(2, 9)), at(9, 3, acker(3, 9))];
+            vouched(&[&ackers[..], &[at(10, 1, facts), at(11, 2, acker(2, 9))]].concat())
+        };
+        assert_eq!(with([2, 3]), names(&[2]));
+        assert_eq!(with([2, 4]), names(&[]));
     }
 
     #[test]

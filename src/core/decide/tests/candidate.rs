@@ -274,8 +274,8 @@ fn every_reason_against_a_server_is_given() {
         "a former primary, not rejoined yet",
         &format!("errant transactions {}:1", uuid(2)),
         "log_bin or log_replica_updates is off, so no server could replicate from it",
-        "gtid_mode is off",
         "its applier stopped with error 1062: duplicate",
+        "gtid_mode is off",
     ];
     let expected = ("db2".to_owned(), against.map(Into::into).into());
     assert_eq!(order(&field), [("db3".to_owned(), vec![]), expected]);

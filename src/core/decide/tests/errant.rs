@@ -61,9 +61,15 @@ fn elect(group: &mut Group, errant: &[u64]) -> Election {
 }
 
 #[test]
-fn best_errant_replica_is_promoted_in_every_mode_if_none_is_clean() {
+fn best_errant_replica_is_promoted_if_none_is_clean_and_in_quorum_mode_only_if_it_changed_no_row() {
+    assert_eq!(refusals(&dead(&group(Mode::Quorum, 3), &[2, 3])), ["gate.no_candidate"]);
     for mode in [Mode::Quorum, Mode::Fenced, Mode::BestEffort] {
-        let election = elect(&mut group(mode, 3), &[2, 3]);
+        let mut group = group(mode, 3);
+        if mode == Mode::Quorum {
+            group.cluster_mut().members.get_mut(&name(2)).unwrap().traits.harmless =
+                Some(run(2, 1));
+        }
+        let election = elect(&mut group, &[2, 3]);
         assert_eq!(election.candidate, name(2));
         assert_eq!(election.errant, [(name(2), run(2, 1)), (name(3), run(3, 1))].into());
         assert_eq!(

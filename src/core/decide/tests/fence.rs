@@ -186,7 +186,8 @@ fn undone_attempt_lets_the_primary_that_it_has_fenced_be_started() {
         unfences(&group)
     };
     assert!(!unfences(&opened()), "it was not begun");
-    assert!(!ended(failed()), "nobody got there");
+    assert!(!ended(failed_at(crate::model::Obstacle::Host)), "the host was not reached");
+    assert!(ended(failed()), "it may have written its file before it failed");
     assert!(ended(StepOutcome::Unknown { why: "no answer".into() }));
     assert!(ended(met(&GtidSet::empty())));
     let mut unnamed = super::freezing();

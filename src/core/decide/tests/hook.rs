@@ -68,8 +68,7 @@ fn freeze(group: &mut Group) {
 #[test]
 fn scripts_called_at_the_opening_run_beside_the_freeze_and_hold_nothing_up() {
     let mut group = group(vec![hook("page", &[HookEvent::Opened], false)]);
-    let expected =
-        ["run fence db1", "run hook db1", "run stop_receiver db2", "run stop_receiver db3"];
+    let expected = ["run hook db1", "run stop_receiver db2", "run stop_receiver db3"];
     assert_eq!(moves(&group), expected);
     freeze(&mut group);
     assert_eq!(moves(&group), ["propose elect"]);

@@ -4,6 +4,7 @@ mod ackers;
 mod backlog;
 mod candidate;
 mod chain;
+mod check;
 mod choices;
 mod classify;
 mod errant;

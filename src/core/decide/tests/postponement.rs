@@ -34,11 +34,15 @@ fn fences(view: &View) -> bool {
     short(&next(view)).contains(&"run fence db1".to_owned())
 }
 
-/// db2 is ready to become writable, and the fence has not begun.
-fn connected() -> Group {
-    let mut group = refusing(Group::passed(), 2);
+fn unfenced(mut group: Group) -> Group {
     let steps = &mut group.cluster_mut().attempt.as_mut().unwrap().steps;
     steps.iter_mut().filter(|it| it.goal.code() == "fence").for_each(|it| it.runs.clear());
+    group
+}
+
+/// db2 is ready to become writable, and the fence has not begun.
+fn connected() -> Group {
+    let mut group = unfenced(refusing(Group::passed(), 2));
     ["detach", "follow"].into_iter().for_each(|code| group.meet(code, &run(1, 9)));
     group
 }
@@ -58,8 +62,10 @@ fn fence_waits_for_half_a_second_from_the_first_failed_ping_at_most() {
 }
 
 #[test]
-fn fence_does_not_wait_unless_a_majority_was_refused_a_connection() {
-    assert!(fences(&view_at(&refusing(freezing(), 1), 0)));
+fn fence_waits_for_the_point_of_no_return_unless_a_majority_was_refused_a_connection() {
+    assert!(!fences(&view_at(&refusing(freezing(), 1), 5_000)));
+    assert!(!fences(&view_at(&unfenced(refusing(Group::elected(), 1)), 5_000)));
+    assert!(fences(&view_at(&unfenced(refusing(Group::passed(), 1)), 0)));
 }
 
 #[test]

@@ -205,9 +205,8 @@ fn stranger_among_the_semi_sync_clients_is_named_by_its_account() {
     };
     assert_eq!(connected(3, &["repl2", "repl3", "bi"]), [requirement(1, &what("bi"))]);
     assert_eq!(connected(3, &["repl2", "repl3", "repl3"]), [requirement(1, &what("repl3"))]);
-    // A replica that acknowledges nothing, and a count that is of a broken connection.
-    assert_eq!(connected(2, &["repl2", "repl3", "bi"]), []);
-    assert_eq!(connected(3, &["repl2", "repl3"]), []);
+    assert_eq!(connected(2, &["repl2", "repl3", "bi"]), [], "bi acknowledges nothing");
+    assert_eq!(connected(3, &["repl2", "repl3"]).len(), 1, "the gate refuses by the count alone");
 }
 
 #[test]

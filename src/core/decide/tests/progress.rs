@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{bereft_view, freezing, seen, short};
+use super::{bereft_view, seen, short};
 use crate::{
     decide::{Move, View, progress, stage},
     fixture::*,
@@ -17,6 +17,19 @@ fn next(view: &View) -> Vec<Move> {
     let (cluster, seen) = super::parts(view);
     let attempt = cluster.attempt.as_ref().expect("an attempt is open");
     progress::next(view, cluster, seen, attempt, Term(TERM))
+}
+
+/// An attempt in stage Freeze whose fence is due at once, because db1 refuses connections.
+fn freezing() -> Group {
+    let mut group = super::freezing();
+    refuse_connections(&mut group);
+    group
+}
+
+fn refuse_connections(group: &mut Group) {
+    for vote in group.cluster_mut().attempt.as_mut().unwrap().opening.tally.ballots.values_mut() {
+        vote.ballot.evidence = crate::model::Evidence::Refused { times: 3, span: Micros(60_000) };
+    }
 }
 
 fn moves(group: &Group) -> Vec<String> {
@@ -149,7 +162,8 @@ fn frozen_and_fenced_attempt_elects() {
     };
     let expected = crate::model::Election {
         ranking: election.ranking.clone(),
-        loss: "no acknowledged write: the surviving replicas have all of them".into(),
+        loss: "no acknowledged write: the surviving replicas have all of them, and every transaction that a \
+               manager saw committed on db1".into(),
         ..crate::fixture::election()
     };
     assert_eq!(*election, expected);
@@ -219,7 +233,7 @@ fn quorum_mode_elects_beside_the_fence_and_waits_for_it_only_so_long_before_it_o
     let at = |group: &Group, millis| {
         let mut view = bereft_view(group);
         seen(&mut view).observations.insert(name(3), look(3, replica_facts(3, 2, run(1, 9))));
-        seen(&mut view).running.insert(fence, NOW);
+        seen(&mut view).running.insert(fence, NOW.minus(Millis(millis)));
         seen(&mut view).opened_at = Some(NOW.minus(Millis(millis)));
         view
     };
@@ -337,6 +351,7 @@ fn confirmed_before_its_first_step(term: u64) {
     let opening = Box::new(opening(Epoch(0)));
     let open = Command::OpenAttempt { cluster, expected, opening, steps };
     group.apply_in(term, open);
+    refuse_connections(&mut group);
     let told = |answers| {
         let mut view = bereft_view(&group);
         seen(&mut view).tally = Some(tally(Epoch(1), answers));

@@ -32,7 +32,10 @@ fn codes(view: &View) -> Vec<&'static str> {
 
 #[test]
 fn replica_with_a_backup_ranks_after_a_free_one_and_before_one_that_cannot_commit() {
-    let mut view = view(&Group::adopted(), healthy());
+    let mut group = Group::adopted();
+    let assumed = crate::model::Assumption::NAMED.iter().map(|(_, it)| *it);
+    group.cluster_mut().definition.policy.assume = assumed.collect();
+    let mut view = view(&group, healthy());
     assert_eq!(outlook(&view).to, Some(name(2)));
     block(&mut view, 2, 0, &lock(LockKind::Backup));
     assert_eq!((outlook(&view).to, codes(&view)), (Some(name(3)), vec!["problem.not_ready"]));

@@ -254,6 +254,12 @@ pub struct Policy {
     /// The names of the primary's channels from outside the cluster that move to a new primary.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub moved_channels: BTreeSet<String>,
+    /// The premises that an operator vouches for, where the managers cannot check them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub assume: BTreeSet<crate::model::Assumption>,
+    /// The privileged MySQL accounts that belong to administrators. No application writes with them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub administrators: BTreeSet<String>,
     /// The servers' sources and zones. They are here so that programs can still build a [`super::ServerDefinition`] from
     /// its fields.
     #[serde(skip_serializing_if = "Layout::is_empty")]
@@ -311,6 +317,8 @@ impl Default for Policy {
             fast_catch_up: true,
             needs_sync_relay_log: true,
             moved_channels: BTreeSet::new(),
+            assume: BTreeSet::new(),
+            administrators: BTreeSet::new(),
             layout: Layout::default(),
             publishers: Vec::new(),
         }

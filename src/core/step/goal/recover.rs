@@ -1,4 +1,4 @@
-//! Goals that give a server the transactions it lacks: from a replica, from a binary log, or by clone.
+//! Goals that give a server the transactions it lacks: from a replica, or from a binary log.
 
 use super::{
     channel::{applying, on_its_channel},
@@ -45,8 +45,10 @@ pub(super) fn catch_up(
     let is_sooner =
         has_channels(facts) && !has_failed && theirs.is_some_and(|it| holds_back(it, &lacks));
     let is_refused = run.has_started && has_channels(facts) && is_refused_by(order, facts, donor);
-    let is_only_way =
-        theirs.is_some() && (omitted.is_some() || is_refused) && !facts.has_one_channel();
+    let is_errant = order.leeway.is_donor_errant;
+    let is_only_way = theirs.is_some()
+        && (omitted.is_some() || is_refused || is_errant)
+        && !facts.has_one_channel();
     let is_carried = facts.rescue.is_some() || has_ssh && (is_only_way || is_sooner);
     if !facts.is_receiver_off() && (lacks.is_empty() || is_carried) {
         return Next::Act(SqlAction::StopReceiver);
@@ -65,6 +67,12 @@ pub(super) fn catch_up(
     // Until the donor answers, its filters are unknown.
     if theirs.is_none() && order.others.contains_key(donor) {
         return Next::Wait;
+    }
+    if is_errant {
+        return Next::Impossible(format!(
+            "only {donor} has {lacks}, but it would also send its errant transactions, and its relay \
+             logs were not read"
+        ));
     }
     if let Some(filters) = omitted {
         return Next::Impossible(format!(
@@ -170,47 +178,4 @@ pub(super) fn rescue(facts: &ServerFacts, wanted: &Rescue, run: &Run) -> Next {
 fn may_have_doubled(facts: &ServerFacts) -> bool {
     let has_run = matches!(facts.rescue, Some(Applier::On | Applier::Broken { .. }));
     facts.family() == Family::MariaDb && !facts.gtid_mode && has_run
-}
-
-/// Clones the donor. Clients are disconnected, and `read_only` stays on throughout. The server shuts down after the
-/// clone, which ends that run. The next run finds the copy, and removes the replication channel that came with it.
-pub(super) fn rebuild(
-    order: &StepOrder,
-    facts: &ServerFacts,
-    donor: &ServerName,
-    extra: &GtidSet,
-) -> Next {
-    if facts.executed.common(extra).is_empty() {
-        return match (facts.super_read_only, facts.offline, &facts.replica) {
-            (false, _, _) => Next::Act(SqlAction::SetReadOnly),
-            (true, true, _) => Next::Act(SqlAction::SetOffline { on: false }),
-            (true, false, Some(replica)) if is_stopped(replica) => {
-                Next::Act(SqlAction::ForgetSource)
-            }
-            (true, false, Some(_)) => Next::Act(SqlAction::StopReplica),
-            (true, false, None) => Next::Met,
-        };
-    }
-    let Some(place) = order.others.get(donor) else {
-        return Next::Impossible(format!("server {donor} is not defined"));
-    };
-    if !facts.read_only {
-        return Next::Impossible("it is writable".into());
-    }
-    if facts.replica_is_running() {
-        return Next::Act(SqlAction::StopReplica);
-    }
-    match (facts.offline, facts.super_read_only) {
-        (false, _) => Next::Act(SqlAction::SetOffline { on: true }),
-        (true, true) => Next::Act(SqlAction::AllowRebuild),
-        (true, false) => Next::Act(SqlAction::Clone {
-            host: place.server.host.clone(),
-            port: place.server.port,
-            account: order.place.admin_account.clone(),
-        }),
-    }
-}
-
-fn is_stopped(replica: &ReplicaFacts) -> bool {
-    replica.receiver == Receiver::Off && replica.applier != Applier::On
 }

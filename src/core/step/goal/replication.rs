@@ -10,7 +10,8 @@ use super::{
 use crate::{
     decide::{StepOrder, rules::member},
     model::{
-        Applier, Family, LinkOptions, Receiver, ReplicaFacts, ServerFacts, ServerName, StepKind,
+        Applier, Family, GtidSet, LinkOptions, Receiver, ReplicaFacts, ServerFacts, ServerName,
+        StepKind,
     },
     ports::{Place, SqlAction},
     step::place,
@@ -158,6 +159,9 @@ pub(super) fn follow(
         return Next::Act(SqlAction::StopReceiver);
     }
     let Some(replica) = &facts.replica else { return Next::Wait };
+    if let Some(skip) = skip_repeated(facts, replica) {
+        return Next::Act(skip);
+    }
     if run.is_receiver_held && is_off {
         return match run.has_stopped_applier && replica.applier == Applier::Off {
             true => Next::Act(SqlAction::StartApplier),
@@ -201,6 +205,33 @@ pub(super) fn follow(
             }
         }
     }
+}
+
+/// A receiver that stands before its applier would fetch executed transactions again. See
+/// [`crate::model::Conditions::repeats_under_super_read_only`].
+fn skip_repeated(facts: &ServerFacts, link: &ReplicaFacts) -> Option<SqlAction> {
+    let is_stopped = link.receiver == Receiver::Off && link.applier == Applier::Off;
+    (facts.conditions.repeats_under_super_read_only
+        && is_stopped
+        && link.applied_to.is_beyond(&link.read_to))
+    .then(|| SqlAction::SkipTo { to: link.applied_to.clone() })
+}
+
+/// Leaves only `read_only` on a replica that could not store its position under `super_read_only`.
+pub(super) fn stores_position(facts: &ServerFacts) -> Option<SqlAction> {
+    (facts.conditions.repeats_under_super_read_only
+        && facts.super_read_only
+        && facts.replica.is_some())
+    .then_some(SqlAction::AllowRebuild)
+}
+
+/// The transactions that a server shows as executed after its applier was stopped, and had not wholly received `before`.
+/// The applier could not roll them back.
+pub fn torn(before: &ServerFacts, after: &ServerFacts) -> GtidSet {
+    let link =
+        before.replica.as_ref().filter(|it| it.auto_position && it.receiver == Receiver::Off);
+    let gained = after.executed.beyond(&before.received());
+    link.map(|link| gained.of_origins(&[&link.source_uuid])).unwrap_or_default()
 }
 
 /// Whether a person has stopped the applier of a replica that an attempt is about to repoint, for
@@ -272,7 +303,10 @@ pub(super) fn aim(
         return Some(Next::Act(SqlAction::StopReceiver));
     }
     // A backup lock forbids stopping the applier, so the applier is left running where that is possible.
-    let may_run = options.is_some() && facts.changes_links() && replica.auto_position;
+    // A repointed applier commits the part of a statement that it cannot roll back, and no probe would show that.
+    let may_tear =
+        facts.conditions.has_partial_transaction && order.leeway.has_nontransactional_tables;
+    let may_run = options.is_some() && facts.changes_links() && replica.auto_position && !may_tear;
     if may_run && replica.applier == Applier::On {
         return Some(Next::Act(SqlAction::RepointReceiver {
             host: place.server.host.clone(),

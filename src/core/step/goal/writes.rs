@@ -254,10 +254,28 @@ pub fn harmless(facts: &ServerFacts) -> Option<SqlAction> {
         return Some(SqlAction::SetReadOnly);
     }
     if is_source {
-        return Some(SqlAction::SetSemiSyncSource { on: false, acks: 0 });
+        let is_waiting = facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.waiting > 0);
+        return Some(match facts.has_super_read_only() && facts.super_read_only && !is_waiting {
+            true => SqlAction::SetSemiSyncSource { on: false, acks: 0 },
+            false => SqlAction::EndWaits,
+        });
     }
-    if !facts.super_read_only {
+    let is_closed = facts.read_only
+        && facts.conditions.repeats_under_super_read_only
+        && facts.replica.is_some();
+    if !facts.super_read_only && !is_closed {
         return Some(SqlAction::SetReadOnly);
     }
     facts.offline.then_some(SqlAction::SetOffline { on: false })
+}
+
+/// The next action of a guard in `quorum` mode. Semi-sync stays enabled, because the server may still be the primary.
+/// `offline_mode` stops reads too. On MariaDB a `KILL` could answer OK to waiting commits, so no client is disconnected. If
+/// commits wait there, the statement does not return, and the guard ends mysqld with SIGKILL.
+pub fn keep_out(facts: &ServerFacts) -> Option<SqlAction> {
+    let action = match facts.has_offline_mode() {
+        true => SqlAction::CutClients,
+        false => SqlAction::CloseForWrites { drain: crate::model::Micros(u64::MAX) },
+    };
+    facts.is_writable().then_some(action)
 }

@@ -156,9 +156,9 @@ fn fence_agreed_on_while_its_leader_stood_still_does_not_strike_a_primary_that_i
 
 #[test]
 fn freeze_of_a_leader_that_stalled_is_given_up_if_the_primary_is_well_again() {
-    use Moment::{BeforeAct, BeforeCommit, BeforeLock};
+    use Moment::{BeforeCommit, BeforeLock};
     let stop = "stop_receiver";
-    for (step, moment) in [("fence", BeforeAct), (stop, BeforeLock), (stop, BeforeCommit)] {
+    for (step, moment) in [(stop, BeforeLock), (stop, BeforeCommit)] {
         let mut run = Run::new(&Setup::quorum().traced());
         run.pass(3_000);
         let dead = run.leader() % 3 + 1;

@@ -27,7 +27,8 @@ pub(super) fn is_unconfirmed(attempt: &Attempt, term: Term) -> bool {
 pub fn wants_ballots(attempt: &Attempt) -> bool {
     let is_fenced =
         |step: &StepRecord| matches!(step.goal, StepKind::Fence { .. }) && step.met().is_some();
-    is_of_ballots(attempt) && attempt.stage == Stage::Freeze && !attempt.steps.iter().any(is_fenced)
+    let may_be_undone = matches!(attempt.stage, Stage::Freeze | Stage::Recover { .. });
+    is_of_ballots(attempt) && may_be_undone && !attempt.steps.iter().any(is_fenced)
 }
 
 /// Whether the votes are the only evidence that the old primary is dead.

@@ -9,9 +9,12 @@ use crate::{
         },
         view::Move,
     },
-    model::{HookEvent, ServerName, StepKind, StepRecord},
+    model::{HookEvent, Micros, ServerName, StepKind, StepRecord},
     state::Command,
 };
+
+/// A fence waits up to five seconds for systemd to reload its units.
+const FENCE_WAIT: Micros = Micros(8_000_000);
 
 impl Driver<'_> {
     pub(super) fn repoint(&self, candidate: &ServerName) -> Vec<Move> {
@@ -30,7 +33,7 @@ impl Driver<'_> {
             && self.is_told(&[HookEvent::Opened, HookEvent::Published])
             // A repair task makes a restarted new primary writable. No hook may do that.
             && (self.is_told(&[HookEvent::Promoting]) || self.is_still_ready() == Some(false));
-        if is_settled && self.is_told(&[HookEvent::Finished]) {
+        if is_settled && self.is_told(&[HookEvent::Finished]) && !self.is_fence_at_work() {
             return self.close();
         }
         let fences = self.steps(|goal| matches!(goal, StepKind::Fence { .. }));
@@ -61,6 +64,9 @@ impl Driver<'_> {
                 ),
             })
         };
+        if self.is_fence_at_work() {
+            return Vec::new();
+        }
         let wakes = || self.steps(|goal| *goal == StepKind::Wake);
         let is_over = |step: &StepRecord| step.met().is_some() || failures(step) >= TRIES;
         if resumes().any(|step| !is_over(step)) {
@@ -80,6 +86,17 @@ impl Driver<'_> {
             return self.call(HookEvent::Undone).filter(|_| may_call).collect();
         }
         self.close()
+    }
+
+    /// Whether a fence still runs on a host that answers. It may kill its server or hold its unit at any moment, so
+    /// no repair and no release may begin there yet.
+    fn is_fence_at_work(&self) -> bool {
+        self.attempt.fences().any(|step| {
+            let began = self.seen.running.get(&step.id);
+            began.is_some_and(|began| self.view.now.since(*began) < FENCE_WAIT)
+                && !self.seen.silent_hosts.contains_key(&step.target)
+                && self.seen.logins.get(&step.target) == Some(&Ok(()))
+        })
     }
 
     fn close(&self) -> Vec<Move> {

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     decide::{
         rules::{
-            candidate, durability, fence, forgetful, lag,
+            candidate, durability, fence, forgetful, lag, loss,
             order::{TRIES, failures, is_called_out},
             rescue, stage, stopped,
         },
@@ -67,10 +67,14 @@ impl Driver<'_> {
         };
         let fence = self.fence();
         // Only a fenced primary's binlog is read.
-        let needs_binlog =
-            || stops().all(|step| step.met().is_some()) && !self.is_covered_with(&BTreeMap::new());
-        let is_due =
-            !self.is_fence_postponed() || confirmation == Confirmation::Alive || needs_binlog();
+        let is_settled = stops().all(|step| {
+            self.is_settled(step, None) && !self.may_hold_more(step) && !self.is_favourite(step)
+        });
+        let needs_binlog = || is_settled && !self.is_covered_with(&BTreeMap::new());
+        let is_withheld = self.is_fence_withheld();
+        let is_due = !is_withheld
+            && (!self.is_fence_postponed() || confirmation == Confirmation::Alive)
+            || needs_binlog();
         let mut moves: Vec<Move> =
             fences().filter(|_| is_due).filter_map(|step| self.run(step)).collect();
         if !fence.is_enough {
@@ -84,13 +88,11 @@ impl Driver<'_> {
         } else {
             moves.extend(fence::standing_down(self.attempt).filter_map(|step| self.run(step)));
         }
-        let is_settled = stops().all(|step| {
-            self.is_settled(step, None) && !self.may_hold_more(step) && !self.is_favourite(step)
-        });
         // In `quorum` mode the stopped receivers are the proof. The fence runs in parallel with the recovery. Unless it
         // is postponed, it must end before the candidate becomes writable. If the primary answers again, the fence must
         // also end before the candidate is chosen: it then decides whether the attempt continues or is undone.
-        let may_elect = fence.is_enough || !is_fence_first && confirmation != Confirmation::Alive;
+        let may_elect =
+            fence.is_enough || !is_due || !is_fence_first && confirmation != Confirmation::Alive;
         // At least one stopped server is needed, to choose a candidate and to find the new transactions in a dead
         // server's binlog.
         let has_frozen = is_settled && !self.attempt.frozen().is_empty();
@@ -171,6 +173,14 @@ impl Driver<'_> {
         let field = candidate::rank(self.case(), &received, wanted);
         let needs_logs = !self.is_covered_with(&BTreeMap::new());
         let mut election = stage::elect(self.cluster, self.attempt, &field, needs_logs)?;
+        if self.attempt.opening.cause.switchover().is_none() {
+            if self.attempt.mode == Mode::Quorum
+                && !loss::missing(self.case(), &election).is_empty()
+            {
+                return None;
+            }
+            election.loss = loss::describe(self.case(), self.attempt, &election, needs_logs);
+        }
         // A replica that was not waited for may have these transactions, so they must not be given up.
         let mut stops = self.steps(|goal| *goal == StepKind::StopReceiver);
         let is_under_way = |stop: &StepRecord| !stop.runs.is_empty() && stop.outcome().is_none();

@@ -112,7 +112,7 @@ impl<'a> Driver<'a> {
     /// An order to repeat a step whose goal was met and no longer holds.
     fn run_again(&self, step: &StepRecord) -> Option<Move> {
         let is_running = self.seen.running.contains_key(&step.id);
-        let order = || step_order(self.cluster, self.seen, step, self.term);
+        let order = || step_order(self.case(), step, self.term);
         (!is_running).then(order).flatten()
     }
 
@@ -124,9 +124,14 @@ impl<'a> Driver<'a> {
         postponement::is_in_effect(self.case(), self.attempt)
     }
 
-    /// The fences over SSH, unless they wait for the move of the writer VIP.
+    fn is_fence_withheld(&self) -> bool {
+        postponement::is_withheld(self.cluster, self.attempt)
+            && self.attempt.fences().all(|step| !self.seen.running.contains_key(&step.id))
+    }
+
+    /// The fences over SSH, unless they wait for the point of no return or for the move of the writer VIP.
     fn due_fences(&self) -> impl Iterator<Item = &StepRecord> {
-        let is_due = !self.is_fence_postponed();
+        let is_due = !self.is_fence_withheld() && !self.is_fence_postponed();
         self.steps(move |goal| is_due && matches!(goal, StepKind::Fence { .. }))
     }
 

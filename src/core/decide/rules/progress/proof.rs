@@ -27,13 +27,14 @@ impl Driver<'_> {
                 let intact = recruits.iter().filter(|name| self.is_intact(name)).cloned().collect();
                 let union = received.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
                 let held = rescue::held(&union, logs);
-                self.attempt.revokes.iter().all(|regime| {
-                    rescue::is_covered_by_log(self.attempt, regime, logs, &held)
-                        || regime.closed_with.is_none()
-                            && self.attempt.stood_down(&regime.primary).is_some()
-                        || coverage::is_revoked(regime, &recruits)
-                            && coverage::is_covered(regime, &intact, &held)
-                })
+                coverage::committed(self.case()).is_subset(&held)
+                    && self.attempt.revokes.iter().all(|regime| {
+                        rescue::is_covered_by_log(self.attempt, regime, logs, &held)
+                            || regime.closed_with.is_none()
+                                && self.attempt.stood_down(&regime.primary).is_some()
+                            || coverage::is_revoked(regime, &recruits)
+                                && coverage::is_covered(regime, &intact, &held)
+                    })
             }
         }
     }

@@ -7,7 +7,7 @@ use crate::{
         rules::{
             candidate, durability,
             order::{TRIES, failures},
-            places, rescue, stage, stuck,
+            places, readiness, rescue, stage, stuck,
         },
         view::Move,
     },
@@ -58,6 +58,9 @@ impl Driver<'_> {
         if let Some(why) = plan.and_then(|plan| self.overdue(plan)) {
             return vec![self.give_up(why)];
         }
+        if self.is_answering_unfenced() {
+            return vec![self.give_up("the primary answers again".into())];
+        }
         let gets = |goal: &StepKind| {
             matches!(
                 goal,
@@ -76,7 +79,9 @@ impl Driver<'_> {
         if let Some(why) = mine.iter().find_map(|step| self.conflict(step)) {
             return vec![self.give_up(why)];
         }
-        if mine.iter().any(|step| self.may_do_better(election, step)) {
+        let is_torn =
+            |step: &StepRecord| step.runs.iter().any(|it| it.obstacle() == Some(Obstacle::Torn));
+        if mine.iter().any(|step| is_torn(step) || self.may_do_better(election, step)) {
             return vec![self.give_up(Retry::OtherCandidate.stored(&election.candidate))];
         }
         if let Some(why) = others.iter().find_map(|step| self.stranded(step)) {
@@ -85,6 +90,9 @@ impl Driver<'_> {
         others.retain(|step| self.is_awaited(step));
         let is_given_up = |step: &StepRecord| matches!(&step.goal, StepKind::Rescue { rescue } if self.is_given_up(step, rescue));
         let Some(step) = mine.into_iter().find(|step| !is_given_up(step)) else {
+            if let Some(why) = self.blocked_successor(election) {
+                return self.is_stuck().then(|| self.give_up(why)).into_iter().collect();
+            }
             return match others.is_empty() || self.is_stuck() {
                 true => vec![Move::propose(self.pass(election))],
                 false => others.into_iter().filter_map(|step| self.run(step)).collect(),
@@ -115,6 +123,15 @@ impl Driver<'_> {
             .chain(others)
             .filter_map(|step| self.run(step))
             .collect()
+    }
+
+    /// Why the candidate could not take writes now. The point of no return would let the fence kill a primary that may
+    /// be alive.
+    fn blocked_successor(&self, election: &Election) -> Option<String> {
+        let server = Some(&election.candidate).filter(|_| self.is_fence_withheld())?;
+        let mut blockages = readiness::blockages(self.seen, server, self.view.now);
+        let blockage = blockages.find(|it| it.stops_commits())?;
+        Some(format!("{server} could not take writes: {}", blockage.sentence()))
     }
 
     /// Another candidate for one that restarted while its commits were not flushed. A new attempt could not begin:

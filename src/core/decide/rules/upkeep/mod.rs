@@ -15,7 +15,7 @@ use self::{
     discover::{adopt, identify},
     primary::primary_goal,
     replica::{Wanted, drain, repair},
-    returning::{former, quarantined, rebuild, start},
+    returning::{former, quarantined, rebuild, second_clone, start},
 };
 use crate::{
     decide::{
@@ -23,7 +23,7 @@ use crate::{
         rules::{ackers, durability, harden, heal, lease, mariadb, member, order, publish},
         view::{ClusterView, Move},
     },
-    model::{ClusterName, Micros, ServerFacts, ServerName, StepKind, StepRecord, Term},
+    model::{ClusterName, HostFault, Micros, ServerFacts, ServerName, StepKind, StepRecord, Term},
     state::{ClusterState, Command, Planned, Standing},
 };
 
@@ -142,12 +142,15 @@ fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<W
     if !member::is_itself(cluster, server, facts) {
         return None; // another server behind this address: a person must look
     }
+    if keeps_a_fence(case, server) {
+        return Some(Wanted::Step(StepKind::Unfence));
+    }
     if server == primary {
         let goal = primary_goal(case, facts);
         let goal = goal.or_else(|| publish::reader_goal(case, server));
         return goal.map(Wanted::Step);
     }
-    if mariadb::must_be_fenced(cluster, server, facts) {
+    if mariadb::must_be_fenced(cluster, server, facts) || resists_demotion(cluster, server, facts) {
         // Without SSH its commits go on waiting, and status reports two writable servers.
         cluster.definition.server(server)?.ssh.as_ref()?;
         return Some(Wanted::Step(StepKind::Fence { vips: cluster.vips() }));
@@ -156,7 +159,9 @@ fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<W
     let is_half_harmless = cluster.chores.get(server).is_some_and(|chore| {
         chore.goal == StepKind::MakeReadOnly && !chore.runs.is_empty() && facts.offline
     });
-    if facts.is_writable() || is_half_harmless {
+    // A guard in `quorum` mode leaves a former primary in `offline_mode`, with its commits still waiting.
+    let is_only_offline = !facts.read_only && member.standing != Standing::Member;
+    if facts.is_writable() || is_half_harmless || is_only_offline {
         return Some(Wanted::Step(StepKind::MakeReadOnly));
     }
     if let Some(goal) = durability::goal(cluster, server, facts) {
@@ -175,14 +180,43 @@ fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<W
             astray.or_else(goal)
         }
         Standing::Quarantined { errant, findings, saved } => {
-            let may = former(case, primary, (server, facts), true)?;
-            let copy = saved.as_ref();
             let rebuild = || rebuild(case, server);
+            let Some(may) = former(case, primary, (server, facts), true) else {
+                return second_clone(case, server, facts);
+            };
+            let copy = saved.as_ref();
             quarantined(cluster, server, (errant, findings.as_ref(), copy), may)
                 .or_else(|| rebuild().map(Wanted::Step))
         }
-        Standing::Former { vips_dropped } => former(case, primary, (server, facts), *vips_dropped),
+        Standing::Former { vips_dropped } => second_clone(case, server, facts)
+            .or_else(|| former(case, primary, (server, facts), *vips_dropped)),
     }
+}
+
+/// Whether a former primary's commits still wait after every try to disconnect its clients has failed. Only SIGKILL
+/// then ends the waits unheard.
+fn resists_demotion(cluster: &ClusterState, server: &ServerName, facts: &ServerFacts) -> bool {
+    let has_failed = cluster.chores.get(server).is_some_and(|chore| match chore.goal {
+        StepKind::MakeReadOnly => order::failures(chore) >= order::TRIES,
+        StepKind::Fence { .. } => true,
+        _ => false,
+    });
+    has_failed
+        && cluster.formers().contains(server)
+        && cluster.definition.server(server).is_some_and(|it| it.ssh.is_some())
+        && facts.semi_sync.as_ref().is_some_and(|it| it.source_enabled && it.waiting > 0)
+}
+
+/// Whether a running member's host still has a fence's file, by a check that is newer than every step. The removal comes
+/// after any other task, and a failed one is not repeated before the next check.
+fn keeps_a_fence(case: Case<'_>, server: &ServerName) -> bool {
+    let Case { cluster, seen, .. } = case;
+    let audit =
+        seen.audits.get(server).filter(|it| seen.ended.values().all(|ended| *ended <= it.host_at));
+    let mut faults = audit.iter().flat_map(|it| &it.host).flat_map(|host| &host.faults);
+    faults.any(|fault| matches!(fault, HostFault::Fenced { .. }))
+        && cluster.members.get(server).is_some_and(|member| member.standing == Standing::Member)
+        && cluster.chores.get(server).is_none_or(|chore| chore.goal == StepKind::Unfence)
 }
 
 fn name(cluster: &ClusterState) -> ClusterName {

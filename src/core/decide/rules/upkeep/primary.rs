@@ -28,6 +28,7 @@ pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKi
         RestartPolicy::Reopen => true,
         RestartPolicy::Failover => {
             gate::without_keys(case).iter().any(|refusal| !refusal.is_passing())
+                || crate::decide::rules::prospect::too_early(case).is_some()
         }
     };
     let is_to_be_opened = is_to_be_opened && !member::has_lost(case, facts);

@@ -6,7 +6,7 @@ use crate::{
         case::Case,
         rules::{classify, member, rejoin},
     },
-    model::{Findings, GtidSet, Saved, ServerFacts, ServerName, StepKind, StepRecord},
+    model::{Discard, Findings, GtidSet, Saved, ServerFacts, ServerName, StepKind, StepRecord},
     state::{ClusterState, Standing},
 };
 
@@ -101,6 +101,18 @@ pub(super) fn rebuild(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
     }
     let donor = rejoin::donor(case, server)?;
     Some(StepKind::Rebuild { donor, extra: wish.extra.clone() })
+}
+
+/// The rebuild of a server that an operator wants back, and that lacks transactions of its own. Replication never returns
+/// those.
+pub(super) fn second_clone(
+    case: Case<'_>,
+    server: &ServerName,
+    facts: &ServerFacts,
+) -> Option<Wanted> {
+    let wish = case.cluster.members.get(server)?.rejoin.as_ref()?;
+    let is_due = wish.discard != Discard::Nothing && rejoin::needs_clone(case, facts);
+    is_due.then(|| rebuild(case, server).map(Wanted::Step))?
 }
 
 fn is_being_rebuilt(cluster: &ClusterState, server: &ServerName) -> bool {

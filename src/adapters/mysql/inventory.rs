@@ -1,0 +1,120 @@
+//! Lists a server's tables and engines, and reads its errant transactions. It changes nothing.
+
+use std::collections::BTreeSet;
+
+use conclave_core::{
+    decide::errant,
+    model::{GtidSet, Inventory, Mono, NontransactionalTables},
+    ports::{Place, PortError},
+};
+use mysql_async::Row;
+
+use super::{
+    MysqlPort,
+    dialect::premises,
+    fault::Fault,
+    reply::{Named, Odd},
+};
+
+/// With one of these on `*.*`, an account sees every table.
+const SEES_ALL: [&str; 7] =
+    ["ALL PRIVILEGES", "SELECT", "INSERT", "UPDATE", "DELETE", "ALTER", "REFERENCES"];
+
+/// The most transactions that are read from a binary log.
+const TRANSACTIONS: usize = 1000;
+
+/// The grants, the tables of other engines than InnoDB, and a list of names.
+struct Listing {
+    sees_all: bool,
+    others: Vec<(String, String)>,
+    names: Vec<String>,
+}
+
+impl MysqlPort {
+    /// The server's tables that cannot roll back. `None`: there are none that the account sees, and it does not see all.
+    ///
+    /// # Errors
+    /// The server did not answer in time.
+    pub(crate) async fn nontransactional_tables(
+        &self,
+        place: &Place,
+        deadline: Mono,
+    ) -> Result<Option<NontransactionalTables>, PortError> {
+        let Listing { sees_all, mut others, names } =
+            self.listing(place, &premises::ask_engines(), deadline).await?;
+        others.retain(|(engine, _)| !names.contains(engine));
+        Ok((sees_all || !others.is_empty()).then(|| others.into_iter().collect()))
+    }
+
+    /// Those of the `errant` transactions that the server's binary log holds, and that change no row.
+    ///
+    /// # Errors
+    /// As [`MysqlPort::transactions`].
+    pub(crate) async fn harmless(
+        &self,
+        place: &Place,
+        errant: &GtidSet,
+        deadline: Mono,
+    ) -> Result<GtidSet, PortError> {
+        let mut found = self.transactions(place, (errant, TRANSACTIONS), deadline).await?;
+        found.retain(|it| it.statements.iter().all(|statement| errant::changes_no_row(statement)));
+        Ok(GtidSet::union_of(found.iter().filter_map(|it| it.gtid.parse::<GtidSet>().ok())))
+    }
+
+    pub(super) async fn list_tables(
+        &self,
+        place: &Place,
+        transactions: &GtidSet,
+        deadline: Mono,
+    ) -> Result<Inventory, PortError> {
+        let Listing { sees_all, others, names } =
+            self.listing(place, &premises::ask_inventory(), deadline).await?;
+        let logged = match transactions.is_empty() {
+            true => Vec::new(),
+            false => self.transactions(place, (transactions, TRANSACTIONS), deadline).await?,
+        };
+        Ok(Inventory {
+            innodb: innodb_tables(&names),
+            others: others.into_iter().map(|(engine, name)| (name, engine)).collect(),
+            statements: logged.into_iter().flat_map(|it| it.statements).collect(),
+            is_complete: sees_all,
+        })
+    }
+
+    async fn listing(
+        &self,
+        place: &Place,
+        sql: &str,
+        deadline: Mono,
+    ) -> Result<Listing, PortError> {
+        let sets = self.shared.borrow(place, deadline, async |wire| wire.run(sql, deadline).await);
+        let listing = sets.await?.and_then(|sets| read(&sets).map_err(|odd| Fault::Odd(odd.0)));
+        listing
+            .map_err(|fault| fault.not_done(&format!("list the tables of {}", place.server.name)))
+    }
+}
+
+fn read(sets: &[Vec<Row>]) -> Result<Listing, Odd> {
+    let [grants, others, names] = sets else {
+        return Err(Odd(format!("expected 3 result sets, found {}", sets.len())));
+    };
+    let firsts =
+        |rows: &[Row]| rows.iter().map(|row| Named(row).first()).collect::<Result<Vec<_>, _>>();
+    let other = |row| Ok((Named(row).text("engine")?, Named(row).text("name")?));
+    Ok(Listing {
+        sees_all: super::newcomer::has_global(&firsts(grants)?, &SEES_ALL),
+        others: others.iter().map(other).collect::<Result<_, Odd>>()?,
+        names: firsts(names)?,
+    })
+}
+
+/// InnoDB lists each partition, and the auxiliary tables of full-text indexes and of running `ALTER TABLE` statements.
+fn innodb_tables(names: &[String]) -> BTreeSet<String> {
+    let table = |name: &String| {
+        let (schema, table) = name.split_once('/')?;
+        let table = table.split("#p#").next()?.split("#P#").next()?;
+        let is_auxiliary = table.starts_with("#sql") || table.to_lowercase().starts_with("fts_0");
+        (!is_auxiliary).then(|| format!("{schema}.{table}"))
+    };
+    names.iter().filter_map(table).collect()
+}

@@ -1,0 +1,155 @@
+//! Reads the traits of a running mysqld on its host: its option files, its systemd unit, and its tables' engines.
+
+use conclave_core::model::{Boot, NontransactionalTables, Supervision, Traits};
+
+/// Continues the check of a host, which has set `found` to the server's directory in `/proc`.
+///
+/// The server's own program reads the option files, so every `!include` and option group counts as at a start. It runs as
+/// root only if root owns it, because mysqld may have read its files before it changed its user. `--version` ends a release
+/// that does not know `--print-defaults`.
+pub(super) const READ: &str = r#"
+read_options() (
+  set -f
+  program=$(readlink "$found/exe") || exit
+  program=${program% (deleted)}
+  case ${program##*/} in mysqld*|mariadbd*) ;; *) exit ;; esac
+  given=$(tr '\0' '\n' <"$found/cmdline" | tail -n +2)
+  owner=$(awk '/^Uid:/ { user = $3 } /^Gid:/ { group = $3 } END { print user ":" group }' "$found/status")
+  [ "$found/root" -ef / ] && [ "$(stat -Lc %u "$found/exe")" = 0 ] && owner=0:0
+  home=$(tr '\0' '\n' <"$found/environ" | grep -E '^(MYSQL|MARIADB)_HOME=')
+  files=$(echo "$given" | grep -E '^--defaults-')
+  IFS='
+'
+  case $given in
+    --no-defaults*) options= ;;
+    *) options=$(env -i PATH="$PATH" $home timeout 2 nice chroot --userspec="$owner" "$found/root" \
+         "$program" $files --print-defaults --version 2>/dev/null)
+       case $options in *'would have been started'*) ;; *) exit ;; esac ;;
+  esac
+  case "$options $given" in *--init[-_]file=*) echo scripted ;; esac
+echo options
+  printf '%s\n%s\n' "$options" "$given" | tr ' _' '\n-' |
+    grep -iE '^--[a-z-]*(read-only|skip-(slave|replica)-start)(=[a-z0-9]*)?$' | sed 's/^--/option /'
+)
+read_unit() {
+  [ "$found/root" -ef / ] || return
+  if [ -d /run/systemd/system ]; then
+    name=$(sed -n 's|.*/\([^/]*\.service\).*|\1|p' "$found/cgroup" | tail -n 1)
+    timeout 5 systemctl show -p Id -p KillSignal -p ExecStop -p Restart -- "${name:-$unit}" 2>/dev/null |
+      grep -E '^(Id=.*\.service|KillSignal=|ExecStop=.|Restart=)' | cut -c 1-200 | sed 's/^/unit /'
+    return
+  fi
+  parent=$(awk '/^PPid:/ { print $2 }' "$found/status")
+  case $(cat /proc/1/comm "/proc/$parent/comm") in
+    init*|*openrc*|*runit*|*runsv*|*s6-*|*supervisord*|*mysqld_safe*|*mariadbd-safe*) ;;
+    *) echo no_unit ;;
+  esac
+}
+read_engines() (
+  cd "$found/cwd" || exit
+  files=$(timeout 2 find -L . -mindepth 2 -maxdepth 2 ! -path './mysql/*' ! -path './sys/*' \
+    ! -path './performance_schema/*' \( -name '*.MYD' -o -name '*.MAD' -o -name '*.CSV' -o -name '*.ARZ' \
+    -o -name '*.sdi' -exec grep -q '"engine":"MEMORY"' {} \; \) ! -name '#sql*' -print 2>/dev/null) || exit
+  echo engines
+  echo "$files" | sort | awk -F. 'NF > 2 && !seen[$NF]++ { print "file " $0 }'
+)
+if [ -n "$found" ]; then
+  read_options
+  read_unit
+  [ -z "$scans_tables" ] || read_engines
+fi
+"#;
+
+/// The traits in the lines that [`READ`] has printed, each as its first word and the rest.
+pub(super) fn of(lines: &[(&str, &str)], needs_super_read_only: bool) -> Traits {
+    let values =
+        |wanted: &'static str| lines.iter().filter(move |it| it.0 == wanted).map(|it| it.1);
+    let has = |word| values(word).next().is_some();
+    let is_on = |names: &[&str]| {
+        values("option").filter_map(|it| switch(it, names)).next_back() == Some(true)
+    };
+    let is_read_only =
+        is_on(&["super-read-only"]) || !needs_super_read_only && is_on(&["read-only"]);
+    let property =
+        |name: &str| values("unit").find_map(|it| it.strip_prefix(name)?.strip_prefix('='));
+    let unit = property("Id").zip(property("KillSignal")).map(|(name, signal)| Supervision::Unit {
+        name: name.into(),
+        kill_signal: signal.into(),
+        has_stop_command: property("ExecStop").is_some(),
+        restarts: property("Restart")
+            .is_some_and(|it| !["no", "on-success", "on-watchdog"].contains(&it)),
+    });
+    Traits {
+        boot: match (has("options"), is_read_only) {
+            (false, _) => Boot::Unknown,
+            // An `init_file` may make the server writable.
+            (true, true) if has("scripted") => Boot::Unknown,
+            (true, true) => Boot::ReadOnly,
+            (true, false) => Boot::Open,
+        },
+        skips_replica_start: has("options")
+            .then(|| is_on(&["skip-slave-start", "skip-replica-start"])),
+        tables: has("engines").then(|| tables(values("file"))),
+        supervision: unit.or(has("no_unit").then_some(Supervision::None)),
+        ..Traits::default()
+    }
+}
+
+/// The value that an option gives to one of these boolean variables.
+/// **Source:** MySQL manual, "Program Option Modifiers".
+fn switch(option: &str, names: &[&str]) -> Option<bool> {
+    let option = option.to_lowercase();
+    let (name, value) = option.split_once('=').unwrap_or((&option, "on"));
+    let name = name.strip_prefix("loose-").unwrap_or(name);
+    let is_on = ["1", "on", "true"].contains(&value) || value.starts_with("no-lock");
+    let prefixes = [("", is_on), ("enable-", is_on), ("skip-", !is_on), ("disable-", !is_on)];
+    let is_named = |prefix: &str| name.strip_prefix(prefix).is_some_and(|it| names.contains(&it));
+    prefixes.into_iter().find_map(|(prefix, is_on)| is_named(prefix).then_some(is_on))
+}
+
+fn tables<'a>(files: impl Iterator<Item = &'a str>) -> NontransactionalTables {
+    let table = |file: &str| {
+        let (name, extension) = file.trim_start_matches("./").rsplit_once('.')?;
+        let (engine, name) = match extension {
+            "MYD" => ("MyISAM", name),
+            "MAD" => ("Aria", name),
+            "ARZ" => ("ARCHIVE", name),
+            "sdi" => ("MEMORY", name.rsplit_once('_')?.0),
+            other => (other, name),
+        };
+        Some((engine.to_owned(), name.replace('/', ".")))
+    };
+    files.filter_map(table).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn boot(options: &[&str], needs_super_read_only: bool) -> Boot {
+        let lines: Vec<_> =
+            [("options", "")].into_iter().chain(options.iter().map(|it| ("option", *it))).collect();
+        of(&lines, needs_super_read_only).boot
+    }
+
+    #[test]
+    fn last_option_decides_and_similar_names_do_not_count() {
+        assert_eq!(boot(&["read-only"], false), Boot::ReadOnly);
+        assert_eq!(boot(&["read-only=ON"], true), Boot::Open);
+        assert_eq!(boot(&["loose-super-read-only=1"], true), Boot::ReadOnly);
+        assert_eq!(boot(&["read-only=ON", "read-only=0"], false), Boot::Open);
+        assert_eq!(boot(&["read-only", "skip-read-only"], false), Boot::Open);
+        assert_eq!(boot(&["innodb-read-only", "transaction-read-only=ON"], false), Boot::Open);
+        assert_eq!(of(&[], false), Traits::default());
+    }
+
+    #[test]
+    fn files_name_their_engines() {
+        let found = tables(["./app/old.MYD", "./app/log.CSV", "./app/hot_382.sdi"].into_iter());
+        let expected = [("CSV", "app.log"), ("MEMORY", "app.hot"), ("MyISAM", "app.old")];
+        assert_eq!(
+            found,
+            expected.map(|(engine, name)| (engine.to_owned(), name.to_owned())).into()
+        );
+    }
+}

@@ -1,0 +1,108 @@
+//! The checks on accounts and privileges.
+
+use std::collections::BTreeSet;
+
+use super::{Need, Remedy, Subject, link};
+use crate::model::Family;
+
+/// The longest name of an account.
+/// **Source:** MySQL manual, "Account User Names and Passwords".
+const LONGEST_NAME: usize = 32;
+
+/// Locking the configured account would not lock out a replica that uses another one.
+pub(super) fn configured_account(subject: Subject<'_>) -> Option<Need> {
+    let replica = subject.member()?.link()?;
+    let (wanted, found) = (&subject.server.replication_account, &replica.account);
+    let is_shared = !subject.definition.sharing_account(&subject.server.name).is_empty();
+    (!found.is_empty() && found != wanted && !is_shared).then(|| {
+        let what = format!("replication with the configured account {wanted:?} (it is {found:?})");
+        link::relink(subject, what, Some(wanted.clone()), link::period(subject, replica))
+    })
+}
+
+/// Servers that share an account cannot be locked out separately. The primary has no channel, so it keeps the account.
+pub(super) fn own_account(subject: Subject<'_>) -> Option<Need> {
+    let Subject { definition, server, facts, .. } = subject.member()?;
+    let others = Some(definition.sharing_account(&server.name)).filter(|it| !it.is_empty())?;
+    let what = format!(
+        "a replication account of its own (it shares {:?} with {}, so none of them can be locked out \
+         separately)",
+        server.replication_account,
+        others.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ")
+    );
+    let account = format!("repl_{}", server.name);
+    let is_taken = definition.servers.iter().any(|it| it.replication_account == account);
+    Some(match facts.replica.as_ref().filter(|_| facts.changes_links()) {
+        None if subject.is_primary() => Need::by_hand(
+            what,
+            "-- nothing to do here: this server keeps the account once the other servers have their own",
+        ),
+        Some(replica) if !is_taken && account.len() <= LONGEST_NAME => Need::new(
+            what,
+            Remedy::Account { account, heartbeat_ms: link::period(subject, replica) },
+        ),
+        Some(_) | None => Need::by_hand(
+            what,
+            "-- in this order: create an account on the primary, make this server replicate with it, \
+             and set it as the server's replication_account in the cluster configuration",
+        ),
+    })
+}
+
+/// Without these privileges the server would refuse steps, and only a failover would show it.
+pub fn managers_privileges(subject: Subject<'_>) -> Option<Need> {
+    let lacking = Some(&subject.facts.inbound.as_ref()?.lacking).filter(|it| !it.is_empty())?;
+    let named = lacking.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+    let account = subject.definition.admin_account_on(subject.server);
+    let what = format!(
+        "{named} for the managers' account {account}: the server would refuse failover steps"
+    );
+    Some(Need::by_hand(what, format!("GRANT {named} ON *.* TO '{account}'@'%'")))
+}
+
+/// MySQL 8 boots with `super_read_only`, so only the accounts that are connected to the primary are checked there.
+/// Every other release boots with `read_only`, which stops no privileged account.
+pub(super) fn unprivileged_applications(subject: Subject<'_>) -> Option<Need> {
+    let Subject { definition, server, facts, .. } =
+        subject.member().filter(|it| it.may_be_primary())?;
+    let (privileges, revoke) = match facts.family() {
+        Family::MariaDb if facts.release() >= (10, 11) => ("READ_ONLY ADMIN", "READ_ONLY ADMIN"),
+        Family::MariaDb => ("SUPER and READ_ONLY ADMIN", "SUPER, READ_ONLY ADMIN"),
+        Family::Mysql if facts.has_persist() => {
+            ("SUPER and CONNECTION_ADMIN", "IF EXISTS SUPER, CONNECTION_ADMIN")
+        }
+        Family::Mysql => ("SUPER", "SUPER"),
+    };
+    let what = format!("application accounts without {privileges}");
+    let (found, verb) = match facts.has_persist() {
+        true if subject.is_primary() && !facts.read_only && is_quorum(subject) => {
+            (facts.inbound.as_ref()?.privileged.clone(), "connected with these privileges")
+        }
+        true => return None,
+        false => match subject.traits().privileged {
+            Some(found) => (found, "privileged accounts"),
+            None => {
+                let account = definition.admin_account_on(server);
+                let need =
+                    Need::by_hand(what, format!("GRANT SELECT ON mysql.* TO '{account}'@'%'"));
+                return Some(need.unchecked("the managers' account cannot read the grants"));
+            }
+        },
+    };
+    let is_foreign = |account: &&String| {
+        !definition.policy.administrators.contains(*account)
+            && definition.servers.iter().all(|it| definition.admin_account_on(it) != *account)
+    };
+    let accounts: BTreeSet<&str> = found.iter().filter(is_foreign).map(String::as_str).collect();
+    let named = Vec::from_iter(accounts.iter().copied()).join(", ");
+    let mut lines: Vec<String> =
+        accounts.iter().map(|it| format!("REVOKE {revoke} ON *.* FROM '{it}'@'%'")).collect();
+    lines.push("-- this takes effect at the account's next connection".into());
+    lines.push("-- or list an administrator's account under administrators in [policy]".into());
+    let what = format!("{what} ({verb}: {named}): read_only does not stop them");
+    (!accounts.is_empty()).then(|| Need::by_hand(what, lines.join("\n")))
+}
+
+fn is_quorum(subject: Subject<'_>) -> bool {
+    subject.definition.mode == crate::model::Mode::Quorum
+}

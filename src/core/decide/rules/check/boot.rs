@@ -1,0 +1,88 @@
+//! The checks on how a server starts and stops.
+
+use super::{Need, Remedy, Subject};
+use crate::model::{Boot, Mode, Setting, Supervision};
+
+/// Why the option files and the unit of a server are unknown.
+fn why_unknown(subject: Subject<'_>) -> &'static str {
+    match subject.server.ssh {
+        Some(_) => "the server does not report it, and its host has not shown it over SSH",
+        None => "the server does not report it, and has no ssh login in the cluster configuration",
+    }
+}
+
+fn at_boot(subject: Subject<'_>, setting: Setting, holds: Option<bool>) -> Option<Need> {
+    let what = format!("{} at boot", subject.syntax().assignments(setting).join(" and "));
+    let need = Need::new(what, Remedy::Set(setting));
+    match holds {
+        Some(true) => None,
+        Some(false) => Some(need),
+        None => Some(need.unchecked(why_unknown(subject))),
+    }
+}
+
+/// In `fenced` mode a fence keeps the configured service from starting, so the boot value is no premise there.
+pub(super) fn read_only(subject: Subject<'_>) -> Option<Need> {
+    let is_held = subject.server.service.is_some() || !subject.may_be_primary();
+    if subject.member()?.definition.mode == Mode::Fenced && is_held {
+        return None;
+    }
+    let boot = subject.traits().boot;
+    at_boot(
+        subject,
+        Setting::BootReadOnly,
+        (boot != Boot::Unknown).then_some(boot == Boot::ReadOnly),
+    )
+}
+
+pub(super) fn skip_replica_start(subject: Subject<'_>) -> Option<Need> {
+    at_boot(subject, Setting::SkipReplicaStart, subject.member()?.traits().skips_replica_start)
+}
+
+pub(super) fn whole_binlog(subject: Subject<'_>) -> Option<Need> {
+    subject.member()?.facts.conditions.truncates_binlog.then(|| {
+        let what = "init_rpl_role = MASTER (with SLAVE, crash recovery truncates the binary log)";
+        Need::by_hand(what, "-- remove init_rpl_role from my.cnf, and restart the server")
+    })
+}
+
+/// An orderly shutdown of an isolated primary answers OK to the waiting commits.
+pub(super) fn kill_signal(subject: Subject<'_>) -> Option<Need> {
+    subject.member().filter(|it| it.may_be_primary())?;
+    match subject.traits().supervision {
+        Some(Supervision::None) => None,
+        Some(Supervision::Unit { name, kill_signal, has_stop_command, .. }) => {
+            let name = subject.server.service.clone().unwrap_or(name);
+            let stop =
+                || Need::by_hand(format!("no ExecStop command in its unit {name}"), UNIT_LINES);
+            kill_signal_in(&name, &Ok(kill_signal)).or_else(|| has_stop_command.then(stop))
+        }
+        None => {
+            let need =
+                Need::by_hand("a service manager that stops mysqld with SIGKILL", UNIT_LINES);
+            Some(need.unchecked(match subject.server.ssh {
+                Some(_) => "no systemd unit was found for its mysqld over SSH",
+                None => "the server has no ssh login in the cluster configuration",
+            }))
+        }
+    }
+}
+
+/// [`kill_signal`] for a configured service, where no guarantee rests on it.
+pub(super) fn stop_signal(subject: Subject<'_>) -> Option<Need> {
+    subject.server.service.as_ref().and_then(|_| kill_signal(subject))
+}
+
+const UNIT_LINES: &str = "-- the lines for its unit are below";
+
+/// The requirement that a unit with this `KillSignal` does not meet. The error says why the signal is unknown.
+pub fn kill_signal_in(unit: &str, found: &Result<String, String>) -> Option<Need> {
+    let need = |found| {
+        Need::by_hand(format!("KillSignal=SIGKILL in its unit {unit} ({found})"), UNIT_LINES)
+    };
+    match found.as_deref() {
+        Ok("9" | "SIGKILL") => None,
+        Ok(found) => Some(need(format!("it is {found}"))),
+        Err(why) => Some(Need { is_certain: false, ..need(why.clone()) }),
+    }
+}

@@ -1,0 +1,164 @@
+//! The checks that a GTID stands for the same rows on every server, and that these rows are on disk.
+
+use super::{Need, Remedy, Subject};
+use crate::{
+    decide::rules::{errant, traits},
+    model::{Family, PromotionRule, Setting},
+};
+
+/// The requirement of a setting whose value is `found`.
+pub(super) fn setting(subject: Subject<'_>, setting: Setting, found: u32) -> Option<Need> {
+    (!setting.is_met(subject.facts)).then(|| {
+        let wanted = subject.syntax().assignments(setting).join(", ");
+        Need::new(format!("{wanted} (it is {found})"), Remedy::Set(setting))
+    })
+}
+
+/// A candidate flushes less often while an attempt lets it catch up.
+fn of_commits(subject: Subject<'_>, wanted: Setting, found: u32) -> Option<Need> {
+    let is_relaxed =
+        subject.cluster.attempt.is_some() && subject.cluster.is_unflushed(&subject.server.name);
+    let need =
+        setting(subject.member().filter(|it| it.may_be_primary() && !is_relaxed)?, wanted, found)?;
+    let when = if subject.is_primary() { "" } else { ", needed once it is promoted" };
+    Some(Need { what: need.what + when, ..need })
+}
+
+pub(super) fn sync_binlog(subject: Subject<'_>) -> Option<Need> {
+    of_commits(subject, Setting::SyncBinlog, subject.facts.sync_binlog)
+}
+
+pub(super) fn flush_log(subject: Subject<'_>) -> Option<Need> {
+    of_commits(subject, Setting::FlushLog, subject.facts.flush_log)
+}
+
+pub(super) fn sync_relay_log(subject: Subject<'_>) -> Option<Need> {
+    let acker = subject
+        .settled()
+        .filter(|it| it.is_acker() && it.definition.policy.needs_sync_relay_log)?;
+    setting(acker, Setting::SyncRelayLog, subject.facts.sync_relay_log)
+}
+
+fn is_lax(subject: Subject<'_>) -> bool {
+    subject.facts.family() == Family::MariaDb && !subject.facts.gtid_mode
+}
+
+pub(super) fn strict_gtids(subject: Subject<'_>) -> Option<Need> {
+    is_lax(subject.member()?).then(|| {
+        Need::by_hand(
+            "gtid_strict_mode = ON (without it a GTID can repeat, and the replica with the newest \
+             writes can seem to be behind)",
+            "SET GLOBAL gtid_strict_mode = ON\n-- and put the same setting into my.cnf",
+        )
+    })
+}
+
+pub(super) fn reports_writes(subject: Subject<'_>) -> Option<Need> {
+    let what = "would not report writes made directly on it as a replica (gtid_strict_mode is OFF)";
+    is_lax(subject).then(|| Need::reason(what))
+}
+
+/// A replica is not named for the tables that it shares with the primary.
+pub(super) fn transactional_tables(subject: Subject<'_>) -> Option<Need> {
+    let found = subject.member()?.traits().tables;
+    let of_primary =
+        subject.case.zip(subject.cluster.primary()).map(|(case, it)| traits::of(case, it).tables);
+    if !subject.is_primary() && of_primary.is_some_and(|tables| tables == found) {
+        return None;
+    }
+    let Some(found) = found else {
+        let account = subject.definition.admin_account_on(subject.server);
+        let need = Need::by_hand(
+            "only transactional tables",
+            format!("GRANT REFERENCES ON *.* TO '{account}'@'%'"),
+        );
+        return Some(
+            need.unchecked("the managers have not seen every table, over SQL or over SSH"),
+        );
+    };
+    let named: Vec<String> =
+        found.iter().map(|(engine, table)| format!("{table} uses {engine}")).collect();
+    let what = format!(
+        "only transactional tables ({}): a replica can keep half of a statement on such a table, and a \
+         clone copies none of its rows",
+        named.join(", ")
+    );
+    let mut lines: Vec<String> =
+        found.values().map(|it| format!("ALTER TABLE {it} ENGINE = InnoDB")).collect();
+    lines.push("-- and the same for every other table of such an engine".into());
+    (!found.is_empty()).then(|| Need::by_hand(what, lines.join("\n")))
+}
+
+pub(super) fn no_errant_rows(subject: Subject<'_>) -> Option<Need> {
+    let (case, name) = (subject.member()?.case?, &subject.server.name);
+    let primary = subject.cluster.primary().filter(|it| *it != name && subject.may_be_primary())?;
+    let own = errant::of(case.seen.last_answer(primary)?, subject.facts);
+    (errant::may_change_rows(case, name, &own) && errant::is_tolerable(case, &own)).then(|| {
+        Need::by_hand(
+            "no errant transaction that changes rows: if it is promoted, its replicas replay its \
+             errant transactions",
+            format!("-- run: conclave errant {} {name}", subject.definition.name),
+        )
+    })
+}
+
+/// The candidate may need transactions that only this acker has received. A replica of it would also get its errant
+/// transactions, so the leader must read its relay logs.
+pub(super) fn readable_donor(subject: Subject<'_>) -> Option<Need> {
+    let (case, name) = (subject.member()?.case?, &subject.server.name);
+    let primary = subject.cluster.primary().filter(|_| subject.is_acker())?;
+    let own = errant::of(case.seen.last_answer(primary)?, subject.facts);
+    (subject.server.ssh.is_none() && errant::may_change_rows(case, name, &own)).then(|| {
+        Need::by_hand(
+            "an ssh login, or no errant transaction that changes rows: a failover fails if only this \
+             server has the last transactions",
+            format!("-- run: conclave errant {} {name}", subject.definition.name),
+        )
+    })
+}
+
+fn is_torn(subject: Subject<'_>) -> bool {
+    subject.cluster.members.get(&subject.server.name).is_some_and(|member| member.is_torn)
+}
+
+pub(super) fn whole_transactions(subject: Subject<'_>) -> Option<Need> {
+    let (cluster, name) = (&subject.definition.name, &subject.server.name);
+    is_torn(subject).then(|| {
+        Need::by_hand(
+            "all rows of its transactions (it has kept half of a statement on a table that cannot roll \
+             back, such as MyISAM), so it is not promoted",
+            format!("-- restore it from a copy of the primary, then run: conclave undrain {cluster} {name}"),
+        )
+    })
+}
+
+pub(super) fn promotable_data(subject: Subject<'_>) -> Option<Need> {
+    is_torn(subject)
+        .then(|| Need::reason("it has kept half of a statement on a table that cannot roll back"))
+}
+
+pub(super) fn promotable_binlog(subject: Subject<'_>) -> Option<Need> {
+    (!subject.facts.can_be_followed()).then(|| {
+        let updates = subject.syntax().name("log_replica_updates");
+        Need::reason(format!("log_bin or {updates} is off, so no server could replicate from it"))
+    })
+}
+
+fn is_candidate(subject: Subject<'_>) -> bool {
+    subject.server.promotion != PromotionRule::Never
+}
+
+pub(super) fn binary_log(subject: Subject<'_>) -> Option<Need> {
+    (is_candidate(subject) && !subject.facts.log_bin)
+        .then(|| Need::reason("writes no binary log, so it cannot be promoted"))
+}
+
+pub(super) fn logs_updates(subject: Subject<'_>) -> Option<Need> {
+    (is_candidate(subject) && subject.facts.log_bin && !subject.facts.can_be_followed()).then(
+        || {
+            Need::reason(
+                "does not log replicated transactions, so no server could replicate from it",
+            )
+        },
+    )
+}

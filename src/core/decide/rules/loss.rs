@@ -1,0 +1,68 @@
+//! The report's line on loss. It says what the managers checked, and which premises they could not rely on.
+
+use super::{check, coverage};
+use crate::{
+    decide::case::Case,
+    model::{Attempt, Election, GtidSet, Mode},
+};
+
+/// The transactions that a manager saw committed on the old primary, and that the candidate will not get.
+pub fn missing(case: Case<'_>, election: &Election) -> GtidSet {
+    let rescued = election.rescues.iter().map(|rescue| &rescue.gtids);
+    coverage::committed(case).beyond(&GtidSet::union_of(rescued.chain([&election.target])))
+}
+
+/// The line for a failover. In `quorum` mode [`missing`] is empty. `needs_logs`: the stopped servers alone do not hold
+/// every acknowledged write.
+pub fn describe(
+    case: Case<'_>,
+    attempt: &Attempt,
+    election: &Election,
+    needs_logs: bool,
+) -> String {
+    let old = &attempt.old_primary;
+    let risks = risks(case, election);
+    let checked = match (attempt.mode, missing(case, election)) {
+        (Mode::Quorum, _) => {
+            let holders = match needs_logs {
+                true => format!("the surviving replicas and the binary log of {old} have"),
+                false => "the surviving replicas have".to_owned(),
+            };
+            let seen = format!("every transaction that a manager saw committed on {old}");
+            match risks.is_empty() {
+                true => format!("no acknowledged write: {holders} all of them, and {seen}"),
+                false => format!("not ruled out: {holders} {seen}"),
+            }
+        }
+        (_, missing) if !missing.is_empty() && !election.loss.is_empty() => format!(
+            "{}; a manager saw these transactions committed on {old}, and the new primary lacks them: {missing}",
+            election.loss
+        ),
+        (_, _) if election.loss.is_empty() && !risks.is_empty() => {
+            format!(
+                "not ruled out: the new primary gets every transaction that the managers found on {old}"
+            )
+        }
+        (_, _) => election.loss.clone(),
+    };
+    match risks.is_empty() {
+        true => checked,
+        false => format!("{checked}, but these requirements were not met: {}", risks.join("; ")),
+    }
+}
+
+fn risks(case: Case<'_>, election: &Election) -> Vec<String> {
+    // Errant transactions spread only from the candidate, and the election has the exact ones.
+    let premises =
+        check::risks(case).into_iter().filter(|it| it.check.code != check::NO_ERRANT_ROWS);
+    let mut out: Vec<String> =
+        premises.map(|it| format!("{}: {}", it.server, it.need.what)).collect();
+    let candidate = &election.candidate;
+    let errant = election.errant.get(candidate);
+    out.extend(errant.filter(|it| super::errant::may_change_rows(case, candidate, it)).map(|it| {
+        format!(
+            "{candidate}: no errant transactions (its replicas replay {it}, which may change rows)"
+        )
+    }));
+    out
+}

@@ -1,0 +1,58 @@
+//! Combines the sources of a server's traits. The freshest source wins, and an unknown value never erases a known one.
+
+use crate::{
+    decide::{case::Case, view::ClusterView},
+    model::{Boot, Micros, Mono, ServerFacts, ServerName, Traits},
+    state::ClusterState,
+};
+
+/// An older audit may be out of date: another leader may have recorded newer traits since.
+const RECENT: Micros = Micros(60_000_000);
+
+/// The best knowledge of a server's traits.
+pub fn of(case: Case<'_>, server: &ServerName) -> Traits {
+    known(case.cluster, case.seen, server, case.view.now)
+}
+
+/// [`of`], for a caller without a [`Case`].
+pub fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerName, now: Mono) -> Traits {
+    let unknown = Traits::default();
+    let recorded = cluster.members.get(server).map_or(&unknown, |member| &member.traits);
+    let audit = seen.audits.get(server);
+    let weigh = |at: Mono, found: Traits| match now.since(at) < RECENT {
+        true => found,
+        false => recorded.clone().or(&found),
+    };
+    let host = audit.and_then(|it| Some(weigh(it.host_at, it.host.as_ref()?.traits.clone())));
+    let data = audit.and_then(|it| it.data.clone()).map(|(at, data)| {
+        weigh(at, Traits { tables: data.tables, harmless: data.harmless, ..Traits::default() })
+    });
+    let privileged = audit.and_then(|it| it.setup.as_ref()?.1.privileged.clone());
+    let facts = seen.last_facts(server);
+    let sources = [
+        facts.map(persisted),
+        Some(Traits { privileged, ..Traits::default() }),
+        data,
+        host,
+        facts.map(reported),
+    ];
+    sources.into_iter().flatten().fold(Traits::default(), |best, next| best.or(&next)).or(recorded)
+}
+
+/// The traits that a server reports over SQL. They show its option files as they were at its last start.
+pub fn reported(facts: &ServerFacts) -> Traits {
+    let skips_replica_start = facts.has_persist().then_some(facts.skips_replica_start);
+    Traits { boot: facts.boot, skips_replica_start, ..Traits::default() }
+}
+
+/// A persisted value overrides the option files.
+fn persisted(facts: &ServerFacts) -> Traits {
+    Traits {
+        boot: if facts.conditions.is_boot_persisted { facts.boot } else { Boot::Unknown },
+        skips_replica_start: facts
+            .conditions
+            .is_skip_persisted
+            .then_some(facts.skips_replica_start),
+        ..Traits::default()
+    }
+}

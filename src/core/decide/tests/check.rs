@@ -1,0 +1,173 @@
+//! The table of checks: its rows in the manual, and the same predicates at the gate.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use super::{bereft_view, facts_of, parts, seen};
+use crate::{
+    decide::{
+        View,
+        case::Case,
+        gate,
+        rules::{
+            check::{self, Effect, TABLE},
+            errant::changes_no_row,
+            vouch::Vouches,
+        },
+    },
+    fixture::*,
+    model::{
+        Assumption, Audit, Boot, Guarantee, ManagerId, Mode, Refusal, SemiSync, Supervision, Traits,
+    },
+};
+
+fn page(path: &str) -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(path)).unwrap()
+}
+
+fn codes(wanted: fn(&check::Check) -> bool) -> BTreeSet<&'static str> {
+    TABLE.iter().filter(|it| wanted(it)).map(|it| it.code).collect()
+}
+
+fn risks(view: &View) -> Vec<check::Unmet> {
+    check::risks(Case::of(view, &"app1".into()).unwrap())
+}
+
+fn named(view: &View) -> Vec<String> {
+    risks(view).iter().map(|it| format!("{} {}", it.server, it.check.code)).collect()
+}
+
+#[test]
+fn each_premise_of_the_safety_argument_is_a_row_and_each_row_with_a_stake_is_a_premise() {
+    let text = page("internals/safety-argument.md");
+    let (_, argument) = text.split_once("## Revoke, then establish").unwrap();
+    let notes = argument.split("(premise `").skip(1).map(|it| it.split('`').next().unwrap());
+    assert_eq!(notes.collect::<BTreeSet<_>>(), codes(|it| !it.stake.is_empty()));
+}
+
+#[test]
+fn manual_lists_every_row_once_and_every_assumption() {
+    let text = page("internals/quorum-requirements.md");
+    let cells = text.lines().filter_map(|line| line.strip_prefix("| `")?.split('|').next());
+    let mut listed: Vec<&str> = cells.flat_map(|cell| cell.split('`').step_by(2)).collect();
+    listed.retain(|it| !it.trim().is_empty());
+    listed.sort_unstable();
+    assert_eq!(listed, Vec::from_iter(codes(|_| true)));
+    assert_eq!(listed.len(), TABLE.len());
+    for (name, _) in Assumption::NAMED {
+        assert!(codes(|it| it.assumption().is_some()).contains(name), "{name}");
+        assert!(page("concepts/guarantees.md").contains(&format!("| `{name}`")), "{name}");
+    }
+}
+
+#[test]
+fn each_row_that_refuses_a_failover_warns_and_stops_the_count_of_acknowledgements() {
+    type Fault = fn(&mut SemiSync);
+    let faults: [(&str, Fault); 7] = [
+        ("wait_point", |it| it.after_sync = false),
+        ("wait_no_replica", |it| it.wait_no_replica = false),
+        ("wait_timeout", |it| it.timeout_ms = 10_000),
+        ("semi_sync_enabled", |it| it.source_enabled = false),
+        ("semi_sync_active", |it| it.has_fallen_back = true),
+        ("wait_count", |it| it.acks = 0),
+        ("known_ackers", |it| {
+            // One of the two clients has taken the place of db3.
+            (it.clients, it.connected) = (2, Some([uuid(2), uuid(9)].into()));
+        }),
+    ];
+    // `acknowledgements_of_an_old_mariadb_are_not_counted_on` plays the remaining row.
+    let played = faults.iter().map(|it| it.0).chain(["quorum_support"]);
+    assert_eq!(played.collect::<BTreeSet<_>>(), codes(|it| it.effect == Effect::RefusesFailover));
+    for (code, fault) in faults {
+        let mut view = view(&Group::adopted(), healthy());
+        fault(facts_of(&mut view, 1).semi_sync.as_mut().unwrap());
+        assert_eq!(named(&view), [format!("db1 {code}")]);
+        let (cluster, seen) = parts(&view);
+        let mut vouches = Vouches::default();
+        for look in seen.observations.values().rev() {
+            vouches.record(cluster.regime().unwrap(), look);
+        }
+        assert!(vouches.unarmed().is_some(), "{code}");
+    }
+}
+
+#[test]
+fn more_than_two_acknowledgements_leave_one_guarantee() {
+    let mut view = view(&Group::adopted(), healthy());
+    facts_of(&mut view, 1).semi_sync.as_mut().unwrap().acks = 3;
+    assert_eq!(named(&view), ["db1 at_most_two_acks"]);
+    assert_eq!(check::guarantees(Mode::Quorum, &risks(&view)), [Guarantee::OnePrimary]);
+}
+
+#[test]
+fn operators_word_covers_an_unseen_premise_and_never_a_false_one() {
+    let with = |assume: &[Assumption], boot| {
+        let mut group = Group::adopted();
+        group.cluster_mut().definition.policy.assume = assume.iter().copied().collect();
+        group.cluster_mut().members.get_mut(&name(1)).unwrap().traits = Traits {
+            boot,
+            tables: Some(Default::default()),
+            supervision: Some(Supervision::None),
+            ..Traits::default()
+        };
+        let mut view = view(&group, healthy());
+        facts_of(&mut view, 1).boot = Boot::Unknown;
+        seen(&mut view).audits.insert(name(1), Audit::default());
+        named(&view)
+    };
+    assert_eq!(with(&[], Boot::Unknown), ["db1 read_only_boot"]);
+    assert!(with(&[], Boot::ReadOnly).is_empty(), "the recorded value outlasts an unknown one");
+    assert!(with(&[Assumption::ReadOnlyBoot], Boot::Unknown).is_empty());
+    assert_eq!(with(&[Assumption::ReadOnlyBoot], Boot::Open), ["db1 read_only_boot"]);
+}
+
+#[test]
+fn transaction_that_one_manager_saw_committed_and_no_replica_has_refuses_the_failover() {
+    let refusals = |last| {
+        let mut view = bereft_view(&Group::adopted());
+        let ballots = &mut seen(&mut view).tally.as_mut().unwrap().ballots;
+        ballots.get_mut(&ManagerId(3)).unwrap().ballot.committed = run(1, last);
+        gate::refusals(&view, &"app1".into(), None).iter().map(Refusal::code).collect::<Vec<_>>()
+    };
+    assert!(refusals(9).is_empty());
+    assert_eq!(refusals(10), ["gate.writes_missing"]);
+}
+
+#[test]
+fn recorded_risk_of_a_primary_that_this_manager_never_reached_stays_a_risk() {
+    let mut group = Group::adopted();
+    for member in group.cluster_mut().members.values_mut() {
+        member.traits.tables = Some([("MyISAM".into(), "app.m".into())].into());
+    }
+    assert_eq!(named(&bereft_view(&group)), ["db1 transactional_tables"]);
+}
+
+#[test]
+fn server_that_acknowledges_under_the_identity_of_a_stopped_acker_stops_the_count() {
+    let group = Group::adopted();
+    let mut primary = primary_facts(1, run(1, 9));
+    let semi_sync = primary.semi_sync.as_mut().unwrap();
+    (semi_sync.clients, semi_sync.connected) = (2, Some([uuid(2), uuid(3)].into()));
+    let mut stopped = replica_facts(3, 1, run(1, 9));
+    link(&mut stopped).receiver = crate::model::Receiver::Off;
+    let mut vouches = Vouches::default();
+    let mut is_unarmed_at = |millis| {
+        for (server, facts) in [(1, &primary), (3, &stopped)] {
+            let at = NOW.plus(crate::model::Millis(millis));
+            let look = crate::model::Observation { at, ..look(server, facts.clone()) };
+            vouches.record(group.cluster().regime().unwrap(), &look);
+        }
+        vouches.unarmed().is_some()
+    };
+    assert!(!is_unarmed_at(0) && !is_unarmed_at(1_000), "its own connection may linger");
+    assert!(is_unarmed_at(10_000));
+}
+
+#[test]
+fn only_statements_that_cannot_change_a_row_are_harmless() {
+    for harmless in ["use `app`; ANALYZE TABLE t", "grant select on *.* to a", "FLUSH PRIVILEGES"] {
+        assert!(changes_no_row(harmless), "{harmless}");
+    }
+    for other in ["DELETE FROM t", "use `GRANT `; DROP TABLE t", "CREATE OR REPLACE TABLE t", ""] {
+        assert!(!changes_no_row(other), "{other}");
+    }
+}

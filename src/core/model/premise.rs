@@ -1,0 +1,158 @@
+//! The guarantees of a cluster, and the evidence for their premises that only a running server can give.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Boot, GtidSet, Mode};
+
+/// One half of Conclave's promise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Guarantee {
+    /// A failover loses no acknowledged write.
+    NoLostWrite,
+    /// Two servers never both acknowledge writes.
+    OnePrimary,
+}
+
+impl Guarantee {
+    /// Both guarantees.
+    pub const ALL: &[Guarantee] = &[Guarantee::NoLostWrite, Guarantee::OnePrimary];
+
+    /// The guarantees that a mode gives while all its premises hold.
+    pub fn of(mode: Mode) -> &'static [Guarantee] {
+        match mode {
+            Mode::Quorum => Self::ALL,
+            Mode::Fenced => &[Guarantee::OnePrimary],
+            Mode::BestEffort => &[],
+        }
+    }
+
+    /// The stable name in JSON documents.
+    pub fn code(self) -> &'static str {
+        match self {
+            Guarantee::NoLostWrite => "no_lost_write",
+            Guarantee::OnePrimary => "one_primary",
+        }
+    }
+}
+
+/// A premise that an operator may vouch for in the cluster file. The word counts only while the managers cannot check
+/// the premise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Assumption {
+    /// Every server boots read-only.
+    ReadOnlyBoot,
+    /// Every server boots without replicating.
+    SkipReplicaStart,
+    /// Every table of the applications is transactional.
+    TransactionalTables,
+    /// The service manager stops mysqld with SIGKILL.
+    KillSignal,
+    /// No application's account can write through `read_only`.
+    UnprivilegedApplications,
+    /// No `KILL` on a MariaDB primary hits a commit.
+    NoKilledCommits,
+}
+
+impl Assumption {
+    /// Each assumption with its name in the cluster file.
+    pub const NAMED: &[(&str, Assumption)] = &[
+        ("read_only_boot", Assumption::ReadOnlyBoot),
+        ("skip_replica_start", Assumption::SkipReplicaStart),
+        ("transactional_tables", Assumption::TransactionalTables),
+        ("kill_signal", Assumption::KillSignal),
+        ("unprivileged_applications", Assumption::UnprivilegedApplications),
+        ("no_killed_commits", Assumption::NoKilledCommits),
+    ];
+}
+
+/// The applications' tables whose engine cannot roll a statement back: for each such engine, the first table's name.
+pub type NontransactionalTables = BTreeMap<String, String>;
+
+/// The systemd unit that runs a mysqld.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Supervision {
+    /// No service manager runs it.
+    None,
+    /// A unit runs it.
+    Unit {
+        /// The unit's name.
+        name: String,
+        /// `KillSignal`, as systemd prints it.
+        kill_signal: String,
+        /// The unit has an `ExecStop` command, which runs before the signal is sent.
+        has_stop_command: bool,
+        /// systemd starts mysqld again after it was killed.
+        restarts: bool,
+    },
+}
+
+/// Evidence about one server that a failover needs after the server has died. Each field may be unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Traits {
+    /// Whether the server takes writes after its next start.
+    pub boot: Boot,
+    /// Whether replication stays stopped at its next start.
+    pub skips_replica_start: Option<bool>,
+    /// Empty if all tables are transactional.
+    pub tables: Option<NontransactionalTables>,
+    /// The service manager of its mysqld.
+    pub supervision: Option<Supervision>,
+    /// On a server that boots without `super_read_only`: the accounts that can write through `read_only`, apart from
+    /// the local administrators that the distribution creates.
+    pub privileged: Option<BTreeSet<String>>,
+    /// The errant transactions that were read in its binary log and change no row.
+    pub harmless: Option<GtidSet>,
+}
+
+impl Traits {
+    /// These traits, completed by `older` ones. An unknown value never erases a known one.
+    pub fn or(self, older: &Traits) -> Traits {
+        Traits {
+            boot: if self.boot == Boot::Unknown { older.boot } else { self.boot },
+            skips_replica_start: self.skips_replica_start.or(older.skips_replica_start),
+            tables: self.tables.or_else(|| older.tables.clone()),
+            supervision: self.supervision.or_else(|| older.supervision.clone()),
+            privileged: self.privileged.or_else(|| older.privileged.clone()),
+            harmless: self.harmless.or_else(|| older.harmless.clone()),
+        }
+    }
+
+    /// Whether systemd is known to start mysqld again after it was killed.
+    pub fn is_restarted_by_systemd(&self) -> bool {
+        matches!(self.supervision, Some(Supervision::Unit { restarts: true, .. }))
+    }
+
+    /// Whether every field is unknown.
+    pub fn is_unknown(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// The tables of one server, for the proof before a clone.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Inventory {
+    /// The applications' InnoDB tables, as `schema.table`.
+    pub innodb: BTreeSet<String>,
+    /// The engine of each other table. A clone copies no rows of these.
+    pub others: BTreeMap<String, String>,
+    /// The statements of the transactions that were asked for, apart from row events.
+    pub statements: Vec<String>,
+    /// The managers' account sees every table. It always sees the InnoDB tables.
+    pub is_complete: bool,
+}
+
+/// Why `donor` cannot be cloned while it has this table.
+/// **Source:** MySQL manual, "Clone Plugin Limitations".
+pub fn not_cloned(donor: &str, table: &str, engine: &str) -> String {
+    format!(
+        "table {table} on {donor} uses {engine}, and a clone copies the rows of InnoDB tables only; convert \
+         such tables with ALTER TABLE ... ENGINE = InnoDB, or restore the server from a backup"
+    )
+}

@@ -1,0 +1,123 @@
+//! The goal that replaces a server's data by a clone, and the proof that the clone destroys no only copy.
+
+use std::collections::BTreeMap;
+
+use super::next::Next;
+use crate::{
+    decide::{StepOrder, rules::member},
+    model::{Applier, GtidSet, Inventory, Receiver, ReplicaFacts, ServerFacts, ServerName},
+    ports::SqlAction,
+};
+
+/// Clones the donor. Clients are disconnected, and `read_only` stays on throughout. The server shuts down after the
+/// clone, which ends that run. The next run finds the copy, and removes the replication channel that came with it.
+pub(super) fn rebuild(
+    order: &StepOrder,
+    facts: &ServerFacts,
+    seen: &BTreeMap<ServerName, ServerFacts>,
+    (donor, extra): (&ServerName, &GtidSet),
+) -> Next {
+    let Some(primary) = order.primary.as_ref().and_then(|name| seen.get(name)) else {
+        return Next::Wait;
+    };
+    // A replica skips the events of its own server id, so only the clone can bring these.
+    let own = primary.executed.of_origins(&[&facts.uuid]);
+    if facts.executed.common(extra).is_empty() && own.is_subset(&facts.executed) {
+        return tidy(facts);
+    }
+    let Some(place) = order.others.get(donor) else {
+        return Next::Impossible(format!("server {donor} is not defined"));
+    };
+    if !facts.read_only {
+        return Next::Impossible("it is writable".into());
+    }
+    let Some(theirs) = seen.get(donor) else { return Next::Wait };
+    let errant = member::errant(primary, theirs);
+    if !errant.is_empty() {
+        return Next::Impossible(format!("its donor {donor} has errant transactions: {errant}"));
+    }
+    let lost = facts.executed.minus(extra).union(&own).minus(&theirs.executed);
+    if !lost.is_empty() {
+        return Next::Impossible(format!(
+            "a clone would lose {lost}, which its donor {donor} has not executed"
+        ));
+    }
+    if facts.replica_is_running() {
+        return Next::Act(SqlAction::StopReplica);
+    }
+    match (facts.offline, facts.super_read_only) {
+        (false, _) => Next::Act(SqlAction::SetOffline { on: true }),
+        (true, true) => Next::Act(SqlAction::AllowRebuild),
+        (true, false) => Next::Act(SqlAction::Clone {
+            host: place.server.host.clone(),
+            port: place.server.port,
+            account: order.place.admin_account.clone(),
+        }),
+    }
+}
+
+/// Makes the copy a read-only server without a source.
+fn tidy(facts: &ServerFacts) -> Next {
+    let is_stopped = |it: &ReplicaFacts| it.receiver == Receiver::Off && it.applier != Applier::On;
+    match (facts.super_read_only, facts.offline, &facts.replica) {
+        (false, _, _) => Next::Act(SqlAction::SetReadOnly),
+        (true, true, _) => Next::Act(SqlAction::SetOffline { on: false }),
+        (true, false, Some(replica)) if is_stopped(replica) => Next::Act(SqlAction::ForgetSource),
+        (true, false, Some(_)) => Next::Act(SqlAction::StopReplica),
+        (true, false, None) => Next::Met,
+    }
+}
+
+/// Whether the action prepares or starts a clone. [`tables_at_stake`] is asked before each of these.
+pub(in crate::step) fn leads_to_clone(action: &SqlAction) -> bool {
+    matches!(
+        action,
+        SqlAction::SetOffline { on: true } | SqlAction::AllowRebuild | SqlAction::Clone { .. }
+    )
+}
+
+/// Why a clone of `donor` would lose rows of a table. `own.statements` are those of the saved transactions.
+pub(in crate::step) fn tables_at_stake(
+    order: &StepOrder,
+    own: &Inventory,
+    (donor, theirs): (&ServerName, &Inventory),
+) -> Option<String> {
+    if let Some((table, engine)) = theirs.others.first_key_value() {
+        return Some(crate::model::not_cloned(donor.as_str(), table, engine));
+    }
+    let is_unseen = !own.is_complete && order.leeway.has_nontransactional_tables;
+    if is_unseen || !theirs.is_complete && !order.leeway.is_donor_transactional {
+        return Some(format!(
+            "the managers cannot rule out tables other than InnoDB, whose rows a clone would lose; run \
+             GRANT REFERENCES ON *.* TO the account {}",
+            order.place.admin_account
+        ));
+    }
+    let mut only_here =
+        own.innodb.iter().chain(own.others.keys()).filter(|it| !theirs.innodb.contains(*it));
+    let table = only_here.find(|table| !own.statements.iter().any(|it| creates(it, table)))?;
+    Some(format!(
+        "a clone would destroy table {table}, which {donor} does not have and the saved transactions did \
+         not create; dump it, and drop it on {} with sql_log_bin = 0",
+        order.place.server.name
+    ))
+}
+
+/// Whether a statement from the binary log gives a table this name. A renamed table has older rows, so it does not count.
+fn creates(statement: &str, table: &str) -> bool {
+    let plain = statement.replace('`', "").to_lowercase();
+    let (schema, statement) = match plain.strip_prefix("use ").and_then(|it| it.split_once("; ")) {
+        Some((schema, statement)) => (schema, statement),
+        None => ("", plain.as_str()),
+    };
+    let mut words =
+        statement.split(|c: char| c.is_whitespace() || c == '(').filter(|it| !it.is_empty());
+    let name = match (words.next(), words.next()) {
+        (Some("create"), Some("table")) => {
+            words.find(|word| !["if", "not", "exists"].contains(word))
+        }
+        (_, _) => None,
+    };
+    let table = table.to_lowercase();
+    name.is_some_and(|name| name == table || format!("{schema}.{name}") == table)
+}

@@ -1,0 +1,124 @@
+//! A premise that is false or cannot be seen takes the word "protected" away.
+
+use conclave_lab::{Group, GroupSpec};
+
+use super::{super::fence::redefine, SOON, count, edit_my_cnf, say, stand, starve, wait_risk};
+
+#[test]
+fn writable_boot_stays_a_risk_after_the_managers_have_made_the_server_read_only() {
+    let lab = stand::lab();
+    let mut group = stand::group(&lab, &[]);
+    let db2 = lab.host("db2").unwrap();
+    edit_my_cnf(&db2, |text| text.replace("read_only=ON", "read_only=OFF"));
+    db2.kill_mysqld().unwrap();
+    db2.start_mysqld().unwrap();
+    stand::wait("db2 to be read-only", || {
+        db2.sql_value("SELECT @@super_read_only").is_ok_and(|it| it == "1")
+    });
+    stand::restart(&mut group);
+    let said = wait_risk(&group, "read_only_boot");
+    assert!(
+        said.contains("could lose writes or leave two primaries") && said.contains("at boot"),
+        "{said}"
+    );
+    say(&group, &["cluster", "harden", "app1", "--apply"]);
+    group.wait_healthy(SOON).unwrap();
+}
+
+#[test]
+fn persisted_read_only_off_is_a_risk_until_harden_corrects_it() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    lab.host("db1").unwrap().sql("SET PERSIST read_only = OFF").unwrap();
+    wait_risk(&group, "read_only_boot");
+    assert_eq!(say(&group, &["cluster", "harden", "app1", "--apply"]).0, Some(0));
+    group.wait_healthy(SOON).unwrap();
+}
+
+#[test]
+fn premises_that_neither_sql_nor_ssh_shows_need_an_operators_word() {
+    let lab = stand::lab();
+    let group = Group::form(&lab, GroupSpec { ..stand::spec() }).unwrap();
+    let without_ssh = |text: &str| {
+        text.lines()
+            .filter(|it| !it.starts_with("ssh"))
+            .map(|it| format!("{it}\n"))
+            .collect::<String>()
+    };
+    let without_vips = |text: &str| {
+        let text = without_ssh(text);
+        format!("{}[policy]\n", &text[..text.find("[vip").or(text.find("[policy]")).unwrap()])
+    };
+    redefine(&group, without_vips);
+    let said = wait_risk(&group, "kill_signal");
+    assert!(said.contains("add \"kill_signal\" to assume"), "{said}");
+    redefine(&group, |text| {
+        without_vips(text)
+            + "assume = [\"kill_signal\", \"read_only_boot\", \"transactional_tables\"]\n"
+    });
+    group.wait_healthy(SOON).unwrap();
+    assert!(say(&group, &["status", "app1"]).1.contains("app1 is protected"));
+    // The word does not count against a fact.
+    lab.host("db1").unwrap().sql("CREATE TABLE app.old (id INT) ENGINE = MyISAM").unwrap();
+    assert!(wait_risk(&group, "transactional_tables").contains("app.old uses MyISAM"));
+}
+
+#[test]
+fn replica_with_half_of_a_myisam_statement_is_not_promoted_and_is_named() {
+    let lab = stand::lab();
+    let [db1, db2, db3] = &lab.servers()[..] else { panic!("three servers") };
+    let group = stand::group(&lab, &[]);
+    redefine(&group, |text| {
+        text.replace("name = \"db2\"\n", "name = \"db2\"\npromotion = \"prefer\"\n")
+    });
+    db1.sql("CREATE TABLE app.old (id INT PRIMARY KEY, v VARCHAR(1000)) ENGINE = MyISAM").unwrap();
+    assert!(say(&group, &["cluster", "harden", "app1"]).1.contains("app1"));
+    starve(db2, db1, 1000);
+    db1.sql(
+        "SET cte_max_recursion_depth = 5000; INSERT INTO app.old WITH RECURSIVE r (n) AS \
+         (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 5000) SELECT n, REPEAT('x', 1000) FROM r",
+    )
+    .unwrap();
+    stand::wait("db3 to have the rows", || count(db3, "app.old") == "5000");
+    db1.kill_mysqld().unwrap();
+    let primary = lab.host(&stand::new_primary(&group, "db1")).unwrap();
+    assert_eq!(count(&primary, "app.old"), "5000");
+    let loss = stand::report(&group)["loss"].to_string();
+    assert!(loss.contains("not ruled out") && loss.contains("MyISAM"), "{loss}");
+    assert!(say(&group, &["status", "app1"]).1.contains("half of a statement"));
+}
+
+#[test]
+fn errant_delete_is_not_replayed_without_an_operator_and_an_errant_analyze_is() {
+    let lab = stand::lab();
+    let [db1, db2, db3] = &lab.servers()[..] else { panic!("three servers") };
+    let group = stand::group(&lab, &[]);
+    redefine(&group, |text| {
+        text.replace("name = \"db3\"\n", "name = \"db3\"\npromotion = \"never\"\n")
+    });
+    db1.sql("INSERT INTO app.t VALUES (1, 'a', NOW())").unwrap();
+    stand::wait("the row to arrive", || count(db2, "app.t") == "1");
+    let by_hand = |sql: &str| {
+        db2.sql(&format!(
+            "SET GLOBAL super_read_only = OFF; {sql}; SET GLOBAL super_read_only = ON"
+        ))
+        .unwrap()
+    };
+    let wait_forecast = |to: Option<&str>| {
+        let is_so = |it: &serde_json::Value| {
+            stand::problems(it).contains(&"problem.errant".into())
+                && it["forecasts"][0]["to"].as_str() == to
+        };
+        group.wait_cluster(&format!("waiting for the forecast {to:?}"), SOON, is_so).unwrap();
+    };
+    by_hand("ANALYZE TABLE app.t");
+    wait_forecast(Some("db2"));
+    by_hand("DELETE FROM app.t");
+    wait_forecast(None);
+    db1.kill_mysqld().unwrap();
+    super::wait_refused(&group, &["--to overrides this"]);
+    assert_eq!(count(db3, "app.t"), "1");
+    let (code, said) = say(&group, &["failover", "app1", "--to", "db2", "--yes"]);
+    assert_eq!(code, Some(0), "{said}");
+    assert!(stand::report(&group)["loss"].to_string().contains("may change rows"));
+}

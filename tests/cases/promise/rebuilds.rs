@@ -1,0 +1,56 @@
+//! A clone destroys no only copy.
+
+use std::time::Duration;
+
+use conclave_lab::{Group, Lab};
+
+use super::{SOON, count, say, stand};
+
+/// db1 dies with one transaction that no replica has received, and restarts.
+fn die_with(lab: &Lab, group: &Group<'_>, statement: &str) {
+    let db1 = lab.host("db1").unwrap();
+    db1.restart_after(Some(Duration::from_secs(1))).unwrap();
+    lab.split("db1", "db2").unwrap();
+    lab.split("db1", "db3").unwrap();
+    assert!(db1.sql_within(Duration::from_secs(1), statement).is_err(), "the commit did not wait");
+    db1.kill_mysqld().unwrap();
+    stand::new_primary(group, "db1");
+    lab.heal().unwrap();
+}
+
+#[test]
+fn heal_does_not_clone_a_replica_that_lacks_transactions_of_the_old_primary() {
+    let lab = stand::lab_with_error_log();
+    let group = stand::group(&lab, &["heal = true"]);
+    let [db1, _, db3] = &lab.servers()[..] else { panic!("three servers") };
+    let _report = stand::hold(db3, "app.t");
+    db1.sql("INSERT INTO app.t VALUES (1, 'a', NOW())").unwrap();
+    die_with(&lab, &group, "INSERT INTO app.t VALUES (2, 'b', NOW())");
+    group.wait_cluster("waiting for db1", SOON, |it| stand::role(it, "db1") == "replica").unwrap();
+    assert_eq!(count(db1, "app.t"), "1");
+}
+
+#[test]
+fn rejoin_refuses_to_clone_a_myisam_table_and_to_destroy_a_table_that_only_the_server_has() {
+    let lab = stand::lab_with_error_log();
+    let group = stand::group(&lab, &[]);
+    let db1 = lab.host("db1").unwrap();
+    db1.sql("CREATE TABLE app.old (id INT) ENGINE = MyISAM; INSERT INTO app.old VALUES (1); FLUSH LOCAL TABLES").unwrap();
+    db1.sql("SET sql_log_bin = 0; CREATE TABLE app.notes (id INT)").unwrap();
+    die_with(&lab, &group, "CREATE TABLE app.stray (id INT)");
+    stand::examined(&group, "db1");
+    let rejoin = ["rejoin", "app1", "db1", "--discard-all", "--yes"];
+    let refusal = || say(&group, &[&rejoin[..4], &["--dry-run"]].concat()).1;
+    stand::wait("the refusal", || refusal().contains("app.old on"));
+
+    let primary = lab.host(group.cluster().unwrap()["primary"].as_str().unwrap()).unwrap();
+    primary.sql("ALTER TABLE app.old ENGINE = InnoDB").unwrap();
+    stand::wait("the end of the refusal", || !refusal().contains("MyISAM"));
+    let _command = group.start_cli("m1", &rejoin).unwrap();
+    let names_table =
+        |it: &serde_json::Value| it["chores"].to_string().contains("would destroy table app.notes");
+    group.wait_cluster("waiting for the step to refuse", SOON, names_table).unwrap();
+    db1.sql(&super::super::field::unlogged("DROP TABLE app.notes")).unwrap();
+    group.wait_healthy(SOON).unwrap();
+    assert_eq!(count(&db1, "app.old"), "1");
+}
