@@ -324,6 +324,7 @@ async fn looks(world: &World) {
         timeout_ms: 4_294_967_295,
         after_sync: true,
         wait_no_replica: true,
+        connected: Some([db2.uuid.clone(), world.look("db3").await.uuid].into()),
         ..SemiSync::default()
     };
     assert_eq!((db1.semi_sync, db1.replica), (Some(source), None));

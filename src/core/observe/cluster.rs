@@ -145,7 +145,8 @@ impl Watch {
         is_news
     }
 
-    /// Notes a `KILL` on a MariaDB primary since its last probe. The managers' own steps also run `KILL`.
+    /// Notes a `KILL` on a MariaDB primary while a commit was waiting that no replica has been seen to receive since.
+    /// Other `KILL` statements are routine: a semi-sync replica sends one whenever it stops, and so do the managers' steps.
     fn note_kills(
         &mut self,
         state: &ClusterState,
@@ -154,9 +155,16 @@ impl Watch {
         now: Mono,
     ) {
         let Some(before) = self.view.observations.get(&look.server) else { return };
-        let kills = before.seen.as_ref().ok().and_then(|it| it.conditions.kills);
+        let Ok(earlier) = &before.seen else { return };
+        let kills = earlier.conditions.kills;
         let has_risen = kills.is_some() && facts.conditions.kills > kills;
-        if has_risen && state.primary() == Some(&look.server) {
+        let is_unreceived = || {
+            let others = self.view.observations.values().filter(|it| it.server != look.server);
+            let mut replicas = others.filter_map(|it| it.seen.as_ref().ok());
+            earlier.semi_sync.as_ref().is_some_and(|it| it.waiting > 0)
+                && !replicas.any(|it| earlier.executed.is_subset(&it.received()))
+        };
+        if has_risen && state.primary() == Some(&look.server) && is_unreceived() {
             let mut changes = self.view.ended.values().chain([&self.view.progress_at]);
             let is_quiet = state.attempt.is_none() && !state.chores.contains_key(&look.server);
             if is_quiet && changes.all(|at| *at < before.at) {

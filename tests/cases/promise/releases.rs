@@ -72,9 +72,21 @@ fn mariadb_logs_the_managers_in_with_ed25519_and_parsec_and_names_its_own_premis
     group.wait_healthy(SOON).unwrap();
     db1.sql("SET GLOBAL gtid_strict_mode = OFF").unwrap();
     wait_risk(&group, "strict_gtids");
-    let victim = db1.session().unwrap();
-    db1.sql(&format!("KILL QUERY {}", victim.id())).unwrap();
-    wait_risk(&group, "no_killed_commits");
+    for replica in ["db2", "db3"] {
+        lab.host(replica).unwrap().sql("STOP SLAVE IO_THREAD").unwrap();
+    }
+    let mut victim = db1.session().unwrap();
+    let id = victim.id();
+    std::thread::scope(|scope| {
+        scope.spawn(move || victim.sql(SOON, "INSERT INTO app.t VALUES (1, 'a', NOW())"));
+        // The managers must have seen the commit wait before a KILL.
+        stand::wait("the risk", || {
+            let idle = db1.session().unwrap();
+            db1.sql(&format!("KILL QUERY {}", idle.id())).unwrap();
+            group.cluster().unwrap()["risks"].to_string().contains("no_killed_commits")
+        });
+        db1.sql(&format!("KILL QUERY {id}")).unwrap();
+    });
 }
 
 #[test]

@@ -219,6 +219,6 @@ pub(super) fn no_killed_commits(subject: Subject<'_>) -> Option<Need> {
             "no KILL of a commit, after which MariaDB answers OK without an acknowledgement",
             "-- replace the applications' query timeouts and pt-kill with max_statement_time",
         );
-        need.unchecked("a client has run KILL in the last 10 minutes")
+        need.unchecked("in the last 10 minutes, a client has run KILL while a commit was waiting")
     })
 }
