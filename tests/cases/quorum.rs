@@ -73,11 +73,11 @@ fn primary_that_need_not_wait_is_named_refused_and_hardened() {
     let said = String::from_utf8_lossy(&done.stdout).into_owned();
     let failed = String::from_utf8_lossy(&done.stderr).into_owned();
     assert_eq!(done.status.code(), Some(0), "{said}{failed}");
-    for host in lab.servers() {
-        let asked = "SELECT VARIABLE_VALUE FROM performance_schema.persisted_variables \
-                     WHERE VARIABLE_NAME = 'super_read_only'";
-        assert_eq!(value(&host, asked), "ON", "of {}", host.name());
-    }
+    // The option files already make every server boot read-only.
+    let asked =
+        "SELECT GROUP_CONCAT(VARIABLE_NAME ORDER BY 1) FROM performance_schema.persisted_variables";
+    let persisted = value(&db1, asked);
+    assert!(persisted.contains("sync_binlog") && !persisted.contains("read_only"), "{persisted}");
     assert_eq!(value(&db1, "SELECT @@GLOBAL.sync_binlog"), "1");
     assert_eq!(value(&db1, "SELECT @@GLOBAL.read_only"), "0", "the primary stays open");
     group.wait_healthy(SOON).expect("all is well again");
