@@ -73,7 +73,7 @@ fn fenced_primary_stays_down_over_a_reboot_of_its_host_until_it_is_wanted_back()
     };
     assert_ne!(said(&db1, &["is-active", "mysql"]).trim(), "active");
     said(&db1, &["start", "mysql"]);
-stand::wait("systemd to refuse to start it again", is_held);
+    stand::wait("systemd to refuse to start it again", is_held);
 
     // A child of this test: without its end the host would not be gone.
     systemd.kill().unwrap();

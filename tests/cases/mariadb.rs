@@ -167,7 +167,7 @@ fn mariadb_that_does_not_log_what_it_replicates_is_handed_over_and_back_and_lose
 }
 
 pub fn handed_over_and_back(lab: &Lab) {
-    let group = stand::group_in(lab, "fenced", &[]);
+    let group = stand::group_in(lab, "fenced", &["administrators = [\"app\"]"]);
     for server in lab.servers() {
         server.sql("SET SESSION sql_log_bin = 0; GRANT ALL ON *.* TO app").unwrap();
     }

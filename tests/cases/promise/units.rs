@@ -87,9 +87,6 @@ fn unit_that_stops_mysqld_with_sigterm_is_a_risk_in_quorum_mode() {
             && said.contains("mysql.service"),
         "{said}"
     );
-    std::fs::create_dir_all(db2.srv().join(FOLDER)).unwrap();
-    std::fs::write(db2.srv().join(FOLDER).join("kill.conf"), "[Service]\nKillSignal=SIGKILL\n")
-        .unwrap();
-    db2.systemctl(&["daemon-reload"]).unwrap();
+    db2.stop_unit_with_sigkill().unwrap();
     group.wait_healthy(SOON).unwrap();
 }

@@ -124,6 +124,12 @@ fn page_and_prometheus_show_a_switchover_and_a_failover() {
     browser.wait_text(&format!("Protected. If {second} dies now"));
     browser.wait_text("writer address");
     browser.screenshot("protected");
+    let primary = lab.host(&second).unwrap();
+    primary.sql("CREATE TABLE app.old (id INT) ENGINE = MyISAM").unwrap();
+    browser.wait_text("could lose writes, but leaves one primary");
+    browser.screenshot("at-risk");
+    primary.sql("DROP TABLE app.old").unwrap();
+    browser.wait_text(&format!("Protected. If {second} dies now"));
 
     stand::wait("Prometheus to scrape all managers", || {
         has_samples(&client, r#"sum(conclave_failover_ready{fault="process"}) == 3"#)

@@ -46,6 +46,7 @@ pub fn play(spec: GroupSpec, kills: usize) -> Result<Healing> {
     let lab = Lab::up(LabSpec { performance_schema: true, ..LabSpec::default() })?;
     let servers = lab.servers();
     let _systemds = servers.iter().map(|it| it.move_to_systemd()).collect::<Result<Vec<_>>>()?;
+    servers.iter().try_for_each(|it| it.stop_unit_with_sigkill())?;
     lab.replicate("db1")?;
     let group = Group::form(&lab, spec)?;
     // systemd may restart mysqld before the replicas have noticed its death.

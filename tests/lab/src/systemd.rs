@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::error::{Error, Result};
+use crate::error::{Context, Error, Result};
 use crate::host::{Host, Process};
 use crate::late::wait;
 
@@ -84,6 +84,18 @@ impl Host {
             self.sql("SELECT 1").is_ok()
         });
         Ok(systemd)
+    }
+
+    /// Gives mysqld's unit the kill signal that `quorum` mode needs.
+    ///
+    /// # Errors
+    /// The host is off, or the file cannot be written.
+    pub fn stop_unit_with_sigkill(&self) -> Result<()> {
+        let folder = self.srv().join("units/mysql.service.d");
+        let write =
+            |()| std::fs::write(folder.join("kill.conf"), "[Service]\nKillSignal=SIGKILL\n");
+        std::fs::create_dir_all(&folder).and_then(write).context(|| "write a drop-in".into())?;
+        self.systemctl(&["daemon-reload"]).map(drop)
     }
 
     /// The output of `systemctl`.
