@@ -93,12 +93,12 @@ stop_beside() {
 
 # The lines of tests/cases.txt as "PROGRAM TEST". Debian has no MySQL 5.7, so its cases need micromamba.
 listed_cases() {
-    local skipped='^$'
+    local left_out='^$'
     if ! command -v micromamba >/dev/null && [ -z "${CONCLAVE_SKIP_NOTHING:-}" ]; then
         say "skipping the cases on MySQL 5.7: install micromamba to play them" >&2
-        skipped=five_seven
+        left_out=five_seven
     fi
-    awk -v skipped="$skipped" '!/^#/ && NF && $2 !~ skipped { print $1, $2 }' tests/cases.txt
+    awk -v left_out="$left_out" '!/^#/ && NF && $2 !~ left_out { print $1, $2 }' tests/cases.txt
 }
 
 # every_case [--ignored]: "PROGRAM TEST" for each case, or for each case that has #[ignore].

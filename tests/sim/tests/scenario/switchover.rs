@@ -390,9 +390,8 @@ fn deadline_of_a_switchover_is_kept_in_its_record() {
 #[test]
 fn switchover_to_a_slow_candidate_is_undone_at_its_deadline() {
     let mut run = healthy(&Setup::quorum().traced());
-    // The managers vouch for an acker only some seconds after its start.
-    run.pass(2_000);
-    run.world(|world| world.servers[1].apply_us = 4_000_000);
+    // The backlog outlasts the deadline, but the lag is too short to refuse the switchover.
+    run.world(|world| world.servers[1].apply_us = 250_000);
     run.pass(50);
     run.wish("ann", |wish| {
         wish.wanted = Some("db2".into());
