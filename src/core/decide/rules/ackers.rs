@@ -15,7 +15,7 @@
 
 use std::collections::BTreeMap;
 
-use super::member;
+use super::{member, verdict};
 use crate::{
     decide::{
         case::Case,
@@ -172,7 +172,7 @@ pub fn goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
     if has_lost_acks(case) {
         return Some(StepKind::Wake);
     }
-    if cluster.pause.is_some() || case.seen.doubt.is_some() {
+    if cluster.pause.is_some() || verdict::is_in_doubt(case) {
         return None;
     }
     let regime = cluster.regime()?;

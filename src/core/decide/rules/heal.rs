@@ -2,7 +2,7 @@
 //!
 //! They never discard a transaction that may have been acknowledged (safety invariant 11).
 
-use super::rejoin;
+use super::{rejoin, verdict};
 use crate::{
     decide::{case::Case, view::Move},
     model::{Actor, Discard, GtidSet, Rejoin, ServerName},
@@ -11,8 +11,8 @@ use crate::{
 
 /// The next request to take a server back.
 pub fn next(case: Case<'_>) -> Option<Move> {
-    let Case { cluster, seen, .. } = case;
-    let is_calm = cluster.pause.is_none() && seen.doubt.is_none();
+    let Case { cluster, .. } = case;
+    let is_calm = cluster.pause.is_none() && !verdict::is_in_doubt(case);
     if !cluster.definition.policy.heal || !is_calm || case.facts(cluster.primary()?).is_none() {
         return None;
     }

@@ -13,7 +13,7 @@ use crate::{
 /// One command for something that has changed, outside attempts.
 pub fn next(case: Case<'_>) -> Option<Move> {
     let Case { seen, .. } = case;
-    if case.view.group.format < GroupState::AUDITS || seen.doubt.is_some() {
+    if case.view.group.format < GroupState::AUDITS || super::verdict::is_in_doubt(case) {
         return None;
     }
     let command = files(case.cluster, seen).or_else(|| traits(case)).or_else(|| duties(case))?;

@@ -162,7 +162,7 @@ pub(super) fn writer_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKin
     let Case { cluster, seen, .. } = case;
     let primary = cluster.primary()?;
     // A suspected primary may be dying. The failover then moves the address.
-    let vip = cluster.definition.writer.as_ref().filter(|_| seen.doubt.is_none())?;
+    let vip = cluster.definition.writer.as_ref().filter(|_| !super::verdict::is_in_doubt(case))?;
     let holder = seen.vips.get(&vip.address)?;
     let is_elsewhere = holder.as_deref().ok() != member::known_uuid(cluster, primary);
     let is_due = is_elsewhere && facts.is_writable() && can_hold(cluster, primary);

@@ -3,7 +3,23 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{Answer, Epoch, Hearing, Micros, Policy, ServerName, Tally};
+use crate::{
+    decide::case::Case,
+    model::{Answer, Epoch, Hearing, Micros, Policy, ServerName, Tally},
+};
+
+/// Whether the primary may be failing, so that repairs must wait. A minority's suspicion stops counting once a majority
+/// has voted the primary up since that suspicion began.
+pub(super) fn is_in_doubt(case: Case<'_>) -> bool {
+    let Case { cluster, seen, .. } = case;
+    let policy = &cluster.definition.policy;
+    let tally = seen.tally.as_ref().filter(|tally| cluster.primary() == Some(&tally.primary));
+    let is_up = || {
+        let verdict = tally.map(|tally| count(tally, cluster.epoch, policy));
+        verdict.is_some_and(|verdict| verdict.up >= verdict.needed)
+    };
+    seen.doubt.is_some_and(|age| age <= policy.ballot_age_ms.into() || !is_up())
+}
 
 /// The count, with what it was made from.
 #[derive(Clone, Debug, PartialEq, Eq)]

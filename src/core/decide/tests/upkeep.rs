@@ -269,6 +269,20 @@ fn restarted_replica_is_put_back_behind_the_primary() {
 }
 
 #[test]
+fn suspicion_of_a_minority_holds_up_no_repair() {
+    use crate::model::{Answer, Epoch};
+    let repairs = |second, doubt: u64| {
+        let mut view = view_with(&Group::adopted(), look(3, booted(3)));
+        seen(&mut view).doubt = Some(Millis(doubt).into());
+        seen(&mut view).tally = Some(tally(Epoch(0), [Answer::Up, second, Answer::Down]));
+        moves(&view)
+    };
+    assert_eq!(repairs(Answer::Up, 5_000), ["plan follow db3"]);
+    assert_eq!(repairs(Answer::Up, 500), [""; 0], "the votes may be older than the suspicion");
+    assert_eq!(repairs(Answer::Unknown, 5_000), [""; 0]);
+}
+
+#[test]
 fn replica_that_a_person_stopped_long_after_its_start_is_left_alone() {
     let mut stopped = replica_facts(3, 1, run(1, 9));
     link(&mut stopped).receiver = Receiver::Off;

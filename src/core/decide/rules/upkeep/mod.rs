@@ -20,7 +20,9 @@ use self::{
 use crate::{
     decide::{
         case::Case,
-        rules::{ackers, durability, harden, heal, lease, mariadb, member, order, publish},
+        rules::{
+            ackers, durability, harden, heal, lease, mariadb, member, order, publish, verdict,
+        },
         view::{ClusterView, Move},
     },
     model::{ClusterName, HostFault, Micros, ServerFacts, ServerName, StepKind, StepRecord, Term},
@@ -111,7 +113,7 @@ fn is_left_over(case: Case<'_>, step: &StepRecord) -> bool {
         goal => is_open && !harden::is_asked_for(goal),
     };
     let member = cluster.members.get(&step.target);
-    let is_calm = seen.doubt.is_none() && cluster.pause.is_none();
+    let is_calm = !verdict::is_in_doubt(case) && cluster.pause.is_none();
     let is_reached = case.facts(&step.target).is_some();
     (is_reopened || is_over && is_calm)
         && member.is_some_and(|member| member.standing == Standing::Member)

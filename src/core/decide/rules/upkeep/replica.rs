@@ -3,7 +3,7 @@
 use crate::{
     decide::{
         case::Case,
-        rules::{ackers, chain, errant, forgetful, harden, member, order, publish, stage},
+        rules::{ackers, chain, errant, forgetful, harden, member, order, publish, stage, verdict},
     },
     model::{
         Applier, GtidSet, Mode, Outcome, Receiver, ReplicaFacts, ServerFacts, ServerName, StepKind,
@@ -77,7 +77,8 @@ pub(super) fn repair(
             !(is_behind_it && is_running && is_flagged) || is_shut_out || is_half
         }
     };
-    let may = cluster.definition.policy.rejoin && cluster.pause.is_none() && seen.doubt.is_none();
+    let may =
+        cluster.definition.policy.rejoin && cluster.pause.is_none() && !verdict::is_in_doubt(case);
     match is_misconfigured && may {
         true => follow_or_quarantine(case, primary, (server, facts)),
         false => None,
