@@ -97,7 +97,7 @@ pub(super) fn no_errant_rows(subject: Subject<'_>) -> Option<Need> {
         Need::by_hand(
             "no errant transaction that changes rows: if it is promoted, its replicas replay its \
              errant transactions",
-            format!("-- run: conclave errant {} {name}", subject.definition.name),
+            format!("-- run: conclave errant {}", subject.definition.name),
         )
     })
 }
@@ -112,7 +112,7 @@ pub(super) fn readable_donor(subject: Subject<'_>) -> Option<Need> {
         Need::by_hand(
             "an ssh login, or no errant transaction that changes rows: a failover fails if only this \
              server has the last transactions",
-            format!("-- run: conclave errant {} {name}", subject.definition.name),
+            format!("-- run: conclave errant {}", subject.definition.name),
         )
     })
 }
