@@ -6,7 +6,7 @@ use syn::{Item, TraitItem, parse_quote};
 
 /// Each package's calls that the release ac65961 does not have.
 const NEWER_CALLS: [(&str, &[&str]); 2] = [
-    ("conclave.admin.v1", &["access", "audit", "errant", "intervene", "job", "secrets"]),
+    ("conclave.admin.v1", &["access", "audit", "errant", "intervene", "job", "proxy", "secrets"]),
     ("conclave.ballot.v1", &["certificate"]),
 ];
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs three managers and three MySQL servers on this machine, and kills the primary.
+# Runs three managers and three MySQL servers on this machine. It switches the primary over, and then kills it.
 #
 #   deploy/quickstart.sh              leaves the lab running
 #   deploy/quickstart.sh --once       removes the lab at the end; exit status 0 if the failover worked
@@ -216,20 +216,21 @@ relay_page() {
     say "The managers' web page: $bold$page$plain"
 }
 
-# ---------------------------------------------------------------------------------- the failover
+# ---------------------------------------------------------------------------------- the switchover and the failover
 
-kill_primary() {
-    heading "5  A client writes every $writes_ms ms through the VIP, and the primary dies"
-    local log=$dir/client.log
-    before=$(primary)
-    "$bin/conclave-lab" --name "$name" write --seconds 90 --every-ms $writes_ms --show-ms 300 >"$log" &
+# Starts a client with these options, and shows its output.
+start_client() {
+    log=$dir/client.log before=$(primary)
+    "$bin/conclave-lab" --name "$name" write --seconds 90 --every-ms $writes_ms --show-ms 300 "$@" >"$log" &
     writer=$!
     tail -n +1 -f --pid=$writer "$log" | sed -u 's/^ */client |  /' &
     shown=$!
     wait_for "an acknowledged write" 20 grep -q "acknowledged by $before" "$log"
     sleep 1
-    say "$bold\$ conclave-lab kill $before$plain     (SIGKILL to its mysqld)"
-    lab --name "$name" kill "$before"
+}
+
+# Ends the client once another server has acknowledged a write.
+end_client() {
     wait_for "a write acknowledged by another server" 30 \
         grep -q "acknowledged by db[^${before#db}]" "$log"
     sleep 0.8
@@ -243,6 +244,30 @@ kill_primary() {
     [ "$before" != "$after" ] || die "$before is the primary again; wanted another one"
 }
 
+switch_over() {
+    heading "5  A client writes every $writes_ms ms through conclave proxy, and the primary is switched over"
+    show_command client conclave proxy app1 --writer 127.0.0.2:3306
+    on client setsid -f sh -c "exec '$bin/conclave' proxy app1 --writer 127.0.0.2:3306 \
+        --client-config $dir/conclave-app1/client.toml </dev/null >>$dir/proxy.log 2>&1"
+    wait_for "the proxy" 20 grep -q "the route has changed" "$dir/proxy.log"
+    start_client --proxy
+    wait_for "a possible switchover" 30 conclave switchover app1 --dry-run
+    show_command client conclave switchover app1 --yes
+    conclave switchover app1 --yes >"$dir/switchover.txt" || die "the switchover has failed:" "$(cat "$dir/switchover.txt")"
+    end_client
+    ! grep -q "a write to" "$log" || die "the client has seen an error"
+    say "The client kept its connection, and saw no error."
+    wait_for "a healthy cluster" 60 conclave status app1
+}
+
+kill_primary() {
+    heading "6  The client writes through the VIP, and the primary dies"
+    start_client
+    say "$bold\$ conclave-lab kill $before$plain     (SIGKILL to its mysqld)"
+    lab --name "$name" kill "$before"
+    end_client
+}
+
 # Status ends with 1 or 2 where something is odd, which is no reason to stop here.
 primary() {
     { conclave status app1 -o json || true; } |
@@ -250,7 +275,7 @@ primary() {
 }
 
 tell() {
-    heading "6  The report of the failover"
+    heading "7  The report of the failover"
     wait_for "the end of the failover" 30 is_reported
     show_command client conclave report app1
     conclave report app1 >"$dir/report.txt"
@@ -258,10 +283,10 @@ tell() {
     say "(shortened; the whole report also has the choice of $after, and each step with its evidence)"
 }
 
-is_reported() { conclave report app1 -o json | grep -q '"outcome": "promoted"'; }
+is_reported() { conclave report app1-2 -o json | grep -q '"outcome": "promoted"'; }
 
 try_next() {
-    heading "7  The lab goes on running"
+    heading "8  The lab goes on running"
     cat <<END
 In a browser on this machine: $page
 
@@ -300,10 +325,11 @@ bring_up
 run_init
 start_managers
 relay_page
+switch_over
 kill_primary
 tell
 if [ $once = yes ]; then
-    heading "7  $before was the primary, $after is; every acknowledged write is there. Cleaned up."
+    heading "8  $before was the primary, $after is; every acknowledged write is there. Cleaned up."
 else
     try_next
 fi

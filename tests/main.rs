@@ -46,7 +46,8 @@ mod cases {
     mod operator;
     mod places;
     mod promise;
-    mod publishers;
+    mod proxy;
+mod publishers;
     mod quorum;
     mod rebuild;
     mod relay_log;

@@ -10,7 +10,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::Context;
-use conclave_lab::{Application, Host, Outcome, READER_VIP, WRITER_VIP, now_us};
+use conclave_lab::{Application, Host, Outcome, now_us};
 use conclave_sim::rng::Rng;
 use serde::{Deserialize, Serialize};
 
@@ -97,7 +97,11 @@ impl Workload {
     ///
     /// # Errors
     /// The primary refuses.
-    pub fn start(primary: &Host, client: &Host, seed: u64) -> anyhow::Result<Self> {
+    pub fn start(
+        primary: &Host,
+        (client, [writer, reader_address]): (&Host, [Ipv4Addr; 2]),
+        seed: u64,
+    ) -> anyhow::Result<Self> {
         let rows = |count: usize, value: i64| {
             (0..count).map(|id| format!("({id}, {value})")).collect::<Vec<_>>().join(",")
         };
@@ -111,10 +115,15 @@ impl Workload {
         );
         primary.sql_within(crate::stage::SOON, &tables).context("create the bank's tables")?;
         let is_over = Arc::new(AtomicBool::new(false));
-        let line =
-            |address| Line { host: client.clone(), address, is_over: is_over.clone(), open: None };
+        let line = |address| Line {
+            host: client.clone(),
+            address,
+            is_at_writer: address == writer,
+            is_over: is_over.clone(),
+            open: None,
+        };
         let teller = |teller| {
-            let (line, rng) = (line(WRITER_VIP), Rng::new(seed.wrapping_add(teller as u64)));
+            let (line, rng) = (line(writer), Rng::new(seed.wrapping_add(teller as u64)));
             thread::spawn(move || transfer(line, teller, rng))
         };
         let reader = |address| {
@@ -122,7 +131,7 @@ impl Workload {
             thread::spawn(move || read(line))
         };
         let (tellers, readers) =
-            ((0..TELLERS).map(teller).collect(), [WRITER_VIP, READER_VIP].map(reader).into());
+            ((0..TELLERS).map(teller).collect(), [writer, reader_address].map(reader).into());
         Ok(Self { is_over, tellers, readers })
     }
 
@@ -153,6 +162,7 @@ impl Drop for Workload {
 struct Line {
     host: Host,
     address: Ipv4Addr,
+    is_at_writer: bool,
     is_over: Arc<AtomicBool>,
     open: Option<(Application, u32)>,
 }
@@ -233,13 +243,7 @@ fn read(mut line: Line) -> Vec<Read> {
             .flat_map(|it| it.split(','))
             .filter_map(|it| it.parse().ok())
             .collect();
-        all.push(Read {
-            is_at_writer: line.address == WRITER_VIP,
-            invoked_us,
-            server_id,
-            total,
-            last,
-        });
+        all.push(Read { is_at_writer: line.is_at_writer, invoked_us, server_id, total, last });
         line.open = (all.len() % READS_PER_CONNECTION != 0).then_some((session, server_id));
     }
     all

@@ -1,9 +1,11 @@
 //! The kind of cluster that a run tests: its mode, its servers, and its setup.
 
 use std::fmt;
+use std::net::Ipv4Addr;
 use std::str::FromStr;
 
 use anyhow::bail;
+use conclave_lab::{READER_VIP, WRITER_VIP, proxy};
 
 use crate::nemesis::Nemesis;
 
@@ -41,6 +43,8 @@ pub struct Variant {
     pub is_production: bool,
     /// The policy has `heal = true`, and the harness leaves quarantined servers to the managers.
     pub heals: bool,
+    /// The clients use `conclave proxy` in place of the VIPs.
+    pub has_proxy: bool,
 }
 
 /// These nemeses need no semi-sync, and leave the primary's host reachable for the fence.
@@ -68,6 +72,11 @@ impl Variant {
             }
     }
 
+    /// The addresses of the writers and of the readers.
+    pub(crate) fn addresses(self) -> [Ipv4Addr; 2] {
+        if self.has_proxy { [proxy::WRITER, proxy::READER] } else { [WRITER_VIP, READER_VIP] }
+    }
+
     /// Whether acknowledged writes may be lost. Without semi-sync they are safe only while the managers can read the
     /// dead primary's binlog.
     pub fn may_lose(self, nemesis: Nemesis) -> bool {
@@ -91,7 +100,8 @@ impl FromStr for Variant {
                 "mariadb" => variant.is_mariadb = true,
                 "production" => variant.is_production = true,
                 "heal" => variant.heals = true,
-                _ => bail!("unknown option {word:?}; use +mariadb, +production or +heal"),
+                "proxy" => variant.has_proxy = true,
+                _ => bail!("unknown option {word:?}; use +mariadb, +production, +heal or +proxy"),
             }
         }
         if variant.is_mariadb && (variant.is_production || variant.heals) {
@@ -108,6 +118,7 @@ impl fmt::Display for Variant {
             (self.is_mariadb, "+mariadb"),
             (self.is_production, "+production"),
             (self.heals, "+heal"),
+            (self.has_proxy, "+proxy"),
         ];
         options.iter().filter(|(is_set, _)| *is_set).try_for_each(|(_, word)| f.write_str(word))
     }
@@ -119,8 +130,13 @@ mod tests {
 
     #[test]
     fn name_is_read_as_it_is_written_and_a_wrong_one_is_refused() {
-        for name in ["quorum", "fenced+mariadb", "best_effort+production", "quorum+production+heal"]
-        {
+        for name in [
+            "quorum",
+            "fenced+mariadb",
+            "best_effort+production",
+            "quorum+production+heal",
+            "quorum+proxy",
+        ] {
             assert_eq!(name.parse::<Variant>().unwrap().to_string(), name);
         }
         for name in ["", "mariadb", "quorum+", "quorum+mariadb+heal"] {

@@ -20,7 +20,7 @@ pub use crate::clock;
 pub mod hook;
 pub mod mail;
 pub mod mysql;
-mod names;
+pub(crate) mod names;
 pub mod publisher;
 pub mod secrets;
 pub mod ssh;

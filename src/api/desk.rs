@@ -152,6 +152,16 @@ pub trait Desk: Send + Sync + 'static {
         None
     }
 
+    /// Notes a proxy's report. `None`: this manager takes no further proxy of the cluster.
+    #[doc(hidden)]
+    fn proxy_port(
+        &self,
+        _cluster: &ClusterName,
+        _report: conclave_core::model::ProxyReport,
+    ) -> Option<ProxyPort> {
+        None
+    }
+
     /// Asks each server for the accounts that would replicate from it.
     fn entries(&self, cluster: &ClusterName) -> impl Future<Output = Entries> + Send;
 
@@ -187,6 +197,13 @@ pub trait Desk: Send + Sync + 'static {
         &self,
         change: raft::Change,
     ) -> impl Future<Output = Result<BTreeMap<u64, raft::MemberNode>, raft::FormError>> + Send;
+}
+
+/// The sources of a manager's answer to a proxy.
+#[doc(hidden)]
+pub struct ProxyPort {
+    pub state: tokio::sync::watch::Receiver<Arc<GroupState>>,
+    pub cut_off: conclave_core::balancer::CutOff,
 }
 
 /// How far a manager's routine probes are from the configured intervals.

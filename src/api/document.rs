@@ -5,11 +5,13 @@
 mod access;
 mod headline;
 pub(crate) mod job;
+mod proxy;
 mod publisher;
 mod report;
 mod risk;
 
 pub use self::access::{AccessDocument, AuditDocument, AuditLine, RevokedLine, TokenLine};
+pub use self::proxy::ProxyDocument;
 pub use self::publisher::PublisherDocument;
 pub use self::report::{
     ElectionDocument, MailDocument, Moment, ReportDocument, WriteBlockDocument,
@@ -291,6 +293,9 @@ pub struct ClusterDocument {
     /// The destinations of the cluster's publishers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub publishers: Vec<PublisherDocument>,
+    /// The processes of `conclave proxy` that follow the cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proxies: Vec<ProxyDocument>,
     /// The managers' newest health votes on the primary; empty: no vote was requested.
     pub ballots: Vec<BallotDocument>,
     /// The cluster's current problems.
@@ -646,6 +651,9 @@ pub struct PlanDocument {
     pub ranking: Vec<RankDocument>,
     /// The stages with their steps, as far as they are known in advance.
     pub stages: Vec<PlannedStage>,
+    /// In a switchover: the proxies, with the sessions that they would close.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proxies: Vec<ProxyDocument>,
 }
 
 /// The planned steps of one stage.

@@ -370,6 +370,7 @@ fn rank_of_step(goal: &StepKind) -> u8 {
     match goal {
         StepKind::Level { .. }
         | StepKind::Drain { .. }
+        | StepKind::Hold { .. }
         | StepKind::CloseForWrites { .. }
         | StepKind::StopReceiver
         | StepKind::Fence { .. }

@@ -218,6 +218,9 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
         StepKind::Publish { destination } => {
             format!("publish {target} as the primary in {destination}")
         }
+        StepKind::Hold { .. } => format!(
+            "hold new commands for {target} in the proxies, and wait for the running transactions"
+        ),
         StepKind::Drain { destination } => format!(
             "stop new transactions to {target} in {destination}, and wait for the running ones"
         ),

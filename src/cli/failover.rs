@@ -134,8 +134,15 @@ pub(super) fn ask_for_name(cluster: &str, what: &str) -> Result<(), Failure> {
 pub(super) async fn follow(mut progress: Streaming<Progress>, cluster: &str) -> Done {
     let paint = Paint::of_stdout();
     let mut failover = String::new();
+    let mut starting = Vec::new();
     loop {
-        let news = match progress.message().await {
+        let Ok(message) = tokio::time::timeout(SLOW_STEP, progress.message()).await else {
+            starting.drain(..).for_each(|step: String| {
+                println!("{}", print::progress(&step, None, End::Unspecified, paint))
+            });
+            continue;
+        };
+        let news = match message {
             Ok(Some(news)) => news,
             Ok(None) => return Err(lost(None, cluster)),
             Err(status) => return Err(lost(Some(&status), cluster)),
@@ -143,7 +150,11 @@ pub(super) async fn follow(mut progress: Streaming<Progress>, cluster: &str) -> 
         if !news.failover.is_empty() {
             failover.clone_from(&news.failover);
         }
-        if !news.sentence.is_empty() {
+        // A step gets one line, at its end. A slow one is announced, so that the operator sees the wait.
+        starting.retain(|step: &String| !news.sentence.starts_with(step.trim_end_matches(" ...")));
+        if news.at_us.is_none() && news.sentence.ends_with(" ...") {
+            starting.push(news.sentence.clone());
+        } else if !news.sentence.is_empty() {
             println!("{}", print::progress(&news.sentence, news.at_us, news.end(), paint));
         }
         let exit_code = match news.end() {
@@ -157,6 +168,9 @@ pub(super) async fn follow(mut progress: Streaming<Progress>, cluster: &str) -> 
         return Ok(exit_code);
     }
 }
+
+/// The running steps are printed after this time without news.
+const SLOW_STEP: std::time::Duration = std::time::Duration::from_millis(500);
 
 fn lost(status: Option<&Status>, cluster: &str) -> Failure {
     match status {

@@ -27,6 +27,7 @@ mod nss;
 mod passwords;
 mod pause;
 pub mod print;
+mod proxy;
 mod reach;
 mod rebuild;
 mod rejoin;
@@ -119,6 +120,7 @@ enum Command {
     Grants(grants::Args),
     Manager(manager::Args),
     Guard(guard::Args),
+    Proxy(proxy::Args),
     /// Save, apply and purge logs on a database host, by hand or from cron
     #[command(subcommand)]
     Node(node::Command),
@@ -200,8 +202,8 @@ pub fn main(start: Start) -> ExitCode {
 }
 
 fn run(cli: Cli, start: Start) -> Done {
-    let is_manager = matches!(cli.command, Command::Manager(_));
-    let mut runtime = match is_manager {
+    let is_server = matches!(cli.command, Command::Manager(_) | Command::Proxy(_));
+    let mut runtime = match is_server {
         true => tokio::runtime::Builder::new_multi_thread(),
         false => tokio::runtime::Builder::new_current_thread(),
     };
@@ -236,6 +238,7 @@ fn run(cli: Cli, start: Start) -> Done {
             Command::Audit(args) => token::audit(&reach, args).await,
             Command::Manager(args) => manager::run(args, start).await,
             Command::Guard(args) => guard::run(&reach, args).await,
+            Command::Proxy(args) => proxy::run(&reach, args).await,
             Command::Node(command) => node::run(command).await,
             Command::InstallMhaNames(args) => compat::make_links(&args),
             Command::Completions(args) => manual::completions(&args),

@@ -63,7 +63,7 @@ pub struct Wanted {
     dir: PathBuf,
     /// A manager, with every address and name that it is called by
     #[arg(long = "manager", value_name = "NAME=ADDRESS,...")]
-    #[arg(required_unless_present_any = ["operators", "guards"])]
+    #[arg(required_unless_present_any = ["operators", "guards", "proxies"])]
     named: Vec<Manager>,
     /// An operator. The audit log records this name
     #[arg(long = "operator", value_name = "NAME")]
@@ -74,6 +74,9 @@ pub struct Wanted {
     /// The guard of a server. Its certificate can only ask for that server's lease
     #[arg(long = "guard", value_name = "CLUSTER/SERVER", value_parser = guard)]
     guards: Vec<Subject>,
+    /// The proxies of a cluster. Their certificate can only follow that cluster
+    #[arg(long = "proxy", value_name = "CLUSTER")]
+    proxies: Vec<String>,
 }
 
 /// A manager on the command line.
@@ -141,7 +144,7 @@ pub(super) fn authority_dir(given: PathBuf) -> PathBuf {
     }
 }
 
-fn make(is_new: bool, Wanted { dir, named, operators, role, guards }: Wanted) -> Done {
+fn make(is_new: bool, Wanted { dir, named, operators, role, guards, proxies }: Wanted) -> Done {
     if is_new && named.is_empty() {
         return Err(Failure::usage("give at least one --manager NAME=ADDRESS,..."));
     }
@@ -155,7 +158,12 @@ fn make(is_new: bool, Wanted { dir, named, operators, role, guards }: Wanted) ->
         addresses: Vec::new(),
         rights: role.map(Rights::Role),
     });
-    let names: Vec<Subject> = managers.chain(operators).chain(guards).collect();
+    let proxies = proxies.into_iter().map(|cluster| Subject {
+        name: format!("proxy-{cluster}"),
+        addresses: Vec::new(),
+        rights: Some(Rights::Proxy { cluster }),
+    });
+    let names: Vec<Subject> = managers.chain(operators).chain(guards).chain(proxies).collect();
     let mut made: Vec<&str> = names.iter().map(|it| it.name.as_str()).collect();
     let dir_shown = dir.display();
     if is_new {

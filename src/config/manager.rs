@@ -203,7 +203,7 @@ fn http(
     let anonymous =
         http.choice("anonymous", &roles).unwrap_or((!has_certificate).then_some(Role::Operator));
     let limit = http.number("cut_off_ms", 1000, 3_600_000);
-    let stop = CutOff::StopAfter(Millis(limit.unwrap_or(3000)).into());
+    let stop = limit.map_or(CUT_OFF, |ms| CutOff::StopAfter(Millis(ms).into()));
     let cut_off = http.choice("cut_off", &[("stop", stop), ("keep", CutOff::Keep)]).unwrap_or(stop);
     if cut_off == CutOff::Keep && limit.is_some() {
         http.blame(
@@ -311,6 +311,9 @@ fn log(top: &Section<'_, '_>) -> (LogFormat, String) {
     log.finish();
     (format.unwrap_or_default(), level)
 }
+
+/// The default of `cut_off` and `cut_off_ms`.
+pub(crate) const CUT_OFF: CutOff = CutOff::StopAfter(conclave_core::model::Micros(3_000_000));
 
 #[cfg(test)]
 mod tests {

@@ -3,6 +3,7 @@
 //! The primary comes from the replicated state, so every manager names the same server as soon as it has the log entry.
 //! A manager's own probe can veto that server. Without a majority, the probe must confirm it.
 
+mod routing;
 #[cfg(test)]
 mod tests;
 

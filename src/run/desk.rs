@@ -3,8 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use conclave_core::{
+    balancer::CutOff,
     decide::{ClusterView, Wish, awaits_probes, harden::Admission, view::place},
-    model::{ClusterName, Epoch, ManagerId, Mono, Refusal, ServerName, Term},
+    model::{ClusterName, Epoch, ManagerId, Mono, ProxyReport, Refusal, ServerName, Term},
     ports::{Clock, ProposeError, Trouble},
     state::{Command, GroupState, Reply, Word},
 };
@@ -22,9 +23,10 @@ use crate::{
     adapters::{clock::SystemClock, hook::HookPort, mysql::MysqlPort, ssh::SshPort},
     api::{
         admission::{self, Entries},
-        desk::{Desk, ManagerCertificate, Pacing, Snapshot, Told, Tried},
+        desk::{Desk, ManagerCertificate, Pacing, ProxyPort, Snapshot, Told, Tried},
     },
     clock::wall_ms,
+    config::manager::CUT_OFF,
     raft::{Change, FormError, Leader, MemberNode, Node},
 };
 
@@ -48,6 +50,7 @@ pub struct Office {
     remote: Arc<SshPort>,
     hooks: HookPort,
     certificates: Certificates,
+    cut_off: CutOff,
     /// When the last round of confirmations began that ended well.
     confirmed: Mutex<Option<Mono>>,
 }
@@ -77,12 +80,18 @@ impl Office {
             remote,
             hooks,
             certificates: Certificates::default(),
+            cut_off: CUT_OFF,
             confirmed: Mutex::default(),
         }
     }
 
     pub(super) fn with_certificates(self, certificates: Certificates) -> Self {
         Self { certificates, ..self }
+    }
+
+    /// Proxies follow the same policy as the checks of load balancers.
+    pub(super) fn with_cut_off(self, cut_off: Option<CutOff>) -> Self {
+        Self { cut_off: cut_off.unwrap_or(CUT_OFF), ..self }
     }
 
     fn frame(&self, raft: &crate::raft::Status) -> Frame {
@@ -256,6 +265,11 @@ impl Desk for Office {
 
     fn hosts(&self) -> Option<(&SshPort, &HookPort)> {
         Some((&self.remote, &self.hooks))
+    }
+
+    fn proxy_port(&self, cluster: &ClusterName, report: ProxyReport) -> Option<ProxyPort> {
+        let is_taken = self.live.saw_proxy(cluster, report, SystemClock.now());
+        is_taken.then(|| ProxyPort { state: self.node.state(), cut_off: self.cut_off })
     }
 
     async fn entries(&self, cluster: &ClusterName) -> Entries {

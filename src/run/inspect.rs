@@ -205,7 +205,12 @@ impl Inspector<'_> {
                 .audit_host(
                     at,
                     &ask().await?,
-                    Scope { vips: &cluster.vips(), scans_tables, peers },
+                    Scope {
+                        vips: &cluster.vips(),
+                        wakes_clients: cluster.definition.policy.wake_clients,
+                        scans_tables,
+                        peers,
+                    },
                     HOST_AUDIT_DEADLINE,
                 )
                 .await

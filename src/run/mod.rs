@@ -157,6 +157,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     }
 
     let desk = desk::Office::new(node.clone(), live.clone(), mysql, remote, hooks);
+    let desk = desk.with_cut_off(config.http.as_ref().map(|it| it.cut_off));
     let caller = node.clone();
     let peers = Arc::new(api::grpc::GrpcPeers::new(move || caller.tls()));
     let service = Service::new(Arc::new(desk.with_certificates(certificates)), peers);

@@ -3,8 +3,12 @@
 use std::sync::Arc;
 
 use conclave_core::{
-    model::{Amount, ClusterName, GtidSet, Mono, Rejection, StepId},
-    ports::{Clock, Consensus, Destinations, Ports, ProposeError},
+    decide::may_leave_clients_hanging,
+    model::{Amount, ClusterName, Endpoint, GtidSet, Mono, ProxyReport, Rejection, StepId, Token},
+    ports::{
+        Clock, Consensus, Destinations, Place, PortError, Ports, ProposeError, Publisher,
+        VipPublisher,
+    },
     state::{Command, Reply},
 };
 
@@ -90,6 +94,50 @@ impl World {
     }
 }
 
+/// Moves a VIP, and then wakes the clients of its former host. No step waits for that.
+struct Waking<'a>(&'a World);
+
+impl Publisher for Waking<'_> {
+    async fn publish(
+        &self,
+        endpoint: Endpoint<'_>,
+        to: &Place,
+        token: Token,
+        is_handover: bool,
+        deadline: Mono,
+    ) -> Result<String, PortError> {
+        let (World { remote, live, log, .. }, Endpoint::Vip(vip)) = (self.0, endpoint);
+        let said =
+            VipPublisher(&**remote).publish(endpoint, to, token, is_handover, deadline).await?;
+        let (group, clients) =
+            (log.node.state().borrow().clone(), live.clients(&to.cluster, &vip.address));
+        if let Some(cluster) = group
+            .get(&to.cluster)
+            .filter(|it| it.definition.policy.wake_clients && !clients.is_empty())
+        {
+            let sweeps =
+                live.with_probes(&to.cluster, |seen| may_leave_clients_hanging(cluster, seen));
+            let (remote, to, vip) = (remote.clone(), to.clone(), vip.clone());
+            tokio::spawn(async move {
+                if let Err(error) = remote.wake_clients(&to, &vip, clients, sweeps).await {
+                    tracing::warn!(cluster = %to.cluster, "{error}");
+                }
+            });
+        }
+        Ok(said)
+    }
+
+    async fn withdraw(
+        &self,
+        endpoint: Endpoint<'_>,
+        from: &Place,
+        token: Token,
+        deadline: Mono,
+    ) -> Result<String, PortError> {
+        VipPublisher(&*self.0.remote).withdraw(endpoint, from, token, deadline).await
+    }
+}
+
 impl Ports for World {
     type Mysql = MysqlPort;
     type Remote = SshPort;
@@ -124,6 +172,15 @@ impl Ports for World {
 
     fn destinations(&self) -> impl Destinations {
         &self.publishers
+    }
+
+    fn publisher(&self) -> impl Publisher {
+        Waking(self)
+    }
+
+    fn proxies(&self, cluster: &ClusterName) -> Vec<ProxyReport> {
+        self.live
+            .with_probes(cluster, |seen| seen.proxies.live(SystemClock.now()).cloned().collect())
     }
 
     fn progressed(&self, cluster: &ClusterName) {

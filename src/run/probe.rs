@@ -213,7 +213,7 @@ impl Supervisor {
         began.plus(policy.connect_deadline_ms).plus(self.mysql.round_trips(place, 10))
     }
 
-    /// Who answers at the cluster's addresses?
+    /// Notes which server answers at each VIP, and the clients of that server.
     async fn vips(&self, state: &watch::Receiver<Arc<GroupState>>, cluster: &ClusterName) {
         loop {
             self.pace.routine(self.pace.now().stretched(VIP_CHECK, STRETCHED_VIP_CHECK)).await;
@@ -224,7 +224,21 @@ impl Supervisor {
                 let Some(home) = place(agreed, primary) else { continue };
                 let (began, policy) = (SystemClock.now(), &agreed.definition.policy);
                 if let Some(who) = Box::pin(self.who_answers(&home, &vip.address, policy)).await {
+                    let holder = agreed
+                        .members
+                        .iter()
+                        .find(|(_, it)| it.uuid.is_some() && it.uuid.as_ref() == who.as_ref().ok());
                     self.live.saw_vip(cluster, &vip.address, began, who);
+                    if let Some(at) = holder
+                        .filter(|_| policy.wake_clients)
+                        .and_then(|(name, _)| place(agreed, name))
+                        && let Ok(found) = Box::pin(
+                            self.mysql.clients(&at, self.deadline(&at, policy, SystemClock.now())),
+                        )
+                        .await
+                    {
+                        self.live.saw_clients(cluster, &vip.address, found, SystemClock.now());
+                    }
                 }
             }
         }

@@ -117,7 +117,9 @@ impl Stock {
             .hooks
             .iter()
             .filter_map(|hook| self.hooks.find(&hook.name).err().or_else(|| word(hook)));
-        let unfit = unfit.map(|why| format!("a script: {why}"));
+        let rebuilder =
+            definition.policy.rebuild_hook.iter().filter_map(|name| self.hooks.find(name).err());
+        let unfit = unfit.chain(rebuilder).map(|why| format!("a script: {why}"));
         let user = definition.mail.as_ref().and_then(|mail| mail.user.as_ref());
         let mute = user.filter(|user| self.secrets.smtp_password(&definition.name, user).is_none());
         let mute = mute.map(|user| format!("the SMTP password of user {user:?}"));

@@ -1,7 +1,7 @@
 //! What a certificate says about its holder: name, rights and expiry.
 //!
-//! The rights are the subject's organizational unit: `conclave-viewer`, `conclave-operator`, `conclave-admin`, or
-//! `conclave-guard:CLUSTER/SERVER`. A certificate without such a unit has all rights. If it may also serve, it is a
+//! The rights are the subject's organizational unit: `conclave-viewer`, `conclave-operator`, `conclave-admin`,
+//! `conclave-proxy:CLUSTER` or `conclave-guard:CLUSTER/SERVER`. A certificate without such a unit has all rights. If it may also serve, it is a
 //! manager's.
 
 use std::{fmt, path::Path};
@@ -28,6 +28,8 @@ pub enum Rights {
     Guard { cluster: String, server: String },
     /// Nothing: the certificate names a role that this version does not know.
     Unknown,
+    /// It may only follow this cluster as a proxy.
+    Proxy { cluster: String },
 }
 
 impl Rights {
@@ -37,12 +39,16 @@ impl Rights {
             Self::Manager => None,
             Self::Role(role) => Some(format!("{UNIT}{}", role.as_str())),
             Self::Guard { cluster, server } => Some(format!("{UNIT}guard:{cluster}/{server}")),
+            Self::Proxy { cluster } => Some(format!("{UNIT}proxy:{cluster}")),
             Self::Unknown => Some(format!("{UNIT}unknown")),
         }
     }
 
     fn of_unit(unit: &str) -> Option<Self> {
         let name = unit.strip_prefix(UNIT)?;
+        if let Some(cluster) = name.strip_prefix("proxy:") {
+            return Some(Self::Proxy { cluster: cluster.into() });
+        }
         Some(match name.strip_prefix("guard:").and_then(|rest| rest.split_once('/')) {
             Some((cluster, server)) => {
                 Self::Guard { cluster: cluster.into(), server: server.into() }
@@ -60,6 +66,7 @@ impl fmt::Display for Rights {
             Self::Guard { cluster, server } => {
                 write!(f, "only the rights of the guard of {server} in {cluster}")
             }
+            Self::Proxy { cluster } => write!(f, "only the rights of a proxy of {cluster}"),
             Self::Unknown => f.write_str("a role that this manager does not know"),
         }
     }

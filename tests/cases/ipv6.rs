@@ -9,7 +9,7 @@ use super::{
     switchover::switched,
 };
 
-const WRITER: &str = "fd77::100";
+pub(super) const WRITER: &str = "fd77::100";
 const READER: &str = "fd77::101";
 
 fn shell(host: &Host, script: &str) -> String {
@@ -28,14 +28,14 @@ pub(super) fn enable_ipv6(host: &Host) {
     );
 }
 
-fn lab(bind_address: &str) -> Lab {
+pub(super) fn lab(bind_address: &str) -> Lab {
     let my_cnf = vec![format!("bind_address={bind_address}")];
     let lab = Lab::up_replicated(LabSpec { my_cnf, ..LabSpec::default() }).unwrap();
     lab.hosts().iter().for_each(enable_ipv6);
     lab
 }
 
-fn group<'a>(lab: &'a Lab, mode: &str) -> Group<'a> {
+pub(super) fn group<'a>(lab: &'a Lab, mode: &str) -> Group<'a> {
     let group = Group::form(lab, GroupSpec { mode: mode.into(), ..stand::spec() }).unwrap();
     let file = group.write_cluster("", &["last_failover_minutes = 0"]).unwrap();
     let text = std::fs::read_to_string(&file).unwrap();

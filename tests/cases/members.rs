@@ -1,4 +1,4 @@
-//! Managers that are lost for good and replaced, while they are needed.
+//! Managers that are permanently lost and replaced, while they are needed.
 
 use conclave_lab::{Group, GroupSpec, Lab, LabSpec, lost_acked};
 

@@ -185,7 +185,12 @@ pub fn say(group: &Group<'_>, host: &str, args: &[&str]) -> Output {
 /// Waits until a server may become the primary by a switchover. It catches up with what was written while
 /// it was away, and others write on meanwhile: on a busy disk that takes long.
 pub fn wait_fit(group: &Group<'_>, server: &str) {
-    let ask = ["switchover", "app1", "--to", server, "--dry-run"];
+    wait_fit_with(group, server, &[]);
+}
+
+/// [`wait_fit`] for a switchover with these further options.
+pub fn wait_fit_with(group: &Group<'_>, server: &str, options: &[&str]) {
+    let ask = [&["switchover", "app1", "--to", server, "--dry-run"], options].concat();
     let is_fit = || group.cli("client", &ask).expect("ask").status.success();
     let what = format!("{server} to be fit");
     conclave_lab::wait(&what, SOON * 3, Duration::from_millis(100), is_fit);

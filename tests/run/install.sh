@@ -40,6 +40,6 @@ install_servers() {
     say "the lab's servers"
     wait "$installer"
     installer=
-    shellcheck tests/run.sh tests/run/*.sh tests/cases/tutorial/*.sh deploy/*.sh deploy/package/*.sh
+    shellcheck tests/run.sh tests/run/*.sh tests/cases/tutorial/*.sh tests/lab/drivers/*.sh deploy/*.sh deploy/package/*.sh
     as_root "$target/debug/conclave-lab" install
 }

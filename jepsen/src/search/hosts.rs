@@ -17,7 +17,11 @@ impl Servers<'_> {
     pub(super) fn runs(&self, host: &Host) -> bool {
         match self.units.contains_key(&host.name()) {
             true => host.systemctl(&["is-active", "mysql"]).is_ok_and(|it| it == "active"),
-            false => host.mysqld_pid().is_ok_and(|pid| pid.is_some()),
+            // The host's init does not know a mysqld that the managers have started again.
+            false => {
+                host.mysqld_pid().is_ok_and(|pid| pid.is_some())
+                    || host.run("pgrep", &["-x", "--runstates", "D,R,S,T", "mysqld|mariadbd"], b"").is_ok_and(|it| it.status.success())
+            }
         }
     }
 

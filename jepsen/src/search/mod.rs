@@ -57,7 +57,7 @@ pub fn play(story: &Story, program: &Path) -> anyhow::Result<Played> {
         mode,
         is_mariadb: cluster.is_mariadb,
         heals: cluster.heals,
-        is_production: false,
+        ..Variant::default()
     };
     let hosts = cluster.servers + usize::from(story.has(Act::UnknownAcker(true)));
     let lab = servers::up(variant, hosts, 1, program).context("bring the lab up")?;

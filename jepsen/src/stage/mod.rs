@@ -98,6 +98,7 @@ pub struct Stage<'a> {
     pub unhealed: Vec<String>,
     /// The bank's clients, while they run.
     pub bank: Option<Workload>,
+    proxy: Option<Process>,
     running: Vec<Running>,
     ended: Vec<Client>,
     /// Operators' commands that may still go on.
@@ -147,6 +148,7 @@ impl<'a> Stage<'a> {
             leaders: Vec::new(),
             unhealed: Vec::new(),
             bank: None,
+            proxy: None,
             running: Vec::new(),
             ended: Vec::new(),
             asked: Vec::new(),
@@ -162,6 +164,7 @@ impl<'a> Stage<'a> {
         stage.define()?;
         stage.group.wait_healthy(SOON).context("start the group")?;
         stage.servers().iter().try_for_each(|server| stage.start_guard(server))?;
+        stage.proxy = stage.terms.variant.has_proxy.then(|| stage.group.proxy(&[])).transpose()?;
         stage.read_clocks();
         Ok(stage)
     }
@@ -198,7 +201,11 @@ impl<'a> Stage<'a> {
 
     /// Starts the bank's transfers and reads.
     pub(crate) fn start_bank(&mut self, seed: u64) -> anyhow::Result<()> {
-        self.bank = Some(Workload::start(&self.lab.host("db1")?, &self.lab.host("client")?, seed)?);
+        self.bank = Some(Workload::start(
+            &self.lab.host("db1")?,
+            (&self.lab.host("client")?, self.terms.variant.addresses()),
+            seed,
+        )?);
         Ok(())
     }
 
@@ -215,6 +222,7 @@ impl<'a> Stage<'a> {
     pub(crate) fn start_writers(&mut self, connections: u32) -> anyhow::Result<()> {
         let spec = WriterSpec {
             connections,
+            address: self.terms.variant.addresses()[0],
             interval: Duration::from_millis(20),
             op_deadline: OP_DEADLINE,
             connect_deadline: Duration::from_millis(500),

@@ -14,6 +14,7 @@ mod audit;
 mod cache;
 mod channels;
 mod claim;
+mod clients;
 mod close;
 mod dial;
 mod dialect;

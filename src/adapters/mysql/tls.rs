@@ -6,7 +6,7 @@ use std::{
 };
 
 use conclave_core::{
-    model::ClusterName,
+    model::{ClusterName, ServerTls},
     ports::{PortError, Trouble},
 };
 use mysql_async::{ClientIdentity, SslOpts};
@@ -89,6 +89,9 @@ pub(super) struct Tls {
     pub(super) options: Option<SslOpts>,
     /// A server without usable TLS is talked to in plain text.
     pub(super) is_optional: bool,
+    mode: SslMode,
+    /// The authorities' certificates.
+    authorities: std::sync::Arc<str>,
 }
 
 /// The settings of all clusters.
@@ -154,7 +157,43 @@ impl Tls {
             ),
             SslMode::VerifyIdentity => Some(verifying),
         };
-        Ok(Self { options, is_optional: tls.mode == SslMode::Preferred })
+        let authorities = tls
+            .ca
+            .as_ref()
+            .map(|ca| pem::<CertificateDer>(ca, "certificate"))
+            .transpose()?
+            .unwrap_or_default();
+        let authorities = certificates_in(&String::from_utf8_lossy(&authorities)).into();
+        Ok(Self {
+            options,
+            is_optional: tls.mode == SslMode::Preferred,
+            mode: tls.mode,
+            authorities,
+        })
+    }
+}
+
+/// The certificates of a PEM file, which may also hold a private key.
+fn certificates_in(pem: &str) -> String {
+    const END: &str = "-----END CERTIFICATE-----";
+    let blocks = pem.split_inclusive(END).filter(|it| it.ends_with(END));
+    blocks
+        .filter_map(|it| Some(format!("{}\n", &it[it.rfind("-----BEGIN CERTIFICATE-----")?..])))
+        .collect()
+}
+
+impl super::MysqlPort {
+    /// The mode and the authorities with which a proxy verifies the cluster's servers.
+    pub(crate) fn tls_terms(&self, cluster: &ClusterName) -> (ServerTls, String) {
+        let tls = self.shared.tls(cluster);
+        let mode = match tls.mode {
+            SslMode::Disabled => ServerTls::Disabled,
+            SslMode::Preferred => ServerTls::Preferred,
+            SslMode::Required => ServerTls::Required,
+            SslMode::VerifyCa => ServerTls::VerifyCa,
+            SslMode::VerifyIdentity => ServerTls::VerifyIdentity,
+        };
+        (mode, tls.authorities.to_string())
     }
 }
 

@@ -50,6 +50,10 @@ done
 if [ -n "$ipv4" ] && command -v arping >/dev/null 2>&1; then
   case $(arping -V 2>&1) in *iputils*) ;; *) echo "no_program arping of iputils" ;; esac
 fi
+if [ -n "$interfaces" ] && [ -n "$wakes_clients" ]; then
+  perl -MSocket=getaddrinfo -e 'socket(my $raw, 2, 3, 255) or exit 99' >/dev/null 2>&1
+  case $? in 0) ;; 99) echo "cannot_wake CAP_NET_RAW" ;; *) echo "cannot_wake perl" ;; esac
+fi
 if [ -n "$ipv6" ] && command -v ndptool >/dev/null 2>&1; then
   case $(ndptool --help 2>&1) in *--target*) ;; *) echo "no_program ndptool 1.8 or newer" ;; esac
 fi
@@ -88,7 +92,7 @@ if [ -n "$peers" ] && [ -n "$admin" ] && [ -n "$found" ] && [ "$found/ns/net" -e
   echo "$peers" | {
     while read -r peer_host peer_port peer; do
       {
-        said=$(timeout 3 chroot --userspec=65534:65534 / \
+        said=$(timeout 7 chroot --userspec=65534:65534 / \
           "$admin" --no-defaults --protocol=tcp --connect-timeout=2 --user=conclave_route_check \
           --host="$peer_host" --port="$peer_port" ping 2>&1 </dev/null) || [ $? != 124 ] || echo "undecided $peer"
         echo "$said" | grep -qE "Can't connect to (MySQL )?server on|Unknown (MySQL )?server host" && echo "no_route $peer"
@@ -103,11 +107,16 @@ fi
 #[derive(Clone, Copy)]
 pub(crate) struct Scope<'a> {
     pub(crate) vips: &'a [Vip],
+    /// The host must be able to wake the clients of a VIP.
+    pub(crate) wakes_clients: bool,
     /// The data directory is searched for tables.
     pub(crate) scans_tables: bool,
     /// The host tries to connect to these servers.
     pub(crate) peers: &'a [&'a ServerDefinition],
 }
+
+/// The limit that [`ROUTES`] gives its client. It comes on top of the audit's deadline, so that a busy host still finds a missing route.
+const ROUTE_LIMIT: Micros = Micros(7_000_000);
 
 /// The most output that is read.
 const OUTPUT_BYTES: usize = 16 << 10;
@@ -124,8 +133,13 @@ impl SshPort {
         vips: &[Vip],
         patience: Micros,
     ) -> Result<HostReport, PortError> {
-        self.audit_host(place, server, Scope { vips, scans_tables: true, peers: &[] }, patience)
-            .await
+        self.audit_host(
+            place,
+            server,
+            Scope { vips, wakes_clients: false, scans_tables: true, peers: &[] },
+            patience,
+        )
+        .await
     }
 
     /// [`SshPort::check_host`] with a scope.
@@ -146,6 +160,8 @@ impl SshPort {
             .ok_or_else(|| failed(Trouble::Local, "the server has no ssh setting"))?;
         let mut channel =
             self.shared.start(target, &script(place, server, scope), patience).await?;
+        let patience =
+            if scope.peers.is_empty() { patience } else { Micros(patience.0 + ROUTE_LIMIT.0) };
         let ended =
             timeout(patience.into(), session::read_to_end(&mut channel, OUTPUT_BYTES)).await;
         let printed = ended.map_err(|_| failed(Trouble::Silent, "no answer"))?.text;
@@ -155,7 +171,7 @@ impl SshPort {
 }
 
 fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
-    let Scope { vips, scans_tables, peers } = scope;
+    let Scope { vips, wakes_clients, scans_tables, peers } = scope;
     let peers: Vec<String> =
         peers.iter().map(|it| format!("{} {} {}", it.host, it.port, it.name)).collect();
     let interfaces = |is_wanted: fn(&&Vip) -> bool| {
@@ -180,6 +196,7 @@ fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
         ("ipv6", &interfaces(|vip| vip.is_ipv6())),
         ("listener", &listener),
         ("peers", &peers.join("\n")),
+        ("wakes_clients", if wakes_clients { "1" } else { "" }),
         ("scans_tables", if scans_tables { "1" } else { "" }),
     ];
     let values = values.map(|(name, value)| format!("{name}={}\n", quote(value))).concat();
@@ -208,6 +225,7 @@ fn read(printed: &str, server: &Whereabouts, defined_dir: &str) -> Option<HostRe
             "no_ipv6" => faults.push(HostFault::NoIpv6 { interface: value }),
             "not_listening_on_ipv6" => faults.push(HostFault::NotListeningOnIpv6),
             "no_capability" => faults.push(HostFault::NoCapability { capability: value }),
+            "cannot_wake" => faults.push(HostFault::CannotWakeClients { lacks: value }),
             // A login script may print anything.
             _ => {}
         }

@@ -29,6 +29,7 @@ pub(crate) mod turnstile;
 mod unit;
 mod upload;
 mod user_config;
+mod wake;
 
 use std::{
     collections::BTreeMap,

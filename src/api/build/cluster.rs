@@ -64,6 +64,7 @@ pub(super) fn document(
         servers: server::tree(view, cluster, seen),
         vips: vips(cluster, seen),
         publishers,
+        proxies: super::proxy::documents(view, name),
         ballots: match &seen.tally {
             Some(tally) if is_current(tally, cluster) => sentence::ballots(tally),
             Some(_) | None => Vec::new(),

@@ -5,6 +5,7 @@ pub(super) mod extra;
 mod group;
 mod harden;
 mod headline;
+pub(super) mod proxy;
 mod publisher;
 mod server;
 
@@ -110,6 +111,7 @@ pub fn plan(cluster: &ClusterName, run: &DryRun) -> PlanDocument {
         refusals: refusals(cluster, &run.refusals),
         ranking: ranking(&run.ranking),
         stages,
+        proxies: Vec::new(),
     }
 }
 

@@ -131,13 +131,8 @@ impl<'a> Found<'a> {
             (Some(Standing::Member) | None, Some(facts)) => match facts.replica {
                 Some(_) => Role::Replica,
                 // A step may have made it a replica since this probe.
-                None if self
-                    .seen
-                    .observations
-                    .get(name)
-                    .is_some_and(|it| it.at < self.seen.progress_at)
-                    && self.cluster.attempt.is_none()
-                    && self.cluster.last_closed().is_some() =>
+                None if self.cluster.attempt.is_none()
+                    && self.view.predates_change((self.cluster, self.seen), name) =>
                 {
                     Role::Replica
                 }

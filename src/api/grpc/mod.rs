@@ -149,6 +149,7 @@ handlers! {
     group_change(GroupChangeRequest) GroupChange => Changed(GroupChangeReply);
     group_export(GroupExportRequest) GroupExport => Document(Document);
     job(JobRequest) Job => Document(Document);
+    proxy(ProxyRequest) Proxy => Document(Document);
     secrets(SecretsRequest) Secrets => Document(Document);
 }
 

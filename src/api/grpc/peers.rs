@@ -73,6 +73,7 @@ async fn send(mut there: AdminClient<Channel>, call: Call) -> Result<Answer, Sta
         Call::Access(ask) => Answer::Document(there.access(ask).await?.into_inner()),
         Call::Audit(ask) => Answer::Document(there.audit(ask).await?.into_inner()),
         Call::Job(ask) => Answer::Document(there.job(ask).await?.into_inner()),
+        Call::Proxy(ask) => Answer::Document(there.proxy(ask).await?.into_inner()),
         Call::Secrets(ask) => Answer::Document(there.secrets(ask).await?.into_inner()),
         Call::Failover(ask) => progress(there.failover(ask).await?.into_inner()),
         Call::Switchover(ask) => progress(there.switchover(ask).await?.into_inner()),

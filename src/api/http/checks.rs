@@ -58,7 +58,7 @@ async fn check<D: Desk>(
 ) -> Result<&'static str, HttpError> {
     let (name, server) = (ClusterName(names.cluster), ServerName(names.server));
     // The state is read after the confirmation, so it is at least that new.
-    let confirmed_at = site.contact.confirmed_at().await;
+    let confirmed_at = site.service.confirmed_at().await;
     let desk = site.service.desk();
     let group = desk.group();
     let Some(cluster) = group.get(&name).filter(|it| it.members.contains_key(&server)) else {

@@ -8,7 +8,6 @@
 mod act;
 mod auth;
 mod checks;
-mod contact;
 mod error;
 mod events;
 mod limit;
@@ -32,7 +31,6 @@ struct Site<D> {
     service: Service<D>,
     anonymous: Option<Role>,
     cut_off: CutOff,
-    contact: contact::Contact,
     limits: limit::Limits,
     /// Limits the reads and dry runs that the leader works on for this manager's clients.
     turns: tokio::sync::Semaphore,

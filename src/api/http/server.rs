@@ -81,7 +81,6 @@ impl Http {
             service,
             anonymous: self.config.anonymous,
             cut_off: self.config.cut_off,
-            contact: Default::default(),
             limits: Default::default(),
             turns: tokio::sync::Semaphore::new(limit::READS),
             status: Default::default(),
@@ -96,10 +95,9 @@ impl Http {
         tracing::info!("the web page and the API are at {scheme}://{}/", self.config.listen);
         let run = async move {
             tokio::select! {
-                            () = accept(listener, site.clone(), keyring) => {}
-            () = site.contact.keep(site.service.desk()) => {}
-                            _ = stop.changed() => {}
-                        }
+                () = accept(listener, site, keyring) => {}
+                _ = stop.changed() => {}
+            }
         };
         std::thread::Builder::new().name("http".into()).spawn(move || runtime.block_on(run))?;
         Ok(())

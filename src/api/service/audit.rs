@@ -140,8 +140,8 @@ impl Call {
                 };
                 (action, String::new(), details)
             }
-            // There is no log before the group exists, and a guard is no operator.
-            Self::GroupInit(_) | Self::Lease(_) => return None,
+            // There is no log before the group exists, and guards and proxies are no operators.
+            Self::GroupInit(_) | Self::Lease(_) | Self::Proxy(_) => return None,
             // Only the leader writes the audit log, and each manager stores its own secrets.
             Self::Secrets(_) | Self::Job(_) => return None,
             Self::Status(_)

@@ -12,9 +12,9 @@ use crate::{
             ClusterApplyRequest, ClusterListRequest, ClusterRequest, Document, Done, DrainRequest,
             ErrantRequest, FailoverRequest, GroupChangeReply, GroupChangeRequest,
             GroupExportRequest, GroupInitReply, GroupInitRequest, HardenRequest, InterveneRequest,
-            JobRequest, LeaseReply, LeaseRequest, PauseRequest, Progress, RejoinRequest,
-            ReportRequest, SecretsRequest, StatusRequest, SwitchoverRequest, TakeOverReply,
-            TakeOverRequest, TryAccountReply, TryAccountRequest,
+            JobRequest, LeaseReply, LeaseRequest, PauseRequest, Progress, ProxyRequest,
+            RejoinRequest, ReportRequest, SecretsRequest, StatusRequest, SwitchoverRequest,
+            TakeOverReply, TakeOverRequest, TryAccountReply, TryAccountRequest,
         },
     },
     tls::{Holder, Rights},
@@ -52,6 +52,7 @@ pub enum Call {
     Switchover(SwitchoverRequest),
     Job(JobRequest),
     Secrets(SecretsRequest),
+    Proxy(ProxyRequest),
 }
 
 /// The answer to a [`Call`].
@@ -87,7 +88,9 @@ pub(super) enum Route {
 impl Call {
     pub(super) fn route(&self) -> Route {
         match self {
-            Self::TryAccount(_) | Self::GroupInit(_) | Self::Secrets(_) => Route::Here,
+            Self::TryAccount(_) | Self::GroupInit(_) | Self::Secrets(_) | Self::Proxy(_) => {
+                Route::Here
+            }
             Self::Check(ask) if ask.what() == CheckWhat::Hosts => Route::Here,
             Self::Status(_) | Self::Explain(_) => Route::LeaderOrOwnProbes,
             Self::Report(_)
@@ -124,6 +127,7 @@ impl Call {
             Self::Audit(ask) => &mut ask.caller,
             Self::Job(ask) => &mut ask.caller,
             Self::Secrets(ask) => &mut ask.caller,
+            Self::Proxy(ask) => &mut ask.caller,
             Self::Status(ask) => &mut ask.caller,
             Self::Explain(ask)
             | Self::ClusterShow(ask)

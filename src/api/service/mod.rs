@@ -5,6 +5,7 @@ mod access;
 mod audit;
 mod call;
 mod cluster;
+mod contact;
 mod errant;
 mod error;
 mod follow;
@@ -13,6 +14,7 @@ mod harden;
 mod intervene;
 mod job;
 mod lease;
+mod proxy;
 mod read;
 mod request;
 mod rights;
@@ -53,6 +55,7 @@ pub struct Service<D> {
     denials: Arc<Denials>,
     guards: Arc<access::GuardCertificates>,
     jobs: Arc<job::Jobs>,
+    contact: contact::Contact,
 }
 
 impl<D> Clone for Service<D> {
@@ -63,6 +66,7 @@ impl<D> Clone for Service<D> {
             denials: self.denials.clone(),
             guards: self.guards.clone(),
             jobs: self.jobs.clone(),
+            contact: self.contact.clone(),
         }
     }
 }
@@ -70,7 +74,14 @@ impl<D> Clone for Service<D> {
 impl<D: Desk> Service<D> {
     /// The service of the manager behind `desk`.
     pub fn new(desk: Arc<D>, peers: Arc<dyn Peers>) -> Self {
-        Self { desk, peers, denials: Arc::default(), guards: Arc::default(), jobs: Arc::default() }
+        Self {
+            desk,
+            peers,
+            denials: Arc::default(),
+            guards: Arc::default(),
+            jobs: Arc::default(),
+            contact: Default::default(),
+        }
     }
 
     /// The manager behind the service.
@@ -151,6 +162,7 @@ impl<D: Desk> Service<D> {
             Call::Access(ask) => self.access(ask).await.map(Answer::Document),
             Call::Job(ask) => self.job(asker, ask).await.map(Answer::Document),
             Call::Secrets(ask) => self.secrets(asker, ask).await.map(Answer::Document),
+            Call::Proxy(ask) => self.proxy(ask).await.map(Answer::Document),
             Call::Audit(_) => self.audit().map(Answer::Document),
             Call::Failover(ask) => {
                 let wish = self.wish(asker, &ask)?;

@@ -10,6 +10,7 @@ use super::{Service, call::Asker, document, error::ApiError};
 use crate::api::{
     advice, build,
     desk::{Desk, rehearse},
+    document::PlanDocument,
     pb::{Document, FailoverRequest, SwitchoverRequest},
 };
 use std::sync::Arc;
@@ -46,9 +47,13 @@ impl<D: Desk> Service<D> {
     ) -> Result<Document, ApiError> {
         let (name, wish) = self.switch(asker, &ask)?;
         self.desk.survey(&name).await;
-        let run = rehearse(&self.desk.snapshot_of(&name).view, &name, &wish);
-        let exit_code = u8::from(!run.refusals.is_empty());
-        document(&build::plan(&name, &run), exit_code)
+        let view = self.desk.snapshot_of(&name).view;
+        let run = rehearse(&view, &name, &wish);
+        let plan = PlanDocument {
+            proxies: build::proxy::documents(&view, &name),
+            ..build::plan(&name, &run)
+        };
+        document(&plan, u8::from(!run.refusals.is_empty()))
     }
 
     pub(super) fn wish(

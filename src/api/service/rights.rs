@@ -65,6 +65,7 @@ impl Call {
             | Self::Errant(_)
             | Self::Job(_)
             | Self::Secrets(_)
+            | Self::Proxy(_)
             | Self::Access(_) => Role::Admin,
         }
     }
@@ -76,7 +77,8 @@ impl Call {
             (Rights::Guard { cluster, server }, Self::Lease(ask)) => {
                 ask.cluster == *cluster && ask.server == *server
             }
-            (Rights::Guard { .. } | Rights::Unknown, _) => false,
+            (Rights::Proxy { cluster }, Self::Proxy(ask)) => ask.cluster == *cluster,
+            (Rights::Guard { .. } | Rights::Proxy { .. } | Rights::Unknown, _) => false,
         }
     }
 }
@@ -156,5 +158,19 @@ mod tests {
         );
         assert!(!calls[0].is_allowed_with(&Rights::Role(Role::Operator)));
         assert!(!calls[3].is_allowed_with(&Rights::Unknown));
+    }
+
+    #[test]
+    fn proxy_may_follow_its_own_cluster_and_nothing_else() {
+        let follow = |cluster: &str| {
+            Call::Proxy(crate::api::pb::ProxyRequest {
+                cluster: cluster.into(),
+                ..Default::default()
+            })
+        };
+        let calls = [follow("app1"), follow("app2"), Call::Status(StatusRequest::default())];
+        let proxy = Rights::Proxy { cluster: "app1".into() };
+        assert_eq!(calls.each_ref().map(|call| call.is_allowed_with(&proxy)), [true, false, false]);
+        assert!(!calls[0].is_allowed_with(&Rights::Role(Role::Operator)));
     }
 }

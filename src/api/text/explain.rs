@@ -54,6 +54,10 @@ pub fn plan(plan: &PlanDocument, paint: Paint) -> String {
     out += &paint.strong("Candidates, best first");
     out += "\n";
     out += &ranking(&plan.ranking, paint);
+    if !plan.proxies.is_empty() {
+        out += &format!("\n{}\n", paint.strong("Proxies"));
+        out.extend(plan.proxies.iter().map(super::proxy::line));
+    }
     if plan.stages.is_empty() {
         out += "\nno steps can be planned\n";
         return out;

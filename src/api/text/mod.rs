@@ -6,6 +6,7 @@ mod extra;
 mod harden;
 pub(crate) mod layout;
 mod protection;
+mod proxy;
 mod publisher;
 mod report;
 mod safe;

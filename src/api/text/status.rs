@@ -257,6 +257,7 @@ fn cluster(cluster: &ClusterDocument, paint: Paint) -> String {
         out += &wrap(&format!("  {} VIP {}: ", vip.role, vip.address), 6, &place);
     }
     out.extend(cluster.publishers.iter().map(super::publisher::line));
+    out.extend(cluster.proxies.iter().map(super::proxy::line));
     out += &ballots(&cluster.ballots, &primary);
     if let Some(open) = &cluster.attempt {
         out += &attempt(open, paint);

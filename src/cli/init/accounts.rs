@@ -77,12 +77,12 @@ impl Found {
         &self,
         ssh: &Ssh,
         host: &str,
-        first: &str,
+        (first, last): (&str, &str),
         account: (&str, &str),
         password: &SecretString,
     ) -> Result<(), String> {
         let statements = crate::adapters::mysql::create_account(self.version, account, password);
-        let ended = ssh.sql(host, &format!("{first}{}", statements.expose_secret()));
+        let ended = ssh.sql(host, &format!("{first}{}{last}", statements.expose_secret()));
         ended.map(drop).map_err(|why| why.replace(password.expose_secret(), "***"))
     }
 }
@@ -121,7 +121,7 @@ pub(super) fn create(
             Failure::refused(format!("cannot write {}: {error}", file.display()))
         })?;
     }
-    found.create(ssh, host, "", account, &ask::password_file(file)?).map_err(failed)
+    found.create(ssh, host, ("", ""), account, &ask::password_file(file)?).map_err(failed)
 }
 
 /// The account of each server, in the order of the topology.

@@ -43,9 +43,17 @@ pub(in crate::cli) async fn admit(
     if is_dry {
         return Ok(());
     }
-    // Setting read_only ends super_read_only too. The copy makes the server read-only again.
-    let first = "SET sql_log_bin = 0; SET GLOBAL read_only = OFF;\n";
-    found.create(&ssh, &server.host, first, (user, "%"), password).map_err(failed)?;
+    // Setting read_only ends super_read_only too, which only MySQL has.
+    let first = "SET sql_log_bin = 0; SET @was = @@global.read_only; SET GLOBAL read_only = OFF;\n";
+    found
+        .create(
+            &ssh,
+            &server.host,
+            (first, "\nSET GLOBAL read_only = @was;\n"),
+            (user, "%"),
+            password,
+        )
+        .map_err(failed)?;
     let Some(host) = host else { return Ok(()) };
     let keys = Entry { value: Some(host.keys.clone()), ..Entry::default() };
     let entries = Entries::from([(Name::HostKeys(server.name.as_str()).key(&new.cluster), keys)]);

@@ -18,6 +18,8 @@ pub use public::{
     vouch,
 };
 #[doc(hidden)]
+pub use rules::publish::may_leave_clients_hanging;
+#[doc(hidden)]
 pub use rules::routine;
 pub use rules::{abandon, errant, listing, mariadb, request::awaits_probes};
 pub use tick::{CALM_ASK, refusals_of_wish, tick, tick_clusters, tick_group, tick_one};

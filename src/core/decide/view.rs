@@ -103,6 +103,9 @@ pub struct ClusterView {
     pub vips: BTreeMap<String, Result<String, String>>,
     /// The leader's comparisons of each publisher's destination; missing: not compared yet.
     pub publishers: BTreeMap<String, PublisherStatus>,
+    /// The proxies that report to this manager.
+    #[doc(hidden)]
+    pub proxies: crate::model::Proxies,
     /// When each server's host was checked for the prerequisites of binlog recovery, and which are absent; missing: not
     /// checked yet.
     pub disks: BTreeMap<ServerName, (Mono, Result<(), String>)>,
@@ -419,6 +422,18 @@ impl ClusterView {
 }
 
 impl View {
+    /// Whether a failover or a switchover may have changed the server since its newest probe began. A new probe follows within a
+    /// moment, and status draws no conclusion from the old one.
+    #[doc(hidden)]
+    pub fn predates_change(
+        &self,
+        (cluster, seen): (&ClusterState, &ClusterView),
+        server: &ServerName,
+    ) -> bool {
+        (cluster.attempt.is_some() || cluster.last_closed().is_some())
+            && self.now.since(seen.progress_at) < FRESH
+            && seen.observations.get(server).is_some_and(|it| it.at < seen.progress_at)
+    }
     /// One cluster's replicated state, and this manager's observations of it.
     pub fn cluster(&self, name: &ClusterName) -> Option<(&ClusterState, &ClusterView)> {
         Some((self.group.clusters.get(name)?, self.clusters.get(name)?))

@@ -202,6 +202,8 @@ pub enum HostFault {
     NotListeningOnIpv6,
     /// mysqld runs, but a fence's file keeps its unit from starting again.
     Fenced { file: String },
+    /// The host cannot wake the clients of a VIP's former host.
+    CannotWakeClients { lacks: String },
 }
 
 impl HostFault {
@@ -218,7 +220,8 @@ impl HostFault {
             HostFault::NoInterface { interface } => format!("its host has no interface {interface} that is up"),
             HostFault::NoIpv6 { interface } => format!("IPv6 is disabled on its interface {interface}"),
             HostFault::Fenced { file } => format!("the fence {file} would keep its mysqld from starting again"),
-            HostFault::NotListeningOnIpv6 => "its mysqld does not listen on all IPv6 addresses".into(),
+            HostFault::CannotWakeClients { lacks } => format!("its host lacks {lacks}, so clients of the VIP may hang after a failover to it"),
+HostFault::NotListeningOnIpv6 => "its mysqld does not listen on all IPv6 addresses".into(),
         }
     }
 }

@@ -220,6 +220,10 @@ impl Hindrance {
                 HostFault::NoIpv6 { .. } => {
                     "Set the sysctl net.ipv6.conf.INTERFACE.disable_ipv6 to 0 on the host of SERVER."
                 }
+                HostFault::CannotWakeClients { .. } => {
+                    "Install perl with its module Socket on the host of SERVER, and let root open raw sockets there. Or set \
+                     wake_clients = false in [policy], and give the clients a read timeout."
+                }
                 HostFault::NotListeningOnIpv6 => {
                     "Set bind_address = * on SERVER, and restart mysqld."
                 }

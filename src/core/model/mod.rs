@@ -22,6 +22,7 @@ pub mod mail;
 mod opening;
 mod orderly;
 mod premise;
+mod proxy;
 pub mod published;
 pub mod publisher;
 pub mod reason;
@@ -73,6 +74,8 @@ pub use mail::{MailDefinition, MailTls};
 pub use premise::{
     Assumption, Guarantee, Inventory, NontransactionalTables, Supervision, Traits, not_cloned,
 };
+#[doc(hidden)]
+pub use proxy::{Proxies, ProxyAnswer, ProxyReport, Routing, RoutingVersion, ServerTls, Writes};
 pub use published::{
     Comparison, Entries, Listed, Listing, PublishError, PublishOrder, PublisherFault,
     PublisherStatus, Reading, Stamp,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{ClusterName, Destination, Epoch, Micros, Mono, ServerName, Term, Token};
 
 /// A server, as clients connect to it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
 pub struct Listed {
     /// Its name in the cluster.
     pub name: ServerName,

@@ -112,6 +112,11 @@ pub enum StepKind {
         /// The name of the [`super::Destination`].
         destination: String,
     },
+    /// Each `conclave proxy` holds new commands for this primary, and the running transactions have ended.
+    Hold {
+        /// The longest wait.
+        limit_ms: Millis,
+    },
     /// The receiver runs again, after an undone attempt.
     ResumeReceiver,
     /// Sessions that wait for lost acknowledgements are released by one more transaction.
@@ -284,7 +289,8 @@ impl StepKind {
             Self::TakeVip { .. } =>        ("take_vip",         Host,   1,  &[Promote]),
             Self::Publish { .. } =>        ("publish",          Server, 12, &[Promote, Repoint, Undo]),
             Self::Drain { .. } =>          ("drain",            Server, 12, &[Freeze]),
-            Self::ResumeReceiver =>        ("resume_receiver",  Server, 1,  &[Undo]),
+            Self::Hold { .. } =>           ("hold",             Server, 17, &[Freeze]),
+Self::ResumeReceiver =>        ("resume_receiver",  Server, 1,  &[Undo]),
             Self::Wake =>                  ("wake",             Server, 1,  &[Undo]),
             Self::MakeRoom =>              ("make_room",        Server, 15, &[]),
             Self::TakeDuties { .. } =>     ("take_duties",      Server, 9,  &[Repoint]),
@@ -362,6 +368,11 @@ impl StepKind {
             return None;
         };
         Some(destination)
+    }
+
+    /// Whether the step makes the clients of a proxy wait. It runs once, and a switchover goes on if it fails.
+    pub(crate) fn pauses_clients(&self) -> bool {
+        matches!(self, StepKind::Drain { .. } | StepKind::Hold { .. })
     }
 
     /// Whether the step may begin and end after its attempt has ended.

@@ -777,6 +777,12 @@ pub trait Ports: Send + Sync {
         destination::Unsupported
     }
 
+    /// The newest reports of the cluster's proxies, without those that have fallen silent.
+    #[doc(hidden)]
+    fn proxies(&self, _cluster: &ClusterName) -> Vec<crate::model::ProxyReport> {
+        Vec::new()
+    }
+
     /// A step of this cluster moves on, although its goal is not met yet: its attempt is not
     /// stuck.
     fn progressed(&self, cluster: &ClusterName);

@@ -231,6 +231,63 @@ fn commands_of_format_14_are_written_as_they_were_and_read_back() {
 }
 
 #[test]
+fn commands_of_formats_15_to_17_are_written_as_they_were_and_read_back() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_formats_15_to_17.json");
+    let (cluster, epoch) = (|| ClusterName::from("app1"), Epoch(1));
+    let define = |change: fn(&mut Policy)| {
+        let mut definition = Box::new(definition(2));
+        change(&mut definition.policy);
+        Command::ApplyDefinition { definition, actor: ann(), replaces: None }
+    };
+    let plan = |goal| Command::PlanChore {
+        cluster: cluster(),
+        epoch,
+        planned: Planned { target: name(2), goal },
+    };
+    let amendment = Some(Amendment { after: 3, former_account: Some("repl".into()) });
+    let (heartbeat_ms, ackers) = (Millis(500), names(&[3]));
+    let commands = vec![
+        Command::Abandon {
+            cluster: cluster(),
+            epoch,
+            why: "by ann".into(),
+            at_us: Some(Micros(5)),
+        },
+        Command::EndInterval { cluster: cluster() },
+        Command::AcceptIdentity { cluster: cluster(), server: name(2), uuid: uuid(4) },
+        Command::AcceptErrant { cluster: cluster(), epoch, errant: run(2, 1) },
+        Command::Tolerate { cluster: cluster(), epoch, server: name(2), errant: run(2, 1) },
+        Command::NoteFirstCommit {
+            cluster: cluster(),
+            epoch,
+            state: record::FirstCommit::Waits,
+            at_us: Micros(5),
+        },
+        plan(StepKind::MakeRoom),
+        Command::Expire { cluster: cluster(), server: Some(name(2)), at_wall_ms: 7 },
+        Command::EndExpired { cluster: cluster(), wall_ms: 7 },
+        Command::Amend { cluster: cluster(), server: name(2), amendment },
+        Command::AdoptGtids { cluster: cluster(), epoch, executed: run(1, 9) },
+        plan(StepKind::Relink {
+            account: None,
+            heartbeat_ms,
+            acks: 1,
+            ackers,
+            by: ann(),
+            renews_password: true,
+        }),
+        define(|policy| policy.rebuild_hook = Some("restore".into())),
+        define(|policy| (policy.wake_clients, policy.proxy_hold_ms) = (false, Millis(250))),
+        plan(StepKind::Hold { limit_ms: Millis(1000) }),
+    ];
+    assert_eq!(
+        commands.iter().map(Command::since).collect::<Vec<_>>(),
+        [&[15; 7][..], &[16; 6], &[17; 2]].concat()
+    );
+    assert_eq!(compared(&path, &commands), commands);
+}
+
+#[test]
 fn commands_of_format_9_are_written_as_they_were_and_read_back() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_format_9.json");
     let cluster = ClusterName::from("app1");

@@ -94,8 +94,9 @@ impl GroupState {
     /// and joints of logs that are remembered late, 6 [`crate::model::BinlogServer`], 7
     /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`], 9 [`Self::AUDITS`], 10
     /// [`Self::TOLERATES_ERRANT`], 11 [`Self::HAS_ACCESS`], 12 [`Self::HAS_PUBLISHERS`], 13
-    /// [`Self::RELAXES_FLUSHING`], 14 [`Self::CHECKS_PREMISES`], 15 [`Self::HAS_INTERVENTIONS`], 16 [`Self::HAS_ROUTINES`].
-    pub const FORMAT: u32 = 16;
+    /// [`Self::RELAXES_FLUSHING`], 14 [`Self::CHECKS_PREMISES`], 15 [`Self::HAS_INTERVENTIONS`], 16 [`Self::HAS_ROUTINES`], 17
+    /// [`crate::model::StepKind::Hold`] and the policy for clients.
+    pub const FORMAT: u32 = 17;
 
     /// The format that came with pauses and drains that expire, [`Amendment`], the switch to GTIDs, rotated passwords, and
     /// rebuilds without the clone plugin.

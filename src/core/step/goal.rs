@@ -94,6 +94,7 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
         | StepKind::TakeDuties { .. }
         | StepKind::Publish { .. }
         | StepKind::Drain { .. }
+        | StepKind::Hold { .. }
         | StepKind::MakeReadOnly
         | StepKind::Examine { .. }
         | StepKind::SaveExtra { .. }
@@ -247,7 +248,7 @@ pub fn next(
         StepKind::Rebuild { donor, extra } => {
             rebuild::rebuild(order, (facts, run), seen, (donor, extra))
         }
-        StepKind::Publish { .. } | StepKind::Drain { .. } => {
+        StepKind::Publish { .. } | StepKind::Drain { .. } | StepKind::Hold { .. } => {
             Next::Impossible("this step acts on a publisher, not on the server".into())
         }
         StepKind::Hook { .. } => Next::Impossible("this step runs a script, not SQL".into()),

@@ -8,6 +8,7 @@
 pub mod copy;
 mod examine;
 pub mod goal;
+mod hold;
 mod host;
 mod join;
 mod journal;
@@ -48,6 +49,9 @@ pub async fn run<P: Ports>(ports: &P, order: &StepOrder) -> End {
     }
     if order.record.goal.destination().is_some() {
         return publish::run(ports, order, began).await;
+    }
+    if let StepKind::Hold { limit_ms } = order.record.goal {
+        return hold::run(ports, order, limit_ms, began).await;
     }
     let deadline = began.plus(LOCK);
     if order.record.goal == StepKind::ReadLog {

@@ -2,6 +2,7 @@
 //! is never held across an await.
 
 mod attention;
+mod clients;
 
 pub use conclave_core::observe::{Frame, PULSE, Question};
 
@@ -77,6 +78,8 @@ struct Signals {
     rivals: BTreeMap<MhaLock, String>,
     /// The publishers that refuse this follower's secret.
     denying: BTreeSet<String>,
+    /// The clients of each VIP.
+    clients: BTreeMap<String, clients::Clients>,
     requester: Option<Requester>,
     /// The dry runs of a switchover that are waiting.
     dry_runs: usize,
@@ -272,6 +275,16 @@ impl Live {
     /// Reads the observations of one cluster, without a copy.
     pub fn with_probes<T>(&self, cluster: &ClusterName, read: impl FnOnce(&ClusterView) -> T) -> T {
         read(self.held().observer.seen(cluster).unwrap_or(&ClusterView::default()))
+    }
+
+    /// Notes a proxy's report. `false`: the cluster has too many proxies.
+    pub(super) fn saw_proxy(
+        &self,
+        cluster: &ClusterName,
+        report: conclave_core::model::ProxyReport,
+        now: Mono,
+    ) -> bool {
+        self.held().observer.notes(cluster, now).proxies.note(report, now)
     }
 
     /// A server's uptime in seconds, if it answered the last probe.

@@ -62,6 +62,15 @@ impl Application {
         let asked = runtime.block_on(async { timeout(limit, rows(conn, statements)).await });
         answer(asked, *address, statements)
     }
+
+    /// Runs any call of the driver.
+    ///
+    /// # Errors
+    /// As [`Application::sql`].
+    pub fn with<T>(&mut self, limit: Duration, call: impl AsyncFnOnce(&mut Conn) -> mysql_async::Result<T>) -> Result<T> {
+        let Application { runtime, conn, address } = self;
+        answer(runtime.block_on(async { timeout(limit, call(conn)).await }), *address, "a call of the driver")
+    }
 }
 
 fn answer<T>(

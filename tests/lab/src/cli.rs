@@ -155,6 +155,9 @@ enum Command {
         /// Milliseconds between two lines while all is well
         #[arg(long, default_value_t = 1000)]
         show_ms: u64,
+        /// Write through a proxy on the client's host, with timeouts of 10 s
+        #[arg(long)]
+        proxy: bool,
     },
     /// Try to commit on each server by itself, and say which accept
     Watch {
@@ -233,9 +236,13 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Fill { host } => on(&host)?.fill_disk()?,
         Command::Free { host } => on(&host)?.free_disk()?,
         Command::Replicate { primary } => lab()?.replicate(&primary)?,
-        Command::Write { seconds, every_ms, connections, show_ms } => {
+        Command::Write { seconds, every_ms, connections, show_ms, proxy } => {
             let interval = Duration::from_millis(every_ms);
-            let spec = WriterSpec { interval, connections, ..WriterSpec::default() };
+            let mut spec = WriterSpec { interval, connections, ..WriterSpec::default() };
+            if proxy {
+                let patience = Duration::from_secs(10);
+                (spec.address, spec.op_deadline, spec.connect_deadline) = (conclave_lab::proxy::WRITER, patience, patience);
+            }
             let (length, every) = (Duration::from_secs(seconds), Duration::from_millis(show_ms));
             return write(&lab()?, &spec, length, every);
         }

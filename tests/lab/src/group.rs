@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::error::{Context, Error, Result};
 use crate::host::Process;
 use crate::lab::Lab;
+use crate::proxy;
 use crate::spec::{READER_VIP, Role, WRITER_VIP};
 use crate::template::{ADMIN_PASSWORD, ADMIN_USER, REPL_PASSWORD, repl_user};
 
@@ -291,6 +292,9 @@ impl<'a> Group<'a> {
             let from = lines.len().saturating_sub(60);
             out.push_str(&format!("--- {name}\n{}\n", lines[from..].join("\n")));
         }
+        out.extend(
+            fs::read_to_string(self.log("proxy")).map(|text| format!("--- proxy\n{text}\n")),
+        );
         for server in self.lab.servers() {
             let guard = fs::read_to_string(self.guard_log(&server.name()));
             out.extend(guard.map(|text| format!("--- guard of {}\n{text}\n", server.name())));
@@ -457,6 +461,34 @@ impl<'a> Group<'a> {
         all.extend(args);
         let all = self.arguments(&self.addresses(), &all);
         host.spawn(self.program(), &all, &[], &self.guard_log(server))
+    }
+
+    /// Starts `conclave proxy` on the client's host with a proxy's own certificate, and waits until status lists it.
+    ///
+    /// # Errors
+    /// It does not start.
+    pub fn proxy(&self, more: &[&str]) -> Result<Process> {
+        let (tls, cluster) = (self.dir().join("tls").display().to_string(), &self.spec.cluster);
+        if self.spec.is_tls && !Path::new(&format!("{tls}/proxy-{cluster}.pem")).exists() {
+            self.expect("client", &["tls", "add", "--dir", &tls, "--proxy", cluster])?;
+        }
+        let [writer, reader] =
+            [proxy::WRITER, proxy::READER].map(|it| format!("{it}:{}", crate::MYSQL_PORT));
+        let args = [
+            &["proxy", cluster, "--writer", &writer, "--reader", &reader, "--http", proxy::HTTP],
+            more,
+        ]
+        .concat();
+        let args = self.arguments(&self.addresses(), &args).into_iter();
+        let args: Vec<String> =
+            args.map(|it| it.replace("/admin.", &format!("/proxy-{cluster}."))).collect();
+        let process =
+            self.lab.host("client")?.spawn(self.program(), &args, &[], &self.log("proxy"))?;
+        let is_listed = |it: &Value| {
+            it["proxies"][0]["primary"].is_string() && it["proxies"][0]["silent_s"].is_null()
+        };
+        self.wait_cluster("waiting for the proxy", Duration::from_secs(30), is_listed)
+            .map(|_| process)
     }
 
     /// The log file of a server's guard.

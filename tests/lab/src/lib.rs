@@ -19,6 +19,7 @@
 
 mod application;
 mod cores;
+pub mod drivers;
 mod error;
 mod fault;
 mod forward;
@@ -41,6 +42,7 @@ mod mysql;
 pub mod mysql5;
 mod ns;
 pub mod production;
+pub mod proxy;
 pub mod publishers;
 pub mod relay;
 mod release;

@@ -35,7 +35,20 @@ impl<'a> Sysbench<'a> {
     /// sysbench fails.
     pub fn measure(&self, threads: u32, length: Duration) -> Result<f64> {
         let args = format!("--threads={threads} --time={} run", length.as_secs());
-        let text = self.run(&args, length + Duration::from_secs(60))?;
+        self.rate(&args, length)
+    }
+
+    /// As [`Sysbench::measure`], with `oltp_read_write` through another address.
+    ///
+    /// # Errors
+    /// sysbench fails.
+    pub fn measure_read_write(&self, address: std::net::Ipv4Addr, threads: u32, length: Duration) -> Result<f64> {
+        let command = self.command.replace("write_only", "read_write").replace(&WRITER_VIP.to_string(), &address.to_string());
+        Self { lab: self.lab, command }.measure(threads, length)
+    }
+
+    fn rate(&self, args: &str, length: Duration) -> Result<f64> {
+        let text = self.run(args, length + Duration::from_secs(60))?;
         let line = text.lines().find(|line| line.trim_start().starts_with("transactions:"));
         let rate = line.and_then(|line| line.split_once('(')?.1.split(' ').next()?.parse().ok());
         rate.ok_or_else(|| malformed("transactions per second", text.clone()))

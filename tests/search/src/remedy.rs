@@ -83,7 +83,7 @@ pub(crate) fn read(
             (resolve == Resolve::LastResort && has(&["set last_acker = \"lower\""]))
                 .then_some(Task::LowerAcks),
         );
-        let needs_death = has(&["is down", "lost for good", "--old-primary-is-dead"]);
+        let needs_death = has(&["is down", "permanently lost", "--old-primary-is-dead"]);
         let is_last_resort = has(&["--accept-loss", "--discard-all", "conclave abandon"]);
         if needs_death && !is_primary_down || is_last_resort && resolve < Resolve::LastResort {
             continue;

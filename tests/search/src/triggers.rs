@@ -65,12 +65,12 @@ macro_rules! storm {
 #[rustfmt::skip]
 pub static TRIGGERS: &[Trigger] = &[
     trigger(("kill", 12), Process(0), "the primary's mysqld is killed", &[(Here, Kill)]),
-    trigger(("lost_host", 16), Host, "the primary's host is lost for good", &[(Here, Destroy)]),
+    trigger(("lost_host", 16), Host, "the primary's host is permanently lost", &[(Here, Destroy)]),
     trigger(("kill_with_leader", 3), Process(1), "the primary's mysqld and the leader are killed",
         &[(Here, KillManagers(Peer::Leader)), (Here, Kill)]),
     trigger(("restart", 3), Process(0), "the primary's mysqld is killed, and starts at once", &[(Here, Kill), (Here, Start)]),
     trigger(("power_off", 3), Host, "the primary's host loses power", &[(Here, PowerOff)]),
-    trigger(("lost_rack", 3), Host, "the primary's host is lost for good, and a follower dies",
+    trigger(("lost_rack", 3), Host, "the primary's host is permanently lost, and a follower dies",
         &[(Here, KillManagers(Peer::Follower)), (Here, Destroy)]),
     trigger(("hang", 3), Host, "the primary's mysqld hangs", &[(Here, Freeze)]),
     trigger(("isolation", 8), Host, "only its clients reach the primary", &[(Here, Cut(Peer::Replicas)), (Here, Cut(Peer::Managers))]),
@@ -88,20 +88,20 @@ pub static TRIGGERS: &[Trigger] = &[
     trigger(("slow_network", 1), Passing, "the primary's packets are late for 5 s", &[(Here, Delay), (Here, Wait(5000)), (Here, Mend)]),
     trigger(("frozen_leader", 1), Passing, "the leader stands still for 5 s",
         &[(Here, FreezeManagers(Peer::Leader)), (Here, Wait(5000)), (Here, Mend)]),
-    trigger(("lost_replica", 3), Passing, "a replica's host is lost for good", &[(Other, Destroy)]),
+    trigger(("lost_replica", 3), Passing, "a replica's host is permanently lost", &[(Other, Destroy)]),
     trigger(("replica_restart", 3), Passing, "a replica's mysqld is killed, and starts at once", &[(Other, Kill), (Other, Start)]),
     trigger(("switchover", 2), Passing, "an operator switches over", &[(Here, Conclave("switchover app1"))]),
     trigger(("lost_candidate", 4), Disaster, "the primary's mysqld is killed, and its successor's host is lost during the promotion", &[
         (Other, Cut(Peer::Replicas)), (Here, Kill), (Here, AwaitPromotion), (Primary, Destroy), (Here, Mend),
     ]),
-    trigger(("lost_primary_and_replica", 2), Disaster, "the hosts of the primary and of a replica are lost for good",
+    trigger(("lost_primary_and_replica", 2), Disaster, "the hosts of the primary and of a replica are permanently lost",
         &[(Other, Destroy), (Here, Destroy)]),
     trigger(("power_cut", 2), Disaster, "everything loses power, and the primary's host never returns", &[
         (Here, KillManagers(Peer::Managers)), (Here, Destroy), (All, PowerOff), (Here, Mend),
     ]),
     Trigger {
         reach: Reach::Simulator,
-        ..trigger(("lost_site", 1), Disaster, "the primary's host is lost for good, and the group is rebuilt without its state", &[(Here, LoseSite)])
+        ..trigger(("lost_site", 1), Disaster, "the primary's host is permanently lost, and the group is rebuilt without its state", &[(Here, LoseSite)])
     },
     storm!("kill_primary", Passing), storm!("kill_server", Passing), storm!("hang_server", Passing), storm!("power_off", Passing),
     storm!("part", Passing), storm!("isolate", Passing), storm!("slow", Passing), storm!("slow_apply", Passing),

@@ -54,7 +54,9 @@ function promote(cluster, kind, title, verb, flags = []) {
     const plan = await api(path, { ...mine, dry_run: true });
     if (mine === request) candidate = plan.candidate;
     if (plan.refusals.length > 0) return { text: plan.refusals.map((it) => note("critical", reason(it))), hasPassed: false };
-    const steps = el("ol", {}, plan.stages.flatMap((stage) => stage.steps).map((step) => el("li", {}, step)));
+    const closed = (plan.proxies ?? []).flatMap((proxy) =>
+      Object.entries(proxy.unmovable).map(([what, count]) => `proxy ${proxy.name} closes ${count} session(s) with ${what}`));
+    const steps = el("ol", {}, [...plan.stages.flatMap((stage) => stage.steps), ...closed].map((step) => el("li", {}, step)));
     return { text: [note("ok", `The dry run passed. ${plan.candidate} would replace ${cluster.primary} in these steps:`), steps], hasPassed: true };
   }
   // A failover chooses its candidate only once the receivers are stopped.

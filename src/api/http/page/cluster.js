@@ -25,7 +25,7 @@ function serverCard(server, cluster, button) {
     el("div", { class: "muted" }, server.address),
     server.server_version && el("div", { class: "muted" }, `version ${server.server_version}`),
     el("div", {}, server.state_short ?? server.state),
-    server.executed_short && el("div", { class: "position", title: server.executed }, `position ${server.executed_short}`),
+    server.executed_short && el("div", { class: "position", title: server.executed }, server.executed ? `position ${server.executed_short}` : server.executed_short),
     el("div", {}, [SEMI_SYNC[server.semi_sync], lag].filter(Boolean).join(", ")),
     cluster.vips.filter((vip) => vip.at === server.name).map((vip) => el("div", {}, `${vip.role} address ${vip.address}`)),
     action && button(`server ${server.name}`, verb, (newest) => action(newest, server)));
@@ -80,7 +80,7 @@ function routes(cluster, group) {
     // A manager of version 0.1 does not list the servers that it reaches.
     const isKnown = vote && (vote.reaches.length > 0 || vote.answer !== "up");
     const cell = (name) => (!isKnown ? badge("unknown", "?") : vote.reaches.includes(name) ? badge("ok", "yes") : badge(isDrained(name) ? "unknown" : "critical", "no"));
-    return el("tr", {}, el("th", { scope: "row" }, `m${manager.id} `, el("span", { class: "muted" }, `rack\u00a0${manager.rack}`)),
+    return el("tr", {}, el("th", { scope: "row" }, `m${manager.id} `, el("span", { class: "muted" }, /^rack/i.test(manager.rack) ? manager.rack : `rack\u00a0${manager.rack}`)),
       servers.map((name) => el("td", {}, cell(name))),
       el("td", {}, badge({ up: "ok", down: "critical" }[vote?.answer] ?? "unknown", vote?.answer ?? "no vote")));
   };
@@ -93,6 +93,15 @@ function publishers(cluster) {
   const row = (it) => el("tr", {}, el("th", { scope: "row" }, it.name), el("td", {}, state(it)), el("td", {}, it.primary ?? ""), el("td", {}, it.readers.join(", ")));
   return el("div", { class: "scroll" }, el("table", {}, el("thead", {}, el("tr", {}, el("td"), ["State", "Primary", "Readers"].map((it) => el("th", {}, it)))),
     el("tbody", {}, cluster.publishers.map(row))));
+}
+
+function proxies(cluster) {
+  const state = (it) => (it.silent_s === null ? badge("ok", "reports") : badge("warning", `silent for ${it.silent_s} s`));
+  const closed = (it) => Object.entries(it.unmovable).map(([what, count]) => `${count} with ${what}`).join(", ") || "none";
+  const row = (it) => el("tr", {}, el("th", { scope: "row" }, it.name),
+    [state(it), it.primary ?? "", `${it.writers}`, `${it.readers}`, closed(it)].map((cell) => el("td", {}, cell)));
+  const head = ["State", "Primary", "Writers", "Readers", "A switchover closes"].map((it) => el("th", {}, it));
+  return el("div", { class: "scroll" }, el("table", {}, el("thead", {}, el("tr", {}, el("td"), head)), el("tbody", {}, cluster.proxies.map(row))));
 }
 
 // The cause, the one thing to do, and the problems that follow from that cause.
@@ -161,7 +170,8 @@ export function clusterView(name, session) {
     drawChannels(topology, cluster);
     show(faults, forecasts(cluster));
     show(matrix, routes(cluster, last.group));
-    show(published, cluster.publishers?.length > 0 && section("Publishers", publishers(cluster)));
+    show(published, cluster.publishers?.length > 0 && section("Publishers", publishers(cluster)),
+      cluster.proxies?.length > 0 && section("Proxies", proxies(cluster)));
     if (reported !== (cluster.last_attempt?.id ?? null)) loadHistory(cluster.last_attempt?.id ?? null);
   }
 

@@ -75,7 +75,11 @@ pub fn for_repair(
 
 /// The readers are the healthy replicas, or the primary if there is none. While the primary is down or changing, no
 /// replica can receive. A running applier is then enough, so that reads stay on the replicas.
-fn listing(cluster: &ClusterState, seen: &ClusterView, is_changing: bool) -> Option<Listing> {
+pub(crate) fn listing(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    is_changing: bool,
+) -> Option<Listing> {
     let primary = cluster.definition.server(cluster.primary()?)?;
     let is_changing = is_changing || seen.last_facts(&primary.name).is_none();
     let is_reader = |server: &&ServerDefinition| {
@@ -102,6 +106,6 @@ fn listing(cluster: &ClusterState, seen: &ClusterView, is_changing: bool) -> Opt
     Some(Listing { primary: listed(primary), readers, is_draining: false })
 }
 
-fn listed(server: &ServerDefinition) -> Listed {
+pub(crate) fn listed(server: &ServerDefinition) -> Listed {
     Listed { name: server.name.clone(), host: server.host.clone(), port: server.port }
 }

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     decide::{
         case::Case,
-        view::{ClusterView, FRESH, View},
+        view::{ClusterView, View},
     },
     model::{
         Applier, ClusterName, Hindrance, ManagerId, Micros, Millis, Policy, Problem, PromotionRule,
@@ -70,28 +70,22 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
     out
 }
 
-/// Whether a failover or switchover may have changed the servers since the probes that show this problem. New probes follow
-/// within a moment.
+/// Whether the probes that show this problem [predate a change](View::predates_change).
 fn rests_on_old_probe(case: Case<'_>, problem: &Problem) -> bool {
     let Case { view, cluster, seen } = case;
-    let is_old = |server: &ServerName| {
-        seen.observations.get(server).is_some_and(|it| it.at < seen.progress_at)
-    };
-    let has_changed = cluster.attempt.is_some() || cluster.last_closed().is_some();
-    has_changed
-        && view.now.since(seen.progress_at) < FRESH
-        && match problem {
-            Problem::LastAckerLost { .. } | Problem::AcksLost { .. } => {
-                cluster.members.keys().any(|it| is_old(it) && case.facts(it).is_some())
-            }
-            Problem::PrimaryRestarted { .. }
-            | Problem::PrimaryReadOnly { .. }
-            | Problem::TwoWritable { .. }
-            | Problem::ReplicaBroken { .. }
-            | Problem::RelayBypassed { .. }
-            | Problem::Requirement { .. } => problem.server().is_some_and(is_old),
-            _ => false,
+    let is_old = |server: &ServerName| view.predates_change((cluster, seen), server);
+    match problem {
+        Problem::LastAckerLost { .. } | Problem::AcksLost { .. } => {
+            cluster.members.keys().any(|it| is_old(it) && case.facts(it).is_some())
         }
+        Problem::PrimaryRestarted { .. }
+        | Problem::PrimaryReadOnly { .. }
+        | Problem::TwoWritable { .. }
+        | Problem::ReplicaBroken { .. }
+        | Problem::RelayBypassed { .. }
+        | Problem::Requirement { .. } => problem.server().is_some_and(is_old),
+        _ => false,
+    }
 }
 
 /// Status warns if the first commit after a failover would wait longer than this.

@@ -169,6 +169,18 @@ pub(super) fn writer_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKin
     is_due.then(|| StepKind::TakeVip { vip: vip.clone() })
 }
 
+/// Whether the former host of a VIP that moves now may have vanished without closing its connections. After a crash of mysqld
+/// and in a switchover, that host closes them.
+pub fn may_leave_clients_hanging(cluster: &ClusterState, seen: &ClusterView) -> bool {
+    match &cluster.attempt {
+        Some(Attempt { opening, .. }) => {
+            opening.cause.switchover().is_none()
+                && !postponement::is_refusing_a_majority(&opening.tally)
+        }
+        None => seen.observations.values().any(|it| it.seen.is_err()),
+    }
+}
+
 /// The managers move an address over SSH.
 fn can_hold(cluster: &ClusterState, server: &ServerName) -> bool {
     cluster.definition.server(server).is_some_and(|server| server.ssh.is_some())

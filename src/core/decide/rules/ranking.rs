@@ -235,7 +235,14 @@ impl Score {
 impl Candidate<'_> {
     /// Its score, and the sentences that explain it.
     pub(super) fn score(&self) -> (Score, Vec<String>) {
-        let hindrances = readiness::of_candidate(self.case, &self.server.name);
+        let mut hindrances = readiness::of_candidate(self.case, &self.server.name);
+        // That fault delays no step, and must not override the operator's preferences.
+        hindrances.retain(|it| {
+            !matches!(
+                it,
+                Hindrance::Host { fault: crate::model::HostFault::CannotWakeClients { .. } }
+            )
+        });
         let marks: Vec<Mark> = criteria().map(|(_, it)| (it.judge)(self, &hindrances)).collect();
         let score = Score(marks.iter().map(|it| it.key).collect());
         (score, marks.into_iter().flat_map(|it| it.sentences).collect())

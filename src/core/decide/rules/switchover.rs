@@ -14,7 +14,7 @@ use crate::{
     },
     model::{
         Applier, Busy, Family, GtidSet, Micros, Receiver, Refusal, ServerFacts, ServerName,
-        Switchover, Work, majority,
+        StepKind, Switchover, Work, majority,
     },
     state::{ClusterState, Planned},
 };
@@ -354,5 +354,14 @@ fn busy(view: &View, seen: &ClusterView, primary: &ServerName, plan: &Switchover
 pub fn steps(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Planned> {
     let Case { seen, .. } = case;
     let candidate = candidate(case, wish);
-    candidate.map(|it| stage::switch(case.cluster, seen, &it, plan)).unwrap_or_default()
+    let mut steps =
+        candidate.map(|it| stage::switch(case.cluster, seen, &it, plan)).unwrap_or_default();
+    let goal = StepKind::Hold { limit_ms: case.cluster.definition.policy.proxy_hold_ms };
+    let has_proxies = case.view.group.format >= goal.format()
+        && seen.proxies.live(case.view.now).next().is_some();
+    let close = steps.iter().position(|it| matches!(it.goal, StepKind::CloseForWrites { .. }));
+    if let Some(at) = close.filter(|_| has_proxies) {
+        steps.insert(at, Planned { target: steps[at].target.clone(), goal });
+    }
+    steps
 }

@@ -480,6 +480,26 @@ mod tests {
     }
 
     #[test]
+    fn old_probe_of_an_undrained_acker_makes_no_unknown_client_of_its_own_connection() {
+        let unarmed = |dumps: &[&str]| {
+            let (mut drained, mut facts, mut vouches) =
+                (acker(2, 9), primary(9), Vouches::default());
+            drained.semi_sync.as_mut().unwrap().replica_active = false;
+            let semi_sync = facts.semi_sync.as_mut().unwrap();
+            (semi_sync.clients, semi_sync.connected) =
+                (2, Some([2, 3].map(|n| acker(n, 9).uuid).into()));
+            facts.inbound.get_or_insert_default().dumps =
+                dumps.iter().map(|it| (*it).to_owned()).collect();
+            [at(9, 2, drained), at(9, 3, acker(3, 9)), at(10, 1, facts)]
+                .iter()
+                .for_each(|it| vouches.record(&regime(), it));
+            vouches.unarmed()
+        };
+        assert_eq!(unarmed(&["repl_db2", "repl_db3"]), None);
+        assert!(unarmed(&["repl_db2", "repl_db3", "other"]).is_some());
+    }
+
+    #[test]
     fn acker_of_another_source_is_not() {
         let elsewhere = replica_facts(2, 3, run(1, 9));
         assert_eq!(vouched(&[at(10, 1, primary(9)), at(11, 2, elsewhere)]), names(&[]));

@@ -141,8 +141,7 @@ impl ClusterDefinition {
     fn mistakes_of_hooks(&self, out: &mut Vec<String>) {
         let budget = self.policy.progress_budget_ms;
         let mut names = BTreeSet::new();
-        for hook in &self.hooks {
-            let name = &hook.name;
+        for name in self.hooks.iter().map(|hook| &hook.name).chain(&self.policy.rebuild_hook) {
             let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
             let is_short = (1..=HookDefinition::NAME).contains(&name.len());
             if name.starts_with('.') || !is_short || !name.chars().all(plain) {
@@ -151,6 +150,9 @@ impl ClusterDefinition {
                      '.'"
                 ));
             }
+        }
+        for hook in &self.hooks {
+            let name = &hook.name;
             if !names.insert(name) {
                 out.push(format!("hook {name} is defined twice"));
             }

@@ -118,6 +118,10 @@ policy! {
     /// This script in each manager's `hooks_dir` [rebuilds a server](../operating/rejoin.md#a-rebuild-hook), in place of the clone
     /// plugin or `mariadb-backup`.
     rebuild_hook: Option<String> = None, format 16;
+    /// A VIP's new host [wakes the clients](../operating/vip.md#hung-clients) that still wait for its former host.
+    wake_clients: bool = true, format 17;
+    /// A switchover waits this long for the transactions that run through [`conclave proxy`](../operating/proxy.md).
+    proxy_hold_ms: Millis = Millis(1000), format 17, 10..=60_000;
 }
 
 impl Policy {

@@ -541,7 +541,7 @@ codes! {
             purged. A replica with errant transactions can then be promoted on request. One with filters \
             can only be drained, which gives the transactions up.",
         remedy: if *is_filtered {
-            "Bring back the primary's host. If it is lost for good, give these transactions up with `conclave drain \
+            "Bring back the primary's host. If it is permanently lost, give these transactions up with `conclave drain \
              CLUSTER SERVER` and `conclave failover CLUSTER --old-primary-is-dead --accept-loss`."
         } else {
             "Promote it with `conclave failover CLUSTER --to SERVER`. If it has errant transactions, its replicas \

@@ -167,7 +167,7 @@ codes! {
         cause: "A committed write may exist only on the servers that are missing. Promoting another \
             server would lose it.",
         remedy: "Bring back the missing semi-sync replica, or the primary's host if it is down. A \
-            failover that is due then starts automatically. If they are lost for good, run \
+            failover that is due then starts automatically. If they are permanently lost, run \
             `conclave failover CLUSTER --old-primary-is-dead --accept-loss`.",
         examples: [Self::NoCoverage { reached: vec!["db2".into()], restarted: vec![], ackers: 2, acks: 1 }],
     }
@@ -266,7 +266,7 @@ codes! {
         cause: "The managers accept a server as the primary when it is the only writable one and the \
             others replicate from it. They have not found such a server yet.",
         remedy: "Make one server writable and the others its replicas. `conclave status CLUSTER` \
-            shows the state of each server. If the primary is lost for good, run \
+            shows the state of each server. If the primary is permanently lost, run \
             `conclave failover CLUSTER --old-primary-is-dead --accept-loss`.",
         examples: [Self::NoPrimary { why: "none has been found yet".into() }],
     }
@@ -291,7 +291,7 @@ codes! {
         cause: "Quorum mode prevents the loss of committed writes only if the servers have certain \
             settings. One of them is wrong.",
         remedy: "Run `conclave cluster harden CLUSTER` to see the statements \
-            for SERVER. If the primary is lost for good, run \
+            for SERVER. If the primary is permanently lost, run \
             `conclave failover CLUSTER --old-primary-is-dead --accept-loss`.",
         examples: [Self::Requirement { server: "db1".into(), what: "sync_binlog = 0".into() }],
     }
@@ -416,7 +416,7 @@ codes! {
         cause: "The only semi-sync replica that had received these transactions has lost its relay log, \
             or is unreachable.",
         remedy: "Bring back the missing semi-sync replica, or the primary's host if it is down. A \
-            failover that is due then starts automatically. If they are lost for good, run \
+            failover that is due then starts automatically. If they are permanently lost, run \
             `conclave failover CLUSTER --old-primary-is-dead --accept-loss`.",
         examples: [Self::WritesMissing { server: "db1".into(), gtids: "3e11fa47-...:394-612".into() }],
     }

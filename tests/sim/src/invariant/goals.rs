@@ -132,6 +132,7 @@ fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
         | StepKind::TakeDuties { .. }
         | StepKind::Publish { .. }
         | StepKind::Drain { .. }
+        | StepKind::Hold { .. }
         | StepKind::Examine { .. }
         | StepKind::SaveExtra { .. }
         | StepKind::Rebuild { .. }

@@ -152,8 +152,10 @@ pub fn unknown_ackers(
             (None, None) => true,
         };
     let has_others = semi_sync.connected.is_some() || dumps.is_some();
-    let ackers = regime.ackers.iter().map(acker);
-    let known = ackers.filter(|it| is_connected(it) && !(it.is_silent && has_others)).count();
+    let ackers: Vec<Acker> = regime.ackers.iter().map(acker).filter(is_connected).collect();
+    // An acker's own probe may predate its last reconnection. Without a further connection, no other server can be a client.
+    let has_room = dumps.is_none_or(|dumps| dumps.len() > ackers.len());
+    let known = ackers.iter().filter(|it| !(it.is_silent && has_others && has_room)).count();
     (clients > known).then_some((clients, known))
 }
 

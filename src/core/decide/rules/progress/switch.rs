@@ -27,7 +27,7 @@ impl Driver<'_> {
         let phases: [fn(&StepKind) -> bool; 5] = [
             |goal| matches!(goal, StepKind::Level { .. }),
             |goal| matches!(goal, StepKind::Follow { .. }),
-            |goal| matches!(goal, StepKind::Drain { .. }),
+            StepKind::pauses_clients,
             |goal| goal.hook().is_some_and(|call| call.event == HookEvent::Closing),
             |goal| matches!(goal, StepKind::CloseForWrites { .. } | StepKind::StopReceiver),
         ];
@@ -38,13 +38,15 @@ impl Driver<'_> {
         let closed_at = closed.map(|step| ended(step).unwrap_or(self.view.now));
         let is_over = |step: &StepRecord| match step.goal {
             StepKind::StopReceiver => self.is_settled(step, closed_at),
-            StepKind::Hook { .. } | StepKind::Drain { .. } => is_called_out(step),
+            StepKind::Hook { .. } | StepKind::Drain { .. } | StepKind::Hold { .. } => {
+                is_called_out(step)
+            }
             _ => step.met().is_some(),
         };
         let open = |phase: &&fn(&StepKind) -> bool| self.steps(**phase).any(|step| !is_over(step));
         if let Some(phase) = phases.iter().find(open) {
             let steps = self.steps(*phase).filter(|step| step.goal.hook().is_none());
-            let steps = steps.filter(|step| step.goal.destination().is_none() || !is_over(step));
+            let steps = steps.filter(|step| !step.goal.pauses_clients() || !is_over(step));
             moves.extend(steps.filter_map(|step| self.run(step)));
             let is_call = self.steps(*phase).any(|step| step.goal.hook().is_some());
             moves.extend(self.call(HookEvent::Closing).filter(|_| is_call));
@@ -67,10 +69,8 @@ impl Driver<'_> {
     /// The reason to undo the switchover now, before the point of no return.
     fn obstacle(&self, plan: &Switchover) -> Option<String> {
         let failed = self.attempt.steps.iter().find(|step| {
-            let may_fail = matches!(
-                step.goal,
-                StepKind::StopReceiver | StepKind::Hook { .. } | StepKind::Drain { .. }
-            );
+            let may_fail = matches!(step.goal, StepKind::StopReceiver | StepKind::Hook { .. })
+                || step.goal.pauses_clients();
             step.has_failed() && !may_fail && !self.may_be_dying(step)
         });
         if let Some(step) = failed {

@@ -1,0 +1,87 @@
+//! Answers `conclave proxy`. Every manager takes its reports, and gives it the routing.
+
+use std::time::Duration;
+
+use conclave_core::{
+    balancer::{CutOff, Knowledge},
+    model::{ClusterName, Millis, Proxies, ProxyAnswer, ProxyReport, Routing, ServerTls},
+    ports::Clock,
+};
+use tokio::time::{Instant, timeout_at};
+
+use super::{Service, document, error::ApiError};
+use crate::{
+    api::{
+        desk::Desk,
+        pb::{Document, ProxyRequest},
+    },
+    clock::SystemClock,
+};
+
+/// A call with an unchanged routing is answered after this time.
+const HEARTBEAT: Duration = Duration::from_millis(400);
+
+/// The longest report, in bytes.
+const REPORT: usize = 4096;
+
+impl<D: Desk> Service<D> {
+    pub(super) async fn proxy(&self, ask: ProxyRequest) -> Result<Document, ApiError> {
+        let (name, arrived, end) =
+            (ClusterName(ask.cluster), SystemClock.now(), Instant::now() + HEARTBEAT);
+        self.known(&name)?;
+        let report = Some(&ask.report)
+            .filter(|it| it.len() <= REPORT)
+            .and_then(|it| serde_json::from_str::<ProxyReport>(it).ok());
+        let report = report.filter(|it| !it.name.is_empty() && !it.name.contains(char::is_control));
+        let report = report.ok_or_else(|| {
+            ApiError::invalid_argument("this manager cannot read the proxy's report; check --name")
+        })?;
+        let Some(mut port) = self.desk.proxy_port(&name, report) else {
+            return Err(ApiError::failed_precondition(format!(
+                "a cluster can have {} proxies at most",
+                Proxies::MOST
+            )));
+        };
+        self.want_confirmation();
+        let known: Option<Routing> = serde_json::from_str(&ask.known).ok();
+        loop {
+            // The state is read after the confirmation, so it is at least that new.
+            let confirmed_at = self.contact.borrow().confirmed_at;
+            let group = port.state.borrow_and_update().clone();
+            let cluster =
+                group.get(&name).ok_or_else(|| ApiError::not_found("the cluster was removed"))?;
+            let (cut_off, is_taken_over) = (port.cut_off, self.desk.is_taken_over(&name));
+            let routing = self.desk.with_probes(&name, |seen| {
+                Knowledge {
+                    cluster,
+                    seen,
+                    confirmed_at,
+                    cut_off,
+                    is_taken_over,
+                    now: SystemClock.now(),
+                }
+                .routing()
+            });
+            if known.as_ref() == Some(&routing) && Instant::now() < end {
+                if let Ok(Err(_)) = timeout_at(end, port.state.changed()).await {
+                    return Err(ApiError::unavailable("the manager is stopping"));
+                }
+                continue;
+            }
+            let cut_off_ms = if let CutOff::StopAfter(limit) = cut_off {
+                Some(Millis(limit.0 / 1000))
+            } else {
+                None
+            };
+            let confirmed_us = confirmed_at.map(|at| at.0.wrapping_sub(arrived.0).cast_signed());
+            let (ssl_mode, ssl_ca) = self
+                .desk
+                .mysql()
+                .map_or((ServerTls::Preferred, String::new()), |it| it.tls_terms(&name));
+            return document(
+                &ProxyAnswer { routing, confirmed_us, cut_off_ms, ssl_mode, ssl_ca },
+                0,
+            );
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! A proxy's line in status and in the dry run of a switchover.
+
+use super::layout::wrap;
+use crate::api::document::ProxyDocument;
+
+pub(super) fn line(proxy: &ProxyDocument) -> String {
+    let ProxyDocument { writers, readers, transactions, .. } = proxy;
+    let closed: Vec<String> =
+        proxy.unmovable.iter().map(|(state, count)| format!("{count} with {state}")).collect();
+    let state = match (proxy.silent_s, &proxy.primary) {
+        (Some(seconds), _) => format!("silent for {seconds} s; a switchover does not wait for it"),
+        (None, primary) => format!(
+            "primary {}; sessions: {writers} writing ({transactions} in a transaction), {readers} reading; a switchover closes {}",
+            primary.as_deref().unwrap_or("unknown"),
+            if closed.is_empty() { "none".into() } else { closed.join(", ") }
+        ),
+    };
+    wrap(&format!("  proxy {}: ", proxy.name), 6, &state)
+}

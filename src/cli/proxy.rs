@@ -1,0 +1,186 @@
+//! `conclave proxy`.
+
+use std::{net::SocketAddr, path::PathBuf, sync::Mutex, time::Duration};
+
+use conclave_core::model::{ProxyAnswer, ProxyReport, Routing};
+use conclave_proxy::{Managers, Proxy, Settings};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use tokio::signal::unix::{SignalKind, signal};
+use tonic::transport::Channel;
+
+use super::{
+    Done, Failure,
+    manager::log,
+    reach::{Reach, caller, read},
+};
+use crate::{
+    api::{
+        client,
+        pb::{ProxyRequest, admin_client::AdminClient},
+    },
+    config::manager::LogFormat,
+    contain::Unpoisoned,
+    run::notify,
+};
+
+/// Relay MySQL clients to the primary, and move their sessions in a switchover
+///
+/// Run the proxy beside your applications, or on shared hosts. It needs no VIP and no SSH. In a
+/// switchover it lets transactions finish, holds new commands, and restores each session on the new
+/// primary. After a crash, idle sessions move, and busy sessions get an error at once. It never
+/// repeats a statement.
+///
+/// MySQL decides every login. The proxy keeps the clients' passwords in memory, to log in again.
+/// With --relay it sees no password, and moves no session.
+///
+/// The proxy reads the managers' addresses and its certificate from /etc/conclave/client.toml, or
+/// from the options under "Reaching the managers". conclave tls add --proxy makes that certificate.
+#[derive(Debug, clap::Args)]
+#[command(
+    verbatim_doc_comment,
+    after_help = "\
+Example:
+  conclave proxy app1 --writer 127.0.0.1:3306 --reader 127.0.0.1:3307 --http 127.0.0.1:7390
+
+SIGHUP reads --tls-cert again. After SIGTERM, open transactions may finish for the time of --wait."
+)]
+pub struct Args {
+    /// Cluster name
+    cluster: String,
+    /// The address for clients of the primary
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:3306")]
+    writer: SocketAddr,
+    /// The address for clients of the replicas
+    #[arg(long, value_name = "IP:PORT")]
+    reader: Option<SocketAddr>,
+    /// The address for /health and /metrics, without TLS
+    #[arg(long, value_name = "IP:PORT")]
+    http: Option<SocketAddr>,
+    /// The proxy's name in status; each proxy needs its own [default: HOSTNAME:PORT]
+    #[arg(long)]
+    name: Option<String>,
+    /// The certificate that MySQL clients see [default: a self-signed one]
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    tls_cert: Option<PathBuf>,
+    /// The key of that certificate
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+    /// Refuse MySQL clients without TLS
+    #[arg(long)]
+    require_tls: bool,
+    /// Only relay bytes; a change of the primary closes all sessions
+    #[arg(long, conflicts_with_all = ["tls_cert", "require_tls", "max_packet"])]
+    relay: bool,
+    /// The most client connections
+    #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=500_000))]
+    max_connections: u32,
+    /// The largest command: 1 to 1024
+    #[arg(long, value_name = "MIB", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1024))]
+    max_packet: u32,
+    /// The longest time for which a login or a command waits for a server: 1 to 600
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
+    wait: u64,
+}
+
+/// The calls to the managers, over one connection to each.
+struct Calls {
+    reach: Reach,
+    cluster: String,
+    lines: Vec<(String, Mutex<Option<AdminClient<Channel>>>)>,
+}
+
+impl Managers for Calls {
+    fn count(&self) -> usize {
+        self.lines.len()
+    }
+
+    async fn ask(
+        &self,
+        manager: usize,
+        report: &ProxyReport,
+        known: Option<&Routing>,
+    ) -> Result<ProxyAnswer, String> {
+        let (address, line) = &self.lines[manager];
+        // No routing is known after a failed call, whose connection may lead nowhere.
+        let open = line.lock().unpoisoned().clone().filter(|_| known.is_some());
+        let mut there = match open {
+            Some(there) => there,
+            // Each new connection reads the certificate again, which may have been renewed.
+            None => {
+                let (_, tls) = self.reach.managers().map_err(|failure| failure.text)?.into_parts();
+                client::connect(address, tls.as_ref()).await.map_err(|error| error.to_string())?
+            }
+        };
+        *line.lock().unpoisoned() = Some(there.clone());
+        let report = serde_json::to_string(report).map_err(|error| error.to_string())?;
+        let known = serde_json::to_string(&known).map_err(|error| error.to_string())?;
+        let answer = there
+            .proxy(ProxyRequest { caller: caller(), cluster: self.cluster.clone(), report, known })
+            .await;
+        let answer = answer.map_err(|status| match status.code() {
+            tonic::Code::Unimplemented => {
+                format!("manager at {address}: its version knows no proxies; upgrade it")
+            }
+            _ => format!("manager at {address}: {}", status.message()),
+        })?;
+        read(answer.get_ref()).map_err(|failure| failure.text)
+    }
+}
+
+pub(super) async fn run(reach: &Reach, args: Args) -> Done {
+    let (addresses, _) = reach.managers()?.into_parts();
+    log("info", LogFormat::Text)?;
+    allow_files(args.max_connections);
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let settings = Settings {
+        name: args.name.unwrap_or_else(|| format!("{}:{}", host.trim(), args.writer.port())),
+        writer: args.writer,
+        reader: args.reader,
+        http: args.http,
+        certificate: args.tls_cert.zip(args.tls_key),
+        requires_tls: args.require_tls,
+        relays: args.relay,
+        max_connections: args.max_connections as usize,
+        max_packet: (args.max_packet as usize) << 20,
+        wait: Duration::from_secs(args.wait),
+    };
+    let listen = |kind| {
+        signal(kind).map_err(|error| Failure::refused(format!("listen for signals: {error}")))
+    };
+    let (mut hangup, mut terminate, mut interrupt) = (
+        listen(SignalKind::hangup())?,
+        listen(SignalKind::terminate())?,
+        listen(SignalKind::interrupt())?,
+    );
+    let lines = addresses.into_iter().map(|address| (address, Mutex::default())).collect();
+    let calls = Calls { reach: reach.clone(), cluster: args.cluster.clone(), lines };
+    let proxy = Proxy::start(settings, calls).map_err(Failure::refused)?;
+    tracing::info!(cluster = args.cluster, writer = %args.writer, "running");
+    let unit = notify::Service::ready();
+    loop {
+        tokio::select! {
+            _ = hangup.recv() => match proxy.reload() {
+                Ok(()) => tracing::info!("the certificate was read again"),
+                Err(error) => tracing::warn!("{error}; the previous certificate stays in use"),
+            },
+            _ = terminate.recv() => break,
+            _ = interrupt.recv() => break,
+        }
+    }
+    unit.stopping();
+    proxy.stop().await;
+    Ok(0)
+}
+
+/// A session takes two file descriptors, and a third during a switchover.
+fn allow_files(connections: u32) {
+    let wanted = 3 * u64::from(connections) + 100;
+    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap_or_default();
+    if soft < wanted
+        && (setrlimit(Resource::RLIMIT_NOFILE, wanted.min(hard), hard).is_err() || hard < wanted)
+    {
+        tracing::warn!(
+            "--max-connections needs {wanted} open files, and the limit is {hard}; raise LimitNOFILE or ulimit -n"
+        );
+    }
+}

@@ -1,0 +1,130 @@
+//! The messages between `conclave proxy` and the managers. None of them is stored.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Epoch, Listed, Micros, Millis, Mono, ServerName};
+
+/// A proxy's state, as it reports it to every manager.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ProxyReport {
+    pub name: String,
+    /// The version of its program.
+    pub version: String,
+    /// The primary that it knows.
+    pub primary: Option<ServerName>,
+    /// The sessions on its writer port and on its reader port.
+    pub writers: u64,
+    pub readers: u64,
+    /// The writers with an open transaction.
+    pub transactions: u64,
+    /// The writers that a switchover would close, by the state that keeps them on their server.
+    pub unmovable: BTreeMap<String, u64>,
+    /// The switchover for which all its movable writers wait between two transactions.
+    pub holds: Option<Epoch>,
+    /// This is its last report.
+    pub has_stopped: bool,
+}
+
+/// The newest report of each proxy of one cluster, and its time.
+#[derive(Clone, Debug, Default)]
+pub struct Proxies(Arc<BTreeMap<String, (Mono, ProxyReport)>>);
+
+impl Proxies {
+    /// A proxy reports twice a second. A switchover does not wait for one that has been silent for this long.
+    const SILENT: Micros = Micros(3_000_000);
+    /// Status lists a silent proxy for this long.
+    const LISTED: Micros = Micros(600_000_000);
+    /// The most proxies of one cluster.
+    pub const MOST: usize = 2048;
+
+    /// `false`: the cluster has too many proxies, and the report is ignored.
+    pub fn note(&mut self, report: ProxyReport, now: Mono) -> bool {
+        let all = Arc::make_mut(&mut self.0);
+        if report.has_stopped {
+            all.remove(&report.name);
+            return true;
+        }
+        if !all.contains_key(&report.name) {
+            let kept = if all.len() < Self::MOST { Self::LISTED } else { Self::SILENT };
+            all.retain(|_, (at, _)| now.since(*at) < kept);
+            if all.len() >= Self::MOST {
+                return false;
+            }
+        }
+        all.insert(report.name.clone(), (now, report));
+        true
+    }
+
+    /// The proxies that status lists, each with the length of its silence if it is silent.
+    pub fn listed(&self, now: Mono) -> impl Iterator<Item = (&ProxyReport, Option<Micros>)> {
+        let aged = self.0.values().map(move |(at, report)| (report, now.since(*at)));
+        aged.filter(|(_, age)| *age < Self::LISTED)
+            .map(|(report, age)| (report, (age >= Self::SILENT).then_some(age)))
+    }
+
+    /// The proxies for which a switchover waits.
+    pub fn live(&self, now: Mono) -> impl Iterator<Item = &ProxyReport> {
+        self.listed(now).filter_map(|(report, silence)| silence.is_none().then_some(report))
+    }
+}
+
+/// Orders the routings of all managers. It rises with the replicated state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RoutingVersion {
+    pub epoch: Epoch,
+    /// The progress of that epoch's attempt.
+    pub phase: u8,
+    pub configuration: u64,
+}
+
+/// Whether the primary takes a proxy's commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Writes {
+    Open,
+    /// Running transactions may end, and other commands wait.
+    Held,
+    /// The primary is lost, or must get no command.
+    Closed,
+}
+
+/// The servers to which one manager sends a proxy's clients.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Routing {
+    pub version: RoutingVersion,
+    pub primary: Option<Listed>,
+    pub writes: Writes,
+    /// The server that is about to take writes.
+    pub next: Option<Listed>,
+    /// The healthy replicas.
+    pub readers: Vec<Listed>,
+    /// The servers that do not answer this manager.
+    pub lost: Vec<ServerName>,
+}
+
+/// The modes of MySQL's `--ssl-mode`, the weakest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ServerTls {
+    Disabled,
+    Preferred,
+    Required,
+    VerifyCa,
+    VerifyIdentity,
+}
+
+/// A manager's answer to a proxy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProxyAnswer {
+    pub routing: Routing,
+    /// When a majority last confirmed the manager's state, counted from the arrival of the proxy's call.
+    pub confirmed_us: Option<i64>,
+    /// The proxy stops this long after the last confirmation; `None`: it keeps its route.
+    pub cut_off_ms: Option<Millis>,
+    pub ssl_mode: ServerTls,
+    /// The certificates of the servers' authorities, in PEM form.
+    pub ssl_ca: String,
+}

@@ -1,0 +1,301 @@
+//! A connection to a server: its login, and the proxy's own commands on it.
+
+use std::{io, net::SocketAddr, time::Duration};
+
+use conclave_core::model::{Listed, ServerTls};
+use mysql_common::scramble::{create_response_for_ed25519, scramble_native, scramble_sha256};
+use secrecy::ExposeSecret;
+use socket2::{SockRef, TcpKeepalive};
+use tokio::{
+    net::{TcpStream, lookup_host},
+    time::timeout,
+};
+
+use crate::{
+    fault::{Fault, Refusal, Side},
+    login::Credentials,
+    passwords::{self, Password},
+    protocol::{
+        ERROR, Reader, command,
+        handshake::*,
+        ok::OkPacket,
+        reply::{Packet, Reply},
+    },
+    registry::lock,
+    route::Port,
+    shared::Shared,
+    tls::ToServers,
+    wire::Wire,
+};
+
+/// The limit for a look-up of a known name, and for each address.
+const CONNECT: Duration = Duration::from_secs(2);
+
+/// The most messages of one authentication.
+const ROUNDS: usize = 8;
+
+/// The largest packet in the reply to a command of the proxy's own.
+const OWN_PACKET: usize = 16 << 20;
+
+pub(crate) struct Backend {
+    pub(crate) wire: Wire,
+    pub(crate) server: Listed,
+    pub(crate) id: u32,
+    capabilities: u32,
+    /// The server's OK packet for the login.
+    pub(crate) welcome: Vec<u8>,
+}
+
+/// The reply to a command of the proxy's own.
+#[derive(Default)]
+pub(crate) struct Found {
+    pub(crate) columns: Vec<Vec<u8>>,
+    pub(crate) row: Vec<u8>,
+    /// The id of a prepared statement.
+    pub(crate) id: u32,
+}
+
+/// Sends small packets at once, and notices a lost peer within a minute.
+pub(crate) fn tune(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let keepalive = TcpKeepalive::new()
+        .with_time(Duration::from_secs(30))
+        .with_interval(Duration::from_secs(5));
+    SockRef::from(stream).set_tcp_keepalive(&keepalive.with_retries(6))
+}
+
+/// Opens a TCP connection. While the name server fails, it uses the last addresses.
+pub(crate) async fn dial(shared: &Shared, server: &Listed) -> Result<TcpStream, Fault> {
+    let key = format!("{}:{}", server.host, server.port);
+    let known = lock(&shared.addresses).get(&key).cloned();
+    let patience = if known.is_some() { CONNECT / 10 } else { shared.settings.wait };
+    let addresses: Vec<SocketAddr> =
+        match timeout(patience, lookup_host((server.host.as_str(), server.port))).await {
+            Ok(Ok(found)) => found.collect(),
+            Ok(Err(_)) | Err(_) => known.unwrap_or_default(),
+        };
+    lock(&shared.addresses).insert(key, addresses.clone());
+    let mut failure = io::Error::other("its name cannot be resolved");
+    for address in addresses {
+        let stream = timeout(CONNECT, TcpStream::connect(address))
+            .await
+            .unwrap_or_else(|late| Err(late.into()));
+        match stream.and_then(|stream| tune(&stream).map(|()| stream)) {
+            Ok(stream) => return Ok(stream),
+            Err(error) => failure = error,
+        }
+    }
+    Err(Fault::Broken(
+        Side::Server,
+        io::Error::other(format!("connect to {}: {failure}", server.name)),
+    ))
+}
+
+/// Connects, and reads the server's greeting.
+pub(crate) async fn greeted(
+    shared: &Shared,
+    port: Port,
+    server: &Listed,
+) -> Result<(Wire, Greeting), Fault> {
+    let mut wire = Wire::new(dial(shared, server).await?, Side::Server);
+    let packet = wire.read(LOGIN_PACKET).await?;
+    if packet.first() == Some(&ERROR) {
+        return Err(Fault::Answered(packet));
+    }
+    let greeting = Greeting::parse(&packet)?;
+    *lock(&shared.greetings[port as usize]) = Some(greeting.clone());
+    Ok((wire, greeting))
+}
+
+impl Backend {
+    /// Logs in as the client would have, into `database`.
+    pub(crate) async fn open(
+        shared: &Shared,
+        (port, server): (Port, &Listed),
+        credentials: &Credentials,
+        database: &[u8],
+    ) -> Result<Self, Fault> {
+        let tls = lock(&shared.to_servers).clone().ok_or(Fault::Replaced)?;
+        let open = async |tls| {
+            Self::log_in(greeted(shared, port, server).await?, (server, tls), credentials, database)
+                .await
+        };
+        match open(Some(&*tls).filter(|it| it.mode != ServerTls::Disabled)).await {
+            // Old servers offer TLS, and have no version or cipher in common with rustls.
+            Err(Fault::Refused(Refusal::ServerTls(_))) if tls.mode == ServerTls::Preferred => {
+                open(None).await
+            }
+            other => other,
+        }
+    }
+
+    async fn log_in(
+        (mut wire, greeting): (Wire, Greeting),
+        (server, tls): (&Listed, Option<&ToServers>),
+        Credentials { login, password, .. }: &Credentials,
+        database: &[u8],
+    ) -> Result<Self, Fault> {
+        if login.has(DEPRECATE_EOF) && greeting.capabilities & DEPRECATE_EOF == 0 {
+            return Err(Refusal::Capabilities.into());
+        }
+        let tls = match tls {
+            Some(tls) if greeting.capabilities & SSL == 0 && tls.mode != ServerTls::Preferred => {
+                return Err(
+                    Refusal::ServerTls(format!("{} does not offer TLS", server.name)).into()
+                );
+            }
+            tls => tls.filter(|_| greeting.capabilities & SSL != 0),
+        };
+        let flag = |is_set: bool, flag: u32| if is_set { flag } else { 0 };
+        let own = SECURE_CONNECTION | PLUGIN_AUTH | SESSION_TRACK | CONNECT_ATTRS;
+        let wanted = login.capabilities & !(SSL | CONNECT_WITH_DB) | own;
+        let wanted =
+            wanted | flag(tls.is_some(), SSL) | flag(!database.is_empty(), CONNECT_WITH_DB);
+        let plugin = if greeting.plugin == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE };
+        let mut exchange = Exchange {
+            plugin: plugin.to_vec(),
+            nonce: greeting.nonce,
+            password,
+            has_tls: tls.is_some(),
+        };
+        let (capabilities, database) = (wanted & greeting.capabilities, database.to_vec());
+        let login = Login {
+            capabilities,
+            database,
+            plugin: plugin.to_vec(),
+            proof: exchange.proof()?,
+            ..login.clone()
+        };
+        if let Some(tls) = tls {
+            wire.send(&login.head()).await?;
+            let failed = |why: &dyn std::fmt::Display| {
+                Fault::from(Refusal::ServerTls(format!("{}: {why}", server.name)))
+            };
+            let name = server.host.clone().try_into().map_err(|error| failed(&error))?;
+            wire = wire.secured(|stream| tls.connector.connect(name, stream)).await.map_err(
+                |error| match error.kind() {
+                    io::ErrorKind::InvalidData => failed(&error),
+                    _ => Fault::Broken(Side::Server, error),
+                },
+            )?;
+        }
+        wire.send(&login.packet()).await?;
+        for _ in 0..ROUNDS {
+            let packet = wire.read(LOGIN_PACKET).await?;
+            match packet.first() {
+                Some(0) => {
+                    return Ok(Self {
+                        wire,
+                        server: server.clone(),
+                        id: greeting.id,
+                        capabilities,
+                        welcome: packet,
+                    });
+                }
+                Some(&ERROR) => return Err(Fault::Answered(packet)),
+                _ => {
+                    if let Some(answer) = exchange.answer(&packet)? {
+                        wire.send(&answer).await?;
+                    }
+                }
+            }
+        }
+        Err(Fault::Malformed)
+    }
+
+    pub(crate) fn has_eof(&self) -> bool {
+        self.capabilities & DEPRECATE_EOF == 0
+    }
+
+    /// Runs a command of the proxy's own. `note` gets each OK packet. The server's error is [`Fault::Answered`].
+    pub(crate) async fn run(
+        &mut self,
+        kind: u8,
+        text: &[u8],
+        mut note: impl FnMut(&OkPacket<'_>),
+    ) -> Result<Found, Fault> {
+        let packet = [&[kind], text].concat();
+        let (mut reply, mut found) =
+            (Reply::to(&packet, self.has_eof()).ok_or(Fault::Malformed)?, Found::default());
+        self.wire.command(&packet).await?;
+        while !reply.is_over() {
+            let (packet, is_row) = (self.wire.read(OWN_PACKET).await?, reply.awaits_row());
+            match (reply.skips((packet.len(), packet.first().copied())), is_row) {
+                (true, true) => found.row = packet,
+                (true, false) => found.columns.push(packet),
+                (false, _) => match reply.take(&packet)? {
+                    Packet::Ok(ok) => note(&ok),
+                    Packet::Prepared { id, .. } => found.id = id,
+                    Packet::Error => return Err(Fault::Answered(packet)),
+                    Packet::Upload => return Err(Fault::Malformed),
+                    Packet::Other => {}
+                },
+            }
+        }
+        Ok(found)
+    }
+
+    /// A server that refuses the question counts as writable.
+    pub(crate) async fn is_read_only(&mut self) -> Result<bool, Fault> {
+        match self
+            .run(command::QUERY, b"SELECT @@read_only NOT IN ('0', 'OFF') LIMIT 1", |_| ())
+            .await
+        {
+            Err(fault @ Fault::Answered(_)) if !fault.is_outage() => Ok(false),
+            found => Ok(Reader(&found?.row).value()? == Some(b"1")),
+        }
+    }
+
+    /// Ends an idle connection, so that the server counts no aborted client.
+    pub(crate) fn quit(mut self) {
+        self.wire.sequence = 0;
+        tokio::spawn(self.wire.close(Some(&[command::QUIT])));
+    }
+}
+
+const NATIVE: &[u8] = b"mysql_native_password";
+const SHA256: &[u8] = b"sha256_password";
+
+/// The client's side of an authentication.
+struct Exchange<'a> {
+    plugin: Vec<u8>,
+    nonce: Vec<u8>,
+    password: &'a Password,
+    has_tls: bool,
+}
+
+impl Exchange<'_> {
+    fn proof(&self) -> Result<Vec<u8>, Refusal> {
+        let (password, nonce) = (self.password.expose_secret(), self.challenge());
+        Ok(match &self.plugin[..] {
+            NATIVE => scramble_native(nonce, password).map(Vec::from).unwrap_or_default(),
+            CACHING_SHA2 => scramble_sha256(nonce, password).map(Vec::from).unwrap_or_default(),
+            b"client_ed25519" => create_response_for_ed25519(password, &self.nonce).into(),
+            SHA256 if self.has_tls || password.is_empty() => passwords::clear_text(self.password),
+            SHA256 => vec![1],
+            b"mysql_clear_password" if self.has_tls => passwords::clear_text(self.password),
+            other => return Err(Refusal::Plugin(String::from_utf8_lossy(other).into_owned())),
+        })
+    }
+
+    /// The nonce without its closing zero byte.
+    fn challenge(&self) -> &[u8] {
+        &self.nonce[..self.nonce.len().min(20)]
+    }
+
+    /// `None`: the server sends another packet first.
+    fn answer(&mut self, packet: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        Ok(Some(match packet {
+            [0xfe, rest @ ..] => {
+                let mut rest = Reader(rest);
+                (self.plugin, self.nonce) = (rest.until_zero().to_vec(), rest.0.to_vec());
+                self.proof()?
+            }
+            [1, 3] => return Ok(None),
+            [1, 4] if self.has_tls => passwords::clear_text(self.password),
+            [1, 4] => vec![2],
+            [1, key @ ..] => passwords::encrypt(self.password, self.challenge(), key)?,
+            _ => return Err(Fault::Malformed),
+        }))
+    }
+}

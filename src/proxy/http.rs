@@ -1,0 +1,83 @@
+//! The proxy's health check and metrics.
+
+use std::sync::Arc;
+
+use axum::{
+    Router,
+    extract::State,
+    http::{StatusCode, header::CONTENT_TYPE},
+    response::IntoResponse,
+    routing::get,
+};
+use prometheus_client::{
+    encoding::text::encode,
+    metrics::{
+        family::Family,
+        gauge::{ConstGauge, Gauge},
+    },
+    registry::Registry,
+};
+
+use crate::{route::Port, shared::Shared};
+
+pub(crate) fn router(shared: Arc<Shared>) -> Router {
+    Router::new().route("/health", get(health)).route("/metrics", get(metrics)).with_state(shared)
+}
+
+/// A change of the primary is no fault of this proxy: its clients wait.
+fn trouble(shared: &Shared) -> Option<&'static str> {
+    let route = shared.route(&mut shared.routes.subscribe());
+    let is_lost = route.routing.is_none() || route.is_cut_off;
+    route.is_stopping.then_some("the proxy is stopping").or(is_lost.then(|| route.obstacle()))
+}
+
+async fn health(State(shared): State<Arc<Shared>>) -> (StatusCode, String) {
+    match trouble(&shared) {
+        None => (StatusCode::OK, "ok\n".into()),
+        Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
+    }
+}
+
+async fn metrics(State(shared): State<Arc<Shared>>) -> impl IntoResponse {
+    let (mut registry, report, counters) =
+        (Registry::with_prefix("conclave_proxy"), shared.registry.report(), &shared.counters);
+    let sessions = Family::<[(&str, &str); 1], Gauge>::default();
+    for (port, count) in [("writer", report.writers), ("reader", report.readers)] {
+        sessions.get_or_create(&[("port", port)]).set(count as i64);
+    }
+    registry.register("sessions", "Open client connections", sessions);
+    let takes_writes =
+        !shared.route(&mut shared.routes.subscribe()).targets(Port::Writer).is_empty();
+    for (name, help, value) in [
+        ("healthy", "1 while the health check passes", u64::from(trouble(&shared).is_none())),
+        ("takes_writes", "1 while commands go to a primary", u64::from(takes_writes)),
+        ("transactions", "Writer sessions with an open transaction", report.transactions),
+        (
+            "unmovable_sessions",
+            "Writer sessions that a switchover would close",
+            report.unmovable.values().sum(),
+        ),
+        (
+            "max_connections",
+            "The limit on client connections",
+            shared.settings.max_connections as u64,
+        ),
+    ] {
+        registry.register(name, help, ConstGauge::new(value as i64));
+    }
+    for (name, help, counter) in [
+        ("connections", "Accepted client connections", &counters.connections),
+        ("refused_connections", "Connections beyond the limit", &counters.refused),
+        ("moves", "Sessions that were restored on a new server connection", &counters.moved),
+        (
+            "lost_sessions",
+            "Sessions that were closed because their server failed or was replaced",
+            &counters.lost,
+        ),
+    ] {
+        registry.register(name, help, counter.clone());
+    }
+    let mut text = String::new();
+    encode(&mut text, &registry).expect("a string takes any text");
+    ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text)
+}

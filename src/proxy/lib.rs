@@ -1,0 +1,33 @@
+//! `conclave proxy`: a MySQL proxy that follows the managers, and moves sessions to a new primary.
+//!
+//! Each client has one server connection. `session` relays its commands one at a time, and notes the state that they
+//! leave. `follow` asks the managers, and `route` turns their answers into one route for all sessions.
+//!
+//! This crate serves the `conclave` program. Its items may change in any release.
+
+#![doc(hidden)]
+
+mod backend;
+mod exercise;
+mod fault;
+mod follow;
+mod http;
+mod listen;
+mod login;
+mod passwords;
+mod protocol;
+mod registry;
+mod relay;
+mod route;
+mod session;
+mod shared;
+mod sql;
+mod tls;
+mod wire;
+
+pub use self::{
+    exercise::exercise,
+    follow::Managers,
+    listen::{Proxy, StartError},
+    shared::Settings,
+};

@@ -1,0 +1,40 @@
+//! The mode that only relays bytes. The proxy sees no password, and cannot move a session.
+
+use conclave_core::model::Listed;
+use tokio::{io::copy_bidirectional, net::TcpStream};
+
+use crate::{
+    backend::dial,
+    fault::{Fault, Side},
+    registry::{Activity, Entry},
+    route::{Port, Route, Standing},
+    session::first_server,
+    shared::Shared,
+    sql::Unmovable,
+    wire::Wire,
+};
+
+pub(crate) async fn serve(shared: &Shared, (port, entry): (Port, Entry), mut client: TcpStream) {
+    let connect =
+        |server: Listed| async move { Ok::<_, Fault>((dial(shared, &server).await?, server)) };
+    let (mut stream, server) = match first_server(shared, port, connect).await {
+        Ok(found) => found,
+        Err(fault) => return Wire::new(client, Side::Client).refuse(fault).await,
+    };
+    entry.set(Activity::Unmovable(Unmovable::Relayed));
+    let is_over = |route: &Route| {
+        shared.is_cut_off()
+            || matches!(route.standing(port, &server), Standing::Gone | Standing::Unknown)
+    };
+    let copy = copy_bidirectional(&mut client, &mut stream);
+    tokio::pin!(copy);
+    // The route is checked before each batch of bytes.
+    let mut routes = shared.routes.subscribe();
+    let checked = std::future::poll_fn(|context| match is_over(&routes.borrow_and_update()) {
+        true => std::task::Poll::Ready(None),
+        false => copy.as_mut().poll(context).map(Some),
+    });
+    if shared.unless(is_over, checked).await.flatten().is_none() {
+        shared.counters.lost.inc();
+    }
+}

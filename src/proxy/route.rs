@@ -1,0 +1,236 @@
+//! Decides from the managers' answers which server a session may use. It reads no clock.
+
+use std::time::Duration;
+
+use conclave_core::model::{Epoch, Listed, ProxyAnswer, Routing, Writes};
+use tokio::time::Instant;
+
+/// An older answer says nothing about the replicas.
+const FRESH: Duration = Duration::from_secs(3);
+
+/// With `cut_off = "keep"`, a hold ends after this time without a majority.
+const LONGEST_HOLD: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Port {
+    Writer,
+    Reader,
+}
+
+/// The route of all sessions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Route {
+    /// `None`: no manager has answered yet.
+    pub(crate) routing: Option<Routing>,
+    /// No majority has confirmed the routing within `cut_off_ms`.
+    pub(crate) is_cut_off: bool,
+    /// The proxy is about to exit.
+    pub(crate) is_stopping: bool,
+}
+
+/// Whether a session may go on using its server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    Serving,
+    /// The session may finish its transaction.
+    Leaving,
+    /// The session must send no command until the managers answer again.
+    Unknown,
+    /// The session must drop its connection now.
+    Gone,
+}
+
+impl Route {
+    pub(crate) fn standing(&self, port: Port, server: &Listed) -> Standing {
+        let Some(routing) = &self.routing else { return Standing::Unknown };
+        let is_primary = routing.primary.as_ref() == Some(server);
+        let is_gone = match port {
+            Port::Writer => !is_primary || routing.writes == Writes::Closed,
+            Port::Reader if is_primary => routing.writes == Writes::Closed,
+            Port::Reader => routing.lost.contains(&server.name),
+        };
+        let targets = self.targets(port);
+        match port {
+            _ if is_gone => Standing::Gone,
+            _ if self.is_cut_off => Standing::Unknown,
+            _ if targets.contains(server) => Standing::Serving,
+            Port::Reader if targets.is_empty() && !is_primary => Standing::Serving,
+            Port::Writer | Port::Reader => Standing::Leaving,
+        }
+    }
+
+    /// The servers that take new sessions. Readers use the primary while no replica is healthy.
+    pub(crate) fn targets(&self, port: Port) -> &[Listed] {
+        match self.routing.as_ref().filter(|_| !self.is_cut_off) {
+            Some(routing) if port == Port::Reader && !routing.readers.is_empty() => {
+                &routing.readers
+            }
+            Some(routing) if routing.writes == Writes::Open => routing.primary.as_slice(),
+            Some(_) | None => &[],
+        }
+    }
+
+    /// The server that is about to take writes. A waiting session logs in there beforehand.
+    pub(crate) fn next(&self, port: Port) -> Option<&Listed> {
+        self.routing.as_ref()?.next.as_ref().filter(|_| port == Port::Writer && !self.is_cut_off)
+    }
+
+    /// The switchover that asks for a hold.
+    pub(crate) fn hold(&self) -> Option<Epoch> {
+        self.routing.as_ref().filter(|it| it.writes == Writes::Held).map(|it| it.version.epoch)
+    }
+
+    /// Why no server takes new sessions.
+    pub(crate) fn obstacle(&self) -> &'static str {
+        match &self.routing {
+            None => "no manager has answered",
+            Some(_) if self.is_cut_off => "the proxy reaches no majority of the managers",
+            Some(_) => "the cluster has no writable primary",
+        }
+    }
+}
+
+/// The newest answer of each manager.
+#[derive(Default)]
+pub(crate) struct Answers {
+    all: Vec<Option<(Instant, ProxyAnswer)>>,
+    /// The answer with the newest routing, and when a manager last gave that version.
+    newest: Option<(Instant, ProxyAnswer)>,
+    confirmed_at: Option<Instant>,
+}
+
+impl Answers {
+    /// Notes the answer to a call that was sent at `sent`. Its age counts from then, because this process may have been
+    /// paused before it read the answer.
+    pub(crate) fn note(&mut self, manager: usize, sent: Instant, answer: ProxyAnswer) {
+        let confirmed_at = answer.confirmed_us.and_then(|micros| {
+            match Duration::from_micros(micros.unsigned_abs()) {
+                span if micros < 0 => sent.checked_sub(span),
+                span => sent.checked_add(span),
+            }
+        });
+        self.confirmed_at = self.confirmed_at.max(confirmed_at);
+        // A version falls only if the cluster is removed and added again. A majority then confirms the lower one.
+        let is_newest = self.newest.as_ref().is_none_or(|(at, newest)| {
+            answer.routing.version >= newest.routing.version
+                || confirmed_at.is_some_and(|it| it > *at + FRESH)
+        });
+        if is_newest {
+            let at = self.newest.as_ref().map_or(sent, |(at, _)| sent.max(*at));
+            self.newest = Some((at, answer.clone()));
+        }
+        self.all.resize_with(self.all.len().max(manager + 1), || None);
+        self.all[manager] = Some((sent, answer));
+    }
+
+    /// The time after which no command may be sent; `None`: there is no limit.
+    pub(crate) fn valid_until(&self, started: Instant) -> Option<Instant> {
+        let limit = Duration::from_millis(self.newest.as_ref()?.1.cut_off_ms?.0);
+        Some(self.confirmed_at.map_or(started, |at| at + limit))
+    }
+
+    /// The answer with the strictest TLS to the servers.
+    pub(crate) fn strictest(&self) -> Option<&ProxyAnswer> {
+        self.all.iter().flatten().map(|(_, answer)| answer).max_by_key(|answer| answer.ssl_mode)
+    }
+
+    /// A replica serves if any manager finds it healthy, and is lost if all of them say so.
+    pub(crate) fn routing(&self, now: Instant) -> Option<Routing> {
+        let mut routing = self.newest.as_ref()?.1.routing.clone();
+        let fresh = self
+            .all
+            .iter()
+            .flatten()
+            .filter(|(at, it)| now - *at < FRESH && it.routing.version == routing.version);
+        for other in fresh.map(|(_, it)| &it.routing).collect::<Vec<_>>() {
+            routing.readers.extend(other.readers.iter().cloned());
+            routing.lost.retain(|name| other.lost.contains(name));
+        }
+        routing.readers.sort_by(|one, other| one.name.cmp(&other.name));
+        routing.readers.dedup();
+        if routing.writes == Writes::Held
+            && self.confirmed_at.is_none_or(|at| now - at > LONGEST_HOLD)
+        {
+            // The managers make a primary read-only before they replace it, so this server refuses writes if it must.
+            (routing.writes, routing.next) = (Writes::Open, None);
+        }
+        Some(routing)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_core::model::{Millis, RoutingVersion, ServerTls};
+
+    use super::*;
+
+    fn server(name: &str) -> Listed {
+        Listed { name: name.into(), host: name.into(), port: 3306 }
+    }
+
+    fn answer(epoch: u64, primary: &str, writes: Writes, confirmed_us: Option<i64>) -> ProxyAnswer {
+        let version = RoutingVersion { epoch: Epoch(epoch), phase: 0, configuration: 1 };
+        let routing = Routing {
+            version,
+            primary: Some(server(primary)),
+            writes,
+            next: None,
+            readers: Vec::new(),
+            lost: Vec::new(),
+        };
+        ProxyAnswer {
+            routing,
+            confirmed_us,
+            cut_off_ms: Some(Millis(3000)),
+            ssl_mode: ServerTls::Preferred,
+            ssl_ca: String::new(),
+        }
+    }
+
+    fn route(answers: &Answers, now: Instant) -> Route {
+        Route { routing: answers.routing(now), ..Route::default() }
+    }
+
+    #[test]
+    fn manager_without_a_majority_never_leads_back_to_a_replaced_primary() {
+        let (mut answers, now) = (Answers::default(), Instant::now());
+        answers.note(0, now, answer(1, "db2", Writes::Open, Some(0)));
+        let later = now + 10 * FRESH;
+        answers.note(1, later, answer(0, "db1", Writes::Open, Some(-60_000_000)));
+        assert_eq!(route(&answers, later).standing(Port::Writer, &server("db1")), Standing::Gone);
+        assert_eq!(answers.valid_until(now), Some(now + Duration::from_secs(3)));
+        answers.note(1, later, answer(0, "db1", Writes::Open, Some(0)));
+        assert_eq!(
+            route(&answers, later).targets(Port::Writer),
+            [server("db1")],
+            "the cluster was added again"
+        );
+    }
+
+    #[test]
+    fn hold_ends_without_a_majority() {
+        let (mut answers, now) = (Answers::default(), Instant::now());
+        answers.note(0, now, answer(1, "db1", Writes::Held, Some(0)));
+        let standing = |at| route(&answers, at).standing(Port::Writer, &server("db1"));
+        assert_eq!(
+            [standing(now), standing(now + 2 * LONGEST_HOLD)],
+            [Standing::Leaving, Standing::Serving]
+        );
+        let cut_off = Route { is_cut_off: true, ..route(&answers, now + 2 * LONGEST_HOLD) };
+        assert_eq!(cut_off.standing(Port::Writer, &server("db1")), Standing::Unknown);
+    }
+
+    #[test]
+    fn one_manager_without_a_route_takes_no_replica_out() {
+        let (mut answers, now) = (Answers::default(), Instant::now());
+        let (mut seeing, mut blind) =
+            (answer(0, "db1", Writes::Open, Some(0)), answer(0, "db1", Writes::Open, Some(0)));
+        (seeing.routing.readers, blind.routing.lost) = (vec![server("db2")], vec!["db2".into()]);
+        answers.note(0, now, seeing);
+        answers.note(1, now, blind.clone());
+        assert_eq!(route(&answers, now).standing(Port::Reader, &server("db2")), Standing::Serving);
+        answers.note(0, now, blind);
+        assert_eq!(route(&answers, now).standing(Port::Reader, &server("db2")), Standing::Gone);
+        assert_eq!(route(&answers, now).targets(Port::Reader), [server("db1")]);
+    }
+}

@@ -1,0 +1,327 @@
+//! Relays one command and its reply. A command is sent once at most.
+
+use std::sync::Arc;
+
+use super::{
+    End, Session,
+    state::{State, TRACK, is_copied},
+    statements::Statement,
+};
+use crate::{
+    backend::Backend,
+    fault::{Fault, Refusal},
+    protocol::{
+        FULL_FRAME, Reader, command,
+        handshake::{Login, MULTI_STATEMENTS, SESSION_TRACK},
+        ok::{Change, OkPacket},
+        reply::{Packet, Reply},
+        status::{CURSOR_EXISTS, LAST_ROW_SENT},
+    },
+    route::{Route, Standing},
+    sql::{Effects, Unmovable, scan},
+    wire::Wire,
+};
+
+/// The changes of session state that the client gets. The others are reported only at the proxy's request.
+pub(super) fn wanted(login: &Login, state: &State) -> impl Fn(&Change<'_>) -> bool + use<> {
+    let (is_capable, tracks) = (login.has(SESSION_TRACK), state.tracks);
+    move |change| {
+        is_capable
+            && match change {
+                Change::Variable { name, .. } => is_copied(name),
+                Change::Database(_) | Change::Other => true,
+                Change::Something | Change::Characteristics(_) | Change::TablesLocked(_) => tracks,
+            }
+    }
+}
+
+/// The end of a reply.
+#[derive(Default)]
+struct Outcome {
+    has_failed: bool,
+    status: u16,
+    /// The server's id of a prepared statement, and the number of its parameters.
+    prepared: Option<(u32, u16)>,
+}
+
+impl Session<'_> {
+    pub(super) async fn command(&mut self, mut packet: Vec<u8>) -> Result<(), End> {
+        let kind = *packet.first().ok_or(Fault::Malformed)?;
+        let names_statement =
+            [command::EXECUTE, command::LONG_DATA, command::CLOSE, command::RESET, command::FETCH]
+                .contains(&kind);
+        let id = names_statement.then(|| self.statements.id_in(&packet)).flatten();
+        let effects = match kind {
+            command::QUIT => return Err(End::Quietly),
+            command::CHANGE_USER => return Box::pin(self.change_user(&packet[1..])).await,
+            command::CLOSE => return self.close_statement(id).await,
+            command::QUERY => Arc::new(scan(&packet[1..], self.state.has_escapes())),
+            command::EXECUTE => {
+                self.statements.get(id).map(|it| it.effects.clone()).unwrap_or_default()
+            }
+            _ if Reply::to(&packet, true).is_none() => {
+                return Ok(self.client.send(&Refusal::Command(kind).packet()).await?);
+            }
+            _ => Arc::default(),
+        };
+        self.acquire(effects.reads_previous).await?;
+        let relayed = self.relay(&mut packet, (names_statement, id), &effects).await;
+        self.shared.counters.lost.inc_by(relayed.as_ref().is_err_and(Fault::is_outage).into());
+        relayed?;
+        self.entry.set(self.activity());
+        Ok(())
+    }
+
+    async fn relay(
+        &mut self,
+        packet: &mut Vec<u8>,
+        (names_statement, id): (bool, Option<u32>),
+        effects: &Effects,
+    ) -> Result<(), Fault> {
+        let kind = packet[0];
+        self.state.admit(effects)?;
+        if names_statement {
+            // The server itself refuses an unknown statement, because no statement has the id zero.
+            let server_id = match self.server_id(id).await {
+                Err(Fault::Answered(error)) if kind != command::LONG_DATA => {
+                    return self.client.send(&error).await;
+                }
+                Err(Fault::Answered(error)) => return Err(Fault::Answered(error)),
+                other => other?,
+            };
+            packet.get_mut(1..5).ok_or(Fault::Malformed)?.copy_from_slice(&server_id.to_le_bytes());
+            self.statements
+                .get(id)
+                .filter(|_| kind == command::EXECUTE)
+                .into_iter()
+                .for_each(|it| it.complete(packet));
+        }
+        if Box::pin(self.translate_kill(packet, effects)).await? {
+            return Ok(());
+        }
+        let own_id = if kind == command::PREPARE { self.statements.next_id() } else { 0 };
+        let runs_statements = !matches!(
+            kind,
+            command::PING | command::PREPARE | command::RESET | command::STATISTICS
+        );
+        if runs_statements {
+            self.state.begin(effects);
+        }
+        // A ping may bring the changes of the statement before it.
+        let unknown = Effects { works: true, ..Effects::default() };
+        let outcome =
+            self.exchange(packet, own_id, if runs_statements { effects } else { &unknown }).await?;
+        if runs_statements {
+            self.state.end(effects, outcome.has_failed);
+        }
+        // The client gets its reply before the proxy sends commands of its own.
+        self.client.flush().await?;
+        if let Some(statement) = self.statements.get(id) {
+            statement.is_in_use = kind == command::LONG_DATA
+                || outcome.status & (CURSOR_EXISTS | LAST_ROW_SENT) == CURSOR_EXISTS;
+        }
+        if let Some((server_id, parameters)) = outcome.prepared {
+            let (sql, database) = (packet.split_off(1), self.state.database.clone());
+            let effects = Arc::new(scan(&sql, self.state.has_escapes()));
+            self.statements.insert(Statement {
+                sql,
+                database,
+                effects,
+                parameters,
+                server_id: Some(server_id),
+                ..Statement::default()
+            });
+        }
+        match kind {
+            command::SET_OPTION if !outcome.has_failed => {
+                let flags = &mut self.credentials.login.capabilities;
+                *flags = if packet.get(1) == Some(&0) {
+                    *flags | MULTI_STATEMENTS
+                } else {
+                    *flags & !MULTI_STATEMENTS
+                };
+                Ok(())
+            }
+            command::RESET_CONNECTION if !outcome.has_failed => {
+                self.statements.clear();
+                self.state = State::new(std::mem::take(&mut self.state.database));
+                // MySQL resets the character set to the server's default, and a new login would not.
+                Box::pin(self.track(&scan(b"SET NAMES", true).unreported)).await
+            }
+            _ if effects.changes_tracking
+                || !effects.unreported.is_empty() && !outcome.has_failed =>
+            {
+                Box::pin(self.track(&effects.unreported)).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends the command, and queues the reply for the client. It ends at once if the managers replace the server.
+    async fn exchange(
+        &mut self,
+        packet: &[u8],
+        own_id: u32,
+        effects: &Effects,
+    ) -> Result<Outcome, Fault> {
+        let Backend { wire, server, .. } = self.backend.as_mut().ok_or(Fault::Replaced)?;
+        let has_eof = !self.credentials.login.has(crate::protocol::handshake::DEPRECATE_EOF);
+        let reply = Reply::to(packet, has_eof).ok_or(Fault::Malformed)?;
+        let (port, is_wanted) = (self.port, wanted(&self.credentials.login, &self.state));
+        let note = |ok: &OkPacket<'_>| {
+            self.state.note(ok, effects);
+            ok.packet(&is_wanted)
+        };
+        let work = async {
+            wire.command(packet).await?;
+            forward((wire, &mut self.client), reply, own_id, note).await
+        };
+        let is_gone = |route: &Route| route.standing(port, server) == Standing::Gone;
+        self.shared.unless(is_gone, work).await.unwrap_or(Err(Fault::Replaced))
+    }
+
+    /// Switches the session's tracking on again, and makes the server report these variables.
+    async fn track(&mut self, names: &[String]) -> Result<(), Fault> {
+        let names = names.iter().filter(|name| is_copied(name.as_bytes()));
+        let assignments: Vec<String> =
+            names.map(|name| format!("@@session.{name} = @@session.{name}")).collect();
+        // A variable is reported only if tracking was on before the statement.
+        let again = (!assignments.is_empty()).then(|| format!("SET {}", assignments.join(", ")));
+        for sql in [TRACK].into_iter().chain(again.as_ref().map(String::as_bytes)) {
+            match self.run_own(command::QUERY, sql, &Effects::default()).await {
+                Err(Fault::Answered(_)) => self.state.unmovable = Some(Unmovable::UnknownState),
+                other => drop(other?),
+            }
+        }
+        Ok(())
+    }
+
+    /// A statement's id on the server connection. After a move, this prepares the statement again.
+    async fn server_id(&mut self, id: Option<u32>) -> Result<u32, Fault> {
+        let (sql, database) = match self.statements.get(id) {
+            None => return Ok(0),
+            Some(Statement { server_id: Some(id), .. }) => return Ok(*id),
+            Some(statement) => (statement.sql.clone(), statement.database.clone()),
+        };
+        let (present, none) = (self.state.database.clone(), Effects::default());
+        let is_elsewhere = !database.is_empty() && database != present;
+        if is_elsewhere {
+            Box::pin(self.run_own(command::INIT_DB, &database, &none)).await?;
+        }
+        let prepared = Box::pin(self.run_own(command::PREPARE, &sql, &none)).await;
+        if is_elsewhere && !prepared.as_ref().is_err_and(Fault::is_outage) {
+            let back = Box::pin(self.run_own(command::INIT_DB, &present, &none)).await;
+            back.map_err(|_| Refusal::Forgotten("its default database"))?;
+        }
+        let server_id = prepared?.id;
+        self.statements.get(id).into_iter().for_each(|it| it.server_id = Some(server_id));
+        Ok(server_id)
+    }
+
+    /// Closing a statement needs no server, and has no reply.
+    async fn close_statement(&mut self, id: Option<u32>) -> Result<(), End> {
+        let server_id = self.statements.remove(id).and_then(|it| it.server_id);
+        if let Some((backend, id)) = self.backend.as_mut().zip(server_id) {
+            // A broken connection shows again while the session is idle.
+            drop(backend.wire.command(&[&[command::CLOSE][..], &id.to_le_bytes()].concat()).await);
+        }
+        Ok(())
+    }
+
+    /// Replaces a connection id of the proxy's in a `KILL` by the server's. Returns whether the command is done, because
+    /// that session is on another server.
+    async fn translate_kill(
+        &mut self,
+        packet: &mut Vec<u8>,
+        effects: &Effects,
+    ) -> Result<bool, Fault> {
+        let (id, bytes) = match (packet[0], &effects.kill) {
+            (command::QUERY, Some((id, bytes))) => (*id, bytes.start + 1..bytes.end + 1),
+            (command::PROCESS_KILL, _) => (Reader(&packet[1..]).u32()?, 1..5),
+            _ => return Ok(false),
+        };
+        let Some((server, id)) = self.shared.registry.connection(id) else { return Ok(false) };
+        let is_here = self.backend.as_ref().is_some_and(|it| it.server == server);
+        // Other statements in the same command must stay on this server, where that id names another session.
+        if !is_here
+            && packet[0] == command::QUERY
+            && packet.trim_ascii_end().split_last().is_some_and(|(_, it)| it.contains(&b';'))
+        {
+            return Ok(false);
+        }
+        packet.splice(
+            bytes,
+            if packet[0] == command::QUERY {
+                id.to_string().into_bytes()
+            } else {
+                id.to_le_bytes().to_vec()
+            },
+        );
+        if is_here {
+            return Ok(false);
+        }
+        let work = async {
+            let mut other =
+                Backend::open(self.shared, (self.port, &server), &self.credentials, &[]).await?;
+            let mut reply = Vec::new();
+            other.run(packet[0], &packet[1..], |ok| reply = ok.packet(|_| false)).await?;
+            other.quit();
+            Ok(reply)
+        };
+        let late = Refusal::NoServer(
+            self.shared.settings.wait,
+            format!("{} does not answer", server.name),
+        );
+        let reply =
+            tokio::time::timeout(self.shared.settings.wait, work).await.unwrap_or(Err(late.into()));
+        let reply = reply.unwrap_or_else(|fault: Fault| fault.into_packet().unwrap_or_default());
+        self.client.send(&reply).await.map(|()| true)
+    }
+}
+
+/// Copies a reply to the client, whose last packets stay queued. `note` gives the client's form of each OK packet.
+async fn forward(
+    (server, client): (&mut Wire, &mut Wire),
+    mut reply: Reply,
+    own_id: u32,
+    mut note: impl FnMut(&OkPacket<'_>) -> Vec<u8>,
+) -> Result<Outcome, Fault> {
+    let mut outcome = Outcome::default();
+    while !reply.is_over() {
+        let Some(frame) = server.peek() else {
+            client.flush().await?;
+            tokio::select! {
+                biased;
+                read = server.fill() => read?,
+                // The server then ends a statement that waits for a lock.
+                fault = client.closed() => return Err(fault),
+            }
+            continue;
+        };
+        if reply.skips(frame) {
+            server.pass(client).await?;
+            continue;
+        }
+        let mut packet = server.read(FULL_FRAME).await?;
+        match reply.take(&packet)? {
+            Packet::Ok(ok) => {
+                outcome.status = ok.status;
+                packet = note(&ok);
+            }
+            Packet::Error => outcome.has_failed = true,
+            Packet::Prepared { id, parameters } => {
+                outcome.prepared = Some((id, parameters));
+                packet[1..5].copy_from_slice(&own_id.to_le_bytes());
+            }
+            Packet::Upload => {
+                client.send(&packet).await?;
+                while !client.pass(server).await? {}
+                server.flush().await?;
+                continue;
+            }
+            Packet::Other => {}
+        }
+        client.queue(&packet);
+    }
+    Ok(outcome)
+}

@@ -1,0 +1,135 @@
+//! The settings, and the values that all tasks of a proxy share.
+
+use std::{
+    collections::HashMap,
+    net::SocketAddr,
+    path::PathBuf,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use conclave_core::model::{Epoch, Listed};
+use prometheus_client::metrics::counter::Counter;
+use tokio::{sync::watch, time::Instant};
+use tokio_rustls::TlsAcceptor;
+
+use crate::{
+    passwords::Passwords,
+    protocol::handshake::Greeting,
+    registry::Registry,
+    route::{Port, Route},
+    tls::ToServers,
+};
+
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The proxy's name in status.
+    pub name: String,
+    pub writer: SocketAddr,
+    pub reader: Option<SocketAddr>,
+    /// The address for the health check and the metrics.
+    pub http: Option<SocketAddr>,
+    /// The certificate and the key for clients; `None`: a self-signed certificate.
+    pub certificate: Option<(PathBuf, PathBuf)>,
+    pub requires_tls: bool,
+    /// The proxy only relays bytes.
+    pub relays: bool,
+    pub max_connections: usize,
+    /// The largest command, in bytes.
+    pub max_packet: usize,
+    /// The longest time for which a login or a command waits for a server.
+    pub wait: Duration,
+}
+
+#[derive(Default)]
+pub(crate) struct Counters {
+    pub(crate) connections: Counter,
+    pub(crate) refused: Counter,
+    pub(crate) moved: Counter,
+    pub(crate) lost: Counter,
+}
+
+pub(crate) struct Shared {
+    pub(crate) settings: Settings,
+    pub(crate) started: Instant,
+    pub(crate) routes: watch::Sender<Arc<Route>>,
+    /// The microseconds after `started` until which the route is confirmed.
+    valid_us: AtomicU64,
+    /// The switchover for which all writers wait.
+    pub(crate) holds: watch::Sender<Option<Epoch>>,
+    pub(crate) registry: Arc<Registry>,
+    pub(crate) passwords: Passwords,
+    pub(crate) to_clients: Mutex<TlsAcceptor>,
+    pub(crate) to_servers: Mutex<Option<Arc<ToServers>>>,
+    /// The last greeting of a server behind each port.
+    pub(crate) greetings: [Mutex<Option<Greeting>>; 2],
+    /// The last addresses of each server's host name.
+    pub(crate) addresses: Mutex<HashMap<String, Vec<SocketAddr>>>,
+    turn: AtomicUsize,
+    pub(crate) counters: Counters,
+}
+
+impl Shared {
+    pub(crate) fn new(settings: Settings, to_clients: TlsAcceptor) -> Self {
+        Self {
+            settings,
+            started: Instant::now(),
+            routes: watch::Sender::default(),
+            valid_us: AtomicU64::default(),
+            holds: watch::Sender::default(),
+            registry: Arc::default(),
+            passwords: Passwords::default(),
+            to_clients: Mutex::new(to_clients),
+            to_servers: Mutex::default(),
+            greetings: Default::default(),
+            addresses: Mutex::default(),
+            turn: AtomicUsize::default(),
+            counters: Counters::default(),
+        }
+    }
+
+    pub(crate) fn set_valid_until(&self, end: Option<Instant>) {
+        let micros = end.map_or(u64::MAX, |end| (end - self.started).as_micros() as u64);
+        self.valid_us.store(micros, Ordering::SeqCst);
+    }
+
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.started.elapsed().as_micros() as u64 >= self.valid_us.load(Ordering::SeqCst)
+    }
+
+    /// The present route. It reads the clock itself, because the task that publishes routes may be late after a pause.
+    pub(crate) fn route(&self, routes: &mut watch::Receiver<Arc<Route>>) -> Arc<Route> {
+        let is_cut_off = self.is_cut_off();
+        let route = routes.borrow_and_update().clone();
+        if is_cut_off && !route.is_cut_off {
+            Arc::new(Route { is_cut_off, ..(*route).clone() })
+        } else {
+            route
+        }
+    }
+
+    /// The server for a new connection. The replicas take turns.
+    pub(crate) fn target<'a>(&self, route: &'a Route, port: Port) -> Option<&'a Listed> {
+        match route.targets(port) {
+            few @ ([] | [_]) => few.first(),
+            many => many.get(self.turn.fetch_add(1, Ordering::Relaxed) % many.len()),
+        }
+    }
+
+    /// Runs `work`, unless the route meets `is_over` first.
+    pub(crate) async fn unless<T>(
+        &self,
+        is_over: impl Fn(&Route) -> bool,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
+        let over = async { self.routes.subscribe().wait_for(|route| is_over(route)).await.is_ok() };
+        tokio::select! {
+            biased;
+            done = work => Some(done),
+            true = over => None,
+        }
+    }
+}

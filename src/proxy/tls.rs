@@ -1,0 +1,155 @@
+//! TLS to the clients, and to the servers in the modes of MySQL's `--ssl-mode`.
+
+use std::{path::PathBuf, sync::Arc};
+
+use conclave_core::model::{ProxyAnswer, ServerTls};
+use rustls::{
+    ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
+    client::{
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_cert_signed_by_trust_anchor, verify_server_name,
+    },
+    crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature},
+    pki_types::{
+        CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime, pem::PemObject,
+    },
+    server::ParsedCertificate,
+};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+/// Reads the certificate for clients. Without files it makes a self-signed one, as mysqld does.
+pub(crate) fn to_clients(files: Option<&(PathBuf, PathBuf)>) -> Result<TlsAcceptor, String> {
+    let (chain, key) = match files {
+        Some((certificate, key)) => {
+            let chain = CertificateDer::pem_file_iter(certificate)
+                .and_then(Iterator::collect::<Result<Vec<_>, _>>);
+            let chain = chain.map_err(|error| {
+                format!("read the certificate {}: {error}", certificate.display())
+            })?;
+            let read = PrivateKeyDer::from_pem_file(key);
+            (
+                chain,
+                read.map_err(|error| format!("read the private key {}: {error}", key.display()))?,
+            )
+        }
+        None => {
+            let made = rcgen::generate_simple_self_signed(["conclave-proxy".to_owned()])
+                .map_err(|it| it.to_string())?;
+            (
+                vec![made.cert.der().clone()],
+                PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()).into(),
+            )
+        }
+    };
+    let builder = ServerConfig::builder_with_provider(ring::default_provider().into())
+        .with_safe_default_protocol_versions();
+    let config = builder.and_then(|it| it.with_no_client_auth().with_single_cert(chain, key));
+    Ok(Arc::new(
+        config.map_err(|error| {
+            format!("--tls-cert and --tls-key cannot be used together: {error}")
+        })?,
+    )
+    .into())
+}
+
+pub(crate) struct ToServers {
+    pub(crate) mode: ServerTls,
+    authorities: String,
+    pub(crate) connector: TlsConnector,
+}
+
+impl ToServers {
+    pub(crate) fn new(answer: &ProxyAnswer) -> Self {
+        let (provider, mut roots) = (ring::default_provider(), RootCertStore::empty());
+        roots.add_parsable_certificates(
+            CertificateDer::pem_slice_iter(answer.ssl_ca.as_bytes()).flatten(),
+        );
+        let verifier = Verifier {
+            mode: answer.ssl_mode,
+            roots,
+            algorithms: provider.signature_verification_algorithms,
+        };
+        let builder = ClientConfig::builder_with_provider(provider.into())
+            .with_safe_default_protocol_versions();
+        let builder = builder.expect("ring supports the default versions").dangerous();
+        let config =
+            builder.with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth();
+        Self {
+            mode: answer.ssl_mode,
+            authorities: answer.ssl_ca.clone(),
+            connector: Arc::new(config).into(),
+        }
+    }
+
+    pub(crate) fn is_for(&self, answer: &ProxyAnswer) -> bool {
+        (self.mode, &self.authorities) == (answer.ssl_mode, &answer.ssl_ca)
+    }
+}
+
+#[derive(Debug)]
+struct Verifier {
+    mode: ServerTls,
+    roots: RootCertStore,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+type Signed = Result<HandshakeSignatureValid, Error>;
+
+impl Verifier {
+    /// The modes that verify no certificate also accept one that rustls cannot parse, such as one of version 1.
+    fn signature(&self, verify: impl FnOnce() -> Signed) -> Signed {
+        if self.mode >= ServerTls::VerifyCa {
+            verify()
+        } else {
+            Ok(HandshakeSignatureValid::assertion())
+        }
+    }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if self.mode >= ServerTls::VerifyCa {
+            let parsed = ParsedCertificate::try_from(certificate)?;
+            verify_server_cert_signed_by_trust_anchor(
+                &parsed,
+                &self.roots,
+                intermediates,
+                now,
+                self.algorithms.all,
+            )?;
+            if self.mode == ServerTls::VerifyIdentity {
+                verify_server_name(&parsed, name)?;
+            }
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Signed {
+        self.signature(|| verify_tls12_signature(message, certificate, signed, &self.algorithms))
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Signed {
+        self.signature(|| verify_tls13_signature(message, certificate, signed, &self.algorithms))
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}

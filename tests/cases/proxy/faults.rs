@@ -1,0 +1,102 @@
+//! Sessions when a server, the managers or the proxy fail.
+
+use std::{fs, thread};
+
+use conclave_lab::{Group, Host, Lab, Signal, haproxy};
+
+use super::{await_metric, await_sleepers, error, get, server, session, value};
+use crate::cases::{
+    stand::{self, SOON},
+    switchover::switched,
+};
+
+/// Returns the new primary.
+fn fail_over(lab: &Lab, group: &Group<'_>, old: &str, fault: impl Fn(&Host)) -> String {
+    let mut idle = session(lab, &["SET time_zone = '+02:00'"]);
+    let mut unknown = ["SET @a = 1", "BEGIN"].map(|sql| session(lab, &[sql]));
+    let mut inserted = session(lab, &["INSERT INTO serial VALUES ()"]);
+    let mut busy = session(lab, &[]);
+    thread::scope(|scope| {
+        let busy = scope.spawn(|| error(&mut busy, "INSERT INTO t (id) SELECT SLEEP(600)"));
+        await_sleepers(lab, old, 1);
+        fault(&lab.host(old).unwrap());
+        assert_ne!(server(&mut session(lab, &[])), old, "a new connection waits for the new primary");
+        let said = busy.join().unwrap();
+        assert!(said.contains("may or may not have been committed"), "{said}");
+    });
+    let new = stand::new_primary(group, old);
+    assert_eq!((server(&mut idle), value(&mut idle, "SELECT @@time_zone")), (new.clone(), "+02:00".into()));
+    unknown.iter_mut().for_each(|it| drop(error(it, "DO 1")));
+    assert!(error(&mut inserted, "SELECT LAST_INSERT_ID()").contains("its LAST_INSERT_ID()"));
+    await_sleepers(lab, &new, 0);
+    new
+}
+
+#[test]
+fn idle_sessions_outlive_a_crash_and_a_lost_host_and_busy_ones_get_an_error() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &["last_failover_minutes = 0"]);
+    let _proxy = group.proxy(&["--wait", "60"]).unwrap();
+    let db1 = lab.host("db1").unwrap();
+    db1.sql("CREATE TABLE app.serial (id SERIAL)").unwrap();
+
+    let (mut victim, mut killer) = (session(&lab, &[]), session(&lab, &[]));
+    let id = victim.with(SOON, async |link| Ok(link.id())).unwrap();
+    thread::scope(|scope| {
+        let sleep = scope.spawn(|| value(&mut victim, "SELECT SLEEP(600)"));
+        await_sleepers(&lab, "db1", 1);
+        killer.sql(SOON, &format!("KILL QUERY {id}")).unwrap();
+        assert_eq!(sleep.join().unwrap(), "1");
+    });
+    db1.sql(&format!("KILL {}", value(&mut victim, "SELECT CONNECTION_ID()"))).unwrap();
+    await_metric(&lab, "sessions{port=\"writer\"} 1");
+
+    let second = fail_over(&lab, &group, "db1", |it| it.kill_mysqld().unwrap());
+    db1.start_mysqld().unwrap();
+    group.wait_healthy(SOON).unwrap();
+    fail_over(&lab, &group, &second, |it| it.power_off().unwrap());
+}
+
+#[test]
+fn proxy_without_managers_follows_cut_off_and_a_paused_one_delays_a_switchover_only_by_its_deadline() {
+    let lab = stand::lab();
+    let mut group = stand::group(&lab, &[]);
+    let mut proxy = group.proxy(&["--wait", "2"]).unwrap();
+    let cut = |group: &Group<'_>| group.names().iter().for_each(|name| lab.split("client", name).unwrap());
+    let (mut refused, mut patient) = (session(&lab, &[]), session(&lab, &[]));
+    cut(&group);
+    await_metric(&lab, "healthy 0");
+    assert_eq!(get(&lab, "health"), "the proxy reaches no majority of the managers\n");
+    assert!(error(&mut refused, "INSERT INTO t (id) VALUES (1)").contains("nothing was sent"));
+    lab.heal().unwrap();
+    await_metric(&lab, "healthy 1");
+    assert_eq!(value(&mut patient, "SELECT COUNT(*) FROM t"), "0");
+
+    group.wait_healthy(SOON).unwrap();
+    proxy.signal(Signal::SIGSTOP).unwrap();
+    switched(&group, &["--to", "db2"]);
+    group.wait_cluster("a silent proxy", SOON, |it| it["proxies"][0]["silent_s"].is_u64()).unwrap();
+    thread::scope(|scope| {
+        let waiting = scope.spawn(|| patient.sql(SOON, "SELECT @@server_id"));
+        proxy.signal(Signal::SIGCONT).unwrap();
+        assert_eq!(waiting.join().unwrap().unwrap(), [["2"]]);
+    });
+
+    for name in group.names() {
+        haproxy::serve_http(&mut group, &name, "cut_off = \"keep\"\n").unwrap();
+    }
+    group.wait_healthy(SOON).unwrap();
+    cut(&group);
+    let failures = || fs::read_to_string(group.log("proxy")).unwrap().matches("no answer within").count();
+    let before = failures();
+    stand::wait("the proxy to give up two calls to each manager", || failures() >= before + 3);
+    assert_eq!((server(&mut patient), get(&lab, "health")), ("db2".into(), "ok\n".into()));
+    lab.heal().unwrap();
+
+    group.wait_cluster("a proxy that reports", SOON, |it| it["proxies"][0]["silent_s"].is_null()).unwrap();
+    patient.sql(SOON, "BEGIN").unwrap();
+    proxy.signal(Signal::SIGTERM).unwrap();
+    patient.sql(SOON, "INSERT INTO t (id) VALUES (1); COMMIT").unwrap();
+    assert!(proxy.wait(SOON).unwrap().success());
+    assert!(group.cluster().unwrap()["proxies"].is_null());
+}

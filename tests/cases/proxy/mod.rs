@@ -1,0 +1,53 @@
+//! `conclave proxy` in front of real servers, and the clients of a VIP whose host is lost.
+
+mod drivers;
+mod faults;
+mod limits;
+mod moves;
+mod vip;
+
+use std::net::Ipv4Addr;
+
+use conclave_lab::{Application, Lab, proxy};
+
+use super::stand::{self, SOON};
+
+fn connect(lab: &Lab, address: Ipv4Addr) -> conclave_lab::Result<Application> {
+    lab.host("client").unwrap().application(address, SOON)
+}
+
+/// A session on the writer port that has run these statements.
+fn session(lab: &Lab, statements: &[&str]) -> Application {
+    let mut session = connect(lab, proxy::WRITER).unwrap();
+    for sql in ["USE app"].iter().chain(statements) {
+        session.sql(SOON, sql).unwrap();
+    }
+    session
+}
+
+fn value(session: &mut Application, sql: &str) -> String {
+    session.sql(SOON, sql).unwrap()[0][0].clone()
+}
+
+fn server(session: &mut Application) -> String {
+    value(session, "SELECT CONCAT('db', @@server_id)")
+}
+
+fn error(session: &mut Application, sql: &str) -> String {
+    session.sql(SOON, sql).unwrap_err().to_string()
+}
+
+fn get(lab: &Lab, path: &str) -> String {
+    let url = format!("http://{}/{path}", proxy::HTTP);
+    String::from_utf8(lab.host("client").unwrap().run("curl", &["-s", "--noproxy", "*", &url], b"").unwrap().stdout).unwrap()
+}
+
+fn await_metric(lab: &Lab, line: &str) {
+    stand::wait(line, || get(lab, "metrics").contains(&format!("\nconclave_proxy_{line}\n")));
+}
+
+/// Waits until the server runs a `SLEEP` in so many sessions.
+fn await_sleepers(lab: &Lab, server: &str, count: usize) {
+    let ask = "SELECT COUNT(*) FROM information_schema.processlist WHERE STATE = 'User sleep'";
+    stand::wait("the statements to run", || lab.host(server).unwrap().sql_value(ask).unwrap() == count.to_string());
+}
