@@ -47,7 +47,7 @@ mod cases {
     mod places;
     mod promise;
     mod proxy;
-mod publishers;
+    mod publishers;
     mod quorum;
     mod rebuild;
     mod relay_log;

@@ -3,7 +3,9 @@
 use std::{fs, time::Duration};
 
 use anyhow::Context;
-use conclave_lab::{APP_PASSWORD, APP_USER, Group, Lab, drivers, haproxy, proxy, sysbench::Sysbench};
+use conclave_lab::{
+    APP_PASSWORD, APP_USER, Group, Lab, drivers, haproxy, proxy, sysbench::Sysbench,
+};
 use serde_json::{Value, json};
 
 use super::{SOON, median};
@@ -17,32 +19,54 @@ pub fn measure(lab: &Lab, group: &mut Group<'_>, pid: u32, runs: usize) -> anyho
     // HAProxy relays plain text here, so the proxy gets no TLS to the servers either.
     for name in group.names() {
         let file = group.dir().join(format!("{name}.toml"));
-        fs::write(&file, fs::read_to_string(&file)? + "[mysql.clusters.app1]\nssl_mode = 'disabled'\n")?;
+        fs::write(
+            &file,
+            fs::read_to_string(&file)? + "[mysql.clusters.app1]\nssl_mode = 'disabled'\n",
+        )?;
         group.kill(&name)?;
         group.start(&name)?;
     }
     group.wait_healthy(SOON)?;
     let (file, server) = (lab.root().join("tcp.cfg"), lab.host("db1")?.ip());
     let timeouts = "timeout connect 5s\n timeout client 1h\n timeout server 1h";
-    fs::write(&file, format!("listen mysql\n mode tcp\n {timeouts}\n bind {}:3306\n server db1 {server}:3306\n", haproxy::ADDRESS))?;
-    let _haproxy = lab.host("client")?.spawn("haproxy", &["-db", "-f", &file.display().to_string()], &[], &lab.root().join("tcp.log"))?;
+    fs::write(
+        &file,
+        format!(
+            "listen mysql\n mode tcp\n {timeouts}\n bind {}:3306\n server db1 {server}:3306\n",
+            haproxy::ADDRESS
+        ),
+    )?;
+    let _haproxy = lab.host("client")?.spawn(
+        "haproxy",
+        &["-db", "-f", &file.display().to_string()],
+        &[],
+        &lab.root().join("tcp.log"),
+    )?;
     let (sysbench, mut rates) = (Sysbench::prepare(lab, 4, 10_000)?, [Vec::new(), Vec::new()]);
     for run in 0..=runs {
         // The two take turns in going first. The first round only warms the server up.
         for which in [run % 2, 1 - run % 2] {
-            let rate = sysbench.measure_read_write([haproxy::ADDRESS, proxy::WRITER][which], THREADS, LENGTH)?;
+            let rate = sysbench.measure_read_write(
+                [haproxy::ADDRESS, proxy::WRITER][which],
+                THREADS,
+                LENGTH,
+            )?;
             rates[which].extend((run > 0).then_some(rate as u64));
         }
     }
-    let shares = rates[0].iter().zip(&rates[1]).map(|(haproxy, proxy)| 100 * proxy / haproxy).collect();
-    Ok(json!({"bytes_per_idle_session": bytes, "haproxy_tps": rates[0], "proxy_tps": rates[1], "median_percent": median(shares)}))
+    let shares =
+        rates[0].iter().zip(&rates[1]).map(|(haproxy, proxy)| 100 * proxy / haproxy).collect();
+    Ok(
+        json!({"bytes_per_idle_session": bytes, "haproxy_tps": rates[0], "proxy_tps": rates[1], "median_percent": median(shares)}),
+    )
 }
 
 /// The growth of the proxy's resident memory for each session with TLS on both sides that has read a row.
 fn memory(lab: &Lab, group: &Group<'_>, pid: u32) -> anyhow::Result<u64> {
     let resident = || -> anyhow::Result<u64> {
         let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("no RssAnon")?;
+        let line =
+            status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("no RssAnon")?;
         Ok(1024 * line.trim_end_matches("kB").trim().parse::<u64>()?)
     };
     lab.host("db1")?.sql(&format!("SET GLOBAL max_connections = {}", 2 * SESSIONS))?;
@@ -56,8 +80,11 @@ fn memory(lab: &Lab, group: &Group<'_>, pid: u32) -> anyhow::Result<u64> {
          time.sleep(600)",
         proxy::WRITER
     );
-    let (python, log, before) = (drivers::install()?.join("python/bin/python"), group.dir().join("idle.log"), resident()?);
+    let (python, log, before) =
+        (drivers::install()?.join("python/bin/python"), group.dir().join("idle.log"), resident()?);
     let _sessions = lab.host("client")?.spawn(python, &["-c", &script], &[], &log)?;
-    conclave_lab::wait("the sessions", SOON, Duration::from_millis(200), || fs::read_to_string(&log).is_ok_and(|it| it == "idle\n"));
+    conclave_lab::wait("the sessions", SOON, Duration::from_millis(200), || {
+        fs::read_to_string(&log).is_ok_and(|it| it == "idle\n")
+    });
     Ok((resident()? - before) / SESSIONS)
 }

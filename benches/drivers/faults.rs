@@ -27,7 +27,10 @@ struct Run {
 }
 
 pub fn measure(lab: &Lab, group: &Group<'_>, runs: usize) -> anyhow::Result<Value> {
-    let paths = [("vip", Drivers::start(lab, WRITER_VIP, 50, &SLEEPS)?), ("proxy", Drivers::start(lab, proxy::WRITER, 50, &SLEEPS)?)];
+    let paths = [
+        ("vip", Drivers::start(lab, WRITER_VIP, 50, &SLEEPS)?),
+        ("proxy", Drivers::start(lab, proxy::WRITER, 50, &SLEEPS)?),
+    ];
     let await_all = || paths.iter().try_for_each(|(_, drivers)| await_workers(drivers, WORKERS));
     let mut report = json!({"runs": runs, "workers": WORKERS});
     for fault in ["switchover", "kill", "host_lost"] {
@@ -41,8 +44,11 @@ pub fn measure(lab: &Lab, group: &Group<'_>, runs: usize) -> anyhow::Result<Valu
                 "kill" => old.kill_mysqld()?,
                 _ => old.power_off()?,
             }
-            let others: Vec<_> = lab.servers().into_iter().filter(|it| it.name() != old.name()).collect();
-            while !others.iter().any(|it| it.sql_value("SELECT @@read_only IN ('0', 'OFF')").is_ok_and(|it| it == "1")) {
+            let others: Vec<_> =
+                lab.servers().into_iter().filter(|it| it.name() != old.name()).collect();
+            while !others.iter().any(|it| {
+                it.sql_value("SELECT @@read_only IN ('0', 'OFF')").is_ok_and(|it| it == "1")
+            }) {
                 ensure!(now_ms() - began < 60_000, "no server has become writable");
                 sleep(Duration::from_millis(20));
             }
@@ -53,7 +59,10 @@ pub fn measure(lab: &Lab, group: &Group<'_>, runs: usize) -> anyhow::Result<Valu
                 let all = drivers.transactions()?;
                 ensure_none_lost(lab, group, &all)?;
                 let run = judge(&all, began, writable);
-                eprintln!("{fault} through the {path}: {} errors, {} hung, pause {} ms", run.errors, run.hung, run.pause_ms);
+                eprintln!(
+                    "{fault} through the {path}: {} errors, {} hung, pause {} ms",
+                    run.errors, run.hung, run.pause_ms
+                );
                 found.push(run);
             }
             if fault != "switchover" {
@@ -76,9 +85,16 @@ pub fn measure(lab: &Lab, group: &Group<'_>, runs: usize) -> anyhow::Result<Valu
 }
 
 fn judge(all: &[Transaction], began: u64, writable: u64) -> Run {
-    let awake: BTreeSet<_> = all.iter().filter(|it| (writable..=writable + HUNG_MS).contains(&it.ended_ms)).map(|it| it.worker).collect();
-    let commits: Vec<&Transaction> = all.iter().filter(|it| it.worker.1 == 0 && it.error.is_empty()).collect();
-    let gaps = commits.windows(2).filter(|pair| pair[0].worker == pair[1].worker && pair[1].ended_ms >= began);
+    let awake: BTreeSet<_> = all
+        .iter()
+        .filter(|it| (writable..=writable + HUNG_MS).contains(&it.ended_ms))
+        .map(|it| it.worker)
+        .collect();
+    let commits: Vec<&Transaction> =
+        all.iter().filter(|it| it.worker.1 == 0 && it.error.is_empty()).collect();
+    let gaps = commits
+        .windows(2)
+        .filter(|pair| pair[0].worker == pair[1].worker && pair[1].ended_ms >= began);
     Run {
         errors: all.iter().filter(|it| it.ended_ms >= began && !it.error.is_empty()).count(),
         hung: WORKERS - awake.len(),

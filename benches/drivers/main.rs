@@ -54,9 +54,11 @@ fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     for part in &args.parts {
         let spec = LabSpec::with_default_sizes();
-        let lab = if args.mariadb { mariadb::up_semi_sync(spec)? } else { Lab::up_replicated(spec)? };
+        let lab =
+            if args.mariadb { mariadb::up_semi_sync(spec)? } else { Lab::up_replicated(spec)? };
         let policy = vec!["last_failover_minutes = 0".to_owned()];
-        let mut group = Group::start_all(&lab, GroupSpec { policy, ..GroupSpec::new(&args.conclave) })?;
+        let mut group =
+            Group::start_all(&lab, GroupSpec { policy, ..GroupSpec::new(&args.conclave) })?;
         let proxy = group.proxy(&[])?;
         let report = match part {
             Part::Faults => faults::measure(&lab, &group, args.runs)?,
@@ -80,9 +82,15 @@ fn switchovers(lab: &Lab, group: &Group<'_>, count: usize) -> anyhow::Result<Val
     await_workers(&drivers, 8)?;
     starts.push(now_ms());
     let all = drivers.transactions()?;
-    let during = |span: &[u64]| all.iter().filter(|it| (span[0]..span[1]).contains(&it.ended_ms)).map(|it| it.ended_ms - it.began_ms).max();
+    let during = |span: &[u64]| {
+        all.iter()
+            .filter(|it| (span[0]..span[1]).contains(&it.ended_ms))
+            .map(|it| it.ended_ms - it.began_ms)
+            .max()
+    };
     let pauses: Vec<u64> = starts.windows(2).filter_map(during).collect();
-    let errors: Vec<&str> = all.iter().filter(|it| !it.error.is_empty()).map(|it| it.error.as_str()).collect();
+    let errors: Vec<&str> =
+        all.iter().filter(|it| !it.error.is_empty()).map(|it| it.error.as_str()).collect();
     ensure_none_lost(lab, group, &all)?;
     Ok(json!({
         "switchovers": count, "transactions": all.len(), "errors": errors.len(), "kinds": BTreeSet::from_iter(errors),
@@ -98,7 +106,11 @@ fn switch_over(group: &Group<'_>) -> anyhow::Result<u64> {
         if output.status.success() {
             return Ok(began);
         }
-        ensure!(began - first < SOON.as_millis() as u64, "{}", String::from_utf8_lossy(&output.stdout));
+        ensure!(
+            began - first < SOON.as_millis() as u64,
+            "{}",
+            String::from_utf8_lossy(&output.stdout)
+        );
     }
 }
 
@@ -107,7 +119,11 @@ fn await_workers(drivers: &Drivers, count: usize) -> anyhow::Result<()> {
     let since = now_ms();
     loop {
         let all = drivers.transactions()?;
-        let working: BTreeSet<_> = all.iter().filter(|it| it.began_ms >= since && it.error.is_empty()).map(|it| it.worker).collect();
+        let working: BTreeSet<_> = all
+            .iter()
+            .filter(|it| it.began_ms >= since && it.error.is_empty())
+            .map(|it| it.worker)
+            .collect();
         if working.len() == count {
             return Ok(());
         }
@@ -122,7 +138,8 @@ fn primary(group: &Group<'_>) -> anyhow::Result<String> {
 }
 
 fn ensure_none_lost(lab: &Lab, group: &Group<'_>, all: &[Transaction]) -> anyhow::Result<()> {
-    let rows: BTreeSet<String> = lab.host(&primary(group)?)?.sql("SELECT id FROM app.t")?.into_iter().flatten().collect();
+    let rows: BTreeSet<String> =
+        lab.host(&primary(group)?)?.sql("SELECT id FROM app.t")?.into_iter().flatten().collect();
     let lost = all.iter().find(|it| it.error.is_empty() && !rows.contains(&it.row.to_string()));
     ensure!(lost.is_none(), "a committed transaction is lost: {lost:?}");
     Ok(())

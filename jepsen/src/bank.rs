@@ -233,7 +233,7 @@ fn read(mut line: Line) -> Vec<Read> {
         let Ok(rows) = session.sql(STATEMENT, READ) else { continue };
         let row = rows.concat();
         // A replica may not have the first rows yet.
-        if row == ["NULL", "NULL"] && line.address == READER_VIP && all.is_empty() {
+        if row == ["NULL", "NULL"] && !line.is_at_writer && all.is_empty() {
             continue;
         }
         let total = row.first().and_then(|it| it.parse().ok()).unwrap_or(0);

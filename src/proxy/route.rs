@@ -1,8 +1,8 @@
 //! Decides from the managers' answers which server a session may use. It reads no clock.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
-use conclave_core::model::{Epoch, Listed, ProxyAnswer, Routing, Writes};
+use conclave_core::model::{Epoch, Listed, ProxyAnswer, Routing, ServerName, Writes};
 use tokio::time::Instant;
 
 /// An older answer says nothing about the replicas.
@@ -97,6 +97,8 @@ pub(crate) struct Answers {
     /// The answer with the newest routing, and when a manager last gave that version.
     newest: Option<(Instant, ProxyAnswer)>,
     confirmed_at: Option<Instant>,
+    /// The former primaries that no manager has listed as replicas since. Readers may still be connected to them.
+    replaced: BTreeSet<ServerName>,
 }
 
 impl Answers {
@@ -117,7 +119,11 @@ impl Answers {
         });
         if is_newest {
             let at = self.newest.as_ref().map_or(sent, |(at, _)| sent.max(*at));
-            self.newest = Some((at, answer.clone()));
+            let Routing { primary, readers, .. } = &answer.routing;
+            let before =
+                self.newest.replace((at, answer.clone())).and_then(|(_, it)| it.routing.primary);
+            self.replaced.extend(before.map(|it| it.name));
+            self.replaced.retain(|name| !primary.iter().chain(readers).any(|it| it.name == *name));
         }
         self.all.resize_with(self.all.len().max(manager + 1), || None);
         self.all[manager] = Some((sent, answer));
@@ -148,6 +154,7 @@ impl Answers {
         }
         routing.readers.sort_by(|one, other| one.name.cmp(&other.name));
         routing.readers.dedup();
+        routing.lost.extend(self.replaced.iter().cloned());
         if routing.writes == Writes::Held
             && self.confirmed_at.is_none_or(|at| now - at > LONGEST_HOLD)
         {
@@ -205,6 +212,14 @@ mod tests {
             [server("db1")],
             "the cluster was added again"
         );
+    }
+
+    #[test]
+    fn reader_leaves_a_replaced_primary_although_the_proxy_has_missed_the_failover() {
+        let (mut answers, now) = (Answers::default(), Instant::now());
+        answers.note(0, now, answer(0, "db1", Writes::Open, Some(0)));
+        answers.note(0, now, answer(1, "db2", Writes::Open, Some(0)));
+        assert_eq!(route(&answers, now).standing(Port::Reader, &server("db1")), Standing::Gone);
     }
 
     #[test]

@@ -44,6 +44,13 @@ pub(crate) struct Effects {
     pub(crate) works: bool,
     /// The user variables, as they are written.
     pub(crate) user_variables: Vec<Vec<u8>>,
+    /// The positions in `user_variables` of those that are read before they are assigned.
+    pub(crate) read_variables: Vec<usize>,
+    /// `Some(true)`: a savepoint is set. `Some(false)`: the transaction ends with its savepoints.
+    pub(crate) has_savepoint: Option<bool>,
+    /// MariaDB: a sequence gives its next value, or the session's last one.
+    pub(crate) advances_sequence: bool,
+    pub(crate) reads_sequence: bool,
     /// The server may not report the new values of these system variables.
     pub(crate) unreported: Vec<String>,
     /// The client changes the settings for session tracking.
@@ -56,13 +63,11 @@ pub(crate) struct Effects {
     pub(crate) kill: Option<(u32, Range<usize>)>,
 }
 
-/// `SET NAMES` changes these variables, and MySQL does not report the last one.
-const NAMES: [&str; 4] = [
-    "character_set_client",
-    "character_set_results",
-    "character_set_connection",
-    "collation_connection",
-];
+/// These variables hold the result of `SET NAMES`. MySQL does not report the last one.
+const NAMES: [&str; 3] = ["character_set_client", "character_set_results", "collation_connection"];
+
+/// A user variable has at most 64 characters of 4 bytes each, and may be quoted.
+const LONGEST_NAME: usize = 260;
 
 /// More user variables in one command make the session unmovable.
 pub(crate) const MOST_VARIABLES: usize = 256;
@@ -74,6 +79,7 @@ enum Token<'a> {
     Sign(u8),
 }
 
+#[derive(Clone)]
 struct Tokens<'a> {
     sql: &'a [u8],
     at: usize,
@@ -170,6 +176,8 @@ pub(crate) fn scan(sql: &[u8], has_escapes: bool) -> Effects {
     let (mut out, mut tokens) = (Effects::default(), Tokens { sql, at: 0, has_escapes });
     let (mut verb, mut position, mut is_first) = (Keyword::default(), 0, true);
     let (mut previous, mut assigned, mut sets_names) = (&[][..], Vec::new(), false);
+    // `is_prefix`: the words are MariaDB's `SET STATEMENT ... FOR`. `is_into`: the variables follow `INTO`.
+    let (mut is_prefix, mut is_into) = (false, false);
     while let Some(token) = tokens.next() {
         match token {
             Token::Sign(b';') => (position, is_first) = (0, false),
@@ -178,11 +186,20 @@ pub(crate) fn scan(sql: &[u8], has_escapes: bool) -> Effects {
             }
             Token::Sign(b'(') => out.note_function(Keyword::of(previous).bytes(), is_first),
             Token::Sign(_) => {}
-            Token::UserVariable(_) if out.user_variables.len() >= MOST_VARIABLES => {
-                out.unmovable = Some(Unmovable::Variable)
-            }
             Token::UserVariable(name) if out.user_variables.iter().any(|it| it == name) => {}
-            Token::UserVariable(name) => out.user_variables.push(name.to_vec()),
+            Token::UserVariable(name)
+                if out.user_variables.len() >= MOST_VARIABLES || name.len() > LONGEST_NAME =>
+            {
+                out.unmovable = Some(Unmovable::Variable);
+            }
+            Token::UserVariable(name) => {
+                let is_set =
+                    verb.bytes() == b"set" && tokens.clone().next() == Some(Token::Sign(b'='));
+                let is_target =
+                    is_into || is_set || sql[tokens.at..].trim_ascii_start().starts_with(b":=");
+                out.read_variables.extend((!is_target).then_some(out.user_variables.len()));
+                out.user_variables.push(name.to_vec());
+            }
             Token::Word(word) => {
                 let keyword = Keyword::of(word);
                 if position == 0 {
@@ -198,7 +215,17 @@ pub(crate) fn scan(sql: &[u8], has_escapes: bool) -> Effects {
                         .filter(|_| sql[..tokens.at].ends_with(word))
                         .map(|id| (id, tokens.at - word.len()..tokens.at));
                 }
-                position += 1;
+                is_into = keyword.bytes() == b"into";
+                is_prefix |= (verb.bytes(), position, keyword.bytes()) == (b"set", 1, b"statement");
+                if keyword.bytes() == b"value" {
+                    out.advances_sequence |= previous.eq_ignore_ascii_case(b"next");
+                    out.reads_sequence |= previous.eq_ignore_ascii_case(b"previous");
+                }
+                (position, is_prefix) = if is_prefix && keyword.bytes() == b"for" {
+                    (0, false)
+                } else {
+                    (position + 1, is_prefix)
+                };
             }
         }
         previous = if let Token::Word(word) = token { word } else { &[] };
@@ -230,8 +257,8 @@ impl Effects {
             b"service_get_read_locks" | b"service_get_write_locks" => {
                 self.unmovable = Some(Unmovable::Lock)
             }
-            // MariaDB keeps the last value of each sequence in the session.
-            b"lastval" => self.unmovable = Some(Unmovable::UnknownState),
+            b"nextval" => self.advances_sequence = true,
+            b"lastval" => self.reads_sequence = true,
             _ => {}
         }
     }
@@ -241,6 +268,8 @@ impl Effects {
         match (verb, position, word) {
             (b"call", 0, _) | (b"begin", 2, b"atomic") => self.calls = true,
             (b"prepare" | b"execute", 0, _) => self.unmovable = Some(Unmovable::SqlPrepare),
+            (b"savepoint", 0, _) | (b"rollback", 1..=2, b"to") => self.has_savepoint = Some(true),
+            (b"commit" | b"rollback", 0, _) => self.has_savepoint = Some(false),
             (b"handler", 0, _) => self.unmovable = Some(Unmovable::Handler),
             (b"create", 1..=3, b"temporary") => self.unmovable = Some(Unmovable::TemporaryTable),
             (b"set", 1, b"role" | b"resource") => self.unmovable = Some(Unmovable::Role),
@@ -299,6 +328,21 @@ mod tests {
             [&b"@a"[..], b"@`b c`"]
         );
         assert_eq!(of("DO RELEASE_LOCK('a'), GET_LOCK('b', 0)").locks, 1);
+    }
+
+    #[test]
+    fn statement_behind_mariadbs_prefix_is_scanned() {
+        let found = of("SET STATEMENT max_statement_time = 5 FOR CALL p()");
+        assert!(found.calls && found.works);
+    }
+
+    #[test]
+    fn targets_of_assignments_are_not_read() {
+        assert_eq!(
+            of("SET @a = @b; SELECT @c := 1, @d = 1 INTO @e, @f; CALL p(@g, @a)").read_variables,
+            [1, 3, 6]
+        );
+        assert_eq!(of(&format!("SELECT @'{}", "x".repeat(999))).user_variables.len(), 0);
     }
 
     #[test]

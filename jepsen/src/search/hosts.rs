@@ -20,7 +20,9 @@ impl Servers<'_> {
             // The host's init does not know a mysqld that the managers have started again.
             false => {
                 host.mysqld_pid().is_ok_and(|pid| pid.is_some())
-                    || host.run("pgrep", &["-x", "--runstates", "D,R,S,T", "mysqld|mariadbd"], b"").is_ok_and(|it| it.status.success())
+                    || host
+                        .run("pgrep", &["-x", "--runstates", "D,R,S,T", "mysqld|mariadbd"], b"")
+                        .is_ok_and(|it| it.status.success())
             }
         }
     }

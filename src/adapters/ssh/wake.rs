@@ -37,6 +37,11 @@ sub wake {
   send($raw, $client->{header} . $segment, MSG_DONTWAIT, $client->{address});
   select(undef, undef, undef, 0.001) unless ++$sent % 128;
 }
+# With connection tracking, each packet takes an entry. The clients need room in that table to reconnect.
+sub is_tracking_full {
+  my ($count, $most) = map { my $file; open($file, "<", "/proc/sys/net/netfilter/nf_conntrack_$_") ? scalar <$file> : 0 } qw(count max);
+  $most && $count > $most / 2;
+}
 sub wake_known { for my $client (@_) { wake($client, $_) for @{$client->{ports}} } }
 while (<STDIN>) {
   my ($host, @ports) = split;
@@ -56,6 +61,7 @@ for my $pause (0.05, 0.55, 2) {
   wake_known(@clients);
   next if $sweeps-- <= 0;
   for my $step (1 .. 64511) {
+    last if $step % 16 == 1 && is_tracking_full();
     for my $client (@clients) {
       my $count = 65536 - $client->{least};
       wake($client, $client->{least} + ($client->{ports}[0] - $client->{least} + $step) % $count) if $step < $count;

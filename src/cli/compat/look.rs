@@ -118,9 +118,12 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
     );
     let mut looks = join_all(looks).await;
     let links = looks.iter_mut().filter_map(|(_, seen, _)| seen.as_mut().ok()?.replica.as_mut());
-    for link in links.filter(|link| application.server(&link.source_host, link.source_port).is_none()) {
+    for link in
+        links.filter(|link| application.server(&link.source_host, link.source_port).is_none())
+    {
         // A slave may know its master under another name. MHA compares the resolved addresses.
-        let addresses = crate::adapters::names::resolve(&link.source_host).await.unwrap_or_default();
+        let addresses =
+            crate::adapters::names::resolve(&link.source_host).await.unwrap_or_default();
         let is_known = |address: &String| application.server(address, link.source_port).is_some();
         if let Some(address) = addresses.iter().map(ToString::to_string).find(is_known) {
             link.source_host = address;

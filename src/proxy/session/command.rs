@@ -8,7 +8,7 @@ use super::{
     statements::Statement,
 };
 use crate::{
-    backend::Backend,
+    backend::{Backend, Found},
     fault::{Fault, Refusal},
     protocol::{
         FULL_FRAME, Reader, command,
@@ -79,8 +79,23 @@ impl Session<'_> {
         effects: &Effects,
     ) -> Result<(), Fault> {
         let kind = packet[0];
+        if effects.uses_insert_id && self.state.lacks_insert_id() {
+            // Only the server knows whether an insert has generated an id on the new connection.
+            let found =
+                Box::pin(self.prepare_way(command::QUERY, b"SELECT LAST_INSERT_ID() <> 0 LIMIT 1"))
+                    .await?;
+            if found.row == b"\x011" {
+                self.state.regain_insert_id();
+            }
+        }
         self.state.admit(effects)?;
         if names_statement {
+            // The client counts the types as sent, even if the statement cannot be prepared again.
+            self.statements
+                .get(id)
+                .filter(|_| kind == command::EXECUTE)
+                .into_iter()
+                .for_each(|it| it.complete(packet));
             // The server itself refuses an unknown statement, because no statement has the id zero.
             let server_id = match self.server_id(id).await {
                 Err(Fault::Answered(error)) if kind != command::LONG_DATA => {
@@ -90,11 +105,6 @@ impl Session<'_> {
                 other => other?,
             };
             packet.get_mut(1..5).ok_or(Fault::Malformed)?.copy_from_slice(&server_id.to_le_bytes());
-            self.statements
-                .get(id)
-                .filter(|_| kind == command::EXECUTE)
-                .into_iter()
-                .for_each(|it| it.complete(packet));
         }
         if Box::pin(self.translate_kill(packet, effects)).await? {
             return Ok(());
@@ -126,6 +136,7 @@ impl Session<'_> {
             self.statements.insert(Statement {
                 sql,
                 database,
+                parsing: self.state.parsing(),
                 effects,
                 parameters,
                 server_id: Some(server_id),
@@ -144,9 +155,13 @@ impl Session<'_> {
             }
             command::RESET_CONNECTION if !outcome.has_failed => {
                 self.statements.clear();
-                self.state = State::new(std::mem::take(&mut self.state.database));
+                self.state.reset();
                 // MySQL resets the character set to the server's default, and a new login would not.
                 Box::pin(self.track(&scan(b"SET NAMES", true).unreported)).await
+            }
+            // An error packet carries no changes, and the next statement must not be credited with those of a procedure.
+            _ if effects.calls && outcome.has_failed && !effects.changes_tracking => {
+                Box::pin(self.run_own(command::PING, &[], effects)).await.map(drop)
             }
             _ if effects.changes_tracking
                 || !effects.unreported.is_empty() && !outcome.has_failed =>
@@ -196,21 +211,36 @@ impl Session<'_> {
         Ok(())
     }
 
+    /// Runs a command of the proxy's own before a client's command. It may take long, so the route is checked again after it.
+    async fn prepare_way(&mut self, kind: u8, text: &[u8]) -> Result<Found, Fault> {
+        let found = self.run_own(kind, text, &Effects::default()).await?;
+        let route = self.shared.route(&mut self.routes);
+        matches!(self.standing(&route), Some(Standing::Serving | Standing::Leaving))
+            .then_some(found)
+            .ok_or(Fault::Replaced)
+    }
+
     /// A statement's id on the server connection. After a move, this prepares the statement again.
     async fn server_id(&mut self, id: Option<u32>) -> Result<u32, Fault> {
         let (sql, database) = match self.statements.get(id) {
             None => return Ok(0),
             Some(Statement { server_id: Some(id), .. }) => return Ok(*id),
+            Some(statement) if statement.parsing != self.state.parsing() => {
+                return Err(Refusal::Forgotten(
+                    "a statement that it had prepared under another sql_mode or character set",
+                )
+                .into());
+            }
             Some(statement) => (statement.sql.clone(), statement.database.clone()),
         };
-        let (present, none) = (self.state.database.clone(), Effects::default());
+        let present = self.state.database.clone();
         let is_elsewhere = !database.is_empty() && database != present;
         if is_elsewhere {
-            Box::pin(self.run_own(command::INIT_DB, &database, &none)).await?;
+            Box::pin(self.prepare_way(command::INIT_DB, &database)).await?;
         }
-        let prepared = Box::pin(self.run_own(command::PREPARE, &sql, &none)).await;
+        let prepared = Box::pin(self.prepare_way(command::PREPARE, &sql)).await;
         if is_elsewhere && !prepared.as_ref().is_err_and(Fault::is_outage) {
-            let back = Box::pin(self.run_own(command::INIT_DB, &present, &none)).await;
+            let back = Box::pin(self.prepare_way(command::INIT_DB, &present)).await;
             back.map_err(|_| Refusal::Forgotten("its default database"))?;
         }
         let server_id = prepared?.id;

@@ -83,7 +83,7 @@ impl Session<'_> {
         }
     }
 
-    fn standing(&self, route: &Route) -> Option<Standing> {
+    pub(super) fn standing(&self, route: &Route) -> Option<Standing> {
         self.backend.as_ref().map(|it| route.standing(self.port, &it.server))
     }
 
@@ -267,6 +267,16 @@ impl Session<'_> {
         }
         if self.state.is_captured() || self.state.unmovable().is_some() || self.is_busy() {
             return Ok(());
+        }
+        if let Some(sql) = self.state.size_query() {
+            match self.run_own(command::QUERY, &sql, &Effects::default()).await {
+                Ok(found) if found.row == b"\x010" => {}
+                Err(fault) if fault.is_outage() => return Err(fault),
+                Ok(_) | Err(_) => {
+                    self.state.unmovable = Some(Unmovable::Variable);
+                    return Ok(());
+                }
+            }
         }
         // After an EOF packet, only an OK packet brings the last changes.
         if self.backend.as_ref().is_some_and(Backend::has_eof) {

@@ -41,8 +41,12 @@ const NOT_COPYABLE: [&[u8]; 7] = [
     b"pseudo_thread_id",
 ];
 
-/// The longest SQL for the user variables of one session.
+/// The most bytes in the user variables of a movable session.
 const MOST_BYTES: usize = 1 << 20;
+
+/// The variables that decide how the server parses a statement.
+const PARSING: [&[u8]; 4] =
+    [b"sql_mode", b"character_set_client", b"character_set_connection", b"collation_connection"];
 
 #[derive(Default)]
 pub(super) struct State {
@@ -55,6 +59,10 @@ pub(super) struct State {
     named_locks: i32,
     has_table_locks: bool,
     has_characteristics: bool,
+    /// A savepoint that is set before the first statement of a transaction does not show in the status.
+    has_savepoint: bool,
+    /// `SET ROLE` outlasts a reset of the connection.
+    has_role: bool,
     /// Since the last capture, the session may have got a lock or a variable without the proxy's knowledge.
     may_hide_state: bool,
     has_called: bool,
@@ -79,6 +87,7 @@ struct Forgotten {
     previous: bool,
     insert_id: bool,
     procedure_variables: bool,
+    sequences: bool,
 }
 
 /// Whether the proxy copies this variable, and tells a client of its change.
@@ -89,6 +98,33 @@ pub(super) fn is_copied(name: &[u8]) -> bool {
 impl State {
     pub(super) fn new(database: Vec<u8>) -> Self {
         Self { database, ..Self::default() }
+    }
+
+    /// Notes a `COM_RESET_CONNECTION`.
+    pub(super) fn reset(&mut self) {
+        let (has_role, database) = (self.has_role, std::mem::take(&mut self.database));
+        *self = Self {
+            has_role,
+            unmovable: has_role.then_some(Unmovable::Role),
+            ..Self::new(database)
+        };
+    }
+
+    /// The settings under which a statement is prepared now.
+    pub(super) fn parsing(&self) -> Vec<u8> {
+        let value = |name: &&[u8]| {
+            self.variables.iter().find(|it| it.0 == **name).map_or(&b"?"[..], |it| &it.1)
+        };
+        PARSING.iter().map(value).collect::<Vec<_>>().join(&0)
+    }
+
+    /// Whether a crash has lost `LAST_INSERT_ID()`, and no later value is known.
+    pub(super) fn lacks_insert_id(&self) -> bool {
+        self.forgotten.insert_id
+    }
+
+    pub(super) fn regain_insert_id(&mut self) {
+        self.forgotten.insert_id = false;
     }
 
     pub(super) fn has_escapes(&self) -> bool {
@@ -102,7 +138,7 @@ impl State {
     pub(super) fn is_in_transaction(&self) -> bool {
         self.status & IN_TRANSACTION != 0
             || self.has_characteristics
-            || self.has_failed && self.status & AUTOCOMMIT == 0
+            || (self.has_failed || self.has_savepoint) && self.status & AUTOCOMMIT == 0
     }
 
     /// Whether only a new OK packet shows that the session has no transaction.
@@ -119,10 +155,13 @@ impl State {
 
     /// Checks a command before it is sent.
     pub(super) fn admit(&self, effects: &Effects) -> Result<(), Refusal> {
-        let reads_unknown = effects.works
-            && !effects.calls
-            && effects.user_variables.iter().any(|it| !self.knows(it));
+        let reads_unknown =
+            effects.read_variables.iter().any(|at| !self.knows(&effects.user_variables[*at]));
         let reasons = [
+            (
+                self.forgotten.sequences && effects.reads_sequence && !effects.advances_sequence,
+                "the last values of its sequences",
+            ),
             (
                 self.forgotten.previous && effects.reads_previous,
                 "the row count and the warnings of its last statement",
@@ -150,6 +189,9 @@ impl State {
         self.named_locks = self.named_locks.saturating_add(effects.locks.max(0));
         self.may_hide_state |= effects.takes_lock || effects.calls;
         self.has_called |= effects.calls;
+        self.has_role |= effects.unmovable == Some(Unmovable::Role);
+        self.has_savepoint |= effects.has_savepoint == Some(true);
+        self.forgotten.sequences &= !effects.advances_sequence;
         self.has_insert_id |= effects.uses_insert_id;
         self.tracks |= effects.changes_tracking;
         self.reads_previous |= effects.reads_previous;
@@ -173,6 +215,8 @@ impl State {
                 self.named_locks.saturating_add(effects.locks.min(0))
             };
             self.named_locks = left.max(0);
+            self.has_savepoint &= effects.has_savepoint != Some(false)
+                && self.status & (AUTOCOMMIT | IN_TRANSACTION) == 0;
         }
     }
 
@@ -180,8 +224,15 @@ impl State {
     pub(super) fn note(&mut self, ok: &OkPacket<'_>, effects: &Effects) {
         (self.status, self.has_failed, self.may_have_unreported) = (ok.status, false, ok.is_eof);
         self.expects_reader |= ok.warnings > 0;
-        if ok.insert_id != 0 {
-            (self.has_insert_id, self.forgotten.insert_id) = (true, false);
+        self.has_insert_id |= ok.insert_id != 0;
+        // A new character set brings its own collation.
+        for (change, _) in &ok.changes {
+            if let Change::Variable { name, .. } = change
+                && let Some(subject) = name.strip_prefix(b"character_set_")
+            {
+                self.variables
+                    .retain(|(known, _)| known.strip_prefix(b"collation_") != Some(subject));
+            }
         }
         let names_database = ok.changes.iter().any(|(it, _)| matches!(it, Change::Database(_)));
         let is_explained = !effects.calls
@@ -204,6 +255,19 @@ impl State {
                 Change::Variable { .. } | Change::Something | Change::Other => {}
             }
         }
+    }
+
+    /// The query whether the user variables are too large to copy; `None`: the session has none.
+    pub(super) fn size_query(&self) -> Option<Vec<u8>> {
+        let sizes: Vec<_> = self
+            .user_variables
+            .iter()
+            .map(|name| [b"COALESCE(LENGTH(", &name[..], b"), 0)"].concat())
+            .collect();
+        (!sizes.is_empty()).then(|| {
+            [b"SELECT ", &sizes.join(&b'+')[..], format!(" > {MOST_BYTES} LIMIT 1").as_bytes()]
+                .concat()
+        })
     }
 
     /// The query for the state that the server does not report. Only `RELEASE_ALL_LOCKS` shows an ordinary account the
@@ -242,9 +306,6 @@ impl State {
             };
             sql.extend([b", ", &name[..], b" = ", literal.as_bytes()].concat());
         }
-        if sql.len() > MOST_BYTES {
-            return Err(Malformed);
-        }
         (self.captured, self.may_hide_state, self.forgotten.previous) = (Some(sql), false, true);
         Ok(locks != "0")
     }
@@ -261,7 +322,7 @@ impl State {
             }
             None => {}
         }
-        self.forgotten.previous = true;
+        (self.forgotten.previous, self.forgotten.sequences) = (true, true);
         self.forgotten.insert_id |= self.captured.is_none() && self.has_insert_id;
         self.forgotten.procedure_variables |= self.has_called;
         Ok(())
@@ -272,7 +333,10 @@ impl State {
         let mut sql = TRACK.to_vec();
         // The new connection has the login's character set, in which the names of the user variables were written.
         sql.extend(self.captured.iter().flatten());
-        for (name, value) in &self.variables {
+        let mut variables: Vec<_> = self.variables.iter().collect();
+        // The server reports the variables of one statement in any order, and a character set would reset its collation.
+        variables.sort_by_key(|(name, _)| name.starts_with(b"collation_"));
+        for (name, value) in variables {
             let is_number = str::from_utf8(value).is_ok_and(|it| {
                 it.starts_with(|c: char| c.is_ascii_digit() || c == '-')
                     && it.parse::<f64>().is_ok()
@@ -341,12 +405,26 @@ mod tests {
     }
 
     #[test]
-    fn insert_id_that_a_crash_has_lost_gives_an_error_until_the_next_insert() {
+    fn insert_id_that_a_crash_has_lost_gives_an_error() {
         let (insert, read) = (b"\0\x01\x07\x02\0\0\0", scan(b"SELECT LAST_INSERT_ID()", true));
         let mut state = after(&[("INSERT INTO t VALUES ()", insert)]);
         state.detach().unwrap();
         assert!(state.admit(&read).is_err());
-        state.note(&OkPacket::parse(insert).unwrap(), &Effects::default());
+        state.regain_insert_id();
         assert!(state.admit(&read).is_ok());
+    }
+
+    #[test]
+    fn savepoint_before_the_first_statement_counts_as_a_transaction() {
+        let manual = &b"\0\0\0\0\0\0\0"[..];
+        assert!(after(&[("SAVEPOINT a", manual), ("ROLLBACK TO a", manual)]).is_in_transaction());
+        assert!(!after(&[("SAVEPOINT a", manual), ("ROLLBACK", manual)]).is_in_transaction());
+    }
+
+    #[test]
+    fn role_outlasts_a_reset() {
+        let mut state = after(&[("CREATE TEMPORARY TABLE t (a INT)", OK), ("SET ROLE NONE", OK)]);
+        state.reset();
+        assert_eq!(state.unmovable(), Some(Unmovable::Role));
     }
 }

@@ -15,6 +15,8 @@ pub(crate) struct Statement {
     pub(crate) sql: Vec<u8>,
     /// The default database at the time of the preparation.
     pub(crate) database: Vec<u8>,
+    /// `sql_mode` and the character sets of that time.
+    pub(crate) parsing: Vec<u8>,
     pub(crate) effects: Arc<Effects>,
     pub(crate) parameters: u16,
     /// The id on the present server connection.

@@ -17,9 +17,16 @@ use crate::cases::{
 fn slave_may_know_its_master_by_another_name_than_the_file() {
     let lab = names::lab();
     let [_, db2, _] = hosts(&lab);
-    db2.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'db1'; START REPLICA").unwrap();
+    db2.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'db1'; START REPLICA")
+        .unwrap();
     stand::wait("db2 to connect", || threads(&db2) == "ON ON");
-    expect(&lab, ("masterha_check_repl", &conf(&lab, "")), &[], 0, &["MySQL Replication Health is OK."]);
+    expect(
+        &lab,
+        ("masterha_check_repl", &conf(&lab, "")),
+        &[],
+        0,
+        &["MySQL Replication Health is OK."],
+    );
 }
 
 #[test]

@@ -13,15 +13,33 @@ const DIFFERENT: [&str; 0] = [];
 /// One line for each test, with its result.
 fn results(lab: &Lab, address: Ipv4Addr) -> BTreeSet<String> {
     let folder = drivers::install().unwrap();
-    let reset = ["test1", "test2"].map(|it| format!("DROP DATABASE IF EXISTS {it}; CREATE DATABASE {it};")).concat();
+    let reset = ["test1", "test2"]
+        .map(|it| format!("DROP DATABASE IF EXISTS {it}; CREATE DATABASE {it};"))
+        .concat();
     lab.host("db1").unwrap().sql(&format!("{reset} SET GLOBAL local_infile = ON")).unwrap();
     let database = |name| json!({"host": address, "user": ADMIN_USER, "password": ADMIN_PASSWORD, "database": name, "use_unicode": true, "local_infile": true});
-    fs::write(folder.join("pymysql-source/pymysql/tests/databases.json"), json!([database("test1"), database("test2")]).to_string()).unwrap();
-    let script = format!("cd {}/pymysql-source && ../python/bin/python -m pytest -p no:cacheprovider -q -rA --tb=short --show-capture=no pymysql", folder.display());
-    let output = lab.host("client").unwrap().run_within(Duration::from_secs(600), "sh", &["-c", &script], b"").unwrap();
+    fs::write(
+        folder.join("pymysql-source/pymysql/tests/databases.json"),
+        json!([database("test1"), database("test2")]).to_string(),
+    )
+    .unwrap();
+    let script = format!(
+        "cd {}/pymysql-source && ../python/bin/python -m pytest -p no:cacheprovider -q -rA --tb=short --show-capture=no pymysql",
+        folder.display()
+    );
+    let output = lab
+        .host("client")
+        .unwrap()
+        .run_within(Duration::from_secs(600), "sh", &["-c", &script], b"")
+        .unwrap();
     let output = String::from_utf8_lossy(&output.stdout);
-    println!("{}", output.lines().filter(|line| !line.starts_with("PASSED")).collect::<Vec<_>>().join("\n"));
-    let verdicts = output.lines().filter(|line| ["PASSED ", "FAILED ", "ERROR "].iter().any(|it| line.starts_with(it)));
+    println!(
+        "{}",
+        output.lines().filter(|line| !line.starts_with("PASSED")).collect::<Vec<_>>().join("\n")
+    );
+    let verdicts = output
+        .lines()
+        .filter(|line| ["PASSED ", "FAILED ", "ERROR "].iter().any(|it| line.starts_with(it)));
     verdicts.map(|line| line.split(" - ").next().unwrap().to_owned()).collect()
 }
 
@@ -31,8 +49,10 @@ fn pymysqls_own_tests_give_the_same_results_through_the_proxy() {
     let lab = stand::lab_with_error_log();
     let group = stand::group(&lab, &["automatic = false"]);
     let _proxy = group.proxy(&[]).unwrap();
-    let (direct, proxied) = (results(&lab, lab.host("db1").unwrap().ip()), results(&lab, proxy::WRITER));
+    let (direct, proxied) =
+        (results(&lab, lab.host("db1").unwrap().ip()), results(&lab, proxy::WRITER));
     assert!(direct.iter().filter(|it| it.starts_with("PASSED")).count() > 100, "{direct:?}");
-    let different: Vec<&str> = direct.difference(&proxied).map(|it| it.rsplit("::").next().unwrap()).collect();
+    let different: Vec<&str> =
+        direct.difference(&proxied).map(|it| it.rsplit("::").next().unwrap()).collect();
     assert_eq!(different, DIFFERENT);
 }

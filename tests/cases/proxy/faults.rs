@@ -1,6 +1,6 @@
 //! Sessions when a server, the managers or the proxy fail.
 
-use std::{fs, thread};
+use std::thread;
 
 use conclave_lab::{Group, Host, Lab, Signal, haproxy};
 
@@ -15,19 +15,29 @@ fn fail_over(lab: &Lab, group: &Group<'_>, old: &str, fault: impl Fn(&Host)) -> 
     let mut idle = session(lab, &["SET time_zone = '+02:00'"]);
     let mut unknown = ["SET @a = 1", "BEGIN"].map(|sql| session(lab, &[sql]));
     let mut inserted = session(lab, &["INSERT INTO serial VALUES ()"]);
+    let mut inserts_again = session(lab, &["INSERT INTO serial VALUES ()"]);
     let mut busy = session(lab, &[]);
     thread::scope(|scope| {
         let busy = scope.spawn(|| error(&mut busy, "INSERT INTO t (id) SELECT SLEEP(600)"));
         await_sleepers(lab, old, 1);
         fault(&lab.host(old).unwrap());
-        assert_ne!(server(&mut session(lab, &[])), old, "a new connection waits for the new primary");
+        assert_ne!(
+            server(&mut session(lab, &[])),
+            old,
+            "a new connection waits for the new primary"
+        );
         let said = busy.join().unwrap();
         assert!(said.contains("may or may not have been committed"), "{said}");
     });
     let new = stand::new_primary(group, old);
-    assert_eq!((server(&mut idle), value(&mut idle, "SELECT @@time_zone")), (new.clone(), "+02:00".into()));
+    assert_eq!(
+        (server(&mut idle), value(&mut idle, "SELECT @@time_zone")),
+        (new.clone(), "+02:00".into())
+    );
     unknown.iter_mut().for_each(|it| drop(error(it, "DO 1")));
     assert!(error(&mut inserted, "SELECT LAST_INSERT_ID()").contains("its LAST_INSERT_ID()"));
+    inserts_again.sql(SOON, "INSERT INTO serial VALUES ()").unwrap();
+    assert_eq!(value(&mut inserts_again, "SELECT LAST_INSERT_ID() = MAX(id) FROM serial"), "1");
     await_sleepers(lab, &new, 0);
     new
 }
@@ -58,11 +68,14 @@ fn idle_sessions_outlive_a_crash_and_a_lost_host_and_busy_ones_get_an_error() {
 }
 
 #[test]
-fn proxy_without_managers_follows_cut_off_and_a_paused_one_delays_a_switchover_only_by_its_deadline() {
+fn proxy_without_managers_follows_cut_off_and_a_paused_one_delays_a_switchover_only_by_its_deadline()
+ {
     let lab = stand::lab();
     let mut group = stand::group(&lab, &[]);
     let mut proxy = group.proxy(&["--wait", "2"]).unwrap();
-    let cut = |group: &Group<'_>| group.names().iter().for_each(|name| lab.split("client", name).unwrap());
+    let cut = |group: &Group<'_>| {
+        group.names().iter().for_each(|name| lab.split("client", name).unwrap())
+    };
     let (mut refused, mut patient) = (session(&lab, &[]), session(&lab, &[]));
     cut(&group);
     await_metric(&lab, "healthy 0");
@@ -87,13 +100,14 @@ fn proxy_without_managers_follows_cut_off_and_a_paused_one_delays_a_switchover_o
     }
     group.wait_healthy(SOON).unwrap();
     cut(&group);
-    let failures = || fs::read_to_string(group.log("proxy")).unwrap().matches("no answer within").count();
-    let before = failures();
-    stand::wait("the proxy to give up two calls to each manager", || failures() >= before + 3);
+    // The statement outlasts `cut_off_ms`.
+    patient.sql(SOON, "DO SLEEP(5)").unwrap();
     assert_eq!((server(&mut patient), get(&lab, "health")), ("db2".into(), "ok\n".into()));
     lab.heal().unwrap();
 
-    group.wait_cluster("a proxy that reports", SOON, |it| it["proxies"][0]["silent_s"].is_null()).unwrap();
+    group
+        .wait_cluster("a proxy that reports", SOON, |it| it["proxies"][0]["silent_s"].is_null())
+        .unwrap();
     patient.sql(SOON, "BEGIN").unwrap();
     proxy.signal(Signal::SIGTERM).unwrap();
     patient.sql(SOON, "INSERT INTO t (id) VALUES (1); COMMIT").unwrap();

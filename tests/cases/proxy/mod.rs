@@ -39,7 +39,14 @@ fn error(session: &mut Application, sql: &str) -> String {
 
 fn get(lab: &Lab, path: &str) -> String {
     let url = format!("http://{}/{path}", proxy::HTTP);
-    String::from_utf8(lab.host("client").unwrap().run("curl", &["-s", "--noproxy", "*", &url], b"").unwrap().stdout).unwrap()
+    String::from_utf8(
+        lab.host("client")
+            .unwrap()
+            .run("curl", &["-s", "--noproxy", "*", &url], b"")
+            .unwrap()
+            .stdout,
+    )
+    .unwrap()
 }
 
 fn await_metric(lab: &Lab, line: &str) {
@@ -49,5 +56,7 @@ fn await_metric(lab: &Lab, line: &str) {
 /// Waits until the server runs a `SLEEP` in so many sessions.
 fn await_sleepers(lab: &Lab, server: &str, count: usize) {
     let ask = "SELECT COUNT(*) FROM information_schema.processlist WHERE STATE = 'User sleep'";
-    stand::wait("the statements to run", || lab.host(server).unwrap().sql_value(ask).unwrap() == count.to_string());
+    stand::wait("the statements to run", || {
+        lab.host(server).unwrap().sql_value(ask).unwrap() == count.to_string()
+    });
 }

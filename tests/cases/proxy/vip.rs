@@ -18,11 +18,15 @@ fn clients_are_woken(lab: &Lab, group: &Group<'_>, vip: IpAddr) {
     old.sql(SOON, "DO SLEEP(5)").unwrap();
     thread::scope(|scope| {
         // The second connection opens too late for any list.
-        let waiting = [old, connect()].map(|mut session| scope.spawn(move || error(&mut session, "DO SLEEP(600)")));
+        let waiting = [old, connect()]
+            .map(|mut session| scope.spawn(move || error(&mut session, "DO SLEEP(600)")));
         await_sleepers(lab, "db1", 2);
         // A client whose request is acknowledged sends nothing more.
         stand::wait("the requests to be acknowledged", || {
-            let sockets = String::from_utf8(client.run("ss", &["-Htn", "dport", "=", "3306"], b"").unwrap().stdout).unwrap();
+            let sockets = String::from_utf8(
+                client.run("ss", &["-Htn", "dport", "=", "3306"], b"").unwrap().stdout,
+            )
+            .unwrap();
             sockets.lines().all(|line| line.split_whitespace().nth(2) == Some("0"))
         });
         db1.power_off().unwrap();
@@ -48,7 +52,9 @@ fn new_holder_of_an_ipv6_vip_resets_connections_and_status_names_a_host_without_
     let group = ipv6::group(&lab, "quorum");
     group.wait_healthy(SOON).unwrap();
     let db3 = lab.host("db3").unwrap();
-    assert!(db3.run("mount", &["--bind", "/bin/false", "/usr/bin/perl"], b"").unwrap().status.success());
+    assert!(
+        db3.run("mount", &["--bind", "/bin/false", "/usr/bin/perl"], b"").unwrap().status.success()
+    );
     let problems = stand::wait_problem(&group, "problem.not_ready")["problems"].to_string();
     assert!(problems.contains("lacks perl"), "{problems}");
     db3.run("umount", &["/usr/bin/perl"], b"").unwrap();

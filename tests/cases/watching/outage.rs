@@ -36,6 +36,7 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
         status.lines().take(2).collect::<Vec<_>>().join("\n")
     };
     let alarms = || browser.evaluate("document.querySelectorAll('main .note.critical').length");
+    lab.host("db1").unwrap().sql("INSERT INTO app.t (id) VALUES (1)").unwrap();
     browser.press("app1");
     browser.wait_text("version ");
     browser.wait_text("position ");

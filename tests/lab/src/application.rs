@@ -67,9 +67,17 @@ impl Application {
     ///
     /// # Errors
     /// As [`Application::sql`].
-    pub fn with<T>(&mut self, limit: Duration, call: impl AsyncFnOnce(&mut Conn) -> mysql_async::Result<T>) -> Result<T> {
+    pub fn with<T>(
+        &mut self,
+        limit: Duration,
+        call: impl AsyncFnOnce(&mut Conn) -> mysql_async::Result<T>,
+    ) -> Result<T> {
         let Application { runtime, conn, address } = self;
-        answer(runtime.block_on(async { timeout(limit, call(conn)).await }), *address, "a call of the driver")
+        answer(
+            runtime.block_on(async { timeout(limit, call(conn)).await }),
+            *address,
+            "a call of the driver",
+        )
     }
 }
 

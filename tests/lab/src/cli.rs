@@ -241,7 +241,8 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
             let mut spec = WriterSpec { interval, connections, ..WriterSpec::default() };
             if proxy {
                 let patience = Duration::from_secs(10);
-                (spec.address, spec.op_deadline, spec.connect_deadline) = (conclave_lab::proxy::WRITER, patience, patience);
+                (spec.address, spec.op_deadline, spec.connect_deadline) =
+                    (conclave_lab::proxy::WRITER, patience, patience);
             }
             let (length, every) = (Duration::from_secs(seconds), Duration::from_millis(show_ms));
             return write(&lab()?, &spec, length, every);

@@ -21,7 +21,10 @@ use crate::lab::Lab;
 /// A registry cannot be reached.
 pub fn install() -> Result<PathBuf> {
     let folder = Install::default_cache().join("drivers");
-    run("install the drivers", Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/drivers/install.sh")).arg(&folder))?;
+    run(
+        "install the drivers",
+        Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/drivers/install.sh")).arg(&folder),
+    )?;
     Ok(folder)
 }
 
@@ -56,16 +59,25 @@ impl Drivers {
     /// The drivers cannot be installed or started.
     pub fn start(lab: &Lab, address: Ipv4Addr, pause_ms: u64, sleeps: &[&str]) -> Result<Self> {
         let folder = install()?.display().to_string();
-        let jars = ["HikariCP", "mariadb-java-client", "slf4j-api", "slf4j-nop"].map(|it| format!(":/usr/share/java/{it}.jar")).concat();
+        let jars = ["HikariCP", "mariadb-java-client", "slf4j-api", "slf4j-nop"]
+            .map(|it| format!(":/usr/share/java/{it}.jar"))
+            .concat();
         let programs = [
             ("PyMySQL", format!("{folder}/python/bin/python {folder}/client.py")),
             ("mysql2", format!("node {folder}/client.js")),
             ("Go", format!("{folder}/client-go")),
-            ("HikariCP", format!("java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp {folder}{jars} Client")),
+            (
+                "HikariCP",
+                format!("java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp {folder}{jars} Client"),
+            ),
         ];
         let start = |(name, program): (&'static str, String)| {
             let log = lab.root().join(format!("{name}-{address}-{}.log", now_ms()));
-            let script = format!("exec {program} {address} {pause_ms} {} 2>{}.errors", sleeps.join(" "), log.display());
+            let script = format!(
+                "exec {program} {address} {pause_ms} {} 2>{}.errors",
+                sleeps.join(" "),
+                log.display()
+            );
             Ok((name, log.clone(), lab.host("client")?.spawn("sh", &["-c", &script], &[], &log)?))
         };
         programs.into_iter().map(start).collect::<Result<_>>().map(Self)
@@ -82,8 +94,15 @@ impl Drivers {
             out.extend(text.split_inclusive('\n').filter_map(|line| {
                 let mut words = line.strip_suffix('\n')?.splitn(5, ' ');
                 let mut number = || words.next()?.parse::<u64>().ok();
-                let (worker, row, began_ms, ended_ms) = (number()? as usize, number()?, number()?, number()?);
-                Some(Transaction { worker: (*name, worker), row, began_ms, ended_ms, error: words.next()?.to_owned() })
+                let (worker, row, began_ms, ended_ms) =
+                    (number()? as usize, number()?, number()?, number()?);
+                Some(Transaction {
+                    worker: (*name, worker),
+                    row,
+                    began_ms,
+                    ended_ms,
+                    error: words.next()?.to_owned(),
+                })
             }));
         }
         Ok(out)

@@ -42,8 +42,16 @@ impl<'a> Sysbench<'a> {
     ///
     /// # Errors
     /// sysbench fails.
-    pub fn measure_read_write(&self, address: std::net::Ipv4Addr, threads: u32, length: Duration) -> Result<f64> {
-        let command = self.command.replace("write_only", "read_write").replace(&WRITER_VIP.to_string(), &address.to_string());
+    pub fn measure_read_write(
+        &self,
+        address: std::net::Ipv4Addr,
+        threads: u32,
+        length: Duration,
+    ) -> Result<f64> {
+        let command = self
+            .command
+            .replace("write_only", "read_write")
+            .replace(&WRITER_VIP.to_string(), &address.to_string());
         Self { lab: self.lab, command }.measure(threads, length)
     }
 
