@@ -41,6 +41,7 @@ pub(crate) struct Backend {
     pub(crate) wire: Wire,
     pub(crate) server: Listed,
     pub(crate) id: u32,
+    pub(crate) is_mariadb: bool,
     capabilities: u32,
     /// The server's OK packet for the login.
     pub(crate) welcome: Vec<u8>,
@@ -188,6 +189,7 @@ impl Backend {
                         wire,
                         server: server.clone(),
                         id: greeting.id,
+                        is_mariadb: greeting.version.windows(7).any(|it| it == b"MariaDB"),
                         capabilities,
                         welcome: packet,
                     });

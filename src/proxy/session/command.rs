@@ -159,7 +159,14 @@ impl Session<'_> {
                 // MySQL resets the character set to the server's default, and a new login would not.
                 Box::pin(self.track(&scan(b"SET NAMES", true).unreported)).await
             }
-            // An error packet carries no changes, and the next statement must not be credited with those of a procedure.
+            // An error packet carries no changes. MySQL reports those of a procedure in its next OK packet, and MariaDB does not.
+            _ if effects.calls
+                && outcome.has_failed
+                && self.backend.as_ref().is_none_or(|it| it.is_mariadb) =>
+            {
+                self.state.unmovable.get_or_insert(Unmovable::UnknownState);
+                Ok(())
+            }
             _ if effects.calls && outcome.has_failed && !effects.changes_tracking => {
                 Box::pin(self.run_own(command::PING, &[], effects)).await.map(drop)
             }

@@ -206,8 +206,7 @@ impl Session<'_> {
                 return Err(Fault::ReadOnly);
             }
             let sql = state.restoration();
-            match backend.run(command::QUERY, &sql, |ok| state.note(ok, &Effects::default())).await
-            {
+            match backend.run(command::QUERY, &sql, |ok| state.note_restoration(ok)).await {
                 // The server has no session tracking, or the password has expired.
                 Err(fault @ Fault::Answered(_)) if !is_move && !fault.is_outage() => {
                     state.unmovable = Some(Unmovable::UnknownState)

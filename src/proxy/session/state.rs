@@ -257,6 +257,13 @@ impl State {
         }
     }
 
+    /// Notes the reply to [`Self::restoration`]. The variables stay as they are, because MariaDB reports another selection of them.
+    pub(super) fn note_restoration(&mut self, ok: &OkPacket<'_>) {
+        let variables = std::mem::take(&mut self.variables);
+        self.note(ok, &Effects::default());
+        self.variables = variables;
+    }
+
     /// The query whether the user variables are too large to copy; `None`: the session has none.
     pub(super) fn size_query(&self) -> Option<Vec<u8>> {
         let sizes: Vec<_> = self

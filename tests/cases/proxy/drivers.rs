@@ -7,9 +7,6 @@ use serde_json::json;
 
 use crate::cases::stand;
 
-/// The tests whose results differ through the proxy. docs/operating/proxy.md gives the reasons.
-const DIFFERENT: [&str; 0] = [];
-
 /// One line for each test, with its result.
 fn results(lab: &Lab, address: Ipv4Addr) -> BTreeSet<String> {
     let folder = drivers::install().unwrap();
@@ -17,7 +14,7 @@ fn results(lab: &Lab, address: Ipv4Addr) -> BTreeSet<String> {
         .map(|it| format!("DROP DATABASE IF EXISTS {it}; CREATE DATABASE {it};"))
         .concat();
     lab.host("db1").unwrap().sql(&format!("{reset} SET GLOBAL local_infile = ON")).unwrap();
-    let database = |name| json!({"host": address, "user": ADMIN_USER, "password": ADMIN_PASSWORD, "database": name, "use_unicode": true, "local_infile": true});
+    let database = |name| json!({"host": address, "user": ADMIN_USER, "passwd": ADMIN_PASSWORD, "db": name, "use_unicode": true, "local_infile": true});
     fs::write(
         folder.join("pymysql-source/pymysql/tests/databases.json"),
         json!([database("test1"), database("test2")]).to_string(),
@@ -52,7 +49,5 @@ fn pymysqls_own_tests_give_the_same_results_through_the_proxy() {
     let (direct, proxied) =
         (results(&lab, lab.host("db1").unwrap().ip()), results(&lab, proxy::WRITER));
     assert!(direct.iter().filter(|it| it.starts_with("PASSED")).count() > 100, "{direct:?}");
-    let different: Vec<&str> =
-        direct.difference(&proxied).map(|it| it.rsplit("::").next().unwrap()).collect();
-    assert_eq!(different, DIFFERENT);
+    assert_eq!(direct.symmetric_difference(&proxied).collect::<Vec<_>>(), [""; 0]);
 }

@@ -21,7 +21,7 @@ fn prepared(session: &mut Application) -> Option<(String, u64)> {
 
 fn switchover_moves_sessions(lab: &Lab) {
     let group = stand::group(lab, &["proxy_hold_ms = 60000"]);
-    let _proxy = group.proxy(&[]).unwrap();
+    let _proxy = group.proxy(&["--wait", "60"]).unwrap();
     let db1 = lab.host("db1").unwrap();
     db1.sql("CREATE TABLE app.serial (id SERIAL) AUTO_INCREMENT = 41; CREATE FUNCTION app.locker() RETURNS INT NO SQL RETURN GET_LOCK('b', 0)").unwrap();
     let mut rich = session(
@@ -71,7 +71,7 @@ fn switchover_moves_sessions(lab: &Lab) {
         )
     };
     thread::scope(|scope| {
-        let undone = scope.spawn(|| switch("3s"));
+        let undone = scope.spawn(|| switch("12s"));
         await_metric(lab, "takes_writes 0");
         assert_eq!(server(&mut unlocked), "db1");
         assert!(!undone.join().unwrap().status.success());

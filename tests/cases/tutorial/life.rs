@@ -96,9 +96,10 @@ impl Life {
 
     fn maintenance(&self) {
         self.now(Truth::Writable, "a drain and a pause that expire");
-        let drained = self.site.manual("conclave drain app1 db3 --for 5s");
+        let drained = self.site.manual("conclave drain app1 db3 --for 10s");
         assert!(drained.contains("no automatic failover while db3 is drained"), "{drained}");
-        assert!(self.site.first_lines().contains("MAINTENANCE"), "{}", self.site.status());
+        let status = self.site.status();
+        assert!(status.lines().next().unwrap().contains("MAINTENANCE"), "{status}");
         self.site.await_protection();
         self.site.manual("conclave pause app1 --for 2s --reason test");
         self.site.await_protection();

@@ -13,10 +13,11 @@ if [ ! -e installed ]; then
     DEBIAN_FRONTEND=noninteractive apt-get install --quiet --yes --no-install-recommends "${needs[@]}"
     python3 -m venv python
     python/bin/pip install --quiet 'PyMySQL[rsa]==1.1.2' pytest
-    # PyMySQL's own tests are only in its source archive.
-    python/bin/pip download --quiet --no-deps --no-binary PyMySQL PyMySQL==1.1.2
+    # 0.9.3 is a release whose source archive has PyMySQL's own tests. Python's unittest replaces their unittest2.
+    python/bin/pip download --quiet --no-deps --no-binary PyMySQL PyMySQL==0.9.3
     mkdir -p pymysql-source
-    tar -xf ./[Pp]y[Mm]y[Ss][Qq][Ll]-*.tar.gz -C pymysql-source --strip-components 1
+    tar -xf PyMySQL-0.9.3.tar.gz -C pymysql-source --strip-components 1
+    echo 'from unittest import *' >pymysql-source/unittest2.py
     npm install --silent --prefix . mysql2@3
     touch installed
 fi

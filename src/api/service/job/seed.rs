@@ -1,7 +1,7 @@
 //! `conclave server add` with `mariadb-backup` or with the user's hook.
 
 use conclave_core::{
-    model::{Copier, GtidSet, ServerDefinition, ServerFacts, ServerName, not_cloned},
+    model::{Copier, GtidSet, ServerDefinition, ServerFacts, ServerName, Setting, not_cloned},
     newcomer,
     ports::{Adjustment, Clock, Hooks, Mysql, Place, Remote, RemoteCommand, Session, SqlAction},
     step::copy,
@@ -44,6 +44,7 @@ impl<D: Desk> Job<D> {
                     .hosts()
                     .ok_or_else(|| "this manager runs no hooks".to_owned())?
                     .1;
+                self.install_plugins(new, donor).await?;
                 return Ok(hooks.rebuild(name, (donor, new), self.token(), long).await?);
             }
             self.remote()?.back_up((donor, new), self.token(), long).await?;
@@ -102,6 +103,18 @@ impl<D: Desk> Job<D> {
             format!("{} lacks log_slave_updates; name the primary with --donor", donor.server.name)
         }));
         refuse(reasons).map(|()| (copier, theirs.executed))
+    }
+
+    /// A hook that loads a dump does not restart mysqld, so the server would not load the donor's semi-sync plugins.
+    async fn install_plugins(&self, new: &Place, donor: &Place) -> Ended {
+        let (mysql, setting) = (self.mysql()?, Setting::Plugins);
+        let mut session = mysql.attend(new, deadline()).await?;
+        if setting.is_met(&mysql.look(donor, deadline()).await?)
+            && !setting.is_met(&session.look(deadline()).await?)
+        {
+            session.act(&SqlAction::Persist { setting }, deadline()).await?;
+        }
+        Ok(())
     }
 
     async fn swap(&self, new: &Place) -> Ended {
