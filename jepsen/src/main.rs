@@ -63,7 +63,7 @@ struct Chosen {
     /// What goes wrong
     #[arg(long, value_enum, default_value = "mix")]
     nemesis: Nemesis,
-    /// A mode, followed by any of +mariadb, +production and +heal
+    /// A mode, followed by any of +mariadb, +production, +heal and +proxy
     #[arg(long, default_value = "quorum")]
     variant: Variant,
     /// Connections that insert through the writer VIP, each up to 50 times a second
