@@ -122,16 +122,16 @@ coded! {
         Repoint = "repoint",
         /// All changes are reverted.
         Undo = "undo",
+        /// The attempt ended with a new primary.
+        Finished = "finished",
+        /// The attempt ended without a new primary.
+        Undone = "undone",
         /// The new primary is writable, and its commits wait for ackers that are behind.
         AwaitsAckers = "awaits_ackers",
         /// The ackers have caught up.
         Acknowledged = "acknowledged",
         /// The attempt was ended after the point of no return.
         Abandoned = "abandoned",
-        /// The attempt ended with a new primary.
-        Finished = "finished",
-        /// The attempt ended without a new primary.
-        Undone = "undone",
     }
 }
 
@@ -200,14 +200,8 @@ coded! {
     Reason {
         /// The last-failover interval has not ended.
         LastFailoverInterval = "gate.last_failover_interval",
-        /// Too few ackers are connected, so commits hang.
-        LastAckerLost = "problem.last_acker_lost",
         /// The leader has just stalled.
         LeaderStalled = "gate.leader_stalled",
-        /// No replica can be promoted.
-        NoCandidate = "gate.no_candidate",
-        /// A new primary would have too few ackers.
-        TooFewAckers = "gate.too_few_ackers",
         /// Too few managers would be left.
         NoMajority = "gate.no_majority",
         /// An operator must start each failover.
@@ -234,6 +228,14 @@ coded! {
         ServerUnreachable = "problem.server_unreachable",
         /// More than one server is writable.
         TwoWritable = "problem.two_writable",
+        /// Too few ackers are connected, so commits hang.
+        LastAckerLost = "problem.last_acker_lost",
+        /// No replica can be promoted.
+        NoCandidate = "gate.no_candidate",
+        /// A new primary would have too few ackers.
+        TooFewAckers = "gate.too_few_ackers",
+        /// A server lacks a setting that the mode needs.
+        Requirement = "gate.requirement",
     }
 }
 

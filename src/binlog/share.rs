@@ -68,7 +68,7 @@ pub fn shares(selection: &Selection) -> Vec<Share> {
 
 /// The same for a relay log: before each file's part it is said of which file it is, as a receiver would.
 /// Servers number their transactions anew with each file, and appliers that work in parallel take that for
-/// an error unless they are told (error 1755 [ran], MySQL 8.0 and 8.4). And without GTIDs they have to know
+/// an error unless they are told (error 1755, measured on MySQL 8.0 and 8.4). And without GTIDs they have to know
 /// where they are.
 pub fn relay_shares(selection: &Selection, chain: &Chain) -> Vec<Share> {
     let mut out = Vec::new();
@@ -96,7 +96,7 @@ impl Share {
     }
 
     /// The beginning of a channel's first relay log on MySQL with GTIDs. Unless `relay_log_recovery` is on, the server
-    /// reads it for what was received, and refuses one that does not say what came before (error 1866 [ran]).
+    /// reads it for what was received, and refuses one that does not say what came before (error 1866, measured).
     #[must_use]
     pub fn first_of_channel(mut self) -> Self {
         self.head.extend(self.format.no_previous_gtids());
@@ -106,7 +106,7 @@ impl Share {
     /// Bytes of the head and the first transaction, if that is short and has a GTID of MySQL's; else zero.
     ///
     /// For what was received the server reads only from the newest relay log on that holds a GTID, and takes seconds for
-    /// a long one [ran]. These bytes make a short one to stand behind it, whose transaction is passed over as executed.
+    /// a long one (measured). These bytes make a short one to stand behind it, whose transaction is passed over as executed.
     ///
     /// # Errors
     /// The file cannot be read.

@@ -11,6 +11,7 @@ use super::{
 use crate::{
     api::{
         document::HardenDocument,
+        kind::Reason,
         pb::{Document, HardenRequest, JobKind, admin_client::AdminClient},
         text::safe,
     },
@@ -96,6 +97,9 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     }
     if args.apply {
         (answer, found) = settled(reach, &args, true).await?;
+        if found.is_all_there() {
+            await_probes(reach, &args.cluster).await?;
+        }
     }
     match args.output {
         Output::Json => print_json(&answer),
@@ -139,6 +143,20 @@ async fn settled(
         "the changes did not finish in time; `conclave status {}` shows their progress",
         args.cluster
     )))
+}
+
+/// Waits until every manager has seen the new settings. The primary also counts a restarted receiver twice for a moment.
+async fn await_probes(reach: &Reach, cluster: &str) -> Result<(), Failure> {
+    let managers = reach.managers()?;
+    for _ in 0..ROUNDS / 10 {
+        let status = super::server::status(&managers, cluster).await?;
+        if !status.forecasts.iter().flat_map(|it| &it.refusals).any(|it| it.is(Reason::Requirement))
+        {
+            break;
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(())
 }
 
 /// Something applicable is left on a server whose last step has not failed for good.

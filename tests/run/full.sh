@@ -41,14 +41,33 @@ play_openapi() {
     as_root unshare --net tests/run/openapi.sh "$target/debug/conclave" "$target/schemathesis/bin/schemathesis"
 }
 
-# The public Rust API may grow only as docs/reference/compatibility.md announces. Cargo.toml lists the lints that allow that.
+# describe_api SOURCE FOLDER: writes rustdoc's JSON for each public crate. cargo-semver-checks itself would ignore Cargo.lock.
+describe_api() {
+    env -u RUSTC_WORKSPACE_WRAPPER RUSTDOC="$PWD/tests/run/rustdoc-json.sh" cargo doc --quiet --locked --no-deps --lib \
+        --manifest-path "$1/Cargo.toml" --target-dir "$target/api" -p conclave -p conclave-core -p conclave-raft -p conclave-binlog \
+        && mkdir -p "$2" && mv "$target"/api/doc/*.json "$2"
+}
+
+# The public Rust API may grow only as docs/reference/compatibility.md announces.
 check_public_api() {
-    local tools=$target/api-tools package
+    local tools=$target/api-tools old=$target/released/${released[-1]}/source crate status
+    local announced='constructible_struct_adds_field|enum_struct_variant_field_added|enum_variant_added'
+    # These enums have variants with fields, so Rust allows no cast to a number, and the order of their variants is not visible.
+    local with_fields='Command|SqlAction|RemoteCommand|Refusal|Problem|StepKind'
     [ -x "$tools/bin/cargo-semver-checks" ] || env -u RUSTC_WORKSPACE_WRAPPER \
         cargo install --quiet --locked --root "$tools" cargo-semver-checks@0.47.0 || return 1
-    for package in conclave conclave-core conclave-raft conclave-binlog; do
-        env -u RUSTC_WORKSPACE_WRAPPER PATH="$tools/bin:$PATH" cargo semver-checks --package "$package" \
-            --baseline-rev "${released[-1]}" --release-type minor --default-features || return 1
+    mkdir -p "$old" && git archive "${released[-1]}" | tar -x -C "$old" || return 1
+    describe_api "$old" "$work/api-old" && describe_api . "$work/api-new" || return 1
+    for crate in conclave conclave_core conclave_raft conclave_binlog; do
+        status=0
+        "$tools/bin/cargo-semver-checks" semver-checks --release-type minor --baseline-rustdoc "$work/api-old/$crate.json" \
+            --current-rustdoc "$work/api-new/$crate.json" >"$work/api" || status=$?
+        cat "$work/api"
+        [ "$status" = 0 ] || grep -q '^--- failure' "$work/api" || return 1
+        if grep -E '^--- failure|^ +variant [^ ]+ [0-9]+ -> ' "$work/api" \
+            | grep -vE "failure ($announced|enum_no_repr_variant_discriminant_changed):| variant ($with_fields)::"; then
+            return 1
+        fi
     done
 }
 

@@ -1,5 +1,5 @@
 //! The lab with its managers and clients: who is there, and how time passes. What may be done to
-//! it is in [`deed`], what it has on record in [`look`].
+//! it is in `deed`, what it has on record in `look`.
 
 mod deed;
 mod look;

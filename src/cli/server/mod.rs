@@ -465,7 +465,7 @@ async fn await_replication(managers: &Managers, args: &Args) -> Done {
     }
 }
 
-async fn status(managers: &Managers, cluster: &str) -> Result<ClusterDocument, Failure> {
+pub(super) async fn status(managers: &Managers, cluster: &str) -> Result<ClusterDocument, Failure> {
     let ask = || StatusRequest { caller: caller(), cluster: cluster.into() };
     let mut all: StatusDocument =
         read(&managers.ask(|mut there| async move { there.status(ask()).await }).await?)?;

@@ -77,7 +77,7 @@ impl Install {
 
     /// Installs what is missing: Debian packages, MySQL, the template. Nothing to do takes
     /// milliseconds. Several processes may call it at once. `CONCLAVE_LAB_MYSQL` names another
-    /// release than the newest one (see [`Release`]).
+    /// release than the newest one (see `Release`).
     ///
     /// # Errors
     /// Not root, no network to the Debian mirror, a full disk; an unknown release, or nothing that
