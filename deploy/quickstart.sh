@@ -221,6 +221,7 @@ relay_page() {
 # Starts a client with these options, and shows its output.
 start_client() {
     log=$dir/client.log before=$(primary)
+    : >"$log"
     "$bin/conclave-lab" --name "$name" write --seconds 90 --every-ms $writes_ms --show-ms 300 "$@" >"$log" &
     writer=$!
     tail -n +1 -f --pid=$writer "$log" | sed -u 's/^ */client |  /' &

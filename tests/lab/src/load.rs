@@ -200,7 +200,7 @@ impl Client {
         }
     }
 
-    async fn insert(&mut self, conn: &mut Conn, server_id: u32) -> Op {
+    async fn insert(&mut self, conn: &mut Conn, mut server_id: u32) -> Op {
         let id = self.next_id;
         self.next_id += u64::from(self.args.connections);
         let table = self.args.table.name();
@@ -209,6 +209,13 @@ impl Client {
         let invoked_us = now_us();
         let answer = match self.args.mixed {
             true => timeout(limit, mixed(conn, table, &self.rows, &statement)).await,
+            // The proxy moves a connection between two commands, so the command itself must name its server.
+            false if self.args.address == crate::proxy::WRITER => {
+                let both = conn.query_first(format!("SELECT @@server_id; {statement}"));
+                timeout(limit, both)
+                    .await
+                    .map(|it| it.map(|found| server_id = found.unwrap_or_default()))
+            }
             false => timeout(limit, conn.query_drop(statement)).await,
         };
         let completed_us = now_us();

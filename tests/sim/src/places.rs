@@ -51,7 +51,7 @@ pub struct Track {
     pub has_half: bool,
     /// All that is before it is executed.
     pub applied_to: LogPoint,
-    /// What is told of that: with several workers it lags behind, and after a crash, too [ran].
+    /// What is told of that: with several workers it lags behind, and after a crash, too (measured).
     pub shown: LogPoint,
     /// Received and not executed.
     pub queue: VecDeque<LogEvent>,

@@ -32,7 +32,7 @@ pub struct Mutant {
     #[serde(default)]
     pub by_place: bool,
     /// It is a fault that users had. The stories of [`crate::search`] hunt it, and no scenario does. Each of its
-    /// edits replaces one expression by another of the same type, so that [`weave`] can put all such mutants into one build.
+    /// edits replaces one expression by another of the same type, so that `weave` can put all such mutants into one build.
     #[serde(default)]
     pub by_stories: bool,
     /// The fault needs a story with all these words, such as the name of a condition. The hunt skips the other seeds.
