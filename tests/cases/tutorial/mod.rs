@@ -14,6 +14,7 @@ use super::stand::{self, SOON};
 
 mod copies;
 mod life;
+mod proxy;
 mod repeated;
 mod site;
 

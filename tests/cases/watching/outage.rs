@@ -40,6 +40,8 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
     browser.press("app1");
     browser.wait_text("version ");
     browser.wait_text("position ");
+    let _proxy = group.proxy(&[]).unwrap();
+    browser.wait_text("Proxies");
 
     act(&browser, "Drain", "Done.");
     browser.wait_text("MAINTENANCE");
