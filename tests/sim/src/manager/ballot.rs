@@ -17,6 +17,16 @@ use crate::{
 const POST: u64 = 5_000_000;
 
 impl World {
+    /// A proxy without sessions reports to each manager once.
+    pub fn report_proxy(&mut self) {
+        for manager in self.managers.values_mut() {
+            let now = Mono(self.sim.now() + manager.ahead);
+            let report =
+                conclave_core::model::ProxyReport { name: "proxy".into(), ..Default::default() };
+            manager.observer.notes(&self.cluster, now).proxies.note(report, now);
+        }
+    }
+
     /// Sends a fresh nonce to all managers.
     pub(super) fn ask(&mut self, id: u64, primary: &ServerName) {
         let ctx = self.ctx();

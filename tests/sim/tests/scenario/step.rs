@@ -41,6 +41,9 @@ const LOOK: &[Moment] = &[Moment::BeforeLock, Moment::BeforeCommit, Moment::Befo
 /// One that acts on a host, which has no lock and whose command reads back by itself; or calls a script.
 const HOST: &[Moment] = &[Moment::BeforeCommit, Moment::BeforeAct, Moment::BeforeClosingCommit];
 
+/// A step that only waits for the proxies.
+const WAIT: &[Moment] = &[Moment::BeforeCommit, Moment::BeforeClosingCommit];
+
 fn story(
     step: &'static str,
     moments: &'static [Moment],
@@ -74,6 +77,7 @@ fn stories() -> Vec<Story> {
         story("read_log", HOST, failover_with_a_tail, 1),
         story("rescue", SERVER, failover_with_a_tail, 1),
         story("level", LOOK, switchover, 1),
+        story("hold", WAIT, switchover_with_a_proxy, 1),
         story("close_for_writes", SERVER, switchover, 1),
         story("cut_clients", SERVER, switchover, 1),
         story("drop_vips", HOST, switchover, 1),
@@ -257,6 +261,16 @@ fn switch(run: &mut Run, deadline_ms: Millis) {
 fn switchover(ambush: Ambush) -> Run {
     let mut run = Run::new(&Setup::quorum().traced());
     run.pass(3_000);
+    lay(&run, ambush);
+    switch(&mut run, Switchover::DEADLINE);
+    run
+}
+
+fn switchover_with_a_proxy(ambush: Ambush) -> Run {
+    let mut run = Run::new(&Setup::quorum().traced());
+    run.pass(2_500);
+    run.world(World::report_proxy);
+    run.pass(500);
     lay(&run, ambush);
     switch(&mut run, Switchover::DEADLINE);
     run
