@@ -41,11 +41,11 @@ play_openapi() {
     as_root unshare --net tests/run/openapi.sh "$target/debug/conclave" "$target/schemathesis/bin/schemathesis"
 }
 
-# describe_api SOURCE FOLDER: writes rustdoc's JSON for each public crate. cargo-semver-checks itself would ignore Cargo.lock.
+# describe_api SOURCE NAME: writes rustdoc's JSON for each public crate. cargo-semver-checks itself would ignore Cargo.lock.
+# Each source needs a target folder of its own, because cargo would take one version's crates for the other's.
 describe_api() {
     env -u RUSTC_WORKSPACE_WRAPPER RUSTDOC="$PWD/tests/run/rustdoc-json.sh" cargo doc --quiet --locked --no-deps --lib \
-        --manifest-path "$1/Cargo.toml" --target-dir "$target/api" -p conclave -p conclave-core -p conclave-raft -p conclave-binlog \
-        && mkdir -p "$2" && mv "$target"/api/doc/*.json "$2"
+        --manifest-path "$1/Cargo.toml" --target-dir "$target/$2" -p conclave -p conclave-core -p conclave-raft -p conclave-binlog
 }
 
 # The public Rust API may grow only as docs/reference/compatibility.md announces.
@@ -57,11 +57,11 @@ check_public_api() {
     [ -x "$tools/bin/cargo-semver-checks" ] || env -u RUSTC_WORKSPACE_WRAPPER \
         cargo install --quiet --locked --root "$tools" cargo-semver-checks@0.47.0 || return 1
     mkdir -p "$old" && git archive "${released[-1]}" | tar -x -C "$old" || return 1
-    describe_api "$old" "$work/api-old" && describe_api . "$work/api-new" || return 1
+    describe_api "$old" api-old && describe_api . api-new || return 1
     for crate in conclave conclave_core conclave_raft conclave_binlog; do
         status=0
-        "$tools/bin/cargo-semver-checks" semver-checks --release-type minor --baseline-rustdoc "$work/api-old/$crate.json" \
-            --current-rustdoc "$work/api-new/$crate.json" >"$work/api" || status=$?
+        "$tools/bin/cargo-semver-checks" semver-checks --release-type minor --baseline-rustdoc "$target/api-old/doc/$crate.json" \
+            --current-rustdoc "$target/api-new/doc/$crate.json" >"$work/api" || status=$?
         cat "$work/api"
         [ "$status" = 0 ] || grep -q '^--- failure' "$work/api" || return 1
         if grep -E '^--- failure|^ +variant [^ ]+ [0-9]+ -> ' "$work/api" \
