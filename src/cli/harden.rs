@@ -98,7 +98,8 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     if args.apply {
         (answer, found) = settled(reach, &args, true).await?;
         if found.is_all_there() {
-            await_probes(reach, &args.cluster).await?;
+            // The changes are complete, so a failed request for the status must not fail the command.
+            drop(await_probes(reach, &args.cluster).await);
         }
     }
     match args.output {
@@ -145,7 +146,7 @@ async fn settled(
     )))
 }
 
-/// Waits until every manager has seen the new settings. The primary also counts a restarted receiver twice for a moment.
+/// Waits a few seconds at most for the managers to see the new settings. The primary also counts a restarted receiver twice for a moment.
 async fn await_probes(reach: &Reach, cluster: &str) -> Result<(), Failure> {
     let managers = reach.managers()?;
     for _ in 0..ROUNDS / 10 {
