@@ -12,7 +12,7 @@ const NEWER_CALLS: [(&str, &[&str]); 2] = [
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
-    let files = ["proto/admin.proto", "proto/ballot.proto"];
+    let files = ["proto/admin.proto", "proto/ballot.proto", "proto/witness.proto"];
     let set = protox::compile(files, ["proto"])?;
     tonic_prost_build::configure().compile_fds(set)?;
     for (package, calls) in NEWER_CALLS {

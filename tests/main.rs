@@ -64,4 +64,5 @@ mod cases {
     mod upgrade;
     mod watching;
     mod way_out;
+    mod witness;
 }

@@ -52,6 +52,20 @@ groups:
           severity: warning
         annotations:
           summary: "Another client has changed the values of {{ $labels.cluster }} in publisher {{ $labels.publisher }}. The managers have repaired them."
+      - alert: ConclaveWitnessDown
+        expr: max by (cluster, witness) (conclave_witness_acknowledging) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Witness {{ $labels.witness }} does not acknowledge the commits of {{ $labels.cluster }}. Run: conclave status {{ $labels.cluster }}"
+      - alert: ConclaveWitnessDiskLow
+        expr: min by (witness) (conclave_witness_free_bytes) < 1024 * 1024 * 1024
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Witness {{ $labels.witness }} has less than 1 GiB of free disk space. It stops acknowledging commits when its disk is full."
       - alert: ConclaveNoLeader
         expr: max(conclave_raft_has_leader) == 0
         for: 30s

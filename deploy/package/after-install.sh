@@ -1,6 +1,6 @@
 #!/bin/sh
 # Makes the user and the directories. All three kinds of package run it after an install or an upgrade.
-# It restarts no manager, because a group is upgraded one manager at a time.
+# It restarts no manager and no witness, because they are upgraded one at a time.
 set -e
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -14,7 +14,7 @@ done
 
 if [ -d /run/systemd/system ]; then
     systemctl daemon-reload || true
-    for unit in conclave conclave-guard; do
+    for unit in conclave conclave-witness conclave-guard; do
         if systemctl --quiet is-active $unit; then
             echo "$unit still runs the old version. Run \"systemctl restart $unit\" on one host at a time."
         fi

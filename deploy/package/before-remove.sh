@@ -1,11 +1,11 @@
 #!/bin/sh
-# Stops the units when the package is removed. The user, /etc/conclave and /var/lib/conclave stay.
+# Stops the units when the package is removed. The user, /etc/conclave and the folders in /var/lib stay.
 # dpkg passes "remove" and rpm passes 0. Other arguments mean an upgrade.
 set -e
 
 if [ "$1" = remove ] || [ "$1" = 0 ]; then
     if [ -d /run/systemd/system ]; then
-        systemctl stop conclave conclave-guard 'conclave-proxy@*' || true
+        systemctl stop conclave conclave-witness conclave-guard 'conclave-proxy@*' || true
     fi
-    systemctl --quiet disable conclave conclave-guard 2>/dev/null || true
+    systemctl --quiet disable conclave conclave-witness conclave-guard 2>/dev/null || true
 fi

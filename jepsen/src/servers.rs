@@ -18,7 +18,16 @@ use crate::variant::{Mode, Variant};
 /// # Errors
 /// The lab could not do it.
 pub fn up(variant: Variant, servers: usize, acks: usize, program: &Path) -> anyhow::Result<Lab> {
-    let spec = LabSpec { servers, ..LabSpec::default() };
+    up_as(variant, LabSpec { servers, ..LabSpec::default() }, acks, program)
+}
+
+/// [`up`], with these hosts.
+pub(crate) fn up_as(
+    variant: Variant,
+    spec: LabSpec,
+    acks: usize,
+    program: &Path,
+) -> anyhow::Result<Lab> {
     let lab = if variant.is_mariadb && variant.mode == Mode::Quorum {
         mariadb::up_semi_sync(spec)?
     } else if variant.is_mariadb {

@@ -17,6 +17,9 @@ pub struct Args {
     /// So many random stories
     #[arg(long, value_name = "COUNT", group = "stories")]
     random: Option<u64>,
+    /// The random stories have clusters with witnesses
+    #[arg(long, requires = "random")]
+    witnesses: bool,
     /// The seed of the first random story
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -37,7 +40,8 @@ impl Args {
         let singles = self.conditions.iter().flat_map(|cluster| {
             triggers().flat_map(|trigger| Story::singles(*cluster, Reach::Servers, trigger))
         });
-        let random = (self.seed..).take(self.random.unwrap_or(0) as usize).map(search::story);
+        let story = if self.witnesses { search::story_with_witnesses } else { search::story };
+        let random = (self.seed..).take(self.random.unwrap_or(0) as usize).map(story);
         self.story.iter().cloned().chain(singles).chain(random).collect()
     }
 }

@@ -1,6 +1,6 @@
 //! What should an operator know beside a plain yes or no?
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::model::{ClusterDefinition, ClusterName, Mode, Refusal, Rejection};
 
@@ -75,16 +75,38 @@ pub fn on_definition(definition: &ClusterDefinition) -> Vec<String> {
         ));
     }
     let racks = definition.servers.iter().map(|server| server.rack.as_str());
-    let racks: std::collections::BTreeSet<&str> = racks.collect();
+    let racks: BTreeSet<&str> = racks.collect();
     if racks.len() == 1 {
         out.push(
             "all servers are in one rack, so a failure of that rack stops the whole cluster".into(),
         );
     }
+    out.extend(on_witnesses(definition));
     if !definition.policy.automatic {
         out.push(
             "automatic = false: the managers only monitor and report, and an operator must start \
              each failover"
+                .into(),
+        );
+    }
+    out
+}
+
+fn on_witnesses(definition: &ClusterDefinition) -> Vec<String> {
+    let witnesses = &definition.policy.witnesses;
+    let hosts: BTreeSet<&str> = witnesses.iter().map(|it| it.host.as_str()).collect();
+    let mut out = Vec::new();
+    if hosts.len() < witnesses.len() {
+        out.push(
+            "two witnesses share a host, so the loss of that host can block a failover".into(),
+        );
+    }
+    // A file does not tell the servers' family. On MariaDB, only the witnesses should acknowledge.
+    if !witnesses.is_empty() && definition.acks == 1 && definition.servers.iter().any(|it| it.acker)
+    {
+        out.push(
+            "with witnesses and acks = 1, one missing acker can block a failover; set acks = 2 on MySQL, \
+             or acker = false for each server on MariaDB"
                 .into(),
         );
     }

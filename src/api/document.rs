@@ -9,6 +9,7 @@ mod proxy;
 mod publisher;
 mod report;
 mod risk;
+mod witness;
 
 pub use self::access::{AccessDocument, AuditDocument, AuditLine, RevokedLine, TokenLine};
 pub use self::proxy::ProxyDocument;
@@ -17,6 +18,7 @@ pub use self::report::{
     ElectionDocument, MailDocument, Moment, ReportDocument, WriteBlockDocument,
 };
 pub use self::risk::RiskDocument;
+pub use self::witness::WitnessDocument;
 use conclave_core::model::GtidSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -277,7 +279,7 @@ pub struct ClusterDocument {
     pub version: u64,
     /// The current primary.
     pub primary: Option<String>,
-    /// The number of replicas whose acknowledgement a commit waits for; 0: replication is asynchronous.
+    /// The number of replicas and witnesses whose acknowledgement a commit waits for; 0: replication is asynchronous.
     pub acks: u32,
     /// Whether the policy allows automatic failover.
     pub automatic: bool,
@@ -288,6 +290,9 @@ pub struct ClusterDocument {
     pub pause_reason: Option<String>,
     /// The servers in the order of the replication tree: each source comes before its replicas.
     pub servers: Vec<ServerDocument>,
+    /// The cluster's binlog witnesses, and those that are being removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub witnesses: Vec<WitnessDocument>,
     /// The cluster's VIPs.
     pub vips: Vec<VipDocument>,
     /// The destinations of the cluster's publishers.

@@ -5,7 +5,7 @@ use conclave_core::model::Mode;
 
 use super::document::{
     AttemptDocument, BallotDocument, ClusterDocument, FindingDocument, HardenDocument,
-    ManagerDocument, ReasonDocument, ReportDocument, ServerDocument, StepDocument,
+    ManagerDocument, ReasonDocument, ReportDocument, ServerDocument, StepDocument, WitnessDocument,
 };
 
 /// Defines an enum whose variants have codes, with the conversions in both directions.
@@ -72,6 +72,24 @@ coded! {
         Replica = "replica",
         /// The plugins are installed and not in use.
         Off = "off",
+    }
+}
+
+coded! {
+    /// A witness's part in its cluster.
+    WitnessState {
+        /// It acknowledges the primary's commits, and counts in a failover.
+        Acknowledging = "acknowledging",
+        /// It fetches a new copy of the binlog, and acknowledges nothing yet.
+        Copying = "copying",
+        /// A failover or a switchover has sealed it.
+        Sealed = "sealed",
+        /// It answers, and does not count.
+        Stopped = "stopped",
+        /// It does not answer.
+        Unreachable = "unreachable",
+        /// The cluster configuration no longer has it.
+        Leaving = "leaving",
     }
 }
 
@@ -236,6 +254,10 @@ coded! {
         TooFewAckers = "gate.too_few_ackers",
         /// A server lacks a setting that the mode needs.
         Requirement = "gate.requirement",
+        /// A witness does not count.
+        WitnessDown = "problem.witness_down",
+        /// The witnesses have deleted transactions that the replicas lack.
+        WitnessGap = "gate.witness_gap",
     }
 }
 
@@ -276,6 +298,13 @@ impl ServerDocument {
     /// Whether the server has this role.
     pub fn is(&self, role: Role) -> bool {
         self.role == role.code()
+    }
+}
+
+impl WitnessDocument {
+    /// Whether the witness is in this state.
+    pub fn is(&self, state: WitnessState) -> bool {
+        self.state == state.code()
     }
 }
 

@@ -5,7 +5,7 @@ use conclave_core::{
     model::{
         Answer, Attempt, Closing, ClusterName, Election, Epoch, FirstCommit, HookEvent, Mark,
         Outcome, Rescue, Retry, ServerName, StepEvidence, StepKind, StepOutcome, StepRecord,
-        StepRun,
+        StepRun, WitnessTask,
     },
     state::{ClusterState, GroupState},
 };
@@ -199,7 +199,8 @@ fn closing_of(outcome: &StepOutcome) -> Option<&Closing> {
         StepEvidence::Host { .. }
         | StepEvidence::Log { .. }
         | StepEvidence::Examined { .. }
-        | StepEvidence::Hook { .. } => None,
+        | StepEvidence::Hook { .. }
+        | StepEvidence::Sealed { .. } => None,
     }
 }
 
@@ -248,12 +249,19 @@ fn election_document(election: &Election) -> ElectionDocument {
     }
 }
 
-/// What came from dead servers' disks.
+/// The transactions that came from witnesses and from dead servers' disks.
 fn rescued(attempt: &Attempt) -> Vec<String> {
     let rescues = attempt.election().into_iter().flat_map(|election| &election.rescues);
     let is_met =
         |rescue: &&Rescue| attempt.rescue_of(rescue).is_some_and(|step| step.met().is_some());
     let sentence = |rescue: &Rescue| {
+        if sentence::is_from_witness(rescue) {
+            let Rescue { from, gtids, .. } = rescue;
+            return format!(
+                "from witness {from}: {} transaction(s), {gtids}; clients may have seen these as committed",
+                gtids.counted()
+            );
+        }
         let told = acknowledged(attempt, rescue);
         format!("from the disk of {}: {}, {}{told}", rescue.from, rescue.amount(), rescue.gtids)
     };
@@ -267,8 +275,13 @@ fn acknowledged(attempt: &Attempt, rescue: &Rescue) -> String {
     let Some(regime) = regimes.find(|regime| regime.primary == rescue.from) else {
         return String::new();
     };
-    let frozen = attempt.frozen();
-    let away = regime.ackers.iter().filter(|name| !frozen.contains_key(*name));
+    let (frozen, sealed) = (attempt.frozen(), attempt.sealed());
+    // A sealed witness that holds some of these transactions may have acknowledged them.
+    let lacks_them = |name: &ServerName| {
+        frozen.contains_key(name)
+            || sealed.get(name).is_some_and(|it| it.received.common(&rescue.gtids).is_empty())
+    };
+    let away = regime.ackers.iter().filter(|name| !lacks_them(name));
     let away: Vec<String> =
         away.filter(|name| **name != rescue.from).map(ToString::to_string).collect();
     told_ok(rescue, &away, regime.acks)
@@ -374,6 +387,7 @@ fn rank_of_step(goal: &StepKind) -> u8 {
         | StepKind::CloseForWrites { .. }
         | StepKind::StopReceiver
         | StepKind::Fence { .. }
+        | StepKind::Witness { task: WitnessTask::Seal { .. } }
         | StepKind::ReadLog => 1,
         StepKind::CatchUp { .. }
         | StepKind::Apply { .. }
@@ -383,6 +397,7 @@ fn rank_of_step(goal: &StepKind) -> u8 {
         | StepKind::MakeReady { .. }
         | StepKind::OpenForWrites { .. }
         | StepKind::Publish { .. }
+        | StepKind::Witness { task: WitnessTask::Acknowledge { .. } }
         | StepKind::TakeVip { .. } => 5,
         StepKind::Follow { .. }
         | StepKind::CutClients

@@ -7,13 +7,14 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{ClusterView, View},
+    decide::{ClusterView, View, view::WitnessProbe},
     model::{
-        Actor, Answer, Applier, Ballot, Boot, Cause, Closing, ClusterName, CountedBallot, Election,
-        Epoch, Evidence, FailoverId, GtidSet, Hearing, Inbound, LinkOptions, LogPoint, ManagerId,
-        Micros, Mono, Nonce, Observation, Opening, Outcome, Ranked, Receiver, ReplicaFacts,
-        SemiSync, ServerFacts, ServerName, StepEvidence, StepId, StepKind, StepOutcome, Switchover,
-        Tally, Term, Vip,
+        Actor, Answer, Applier, Ballot, Boot, Cause, Closing, ClusterDefinition, ClusterName,
+        CountedBallot, Election, Epoch, Evidence, FailoverId, GtidSet, Hearing, Holding, Inbound,
+        LinkOptions, LogPoint, ManagerId, Micros, Millis, Mono, Nonce, Observation, Opening,
+        Outcome, Ranked, Receiver, ReplicaFacts, SemiSync, ServerFacts, ServerName, StepEvidence,
+        StepId, StepKind, StepOutcome, Switchover, Tally, Term, Vip, WitnessCopy,
+        WitnessDefinition, WitnessDuty, WitnessFacts, WitnessSource, WitnessTask,
     },
     state::{Command, GroupState, Planned, Reply},
 };
@@ -51,15 +52,43 @@ pub struct Story {
 impl Story {
     /// The sample's cluster, with db1 adopted.
     pub fn adopted() -> Self {
+        Self::adopted_with(|_| {})
+    }
+
+    /// The same with three admitted witnesses.
+    pub fn witnessed() -> Self {
+        let mut story = Self::adopted_with(|definition| {
+            let witness = |number| WitnessDefinition {
+                name: format!("w{number}").as_str().into(),
+                host: format!("192.0.2.1{number}"),
+                port: WitnessDefinition::PORT,
+                replication_account: format!("repl_w{number}"),
+            };
+            (definition.acks, definition.policy.witnesses) = (2, (1..=3).map(witness).collect());
+        });
+        let mut cluster = story.group.clusters.remove(&app1()).unwrap().into_inner();
+        for (name, witness) in &mut cluster.witnesses {
+            (witness.copy, witness.is_admitted) =
+                (Some(WitnessTask::copy_id(name.as_str(), 1)), true);
+        }
+        cluster.regimes[0].acks = 2;
+        story.group.clusters.insert(app1(), cluster.into());
+        story
+    }
+
+    /// The sample's cluster after a change of its definition, with db1 adopted.
+    pub fn adopted_with(change: impl FnOnce(&mut ClusterDefinition)) -> Self {
         let text = include_str!("../../deploy/samples/app1.toml");
-        let definition = config::cluster::parse("app1.toml", text).unwrap();
+        let mut definition = config::cluster::parse("app1.toml", text).unwrap();
+        change(&mut definition);
+        let count = definition.servers.len();
         let mut story = Self { group: GroupState::default(), index: 1, term: 4 };
         story.tell(Command::ApplyDefinition {
             definition: Box::new(definition),
             replaces: None,
             actor: alice(),
         });
-        let uuids = ["db1", "db2", "db3"].map(ServerName::from).into_iter().zip(UUIDS);
+        let uuids = ["db1", "db2", "db3"].map(ServerName::from).into_iter().zip(UUIDS).take(count);
         story.tell(Command::Adopt {
             executed: GtidSet::run(UUIDS[0], 1, 4000),
             cluster: app1(),
@@ -154,6 +183,7 @@ impl Story {
             ],
             loss: String::new(),
             rescues: Vec::new(),
+            sealed: BTreeSet::new(),
             levels_all: false,
             errant: Default::default(),
             link: None,
@@ -297,6 +327,7 @@ impl Story {
             ranking: Vec::new(),
             loss: String::new(),
             rescues: Vec::new(),
+            sealed: BTreeSet::new(),
             levels_all: false,
             errant: Default::default(),
             link: None,
@@ -534,6 +565,49 @@ pub fn looks(looks: Vec<(&str, Result<ServerFacts, String>)>) -> ClusterView {
         observations,
         seen_writable: Some(NOW),
         ..ClusterView::default()
+    }
+}
+
+/// A probe of a witness, 100 ms ago.
+pub fn probe(seen: Result<WitnessFacts, String>) -> WitnessProbe {
+    WitnessProbe { at: NOW.minus(Micros(100_000)), seen }
+}
+
+/// A witness of [`Story::witnessed`] that acknowledges the commits of db1.
+pub fn witness(name: &str, received: GtidSet) -> WitnessFacts {
+    let source = WitnessSource {
+        witness: name.into(),
+        primary: "db1".into(),
+        host: "198.51.100.11".into(),
+        port: 3306,
+        identity: UUIDS[0].into(),
+        epoch: Epoch(0),
+        account: format!("repl_{name}"),
+        heartbeat_ms: Millis(250),
+        limit_bytes: 10 << 30,
+        peers: Vec::new(),
+    };
+    let copy = WitnessCopy {
+        id: WitnessTask::copy_id(name, 1),
+        source,
+        duty: WitnessDuty::Acknowledge,
+        is_complete: true,
+        is_connected: true,
+        is_paired: false,
+        has_peer: false,
+        fault: None,
+        holding: Holding { received, purged: GtidSet::empty() },
+        position: LogPoint { file: "binlog.000003".into(), position: 4711 },
+        bytes: 3 << 20,
+        moved_bytes: 0,
+        has_other_password: false,
+    };
+    WitnessFacts {
+        version: "1.2.3".into(),
+        directory: name.into(),
+        token: None,
+        copy: Some(copy),
+        free_bytes: 20 << 30,
     }
 }
 

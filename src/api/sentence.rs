@@ -6,8 +6,9 @@ use conclave_core::{
     decide::ClusterView,
     model::{
         Actor, Amount, Answer, Attempt, Cause, ClusterName, DiskLog, Doubt, Durability, Evidence,
-        Findings, GtidSet, Hearing, LogPiece, Mono, Outcome, Progress, Refusal, Regime, Retry,
-        ServerName, Stage, StepEvidence, StepKind, StepOutcome, StepRecord, Tally, Unit, Vip,
+        Findings, GtidSet, Hearing, LogPiece, Mono, Outcome, Progress, Refusal, Regime, Rescue,
+        Retry, ServerName, Stage, StepEvidence, StepKind, StepOutcome, StepRecord, Tally, Unit,
+        Vip, WitnessTask,
     },
     state::Planned,
 };
@@ -191,6 +192,24 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
         StepKind::ReadLog => {
             format!("search the binary logs of {target} for transactions that no replica received")
         }
+        StepKind::Rescue { rescue } if is_from_witness(rescue) => format!(
+            "fetch the missing transactions from witness {} to {target}: {} transaction(s), {}",
+            rescue.from,
+            rescue.gtids.counted(),
+            short(&rescue.gtids)
+        ),
+        StepKind::Witness { task } => match task {
+            WitnessTask::Copy { .. } => {
+                format!("give witness {target} a new copy of the primary's binary log")
+            }
+            WitnessTask::Acknowledge { .. } => {
+                format!("make witness {target} acknowledge the primary's commits")
+            }
+            WitnessTask::Seal { .. } => {
+                format!("seal witness {target}, so that it acknowledges no further commit")
+            }
+            WitnessTask::Forget => format!("delete the cluster's files on witness {target}"),
+        },
         StepKind::Rescue { rescue } => format!(
             "apply on {target} the transactions found only on the disk of {}: {}, {}",
             rescue.from,
@@ -272,6 +291,11 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
                  for too long"
             )
         }
+        StepKind::LockWitness { witness, account } => {
+            format!(
+                "lock replication account {account} on all servers, because the removed witness {witness} cannot be sealed"
+            )
+        }
         StepKind::LetIn { server, account } => {
             format!("unlock replication account {account} of {server} on {target}")
         }
@@ -302,6 +326,11 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
             }
         },
     }
+}
+
+/// A recovery from a disk names the pieces of its files. A witness sends transactions by their GTIDs.
+pub(super) fn is_from_witness(rescue: &Rescue) -> bool {
+    rescue.pieces.is_empty()
 }
 
 /// A step that was not recorded yet.
@@ -439,6 +468,9 @@ fn step_evidence(evidence: &StepEvidence) -> String {
             }
         }
         StepEvidence::Log { log } => disk_log(log),
+        StepEvidence::Sealed { holding } => {
+            format!("sealed, received {}", short(&holding.received))
+        }
         StepEvidence::Examined { findings } => extra(findings),
     }
 }

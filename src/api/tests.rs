@@ -1,6 +1,7 @@
 //! Tests of documents as people and programs read them, whole.
 
 mod fields;
+pub(super) mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
 

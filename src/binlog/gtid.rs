@@ -146,6 +146,34 @@ pub fn previous_gtids(body: &[u8]) -> Option<GtidSet> {
     Some(set)
 }
 
+/// The reverse of [`previous_gtids`]. A request for the binlog has the same encoding.
+#[doc(hidden)]
+pub fn encode_gtids(set: &GtidSet) -> Vec<u8> {
+    let of_mysql = || {
+        set.intervals().filter_map(|(origin, runs)| match origin {
+            Origin::Uuid { uuid, tag } => Some((uuid, tag, runs)),
+            Origin::Domain { .. } | Origin::Log { .. } => None,
+        })
+    };
+    let (count, has_tags) =
+        (of_mysql().count() as u64, of_mysql().any(|(_, tag, _)| !tag.is_empty()));
+    let mut out = if has_tags { 1 << 56 | count << 8 | 1 } else { count }.to_le_bytes().to_vec();
+    for (uuid, tag, runs) in of_mysql() {
+        out.extend(
+            u128::from_str_radix(&uuid.replace('-', ""), 16).unwrap_or_default().to_be_bytes(),
+        );
+        if has_tags {
+            out.push((tag.len() as u8) << 1);
+            out.extend(tag.bytes());
+        }
+        out.extend((runs.len() as u64).to_le_bytes());
+        out.extend(
+            runs.iter().flat_map(|run| [run.first, run.last + 1]).flat_map(u64::to_le_bytes),
+        );
+    }
+    out
+}
+
 fn tag_text(reader: &mut Reader<'_>) -> Option<String> {
     let len = usize::try_from(reader.varlen()?).ok().filter(|len| *len <= LONGEST_TAG)?;
     let tag = std::str::from_utf8(reader.take(len)?).ok()?;

@@ -42,6 +42,8 @@ pub use chain::{Chain, Files, Head, LogFile, Previous, Scan, SourcePoint, head};
 pub use event::{Header, Kind};
 pub use fault::{Fault, FileFault};
 pub use format::{Checksum, Family, Format};
+#[doc(hidden)]
+pub use gtid::encode_gtids;
 pub use gtid::{Gtid, previous_gtids};
 pub use mariadb::{MariaGtid, MariaPosition};
 pub use select::{Mark, Selection, Wanted, from_position, lacks, select, select_from};

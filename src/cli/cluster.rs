@@ -333,10 +333,15 @@ pub(super) async fn purge(reach: &Reach, cluster: &str) -> Result<(), Failure> {
 
 async fn remove(reach: &Reach, cluster: String, dry_run: bool, yes: bool) -> Done {
     let managers = reach.managers()?;
-    let stays = "The managers' account, schema, SSH key and settings stay on the servers. After conclave cluster harden, each server \
-        boots read-only, and commits wait without a limit for a replica. --purge undoes all that.";
+    let mut stays = "The managers' account, schema, SSH key and settings stay on the servers. After conclave cluster harden, each server \
+        boots read-only, and commits wait without a limit for a replica. --purge undoes all that.".to_owned();
+    let found = stored(reach, &cluster).await;
+    if found.as_ref().is_ok_and(|it| !it.definition.policy.witnesses.is_empty()) {
+        stays += " The witnesses keep their copies of the binlog, and commits keep waiting for them. To end that, first \
+            remove them from the cluster file.";
+    }
     if dry_run {
-        stored(reach, &cluster).await?;
+        found?;
         println!(
             "would: stop managing {cluster}; no failover would happen from then on\nnote: {stays}"
         );

@@ -37,7 +37,7 @@ const FIRST_ROUNDS: usize = 10;
 ///   * It switches GTIDs on online, in quorum mode or with --gtids.
 ///   * It installs the plugins and persists the variables. On MariaDB it writes them to the option file
 ///     zz-conclave.cnf.
-///   * It creates a replication account for each replica, with a password that the managers store.
+///   * It creates a replication account for each replica and witness, with a password that the managers store.
 ///   * It sets the heartbeat periods. Each receiver stops briefly, while other replicas acknowledge.
 ///   * In quorum mode it adds a systemd drop-in that stops mysqld with SIGKILL. An orderly shutdown
 ///     would answer OK to commits that no replica has received.
@@ -120,15 +120,17 @@ async fn settled(
     args: &Args,
     applies: bool,
 ) -> Result<(Document, HardenDocument), Failure> {
-    let (mut apply, mut misses) = (applies, 0);
+    let (mut apply, mut misses, mut printed) = (applies, 0, Vec::new());
     for _ in 0..ROUNDS {
         let Ok(answer) = tokio::time::timeout(ANSWER, ask(reach, args, apply)).await else {
             continue;
         };
         let answer = answer?;
         let found: HardenDocument = read(&answer)?;
-        if matches!(args.output, Output::Table) {
+        // A step is planned again until an audit has seen its result.
+        if matches!(args.output, Output::Table) && !found.planned.is_empty() && found.planned != printed {
             found.planned.iter().for_each(|sentence| println!("planned: {}", safe(sentence)));
+            printed.clone_from(&found.planned);
         }
         misses = if found.unreached().next().is_some() { misses + 1 } else { 0 };
         let is_unknown = (1..=FIRST_ROUNDS).contains(&misses);

@@ -42,6 +42,7 @@ mod tls;
 mod token;
 mod turnstile;
 mod waits;
+mod witness;
 
 use std::{fmt, future::Future, pin::Pin, process::ExitCode};
 
@@ -121,6 +122,7 @@ enum Command {
     Manager(manager::Args),
     Guard(guard::Args),
     Proxy(proxy::Args),
+    Witness(witness::Args),
     /// Save, apply and purge logs on a database host, by hand or from cron
     #[command(subcommand)]
     Node(node::Command),
@@ -202,7 +204,8 @@ pub fn main(start: Start) -> ExitCode {
 }
 
 fn run(cli: Cli, start: Start) -> Done {
-    let is_server = matches!(cli.command, Command::Manager(_) | Command::Proxy(_));
+    let is_server =
+        matches!(cli.command, Command::Manager(_) | Command::Proxy(_) | Command::Witness(_));
     let mut runtime = match is_server {
         true => tokio::runtime::Builder::new_multi_thread(),
         false => tokio::runtime::Builder::new_current_thread(),
@@ -239,6 +242,7 @@ fn run(cli: Cli, start: Start) -> Done {
             Command::Manager(args) => manager::run(args, start).await,
             Command::Guard(args) => guard::run(&reach, args).await,
             Command::Proxy(args) => proxy::run(&reach, args).await,
+            Command::Witness(args) => witness::run(args).await,
             Command::Node(command) => node::run(command).await,
             Command::InstallMhaNames(args) => compat::make_links(&args),
             Command::Completions(args) => manual::completions(&args),

@@ -5,9 +5,9 @@ use crate::api::pb::JobKind;
 
 /// Replace the passwords of the managers' account and of the replication accounts
 ///
-/// The leader makes a new password for each account, and gives it to every manager and to the
-/// replicas. The account accepts the old password too until all of them have the new one, so
-/// failover works throughout. Each replica's receiver reconnects once.
+/// The leader makes a new password for each account, and gives it to every manager, to the replicas
+/// and to the witnesses. The account accepts the old password too until all of them have the new one,
+/// so failover works throughout. Each replica's receiver reconnects once.
 ///
 /// The managers store the new passwords in their data directories. After an interruption, run the
 /// command again. It needs MySQL 8.0.26 or MariaDB, and the privileges of conclave grants --all.

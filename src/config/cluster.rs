@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, path::Path};
 use conclave_core::model::{
     BinlogServer, ClusterDefinition, HookDefinition, HookEvent, KeyKind, Layout, MailDefinition,
     MailTls, MhaHook, MhaScript, Millis, Mode, Policy, PolicyKey, PromotionRule, ServerDefinition,
-    SshTarget, Vip,
+    SshTarget, Vip, WitnessDefinition,
 };
 use serde_json::Value;
 
@@ -28,6 +28,7 @@ There is no default mode, because the mode decides what a failover guarantees. C
   \"quorum\"       A failover loses no acknowledged write, and two primaries can never both
                  acknowledge writes. Needs semi-synchronous replication with AFTER_SYNC that never
                  falls back to asynchronous, and at least acks + 1 servers with acker = true.
+                 With three [[witness]] sections, two servers are enough.
   \"fenced\"       There are never two writable primaries. Writes that no replica has received may
                  be lost. Needs proof that the old primary has stopped, usually over SSH.
   \"best_effort\"  As in MHA: Conclave tries to stop the old primary, and fails over even if it
@@ -89,12 +90,14 @@ fn definition(top: &Section<'_, '_>) -> ClusterDefinition {
     let defaults = defaults.unwrap_or_default();
     let (servers, layout) = servers(top, &defaults, &mut subjects);
     let binlog_servers = binlog_servers(top, &defaults, &mut subjects);
+    let witnesses = witnesses(top, &mut subjects);
+    let usual_acks = if witnesses.is_empty() { 1 } else { 2 };
     let (writer, readers) = vips(top, &mut subjects);
     let publishers = publisher::read(top, &mut subjects);
     let definition = ClusterDefinition {
         name: top.need("name", top.text("name")).as_str().into(),
         mode: mode.unwrap_or(Mode::Quorum),
-        acks: u32::try_from(top.number("acks", 0, 1000).unwrap_or(1)).unwrap_or(1),
+        acks: u32::try_from(top.number("acks", 0, 1000).unwrap_or(usual_acks)).unwrap_or(1),
         admin_account: top.need("admin_account", top.text("admin_account")),
         servers,
         binlog_servers,
@@ -102,7 +105,7 @@ fn definition(top: &Section<'_, '_>) -> ClusterDefinition {
         readers,
         hooks: hooks(top, &mut subjects),
         mail: mail(top, &mut subjects),
-        policy: Policy { layout, publishers, ..policy(top, &mut subjects) },
+        policy: Policy { layout, publishers, witnesses, ..policy(top, &mut subjects) },
     };
     if let Some(mistake) = oversize(&definition) {
         top.notes.add(None, mistake);
@@ -215,6 +218,27 @@ fn binlog_servers(
         found
     };
     within_limit(top.sections("binlog_server")).into_iter().map(one).collect()
+}
+
+/// `[defaults]` does not apply to witnesses.
+fn witnesses(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Vec<WitnessDefinition> {
+    let one = |section: Section<'_, '_>| {
+        let name = section.need("name", section.text("name"));
+        subjects.push((format!("witness {name}"), section.line));
+        // A witness listens on the next port too.
+        let port = section.number("port", 1, 65_534).and_then(|it| u16::try_from(it).ok());
+        let found = WitnessDefinition {
+            host: section.need("host", section.text("host")),
+            port: port.unwrap_or(WitnessDefinition::PORT),
+            replication_account: section
+                .text("replication_account")
+                .unwrap_or_else(|| format!("repl_{name}")),
+            name: name.as_str().into(),
+        };
+        section.finish();
+        found
+    };
+    top.sections("witness").into_iter().map(one).collect()
 }
 
 /// The keys that `[defaults]` and `[[server]]` share.
@@ -524,6 +548,15 @@ pub fn to_toml(definition: &ClusterDefinition) -> String {
             login(&host.ssh)
         );
     }
+    for witness in &definition.policy.witnesses {
+        out += &format!(
+            "\n[[witness]]\nname = {}\nhost = {}\nport = {}\nreplication_account = {}\n",
+            quoted(witness.name.as_str()),
+            quoted(&witness.host),
+            witness.port,
+            quoted(&witness.replication_account)
+        );
+    }
     let writers = definition.writer.iter().map(|vip| ("[vip.writer]", vip));
     for (head, vip) in writers.chain(definition.readers.iter().map(|vip| ("[[vip.reader]]", vip))) {
         out += &format!(
@@ -566,9 +599,13 @@ pub fn to_toml(definition: &ClusterDefinition) -> String {
         }
         out += &format!("deadline_ms = {}\n", mail.deadline_ms.0);
     }
-    // Without the layout and the publishers, a policy is plain keys and values, so its own form is the file's.
-    let policy =
-        Policy { layout: Layout::default(), publishers: Vec::new(), ..definition.policy.clone() };
+    // Without the layout, the publishers and the witnesses, a policy is plain keys and values, so its own form is the file's.
+    let policy = Policy {
+        layout: Layout::default(),
+        publishers: Vec::new(),
+        witnesses: Vec::new(),
+        ..definition.policy.clone()
+    };
     let mut text = toml::to_string(&policy).unwrap_or_default();
     // A stored configuration leaves its own defaults out, and a file has other ones.
     let written: toml::Table = text.parse().unwrap_or_default();

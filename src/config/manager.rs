@@ -162,7 +162,7 @@ fn manager(top: &Section<'_, '_>) -> ManagerConfig {
     }
 }
 
-fn directory(top: &Section<'_, '_>) -> Option<PathBuf> {
+pub(super) fn directory(top: &Section<'_, '_>) -> Option<PathBuf> {
     let path = PathBuf::from(top.text("data_dir")?);
     if path.is_relative() {
         let text = format!("data_dir: expected an absolute path, found {:?}", path.display());
@@ -297,7 +297,7 @@ fn raft(top: &Section<'_, '_>) -> RaftTimings {
     }
 }
 
-fn log(top: &Section<'_, '_>) -> (LogFormat, String) {
+pub(super) fn log(top: &Section<'_, '_>) -> (LogFormat, String) {
     let Some(log) = top.section("log") else { return (LogFormat::Text, "info".into()) };
     let format = log.choice("format", &[("text", LogFormat::Text), ("json", LogFormat::Json)]);
     let level = log.text("level").unwrap_or_else(|| "info".into());

@@ -17,6 +17,8 @@ mod reader;
 mod reference_tests;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod witness;
 
 use std::{fmt, io, path::Path};
 

@@ -8,7 +8,7 @@ use std::{
 
 use toml::{Table, Value};
 
-use super::{ClientConfig, ManagerConfig, cluster};
+use super::{ClientConfig, ManagerConfig, cluster, witness::WitnessConfig};
 use crate::adapters::secrets::{Secrets, file::KEYS};
 
 static PAGE: LazyLock<String> = LazyLock::new(|| {
@@ -55,7 +55,16 @@ fn shown<T: std::fmt::Debug>(parsed: Result<T, impl ToString>) -> Result<String,
     parsed.map(|value| format!("{value:?}")).map_err(|error| error.to_string())
 }
 
-const FILES: [File; 4] = [
+/// The smallest cluster file with witnesses, which need another mode than the other sections allow.
+const WITNESSED: &str = r#"
+    name = "a"
+    mode = "quorum"
+    admin_account = "a"
+    defaults = { rack = "r", replication_account = "r" }
+    server = [{ name = "a", host = "a" }, { name = "b", host = "b" }]
+    witness = [{ name = "x", host = "x" }, { name = "y", host = "y" }, { name = "z", host = "z" }]"#;
+
+const FILES: [File; 5] = [
     File {
         title: "Cluster file",
         sample: include_str!("../../deploy/samples/app1.toml"),
@@ -105,6 +114,13 @@ const FILES: [File; 4] = [
         },
     },
     File {
+        title: "witness.toml",
+        sample: include_str!("../../deploy/samples/witness.toml"),
+        smallest: "listen = '127.0.0.1:1'\ndata_dir = '/d'\ntls = { ca = '/a', cert = '/c', key = '/k' }\nlog = {}",
+        named: &[],
+        parse: |text| shown(WitnessConfig::parse("f", text)),
+    },
+    File {
         title: "client.toml",
         sample: include_str!("../../deploy/samples/client.toml"),
         smallest: "managers = ['m:1']\ntls = { ca = '/a', cert = '/c', key = '/k' }",
@@ -130,6 +146,9 @@ fn with_tables(path: &str) -> Vec<String> {
 fn accepted(file: &File) -> BTreeSet<String> {
     ASKED.take();
     (file.parse)(file.smallest).unwrap();
+    if file.title == "Cluster file" {
+        (file.parse)(WITNESSED).unwrap();
+    }
     let mut keys = ASKED.take();
     if file.title == "secrets.toml" {
         keys.extend(KEYS.map(|(key, _)| key.to_owned()));
@@ -174,7 +193,8 @@ fn rows(file: &File) -> Vec<Row> {
 
 /// Parses the smallest file with one key set, or removed.
 fn with(file: &File, path: &str, value: Option<Value>) -> Result<String, String> {
-    let mut root: Table = file.smallest.parse().unwrap();
+    let smallest = if path.starts_with("witness.") { WITNESSED } else { file.smallest };
+    let mut root: Table = smallest.parse().unwrap();
     let (sections, key) = path.rsplit_once('.').unwrap_or(("", path));
     let table = sections.split_terminator('.').fold(&mut root, |table, name| {
         match table.get_mut(name).unwrap_or_else(|| panic!("the smallest file lacks {path}")) {

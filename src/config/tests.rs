@@ -175,8 +175,8 @@ fn mistakes_in_a_hook_are_told_with_their_lines() {
     let said = complaint(cluster::parse("app1.toml", &text));
     assert!(said.starts_with("app1.toml has 2 mistakes:\n"), "{said}");
     for part in [
-        "  line 53: hook \"../notify\": expected a file name",
-        "  line 55: on: \"ended\" is not an event",
+        "  line 67: hook \"../notify\": expected a file name",
+        "  line 69: on: \"ended\" is not an event",
     ] {
         assert!(said.contains(part), "{said}");
     }
@@ -282,4 +282,40 @@ fn empty_file_and_quoted_number_are_named_as_the_cause() {
     assert!(said.ends_with(": the file is empty\n"), "{said}");
     let said = complaint(cluster::parse("a", &with_servers(2, "port = '3306'")));
     assert!(said.ends_with("not \"3306\"; remove the quotes\n"), "{said}");
+}
+
+/// Two servers and three witnesses. The first `[[witness]]` is line 6.
+const WITNESSED: &str = "name = 'app1'\nmode = 'quorum'\nadmin_account = 'a'\n\
+    defaults = { rack = 'r', replication_account = 'r', port = 3307 }\n\
+    server = [{ name = 'a', host = 'a' }, { name = 'b', host = 'b' }]\n\
+    [[witness]]\nname = 'w1'\nhost = 'x'\n\
+    [[witness]]\nname = 'w2'\nhost = 'y'\n\
+    [[witness]]\nname = 'w3'\nhost = 'z'\nport = 7400\nreplication_account = 'third'\n";
+
+#[test]
+fn witnesses_have_defaults_of_their_own_and_are_written_back_the_same() {
+    let definition = cluster::parse("f", WITNESSED).unwrap();
+    let witnesses = definition.policy.witnesses.iter();
+    let found: Vec<_> = witnesses.map(|it| (it.port, &*it.replication_account)).collect();
+    assert_eq!(found, [(7310, "repl_w1"), (7310, "repl_w2"), (7400, "third")]);
+    assert_eq!(definition.acks, 2);
+    assert_eq!(cluster::parse("f", &format!("acks = 1\n{WITNESSED}")).unwrap().acks, 1);
+    for text in [cluster::to_toml(&definition), cluster::to_toml_without_policy(&definition)] {
+        assert_eq!(cluster::parse("f", &text).as_ref(), Ok(&definition));
+    }
+}
+
+#[test]
+fn mistake_of_a_witness_has_the_line_of_its_section_or_key() {
+    let lines = |old: &str, new: &str| -> Vec<Option<usize>> {
+        let error = cluster::parse("f", &WITNESSED.replace(old, new)).unwrap_err();
+        error.mistakes.iter().map(|it| it.line).collect()
+    };
+    assert_eq!(lines("'quorum'", "'best_effort'"), [Some(6)]);
+    assert_eq!(lines("[[witness]]\nname = 'w2'\nhost = 'y'\n", ""), [Some(6)]);
+    assert_eq!(lines("host = 'y'", "host = 'x'"), [Some(9)]);
+    assert_eq!(lines("name = 'w2'", "name = 'b'"), [Some(9)]);
+    assert_eq!(lines("'third'", "'r'"), [Some(12)]);
+    assert_eq!(lines("7400", "65535"), [Some(15)]);
+    assert_eq!(lines("admin_account", "acks = 3\nadmin_account"), [Some(3)]);
 }

@@ -14,7 +14,7 @@ use crate::{
         Inbound, Lease, LinkOptions, LogPoint, ManagerId, Micros, Millis, Mode, Mono, Nonce,
         Observation, Obstacle, Opening, Policy, PromotionRule, Receiver, ReplicaFacts, SemiSync,
         ServerDefinition, ServerFacts, ServerName, SshTarget, StepEvidence, StepId, StepOutcome,
-        Tally, Term, Vip,
+        Tally, Term, Vip, WitnessDefinition,
     },
     state::{ClusterState, Command, GroupState, Planned, Reply},
 };
@@ -87,6 +87,23 @@ pub fn definition(servers: u64) -> ClusterDefinition {
         mail: None,
         policy: Policy { last_failover_minutes: 0, ..Policy::default() },
     }
+}
+
+/// `w1`, `w2` and so on. Each one is on the host of the server with the same number.
+pub fn witness(number: u64) -> WitnessDefinition {
+    WitnessDefinition {
+        name: ServerName(format!("w{number}")),
+        host: format!("10.0.0.{number}"),
+        port: WitnessDefinition::PORT,
+        replication_account: format!("repl_w{number}"),
+    }
+}
+
+/// Two servers and three witnesses, with two acknowledgements.
+pub fn witnessed() -> ClusterDefinition {
+    let mut definition = ClusterDefinition { acks: 2, ..definition(2) };
+    definition.policy.witnesses = (1..=3).map(witness).collect();
+    definition
 }
 
 /// A host that keeps a copy of the binary log.
@@ -301,6 +318,7 @@ pub fn election() -> Election {
         donor: None,
         target: run(1, 9),
         recruits: names(&[2, 3]),
+        sealed: BTreeSet::new(),
         ackers: names(&[3]),
         acks: 1,
         ranking: Vec::new(),

@@ -98,14 +98,18 @@ pub(crate) async fn greeted(
     port: Port,
     server: &Listed,
 ) -> Result<(Wire, Greeting), Fault> {
-    let mut wire = Wire::new(dial(shared, server).await?, Side::Server);
+    let (wire, greeting) = greeting_of(dial(shared, server).await?).await?;
+    *lock(&shared.greetings[port as usize]) = Some(greeting.clone());
+    Ok((wire, greeting))
+}
+
+pub(crate) async fn greeting_of(stream: TcpStream) -> Result<(Wire, Greeting), Fault> {
+    let mut wire = Wire::new(stream, Side::Server);
     let packet = wire.read(LOGIN_PACKET).await?;
     if packet.first() == Some(&ERROR) {
         return Err(Fault::Answered(packet));
     }
-    let greeting = Greeting::parse(&packet)?;
-    *lock(&shared.greetings[port as usize]) = Some(greeting.clone());
-    Ok((wire, greeting))
+    Ok((wire, Greeting::parse(&packet)?))
 }
 
 impl Backend {
@@ -118,8 +122,8 @@ impl Backend {
     ) -> Result<Self, Fault> {
         let tls = lock(&shared.to_servers).clone().ok_or(Fault::Replaced)?;
         let open = async |tls| {
-            Self::log_in(greeted(shared, port, server).await?, (server, tls), credentials, database)
-                .await
+            let login = (&credentials.login, &credentials.password);
+            Self::log_in(greeted(shared, port, server).await?, (server, tls), login, database).await
         };
         match open(Some(&*tls).filter(|it| it.mode != ServerTls::Disabled)).await {
             // Old servers offer TLS, and have no version or cipher in common with rustls.
@@ -130,10 +134,10 @@ impl Backend {
         }
     }
 
-    async fn log_in(
+    pub(crate) async fn log_in(
         (mut wire, greeting): (Wire, Greeting),
         (server, tls): (&Listed, Option<&ToServers>),
-        Credentials { login, password, .. }: &Credentials,
+        (login, password): (&Login, &Password),
         database: &[u8],
     ) -> Result<Self, Fault> {
         if login.has(DEPRECATE_EOF) && greeting.capabilities & DEPRECATE_EOF == 0 {
@@ -255,7 +259,7 @@ impl Backend {
     }
 }
 
-const NATIVE: &[u8] = b"mysql_native_password";
+pub(crate) const NATIVE: &[u8] = b"mysql_native_password";
 const SHA256: &[u8] = b"sha256_password";
 
 /// The client's side of an authentication.

@@ -3,6 +3,8 @@
 //! Each client has one server connection. `session` relays its commands one at a time, and notes the state that they
 //! leave. `follow` asks the managers, and `route` turns their answers into one route for all sessions.
 //!
+//! `link` lends the same logins to `conclave witness`.
+//!
 //! This crate serves the `conclave` program. Its items may change in any release.
 
 #![doc(hidden)]
@@ -12,6 +14,7 @@ mod exercise;
 mod fault;
 mod follow;
 mod http;
+pub mod link;
 mod listen;
 mod login;
 mod passwords;

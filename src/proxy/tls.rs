@@ -60,25 +60,23 @@ pub(crate) struct ToServers {
 
 impl ToServers {
     pub(crate) fn new(answer: &ProxyAnswer) -> Self {
+        Self::of(answer.ssl_mode, &answer.ssl_ca)
+    }
+
+    /// `authorities` are in PEM form.
+    pub(crate) fn of(mode: ServerTls, authorities: &str) -> Self {
         let (provider, mut roots) = (ring::default_provider(), RootCertStore::empty());
         roots.add_parsable_certificates(
-            CertificateDer::pem_slice_iter(answer.ssl_ca.as_bytes()).flatten(),
+            CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten(),
         );
-        let verifier = Verifier {
-            mode: answer.ssl_mode,
-            roots,
-            algorithms: provider.signature_verification_algorithms,
-        };
+        let verifier =
+            Verifier { mode, roots, algorithms: provider.signature_verification_algorithms };
         let builder = ClientConfig::builder_with_provider(provider.into())
             .with_safe_default_protocol_versions();
         let builder = builder.expect("ring supports the default versions").dangerous();
         let config =
             builder.with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth();
-        Self {
-            mode: answer.ssl_mode,
-            authorities: answer.ssl_ca.clone(),
-            connector: Arc::new(config).into(),
-        }
+        Self { mode, authorities: authorities.to_owned(), connector: Arc::new(config).into() }
     }
 
     pub(crate) fn is_for(&self, answer: &ProxyAnswer) -> bool {

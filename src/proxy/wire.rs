@@ -74,6 +74,27 @@ impl Wire {
         &self.input[self.consumed..]
     }
 
+    /// Consumes all buffered bytes, whatever their frames are.
+    pub(crate) fn take_buffered(&mut self) -> &[u8] {
+        let start = std::mem::replace(&mut self.consumed, self.input.len());
+        &self.input[start..]
+    }
+
+    /// Queues a part of a packet of `total` bytes, of which `done` are queued already.
+    pub(crate) fn queue_part(&mut self, (mut done, total): (usize, usize), mut part: &[u8]) {
+        while !part.is_empty() {
+            if done.is_multiple_of(FULL_FRAME) {
+                self.put_header((total - done).min(FULL_FRAME));
+            }
+            let (now, later) = part.split_at(part.len().min(FULL_FRAME - done % FULL_FRAME));
+            self.output.extend_from_slice(now);
+            (done, part) = (done + now.len(), later);
+            if done == total && total.is_multiple_of(FULL_FRAME) {
+                self.put_header(0);
+            }
+        }
+    }
+
     /// Waits for more bytes. It loses none if it is cancelled.
     pub(crate) async fn fill(&mut self) -> Result<(), Fault> {
         self.input.drain(..std::mem::take(&mut self.consumed));

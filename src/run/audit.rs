@@ -1,8 +1,6 @@
 //! The audit loops of one manager. For each server the leader asks for its blockages every second, and for its
 //! setup every five seconds. A follower asks less often. [`super::inspect`] has the slower audits.
 
-use std::collections::BTreeSet;
-
 use conclave_core::{
     decide::view::place,
     model::{ClusterName, Millis, ServerName},
@@ -46,14 +44,11 @@ impl Supervisor {
                 Ok(found) => self.live.audited(cluster, server, |audit| audit.record(began, found)),
                 Err(error) => tracing::debug!(%cluster, %server, %error, "no audit"),
             }
-            let is_wanted = std::mem::take(&mut is_new_leader) || self.live.is_asked(cluster);
+            // A witness is admitted only after an audit has found its account.
+            let awaits_accounts = agreed.is_primary(server) && agreed.witnesses.values().any(|it| !it.is_admitted);
+            let is_wanted = std::mem::take(&mut is_new_leader) || self.live.is_asked(cluster) || awaits_accounts;
             if is_wanted || round % SETUP_EVERY == 0 {
-                let accounts: BTreeSet<&str> = agreed
-                    .definition
-                    .servers
-                    .iter()
-                    .map(|it| it.replication_account.as_str())
-                    .collect();
+                let accounts = agreed.definition.replication_accounts();
                 let began = SystemClock.now();
                 if let Ok(setup) =
                     Box::pin(self.mysql.setup(&at, &accounts, began.plus(AUDIT_DEADLINE))).await

@@ -84,8 +84,7 @@ impl Supervisor {
                     if is_first {
                         Box::pin(inspector.host(&agreed, server, false)).await;
                     }
-                    let peers =
-                        inspector.peers(&agreed, server).map(|it| it.name.clone()).collect();
+                    let peers = inspector.peers(&agreed, server).map(|it| it.name).collect();
                     let checks_routes = host_at >= routes_due || !routed.is_superset(&peers);
                     let is_fine = Box::pin(inspector.host(&agreed, server, checks_routes)).await;
                     if checks_routes && is_fine.is_some() {
@@ -142,14 +141,27 @@ impl Inspector<'_> {
         self.live.audited(name, server, |audit| audit.data = Some((began, report)));
     }
 
-    /// The other servers that answer this manager.
-    fn peers<'c>(
+    fn answers(&self, cluster: &ClusterName, name: &ServerName) -> bool {
+        self.live.uptime(cluster, name).is_some()
+            || self
+                .live
+                .with_probes(cluster, |seen| seen.witness(name, SystemClock.now()).is_some())
+    }
+
+    /// The other servers and the witnesses that answer this manager, each with the port from which it sends its binlog.
+    fn peers(
         &self,
-        cluster: &'c ClusterState,
+        cluster: &ClusterState,
         server: &ServerName,
-    ) -> impl Iterator<Item = &'c ServerDefinition> {
-        let answers = |it: &ServerName| self.live.uptime(&cluster.definition.name, it).is_some();
-        cluster.definition.servers.iter().filter(move |it| it.name != *server && answers(&it.name))
+    ) -> impl Iterator<Item = ServerDefinition> {
+        let definition = &cluster.definition;
+        let witnesses = definition
+            .policy
+            .witnesses
+            .iter()
+            .map(|it| ServerDefinition { port: it.mysql_port(), ..it.as_server() });
+        let all = definition.servers.iter().cloned().chain(witnesses);
+        all.filter(move |it| it.name != *server && self.answers(&definition.name, &it.name))
     }
 
     /// Returns whether the host has no fault; `None`: the audit has failed. A missing or undecided route is always tried again.
@@ -164,19 +176,19 @@ impl Inspector<'_> {
         let before =
             self.live.with_probes(&at.cluster, |seen| seen.audits.get(server)?.host.clone());
         let HostReport { unreachable: missing, undecided, .. } = before.unwrap_or_default();
-        let is_due = |it: &&ServerDefinition| {
+        let is_due = |it: &ServerDefinition| {
             checks_routes || missing.contains(&it.name) || undecided.contains(&it.name)
         };
-        let peers: Vec<&ServerDefinition> = self.peers(cluster, server).filter(is_due).collect();
+        let peers: Vec<ServerDefinition> = self.peers(cluster, server).filter(is_due).collect();
+        let peers: Vec<&ServerDefinition> = peers.iter().collect();
         let mut report = self.check_host(cluster, &at, &peers).await?;
         report.unreachable.retain(|name| self.peers(cluster, server).any(|it| it.name == *name));
         let is_fine = report.faults.is_empty()
             && report.unreachable.is_empty()
             && report.undecided.is_empty();
         // A missing route stays missing until a try succeeds. A route to a server that is down could not be tried.
-        let is_untried = |name: &ServerName| {
-            report.undecided.contains(name) || self.live.uptime(&at.cluster, name).is_none()
-        };
+        let is_untried =
+            |name: &ServerName| report.undecided.contains(name) || !self.answers(&at.cluster, name);
         let kept: Vec<ServerName> = missing.into_iter().filter(is_untried).collect();
         report.unreachable.extend(kept);
         self.live.audited(&at.cluster, server, |audit| {

@@ -35,6 +35,8 @@ mod rivals;
 mod serve;
 pub mod stock;
 pub mod takeover;
+mod witness;
+mod witness_poll;
 
 use std::{sync::Arc, time::Duration};
 
@@ -58,6 +60,7 @@ use crate::{
         publisher::PublisherPort,
         secrets::Secrets,
         ssh::{SshPort, SshPortOptions},
+        witness::WitnessPort,
     },
     api::{self, service::Service},
     config::{ManagerConfig, Security},
@@ -65,6 +68,8 @@ use crate::{
     raft::{self, Node, NodeOptions, Timings},
     tls::Keyring,
 };
+
+pub(crate) use self::witness::witness;
 
 /// How long opening a session to a host may take.
 const WARM: Micros = Micros(3_000_000);
@@ -119,7 +124,8 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let world =
         ports::World::new(mysql.clone(), remote.clone(), hooks.clone(), node.clone(), live.clone());
     let port = PublisherPort::new(secrets.clone());
-    let world = world.with_publishers(port.clone());
+    let witnesses = WitnessPort::new(keyring.clone(), secrets.clone(), mysql.clone());
+    let world = world.with_publishers(port.clone()).with_witnesses(witnesses.clone());
 
     let (stopper, stop) = watch::channel(false);
     let leader = leader::Loop::new(node.clone(), live.clone(), booths.clone(), world);
@@ -135,6 +141,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
         hooks: hooks.clone(),
         node: node.clone(),
         pace: pace::Pace::default(),
+        witnesses,
     };
     let leader = tokio::spawn(leader.run(stop.clone()));
     let apart = apart::Apart::start("probes").context("start the threads for probes")?;

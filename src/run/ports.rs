@@ -7,7 +7,7 @@ use conclave_core::{
     model::{Amount, ClusterName, Endpoint, GtidSet, Mono, ProxyReport, Rejection, StepId, Token},
     ports::{
         Clock, Consensus, Destinations, Place, PortError, Ports, ProposeError, Publisher,
-        VipPublisher,
+        VipPublisher, Witnesses,
     },
     state::{Command, Reply},
 };
@@ -16,7 +16,7 @@ use super::live::Live;
 use crate::{
     adapters::{
         clock::SystemClock, hook::HookPort, mysql::MysqlPort, publisher::PublisherPort,
-        ssh::SshPort,
+        ssh::SshPort, witness::WitnessPort,
     },
     raft::{self, Node},
 };
@@ -71,6 +71,7 @@ pub struct World {
     hooks: HookPort,
     publishers: PublisherPort,
     log: Log,
+    witnesses: WitnessPort,
     live: Live,
 }
 
@@ -83,14 +84,26 @@ impl World {
         node: Node,
         live: Live,
     ) -> Self {
-        let publishers = PublisherPort::default();
-        Self { mysql, remote, hooks, publishers, log: Log { node, live: live.clone() }, live }
+        let (publishers, witnesses) = Default::default();
+        Self {
+            mysql,
+            remote,
+            hooks,
+            publishers,
+            witnesses,
+            log: Log { node, live: live.clone() },
+            live,
+        }
     }
 
     /// Uses these adapters for publishers. The default ones have no secrets.
     #[must_use]
     pub fn with_publishers(self, publishers: PublisherPort) -> Self {
         Self { publishers, ..self }
+    }
+
+    pub(super) fn with_witnesses(self, witnesses: WitnessPort) -> Self {
+        Self { witnesses, ..self }
     }
 }
 
@@ -172,6 +185,10 @@ impl Ports for World {
 
     fn destinations(&self) -> impl Destinations {
         &self.publishers
+    }
+
+    fn witnesses(&self) -> &impl Witnesses {
+        &self.witnesses
     }
 
     fn publisher(&self) -> impl Publisher {

@@ -67,6 +67,9 @@ pub struct Supervisor {
     pub hooks: HookPort,
     /// How often it probes.
     pub pace: Pace,
+    /// The binlog witnesses.
+    #[doc(hidden)]
+    pub witnesses: crate::adapters::witness::WitnessPort,
 }
 
 /// A server that has just become primary is about to be opened, and clients wait for it: connections of all
@@ -84,6 +87,7 @@ enum Job {
     Pings(ClusterName, ServerName, u64),
     Looks(ClusterName, ServerName, u64),
     Audits(ClusterName, ServerName, u64),
+    Witness(ClusterName, ServerName, u64),
     Vips(ClusterName, u64),
     Rivals(ClusterName, ServerName, u64),
     Claims(ClusterName, u64),
@@ -169,6 +173,7 @@ impl Supervisor {
             Job::Pings(cluster, primary, _) => self.pings(state, cluster, primary).boxed(),
             Job::Looks(cluster, server, _) => self.polls(state, cluster, server).boxed(),
             Job::Audits(cluster, server, _) => self.audits(state, cluster, server).boxed(),
+            Job::Witness(cluster, name, _) => self.witness_polls(state, cluster, name).boxed(),
             Job::Vips(cluster, _) => self.vips(state, cluster).boxed(),
             Job::Rivals(cluster, primary, _) => self.rivals(state, cluster, primary).boxed(),
             Job::Claims(cluster, _) => self.claims(state, cluster).boxed(),
@@ -276,6 +281,7 @@ impl Job {
             Job::Pings(_, server, _)
             | Job::Looks(_, server, _)
             | Job::Audits(_, server, _)
+            | Job::Witness(_, server, _)
             | Job::Rivals(_, server, _) => Some(server),
             Job::Vips(..) | Job::Claims(..) | Job::Failovers(..) => None,
         }
@@ -285,6 +291,7 @@ impl Job {
             Job::Pings(cluster, ..)
             | Job::Looks(cluster, ..)
             | Job::Audits(cluster, ..)
+            | Job::Witness(cluster, ..)
             | Job::Vips(cluster, _)
             | Job::Rivals(cluster, ..)
             | Job::Claims(cluster, _)
@@ -303,6 +310,7 @@ fn jobs(name: &ClusterName, cluster: &ClusterState) -> BTreeSet<Job> {
     }
     out.extend(pinged(cluster).map(|server| Job::Pings(name.clone(), server, version)));
     out.extend(pinged(cluster).map(|server| Job::Rivals(name.clone(), server, version)));
+    out.extend(cluster.witnesses.keys().map(|it| Job::Witness(name.clone(), it.clone(), version)));
     let servers = cluster.definition.servers.iter();
     for server in servers.map(|server| &server.name) {
         out.insert(Job::Looks(name.clone(), server.clone(), version));

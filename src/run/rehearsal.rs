@@ -1,7 +1,5 @@
 //! The leader's loop that tries a failover's logins and privileges on one server.
 
-use std::collections::BTreeSet;
-
 use conclave_core::{
     decide::view::place,
     model::{ClusterName, Rehearsal, ServerName},
@@ -37,9 +35,7 @@ impl Supervisor {
                 failures = 0;
                 continue;
             }
-            let servers = agreed.definition.servers.iter();
-            let accounts: BTreeSet<&str> =
-                servers.map(|it| it.replication_account.as_str()).collect();
+            let accounts = agreed.definition.replication_accounts();
             let found = Box::pin(self.mysql.rehearse(
                 &at,
                 (&accounts, &mut denials),

@@ -33,7 +33,16 @@ pub(super) async fn grpc(
         .add_service(InterceptedService::new(booth, only_managers))
         .add_service(grpc::serve(service, has_tls));
     // A sender that has gone away means the same as a stop.
-    let stopped = async move { drop(stop.changed().await) };
+    self::router(router, listener, keyring, async move { drop(stop.changed().await) }).await
+}
+
+/// Serves these services until `stopped` ends, with TLS if there is a certificate.
+pub(super) async fn router(
+    router: tonic::transport::server::Router,
+    listener: TcpIncoming,
+    keyring: Option<Keyring>,
+    stopped: impl Future<Output = ()>,
+) -> Result<(), tonic::transport::Error> {
     let Some(keyring) = keyring else {
         return router.serve_with_incoming_shutdown(listener, stopped).await;
     };

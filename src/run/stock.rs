@@ -107,8 +107,17 @@ impl Stock {
         let moved = cluster.duties.iter().flat_map(|held| &held.duties.moved);
         let moved = moved.map(|channel| channel.account.clone());
         let moved = moved.filter(|it| self.secrets.mysql_password(&definition.name, it).is_none());
-        let unknown =
-            unknown.chain(moved).map(|account| format!("the password of account {account:?}"));
+        let of_witnesses = cluster
+            .witnesses
+            .values()
+            .filter(|it| it.is_admitted)
+            .map(|it| it.definition.replication_account.clone());
+        let of_witnesses =
+            of_witnesses.filter(|it| self.secrets.mysql_password(&definition.name, it).is_none());
+        let unknown = unknown
+            .chain(moved)
+            .chain(of_witnesses)
+            .map(|account| format!("the password of account {account:?}"));
         let word = |hook: &HookDefinition| {
             let word = words.get(&(definition.name.clone(), hook.name.clone()))?;
             word.found.as_ref().err().map(|why| format!("hook {}: {why}", hook.name))

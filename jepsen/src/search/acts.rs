@@ -6,7 +6,7 @@ use anyhow::bail;
 use conclave_lab::{Host, REPL_PASSWORD, Signal};
 use conclave_search::{Act, Peer};
 
-use super::{SOON, Servers};
+use super::{SOON, Servers, witnesses};
 use crate::variant::Variant;
 
 /// A statement may wait for acknowledgements that no replica gives. The story then goes on without its answer.
@@ -144,6 +144,12 @@ impl Servers<'_> {
             | Act::RenewManager => {
                 self.act_on_managers(act)?;
             }
+            Act::Witness(fate) => self.befall(witnesses::beside(&host), fate, at)?,
+            Act::Witnesses(fate) => self
+                .group
+                .witness_names()
+                .iter()
+                .try_for_each(|name| self.befall(name, fate, at))?,
             Act::Mend => self.mend()?,
             Act::Systemd | Act::Delay => {}
             act => bail!("real servers cannot perform {act:?}"),
@@ -197,7 +203,12 @@ impl Servers<'_> {
         let others = self.names.iter().filter(|name| *name != at).cloned();
         let peers: Vec<String> = match peer {
             Peer::Primary => others.filter(|name| *name == self.primary).collect(),
-            Peer::Replicas => others.filter(|name| *name != self.primary).collect(),
+            Peer::Replicas => {
+                let witnesses = self.group.witness_names().iter().filter(|_| at == self.primary);
+                let hosts =
+                    witnesses.filter_map(|name| Some(self.group.witness_host(name).ok()?.name()));
+                others.filter(|name| *name != self.primary).chain(hosts).collect()
+            }
             Peer::Leader | Peer::Follower | Peer::Managers => self.managers(peer),
         };
         peers.iter().try_for_each(|other| self.lab.split(at, other))?;

@@ -143,6 +143,7 @@ impl Servers<'_> {
             self.lab.join(&cuts)?;
         }
         self.mend_managers()?;
+        self.mend_witnesses()?;
         let names = self.names.iter().filter(|name| !self.faults.destroyed.contains(*name));
         let hosts = names.map(|name| self.host(name)).collect::<anyhow::Result<Vec<_>>>()?;
         for host in &hosts {

@@ -4,6 +4,7 @@ mod acts;
 mod clients;
 mod hosts;
 mod sight;
+mod witnesses;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +13,7 @@ use std::{
 };
 
 use anyhow::Context;
-use conclave_lab::{Group, GroupSpec, Host, Lab, Process, Session};
+use conclave_lab::{Group, GroupSpec, Host, Lab, LabSpec, Process, Session, Witnessing};
 use conclave_search::{Act, Mode, Outcome, Reach, Story};
 use conclave_sim::rng::Rng;
 
@@ -28,6 +29,12 @@ const SOON: Duration = Duration::from_secs(60);
 pub fn story(seed: u64) -> Story {
     let mut rng = Rng::new(seed);
     Story::random(seed, Reach::Servers, |limit| rng.below(limit))
+}
+
+/// The same for a cluster with witnesses.
+pub fn story_with_witnesses(seed: u64) -> Story {
+    let mut rng = Rng::new(seed);
+    Story::random_with_witnesses(seed, Reach::Servers, |limit| rng.below(limit))
 }
 
 /// The result of a story on real servers.
@@ -60,7 +67,12 @@ pub fn play(story: &Story, program: &Path) -> anyhow::Result<Played> {
         ..Variant::default()
     };
     let hosts = cluster.servers + usize::from(story.has(Act::UnknownAcker(true)));
-    let lab = servers::up(variant, hosts, 1, program).context("bring the lab up")?;
+    let spec = LabSpec {
+        servers: hosts,
+        managers: if cluster.has_witnesses { 6 } else { 3 },
+        ..LabSpec::default()
+    };
+    let lab = servers::up_as(variant, spec, 1, program).context("bring the lab up")?;
     let mut site = Servers::new(&lab, story, variant, program).context("start the managers")?;
     let outcome = conclave_search::play(story, &mut site).map_err(anyhow::Error::msg)?;
     let evidence = if outcome.violations.is_empty() { String::new() } else { site.evidence() };
@@ -99,6 +111,8 @@ struct Faults {
     retired_manager: Option<String>,
     delayed: BTreeSet<String>,
     destroyed: BTreeSet<String>,
+    /// The witnesses whose hosts are lost.
+    lost_witnesses: BTreeSet<&'static str>,
     has_closed_port: bool,
 }
 
@@ -120,8 +134,17 @@ impl<'a> Servers<'a> {
             spare.sql("STOP REPLICA")?;
         }
         let policy = variant.heals.then(|| "heal = true".to_owned()).into_iter().collect();
-        let spec =
-            GroupSpec { mode: variant.mode.as_str().into(), policy, ..GroupSpec::new(program) };
+        let witnessing = match (story.cluster.has_witnesses, variant.is_mariadb) {
+            (false, _) => Witnessing::Off,
+            (true, false) => Witnessing::Mysql,
+            (true, true) => Witnessing::MariaDb,
+        };
+        let spec = GroupSpec {
+            mode: variant.mode.as_str().into(),
+            policy,
+            witnessing,
+            ..GroupSpec::new(program)
+        };
         let mut site = Self {
             group: Group::form(lab, spec)?,
             clients: Clients::start(lab, &names)?,
@@ -138,7 +161,13 @@ impl<'a> Servers<'a> {
             faults: Faults::default(),
             notes: Vec::new(),
         };
+        for name in site.group.witness_names() {
+            site.group.give_witness_a_small_disk(name, witnesses::DISK_MIB)?;
+        }
         anyhow::ensure!(site.define()?, "the cluster file was refused: {:?}", site.notes);
+        for name in site.group.witness_names() {
+            site.group.wait_witness(name, "acknowledging", SOON)?;
+        }
         site.group.wait_cluster("waiting for a forecast", SOON, |it| {
             it["forecasts"][1]["to"].is_string()
         })?;

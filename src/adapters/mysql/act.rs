@@ -339,6 +339,30 @@ impl MysqlSession {
     /// First the lock, then the end of its connections: none can follow.
     async fn lock_account(&mut self, account: &str, deadline: Mono) -> Result<(), PortError> {
         self.alter(account, true, deadline).await?;
+        self.end_connections(account, deadline).await
+    }
+
+    /// The statement waits for acknowledgements, so it has a connection of its own.
+    pub(super) async fn lock_everywhere(
+        &mut self,
+        account: &str,
+        deadline: Mono,
+    ) -> Result<(), PortError> {
+        let what = format!("lock account {account}");
+        let hosts = self.column(&self.dialect.ask_hosts(account), "host", &what, deadline).await?;
+        if !hosts.is_empty() {
+            let mut wire = Wire::open(self.wire.target(), deadline)
+                .await
+                .map_err(|fault| self.failed(&fault, &what))?;
+            let locked =
+                wire.run(&super::dialect::adjust::lock_everywhere(account, &hosts), deadline).await;
+            locked.map_err(|fault| self.failed(&fault, &what))?;
+            wire.close(deadline).await;
+        }
+        self.end_connections(account, deadline).await
+    }
+
+    async fn end_connections(&mut self, account: &str, deadline: Mono) -> Result<(), PortError> {
         let what = format!("end the connections of account {account}");
         let ask = self.dialect.ask_connections(account);
         let found = self.column(&ask, "id", &what, deadline).await?;

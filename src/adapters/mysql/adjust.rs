@@ -14,7 +14,7 @@ use super::{
     dialect::{Dialect, Link, Terms, adjust},
     fault::Fault,
 };
-use crate::adapters::clock::SystemClock;
+use crate::adapters::{clock::SystemClock, names};
 
 /// How long a failover waits for the rotation of a binary log. A slower one goes on in the background.
 const ROTATION: Duration = Duration::from_millis(200);
@@ -34,6 +34,9 @@ impl MysqlSession {
                 self.rotate_log(deadline).await;
                 return Ok(());
             }
+            Adjustment::LockEverywhere { account } => {
+                return self.lock_everywhere(account, deadline).await;
+            }
             Adjustment::StartAtFiltered => {
                 let channel = self.ask_link(deadline).await?.channel;
                 let started = self.start_at_filtered(&channel, deadline).await;
@@ -48,6 +51,14 @@ impl MysqlSession {
                         format!("only MariaDB can {}", change.describe()),
                     )
                 })?
+            }
+            Adjustment::Fetch { host, port, ticket } => {
+                let (link, host) = (
+                    self.ask_link(deadline).await?,
+                    names::stand_in(host).map_or(host.clone(), |it| it.to_string()),
+                );
+                password = Some(ticket.password.clone().into());
+                adjust::fetch(self.dialect, (&host, *port, ticket), &link)
             }
             Adjustment::ResumeAtBinlog => {
                 let found = self

@@ -62,6 +62,7 @@ pub(super) fn document(
         paused: cluster.pause.as_ref().map(conclave_core::state::Pause::by),
         pause_reason: cluster.pause.as_ref().map(|pause| pause.reason.clone()),
         servers: server::tree(view, cluster, seen),
+        witnesses: super::witness::documents(view, name),
         vips: vips(cluster, seen),
         publishers,
         proxies: super::proxy::documents(view, name),

@@ -2,7 +2,7 @@
 
 use conclave_core::{
     decide::ClusterView,
-    model::{Applier, Problem, Receiver, Refusal},
+    model::{Applier, Problem, Receiver, Refusal, WitnessFaultKind},
     state::ClusterState,
 };
 
@@ -145,7 +145,9 @@ pub(super) fn explains(
 ) -> bool {
     let is_down = findings.problems.iter().any(|it| matches!(it, Problem::PrimaryDown { .. }));
     match problem {
-        Problem::Requirement { .. } | Problem::NoGtids { .. } => {
+        Problem::Requirement { .. }
+        | Problem::NoGtids { .. }
+        | Problem::WitnessDown { fault: Some(WitnessFaultKind::Login), .. } => {
             headline.situation == Situation::Setup
         }
         Problem::PrimaryDown { .. } | Problem::VipMisplaced { .. } => is_down,

@@ -8,6 +8,7 @@ mod headline;
 pub(super) mod proxy;
 mod publisher;
 mod server;
+mod witness;
 
 use std::collections::BTreeMap;
 

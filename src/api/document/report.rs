@@ -67,7 +67,7 @@ pub struct ReportDocument {
     pub revokes: Vec<String>,
     /// The choice of the new primary.
     pub election: Option<ElectionDocument>,
-    /// The transactions recovered from dead servers' binlogs, one sentence per recovery.
+    /// The transactions recovered from witnesses and from dead servers' binlogs, one sentence per recovery.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rescued: Vec<String>,
     /// Describes the transactions that were or may have been lost.
@@ -104,7 +104,7 @@ pub struct ElectionDocument {
     pub target: String,
     /// Servers whose receivers were read back as stopped.
     pub recruits: Vec<String>,
-    /// Servers that acknowledge its commits.
+    /// The servers and witnesses that acknowledge its commits.
     pub ackers: Vec<String>,
     /// How many of them a commit waits for.
     pub acks: u32,

@@ -1,4 +1,4 @@
-//! `/metrics`. Labels hold only codes and the names of clusters, servers, publishers and managers.
+//! `/metrics`. Labels hold only codes and the names of clusters, servers, witnesses, publishers and managers.
 //!
 //! The metrics of a cluster are the leader's view, whichever manager is scraped. The metrics of probes, of Raft
 //! and of HTTP are the scraped manager's own.
@@ -32,7 +32,7 @@ use crate::{
     api::{
         desk::Desk,
         document::{ClusterDocument, StatusDocument},
-        kind::Role,
+        kind::{Role, WitnessState},
         sentence,
         service::ApiError,
     },
@@ -230,6 +230,56 @@ impl Sheet {
         }
     }
 
+    fn witnesses(&mut self, cluster: &ClusterDocument) {
+        for witness in &cluster.witnesses {
+            let at = [("cluster", &*cluster.name), ("witness", &*witness.name)];
+            self.set(
+                "witness_up",
+                "1 if the witness answers the leader",
+                &at,
+                witness.version.is_some(),
+            );
+            self.set(
+                "witness_acknowledging",
+                "1 if the witness acknowledges commits and counts in a failover",
+                &at,
+                witness.is(WitnessState::Acknowledging),
+            );
+            self.set(
+                "witness_state",
+                "1 for the witness's state",
+                &[at[0], at[1], ("state", &witness.state)],
+                1,
+            );
+            let position = witness.position.as_deref().and_then(|it| it.rsplit_once(':'));
+            let file = position.and_then(|(file, _)| file.rsplit_once('.')?.1.parse().ok());
+            let offset = position.and_then(|(_, offset)| offset.parse().ok());
+            for (name, help, value) in [
+                (
+                    "witness_binlog_file",
+                    "The number of the primary's binlog file in which the copy ends",
+                    file,
+                ),
+                ("witness_binlog_position", "The end of the copy in that file", offset),
+                (
+                    "witness_lag_transactions",
+                    "The primary's transactions that the witness lacks",
+                    witness.lag_transactions,
+                ),
+                (
+                    "witness_disk_bytes",
+                    "The size of the witness's files of the cluster",
+                    witness.disk_bytes,
+                ),
+                ("witness_free_bytes", "The free space on the witness's disk", witness.free_bytes),
+            ] {
+                if let Some(value) = value {
+                    self.set(name, help, &at, value as f64);
+                }
+            }
+        }
+    }
+
     fn publishers(&mut self, status: &StatusDocument) {
         let drifts = Family::<Labels, Counter>::default();
         for cluster in &status.clusters {
@@ -355,6 +405,7 @@ pub(super) async fn metrics<D: Desk>(
     for cluster in &status.clusters {
         sheet.forecasts(status, cluster);
         sheet.cluster(cluster);
+        sheet.witnesses(cluster);
     }
     sheet.publishers(status);
     sheet.group(status);
@@ -363,4 +414,39 @@ pub(super) async fn metrics<D: Desk>(
     let mut text = String::new();
     encode(&mut text, &sheet.registry).map_err(|error| ApiError::internal(error.to_string()))?;
     Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::tests::witness::cluster_with_a_lost_witness;
+
+    #[test]
+    fn witness_that_does_not_answer_has_no_figures() {
+        let mut sheet =
+            Sheet { registry: Registry::with_prefix("conclave"), gauges: BTreeMap::new() };
+        sheet.witnesses(&cluster_with_a_lost_witness());
+        let mut text = String::new();
+        encode(&mut text, &sheet.registry).unwrap();
+        let samples = |witness: &str| -> Vec<String> {
+            let labels = format!("cluster=\"app1\",witness=\"{witness}\"");
+            let lines = text.lines().filter(|line| line.contains(&labels));
+            lines.map(|line| line.replace(&labels, "").replace("conclave_witness_", "")).collect()
+        };
+        let wanted = [
+            "up{} 1.0",
+            "acknowledging{} 1.0",
+            "state{,state=\"acknowledging\"} 1.0",
+            "binlog_file{} 3.0",
+            "binlog_position{} 4711.0",
+            "lag_transactions{} 2.0",
+            "disk_bytes{} 3145728.0",
+            "free_bytes{} 21474836480.0",
+        ];
+        assert_eq!(samples("w2"), wanted);
+        assert_eq!(
+            samples("w3"),
+            ["up{} 0.0", "acknowledging{} 0.0", "state{,state=\"unreachable\"} 1.0"]
+        );
+    }
 }

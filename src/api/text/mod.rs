@@ -13,6 +13,7 @@ mod safe;
 mod status;
 mod step;
 mod tree;
+mod witness;
 
 pub use check::check;
 pub use explain::{code, codes, explain, plan};

@@ -249,6 +249,7 @@ fn cluster(cluster: &ClusterDocument, paint: Paint) -> String {
     }
     out += &problems(&cluster.problems, paint);
     out += &apart(!cluster.problems.is_empty(), tree(cluster, paint));
+    out += &super::witness::table(&cluster.witnesses, paint);
     for vip in &cluster.vips {
         let place = match &vip.at {
             Some(server) => format!("on {server}"),
@@ -275,7 +276,7 @@ fn cluster(cluster: &ClusterDocument, paint: Paint) -> String {
         out += "\n  Reasons that block a failover:\n";
     }
     out.extend(refusals.iter().map(|it| protection::refusal(it, &cluster.problems)));
-    out
+    out + &super::witness::hint(cluster)
 }
 
 /// The text, after an empty line if `is_wanted`.

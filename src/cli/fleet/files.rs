@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     fs,
-    io::{self, stdin},
+    io::{self, Read, stdin},
     os::unix::fs::{MetadataExt, PermissionsExt, chown},
     path::{Path, PathBuf},
     process::Command,
@@ -18,8 +18,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     adapters::secrets::{Secrets, stored},
-    cli::{Done, Failure, init::hosts},
-    config::{self, ClientConfig, ManagerConfig, Security},
+    cli::{
+        Done, Failure,
+        init::{hosts, witnesses},
+    },
+    config::{self, ClientConfig, ManagerConfig, Security, witness::WitnessConfig},
     durable,
     tls::TlsFiles,
 };
@@ -41,11 +44,11 @@ pub struct Args {
 pub(super) enum Request {
     /// Prints a [`Pack`].
     Pack,
-    /// Replaces files, and makes the manager read them.
+    /// Replaces files, and makes the manager and the witness beside it read them.
     Reload { files: Vec<File> },
     /// Writes the missing files of a manager without data, and starts it. `id` replaces the one in its configuration.
     Restore { pack: Pack, id: Option<u64>, is_dry: bool },
-    /// Stops the manager, and deletes its files.
+    /// Stops the manager and an unused witness, and deletes their files.
     Remove,
 }
 
@@ -58,13 +61,16 @@ pub(super) struct File {
     base64: String,
 }
 
-/// Every file that a manager needs, but for its Raft log.
+/// Every file that a manager and the witness beside it need, but for the Raft log and the witness's directory.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Pack {
     pub files: Vec<File>,
     /// The CA, the certificate and the key: first the manager's, then those of the command line on its host.
     pub identities: Vec<[PathBuf; 3]>,
     data_dir: PathBuf,
+    /// The witness was running.
+    #[serde(default)]
+    has_witness: bool,
 }
 
 impl File {
@@ -142,8 +148,9 @@ pub(in crate::cli) fn run(Args { config }: &Args) -> Done {
         Request::Reload { files } => {
             let data_dir = load(config)?.data_dir;
             files.iter().try_for_each(|it| it.write(&data_dir).map_err(failed(&it.path)))?;
-            processes(config)
+            processes("manager", config)
                 .into_iter()
+                .chain(witness_processes(config))
                 .try_for_each(|pid| kill(pid, Signal::SIGHUP))
                 .map_err(Failure::refused)?;
         }
@@ -183,6 +190,7 @@ fn pack(config: &Path) -> Result<Pack, Failure> {
     let mut paths = vec![
         config.into(),
         client,
+        config.with_file_name(witnesses::CONFIG),
         manager.secrets.with_extension("d"),
         manager.data_dir.join(stored::FOLDER),
     ];
@@ -204,7 +212,8 @@ fn pack(config: &Path) -> Result<Pack, Failure> {
     let paths: BTreeSet<PathBuf> = paths.iter().flat_map(|it| walk(it)).collect();
     let files =
         paths.iter().map(|it| File::read(it).map_err(failed(it))).collect::<Result<_, _>>()?;
-    Ok(Pack { files, identities, data_dir: manager.data_dir })
+    let has_witness = !witness_processes(config).is_empty();
+    Ok(Pack { files, identities, data_dir: manager.data_dir, has_witness })
 }
 
 /// The packaged folder holds only Conclave's files. Any other folder may hold other files too.
@@ -212,30 +221,36 @@ fn own_folder(config: &Path) -> Option<&Path> {
     config.parent().filter(|_| config == Path::new(CONFIG))
 }
 
-/// The running managers with this configuration.
-fn processes(config: &Path) -> Vec<Pid> {
+/// The running witnesses beside the manager with this configuration.
+fn witness_processes(config: &Path) -> Vec<Pid> {
+    processes("witness", &config.with_file_name(witnesses::CONFIG))
+}
+
+/// The processes that run this subcommand with this configuration.
+fn processes(command: &str, config: &Path) -> Vec<Pid> {
     let of_entry = |entry: fs::DirEntry| {
         let line = fs::read_to_string(entry.path().join("cmdline")).ok()?;
         let words: Vec<&str> = line.split('\0').collect();
-        let is_it = matches!(words[..], [_, "manager", "--config", named, ..] if Path::new(named) == config);
+        let is_it = matches!(words[..], [_, run, "--config", named, ..] if run == command && Path::new(named) == config);
         entry.file_name().to_str()?.parse().ok().filter(|_| is_it).map(Pid::from_raw)
     };
     fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(of_entry).collect()
 }
 
 /// Returns whether systemd runs this manager.
-fn systemctl(config: &Path, verb: &str) -> Result<bool, Failure> {
+fn systemctl(config: &Path, verb: &str, unit: &str) -> Result<bool, Failure> {
     if own_folder(config).is_none() || !Path::new("/run/systemd/system").is_dir() {
         return Ok(false);
     }
-    hosts::run(Command::new("systemctl").args([verb, "--now", "conclave"]), "")
+    hosts::run(Command::new("systemctl").args([verb, "--now", unit]), "")
         .map(|_| true)
         .map_err(Failure::refused)
 }
 
 fn restore(config: &Path, pack: &Pack, id: Option<u64>, is_dry: bool) -> Result<(), Failure> {
     let data = fs::read_dir(&pack.data_dir).into_iter().flatten().flatten();
-    if data.into_iter().any(|it| it.file_name() != stored::FOLDER) || !processes(config).is_empty()
+    if data.into_iter().any(|it| it.file_name() != stored::FOLDER)
+        || !processes("manager", config).is_empty()
     {
         return Err(Failure::refused(format!(
             "this host has a manager, so nothing was changed. If that manager is lost, stop it and empty {}",
@@ -261,8 +276,13 @@ fn restore(config: &Path, pack: &Pack, id: Option<u64>, is_dry: bool) -> Result<
             .write(&pack.data_dir)
             .map_err(failed(config))?;
     }
-    if !systemctl(config, "enable")? {
+    if !systemctl(config, "enable", "conclave")? {
         println!("start its manager now: conclave manager --config {}", config.display());
+    }
+    // A witness with an empty directory gets new copies from the managers.
+    if pack.has_witness && !systemctl(config, "enable", witnesses::UNIT)? {
+        let file = config.with_file_name(witnesses::CONFIG);
+        println!("start its witness too: conclave witness --config {}", file.display());
     }
     Ok(())
 }
@@ -270,8 +290,8 @@ fn restore(config: &Path, pack: &Pack, id: Option<u64>, is_dry: bool) -> Result<
 /// Hooks are the operator's own work, and files elsewhere may serve other programs. Both stay.
 fn remove(config: &Path) -> Result<(), Failure> {
     let (pack, hooks) = (pack(config)?, load(config)?.hooks_dir);
-    systemctl(config, "disable")?;
-    if !processes(config).is_empty() {
+    systemctl(config, "disable", "conclave")?;
+    if !processes("manager", config).is_empty() {
         return Err(Failure::refused(
             "the manager does not run as the unit conclave; stop it, and delete its files by hand",
         ));
@@ -280,8 +300,9 @@ fn remove(config: &Path) -> Result<(), Failure> {
         .or_else(|it| if pack.data_dir.exists() { Err(it) } else { Ok(()) })
         .map_err(failed(&pack.data_dir))?;
     let folder = config.parent().unwrap_or(config);
+    let kept = remove_witness(config)?;
     for File { path, .. } in pack.files.iter().filter(|it| it.path.exists()) {
-        if !path.starts_with(folder) || path.starts_with(&hooks) {
+        if !path.starts_with(folder) || path.starts_with(&hooks) || kept.contains(path) {
             println!("stays: {}", path.display());
             continue;
         }
@@ -293,4 +314,69 @@ fn remove(config: &Path) -> Result<(), Failure> {
             .for_each(|it| drop(fs::remove_dir(it)));
     }
     Ok(())
+}
+
+/// Stops the witness beside a manager, and empties its directory. Returns the files that must stay.
+///
+/// A witness with a copy stays, because the commits of a cluster that was removed without a purge still wait for it.
+fn remove_witness(config: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let file = config.with_file_name(witnesses::CONFIG);
+    if !file.exists() {
+        return Ok(Vec::new());
+    }
+    let witness = config::load_with_notes(&file, WitnessConfig::parse)?.0;
+    let has_copy = has_binlog(&witness.data_dir);
+    if !has_copy && !witness_processes(config).is_empty() {
+        systemctl(config, "disable", witnesses::UNIT)?;
+    }
+    if has_copy || !witness_processes(config).is_empty() {
+        let why = if has_copy { "holds a cluster's binlog" } else { "does not run as a unit" };
+        println!(
+            "stays: the witness, which {why}, and its directory {}",
+            witness.data_dir.display()
+        );
+        return Ok(match witness.security {
+            Security::Tls(TlsFiles { ca, cert, key }) => vec![file, ca, cert, key],
+            Security::Insecure => vec![file],
+        });
+    }
+    for entry in fs::read_dir(&witness.data_dir).into_iter().flatten().flatten().map(|it| it.path())
+    {
+        let removed =
+            if entry.is_dir() { fs::remove_dir_all(&entry) } else { fs::remove_file(&entry) };
+        removed.map_err(failed(&entry))?;
+    }
+    // The directory may be a mount point.
+    fs::remove_dir(&witness.data_dir).ok();
+    Ok(Vec::new())
+}
+
+/// Whether a file below this directory is a binlog. A file that cannot be opened counts as one.
+fn has_binlog(dir: &Path) -> bool {
+    walk(dir).iter().any(|path| {
+        let mut magic = [0; 4];
+        fs::File::open(path)
+            .map_or(true, |mut it| it.read_exact(&mut magic).is_ok() && magic == *b"\xfebin")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn witness_is_removed_only_if_it_holds_no_binlog() {
+        let root = tempfile::tempdir().unwrap();
+        let (file, data) = (root.path().join(witnesses::CONFIG), root.path().join("data"));
+        let text = format!("listen = '127.0.0.1:7310'\ndata_dir = {data:?}\ninsecure = true\n");
+        fs::write(&file, text).unwrap();
+        fs::create_dir_all(data.join("app1")).unwrap();
+        fs::write(data.join("app1/orders"), "{}").unwrap();
+        let binlog = data.join("app1/binlog.000001");
+        fs::write(&binlog, b"\xfebin").unwrap();
+        let remove = || remove_witness(&root.path().join("manager.toml")).unwrap();
+        assert_eq!((remove(), binlog.exists()), (vec![file], true));
+        fs::remove_file(binlog).unwrap();
+        assert_eq!((remove(), data.exists()), (Vec::new(), false));
+    }
 }

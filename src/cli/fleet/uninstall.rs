@@ -16,6 +16,8 @@ use crate::{
 /// It runs conclave cluster remove --purge for each cluster. It then stops each manager over your own
 /// SSH login, and deletes its configuration, keys and data. Replication and the applications keep
 /// running, without failover. The command lists everything that stays.
+///
+/// Remove the witnesses from each cluster first. The command then stops their processes too.
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub struct Args {

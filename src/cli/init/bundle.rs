@@ -4,7 +4,7 @@ use std::{io::Read, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-use super::{address::Address, login::SslMode};
+use super::{address::Address, login::SslMode, witnesses};
 
 /// The longest bundle.
 const MOST_BYTES: u64 = 4 << 20;
@@ -98,8 +98,15 @@ impl Bundle {
         format!("tls/m{}.pem", self.id)
     }
 
-    /// The manager's files. The certificate is the first, as it marks the directory as this bundle's.
-    pub fn files(&self, cluster: &str, dir: &Path, data_dir: &Path) -> Vec<File> {
+    /// The files of the manager and of the witness beside it. The certificate is the first, as it marks the directory as this
+    /// bundle's.
+    pub fn files(
+        &self,
+        cluster: &str,
+        dir: &Path,
+        data_dir: &Path,
+        witness_dir: &Path,
+    ) -> Vec<File> {
         let mut files = Vec::new();
         // Returns the file's path as a TOML string.
         let mut add = |name: &str, text: &str, readers| {
@@ -140,6 +147,11 @@ impl Bundle {
             quoted_path(data_dir),
             quoted_path(&dir.join("hooks")),
         );
+        let witness = format!(
+            "listen = \"{}\"\ndata_dir = {}\n\n[tls]\nca = {ca}\ncert = {cert}\nkey = {key}\n",
+            listen(witnesses::address(&self.managers, self.id - 1).port),
+            quoted_path(witness_dir),
+        );
         if let Some(port) = self.http_port {
             manager += &format!("\n[http]\nlisten = \"{}\"\n", listen(port));
         }
@@ -157,6 +169,7 @@ impl Bundle {
             }
         }
         add("manager.toml", &manager, Readers::All);
+        add(witnesses::CONFIG, &witness, Readers::All);
         files
     }
 }

@@ -8,6 +8,7 @@ use tokio::{net::TcpStream, time::timeout};
 
 use super::{
     address::Address,
+    bundle::Manager,
     join,
     login::SslMode,
     output::{self, Plan},
@@ -15,7 +16,7 @@ use super::{
 use crate::{
     adapters::secrets::stored::{Entries, Entry, Name},
     api::{
-        document::job::SecretsDocument,
+        document::{ManagerDocument, job::SecretsDocument},
         pb::{SecretsRequest, admin_client::AdminClient},
     },
     cli::{
@@ -50,6 +51,16 @@ pub(super) async fn running_group(
             failure.text()
         ))),
     }
+}
+
+/// The managers of the running group, in the order of their ids.
+pub(super) async fn managers(reach: &Reach) -> Result<Vec<Manager>, Failure> {
+    let mut all = join::status(reach, "").await?.group.managers;
+    all.sort_by_key(|it| it.id);
+    let manager = |it: ManagerDocument| {
+        Some(Manager { address: Address::parse(&it.address, 0).ok()?, rack: it.rack })
+    };
+    Ok(all.into_iter().filter_map(manager).collect())
 }
 
 pub(in crate::cli) async fn secrets(

@@ -19,6 +19,7 @@ use super::{
     bundle::{self, Bundle, File, Readers},
     hosts::{self, quote},
     output::create,
+    witnesses,
 };
 use crate::{
     api::{
@@ -49,6 +50,9 @@ const SETTLING: Duration = Duration::from_secs(3);
 /// Run it as root on each manager's host. It writes /etc/conclave, and enables and starts the systemd
 /// unit conclave. When all managers answer, it also forms the group, applies the cluster's definition
 /// and prints the status. It replaces no file, and it is safe to repeat.
+///
+/// It also writes witness.toml. If the cluster has a witness on this host, it enables and starts the
+/// unit conclave-witness.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -68,6 +72,12 @@ pub struct Args {
     /// The directory for the manager's Raft log
     #[arg(long, value_name = "DIR", default_value = "/var/lib/conclave/data")]
     data_dir: PathBuf,
+    /// Start the witness, although the bundle's cluster has none on this host
+    #[arg(long, conflicts_with = "no_start")]
+    witness: bool,
+    /// The directory for the witness's copies of the binlogs
+    #[arg(long, value_name = "DIR", default_value = "/var/lib/conclave-witness")]
+    witness_dir: PathBuf,
     /// Only write the files
     #[arg(long)]
     no_start: bool,
@@ -80,26 +90,31 @@ pub(in crate::cli) async fn run(args: Args) -> Done {
     };
     let shown = args.bundle.display().to_string();
     let bundle = bundle.map_err(|why| Failure::refused(format!("bundle {shown}: {why}")))?;
-    let name = config::cluster::parse(&shown, &bundle.definition).map_err(Failure::refused)?.name;
+    let definition =
+        config::cluster::parse(&shown, &bundle.definition).map_err(Failure::refused)?;
+    let name = &definition.name;
     let dir = std::path::absolute(&args.dir).map_err(Failure::usage)?;
     let data_dir = std::path::absolute(&args.data_dir).map_err(Failure::usage)?;
+    let witness_dir = std::path::absolute(&args.witness_dir).map_err(Failure::usage)?;
 
     let is_packaged = dir == Path::new(DIR) && Uid::effective().is_root();
     let owner = User::from_name(SERVICE).ok().flatten().filter(|_| is_packaged);
-    install(&bundle.files(name.as_str(), &dir, &data_dir), &dir, owner.as_ref())?;
+    install(&bundle.files(name.as_str(), &dir, &data_dir, &witness_dir), &dir, owner.as_ref())?;
     println!("Manager {} has its files in {}.", bundle.id, dir.display());
     if args.no_start {
         return Ok(0);
     }
     let is_service = owner.is_some() && Path::new("/run/systemd/system").is_dir();
     if is_service {
-        hosts::run(Command::new("systemctl").args(["enable", "--now", SERVICE]), "").map_err(|why| {
-            Failure::refused(format!(
-                "the manager did not start: {why}\nRead journalctl -u {SERVICE}, remove the cause, and \
-                 repeat this command."
-            ))
-        })?;
-        println!("The unit {SERVICE} is enabled and running.");
+        enable(SERVICE, "manager")?;
+    }
+    if args.witness || witnesses::is_used(&definition, &bundle.managers, bundle.id - 1) {
+        if is_service {
+            enable(witnesses::UNIT, "witness")?;
+        } else {
+            let config = quote(&dir.join(witnesses::CONFIG).to_string_lossy());
+            println!("Unless the witness runs, start it with: conclave witness --config {config}");
+        }
     }
 
     let files = TlsFiles::of(&dir.join("tls"), tls::ADMIN);
@@ -136,6 +151,17 @@ pub(in crate::cli) async fn run(args: Args) -> Done {
     }
     let file = dir.join(bundle::definition_name(name.as_str()));
     watch(&reach, &config::cluster::load(&file).map_err(Failure::refused)?).await
+}
+
+fn enable(unit: &str, program: &str) -> Result<(), Failure> {
+    hosts::run(Command::new("systemctl").args(["enable", "--now", unit]), "").map_err(|why| {
+        Failure::refused(format!(
+            "the {program} did not start: {why}\nRead journalctl -u {unit}, remove the cause, and \
+             repeat this command."
+        ))
+    })?;
+    println!("The unit {unit} is enabled and running.");
+    Ok(())
 }
 
 /// Writes the files that are missing. A directory with another manager's files is left untouched.

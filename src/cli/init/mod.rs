@@ -21,10 +21,11 @@ mod show;
 #[cfg(test)]
 mod tests;
 mod topology;
+pub(super) mod witnesses;
 
 use std::path::PathBuf;
 
-use conclave_core::model::{ClusterDefinition, Mode};
+use conclave_core::model::{ClusterDefinition, Mode, ServerFacts};
 
 use self::{
     address::{Address, Cidr},
@@ -57,6 +58,8 @@ use crate::adapters::secrets::Secrets;
 /// If the managers run already, the command adds the cluster to their group instead. They then get
 /// its passwords and host keys directly, and no bundle is needed.
 ///
+/// For a cluster of two servers it offers witnesses, which allow quorum mode without a third server.
+///
 /// On a terminal it asks for each missing value. In a script, give --managers, --mode, the passwords,
 /// and one of --new-ssh-key, --ssh-key and --no-ssh.
 #[derive(Debug, clap::Args)]
@@ -68,6 +71,8 @@ Examples:
   conclave init db1 --check               only show the servers and the modes
   conclave init db1 --managers m1,m2,m3 --mode quorum --vip 192.0.2.100/24 --new-ssh-key \\
       --create-account --replication-password-file repl.password
+  conclave init db1 --managers m1,m2,m3 --witnesses --new-ssh-key --create-account \\
+      --replication-password-file repl.password       two servers in quorum mode
   conclave init db4 --name app2 --mode quorum --new-ssh-key --create-account \\
       --replication-password-file repl.password       add a cluster to the running group
 
@@ -87,6 +92,12 @@ pub struct Args {
     /// quorum, fenced or best_effort; --check shows what each one promises and needs
     #[arg(long, value_parser = mode)]
     mode: Option<Mode>,
+    /// Run a binlog witness beside three of the managers; implies --mode quorum. Witnesses store the rows of each commit
+    #[arg(long)]
+    witnesses: bool,
+    /// Do not offer witnesses
+    #[arg(long, conflicts_with = "witnesses")]
+    no_witnesses: bool,
     /// The VIP that follows the primary
     #[arg(long, value_name = "ADDRESS/PREFIX")]
     vip: Option<Cidr>,
@@ -168,6 +179,9 @@ fn mode(text: &str) -> Result<Mode, String> {
 }
 
 pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
+    if args.witnesses && args.mode.is_some_and(|mode| mode != Mode::Quorum) {
+        return Err(Failure::usage("--witnesses needs quorum mode; leave --mode out"));
+    }
     let named = draft::manager_addresses(&args.managers.join(",")).unwrap_or_default();
     let is_new = args.check || args.new_group || named.is_empty() && !args.managers.is_empty();
     let group = if is_new { None } else { further::running_group(reach, &named).await? };
@@ -187,14 +201,35 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
     let (mut definition, hosts) = args.draft(&login, &topology).await?;
     let facts: Vec<_> = topology.servers.iter().map(|server| &server.seen.facts).collect();
     let mut findings = Findings::new(&topology, &definition, modes::assess(&definition, &facts));
+    let managers =
+        draft::managers(managers, &definition, if args.check { &[] } else { &args.rack })?;
+    let witness_hosts = match &group {
+        Some(group) => further::managers(group).await?,
+        None => managers.clone(),
+    };
+    let obstacle = witnesses::obstacle(&facts, Some(witness_hosts.len()).filter(|it| *it > 0));
+    let with_witnesses = modes::with_witnesses(&findings.modes[0]);
+    if args.witnesses {
+        if let Some(why) = obstacle {
+            return Err(Failure::refused(why.replace("CLUSTER", login.cluster.as_str())));
+        }
+        findings.modes[0] = with_witnesses.clone();
+    }
     let is_text = args.output == Output::Table;
     if is_text {
         print!("{}", findings.text());
     }
+    let are_possible = obstacle.is_none() && with_witnesses.verdict != Verdict::NotPossible;
+    let has_witnesses = args.witnesses || are_possible && args.offer_witnesses(&facts)?;
 
     if !args.check {
-        let managers = draft::managers(managers, &definition, &args.rack)?;
-        definition.mode = choose(args.mode, &findings.modes)?;
+        if has_witnesses {
+            findings.modes[0] = with_witnesses;
+            witnesses::add(&mut definition, &witness_hosts, facts[0].family());
+            findings.witnesses = definition.policy.witnesses.clone();
+        }
+        definition.mode =
+            choose(args.mode.or(has_witnesses.then_some(Mode::Quorum)), &findings.modes)?;
         let mistakes = definition.mistakes();
         if !mistakes.is_empty() {
             return Err(Failure::refused(format!("nothing was written: {}", mistakes.join("; "))));
@@ -245,6 +280,29 @@ impl Args {
             tokio::time::sleep(POLL).await;
         }
     }
+    /// Whether the operator wants witnesses for two servers. Without a question, a hint names the flag.
+    fn offer_witnesses(&self, facts: &[&ServerFacts]) -> Result<bool, Failure> {
+        if facts.len() != 2 || self.no_witnesses {
+            return Ok(false);
+        }
+        let has_other_mode = self.mode.is_some_and(|mode| mode != Mode::Quorum);
+        if self.check || has_other_mode || !ask::is_possible() {
+            if self.output == Output::Table {
+                println!("With --witnesses, these two servers can use quorum mode.\n");
+            }
+            return Ok(false);
+        }
+        eprintln!(
+            "With a witness beside each of three managers, these two servers can use quorum mode.\n\
+             Each commit then waits for the witnesses, which store its rows unencrypted."
+        );
+        ask::until_valid("Use witnesses", Some("yes"), "--witnesses", |answer| match answer {
+            "yes" | "y" => Ok(true),
+            "no" | "n" => Ok(false),
+            _ => Err("answer yes or no".into()),
+        })
+    }
+
     fn ask_for_login(&mut self) -> Result<Login, Failure> {
         if self.servers.is_empty() {
             let question = "Address of any MySQL server of the cluster";

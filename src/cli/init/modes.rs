@@ -22,6 +22,7 @@ pub(super) enum Need {
     SemiSync,
     OwnAccount,
     StrictGtids,
+    WitnessAccounts,
     /// `conclave cluster harden` can switch them on.
     #[serde(rename = "gtids")]
     OnlineGtids,
@@ -38,6 +39,7 @@ impl Need {
                 | Self::SemiSync
                 | Self::OwnAccount
                 | Self::StrictGtids
+                | Self::WitnessAccounts
                 | Self::OnlineGtids
                 | Self::Setting(_)
         )
@@ -53,7 +55,10 @@ impl Need {
             Self::AutoPosition => return format!("{}_AUTO_POSITION = 1", syntax.source()),
             Self::Ssh => "SSH (--new-ssh-key or --ssh-key)",
             Self::Mysql57 => "MySQL 5.7, MariaDB 10.11.9 or MariaDB 11.4.3, or a newer release",
-            Self::ThreeServers => "a third server, so that the new primary has a semi-sync replica",
+            Self::ThreeServers => {
+                "a third server, so that the new primary has a semi-sync replica, or witnesses (--witnesses)"
+            }
+            Self::WitnessAccounts => "a replication account for each witness",
             Self::StaysDown => "a systemd unit for mysqld, or super_read_only = ON at startup",
             Self::SemiSync => "semi-synchronous replication",
             Self::OwnAccount => "a separate replication account for each server",
@@ -124,6 +129,19 @@ pub(super) fn assess(definition: &ClusterDefinition, facts: &[&ServerFacts]) -> 
         Assessment { mode, verdict, needs }
     };
     [Mode::Quorum, Mode::Fenced, Mode::BestEffort].map(assess).into()
+}
+
+/// The assessment of `quorum` mode for the same servers with witnesses.
+pub(super) fn with_witnesses(quorum: &Assessment) -> Assessment {
+    let mut needs = quorum.needs.clone();
+    needs.retain(|it| it.code != Need::ThreeServers);
+    let code = Need::WitnessAccounts;
+    needs.push(Lack { code, text: code.text(Syntax::default()), servers: Vec::new() });
+    let verdict = match needs.iter().any(|it| it.code.is_precondition()) {
+        true => Verdict::NotPossible,
+        false => Verdict::NeedsChanges,
+    };
+    Assessment { mode: quorum.mode, verdict, needs }
 }
 
 fn lacking<const N: usize>(all: [(Need, bool); N]) -> Vec<Need> {

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use conclave_core::model::{ClusterDefinition, Mode};
+use conclave_core::model::{ClusterDefinition, Mode, WitnessDefinition};
 use serde::Serialize;
 
 use super::{
@@ -11,6 +11,7 @@ use super::{
     login::SslMode,
     modes::{Assessment, Need, Verdict},
     topology::Topology,
+    witnesses::UNIT,
 };
 use crate::api::{
     document::FORMAT,
@@ -28,6 +29,8 @@ pub(super) struct Findings {
     pub notes: Vec<String>,
     /// The chosen mode; `None` with `--check`.
     pub mode: Option<Mode>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub witnesses: Vec<WitnessDefinition>,
     pub bundles: Vec<PathBuf>,
 }
 
@@ -66,6 +69,7 @@ impl Findings {
             modes,
             notes: topology.left_out.iter().map(ToString::to_string).collect(),
             mode: None,
+            witnesses: Vec::new(),
             bundles: Vec::new(),
         }
     }
@@ -116,15 +120,37 @@ impl Findings {
             + "\n"
     }
 
+    /// The connections that a firewall must allow for the witnesses; empty without witnesses.
+    fn witness_ports(&self) -> String {
+        let Some(first) = self.witnesses.first() else { return String::new() };
+        let hosts: Vec<&str> = self.witnesses.iter().map(|it| &*it.host).collect();
+        let text = format!(
+            "The witnesses run on {}. The managers and the other witnesses must reach port {} there, and the \
+             database hosts must reach port {}.",
+            hosts.join(", "),
+            first.port,
+            first.mysql_port()
+        );
+        format!("\n{}", wrap("", 0, &text))
+    }
+
     /// The commands that are left to run.
     pub fn next_steps(&self, dir: &Path, managers: &[Manager], http_port: Option<u16>) -> String {
         let harden = format!(
             "  conclave cluster harden {0}            show the changes\n  conclave cluster harden {0} --apply    make them\n",
             self.cluster
         );
+        let ports = self.witness_ports();
         if self.bundles.is_empty() {
+            let start = |it: &WitnessDefinition| {
+                format!("  ssh root@{} systemctl enable --now {UNIT}\n", it.host)
+            };
+            let start = match self.witnesses.iter().map(start).collect::<String>() {
+                none if none.is_empty() => none,
+                all => format!("Start the witnesses, unless they run already:\n{all}{ports}\n"),
+            };
             return format!(
-                "The running group watches {} now, and {} has its cluster file. Set its servers up:\n{harden}",
+                "{start}The running group watches {} now, and {} has its cluster file. Set its servers up:\n{harden}",
                 self.cluster,
                 dir.display()
             );
@@ -139,6 +165,7 @@ impl Findings {
             let bundle = quote(&bundle.to_string_lossy());
             out += &format!("  ssh root@{} conclave join - <{bundle}\n", manager.address.host);
         }
+        out += &ports;
         out += &format!("\nThen set the servers up, as root on a manager's host:\n{harden}");
         out.extend(
             managers

@@ -3,7 +3,7 @@
 use std::{cell::RefCell, fs, os::unix::fs::PermissionsExt, path::Path};
 
 use conclave_core::{
-    model::{Boot, GtidSet, Setting, SshTarget},
+    model::{Boot, Family, GtidSet, Setting, SshTarget, WitnessDefinition},
     ports::{PortError, Trouble},
 };
 use secrecy::ExposeSecret;
@@ -223,7 +223,8 @@ fn write(dir: &Path, ssl: &Ssl, ssl_mode: SslMode) -> Result<Vec<Bundle>, Failur
 }
 
 fn install(bundle: &Bundle, dir: &Path) -> Result<(), Failure> {
-    join::install(&bundle.files("app1", dir, Path::new("/var/lib/conclave/data")), dir, None)
+    let [data, witness] = ["/var/lib/conclave/data", "/var/lib/conclave-witness"].map(Path::new);
+    join::install(&bundle.files("app1", dir, data, witness), dir, None)
 }
 
 #[test]
@@ -330,4 +331,96 @@ fn wrong_managers_and_password_files_are_refused() {
     };
     assert_eq!(read("\u{feff} pass word \r\n").unwrap(), " pass word ");
     assert_eq!([read(""), read("two\nlines"), read(&"x".repeat(1025))], [None, None, None]);
+}
+
+fn two() -> Vec<Visit> {
+    vec![db(1, None, &[2]), db(2, Some(1), &[])]
+}
+
+#[test]
+fn witnesses_of_a_primary_are_not_taken_for_servers() {
+    let ids = ["w1", "east", "west"].map(|name| WitnessDefinition::server_id(&name.into()));
+    // Sites that derive server_id from an IPv4 address have such numbers too.
+    let other = 0xc000_0207;
+    let mut servers = vec![db(1, None, &[2, ids[0], ids[1], ids[2], other]), db(2, Some(1), &[])];
+    let facts = &mut servers[0].facts;
+    facts.inbound.as_mut().unwrap().dumps.push("repl_east".into());
+    facts.semi_sync.as_mut().unwrap().connected =
+        Some([WitnessDefinition::uuid(&"west".into())].into());
+    let found = search(&servers, &["192.0.2.1"]).0.unwrap();
+    assert_eq!(members(&found), THREE[..2]);
+    assert_eq!(found.left_out, [LeftOut::Unreached(other)]);
+}
+
+#[test]
+fn witnesses_make_quorum_mode_possible_for_two_servers_with_gtids() {
+    let mut servers = two();
+    let topology = search(&servers, &["192.0.2.1"]).0.unwrap();
+    let facts: Vec<_> = topology.servers.iter().map(|it| &it.seen.facts).collect();
+    let quorum = modes::with_witnesses(&modes::assess(&definition_of(&topology), &facts)[0]);
+    let needs: Vec<Need> = quorum.needs.iter().map(|it| it.code).collect();
+    assert_eq!((quorum.verdict, needs), (Verdict::NeedsChanges, vec![Need::WitnessAccounts]));
+    let are_possible = [None, Some(1), Some(3)].map(|it| witnesses::obstacle(&facts, it).is_none());
+    assert_eq!(are_possible, [true, false, true]);
+    servers[1].facts.gtid_mode = false;
+    assert!(witnesses::obstacle(&[&servers[0].facts, &servers[1].facts], Some(3)).is_some());
+}
+
+/// The definition of two servers with witnesses beside these managers.
+fn witnessed(hosts: &str, racks: &[&str], family: Family) -> ClusterDefinition {
+    let mut definition = definition_of(&search(&two(), &["192.0.2.1"]).0.unwrap());
+    definition.servers[1].name = "w2".into();
+    let racks: Vec<Rack> = racks.iter().map(|it| it.parse().unwrap()).collect();
+    let addresses = draft::manager_addresses(hosts).unwrap();
+    let managers = draft::managers(addresses, &definition, &racks).unwrap();
+    witnesses::add(&mut definition, &managers, family);
+    assert_eq!(definition.mistakes(), [""; 0]);
+    let used = (0..managers.len()).filter(|at| witnesses::is_used(&definition, &managers, *at));
+    assert_eq!(used.count(), 3);
+    definition
+}
+
+#[test]
+fn witnesses_get_free_names_different_racks_and_ports_of_their_own() {
+    let placed = |hosts, racks: &[&str]| -> Vec<String> {
+        let all = witnessed(hosts, racks, Family::Mysql).policy.witnesses;
+        all.iter().map(|it| format!("{} {}:{}", it.name, it.host, it.port)).collect()
+    };
+    assert_eq!(placed("a,b,c,d,e", &["a=r1", "b=r1"]), ["w1 a:7310", "w3 c:7310", "w4 d:7310"]);
+    assert_eq!(placed("a:7300,a:7301,a:7302", &[]), ["w1 a:7310", "w3 a:7312", "w4 a:7314"]);
+}
+
+#[test]
+fn on_mariadb_only_the_witnesses_acknowledge() {
+    let terms = |family| {
+        let definition = witnessed("a,b,c", &[], family);
+        (definition.mode, definition.acks, definition.servers.iter().filter(|it| it.acker).count())
+    };
+    assert_eq!(
+        [Family::Mysql, Family::MariaDb].map(terms),
+        [(Mode::Quorum, 2, 2), (Mode::Quorum, 1, 0)]
+    );
+}
+
+#[test]
+fn witness_gets_the_certificate_of_the_manager_beside_it() {
+    let root = tempfile::tempdir().unwrap();
+    let bundles = write(&root.path().join("out"), &Ssl::default(), SslMode::Required).unwrap();
+    let dir = root.path().join("etc");
+    install(&bundles[2], &dir).unwrap();
+    let read = |name| fs::read_to_string(dir.join(name)).unwrap().parse::<toml::Table>().unwrap();
+    let mut wanted = toml::toml! {
+        listen = "[::]:7310"
+        data_dir = "/var/lib/conclave-witness"
+    };
+    wanted.insert("tls".into(), read("manager.toml")["tls"].clone());
+    assert_eq!(read("witness.toml"), wanted);
+    config::load_with_notes(&dir.join("witness.toml"), config::witness::WitnessConfig::parse)
+        .unwrap();
+}
+
+#[test]
+fn witnesses_with_another_mode_than_quorum_are_refused_before_any_login() {
+    let (code, text) = exit("conclave init --witnesses --mode fenced --new-group");
+    assert_eq!((code, &*text), (2, "--witnesses needs quorum mode; leave --mode out"));
 }

@@ -9,6 +9,7 @@ use conclave_core::ports::PortError;
 use super::{
     address::Address,
     login::{SslMode, Visit},
+    witnesses::is_witness,
 };
 
 /// The most addresses that one search logs in to.
@@ -148,7 +149,10 @@ impl<V: AsyncFn(&Address) -> Result<Visit, PortError>> Search<V> {
     /// Logs in, and returns the server's index in `found`.
     async fn add(&mut self, address: &Address) -> Result<usize, PortError> {
         self.tried.insert(address.clone());
-        let seen = (self.visit)(address).await?;
+        let mut seen = (self.visit)(address).await?;
+        // A witness is listed as a replica, and is no server.
+        let listed = std::mem::take(&mut seen.neighbours.replicas).into_iter();
+        seen.neighbours.replicas = listed.filter(|it| !is_witness(&seen, it.server_id)).collect();
         let Some(at) = self.found.iter().position(|it| it.facts.uuid == seen.facts.uuid) else {
             self.found.push(seen);
             return Ok(self.found.len() - 1);

@@ -93,7 +93,8 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
         }
     }
     let replaced = replace::decide(case, seen.wish.as_ref()).and_then(Result::ok);
-    if let Some(command) = replaced.or_else(|| abandon::for_former_primary(case)) {
+    let abandoned = || abandon::for_former_primary(case).or_else(|| abandon::for_witnesses(case));
+    if let Some(command) = replaced.or_else(abandoned) {
         return vec![Move::propose(command)];
     }
     moves.extend(switchover::survey(case));

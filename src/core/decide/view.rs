@@ -11,7 +11,7 @@ use crate::{
         Actor, ApplyRate, Audit, BinlogServer, ClusterName, Epoch, GtidSet, Hearing, Known, Logs,
         ManagerId, Micros, Mono, Observation, Progress, PublishOrder, PublisherStatus, ReceiveRate,
         Receiver, Route, ServerFacts, ServerName, StepId, StepRecord, Survey, Switchover, Tally,
-        Term, Token,
+        Term, Token, WitnessCommand, WitnessDefinition, WitnessFacts,
     },
     ports::Place,
     state::{ClusterState, Command, GroupState},
@@ -41,6 +41,9 @@ pub struct Wish {
 pub struct ClusterView {
     /// The newest probe of each server.
     pub observations: BTreeMap<ServerName, Observation>,
+    /// The newest probe of each witness.
+    #[doc(hidden)]
+    pub witnesses: BTreeMap<ServerName, WitnessProbe>,
     /// Newest audit of each server; missing: none yet.
     pub audits: BTreeMap<ServerName, Audit>,
     /// Whether each server still receives from the primary, as this manager judges.
@@ -129,6 +132,15 @@ pub struct ClusterView {
     pub receive_rates: BTreeMap<ServerName, ReceiveRate>,
     /// The last panic in this manager's work for each server (`None`: for the whole cluster), and its time.
     pub panics: BTreeMap<Option<ServerName>, (Mono, String)>,
+}
+
+/// One manager's probe of one witness.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct WitnessProbe {
+    /// When the probe began.
+    pub at: Mono,
+    pub seen: Result<WitnessFacts, String>,
 }
 
 /// How a server answers this manager's probes.
@@ -273,6 +285,15 @@ pub struct Leeway {
     pub rotates_log: bool,
     /// The server's source refuses its stored password, and accepts this manager's.
     pub renews_password: bool,
+    /// The cluster's witnesses.
+    #[doc(hidden)]
+    pub witnesses: BTreeMap<ServerName, WitnessDefinition>,
+    /// The order of a step on a witness.
+    #[doc(hidden)]
+    pub command: Option<Box<WitnessCommand>>,
+    /// The witness from which this run of a binlog recovery fetches.
+    #[doc(hidden)]
+    pub holder: Option<ServerName>,
 }
 
 /// An action that a tick asks for. `run` performs it, in one `match`.
@@ -368,11 +389,24 @@ impl ClusterView {
         names.filter(|name| self.facts(name, now, age).is_some()).cloned().collect()
     }
 
-    /// The servers and hosts that this manager reaches, for its votes.
+    /// A witness's answer to a recent probe.
+    #[doc(hidden)]
+    pub fn witness(&self, name: &ServerName, now: Mono) -> Option<&WitnessFacts> {
+        self.witnesses.get(name).filter(|it| now.since(it.at) <= FRESH)?.seen.as_ref().ok()
+    }
+
+    /// The servers, hosts and witnesses that this manager reaches, for its votes.
     pub fn routes(&self, now: Mono) -> BTreeSet<Route> {
         let hosts = self.logins.iter().filter(|(_, login)| login.is_ok());
         let hosts = hosts.map(|(name, _)| Route::Host(name.clone()));
-        self.reached(now, FRESH).into_iter().map(Route::Server).chain(hosts).collect()
+        let witnesses = self.witnesses.keys().filter(|name| self.witness(name, now).is_some());
+        let witnesses = witnesses.cloned().map(Route::Witness);
+        self.reached(now, FRESH)
+            .into_iter()
+            .map(Route::Server)
+            .chain(hosts)
+            .chain(witnesses)
+            .collect()
     }
 
     /// Records a probe that has just ended.
@@ -440,11 +474,12 @@ impl View {
     }
 }
 
-/// The endpoint of a server or a binlog server, as the ports need it.
+/// The endpoint of a server, a binlog server or a witness, as the ports need it.
 pub fn place(cluster: &ClusterState, name: &ServerName) -> Option<Place> {
     let definition = &cluster.definition;
     let copy = || definition.binlog_server(name).map(BinlogServer::as_server);
-    let server = cluster.located(name).or_else(copy)?;
+    let witness = || cluster.witnesses.get(name).map(|it| it.definition.as_server());
+    let server = cluster.located(name).or_else(copy).or_else(witness)?;
     let admin_account = definition.admin_account_on(&server).clone();
     Some(Place { cluster: definition.name.clone(), admin_account, server })
 }

@@ -85,6 +85,8 @@ pub enum Route {
     Server(ServerName),
     /// To that server's host, over SSH.
     Host(ServerName),
+    /// To that binlog witness.
+    Witness(ServerName),
 }
 
 /// One manager's answer to one nonce.
@@ -140,7 +142,7 @@ impl Ballot {
     pub fn reached(&self) -> impl Iterator<Item = &ServerName> {
         self.routes.iter().filter_map(|route| match route {
             Route::Server(name) => Some(name),
-            Route::Host(_) => None,
+            Route::Host(_) | Route::Witness(_) => None,
         })
     }
 }

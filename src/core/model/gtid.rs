@@ -273,6 +273,12 @@ impl GtidSet {
         })
     }
 
+    /// Each origin, with its intervals in rising order.
+    #[doc(hidden)]
+    pub fn intervals(&self) -> impl Iterator<Item = (&Origin, &[Interval])> {
+        self.origins.iter().map(|(origin, runs)| (origin, &runs[..]))
+    }
+
     /// The last number that each server of MariaDB's gave in each domain: domain, server, number.
     pub fn newest(&self) -> impl Iterator<Item = (u32, u32, u64)> {
         self.origins.iter().filter_map(|(origin, runs)| match origin {

@@ -38,6 +38,7 @@ mod syntax;
 mod tests;
 pub mod time;
 mod vip;
+mod witness;
 
 pub use apply_rate::ApplyRate;
 pub use audit::{
@@ -96,6 +97,11 @@ pub use setting::Setting;
 pub use switchover::{Busy, Closing, Survey, Switchover, Work};
 pub use syntax::Syntax;
 pub use time::{Micros, Millis, Mono};
+#[doc(hidden)]
+pub use witness::{
+    Holding, Ticket, WitnessChange, WitnessCommand, WitnessCopy, WitnessDefinition, WitnessDuty,
+    WitnessFacts, WitnessFault, WitnessFaultKind, WitnessRefusal, WitnessSource, WitnessTask,
+};
 #[doc(hidden)]
 pub use {copier::Copier, orderly::OrderlyStop};
 

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ClusterName, DiskLog, Epoch, FailoverId, GtidSet, LinkOptions, Micros, Mode, Rescue,
+    ClusterName, DiskLog, Epoch, FailoverId, GtidSet, Holding, LinkOptions, Micros, Mode, Rescue,
     ServerName, StepId, Term, step::StageName,
 };
 
@@ -22,8 +22,12 @@ pub struct Regime {
     pub primary: ServerName,
     /// The epoch in which it became primary.
     pub epoch: Epoch,
-    /// The servers that may acknowledge its commits. This set contains every real acker.
+    /// The servers and witnesses that may acknowledge its commits. This set contains every real acker.
     pub ackers: BTreeSet<ServerName>,
+    /// The witnesses that acknowledge a transaction only if a second one of them holds it. MariaDB waits for one
+    /// acknowledgement, so its witnesses do that.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub paired: BTreeSet<ServerName>,
     /// How many acknowledgements a commit needs; never larger than the real number. Zero:
     /// replication is asynchronous.
     pub acks: u32,
@@ -74,7 +78,10 @@ pub struct Election {
     pub target: GtidSet,
     /// The servers whose receivers were read back as stopped.
     pub recruits: BTreeSet<ServerName>,
-    /// Servers that will acknowledge the new primary's commits.
+    /// The witnesses that were read back as sealed, and whose transactions the candidate gets.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub sealed: BTreeSet<ServerName>,
+    /// The servers and witnesses that will acknowledge the new primary's commits.
     pub ackers: BTreeSet<ServerName>,
     /// How many of them a commit waits for.
     pub acks: u32,
@@ -82,7 +89,7 @@ pub struct Election {
     pub ranking: Vec<Ranked>,
     /// Describes the transactions that were or may have been lost; empty: no acknowledged write was lost.
     pub loss: String,
-    /// The transactions that exist only on dead servers' disks. They are executed in addition to `target`.
+    /// The transactions that exist only on witnesses or on dead servers' disks. They are executed in addition to `target`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rescues: Vec<Rescue>,
     /// The candidate does not log replicated transactions ([`super::ServerFacts::is_forgetful`]), so the other replicas
@@ -290,6 +297,16 @@ impl Attempt {
         self.frozen().into_iter().filter_map(received).collect()
     }
 
+    /// The transactions of each witness that was read back as sealed, with the copy that is on record.
+    #[doc(hidden)]
+    pub fn sealed(&self) -> BTreeMap<ServerName, Holding> {
+        let holding = |step: &StepRecord| {
+            let StepEvidence::Sealed { holding } = step.met()? else { return None };
+            Some((step.target.clone(), holding.clone()))
+        };
+        self.steps.iter().filter_map(holding).collect()
+    }
+
     /// Whether the goal repoints a replica to the candidate of a switchover while the old primary is writable.
     pub fn moves_ahead(&self, goal: &StepKind) -> bool {
         let is_switchover = self.opening.cause.switchover().is_some();
@@ -324,7 +341,8 @@ impl Attempt {
             StepEvidence::Host { .. }
             | StepEvidence::Log { .. }
             | StepEvidence::Examined { .. }
-            | StepEvidence::Hook { .. } => None,
+            | StepEvidence::Hook { .. }
+            | StepEvidence::Sealed { .. } => None,
         }
     }
 
@@ -338,7 +356,8 @@ impl Attempt {
                     StepEvidence::Server { .. }
                     | StepEvidence::Host { .. }
                     | StepEvidence::Examined { .. }
-                    | StepEvidence::Hook { .. },
+                    | StepEvidence::Hook { .. }
+                    | StepEvidence::Sealed { .. },
                 )
                 | None => None,
             }
@@ -362,7 +381,8 @@ impl Attempt {
             StepEvidence::Host { .. }
             | StepEvidence::Log { .. }
             | StepEvidence::Examined { .. }
-            | StepEvidence::Hook { .. } => None,
+            | StepEvidence::Hook { .. }
+            | StepEvidence::Sealed { .. } => None,
         }
     }
 
@@ -378,7 +398,8 @@ impl Attempt {
             StepEvidence::Host { .. }
             | StepEvidence::Log { .. }
             | StepEvidence::Examined { .. }
-            | StepEvidence::Hook { .. } => None,
+            | StepEvidence::Hook { .. }
+            | StepEvidence::Sealed { .. } => None,
         }
     }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Actor, Applied, Closing, DiskLog, Durability, Duties, Endpoint, Findings, GtidSet, HookCall,
-    HookEvent, LinkOptions, Micros, Millis, Obstacle, Publication, Rescue, ServerName, Setting,
-    StepId, Suspicion, Term, Vip,
+    Actor, Applied, Closing, DiskLog, Durability, Duties, Endpoint, Findings, GtidSet, Holding,
+    HookCall, HookEvent, LinkOptions, Micros, Millis, Obstacle, Publication, Rescue, ServerName,
+    Setting, StepId, Suspicion, Term, Vip, WitnessTask,
 };
 
 /// The goal of a step on its target server. If the goal is already met, the step records that and changes nothing.
@@ -227,6 +227,19 @@ pub enum StepKind {
         /// The call.
         call: HookCall,
     },
+    /// The target is a binlog witness, and has done this task.
+    Witness {
+        /// The task.
+        #[serde(flatten)]
+        task: WitnessTask,
+    },
+    /// The account of a removed witness is locked through the binlog, so no later primary accepts that witness either.
+    LockWitness {
+        /// The witness.
+        witness: ServerName,
+        /// Its replication account.
+        account: String,
+    },
 }
 
 /// The fixed facts about one kind of step.
@@ -291,7 +304,14 @@ impl StepKind {
             Self::Drain { .. } =>          ("drain",            Server, 12, &[Freeze]),
             Self::Hold { .. } =>           ("hold",             Server, 17, &[Freeze]),
 Self::ResumeReceiver =>        ("resume_receiver",  Server, 1,  &[Undo]),
-            Self::Wake =>                  ("wake",             Server, 1,  &[Undo]),
+            Self::Witness { task } => match task {
+                WitnessTask::Copy { .. } =>        ("copy_binlog",   Server, 18, &[]),
+                WitnessTask::Acknowledge { .. } => ("admit_witness", Server, 18, &[Promote, Undo]),
+                WitnessTask::Seal { .. } =>        ("seal",          Server, 18, &[Freeze]),
+                WitnessTask::Forget =>             ("forget_copy",   Server, 18, &[]),
+            },
+            Self::LockWitness { .. } =>    ("lock_witness",     Server, 18, &[]),
+Self::Wake =>                  ("wake",             Server, 1,  &[Undo]),
             Self::MakeRoom =>              ("make_room",        Server, 15, &[]),
             Self::TakeDuties { .. } =>     ("take_duties",      Server, 9,  &[Repoint]),
             Self::MakeReadOnly =>          ("make_read_only",   Server, 1,  &[Freeze]),
@@ -385,6 +405,21 @@ Self::ResumeReceiver =>        ("resume_receiver",  Server, 1,  &[Undo]),
         matches!(self, StepKind::MakeReadOnly | StepKind::Harden { .. })
     }
 
+    /// Whether the step seals a witness.
+    pub(crate) fn seals(&self) -> bool {
+        matches!(self, StepKind::Witness { task: WitnessTask::Seal { .. } })
+    }
+
+    /// Whether the step makes a witness acknowledge the primary's commits.
+    pub(crate) fn admits_witness(&self) -> bool {
+        matches!(self, StepKind::Witness { task: WitnessTask::Acknowledge { .. } })
+    }
+
+    /// Whether the step makes a replica or a witness follow a primary.
+    pub(crate) fn connects(&self) -> bool {
+        matches!(self, StepKind::Follow { .. }) || self.admits_witness()
+    }
+
     /// The hook call, if the step is one.
     pub fn hook(&self) -> Option<&HookCall> {
         let StepKind::Hook { call } = self else { return None };
@@ -445,6 +480,11 @@ pub enum StepEvidence {
         /// Its exit status. For an MHA script, 10 means that the script failed and the attempt continues.
         #[serde(default, skip_serializing_if = "is_zero")]
         status: u8,
+    },
+    /// A witness has stored its seal.
+    Sealed {
+        /// Its transactions.
+        holding: Holding,
     },
 }
 

@@ -3,8 +3,10 @@
 pub use crate::decide::handover::is_reached_by_others;
 use crate::decide::rules::first_commit;
 use crate::{
-    decide::{CALM_ASK, ClusterView},
-    model::{Answer, Ballot, Hearing, Micros, Mono, Observation, ServerFacts},
+    decide::{CALM_ASK, ClusterView, view::WitnessProbe},
+    model::{
+        Answer, Ballot, Hearing, Micros, Mono, Observation, ServerFacts, WitnessCopy, WitnessFacts,
+    },
     state::ClusterState,
 };
 
@@ -57,6 +59,20 @@ pub(super) fn is_news(before: Option<Observation>, after: &Observation) -> bool 
         (Some(Err(_)), Err(_)) => false,
         (_, _) => true,
     }
+}
+
+/// Whether a probe shows more than the traffic of a running witness.
+pub(super) fn is_witness_news(before: Option<WitnessProbe>, after: WitnessProbe) -> bool {
+    let still = |probe: WitnessProbe| {
+        let WitnessFacts { directory, token, copy, .. } = probe.seen.ok()?;
+        let (holding, position) = Default::default();
+        Some((
+            directory,
+            token,
+            copy.map(|it| WitnessCopy { holding, position, bytes: 0, moved_bytes: 0, ..it }),
+        ))
+    };
+    before.map(still) != Some(still(after))
 }
 
 /// Completes a brief poll with the sessions and the start-up settings of the last full one. `None`: something has

@@ -5,13 +5,17 @@ use std::collections::BTreeMap;
 use super::{catch_up::CatchUp, change, rest};
 use crate::{
     decide::{
-        ClusterView, ackers::Attendance, hear::Tracker, suspect::PingHistory, view::FRESH,
+        ClusterView,
+        ackers::Attendance,
+        hear::Tracker,
+        suspect::PingHistory,
+        view::{FRESH, WitnessProbe},
         vouch::Vouches,
     },
     model::{
         Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId, Hearing, ManagerId,
-        MhaScript, Micros, Mono, Observation, Outcome, Receiver, ServerDefinition, ServerFacts,
-        ServerName, Tally,
+        MhaScript, Micros, Mono, Observation, Outcome, Receiver, Route, ServerDefinition,
+        ServerFacts, ServerName, Tally,
     },
     state::ClusterState,
 };
@@ -118,6 +122,7 @@ impl Watch {
             self.note_kills(state, &look, facts, now);
         }
         if let Some(regime) = state.regime() {
+            self.vouches.know_witnesses(state.witnesses.values().map(|it| &it.definition));
             self.vouches.record_ended(regime, &look, now);
             if let Some(primary) = state.definition.server(&regime.primary) {
                 self.attendance.record(regime, (&primary.host, primary.port), &look);
@@ -143,6 +148,39 @@ impl Watch {
         self.view.committed =
             state.primary().map(|it| self.vouches.committed(it)).unwrap_or_default();
         is_news
+    }
+
+    /// Records a probe of a witness, unless a newer one has ended first. Returns whether it shows a change.
+    pub(super) fn record_witness(
+        &mut self,
+        state: &ClusterState,
+        name: &ServerName,
+        probe: WitnessProbe,
+        now: Mono,
+    ) -> bool {
+        if self.view.witnesses.get(name).is_some_and(|old| probe.at < old.at) {
+            return false;
+        }
+        if let Some((regime, primary)) =
+            state.regime().zip(state.primary().and_then(|it| state.definition.server(it)))
+        {
+            let copy = probe.seen.as_ref().ok().and_then(|facts| facts.copy.as_ref());
+            let acknowledges =
+                copy.is_some_and(|it| it.acknowledges_to((&primary.host, primary.port)));
+            self.attendance.note(regime, name, acknowledges, probe.at);
+            self.view.absent = self.attendance.absent();
+            self.misses_acker = rest::misses_acker(regime, &self.view);
+        }
+        self.view.tried(Route::Witness(name.clone()), probe.seen.is_ok(), now);
+        let before = self.view.witnesses.insert(name.clone(), probe.clone());
+        self.forget_witnesses(state);
+        change::is_witness_news(before, probe)
+    }
+
+    /// Drops the probes of the witnesses that have left the record.
+    fn forget_witnesses(&mut self, state: &ClusterState) {
+        self.view.witnesses.retain(|name, _| state.witnesses.contains_key(name));
+        self.view.lost.retain(|route, _| !matches!(route, Route::Witness(name) if !state.witnesses.contains_key(name)));
     }
 
     /// Notes a `KILL` on a MariaDB primary while a commit was waiting that no replica has been seen to receive since.
@@ -200,6 +238,7 @@ impl Watch {
         cluster: &ClusterState,
         now: Mono,
     ) -> Option<FailoverId> {
+        self.forget_witnesses(cluster);
         let open = cluster.attempt.as_ref();
         let progress = open.map_or(cluster.history.len(), Attempt::progress);
         let record = Record { epoch: cluster.epoch.0, progress, is_open: open.is_some() };

@@ -24,6 +24,7 @@ use crate::{
     decide::{
         ClusterView, StepOrder, View, Wish,
         suspect::{Ping, PingHistory},
+        view::{FRESH, WitnessProbe},
     },
     model::{
         ClusterName, FailoverId, ManagerId, Micros, Millis, Mono, Observation, Policy, ServerName,
@@ -208,6 +209,33 @@ impl Observer {
     /// Records a probe of a server. Returns whether it shows a change that may call for a decision.
     pub fn looked(&mut self, state: &ClusterState, look: Observation, now: Mono) -> bool {
         self.watch(&state.definition.name, now).record(state, look, now)
+    }
+
+    /// Records a probe of a witness. Returns whether it shows a change that may call for a decision, and the pause before
+    /// the next probe.
+    #[doc(hidden)]
+    pub fn probed_witness(
+        &mut self,
+        state: &ClusterState,
+        name: &ServerName,
+        probe: WitnessProbe,
+        now: Mono,
+    ) -> (bool, Millis) {
+        let (watch, policy) = (self.watch(&state.definition.name, now), &state.definition.policy);
+        let answers = probe.seen.is_ok();
+        let is_news = watch.record_witness(state, name, probe, now);
+        // The gate compares the witness's transactions with the last ones that the primary was seen to commit.
+        let is_awaited = watch.trouble(now).is_some_and(|since| now.since(since) < FRESH)
+            && state.attempt.is_none();
+        let is_changing = state.attempt.is_some()
+            || state.chores.contains_key(name)
+            || now.since(watch.view.progress_at) < FRESH;
+        let pause = match (answers && is_awaited, answers && (is_changing || is_news)) {
+            (true, _) => policy.doubt_interval_ms,
+            (false, true) => Millis(100),
+            (false, false) => Millis(1000),
+        };
+        (is_news, pause.min(policy.watch_interval_ms.max(Millis(100))))
     }
 
     /// Whether the cluster is [at rest](rest::is_at_rest), by the observations as they are. It copies none of them.

@@ -9,7 +9,7 @@ use super::change::{self, Due};
 use crate::{
     decide::{
         ClusterView,
-        rules::{learn, lease, listing, mail},
+        rules::{learn, lease, listing, mail, witness},
         view::FRESH,
     },
     model::{Applier, Hearing, Mono, Receiver, Regime, ServerDefinition, ServerName},
@@ -33,6 +33,7 @@ pub fn is_at_rest(
         && !misses_acker(regime, seen)
         && !has_silent_acker(regime, hearing)
         && cluster.definition.servers.iter().all(is_in_place)
+        && cluster.witnesses.keys().all(|name| witness::is_in_place(cluster, seen, name, now))
         && !lease::has_run_out(cluster, seen, leads_since, now)
         && !learn::awaits_audit(seen, &regime.primary, leads_since)
 }

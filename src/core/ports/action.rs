@@ -3,9 +3,9 @@
 use std::fmt;
 
 use super::SqlAction;
-use crate::model::GtidSet;
+use crate::model::{GtidSet, Ticket};
 
-/// A change that removes an obstacle to replication. It changes no data.
+/// A change that removes an obstacle to replication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum Adjustment {
@@ -36,6 +36,20 @@ pub enum Adjustment {
         /// The transactions that the server has, and those that its filters would drop.
         to: GtidSet,
     },
+    /// Replicate from a sealed witness, on the channel for recovered transactions. The server's own channel is stopped.
+    Fetch {
+        /// The witness's host.
+        host: String,
+        /// Its port for MySQL's protocol.
+        port: u16,
+        /// The login.
+        ticket: Ticket,
+    },
+    /// Lock an account through the binlog if it exists, and end its connections.
+    LockEverywhere {
+        /// The account's name.
+        account: String,
+    },
 }
 
 impl Adjustment {
@@ -52,6 +66,8 @@ impl Adjustment {
             }
             Self::ResumeAtBinlog => "set the replication position of the copy",
             Self::SkipFiltered { .. } => "skip filtered transactions",
+            Self::Fetch { .. } => "fetch transactions from a witness",
+            Self::LockEverywhere { .. } => "lock the account of a removed witness",
         }
     }
 }

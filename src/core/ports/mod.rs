@@ -18,7 +18,10 @@ use thiserror::Error;
 mod action;
 mod destination;
 mod publisher;
+mod witness;
 
+#[doc(hidden)]
+pub use self::witness::Witnesses;
 pub use self::{
     action::Adjustment,
     destination::Destinations,
@@ -777,6 +780,11 @@ pub trait Ports: Send + Sync {
         destination::Unsupported
     }
 
+    /// The binlog witnesses.
+    #[doc(hidden)]
+    fn witnesses(&self) -> &impl Witnesses {
+        &witness::Unsupported
+    }
     /// The newest reports of the cluster's proxies, without those that have fallen silent.
     #[doc(hidden)]
     fn proxies(&self, _cluster: &ClusterName) -> Vec<crate::model::ProxyReport> {

@@ -104,6 +104,12 @@ impl ClusterState {
             let why = format!("the receiver of {other} was not confirmed as stopped");
             return Err(Rejection::WrongStage { why });
         }
+        let sealed = attempt.sealed();
+        if let Some(other) = election.sealed.iter().find(|name| !sealed.contains_key(*name)) {
+            return Err(Rejection::WrongStage {
+                why: format!("witness {other} was not confirmed as sealed"),
+            });
+        }
         attempt.enter(Stage::Recover { election }, at_us, term);
         self.plan(steps)
     }
@@ -148,7 +154,8 @@ impl ClusterState {
             return Err(Rejection::WrongStage { why });
         }
         let entry = PointOfNoReturn { election: election.clone(), executed };
-        let new = Regime {
+        let mut new = Regime {
+            paired: BTreeSet::new(),
             primary: entry.election.candidate.clone(),
             epoch,
             ackers: entry.election.ackers.clone(),
@@ -161,10 +168,12 @@ impl ClusterState {
             closed_with: None,
         };
         let covered = entry.executed.clone();
-        let recruits = entry.election.recruits.clone();
+        let election = entry.election.clone();
+        let recruits = &election.recruits | &election.sealed;
         // A switchover says nothing about the primary's health, so it starts no last-failover interval.
         let is_planned = attempt.opening.cause.switchover().is_some();
         attempt.enter(Stage::Promote { entry }, at_us, term);
+        self.carry_witnesses(&election, &mut new);
         for regime in &mut self.regimes {
             regime.recruited.extend(recruits.intersection(&regime.ackers).cloned());
             regime.closed_with.get_or_insert_with(|| covered.clone());
@@ -373,4 +382,5 @@ fn is_put_back(attempt: &Attempt, step: &StepRecord, undo: &[Planned]) -> bool {
     (!is_stopped || is_there(&|goal| *goal == StepKind::ResumeReceiver || is_back(goal)))
         && (!is_closed || is_there(&|goal| matches!(goal, StepKind::Reopen { .. })))
         && (!attempt.moves_ahead(goal) || is_there(&is_back))
+        && (!goal.seals() || is_there(&StepKind::admits_witness))
 }

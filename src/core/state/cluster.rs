@@ -124,6 +124,10 @@ pub struct ClusterState {
     pub regimes: Vec<Regime>,
     /// Every defined server.
     pub members: BTreeMap<ServerName, Member>,
+    /// The defined witnesses, and those that are being removed.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub witnesses: BTreeMap<ServerName, super::Witness>,
     /// Set while automatic failover is off.
     pub pause: Option<Pause>,
     /// The end of that pause, in milliseconds since 1970.
@@ -166,8 +170,9 @@ impl ClusterState {
     /// A cluster that nobody has looked at yet.
     pub fn new(definition: ClusterDefinition) -> Self {
         let members = definition.servers.iter().map(|s| (s.name.clone(), Member::unseen()));
-        Self {
+        let mut cluster = Self {
             members: members.collect(),
+            witnesses: BTreeMap::new(),
             definition,
             version: 1,
             epoch: Epoch(0),
@@ -183,7 +188,9 @@ impl ClusterState {
             duties: None,
             accepted: GtidSet::empty(),
             next_seq: 1,
-        }
+        };
+        cluster.record_witnesses();
+        cluster
     }
 
     /// The primary in force: of the newest regime.

@@ -288,6 +288,48 @@ fn commands_of_formats_15_to_17_are_written_as_they_were_and_read_back() {
 }
 
 #[test]
+fn commands_and_witnesses_of_format_18_are_written_as_they_were_and_read_back() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/format_18.json");
+    let (cluster, epoch, w1) = (|| ClusterName::from("app1"), Epoch(1), witness(1).name);
+    let plan = |task| Command::PlanChore {
+        cluster: cluster(),
+        epoch,
+        planned: Planned { target: w1.clone(), goal: StepKind::Witness { task } },
+    };
+    let mut definition = Box::new(witnessed());
+    definition.policy.witness_limit_mb = 64;
+    let mut commands = vec![
+        Command::ApplyDefinition { definition, actor: ann(), replaces: None },
+        plan(WitnessTask::Copy { directory: "a".into() }),
+        plan(WitnessTask::Acknowledge { copy: "a-1".into(), is_paired: true }),
+        plan(WitnessTask::Seal { copy: "a-1".into() }),
+        plan(WitnessTask::Forget),
+        Command::PlanChore {
+            cluster: cluster(),
+            epoch,
+            planned: Planned {
+                target: name(1),
+                goal: StepKind::LockWitness { witness: w1.clone(), account: "repl_w1".into() },
+            },
+        },
+    ];
+    assert!(commands.iter().all(|command| command.since() == 18));
+    let holding = Holding { received: run(1, 9), purged: run(1, 2) };
+    let outcome = StepOutcome::Done { evidence: StepEvidence::Sealed { holding } };
+    let election = Box::new(Election { sealed: [w1.clone()].into(), ..election() });
+    commands.extend([
+        end_step(StepId { epoch, seq: 4 }, TERM, outcome),
+        Command::Elect { cluster: cluster(), epoch, election, steps: Vec::new(), at_us: None },
+    ]);
+    let mut state = Group::with(witnessed()).cluster().clone();
+    let record = state.witnesses.get_mut(&w1).expect("it is defined");
+    (record.copy, record.is_admitted) = (Some("a-1".into()), true);
+    state.regimes[0].paired.insert(w1.clone());
+    let stored = (commands, state.witnesses, state.regimes);
+    assert_eq!(compared(&path, &stored), stored);
+}
+
+#[test]
 fn commands_of_format_9_are_written_as_they_were_and_read_back() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_format_9.json");
     let cluster = ClusterName::from("app1");

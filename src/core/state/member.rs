@@ -25,8 +25,10 @@ impl ClusterState {
             return Err(Rejection::NotNow { why });
         }
         self.no_attempt("changing the cluster configuration")?;
+        self.check_witnesses(&new)?;
         for regime in &self.regimes {
             let held = regime.ackers.iter().chain([&regime.primary]);
+            let held = held.filter(|name| !self.witnesses.contains_key(*name));
             if let Some(gone) = held.into_iter().find(|name| new.server(name).is_none()) {
                 let role = if *gone == regime.primary { "primary" } else { "an acker" };
                 let why =
@@ -43,7 +45,7 @@ impl ClusterState {
         self.members.retain(|name, _| new.server(name).is_some());
         self.locks.retain(|name, _| new.server(name).is_some());
         for locked in self.locks.values_mut() {
-            locked.retain(|name| new.server(name).is_some());
+            locked.retain(|name| new.server(name).is_some() || self.witnesses.contains_key(name));
         }
         for server in &new.servers {
             let member = self.members.entry(server.name.clone()).or_insert_with(Member::unseen);
@@ -60,6 +62,7 @@ impl ClusterState {
         // A server may have moved to another host. Its guard registers again.
         self.members.values_mut().for_each(|member| member.guard = None);
         self.definition = new;
+        self.record_witnesses();
         self.version += 1;
         Ok(Reply::Version { version: self.version })
     }
@@ -81,8 +84,9 @@ impl ClusterState {
         self.identify(uuids)?;
         let quorum = self.definition.ack_quorum(&primary);
         let (ackers, acks) = (quorum.ackers.into_owned(), quorum.acks);
-        self.regimes = vec![Regime {
+        let mut regime = Regime {
             primary,
+            paired: BTreeSet::new(),
             epoch: self.epoch,
             ackers,
             acks,
@@ -91,7 +95,9 @@ impl ClusterState {
             is_open: true,
             recruited: BTreeSet::new(),
             closed_with: None,
-        }];
+        };
+        self.adopt_witnesses(&mut regime);
+        self.regimes = vec![regime];
         Ok(Reply::Ok)
     }
 
@@ -121,7 +127,9 @@ impl ClusterState {
     pub(super) fn plan_chore(&mut self, epoch: Epoch, planned: Planned) -> Applied {
         self.same_epoch(epoch)?;
         self.no_attempt("a chore")?;
-        if !self.members.contains_key(&planned.target) {
+        if !self.members.contains_key(&planned.target)
+            && !self.witnesses.contains_key(&planned.target)
+        {
             let why = format!("server {} is not defined", planned.target);
             return Err(Rejection::NotNow { why });
         }
@@ -238,7 +246,8 @@ impl ClusterState {
             ));
         }
         let is_in = |name: &&ServerName| {
-            *name != server && self.members.get(*name).is_some_and(|it| it.left_out.is_none())
+            let is_member = self.members.get(*name).is_some_and(|it| it.left_out.is_none());
+            *name != server && (is_member || self.definition.witness(name).is_some())
         };
         if let Some(regime) = self.regime().filter(|_| by.is_some())
             && regime.ackers.contains(server)

@@ -46,6 +46,9 @@ impl ClusterState {
         let (target, goal) = (record.target.clone(), record.goal.clone());
         if is_chore {
             self.admit_before_enabling(&target, &goal);
+            if let StepKind::Witness { task } = &goal {
+                self.begin_witness_task(&target, task, step);
+            }
         }
         if let Some(member) = self.members.get_mut(&target).filter(|_| is_chore) {
             member.is_half_linked |= goal.is_relinking();
@@ -81,7 +84,8 @@ impl ClusterState {
                 }
             }
             StepKind::LetIn { server, .. } => {
-                let is_acker = self.definition.ackers_of(target).contains(server);
+                let is_acker = self.definition.ackers_of(target).contains(server)
+                    || self.witnesses.get(server).is_some_and(|it| it.may_acknowledge);
                 if let Some(regime) = self.regime_of(target).filter(|_| is_acker) {
                     regime.ackers.insert(server.clone());
                 }
@@ -115,6 +119,9 @@ impl ClusterState {
                 if let Some(regime) = self.regime_of(target).filter(is_enough) {
                     regime.ackers.remove(server);
                 }
+            }
+            StepKind::LockWitness { witness, .. } => {
+                self.dismiss_witness(witness, &GtidSet::empty())
             }
             StepKind::LetIn { server, .. } => {
                 if let Some(locked) = self.locks.get_mut(target) {
@@ -161,7 +168,8 @@ impl ClusterState {
                 StepEvidence::Host { .. }
                 | StepEvidence::Log { .. }
                 | StepEvidence::Examined { .. }
-                | StepEvidence::Hook { .. },
+                | StepEvidence::Hook { .. }
+                | StepEvidence::Sealed { .. },
             )
             | None => GtidSet::empty(),
         };
@@ -192,6 +200,9 @@ impl ClusterState {
         if is_chore && is_met {
             self.chores.remove(&target);
             self.settle_after(&target, &goal, &received);
+            if let (StepKind::Witness { task }, Some(evidence)) = (&goal, &evidence) {
+                self.end_witness_task(&target, task, evidence);
+            }
             if let Some(member) = self.members.get_mut(&target) {
                 member.chore_done(&goal, evidence.as_ref());
             }
@@ -265,7 +276,10 @@ impl Member {
             Some(StepEvidence::Examined { findings: found }) => *findings = Some(found.clone()),
             Some(StepEvidence::Host { text }) => *saved = Saved::of(text),
             Some(
-                StepEvidence::Server { .. } | StepEvidence::Log { .. } | StepEvidence::Hook { .. },
+                StepEvidence::Server { .. }
+                | StepEvidence::Log { .. }
+                | StepEvidence::Hook { .. }
+                | StepEvidence::Sealed { .. },
             )
             | None => {}
         }

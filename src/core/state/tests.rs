@@ -100,6 +100,7 @@ fn refuse(group: &mut Group, command: Command) -> Reply {
 
 fn regime_of_db1() -> Regime {
     Regime {
+        paired: names(&[]),
         primary: name(1),
         epoch: Epoch(0),
         ackers: names(&[2, 3]),
@@ -619,6 +620,7 @@ fn point_of_no_return_closes_the_old_regime_and_logs_the_new_one_before_it_can_a
     let old = Regime { recruited: names(&[2, 3]), closed_with: Some(run(1, 9)), ..regime_of_db1() };
     let new = Regime {
         primary: name(2),
+        paired: names(&[]),
         epoch: Epoch(1),
         ackers: names(&[3]),
         acks: 1,

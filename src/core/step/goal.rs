@@ -101,8 +101,10 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
         | StepKind::StartServer
         | StepKind::Unfence
         | StepKind::LockOut { .. }
+        | StepKind::LockWitness { .. }
         | StepKind::LetIn { .. }
         | StepKind::Harden { .. }
+        | StepKind::Witness { .. }
         | StepKind::Hook { .. } => Vec::new(),
     }
 }
@@ -144,6 +146,8 @@ pub fn next(
     run: &Run,
 ) -> Next {
     let acts = run.acts;
+    // The acknowledgements that replicas must give beside those of the witnesses.
+    let of_replicas = |acks: &u32| (*acks as usize).saturating_sub(run.witnesses);
     let by_place = facts.goes_by_place();
     let duties = &order.leeway.duties;
     let moved = &duties.moved;
@@ -188,6 +192,15 @@ pub fn next(
             hurried(order, facts, catch_up(order, facts, (donor, seen.get(donor)), target, run))
         }
         StepKind::Apply { target } => hurried(order, facts, apply(facts, target)),
+        // The channel of a failed run may still wait for a witness that does not answer.
+        StepKind::Rescue { .. }
+            if order.leeway.holder.is_some()
+                && order.record.has_failed()
+                && acts == 0
+                && facts.rescue.is_some() =>
+        {
+            Next::Act(SqlAction::DropRescued)
+        }
         StepKind::Rescue { rescue: wanted } => hurried(order, facts, rescue(facts, wanted, run)),
         StepKind::Durability { level } => durability(order, facts, *level, acts),
         StepKind::Detach => match detach(facts, run) {
@@ -204,10 +217,10 @@ pub fn next(
             )
         }
         StepKind::MakeReady { acks, ackers, recruits } => {
-            make_ready(order, facts, seen, (*acks, ackers, recruits))
+            make_ready(order, facts, seen, (*acks, ackers, recruits), of_replicas(acks))
         }
         StepKind::OpenForWrites { acks, ackers, recruits } => {
-            match make_ready(order, facts, seen, (*acks, ackers, recruits)) {
+            match make_ready(order, facts, seen, (*acks, ackers, recruits), of_replicas(acks)) {
                 // A primary that has restarted gets its running channels back.
                 Next::Met => then_act(
                     open_for_writes(order, facts),
@@ -221,17 +234,21 @@ pub fn next(
         StepKind::MakeRoom => make_room(order, facts, run),
         StepKind::TakeDuties { duties } => take_duties(facts, duties, run),
         StepKind::MakeReadOnly => harmless(facts).map_or(Next::Met, Next::Act),
-        StepKind::Arm { acks, ackers, by: _ } => arm(order, facts, seen, (*acks, ackers), acts),
+        StepKind::Arm { acks, ackers, by: _ } => {
+            let is_enough = connected(order, seen, ackers) >= of_replicas(acks);
+            arm(order, facts, (*acks, is_enough), acts)
+        }
         StepKind::LockOut { account, .. } => lock_out(order, facts, account, acts),
+        StepKind::LockWitness { account, .. } => setup::lock_witness(order, facts, account, acts),
         StepKind::LetIn { account, .. } => let_in(facts, account),
         StepKind::Harden { settings, .. } => harden(facts, settings),
         StepKind::Relink { account, heartbeat_ms, acks, ackers, by: _, renews_password } => {
             let link =
                 (account.as_deref(), heartbeat_ms.0, *renews_password && !run.has_renewed_password);
-            relink(order, (facts, run), seen, link, (*acks, ackers))
+            relink(order, (facts, run), seen, link, (of_replicas(acks) as u32, ackers))
         }
         StepKind::MakeAccount { account, acks, ackers, by: _ } => {
-            let is_enough = connected(order, seen, ackers) >= *acks as usize;
+            let is_enough = connected(order, seen, ackers) >= of_replicas(acks);
             make_account(facts, account, is_enough, acts)
         }
         StepKind::Fence { .. }
@@ -250,6 +267,9 @@ pub fn next(
         }
         StepKind::Publish { .. } | StepKind::Drain { .. } | StepKind::Hold { .. } => {
             Next::Impossible("this step acts on a publisher, not on the server".into())
+        }
+        StepKind::Witness { .. } => {
+            Next::Impossible("this step acts on a witness, not on a server".into())
         }
         StepKind::Hook { .. } => Next::Impossible("this step runs a script, not SQL".into()),
     }

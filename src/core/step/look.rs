@@ -22,10 +22,10 @@ pub(super) const YOUNG: Micros = Micros(500_000);
 const JUST_NOW: Micros = Micros(25_000);
 
 /// The probes of the other servers that a step's goal depends on.
-pub(super) type Witnesses = BTreeMap<ServerName, ServerFacts>;
+pub(super) type Others = BTreeMap<ServerName, ServerFacts>;
 
-/// The probes of a step's server and of its witnesses.
-pub(super) type Looks = Result<(ServerFacts, Witnesses), PortError>;
+/// The probes of a step's server and of its others.
+pub(super) type Looks = Result<(ServerFacts, Others), PortError>;
 
 /// The first probe, and the time at which it began. Clients may be waiting, so it runs while the step's beginning is
 /// committed. Like every other probe, it runs under the lock.
@@ -37,13 +37,13 @@ pub(super) async fn glance<P: Ports>(
     let session = session.filter(|_| goal::may_be_seen_early(&order.record.goal))?;
     let now = ports.clock().now();
     let deadline = now.plus(order.deadline);
-    // The witnesses are not locked, so they are probed again.
+    // The others are not locked, so they are probed again.
     if let Some((since, mut facts)) = session.known().filter(|_| !order.is_scripted)
         && now.since(since) < YOUNG
         && may_start_from(order, &facts)
     {
         facts.join(&order.logs);
-        return Some((since, Ok((facts, witnesses(ports, order, deadline).await))));
+        return Some((since, Ok((facts, others(ports, order, deadline).await))));
     }
     let limits = (deadline.max(now.plus(LOOK)), deadline);
     Some((now, looks(ports, order, session, limits).await))
@@ -70,7 +70,7 @@ fn is_brief(order: &StepOrder) -> bool {
     goal::is_of_promotion(order) || !order.is_chore && order.record.goal == StepKind::StopReceiver
 }
 
-/// Probes the server and the witnesses, in parallel where the order does not matter. While clients wait for a server to
+/// Probes the server and the others, in parallel where the order does not matter. While clients wait for a server to
 /// become writable, its ackers are probed again only if it was slow to answer: they must be acknowledging now.
 pub(super) async fn looks<P: Ports>(
     ports: &P,
@@ -87,20 +87,20 @@ pub(super) async fn looks<P: Ports>(
     if goal::are_witnesses_later(&order.record.goal) {
         let mut facts = own.await?;
         facts.join(&order.logs);
-        return Ok((facts, witnesses(ports, order, deadline).await));
+        return Ok((facts, others(ports, order, deadline).await));
     }
     let began = ports.clock().now();
-    let (facts, seen) = both(own, witnesses(ports, order, deadline)).await;
+    let (facts, seen) = both(own, others(ports, order, deadline)).await;
     let mut facts = facts?;
     facts.join(&order.logs);
     let is_opening = matches!(order.record.goal, StepKind::OpenForWrites { .. });
     if is_opening && ports.clock().now().since(began) >= YOUNG {
-        return Ok((facts, witnesses(ports, order, deadline).await));
+        return Ok((facts, others(ports, order, deadline).await));
     }
     Ok((facts, seen))
 }
 
-/// Whether a witness's read-back of this age replaces a probe. A receiver rotates its relay log directly after its login,
+/// Whether another server's read-back of this age replaces a probe. A receiver rotates its relay log directly after its login,
 /// and a probe would wait for that.
 pub(super) fn is_new_acker(order: &StepOrder, facts: &ServerFacts, age: Micros) -> bool {
     matches!(order.record.goal, StepKind::OpenForWrites { .. })
@@ -110,9 +110,9 @@ pub(super) fn is_new_acker(order: &StepOrder, facts: &ServerFacts, age: Micros) 
         && facts.acknowledges_to((&order.place.server.host, order.place.server.port))
 }
 
-/// Probes all witnesses in parallel. A witness that does not answer counts as not connected, and must not delay the
+/// Probes all others in parallel. A server that does not answer counts as not connected, and must not delay the
 /// others.
-pub(super) async fn witnesses<P: Ports>(ports: &P, order: &StepOrder, deadline: Mono) -> Witnesses {
+pub(super) async fn others<P: Ports>(ports: &P, order: &StepOrder, deadline: Mono) -> Others {
     let soon = match order.record.goal {
         // The step cannot act without the donor's answer.
         StepKind::CatchUp { .. } => deadline,

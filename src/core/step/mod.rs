@@ -20,6 +20,7 @@ mod pursue;
 mod rescue;
 #[cfg(test)]
 mod tests;
+mod witness;
 
 pub use self::journal::End;
 
@@ -52,6 +53,9 @@ pub async fn run<P: Ports>(ports: &P, order: &StepOrder) -> End {
     }
     if let StepKind::Hold { limit_ms } = order.record.goal {
         return hold::run(ports, order, limit_ms, began).await;
+    }
+    if let StepKind::Witness { task } = &order.record.goal {
+        return witness::run(ports, order, task, began).await;
     }
     let deadline = began.plus(LOCK);
     if order.record.goal == StepKind::ReadLog {

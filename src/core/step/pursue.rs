@@ -8,9 +8,9 @@ use super::{
     goal::{self, Next},
     join::{both, either},
     journal::{broken, broken_act, failed_at, is_void, stalled, wrong_identity},
-    look::{LOOK, Looks, Witnesses, YOUNG, looks, witnesses},
+    look::{LOOK, Looks, Others, YOUNG, looks, others},
     pause::{self, Backlog},
-    rescue,
+    rescue, witness,
 };
 use crate::{
     decide::StepOrder,
@@ -67,6 +67,8 @@ struct Pursuit<'a, P: Ports> {
     closed_since: Option<Mono>,
     /// The logs that this run has copied to the server's host.
     carried: Option<rescue::Carried<P>>,
+    /// The witness's count of sent bytes, when this run last asked for it.
+    sent: Option<u64>,
     /// The probe before this run stopped the applier, until the next probe.
     before_stop: Option<Box<ServerFacts>>,
     /// When a switchover first probed its candidate in this run, and how many transactions that server had executed.
@@ -92,7 +94,7 @@ struct Probe {
     /// When the probe began. The first probe of a run is older than its round.
     began: Mono,
     facts: ServerFacts,
-    witnesses: Witnesses,
+    others: Others,
 }
 
 /// `first` is a probe that was taken while the step's beginning was committed.
@@ -119,6 +121,7 @@ pub(super) async fn pursue<P: Ports>(
         reported: None,
         closed_since: None,
         carried: None,
+        sent: None,
         before_stop: None,
         candidate_at: None,
         notes: Notes::default(),
@@ -132,15 +135,19 @@ pub(super) async fn pursue<P: Ports>(
 
 impl<P: Ports> Pursuit<'_, P> {
     async fn round(&mut self, first: Option<(Mono, Looks)>) -> Round {
-        let probe = self.probe(first).await?;
+        let acknowledging = witness::acknowledging(self.ports, self.order);
+        let (probe, acknowledging) = both(self.probe(first), acknowledging).await;
+        let probe = probe?;
+        self.run.witnesses = acknowledging.len();
         self.check_whole(&probe.facts)?;
         self.note_progress(&probe.facts);
         self.share_last_writes(&probe.facts);
         self.measure_candidate(&probe);
         self.run.waited = self.now().since(self.waits_since);
-        self.run.brought = self.carried.as_ref().and_then(rescue::Carried::gtids);
+        self.run.brought =
+            self.carried.as_ref().and_then(rescue::Carried::gtids).or(self.run.brought.take());
         let most = ACTS + self.carried.as_ref().map_or(0, rescue::Carried::acts);
-        match goal::next(self.order, &probe.facts, &probe.witnesses, &self.run) {
+        match goal::next(self.order, &probe.facts, &probe.others, &self.run) {
             Next::Met => Break(self.finish(probe.facts).await),
             Next::Impossible(why) => {
                 Break(failed_at(self.order, Obstacle::Applier, why + &self.hint()))
@@ -179,7 +186,7 @@ impl<P: Ports> Pursuit<'_, P> {
         let (began, found) = match (first, reported) {
             (Some(first), _) => first,
             (None, Some((_, facts))) => {
-                (now, Ok((facts.clone(), witnesses(ports, order, deadline).await)))
+                (now, Ok((facts.clone(), others(ports, order, deadline).await)))
             }
             (None, None) => {
                 // A probe at the deadline still gets its time, so that the failure names the unmet goal.
@@ -187,13 +194,13 @@ impl<P: Ports> Pursuit<'_, P> {
                 (now, looks(ports, order, &mut self.session, limits).await)
             }
         };
-        let (facts, witnesses) = match found {
+        let (facts, others) = match found {
             Ok(found) => found,
             Err(error) => return Break(broken(self.run.acts, &error)),
         };
         match wrong_identity(order, &facts) {
             Some(why) => Break(StepOutcome::failed(why)),
-            None => Continue(Probe { now, began, facts, witnesses }),
+            None => Continue(Probe { now, began, facts, others }),
         }
     }
 
@@ -290,7 +297,7 @@ impl<P: Ports> Pursuit<'_, P> {
 
     fn measure_candidate(&mut self, probe: &Probe) {
         let StepKind::CloseForWrites { candidate, .. } = &self.order.record.goal else { return };
-        let Some(count) = probe.witnesses.get(candidate).map(|it| it.executed.about()) else {
+        let Some(count) = probe.others.get(candidate).map(|it| it.executed.about()) else {
             return;
         };
         let (since, before) = *self.candidate_at.get_or_insert((probe.now, count));
@@ -408,7 +415,15 @@ impl<P: Ports> Pursuit<'_, P> {
 
     /// Copies missing transactions from another host, and starts applying them.
     async fn carry(&mut self, missing: Rescue, probe: &Probe) -> Round {
-        let giver = probe.witnesses.get(&missing.from);
+        if let Some(holder) = &self.order.leeway.holder {
+            let fetch = witness::fetch(self.ports, self.order, holder)
+                .await
+                .map_or_else(Break, Continue)?;
+            (self.run.brought, self.deadline) =
+                (Some(missing.gtids), self.now().plus(self.order.deadline));
+            return self.act(fetch, probe).await;
+        }
+        let giver = probe.others.get(&missing.from);
         let (session, before) = (&mut self.session, self.carried.take());
         match rescue::carry(self.ports, self.order, session, &probe.facts, (missing, giver), before)
             .await
@@ -467,10 +482,12 @@ impl<P: Ports> Pursuit<'_, P> {
             return false;
         }
         self.asked_at = probe.now;
+        let sent = witness::sent(ports, order).await;
+        if sent.is_some() && std::mem::replace(&mut self.sent, sent) != sent {
+            return true;
+        }
         let donor = match &order.record.goal {
-            StepKind::CatchUp { donor, .. } => {
-                order.others.get(donor).zip(probe.witnesses.get(donor))
-            }
+            StepKind::CatchUp { donor, .. } => order.others.get(donor).zip(probe.others.get(donor)),
             _ => None,
         };
         for (place, facts) in [Some((&order.place, &probe.facts)), donor].into_iter().flatten() {

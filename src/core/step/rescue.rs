@@ -42,6 +42,7 @@ pub(super) fn is_busy(order: &StepOrder, facts: &ServerFacts, run: &Run, still: 
         false => facts.rescue.as_ref(),
     };
     matches!(order.record.goal, StepKind::Rescue { .. } | StepKind::CatchUp { .. })
+        && order.leeway.holder.is_none()
         && applier == Some(&Applier::On)
         && (is_brought || !order.record.has_failed())
         && still.0 < order.deadline.0 * LONGEST

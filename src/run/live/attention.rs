@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use conclave_core::{
-    decide::{ClusterView, View},
-    model::{Answer, ClusterName, Micros, Mono, Observation, Policy, ServerName},
+    decide::{ClusterView, View, view::WitnessProbe},
+    model::{Answer, ClusterName, Micros, Millis, Mono, Observation, Policy, ServerName},
     observe::{
         Frame, Question,
         change::{self, Due},
@@ -190,6 +190,22 @@ impl Live {
         }
         inner.signals(cluster).alarms.polled(attention, load);
         attention
+    }
+
+    /// Records a probe of a witness. Returns the pause before the next one.
+    pub(in crate::run) fn probed_witness(
+        &self,
+        state: &ClusterState,
+        name: &ServerName,
+        probe: WitnessProbe,
+        now: Mono,
+    ) -> Millis {
+        let (mut inner, cluster) = (self.lock(now), &state.definition.name);
+        let (is_news, pause) = inner.observer.probed_witness(state, name, probe, now);
+        if is_news || inner.signals(cluster).is_unsettled {
+            inner.touch(cluster);
+        }
+        pause
     }
 
     /// Whether the next poll of a server has to wait for the steps of a failover.

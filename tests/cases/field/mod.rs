@@ -10,7 +10,7 @@ mod profile;
 mod proofs;
 mod reported;
 mod stalls;
-mod transport;
+pub(super) mod transport;
 
 use conclave_lab::{Group, Lab, Session, lost_acked};
 use serde_json::Value;

@@ -40,7 +40,7 @@ fn servers_with_ipv6_addresses_are_switched_and_failed_over() {
 
 /// Restarts each server with a keyring. MySQL reads the keyring's settings from the folders of its program and its
 /// plugins, so each host gets overlays of its own on them.
-fn encrypt_logs(lab: &Lab) {
+pub(in crate::cases) fn encrypt_logs(lab: &Lab) {
     for server in lab.servers() {
         let plugins = server.sql_value("SELECT @@plugin_dir").unwrap();
         let script = format!(

@@ -17,6 +17,7 @@ mod life;
 mod proxy;
 mod repeated;
 mod site;
+mod witness;
 
 const CHECKOUT: &str = env!("CARGO_MANIFEST_DIR");
 

@@ -137,14 +137,18 @@ impl Site {
     }
 
     pub fn start_group(&self) {
+        self.start_group_with("--mode quorum");
+    }
+
+    pub fn start_group_with(&self, flags: &str) {
         on(
             self.host("db1"),
             "for host in db1 db2 db3; do (scp conclave_*.deb $host:/tmp/conclave.deb && ssh $host dpkg -i /tmp/conclave.deb) & done; wait",
         );
-        self.manual(
-            "conclave init db1 --name app1 --managers db1,db2,db3 --mode quorum --vip 10.77.200.100/24 --new-ssh-key \
+        self.manual(&format!(
+            "conclave init db1 --name app1 --managers db1,db2,db3 {flags} --vip 10.77.200.100/24 --new-ssh-key \
              --create-account --replication-password-file repl.password",
-        );
+        ));
         let joins =
             "for n in 1 2 3; do ssh root@db$n conclave join - <conclave-app1/m$n.bundle; done";
         println!("{}", on(self.host("db1"), joins));

@@ -6,7 +6,7 @@ mod outage;
 use std::fs;
 
 use conclave_lab::{
-    Group, Host, Lab, Process,
+    Group, GroupSpec, Host, Lab, LabSpec, Process, Witnessing,
     publishers::{Proxysql, SECRET, secrets, table},
 };
 use serde_json::{Value, json};
@@ -20,7 +20,10 @@ use super::{
 pub(super) const PORT: u16 = 7380;
 
 pub(super) fn group_with_http(lab: &Lab) -> Group<'_> {
-    let mut group = stand::group(lab, &[]);
+    with_http(stand::group(lab, &[]))
+}
+
+fn with_http(mut group: Group<'_>) -> Group<'_> {
     for name in group.names() {
         let file = group.dir().join(format!("{name}.toml"));
         fs::write(
@@ -88,6 +91,28 @@ fn query(client: &Host, expression: &str) -> Value {
 
 fn has_samples(client: &Host, expression: &str) -> bool {
     query(client, expression)["data"]["result"][0].is_object()
+}
+
+#[test]
+fn page_and_prometheus_show_the_witnesses() {
+    let lab = Lab::up_replicated(LabSpec { servers: 2, ..LabSpec::default() }).unwrap();
+    let spec = GroupSpec { witnessing: Witnessing::Mysql, ..stand::spec() };
+    let mut group = with_http(Group::start_all(&lab, spec).unwrap());
+    let client = lab.host("client").unwrap();
+    let _writer = stand::slow_writer(&lab);
+    let _prometheus = prometheus(&lab, &group, &client);
+    let run = on(&client);
+    let (_driver, browser) = log_in(&lab, &group, &run);
+    browser.press("app1");
+    browser.wait_text("acknowledging");
+    browser.screenshot("witnesses");
+    stand::wait("the witnesses' metrics", || {
+        has_samples(&client, "conclave_witness_disk_bytes > 0")
+    });
+    group.witness("w2").unwrap().kill().unwrap();
+    browser.wait_text("witness w2 does not count");
+    browser.emulate(390, "dark");
+    browser.screenshot("witness-down");
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Managers on a lab's manager hosts: the same commands that a person would type, with the files
 //! they need, for tests, benchmarks and the quickstart.
 
+pub mod witness;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -10,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use self::witness::Witnessing;
 use crate::error::{Context, Error, Result};
 use crate::host::Process;
 use crate::lab::Lab;
@@ -40,6 +43,8 @@ pub struct GroupSpec {
     pub is_tls: bool,
     /// So many managers, the first ones, are started and form the group. `None`: all.
     pub founders: Option<usize>,
+    /// The group starts three witnesses, and the cluster file names them.
+    pub witnessing: Witnessing,
 }
 
 impl GroupSpec {
@@ -53,6 +58,7 @@ impl GroupSpec {
             log_level: "info".into(),
             is_tls: true,
             founders: None,
+            witnessing: Witnessing::Off,
         }
     }
 }
@@ -63,6 +69,7 @@ pub struct Group<'a> {
     lab: &'a Lab,
     spec: GroupSpec,
     managers: BTreeMap<String, Process>,
+    witnesses: BTreeMap<String, Process>,
     /// The greatest id that a manager ever had here.
     newest_id: u64,
 }
@@ -73,8 +80,12 @@ impl<'a> Group<'a> {
     /// # Errors
     /// A manager does not start, or the group is not formed: its log says why.
     pub fn form(lab: &'a Lab, spec: GroupSpec) -> Result<Self> {
-        let mut group = Self { lab, spec, managers: BTreeMap::new(), newest_id: 0 };
+        let mut group =
+            Self { lab, spec, managers: BTreeMap::new(), witnesses: BTreeMap::new(), newest_id: 0 };
         group.write_files()?;
+        if group.spec.witnessing != Witnessing::Off {
+            group.set_up_witnesses()?;
+        }
         let count = group.spec.founders.unwrap_or(usize::MAX);
         let founders: Vec<String> = group.names().into_iter().take(count).collect();
         for name in &founders {
@@ -109,7 +120,8 @@ impl<'a> Group<'a> {
     pub fn names(&self) -> Vec<String> {
         let hosts = self.lab.hosts().into_iter();
         let managers = hosts.filter(|host| host.place().role == Role::Manager);
-        managers.map(|host| host.name()).collect()
+        let count = self.lab.spec().managers - self.hosts_of_witnesses_alone();
+        managers.map(|host| host.name()).take(count).collect()
     }
 
     /// `ID=HOST:PORT,RACK` of a manager, as `conclave group` wants it.
@@ -149,8 +161,9 @@ impl<'a> Group<'a> {
         fs::create_dir_all(&dir).context(|| format!("make {}", dir.display()))?;
         let secrets = dir.join("secrets.toml");
         let mut text = format!("[mysql.{ADMIN_USER}]\npassword = \"{ADMIN_PASSWORD}\"\n");
-        for server in self.lab.servers() {
-            let account = repl_user(&server.name());
+        let servers = self.lab.servers().into_iter().map(|it| it.name());
+        for name in servers.chain(witness::NAMES.map(String::from)) {
+            let account = repl_user(&name);
             text.push_str(&format!("[mysql.{account}]\npassword = \"{REPL_PASSWORD}\"\n"));
         }
         text.push_str(&format!(
@@ -226,11 +239,18 @@ impl<'a> Group<'a> {
     /// # Errors
     /// The file cannot be written.
     pub fn write_cluster(&self, top: &str, policy: &[&str]) -> Result<PathBuf> {
+        let (acks, acker) = match self.spec.witnessing {
+            Witnessing::MariaDb => ("acks = 1\n", "acker = false\n"),
+            Witnessing::Off | Witnessing::Mysql => ("", ""),
+        };
         let mut text = format!(
-            "name = \"{}\"\nmode = \"{}\"\nadmin_account = \"{ADMIN_USER}\"\n{top}\n[defaults]\n\
+            "name = \"{}\"\nmode = \"{}\"\nadmin_account = \"{ADMIN_USER}\"\n{acks}{top}\n[defaults]\n{acker}\
              data_dir = \"/srv/data\"\nssh = {{ user = \"root\" }}\n",
             self.spec.cluster, self.spec.mode
         );
+        if self.spec.witnessing != Witnessing::Off {
+            text.push_str(&self.witness_sections()?);
+        }
         for server in self.lab.servers() {
             let (name, place) = (server.name(), server.place());
             text.push_str(&format!(
@@ -286,7 +306,7 @@ impl<'a> Group<'a> {
     /// The last lines that each manager logged, for a failure's message.
     pub fn last_words(&self) -> String {
         let mut out = String::new();
-        for name in self.names() {
+        for name in self.names().into_iter().chain(self.witnesses.keys().cloned()) {
             let text = fs::read_to_string(self.log(&name)).unwrap_or_default();
             let lines: Vec<&str> = text.lines().collect();
             let from = lines.len().saturating_sub(60);
@@ -406,8 +426,7 @@ impl<'a> Group<'a> {
 
     /// Where all managers listen.
     fn addresses(&self) -> String {
-        let hosts = self.lab.hosts().into_iter();
-        let managers = hosts.filter(|host| host.place().role == Role::Manager);
+        let managers = self.names().into_iter().filter_map(|name| self.lab.host(&name).ok());
         let addresses: Vec<String> = managers.map(|h| format!("{}:{PORT}", h.ip())).collect();
         addresses.join(",")
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use crate::error::{Context, Result};
-use crate::group::{Group, GroupSpec};
+use crate::group::{Group, GroupSpec, witness::Witnessing};
 use crate::history::{lost_acked, now_us};
 use crate::lab::Lab;
 use crate::spec::LabSpec;
@@ -39,11 +39,15 @@ pub struct Healing {
 
 /// Kills the primary `kills` times under sysbench. mysqld runs under systemd, and no command is given to Conclave. In
 /// every second round the replicas are cut off first, so that the primary dies with commits that are not acknowledged.
+/// A cluster with witnesses has two servers. In half of those rounds its witnesses stay connected, so that the replica
+/// lacks acknowledged transactions.
 ///
 /// # Errors
 /// The cluster does not fail over or heal in time.
 pub fn play(spec: GroupSpec, kills: usize) -> Result<Healing> {
-    let lab = Lab::up(LabSpec { performance_schema: true, ..LabSpec::default() })?;
+    let has_witnesses = spec.witnessing != Witnessing::Off;
+    let servers = if has_witnesses { 2 } else { 3 };
+    let lab = Lab::up(LabSpec { performance_schema: true, servers, ..LabSpec::default() })?;
     let servers = lab.servers();
     let _systemds = servers.iter().map(|it| it.move_to_systemd()).collect::<Result<Vec<_>>>()?;
     servers.iter().try_for_each(|it| it.stop_unit_with_sigkill())?;
@@ -69,6 +73,13 @@ pub fn play(spec: GroupSpec, kills: usize) -> Result<Healing> {
         if number % 2 == 0 {
             for other in servers.iter().filter(|it| it.name() != old) {
                 lab.cut(&old, &other.name())?;
+            }
+        }
+        if has_witnesses && number % 4 == 2 {
+            writer.wait_ok_after(now_us() + 50_000, LIMIT)?;
+        } else if number % 2 == 0 {
+            for manager in group.names().iter().filter(|_| has_witnesses) {
+                lab.cut(&old, manager)?;
             }
             let ask = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_source_wait_sessions'";
             let waits = || host.sql(ask).is_ok_and(|rows| rows[0][1] != "0");

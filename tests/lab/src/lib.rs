@@ -61,7 +61,10 @@ mod writer;
 pub use application::Application;
 pub use error::{Error, Result};
 pub use fault::Faults;
-pub use group::{Group, GroupSpec, PORT};
+pub use group::{
+    Group, GroupSpec, PORT,
+    witness::{self, Witnessing},
+};
 pub use history::{Double, History, Op, Outcome, Table, double, lost_acked, now_us};
 pub use host::{Host, Process};
 pub use install::Install;

@@ -30,6 +30,8 @@ pub enum Act {
     Destroy,
     /// The server gets a fresh copy of the primary's data, and a new identity.
     Restore,
+    /// A server without a source gets the server that the story names as its source.
+    GiveSource,
     /// The host and these peers do not reach each other until [`Act::Mend`].
     Cut(Peer),
     /// The same, until the network is repaired.
@@ -74,6 +76,10 @@ pub enum Act {
     WipeManager,
     /// A new manager takes its place.
     RenewManager,
+    /// This befalls the witness in the server's rack: w1 for db1, w2 for db2, and so on.
+    Witness(Fate),
+    /// This befalls all three witnesses.
+    Witnesses(Fate),
     /// The simulator injects the fault of this name.
     Fault(&'static str),
     /// Every fault that can end ends: cuts, delays, pauses, power cuts, and stopped processes.
@@ -84,6 +90,35 @@ pub enum Act {
     Wait(u64),
     /// Time passes until status names another primary, for a few seconds at most.
     AwaitPromotion,
+}
+
+impl Act {
+    /// Its effect on a witness, if it has one.
+    pub(crate) fn fate(self) -> Option<Fate> {
+        let (Self::Witness(fate) | Self::Witnesses(fate)) = self else { return None };
+        Some(fate)
+    }
+}
+
+/// An act on a binlog witness.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It is killed.
+    Kill,
+    /// It stands still.
+    Pause,
+    /// Its host loses power.
+    PowerOff,
+    /// Its host and its disk are lost.
+    Lose,
+    /// It starts with an empty directory.
+    Wipe,
+    /// Its disk is full.
+    Fill,
+    /// It and the server do not reach each other until the network is repaired.
+    Unroute,
+    /// An administrator frees its disk and starts it. A lost host is replaced by an empty one.
+    Repair,
 }
 
 /// The other end of a route.
@@ -97,7 +132,7 @@ pub enum Peer {
     Managers,
     /// The primary.
     Primary,
-    /// All other servers except the primary.
+    /// All other servers except the primary. A cut of the primary from its replicas includes the witnesses.
     Replicas,
 }
 

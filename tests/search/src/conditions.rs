@@ -7,7 +7,7 @@ use crate::{
     act::{
         Act::*,
         At::{All, Here, Primary},
-        Client as Kind, Peer, Reach, Steps,
+        Client as Kind, Fate, Peer, Reach, Steps,
     },
     story::{Cluster, Mode},
 };
@@ -71,6 +71,10 @@ impl Condition {
 
     const fn not_simulated(self) -> Self {
         Self { reach: Reach::Servers, ..self }
+    }
+
+    const fn of_witnesses(self) -> Self {
+        Self { applies: |it| it.has_witnesses, ..self }
     }
 
     /// Whether such a cluster can have this condition.
@@ -160,6 +164,13 @@ pub static CONDITIONS: &[Condition] = &[
     any("supervisor", "a supervisor restarts mysqld on SERVER", &[(Here, Supervisor)]),
     primary("systemd_as_shipped", "systemd restarts mysqld on SERVER, and stops it with SIGTERM", &[(Here, Systemd)]),
     replica("never_promoted", "SERVER may not be promoted", &[(Here, Define("promotion = \"never\""))]).repair(&[(Here, Define(""))]),
+    any("stopped_witness", "the witness beside SERVER is stopped", &[(Here, Witness(Fate::Kill))]).of_witnesses(),
+    any("paused_witness", "the witness beside SERVER stands still", &[(Here, Witness(Fate::Pause))]).of_witnesses(),
+    any("full_witness", "the disk of the witness beside SERVER is full", &[(Here, Witness(Fate::Fill))]).of_witnesses(),
+    any("lost_witness", "the host of the witness beside SERVER is lost", &[(Here, Witness(Fate::Lose))]).of_witnesses(),
+    any("wiped_witness", "the witness beside SERVER has run with a new directory", &[(Here, Witness(Fate::Wipe))]).of_witnesses(),
+    any("no_route_to_witness", "SERVER has no route to the witness beside it", &[(Here, Witness(Fate::Unroute))]).of_witnesses(),
+    replica("no_route_to_witnesses", "SERVER has no route to any witness", &[(Here, Witnesses(Fate::Unroute))]).of_witnesses(),
     primary("no_primary_key", "a table has no primary key", &[(Here, Sql(
         "CREATE TABLE app.keyless (id BIGINT); INSERT INTO app.keyless VALUES (50), (51); UPDATE app.keyless SET id = id + 2"))])
         .not_simulated(),

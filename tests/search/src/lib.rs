@@ -18,7 +18,7 @@ mod tests;
 mod triggers;
 
 pub use self::{
-    act::{Act, Client, Peer, Reach},
+    act::{Act, Client, Fate, Peer, Reach},
     conditions::{CONDITIONS, Condition},
     jobs::{JOBS, Job},
     judge::{Statement, Violation},

@@ -6,7 +6,7 @@ mod operator;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    Act, Mode, Site, Statement, Status, Story, Violation,
+    Act, Fate, Mode, Site, Statement, Status, Story, Violation,
     act::{At, Steps},
     conditions::Condition,
     judge,
@@ -241,10 +241,31 @@ impl Play<'_> {
         // The sessions that wait for a slow acker may take the connection that another acker needs.
         let is_crowded = self.story.has(Act::SlowReceiver(true))
             && self.story.conditions.iter().any(|(it, _)| it.name == "few_connections");
-        let has_no_acker =
-            is_crowded || stopped.len() + by_job + lost + 1 >= self.story.cluster.servers;
+        let cluster = self.story.cluster;
+        let replicas = (cluster.servers - 1).saturating_sub(stopped.len() + by_job + lost);
+        let has_no_acker = match (cluster.has_witnesses, cluster.is_mariadb) {
+            (false, _) => is_crowded || replicas == 0,
+            (true, false) => is_crowded || replicas + self.working_witnesses() < 2,
+            (true, true) => self.working_witnesses() < 2,
+        };
         stopped.iter().any(|it| *it == "db1")
             || self.story.cluster.mode == Mode::Quorum && has_no_acker
+    }
+
+    /// The number of witnesses that no condition keeps from acknowledging.
+    fn working_witnesses(&self) -> usize {
+        let stopping = self.story.conditions.iter().flat_map(|(condition, servers)| {
+            servers.iter().filter(|server| {
+                condition.steps.iter().any(|(_, act)| match act.fate() {
+                    None | Some(Fate::Wipe | Fate::Repair) => false,
+                    Some(Fate::Unroute) => **server == self.primary,
+                    Some(Fate::Kill | Fate::Pause | Fate::PowerOff | Fate::Lose | Fate::Fill) => {
+                        true
+                    }
+                })
+            })
+        });
+        3_usize.saturating_sub(stopping.collect::<BTreeSet<_>>().len())
     }
 
     /// Whether a slow applier has had no work, so that no forecast can know its speed.

@@ -19,8 +19,12 @@ pub(crate) enum Task {
     RepairNetwork,
     /// Start every server and manager that can return.
     Start,
+    /// Start every witness, with a new host or more disk space if it needs that.
+    RepairWitnesses,
     /// Repair this server; `None`: the replicas.
     Repair(Option<String>),
+    /// Give the lost primary as their source to the servers that have none.
+    GiveSource,
     /// Run a statement on a server.
     Sql(String, &'static str),
     /// Let commits go on without ackers.
@@ -29,7 +33,9 @@ pub(crate) enum Task {
     Command(Vec<String>),
 }
 
-const NETWORK: [&str; 3] = ["epair the network", "heck the network", "network link"];
+const NETWORK: [&str; 4] =
+    ["epair the network", "heck the network", "network link", "and to the other witnesses"];
+const REPAIR_WITNESSES: [&str; 2] = ["Start `conclave-witness`", "Free space on the disk of w"];
 const START: [&str; 6] = [
     "Start mysqld",
     "Start or repair",
@@ -70,6 +76,8 @@ pub(crate) fn read(
         if resolve >= Resolve::Repairs {
             tasks.extend(has(&NETWORK).then_some(Task::RepairNetwork));
             tasks.extend(has(&START).then_some(Task::Start));
+            tasks.extend(has(&["the lost primary as its source"]).then_some(Task::GiveSource));
+            tasks.extend(has(&REPAIR_WITNESSES).then_some(Task::RepairWitnesses));
             tasks.extend(has(&REPAIR_REPLICAS).then_some(Task::Repair(None)));
             tasks.extend(has(&REPAIR_SERVER).then(|| Task::Repair(server.map(Into::into))));
             let closed = sentence

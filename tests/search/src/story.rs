@@ -27,6 +27,8 @@ pub struct Cluster {
     pub is_mariadb: bool,
     /// The policy has `heal = true`.
     pub heals: bool,
+    /// It has three binlog witnesses. On MariaDB only they acknowledge.
+    pub has_witnesses: bool,
     /// The number of servers, from two to four.
     pub servers: usize,
 }
@@ -64,14 +66,39 @@ impl Cluster {
             9 => 4,
             _ => 3,
         };
-        Self { mode, is_mariadb, heals: !is_mariadb && below(4) == 0, servers }
+        Self {
+            mode,
+            is_mariadb,
+            heals: !is_mariadb && below(4) == 0,
+            has_witnesses: false,
+            servers,
+        }
     }
 }
 
 impl Story {
     /// The story of a seed, for one kind of site. `below` gives a random number below its argument.
     pub fn random(seed: u64, site: Reach, mut below: impl FnMut(u64) -> u64) -> Self {
-        let cluster = Cluster::random(&mut below);
+        Self::random_in(Cluster::random(&mut below), seed, site, below)
+    }
+
+    /// The same for a cluster with witnesses.
+    pub fn random_with_witnesses(
+        seed: u64,
+        site: Reach,
+        mut below: impl FnMut(u64) -> u64,
+    ) -> Self {
+        let (servers, drawn) = (if below(3) == 0 { 3 } else { 2 }, Cluster::random(&mut below));
+        let cluster = Cluster { mode: Mode::Quorum, has_witnesses: true, servers, ..drawn };
+        Self::random_in(cluster, seed, site, below)
+    }
+
+    fn random_in(
+        cluster: Cluster,
+        seed: u64,
+        site: Reach,
+        mut below: impl FnMut(u64) -> u64,
+    ) -> Self {
         let names = cluster.names();
         let mut pick = |count: usize| below(count as u64) as usize;
         let mut left: Vec<&Condition> =
@@ -96,6 +123,7 @@ impl Story {
             (job, names[1 + pick(names.len() - 1)].clone(), 1 + pick(job.stages.len()))
         });
         let known = TRIGGERS.iter().filter(|it| it.reach.includes(site));
+        let known = known.filter(|it| cluster.has_witnesses || !it.needs_witnesses());
         let weighted: Vec<&Trigger> =
             known.flat_map(|it| std::iter::repeat_n(it, it.weight as usize)).collect();
         let count = match pick(20) {
@@ -155,6 +183,7 @@ impl fmt::Display for Cluster {
         let options = [
             (self.is_mariadb, "mariadb"),
             (self.heals, "heal"),
+            (self.has_witnesses, "witnesses"),
             (self.servers == 2, "two"),
             (self.servers == 4, "four"),
         ];
@@ -169,15 +198,20 @@ impl FromStr for Cluster {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut words = text.split('+');
         let mode = named(&MODES, words.next().unwrap_or_default(), |(name, _)| name)?.1;
-        let mut cluster = Self { mode, is_mariadb: false, heals: false, servers: 3 };
+        let mut cluster =
+            Self { mode, is_mariadb: false, heals: false, has_witnesses: false, servers: 3 };
         for word in words {
             match word {
                 "mariadb" => cluster.is_mariadb = true,
                 "heal" => cluster.heals = true,
+                "witnesses" if mode == Mode::Quorum => cluster.has_witnesses = true,
+                "witnesses" => return Err("witnesses need the mode quorum".into()),
                 "two" => cluster.servers = 2,
                 "four" => cluster.servers = 4,
                 _ => {
-                    return Err(format!("unknown option {word:?}; use mariadb, heal, two or four"));
+                    return Err(format!(
+                        "unknown option {word:?}; use mariadb, heal, witnesses, two or four"
+                    ));
                 }
             }
         }
@@ -236,6 +270,11 @@ impl FromStr for Story {
                     ));
                 }
             }
+        }
+        let steps = story.conditions.iter().map(|(it, _)| it.steps);
+        let mut acts = steps.chain(story.triggers.iter().map(|it| it.steps)).flatten();
+        if !cluster.has_witnesses && acts.any(|(_, act)| act.fate().is_some()) {
+            return Err("a fault of a witness needs the option +witnesses".into());
         }
         Ok(story)
     }

@@ -17,6 +17,8 @@ fn story_is_read_back_from_its_line() {
         ("quorum; given rain on db1", "use one of follower_without_route"),
         ("quorum; given filter on db4", "use one of db1, db2, db3"),
         ("quorum; during backup on db2 after 3", "only 2 stages"),
+        ("fenced+witnesses", "need the mode quorum"),
+        ("quorum; given full_witness on db1", "needs the option +witnesses"),
         ("quorum; kill", "write \"given CONDITION"),
     ] {
         let error = text.parse::<Story>().unwrap_err();

@@ -4,7 +4,7 @@ use self::Class::*;
 use crate::act::{
     Act::*,
     At::{All, Here, Other, Primary},
-    Peer, Reach, Steps,
+    Fate, Peer, Reach, Steps,
 };
 
 /// A fault. Its steps begin on the primary.
@@ -45,6 +45,13 @@ const fn trigger(
     steps: Steps,
 ) -> Trigger {
     Trigger { name, reach: Reach::Both, tells, class, steps, weight }
+}
+
+impl Trigger {
+    /// Whether it strikes a witness, so that only a cluster with witnesses can have it.
+    pub fn needs_witnesses(&self) -> bool {
+        self.steps.iter().any(|(_, act)| act.fate().is_some())
+    }
 }
 
 /// A fault of the simulator's random storms.
@@ -103,6 +110,21 @@ pub static TRIGGERS: &[Trigger] = &[
         reach: Reach::Simulator,
         ..trigger(("lost_site", 1), Disaster, "the primary's host is permanently lost, and the group is rebuilt without its state", &[(Here, LoseSite)])
     },
+    trigger(("lost_host_and_witness", 16), Disaster, "the primary's host and the witness beside it are permanently lost, and a follower dies",
+        &[(Here, KillManagers(Peer::Follower)), (Here, Witness(Fate::Lose)), (Here, Destroy)]),
+    trigger(("wipe_and_kill", 8), Disaster, "a witness is wiped, and the primary's host is permanently lost",
+        &[(Here, Witness(Fate::Wipe)), (Here, Destroy)]),
+    trigger(("witness_wakes_late", 8), Disaster, "a witness stands still while the isolated primary is replaced", &[
+        (Here, Witness(Fate::Pause)), (Other, Cut(Peer::Primary)), (Here, Cut(Peer::Replicas)), (Here, Cut(Peer::Managers)),
+        (Here, AwaitPromotion), (Here, Wait(2000)), (Here, Mend),
+    ]),
+    trigger(("witness_power_cut", 6), Disaster, "all witnesses lose power, and the primary's host never returns",
+        &[(Here, Witnesses(Fate::PowerOff)), (Here, Destroy), (Here, Wait(1000)), (Here, Mend)]),
+    trigger(("witnesses_down", 3), Passing, "all witnesses are down for 8 s",
+        &[(Here, Witnesses(Fate::Kill)), (Here, Wait(8000)), (Here, Mend)]),
+    trigger(("witnesses_full", 3), Passing, "the disks of all witnesses are full for 8 s",
+        &[(Here, Witnesses(Fate::Fill)), (Here, Wait(8000)), (Here, Witnesses(Fate::Repair))]),
+    trigger(("witnesses_wiped", 3), Passing, "all witnesses are wiped", &[(Here, Witnesses(Fate::Wipe))]),
     storm!("kill_primary", Passing), storm!("kill_server", Passing), storm!("hang_server", Passing), storm!("power_off", Passing),
     storm!("part", Passing), storm!("isolate", Passing), storm!("slow", Passing), storm!("slow_apply", Passing),
     storm!("kill_manager", Passing), storm!("kill_leader", Passing), storm!("stall_manager", Passing),

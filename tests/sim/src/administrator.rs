@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use conclave_core::{
     decide::problem,
-    model::{LinkOptions, Problem, Receiver, ServerName},
+    model::{LinkOptions, Problem, Receiver, ServerName, WitnessDuty},
     state::{ClusterState, Standing},
 };
 
-use crate::{clock::Micros, network::Ix, places::Track, server::Link, world::World};
+use crate::{clock::Micros, network::Ix, places::Track, server::Link, witness, world::World};
 
 /// A server that was made anew is given so long to be taken in.
 const REST: Micros = 5_000_000;
@@ -106,6 +106,19 @@ impl World {
                 let (executed, binlog, _) = self.servers[primary].copy();
                 self.servers[ix].replace_data(executed, binlog, None);
                 self.start_server(ix);
+            }
+        }
+    }
+
+    /// A witness that was removed and is added again has a locked account. Status tells the operator to unlock it.
+    pub(crate) fn unlock_witnesses(&mut self) {
+        let Some(state) = self.state() else { return };
+        for (client, witness) in (witness::FIRST..).zip(&self.witnesses) {
+            let name = &witness.definition.name;
+            let is_copying = witness.copy.as_ref().is_some_and(|it| it.duty == WitnessDuty::Copy);
+            let is_dropped = state.locks.values().any(|locked| locked.contains(name));
+            if state.definition.witness(name).is_some() && is_copying && !is_dropped {
+                self.servers.iter_mut().for_each(|server| _ = server.locked.remove(&client));
             }
         }
     }

@@ -56,7 +56,7 @@ pub enum Blow {
     Kill,
     /// The manager is stopped for that long, and goes on.
     Stall(Micros),
-    /// mysqld of the step's target is killed.
+    /// The step's target is killed: its mysqld, or the witness.
     KillTarget,
     /// mysqld of that server is killed, whatever the step's target is.
     KillServer(Ix),
@@ -142,6 +142,8 @@ impl World {
             Blow::KillTarget => {
                 if let Some(ix) = self.ix(&target) {
                     self.kill_server(ix);
+                } else if let Some(n) = self.witness_ix(&target) {
+                    self.kill_witness(n);
                 }
             }
             Blow::KillServer(ix) => self.kill_server(ix),

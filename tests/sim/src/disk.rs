@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use conclave_core::{
-    model::{Applier, DiskLog, GtidSet, Known, LogPiece, LogPoint, Obstacle, Rescue},
+    model::{Applier, DiskLog, GtidSet, Known, LogPiece, LogPoint, Obstacle, Rescue, Ticket},
     ports::{Brought, NotBrought, PortError, RemoteCommand, RescueOrder, Trouble},
 };
 
@@ -20,6 +20,9 @@ use crate::{
 /// Transactions of one piece of a log, and the bytes of each: a piece is a part, as [`Rescue::PART`] has it.
 const PIECE: usize = 2;
 const LENGTH: u64 = Rescue::PART / PIECE as u64;
+
+/// The time between two tries to connect to a witness.
+const FETCH_RETRY: Micros = 2_000_000;
 
 /// The channel for rescued transactions.
 #[derive(Debug)]
@@ -185,6 +188,35 @@ impl World {
         };
         self.servers[at].rescue = Some(channel);
         self.start_rescued(at)
+    }
+
+    /// The channel replicates from the witness on that host. Its receiver tries again until the channel is dropped.
+    pub(crate) fn fetch(&mut self, at: Ix, host: &str, ticket: Ticket) -> Result<(), PortError> {
+        if self.servers[at].rescue.is_some() {
+            return Err(refused("error 3081: the channel is there"));
+        }
+        let n = self.witnesses.iter().position(|it| it.definition.host == host);
+        let n = n.ok_or_else(|| refused("error 2005: unknown host"))?;
+        let (ctx, run, (queue, place, shown)) = (self.ctx(), self.number(), Default::default());
+        self.servers[at].rescue = Some(Channel { queue, place, shown, applier: Applier::On, run });
+        self.sim.spawn(Owner::WORLD, async move {
+            loop {
+                let until = ctx.sim.now() + FETCH_RETRY;
+                let sent = ctx.fetch_from_witness((at, n), ticket.clone(), until).await;
+                {
+                    let mut world = ctx.world();
+                    let channel = world.servers[at].rescue.as_mut().filter(|it| it.run == run);
+                    let Some(channel) = channel else { return };
+                    if let Ok(sent) = sent {
+                        channel.queue.extend(sent.into_iter().map(LogEvent::from));
+                        break;
+                    }
+                }
+                ctx.sim.sleep_until(until).await;
+            }
+            ctx.apply_channel(at, run).await;
+        });
+        Ok(())
     }
 
     /// START REPLICA SQL_THREAD for the channel. [Its place is exact again.]

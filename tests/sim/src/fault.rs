@@ -75,10 +75,38 @@ pub enum Fault {
     Split,
     /// A guard is killed, and started again or not, or told to stop for a while; in runs that have some.
     Guard,
+    /// kill -9 of a witness; restarted after a while.
+    KillWitness,
+    /// SIGSTOP of a witness for a while.
+    PauseWitness,
+    /// The hosts of one witness or of all are without power for a while.
+    PowerOffWitness,
+    /// A witness starts with an empty directory.
+    WipeWitness,
+    /// The disk of a witness is full for a while.
+    FillWitness,
+    /// A witness does not reach the managers, the servers or the other witnesses for a while.
+    IsolateWitness,
+    /// An earlier command reaches a witness.
+    RepeatCommand,
+    /// An operator replaces a witness by the spare one.
+    ReplaceWitness,
 }
 
 impl Fault {
-    /// All kinds.
+    /// The kinds that need witnesses.
+    pub const OF_WITNESSES: [Fault; 8] = [
+        Fault::KillWitness,
+        Fault::PauseWitness,
+        Fault::PowerOffWitness,
+        Fault::WipeWitness,
+        Fault::FillWitness,
+        Fault::IsolateWitness,
+        Fault::RepeatCommand,
+        Fault::ReplaceWitness,
+    ];
+
+    /// All other kinds.
     pub const ALL: [Fault; 29] = [
         Fault::KillPrimary,
         Fault::KillServer,
@@ -143,6 +171,14 @@ impl Fault {
             Fault::Rejoin => "rejoin",
             Fault::Split => "split",
             Fault::Guard => "guard",
+            Fault::KillWitness => "kill_witness",
+            Fault::PauseWitness => "pause_witness",
+            Fault::PowerOffWitness => "power_off_witness",
+            Fault::WipeWitness => "wipe_witness",
+            Fault::FillWitness => "fill_witness",
+            Fault::IsolateWitness => "isolate_witness",
+            Fault::RepeatCommand => "repeat_command",
+            Fault::ReplaceWitness => "replace_witness",
         }
     }
 }
@@ -157,6 +193,11 @@ impl World {
         let server = self.rng.below(self.servers.len() as u64) as Ix;
         let manager = 1 + self.rng.below(self.managers.len() as u64);
         let primary = self.primary();
+        let n = if self.witnesses.is_empty() {
+            0
+        } else {
+            self.rng.below(self.witnesses.len() as u64) as usize
+        };
         match fault {
             Fault::KillPrimary => self.kill_and_restart(primary),
             Fault::KillServer => self.kill_and_restart(server),
@@ -222,6 +263,9 @@ impl World {
                 let ix = if self.rng.chance(50) { primary } else { server };
                 self.kill_manager_for_a_while(manager);
                 self.power_off(ix);
+                if n < self.witnesses.len() {
+                    self.strike_witness(n, World::power_off_witness);
+                }
                 self.later(2_000, 30_000, move |world| world.power_on(ix));
             }
             Fault::RebootIsolated => self.reboot_isolated(primary),
@@ -239,6 +283,49 @@ impl World {
                     _ => self.restart_guard(ix),
                 }
             }
+            Fault::KillWitness => self.strike_witness(n, World::kill_witness),
+            Fault::PauseWitness => self.strike_witness(n, World::pause_witness),
+            Fault::PowerOffWitness => {
+                let struck = if self.rng.chance(30) { 0..self.witnesses.len() } else { n..n + 1 };
+                struck.for_each(|n| self.strike_witness(n, World::power_off_witness));
+            }
+            Fault::WipeWitness => self.wipe_witness(n),
+            Fault::FillWitness => {
+                self.note(|_| format!("FAULT the disk of w{} is full", n + 1));
+                self.witnesses[n].is_full = true;
+                self.later(500, 20_000, move |world| world.witnesses[n].is_full = false);
+            }
+            Fault::IsolateWitness => {
+                let others = match self.rng.below(3) {
+                    0 => self.managers.keys().map(|id| Node::Manager(*id)).collect(),
+                    1 => (0..self.servers.len()).map(Node::Host).collect(),
+                    _ => self.witness_nodes().filter(|it| *it != Node::Witness(n)).collect(),
+                };
+                self.cut_off(Node::Witness(n), others);
+            }
+            Fault::RepeatCommand => self.repeat_command(n),
+            Fault::ReplaceWitness => self.replace_witness(n),
+        }
+    }
+
+    /// The witness runs again after a while.
+    fn strike_witness(&mut self, n: usize, strike: fn(&mut World, usize)) {
+        strike(self, n);
+        self.later(50, 20_000, move |world| world.start_witness(n));
+    }
+
+    fn replace_witness(&mut self, n: usize) {
+        let Some(state) = self.state() else { return };
+        let mut all = self.witnesses.iter().map(|it| &it.definition);
+        let spare = all.find(|it| state.definition.witness(&it.name).is_none()).cloned();
+        let mut definition = Box::new(state.definition);
+        if let Some((old, spare)) = definition.policy.witnesses.get_mut(n).zip(spare) {
+            *old = spare;
+            self.operate(Command::ApplyDefinition {
+                definition,
+                replaces: None,
+                actor: operator(),
+            });
         }
     }
 
@@ -257,6 +344,7 @@ impl World {
             self.servers[ix].changed();
             self.unmask(ix);
         }
+        (0..self.witnesses.len()).for_each(|n| self.start_witness(n));
         for id in self.managers.keys().copied().collect::<Vec<_>>() {
             let owner = self.managers[&id].owner;
             self.sim.resume(owner);
@@ -367,8 +455,9 @@ impl World {
     }
 
     fn somewhere(&mut self) -> Node {
-        match self.rng.below(2) {
+        match self.rng.below(if self.witnesses.is_empty() { 2 } else { 3 }) {
             0 => Node::Host(self.rng.below(self.servers.len() as u64) as Ix),
+            2 => Node::Witness(self.rng.below(self.witnesses.len() as u64) as usize),
             _ => Node::Manager(1 + self.rng.below(self.managers.len() as u64)),
         }
     }
@@ -392,6 +481,7 @@ impl World {
         let here = Node::Host(ix);
         let of = self.rng.below(3);
         let servers = (0..self.servers.len()).filter(|other| *other != ix).map(Node::Host);
+        let servers = servers.chain(self.witness_nodes());
         let managers = self.managers.keys().map(|id| Node::Manager(*id));
         let others: Vec<Node> = match of {
             0 => servers.collect(),
@@ -404,7 +494,7 @@ impl World {
     fn split(&mut self) {
         let hosts = (0..self.servers.len()).map(Node::Host);
         let managers = self.managers.keys().map(|id| Node::Manager(*id));
-        let all: Vec<Node> = hosts.chain(managers).collect();
+        let all: Vec<Node> = hosts.chain(managers).chain(self.witness_nodes()).collect();
         let rng = &mut self.rng;
         let (one, other): (Vec<Node>, Vec<Node>) = all.into_iter().partition(|_| rng.chance(50));
         self.note(|_| format!("FAULT split {one:?} from {other:?}"));
@@ -435,6 +525,7 @@ impl World {
     /// In an orderly way, with `KillSignal=SIGKILL` in the unit, as `quorum` mode requires.
     fn reboot_isolated(&mut self, ix: Ix) {
         let servers = (0..self.servers.len()).filter(|other| *other != ix).map(Node::Host);
+        let servers = servers.chain(self.witness_nodes());
         let managers = self.managers.keys().map(|id| Node::Manager(*id));
         let others = servers.chain(managers).collect();
         self.cut_off(Node::Host(ix), others);
@@ -475,7 +566,9 @@ impl World {
             "resume_receiver",
             "make_read_only",
         ];
-        let step = self.rng.pick(&STEPS).copied();
+        const ON_WITNESSES: [&str; 4] = ["seal", "admit_witness", "copy_binlog", "rescue"];
+        let is_on_witness = !self.witnesses.is_empty() && self.rng.chance(50);
+        let step = self.rng.pick(if is_on_witness { &ON_WITNESSES[..] } else { &STEPS }).copied();
         let step = if self.rng.chance(20) { None } else { step };
         let moment = self.rng.pick(&Moment::ALL).copied().unwrap_or(Moment::BeforeAct);
         let blow = match self.rng.below(3) {

@@ -16,6 +16,15 @@ pub struct Gtids {
 }
 
 impl Gtids {
+    /// The transactions of `set` that the servers with these identities have numbered.
+    pub fn of(set: &GtidSet, uuids: &[String]) -> Self {
+        let runs = |uuid: &String| {
+            let found = set.intervals().filter(|(it, _)| **it == origin(uuid));
+            found.flat_map(|(_, runs)| runs).map(|it| (it.first, it.last)).collect()
+        };
+        Self { runs: uuids.iter().map(runs).collect() }
+    }
+
     /// Adds one transaction.
     pub fn add(&mut self, trx: Trx) {
         if self.runs.len() <= trx.origin {
@@ -70,14 +79,18 @@ impl Gtids {
         let mut set = GtidSet::empty();
         for (runs, uuid) in self.runs.iter().zip(uuids) {
             for (first, last) in runs {
-                let origin = match uuid.strip_prefix("server_id ").and_then(|id| id.parse().ok()) {
-                    Some(server) => Origin::Domain { domain: 0, server },
-                    None => Origin::untagged(uuid),
-                };
-                set.insert(origin, Interval { first: *first, last: *last });
+                set.insert(origin(uuid), Interval { first: *first, last: *last });
             }
         }
         set
+    }
+}
+
+/// The origin of the transactions that the server with this identity numbers.
+pub(crate) fn origin(identity: &str) -> Origin {
+    match identity.strip_prefix("server_id ").and_then(|id| id.parse().ok()) {
+        Some(server) => Origin::Domain { domain: 0, server },
+        None => Origin::untagged(identity),
     }
 }
 

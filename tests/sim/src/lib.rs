@@ -8,6 +8,7 @@
 //!   clock (virtual time, tasks)
 //!     manager ---- tick, step::run ----> ports ---> sql / host ---> server, link
 //!        '------- consensus (log, elections) ------ network (cuts, delay)
+//!   witness ---- receives the binlog, acknowledges ---> server
 //!   client ---- writes through the address ---> server
 //!   invariant: watches every event and the whole world
 //! ```
@@ -42,4 +43,5 @@ pub mod search;
 pub mod server;
 pub mod setup;
 pub mod sql;
+pub mod witness;
 pub mod world;

@@ -8,6 +8,7 @@
 //! ```
 //! With `--by-place` the servers have no GTIDs. With `--chained` two of five servers form a chain, and healing is on.
 //! With `--mariadb` the servers are MariaDB. With `--search` each seed is a story of conditions, a job and triggers.
+//! With `--witnesses` two or three servers have binlog witnesses. The stories have witnesses from seed 1000000 on.
 //! With `--totals FILE` the same command continues after a stop.
 
 use std::{collections::BTreeMap, hash::Hasher, process::ExitCode, sync::Mutex, time::Instant};
@@ -30,14 +31,15 @@ usage: conclave-sim --seeds N [KIND] [--from S] [--jobs N] [--json FILE] [--tota
        conclave-sim --seed S [KIND] [--trace]
        conclave-sim --story STORY [--trace]
        conclave-sim --mutants [--search] [--only NAME,...] [--seeds N] [--seeds-only] [--root DIR] [--jobs N] [--json FILE]
-KIND is one of --search, --by-place, --chained and --mariadb.";
+KIND is one of --search, --by-place, --chained, --mariadb and --witnesses.";
 
 /// The flag of each kind of run but the default.
-const KINDS: [(&str, Kind); 4] = [
+const KINDS: [(&str, Kind); 5] = [
     ("--search", Kind::Stories),
     ("--by-place", Kind::ByPlace),
     ("--chained", Kind::Chained),
     ("--mariadb", Kind::MariaDb),
+    ("--witnesses", Kind::Witnesses),
 ];
 
 /// Most seeds for each mutant, unless said otherwise.

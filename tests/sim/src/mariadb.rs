@@ -6,13 +6,14 @@
 //! * `read_only` is all that keeps clients out, and it does not stop privileged ones.
 
 use conclave_core::{
-    model::{Applier, Boot, GtidSet, Origin, Receiver, ServerFacts},
+    model::{Applier, Boot, Family, GtidSet, Origin, Receiver, ServerFacts},
     ports::SqlAction,
 };
 
 use crate::{
     gtids::Gtids,
     server::{Link, Server, Trx},
+    witness,
 };
 
 /// A set as MariaDB reports it: everything up to the last number of each origin.
@@ -49,6 +50,11 @@ impl Link {
 }
 
 impl Server {
+    /// One of its sets, in the form in which the managers' records have it.
+    pub(crate) fn as_reported(&self, exact: GtidSet) -> GtidSet {
+        if self.config.is_mariadb { reported(&exact) } else { exact }
+    }
+
     /// `Gtid_IO_Pos`: the newest transaction that it has received, or else applied.
     pub(crate) fn position(&self) -> Option<Trx> {
         self.link.as_ref().and_then(|link| link.retrieved.newest()).or(self.slave_pos)
@@ -85,7 +91,10 @@ impl Server {
             facts.conditions.applier_ids.extend(Some(link.applier_run).filter(|run| *run > 0));
         }
         if let Some(semi_sync) = facts.semi_sync.as_mut().filter(|it| it.clients > 0) {
-            let known = self.dumps.keys().map(|ix| self.uuids[*ix].clone());
+            let known = self.dumps.keys().map(|ix| match ix.checked_sub(witness::FIRST) {
+                Some(n) => witness::definition(n).identity(Family::MariaDb),
+                None => self.uuids[*ix].clone(),
+            });
             let unknown = self.semi.has_stranger.then(|| "server_id 99".to_owned());
             semi_sync.connected = Some(known.chain(unknown).collect());
         }

@@ -19,6 +19,8 @@ pub enum Node {
     Host(Ix),
     /// Where the applications run.
     Client,
+    /// The host of a binlog witness.
+    Witness(usize),
 }
 
 /// Wires.

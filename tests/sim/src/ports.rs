@@ -92,6 +92,10 @@ impl Ports for SimPorts {
         self
     }
 
+    fn witnesses(&self) -> &impl conclave_core::ports::Witnesses {
+        self
+    }
+
     fn progressed(&self, _: &ClusterName) {
         let now = self.now();
         let mut world = self.ctx.world();

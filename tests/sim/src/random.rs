@@ -115,6 +115,8 @@ pub enum Kind {
     Chained,
     /// MariaDB in `quorum` mode.
     MariaDb,
+    /// Two or three servers with witnesses. Every fifth seed has MariaDB.
+    Witnesses,
     /// The stories of [`crate::search`], instead of storms.
     Stories,
 }
@@ -128,6 +130,20 @@ impl Kind {
         };
         match self {
             Self::ByGtid | Self::Stories => setup,
+            Self::Witnesses => {
+                let seed = setup.seed;
+                let servers = Setup::new(mode, if seed.is_multiple_of(3) { 3 } else { 2 }, 1)
+                    .definition
+                    .servers;
+                let definition = ClusterDefinition { servers, ..setup.definition.clone() };
+                let is_mariadb = seed % 5 == 4;
+                Setup { definition, is_mariadb, ..setup }.witnessed().policy(|policy| {
+                    policy.heal = !is_mariadb && seed % 7 < 4;
+                    if seed % 11 == 10 {
+                        policy.witness_limit_mb = 4;
+                    }
+                })
+            }
             Self::MariaDb => {
                 let definition =
                     ClusterDefinition { mode: Mode::Quorum, acks: 1, ..setup.definition.clone() };
@@ -145,7 +161,7 @@ impl Kind {
         }
     }
 
-    fn knows(self, fault: Fault) -> bool {
+    fn knows(self, fault: Fault, setup: &Setup) -> bool {
         let needs_gtids = [
             // Whatever is written there, nobody can tell.
             Fault::ErrantWrite,
@@ -155,6 +171,7 @@ impl Kind {
         ];
         match self {
             Self::ByGtid | Self::Stories => true,
+            Self::Witnesses => !setup.is_mariadb || !needs_gtids.contains(&fault),
             Self::MariaDb => !needs_gtids.contains(&fault),
             Self::ByPlace => !needs_gtids.contains(&fault),
             // It would make an acker of a server with a source.
@@ -192,7 +209,11 @@ pub fn play(seed: u64, kind: Kind, trace: bool) -> (Report, Run) {
     let pace = *rng.pick(&[300, 1_500, 6_000]).unwrap_or(&1_500);
     let share = *rng.pick(&[10, 30, 100]).unwrap_or(&100);
     let kinds = Fault::ALL.into_iter().filter(|_| rng.chance(share));
-    let kinds: Vec<Fault> = kinds.filter(|fault| kind.knows(*fault)).collect();
+    let mut kinds: Vec<Fault> = kinds.filter(|fault| kind.knows(*fault, &setup)).collect();
+    if kind == Kind::Witnesses {
+        kinds.extend(Fault::OF_WITNESSES.into_iter().filter(|_| rng.chance(share.max(30))));
+        kinds.push(Fault::KillPrimary);
+    }
     let end = run.executor.sim().now() + rng.range(20, 60) * 1_000_000;
     while run.executor.sim().now() < end && run.is_sound() {
         let fault = *rng.pick(&kinds).unwrap_or(&Fault::KillPrimary);
@@ -211,7 +232,9 @@ pub fn play(seed: u64, kind: Kind, trace: bool) -> (Report, Run) {
             world.ambush = None;
             world.resume();
             (0..world.servers.len()).for_each(|ix| world.unmask(ix));
+            (0..world.witnesses.len()).for_each(|n| world.start_witness(n));
             world.rebuild_quarantined();
+            world.unlock_witnesses();
         });
         let is_calm = run.executor.sim().now() > healed + 40_000_000;
         // Managers that plan something and take it back for ever are not at rest, either.

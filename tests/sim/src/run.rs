@@ -15,6 +15,7 @@ use crate::{
     places::Track,
     server::Link,
     setup::Setup,
+    witness::Witness,
     world::{Ctx, World},
 };
 
@@ -54,6 +55,7 @@ impl Run {
                 server.goes_by_place = setup.goes_by_place;
             }
         });
+        run.world(|world| world.witnesses = (0..setup.witnesses).map(Witness::new).collect());
         run.world(World::start_servers);
         for id in 1..=setup.managers {
             run.world(|world| world.run_manager(id));
@@ -77,6 +79,9 @@ impl Run {
         run.until(10_000, "the cluster to be adopted", |world| {
             world.state().is_some_and(|cluster| cluster.primary().is_some())
         });
+        if !setup.definition.policy.witnesses.is_empty() {
+            run.until(20_000, "the witnesses to be admitted", |world| world.unsettled().is_none());
+        }
         run
     }
 
@@ -252,7 +257,8 @@ impl World {
             self.start_applier(ix);
         }
         let primary = &mut self.servers[0];
-        primary.set_semi_source(acks > 0, acks);
+        // Commits wait for witnesses only once the managers have admitted them.
+        primary.set_semi_source(acks > 0 && definition.policy.witnesses.is_empty(), acks);
         primary.read_only = false;
         primary.super_read_only = false;
         if let Some(vip) = &definition.writer {
@@ -288,7 +294,10 @@ impl World {
             return Some(format!("{wanted} are to acknowledge, {agreed} are agreed, {set} set"));
         }
         let others = (0..self.servers.len()).filter(|other| *other != ix);
-        others.filter_map(|other| self.unsettled_replica(&state, ix, other)).next()
+        others
+            .filter_map(|other| self.unsettled_replica(&state, ix, other))
+            .next()
+            .or_else(|| self.unsettled_witness(&state))
     }
 
     fn unsettled_replica(&self, state: &ClusterState, primary: Ix, ix: Ix) -> Option<String> {
@@ -349,7 +358,8 @@ impl World {
         let wanted = state.definition.ackers_of(&regime.primary);
         let others = wanted.iter().filter_map(|name| self.ix(name));
         let acknowledge = others.filter(|ix| self.servers[*ix].is_acker_of(primary));
-        let is_needed = acknowledge.count() < regime.acks as usize;
+        let witnesses = self.witnesses.iter().filter(|it| it.is_acker_of(primary));
+        let is_needed = acknowledge.count() + witnesses.count() < regime.acks as usize;
         let is_right = is_so == (is_wanted, is_wanted) || is_needed && is_so == (true, true);
         if state.definition.mode == Mode::Quorum && !is_right {
             return Some(format!("{name} is to acknowledge: {is_wanted}; logged, does: {is_so:?}"));

@@ -669,9 +669,12 @@ impl Server {
     }
 }
 
-/// The replication account of a server.
+/// The replication account of a server or a witness.
 pub fn account(ix: Ix) -> String {
-    format!("repl_db{}", ix + 1)
+    match ix.checked_sub(crate::witness::FIRST) {
+        Some(n) => format!("repl_w{}", n + 1),
+        None => format!("repl_db{}", ix + 1),
+    }
 }
 
 impl Link {

@@ -6,7 +6,7 @@ use conclave_core::model::{
     Vip,
 };
 
-use crate::server::account;
+use crate::{server::account, witness};
 
 /// What a run starts with; everything else follows from the seed.
 #[derive(Clone, Debug)]
@@ -29,6 +29,8 @@ pub struct Setup {
     pub goes_by_place: bool,
     /// The servers are MariaDB.
     pub is_mariadb: bool,
+    /// The number of running witnesses. The definition may name some of them, now or later.
+    pub witnesses: usize,
     /// Whether the invariants watch the run.
     pub has_invariants: bool,
     /// Whether readable lines are kept.
@@ -62,6 +64,7 @@ impl Setup {
             age_us: 0,
             goes_by_place: false,
             is_mariadb: false,
+            witnesses: 0,
             has_invariants: true,
             trace: false,
         }
@@ -75,6 +78,16 @@ impl Setup {
     /// `quorum` mode with five servers, two of which acknowledge each commit.
     pub fn quorum_of_five() -> Self {
         Self::new(Mode::Quorum, 5, 2)
+    }
+
+    /// The cluster is in `quorum` mode and has three witnesses. A fourth one is spare. MariaDB must be chosen before.
+    #[must_use]
+    pub fn witnessed(mut self) -> Self {
+        let definition = &mut self.definition;
+        (definition.mode, definition.acks) = (Mode::Quorum, if self.is_mariadb { 1 } else { 2 });
+        definition.policy.witnesses = (0..3).map(witness::definition).collect();
+        definition.servers.iter_mut().for_each(|server| server.acker = !self.is_mariadb);
+        Self { witnesses: 4, ..self }
     }
 
     /// The last two servers are a chain behind the one before them.

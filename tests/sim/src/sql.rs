@@ -443,6 +443,17 @@ impl World {
                 self.servers[at].config.stored_password = self.passwords.1;
                 Ok(())
             }
+            SqlAction::Adjust { change: Adjustment::Fetch { host, ticket, .. } } => {
+                self.fetch(at, host, ticket.clone())
+            }
+            // Each server has executed the statement before it becomes primary.
+            SqlAction::Adjust { change: Adjustment::LockEverywhere { account } } => {
+                let ix = self.of_account(account)?;
+                self.servers
+                    .iter_mut()
+                    .for_each(|server| ix.into_iter().for_each(|ix| server.lock_out(ix)));
+                Ok(())
+            }
             // The model has neither MariaDB's filtered positions nor temporary tables.
             SqlAction::Adjust { .. } => Ok(()),
             // They are transactions.
@@ -467,9 +478,9 @@ impl World {
         Ok(())
     }
 
-    /// The server that logs in with that account.
+    /// The server or witness that logs in with that account.
     fn of_account(&self, wanted: &str) -> Result<Option<Ix>, PortError> {
-        let ix = (0..self.servers.len()).find(|ix| account(*ix) == wanted);
+        let ix = self.replication_clients().find(|ix| account(*ix) == wanted);
         ix.map(Some).ok_or_else(|| answered("error 1396: there is no such account"))
     }
 

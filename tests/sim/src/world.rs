@@ -23,8 +23,9 @@ use crate::{
     network::{Ix, Network},
     places::LogEvent,
     rng::Rng,
-    server::{Server, Trx},
+    server::{Server, Trx, Wire},
     sql::Held,
+    witness::{self, Witness},
 };
 
 /// A handle on the world; cheap to clone. Never held locked across an `.await`.
@@ -69,6 +70,8 @@ pub struct World {
     pub hosts: Vec<Host>,
     /// Their guards, in runs that have some.
     pub guards: BTreeMap<Ix, Warden>,
+    /// The binlog witnesses, whether or not the cluster's configuration has them.
+    pub witnesses: Vec<Witness>,
     /// The destinations of publishers, by name.
     pub stores: BTreeMap<String, crate::publisher::Store>,
     /// Wires.
@@ -145,6 +148,7 @@ impl World {
             servers: definition.servers.iter().enumerate().map(server).collect(),
             hosts: names.iter().map(|_| Host::default()).collect(),
             guards: BTreeMap::new(),
+            witnesses: Vec::new(),
             stores: BTreeMap::new(),
             network: Network::default(),
             consensus: Consensus::new(1..=managers),
@@ -197,6 +201,19 @@ impl World {
     /// Where that server is in the definition.
     pub fn ix(&self, name: &ServerName) -> Option<Ix> {
         self.names.iter().position(|known| known == name)
+    }
+
+    /// The connection of each replica and witness, with the number by which its source knows it.
+    pub fn wires(&self) -> impl Iterator<Item = (Ix, Wire)> {
+        let of_replicas =
+            self.servers.iter().filter_map(|it| Some((it.ix, it.link.as_ref()?.wire?)));
+        let witnesses = (witness::FIRST..).zip(&self.witnesses);
+        of_replicas.chain(witnesses.filter_map(|(client, it)| Some((client, it.wire?))))
+    }
+
+    /// The numbers by which a server knows the replicas and the witnesses.
+    pub(crate) fn replication_clients(&self) -> impl Iterator<Item = Ix> + use<> {
+        (0..self.servers.len()).chain((witness::FIRST..).take(self.witnesses.len()))
     }
 
     /// The newest agreed state of the cluster.

@@ -2,10 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use conclave_core::model::GtidSet;
+use conclave_core::model::{GtidSet, Ticket};
 use secrecy::{ExposeSecret, SecretString};
 
-use super::terms::{Link, quote};
+use super::{
+    mariadb,
+    release::{Age, Dialect},
+    mysql8::for_channel,
+    terms::{Link, quote},
+};
+use crate::adapters::mysql::RESCUE_CHANNEL;
 
 /// The session keeps the first value.
 pub(in crate::adapters::mysql) const RAISE_CONNECTIONS: &str = "SET @conclave_connections = \
@@ -89,6 +95,58 @@ pub(in crate::adapters::mysql) fn resume_at_newest(gtids: &str) -> String {
     }
     let position: Vec<&str> = newest.into_values().map(|(_, gtid)| gtid).collect();
     format!("SET GLOBAL gtid_slave_pos = {}", quote(&position.join(",")))
+}
+
+/// The statement goes into the binlog. A replica that lacks the account goes on.
+pub(in crate::adapters::mysql) fn lock_everywhere(account: &str, hosts: &[String]) -> String {
+    let named: Vec<String> =
+        hosts.iter().map(|host| format!("{}@{}", quote(account), quote(host))).collect();
+    format!("ALTER USER IF EXISTS {} ACCOUNT LOCK", named.join(", "))
+}
+
+/// Replicates from a witness on the channel for recovered transactions. The server has no certificate authority for the
+/// witness. A witness sends no heartbeats.
+pub(in crate::adapters::mysql) fn fetch(
+    dialect: Dialect,
+    (host, port, ticket): (&str, u16, &Ticket),
+    link: &Link,
+) -> String {
+    let options = |prefix: &str, by_gtid: &str| {
+        let values = [
+            ("HOST", quote(host)),
+            ("PORT", port.to_string()),
+            ("USER", quote(&ticket.user)),
+            ("PASSWORD", quote(&ticket.password)),
+            ("SSL", u8::from(ticket.has_tls).to_string()),
+            ("SSL_VERIFY_SERVER_CERT", "0".into()),
+            ("CONNECT_RETRY", "1".into()),
+        ];
+        values.map(|(name, value)| format!("{prefix}_{name} = {value}, ")).concat() + by_gtid
+    };
+    let channel = for_channel(RESCUE_CHANNEL);
+    match dialect {
+        Dialect::Mysql8 { .. } => {
+            format!(
+                "CHANGE REPLICATION SOURCE TO {}{channel}; START REPLICA{channel}",
+                options("SOURCE", "SOURCE_AUTO_POSITION = 1")
+            )
+        }
+        Dialect::MariaDb => format!(
+            "{}CHANGE MASTER '{RESCUE_CHANNEL}' TO {}; START SLAVE '{RESCUE_CHANNEL}'",
+            mariadb::by_gtid(link),
+            options("MASTER", "MASTER_USE_GTID = slave_pos")
+        ),
+        // MySQL 5.7 has a second channel only with its replication state in tables.
+        Dialect::Older(age) => format!(
+            "{}CHANGE MASTER TO {}{channel}; START SLAVE{channel}",
+            if age == Age::Five7 {
+                "SET GLOBAL master_info_repository = 'TABLE', GLOBAL relay_log_info_repository = 'TABLE'; "
+            } else {
+                ""
+            },
+            options("MASTER", "MASTER_AUTO_POSITION = 1")
+        ),
+    }
 }
 
 #[cfg(test)]

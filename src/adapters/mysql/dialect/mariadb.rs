@@ -338,7 +338,7 @@ fn apply_rescued(relay_log: &str, channel: &str) -> String {
 
 /// A link by file and position knows nothing of what is executed beside it, and would bring that again if the
 /// attempt were undone. Both its threads stand still; empty if there is none.
-fn by_gtid(link: &Link) -> String {
+pub(super) fn by_gtid(link: &Link) -> String {
     let change = |heartbeat| {
         format!(
             "{FROM_HERE}; CHANGE MASTER{} TO {BY_GTID}, MASTER_HEARTBEAT_PERIOD = {heartbeat}; ",

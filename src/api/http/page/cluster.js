@@ -88,6 +88,21 @@ function routes(cluster, group) {
     el("tbody", {}, group.managers.map(row)));
 }
 
+function size(bytes) {
+  const mib = Math.floor(bytes / 2 ** 20);
+  return mib === 0 ? `${Math.ceil(bytes / 1024)} KiB` : mib < 1024 ? `${mib} MiB` : `${(mib / 1024).toFixed(1)} GiB`;
+}
+
+function witnesses(cluster) {
+  const tone = (it) => ({ acknowledging: "ok", stopped: "critical", unreachable: "critical" })[it.state] ?? "warning";
+  const known = (value, text = String) => (value === null ? "" : text(value));
+  const row = (it) => el("tr", { "data-witness": it.name }, el("th", { scope: "row" }, it.name),
+    [badge(tone(it), it.state), it.address, known(it.position), known(it.lag_transactions), known(it.disk_bytes, size), known(it.free_bytes, size), known(it.version)]
+      .map((cell) => el("td", {}, cell)));
+  const head = ["State", "Address", "Position", "Lag in transactions", "Disk use", "Free space", "Version"].map((it) => el("th", {}, it));
+  return el("div", { class: "scroll" }, el("table", { class: "figures" }, el("thead", {}, el("tr", {}, el("td"), head)), el("tbody", {}, cluster.witnesses.map(row))));
+}
+
 function publishers(cluster) {
   const state = (it) => (it.is_working === null ? badge("unknown", "not checked yet") : it.is_working ? badge("ok", "working") : badge("critical", "not working"));
   const row = (it) => el("tr", {}, el("th", { scope: "row" }, it.name), el("td", {}, state(it)), el("td", {}, it.primary ?? ""), el("td", {}, it.readers.join(", ")));
@@ -128,15 +143,16 @@ function verdict(cluster, status) {
   if (isAtRisk(cluster)) return note("warning", el("b", {}, "At risk."), outlook, ` That failover could lose writes${danger}.`);
   const unsurvived = cluster.forecasts.filter((it) => !it.to).map((it) => FAULTS[it.code] ?? it.fault);
   const loss = cluster.forecasts.find((it) => it.possible_loss)?.possible_loss;
-  if (unsurvived.length === 0 && loss) return note("warning", el("b", {}, "Partly protected."), outlook, ` That failover could lose ${loss}.`);
+  const hint = cluster.servers.length === 2 && !cluster.witnesses && " With three witnesses, two servers are fully protected.";
+  if (unsurvived.length === 0 && loss) return note("warning", el("b", {}, "Partly protected."), outlook, ` That failover could lose ${loss}.`, hint);
   if (unsurvived.length === 0) return note("ok", el("b", {}, "Protected."), outlook);
-  return note("warning", el("b", {}, "Partly protected."), outlook, ` No failover would follow if ${unsurvived.join(", or if ")}.`);
+  return note("warning", el("b", {}, "Partly protected."), outlook, ` No failover would follow if ${unsurvived.join(", or if ")}.`, hint);
 }
 
 export function clusterView(name, session) {
   const [title, buttons, notes, running] = [el("div", { class: "buttons" }), el("div", { class: "buttons" }), el("div", { "aria-live": "polite" }), el("div")];
   const [rackList, faults, matrix, history] = [el("div", { class: "racks", onscroll: () => redraw() }), el("div"), el("div", { class: "scroll" }), el("div")];
-  const published = el("div");
+  const [witnessed, published] = [el("div"), el("div")];
   const topology = el("div", { class: "topology" }, rackList, el("svg", { "aria-hidden": "true" }));
   const section = (heading, ...children) => el("section", {}, el("h2", {}, heading), children);
   let last;
@@ -168,6 +184,7 @@ export function clusterView(name, session) {
     show(running, cluster.attempt && section(`${cluster.attempt.id} is running`, runningAttempt(cluster.attempt)));
     show(rackList, racks(cluster, button));
     drawChannels(topology, cluster);
+    show(witnessed, cluster.witnesses?.length > 0 && section("Witnesses", witnesses(cluster)));
     show(faults, forecasts(cluster));
     show(matrix, routes(cluster, last.group));
     show(published, cluster.publishers?.length > 0 && section("Publishers", publishers(cluster)),
@@ -178,7 +195,7 @@ export function clusterView(name, session) {
   new ResizeObserver(() => requestAnimationFrame(redraw)).observe(topology);
   const element = el("div", {}, el("div", { class: "title" }, title, buttons), notes, running,
     section("Servers", topology, el("p", { class: "muted" }, "A solid arrow is semi-sync replication, and a dashed arrow is asynchronous.")),
-    el("div", { class: "pair" }, section("Forecast", faults), section("Servers that each manager reaches", matrix)),
+    witnessed, el("div", { class: "pair" }, section("Forecast", faults), section("Servers that each manager reaches", matrix)),
     published, section("Past failovers and switchovers", history));
   return { element, redraw, update: (status) => { last = status; redraw(); } };
 }

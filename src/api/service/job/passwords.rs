@@ -1,13 +1,13 @@
 //! Replaces the passwords of the managers' account and of the replication accounts.
 //!
-//! Each account accepts both passwords until every manager and every replica has the new one. The password that the managers
+//! Each account accepts both passwords until every manager, replica and witness has the new one. The password that the managers
 //! use is therefore valid at every moment, wherever the job stops.
 
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    decide::{harden::Admission, routine},
-    model::{Family, Millis, Regime, StepKind},
+    decide::{ClusterView, harden::Admission, routine, witness},
+    model::{Family, Millis, Mono, Regime, ServerName, StepKind},
 };
 use secrecy::{ExposeSecret, SecretString};
 
@@ -75,7 +75,7 @@ impl<D: Desk> Job<D> {
     fn accounts(&self, only: &str) -> Ended<BTreeSet<String>> {
         let definition = &self.cluster.definition;
         let mut all: BTreeSet<String> =
-            definition.servers.iter().map(|it| it.replication_account.clone()).collect();
+            definition.replication_accounts().into_iter().map(Into::into).collect();
         all.insert(definition.admin_account.clone());
         let named: BTreeSet<String> =
             only.split(',').filter(|it| !it.is_empty()).map(Into::into).collect();
@@ -109,6 +109,11 @@ impl<D: Desk> Job<D> {
                 .intersection(accounts)
                 .map(|it| format!("a replica outside the cluster uses {it}; {others}")),
         );
+        let view = self.view();
+        let silent = witness::list(&view, self.name()).into_iter().filter(|it| it.facts.is_none());
+        let silent =
+            silent.map(|it| it.definition).filter(|it| accounts.contains(&it.replication_account));
+        out.extend(silent.map(|it| format!("witness {} does not answer; {others}", it.name)));
         if accounts.contains(admin) {
             let text = |it: Option<SecretString>| it.map(|it| it.expose_secret().to_owned());
             let usual = text(secrets.mysql_password(self.name(), admin));
@@ -172,6 +177,11 @@ impl<D: Desk> Job<D> {
             let line = format!("{account}: store it on {name}, whose receiver reconnects");
             self.step(line, self.relink(name, account, Millis(link.options.heartbeat_ms))).await?;
         }
+        let witnesses = self.cluster.definition.policy.witnesses.iter();
+        for name in witnesses.filter(|it| it.replication_account == account).map(|it| &it.name) {
+            let line = format!("{account}: wait until witness {name} has stored it");
+            self.step(line, self.await_witness(name)).await?;
+        }
         let discard = async {
             // A server that did not answer may still hold the old password.
             refuse(routine::unsettled(&self.view(), self.name()))?;
@@ -182,12 +192,18 @@ impl<D: Desk> Job<D> {
         self.step(format!("{account}: remove the other password"), discard).await
     }
 
-    async fn relink(
-        &self,
-        target: conclave_core::model::ServerName,
-        account: &str,
-        heartbeat_ms: Millis,
-    ) -> Ended {
+    /// A repair task gives the witness the leader's password.
+    async fn await_witness(&self, name: &ServerName) -> Ended {
+        let since = self.view().now;
+        let has_it = || {
+            let view = self.view();
+            let seen = view.clusters.get(self.name());
+            std::future::ready(Ok(seen.is_some_and(|it| has_our_password(it, name, since))))
+        };
+        self.until(&format!("the change of the password on witness {name}"), has_it).await
+    }
+
+    async fn relink(&self, target: ServerName, account: &str, heartbeat_ms: Millis) -> Ended {
         let goal = |regime: &Regime| StepKind::Relink {
             account: Some(account.into()),
             heartbeat_ms,
@@ -200,5 +216,43 @@ impl<D: Desk> Job<D> {
         let is_settled =
             || std::future::ready(Ok(routine::unsettled(&self.view(), self.name()).is_empty()));
         self.until(&format!("a probe of the reconnected {target}"), is_settled).await
+    }
+}
+
+/// A probe from before `since` has compared the witness's password with the old one. A witness without a copy has no password.
+fn has_our_password(seen: &ClusterView, witness: &ServerName, since: Mono) -> bool {
+    let probe = seen.witnesses.get(witness).filter(|it| it.at > since);
+    let facts = probe.and_then(|it| it.seen.as_ref().ok());
+    facts.is_some_and(|it| it.copy.as_ref().is_none_or(|copy| !copy.has_other_password))
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_core::{decide::view::WitnessProbe, model::GtidSet};
+
+    use super::*;
+    use crate::api::scene;
+
+    #[test]
+    fn only_an_answer_after_the_change_shows_that_a_witness_has_the_new_password() {
+        let has_it = |at, has_other_password: Option<bool>| {
+            let facts = has_other_password.map(|it| {
+                let mut facts = scene::witness("w1", GtidSet::empty());
+                facts.copy.as_mut().unwrap().has_other_password = it;
+                facts
+            });
+            let probe =
+                WitnessProbe { at: Mono(at), seen: facts.ok_or_else(|| "no answer".into()) };
+            let seen =
+                ClusterView { witnesses: [("w1".into(), probe)].into(), ..Default::default() };
+            has_our_password(&seen, &"w1".into(), Mono(5))
+        };
+        let found = [
+            has_it(6, Some(false)),
+            has_it(4, Some(false)),
+            has_it(6, Some(true)),
+            has_it(6, None),
+        ];
+        assert_eq!(found, [true, false, false, false]);
     }
 }

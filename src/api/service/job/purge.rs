@@ -22,6 +22,14 @@ impl<D: Desk> Job<D> {
                 "the guard of {name} is running; stop and disable the unit conclave-guard there"
             )
         }));
+        // Only the managers of a cluster can tell its witnesses to delete their copies.
+        reasons.extend((!self.cluster.witnesses.is_empty()).then(|| {
+            format!(
+                "the witnesses {} hold rows of the cluster; remove the [[witness]] sections from its file, apply that \
+                 file, and wait until status lists no witness",
+                crate::api::sentence::names(self.cluster.witnesses.keys())
+            )
+        }));
         refuse(reasons)?;
         let (facts, primary) = (self.facts(), self.primary()?);
         let has_foreign = !routine::foreign_replicas(&self.view(), self.name()).is_empty();

@@ -1,9 +1,9 @@
 //! Ends an attempt that cannot succeed, for an operator or for the group.
 
-use super::{gate, stage};
+use super::{ackers, gate, stage, witness};
 use crate::{
     decide::{View, case::Case},
-    model::{ClusterName, Stage},
+    model::{ClusterName, Stage, StepKind, StepRecord},
     state::{Command, GroupState},
 };
 
@@ -48,5 +48,29 @@ pub(in crate::decide) fn for_former_primary(case: Case<'_>) -> Option<Command> {
         && gate::dead(case, None).is_empty()
         && !gate::superseding(case).is_empty();
     let why = format!("{candidate} is down, and the next failover needs {former}");
+    is_dead_end.then(|| command(view, &cluster.definition.name, why))?
+}
+
+/// Abandons a promotion that lacks ackers, if a witness with a new copy would help. Only a repair task gives it one. Another
+/// repair task then makes the candidate writable.
+pub(in crate::decide) fn for_witnesses(case: Case<'_>) -> Option<Command> {
+    let Case { view, cluster, .. } = case;
+    let attempt =
+        cluster.attempt.as_ref().filter(|it| matches!(it.stage, Stage::Promote { .. }))?;
+    let (election, regime) = (attempt.election()?, cluster.regime().filter(|it| !it.is_open)?);
+    case.facts(&regime.primary)?;
+    let is_blocked = |step: &StepRecord| {
+        let waits =
+            matches!(step.goal, StepKind::MakeReady { .. } | StepKind::OpenForWrites { .. });
+        (waits || step.goal.admits_witness()) && step.has_failed()
+    };
+    let spare = witness::upkeep::spare(case).next()?;
+    let is_dead_end = attempt.steps.iter().any(is_blocked)
+        && election.ackers.iter().filter(|it| ackers::acknowledges(case, it)).count()
+            < election.acks as usize
+        && cluster.pause.is_none()
+        && !attempt.opening.leaves_read_only;
+    let why =
+        format!("{} has too few ackers, and witness {spare} needs a new copy", regime.primary);
     is_dead_end.then(|| command(view, &cluster.definition.name, why))?
 }

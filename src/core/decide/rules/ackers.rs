@@ -15,7 +15,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{member, verdict};
+use super::{member, verdict, witness};
 use crate::{
     decide::{
         case::Case,
@@ -24,6 +24,7 @@ use crate::{
     model::{
         Actor, DeadAckerPolicy, GtidSet, Hearing, LastAckerPolicy, Micros, Mono, Observation,
         Receiver, Regime, ReplicaFacts, SemiSync, ServerFacts, ServerName, StepKind, StepOutcome,
+        WitnessFaultKind,
     },
 };
 
@@ -54,9 +55,7 @@ pub struct Attendance {
 impl Attendance {
     /// Takes a look into account. `regime` is the one in force; `here` the address of its primary.
     pub fn record(&mut self, regime: &Regime, here: (&str, u16), look: &Observation) {
-        if self.primary.as_ref() != Some(&regime.primary) {
-            *self = Self { primary: Some(regime.primary.clone()), ..Self::default() };
-        }
+        self.turn_to(regime);
         let facts = look.seen.as_ref().ok();
         if look.server == regime.primary {
             let waits = |facts: &&ServerFacts| {
@@ -68,13 +67,32 @@ impl Attendance {
             });
             return;
         }
-        match facts.is_some_and(|facts| facts.acknowledges_to(here)) {
-            true => {
-                self.absent.remove(&look.server);
-            }
-            false => {
-                self.absent.entry(look.server.clone()).or_insert(look.at);
-            }
+        self.note(
+            regime,
+            &look.server,
+            facts.is_some_and(|facts| facts.acknowledges_to(here)),
+            look.at,
+        );
+    }
+
+    /// Notes whether a replica or a witness acknowledged at that time.
+    pub(crate) fn note(
+        &mut self,
+        regime: &Regime,
+        name: &ServerName,
+        acknowledges: bool,
+        at: Mono,
+    ) {
+        self.turn_to(regime);
+        match acknowledges {
+            true => _ = self.absent.remove(name),
+            false => _ = self.absent.entry(name.clone()).or_insert(at),
+        }
+    }
+
+    fn turn_to(&mut self, regime: &Regime) {
+        if self.primary.as_ref() != Some(&regime.primary) {
+            *self = Self { primary: Some(regime.primary.clone()), ..Self::default() };
         }
     }
 
@@ -89,12 +107,14 @@ impl Attendance {
     }
 }
 
-/// Whether that server acknowledges the primary's commits, by a fresh look.
+/// Whether that server or witness acknowledges the primary's commits, by a fresh look.
 pub fn acknowledges(case: Case<'_>, server: &ServerName) -> bool {
     let Case { cluster, .. } = case;
     let here = cluster.primary().and_then(|primary| cluster.definition.server(primary));
-    let facts = case.facts(server);
-    here.zip(facts).is_some_and(|(here, facts)| facts.acknowledges_to((&here.host, here.port)))
+    here.map(|here| (&*here.host, here.port)).is_some_and(|here| {
+        case.facts(server).is_some_and(|facts| facts.acknowledges_to(here))
+            || witness::copy(case, server).is_some_and(|copy| copy.acknowledges_to(here))
+    })
 }
 
 /// How many agreed ackers acknowledge now.
@@ -105,13 +125,18 @@ pub fn present(case: Case<'_>) -> usize {
 
 /// How many of the present ackers are configured as ackers and not drained.
 pub(super) fn staying(case: Case<'_>) -> usize {
+    staying_ones(case).count()
+}
+
+/// Their names.
+pub(super) fn staying_ones(case: Case<'_>) -> impl Iterator<Item = &ServerName> {
     let Case { cluster, .. } = case;
-    let stays = |name: &&ServerName| {
-        cluster.definition.server(name).is_some_and(|server| server.acker)
-            && cluster.members.get(*name).is_some_and(|member| member.left_out.is_none())
-            && acknowledges(case, name)
+    let stays = move |name: &&ServerName| {
+        let is_wanted = cluster.definition.server(name).is_some_and(|server| server.acker)
+            && cluster.members.get(*name).is_some_and(|member| member.left_out.is_none());
+        (is_wanted || cluster.definition.witness(name).is_some()) && acknowledges(case, name)
     };
-    cluster.regime().map_or(0, |regime| regime.ackers.iter().filter(stays).count())
+    cluster.regime().into_iter().flat_map(|regime| &regime.ackers).filter(stays)
 }
 
 /// How many acknowledgements a commit waits for, now or after the primary's unfinished repair task.
@@ -132,7 +157,10 @@ pub fn are_too_few(case: Case<'_>) -> bool {
     let semi_sync = facts(&regime.primary).and_then(|facts| facts.semi_sync.as_ref());
     let is_stuck = case.seen.stuck.is_some_and(|since| case.view.now.since(since) >= STUCK);
     let commits = semi_sync.is_some_and(|it| it.clients >= regime.acks) && !is_stuck;
-    let unknown = regime.ackers.iter().filter(|name| commits && facts(name).is_none()).count();
+    let is_unknown = |name: &&ServerName| {
+        facts(name).is_none() && case.seen.witness(name, case.view.now).is_none()
+    };
+    let unknown = regime.ackers.iter().filter(|_| commits).filter(is_unknown).count();
     present(case) + unknown < regime.acks as usize
 }
 
@@ -156,10 +184,12 @@ pub fn are_cut_off(case: Case<'_>, span: Micros) -> bool {
         let error = replica.and_then(|replica| replica.receiver_error.as_ref());
         let is_turned_away =
             error.is_some_and(|(code, _)| !NETWORK.contains(code) && *code != TOO_MANY_CONNECTIONS);
+        let has_lost_primary =
+            witness::copy(case, name).is_some_and(|it| it.has_fault(WitnessFaultKind::Network));
         !is_turned_away && in_vain(name).is_some_and(|waited| waited >= span)
+            || has_lost_primary && absent(name) >= span
     };
-    let cut_off = regime.ackers.iter().filter(is_cut_off).count();
-    regime.ackers.len() - cut_off < regime.acks as usize
+    regime.ack_quorum().needs_one_of(|name| is_cut_off(&name))
 }
 
 /// Whether the other ackers are too few for a commit. A quarantine ends only for ackers that stay away.
@@ -227,17 +257,26 @@ pub fn goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
     }
     let regime = cluster.regime()?;
     let back = let_in(case, &regime.primary, facts);
-    back.or_else(|| arm(case, facts)).or_else(|| lock_out(case, facts))
+    back.or_else(|| arm(case, facts))
+        .or_else(|| lock_out(case, facts))
+        .or_else(|| witness::upkeep::lock_out(case, facts))
 }
 
 /// The number of acknowledgements that is to be agreed on and set.
 fn arm(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
     let Case { cluster, .. } = case;
-    let regime = cluster.regime().filter(|_| cluster.definition.mode.counts_acks())?;
-    let acks = wanted(case);
-    let lowers = cluster.definition.policy.last_acker == LastAckerPolicy::Lower;
+    // Commits must stop waiting for witnesses before these leave a cluster that has another mode now.
+    let is_quorum = cluster.definition.mode.counts_acks();
+    let regime = cluster.regime().filter(|_| is_quorum || !cluster.witnesses.is_empty())?;
+    let acks = if is_quorum { wanted(case) } else { 0 };
+    let lowers = cluster.definition.policy.last_acker == LastAckerPolicy::Lower || !is_quorum;
+    // No number is on record until the witnesses of an adopted cluster are admitted.
+    let patience = Micros::from(cluster.definition.policy.last_acker_ms);
+    let may_be_switched_off = regime.acks > 0
+        || !witness::are_awaited(cluster)
+        || case.seen.stuck.is_some_and(|since| case.view.now.since(since) >= patience);
     let is_more = |it: &SemiSync| match acks {
-        0 => it.source_enabled && lowers,
+        0 => it.source_enabled && lowers && may_be_switched_off,
         1.. => it.acks > acks,
     };
     // Set and not agreed on: a lowering that was lost with its leader, a restart, or somebody's hand.
@@ -255,6 +294,7 @@ pub fn wanted(case: Case<'_>) -> u32 {
     let Case { cluster, .. } = case;
     let defined = cluster.definition.acks;
     let Some(regime) = cluster.regime() else { return defined };
+    let defined = if witness::are_awaited(cluster) { defined.min(regime.acks) } else { defined };
     let policy = &cluster.definition.policy;
     // An acker that is about to leave keeps the present number possible, but no higher one.
     let here = present(case).min(staying(case).max(regime.acks as usize));
@@ -293,7 +333,7 @@ fn lock_out(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
     let others = present(case);
     let is_dead = |name: &&ServerName| {
         let patience = Micros::from(policy.dead_acker_ms);
-        let account = cluster.definition.server(name).map(|server| &server.replication_account);
+        let account = cluster.account_of(name);
         // Not reached by us, it may be well: then the primary sends it the binary log.
         let is_served = account.is_some_and(|account| inbound.dumps.contains(account));
         let is_reached = case.facts(name).is_some();
@@ -304,12 +344,14 @@ fn lock_out(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
             && seen.absent.get(*name).is_some_and(|since| case.view.now.since(*since) >= patience)
             && (is_reached || !is_served)
             && !asks(case, &regime.primary, name)
+            // A witness that answers would be let in again at once.
+            && seen.witness(name, case.view.now).is_none()
             && !account.is_some_and(|account| cluster.definition.is_for_managers(account))
             && cluster.definition.sharing_account(name).is_empty()
     };
     let server = regime.ackers.iter().find(is_dead)?;
     let is_enough = others >= regime.acks as usize && regime.ackers.len() > regime.acks as usize;
-    let account = cluster.definition.server(server)?.replication_account.clone();
+    let account = cluster.account_of(server)?.clone();
     is_enough.then(|| StepKind::LockOut { server: server.clone(), account })
 }
 
@@ -338,10 +380,10 @@ pub fn let_in(case: Case<'_>, at: &ServerName, facts: &ServerFacts) -> Option<St
             let is_acker = cluster.definition.ackers_of(at).contains(*name);
             is_itself && (is_acker || !acknowledges) && member::errant(facts, theirs).is_empty()
         });
-        is_clean && asks(case, at, name)
+        is_clean && asks(case, at, name) || witness::upkeep::is_back(case, name)
     };
     let server = cluster.locks.get(at)?.iter().find(|name| !is_primary || may(name))?;
-    let account = cluster.definition.server(server)?.replication_account.clone();
+    let account = cluster.account_of(server)?.clone();
     Some(StepKind::LetIn { server: server.clone(), account })
 }
 

@@ -93,7 +93,7 @@ fn revoked(cluster: &ClusterState, server: &ServerName) -> Result<Revoked, Strin
             attempt.id
         ));
     }
-    let recruits = &entry.election.recruits;
+    let recruits = &(&entry.election.recruits | &entry.election.sealed);
     let stopped = received(attempt);
     if !coverage::is_revoked(regime, recruits) || !coverage::is_covered(regime, recruits, &stopped)
     {
@@ -109,16 +109,20 @@ fn revoked(cluster: &ClusterState, server: &ServerName) -> Result<Revoked, Strin
     Ok(Revoked { received, acks: regime.acks })
 }
 
-/// What the servers whose receivers an attempt stopped had received, together.
+/// The transactions of the replicas that an attempt has stopped, and of the witnesses that it has counted as sealed.
 fn received(attempt: &Attempt) -> GtidSet {
     let sets = attempt.frozen().into_values().filter_map(|evidence| match evidence {
         StepEvidence::Server { received, .. } => Some(received),
         StepEvidence::Host { .. }
         | StepEvidence::Log { .. }
         | StepEvidence::Examined { .. }
-        | StepEvidence::Hook { .. } => None,
+        | StepEvidence::Hook { .. }
+        | StepEvidence::Sealed { .. } => None,
     });
-    sets.fold(GtidSet::empty(), |sum, set| sum.union(set))
+    let counted = attempt.stage.point_of_no_return().map(|entry| &entry.election.sealed);
+    let sealed = attempt.sealed();
+    let witnesses = sealed.iter().filter(|(name, _)| counted.is_some_and(|it| it.contains(*name)));
+    GtidSet::union_of(sets.chain(witnesses.map(|(_, it)| &it.received)))
 }
 
 /// What the record and the server's own logs say together. `executed` was read before the trail.

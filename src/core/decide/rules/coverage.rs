@@ -68,6 +68,7 @@ mod tests {
             primary: "db1".into(),
             epoch: Epoch(1),
             ackers: names(ackers),
+            paired: BTreeSet::new(),
             acks,
             base: GtidSet::empty(),
             may_be_open: true,
@@ -90,6 +91,17 @@ mod tests {
         let regime = regime(&["db2", "db3", "db4", "db5"], 2);
         assert!(is_revoked(&regime, &names(&["db2", "db3", "db5"])));
         assert!(!is_revoked(&regime, &names(&["db2", "db3"])));
+    }
+
+    #[test]
+    fn paired_witness_cannot_acknowledge_alone() {
+        let paired = names(&["w1", "w2", "w3"]);
+        let regime = Regime { paired, ..regime(&["db2", "w1", "w2", "w3"], 1) };
+        assert!(is_revoked(&regime, &names(&["db2", "w1", "w3"])));
+        assert!(!is_revoked(&regime, &names(&["db2", "w1"])), "two witnesses are left");
+        assert!(!is_revoked(&regime, &names(&["w1", "w2", "w3"])), "the replica needs no peer");
+        let partly = Regime { paired: names(&["w1", "w3"]), ..regime };
+        assert!(!is_revoked(&partly, &names(&["db2", "w1", "w3"])), "w2 is not known to be paired");
     }
 
     #[test]

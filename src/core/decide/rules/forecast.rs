@@ -150,7 +150,8 @@ pub fn dry_run(view: &View, name: &ClusterName, wish: &Wish) -> DryRun {
         };
         let returns = wish.switchover.as_ref().is_some_and(|plan| !plan.leaves_old);
         let old = cluster.primary().filter(|_| returns).cloned();
-        let able = recruits.iter().cloned().chain(old).collect();
+        let sealed = super::witness::standing(case);
+        let able = recruits.iter().chain(&sealed).cloned().chain(old).collect();
         let ackers = gate::ackers_for(cluster, best, &able, field);
         let most = u32::try_from(ackers.len()).ok().filter(|_| wish.accepts_loss);
         let election = Election {
@@ -165,6 +166,7 @@ pub fn dry_run(view: &View, name: &ClusterName, wish: &Wish) -> DryRun {
             levels_all: false,
             link: None,
             errant: Default::default(),
+            sealed,
             recruits,
         };
         // Nothing is left to recover once the candidate has executed the last write.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     ackers, candidate, coverage, fence, lease, mariadb, member, places, rescue,
     verdict::{self, Verdict},
-    vouch,
+    vouch, witness,
 };
 use crate::{
     decide::{
@@ -200,6 +200,8 @@ pub fn feasible(case: Case<'_>, fault: Fault, wish: Option<&Wish>) -> Vec<Refusa
         .iter()
         .filter_map(|name| Some((name.clone(), case.facts(name)?.received())))
         .collect();
+    let holdings = witness::holdings(case, fault);
+    reached.extend(holdings.keys().cloned());
     let accepts_loss = wish.is_some_and(|wish| wish.accepts_loss);
     match cluster.definition.mode {
         Mode::Quorum => match no_quorum(case) {
@@ -211,10 +213,14 @@ pub fn feasible(case: Case<'_>, fault: Fault, wish: Option<&Wish>) -> Vec<Refusa
             None => {
                 let vouched = vouched(case, fault);
                 let disks = readable(cluster, seen, fault);
-                let held = (&vouched, &disks);
-                out.extend(coverage_refusals(cluster, seen, &reached, &received, held));
+                let reach = witness::reach(&holdings, &GtidSet::union_of(received.values()));
+                let intact = vouched.iter().chain(&reach.usable).cloned().collect();
+                let uncovered =
+                    coverage_refusals(cluster, seen, &reached, &reach.held, (&intact, &disks));
+                out.extend(uncovered.into_iter().map(|it| gap(&holdings, &reach, it)));
                 if out.is_empty() {
-                    out.extend(missing_writes(case, &received, &disks));
+                    let missing = missing_writes(case, &reach.held, &disks);
+                    out.extend(missing.map(|it| gap(&holdings, &reach, it)));
                 }
             }
         },
@@ -225,9 +231,22 @@ pub fn feasible(case: Case<'_>, fault: Fault, wish: Option<&Wish>) -> Vec<Refusa
     let wanted = wish.and_then(|wish| wish.wanted.as_ref());
     let field = candidate::rank_for(case, &received, wish.map(Into::into).unwrap_or_default());
     let ackers = |left| if accepts_loss { usize::MAX } else { left };
+    reached.retain(|name| !witness::has_disk_fault(case, name));
     out.extend(choice(cluster, &reached, &field, wanted, ackers));
     out.extend(missing_replicas(case));
     out
+}
+
+/// The cause behind a refusal, if a witness does not count because it has deleted transactions that the replicas lack.
+fn gap(holdings: &witness::Holdings, reach: &witness::Reach, refusal: Refusal) -> Refusal {
+    let mut unusable = holdings.iter().filter(|(name, _)| !reach.usable.contains(name));
+    match unusable.next().filter(|_| !matches!(refusal, Refusal::Requirement { .. })) {
+        Some((witness, it)) => Refusal::WitnessGap {
+            witness: witness.clone(),
+            gtids: it.purged.beyond(&reach.held).to_string(),
+        },
+        None => refusal,
+    }
 }
 
 /// An accepted loss does not allow two primaries. This is the refusal if a primary could still have its commits
@@ -378,7 +397,7 @@ fn coverage_refusals(
     cluster: &ClusterState,
     seen: &ClusterView,
     reached: &BTreeSet<ServerName>,
-    received: &BTreeMap<ServerName, GtidSet>,
+    union: &GtidSet,
     (vouched, disks): (&BTreeSet<ServerName>, &BTreeSet<ServerName>),
 ) -> Vec<Refusal> {
     let told = seen.tally.as_ref().is_some_and(Tally::is_unarmed);
@@ -390,7 +409,6 @@ fn coverage_refusals(
     if let Some((what, regime)) = seen.unarmed.clone().or(told).zip(cluster.regime()) {
         return vec![Refusal::Requirement { server: regime.primary.clone(), what }];
     }
-    let union = GtidSet::union_of(received.values());
     let intact: BTreeSet<ServerName> = reached.intersection(vouched).cloned().collect();
     let regimes = cluster.to_revoke();
     // A candidate that is replaced hands on all that it has by itself.
@@ -398,7 +416,7 @@ fn coverage_refusals(
     let mut uncovered =
         regimes.iter().filter(|it| !disks.contains(&it.primary) && !stands_down(&it.primary));
     let uncovered = uncovered.find(|regime| {
-        !coverage::is_revoked(regime, reached) || !coverage::is_covered(regime, &intact, &union)
+        !coverage::is_revoked(regime, reached) || !coverage::is_covered(regime, &intact, union)
     });
     let refusal = uncovered.map(|regime| Refusal::NoCoverage {
         reached: regime.ackers.intersection(&intact).cloned().collect(),
@@ -414,32 +432,34 @@ fn coverage_refusals(
 pub(super) fn needs_binlog(case: Case<'_>) -> bool {
     let mut reached = case.reached();
     reached.retain(|name| !case.cluster.is_set_apart(name));
-    let received = reached.iter().filter_map(|it| Some((it.clone(), case.facts(it)?.received())));
-    let held = (&vouched(case, Fault::Present), &BTreeSet::new());
-    !coverage_refusals(case.cluster, case.seen, &reached, &received.collect(), held).is_empty()
+    let received =
+        GtidSet::union_of(reached.iter().filter_map(|it| Some(case.facts(it)?.received())));
+    let holdings = witness::holdings(case, Fault::Present);
+    let reach = witness::reach(&holdings, &received);
+    let intact = vouched(case, Fault::Present).into_iter().chain(reach.usable).collect();
+    reached.extend(holdings.into_keys());
+    !coverage_refusals(case.cluster, case.seen, &reached, &reach.held, (&intact, &BTreeSet::new()))
+        .is_empty()
 }
 
 /// The refusal of [`coverage::committed`]. While the primary commits, each of its probes is ahead of the replicas'.
-fn missing_writes(
-    case: Case<'_>,
-    received: &BTreeMap<ServerName, GtidSet>,
-    disks: &BTreeSet<ServerName>,
-) -> Option<Refusal> {
+fn missing_writes(case: Case<'_>, held: &GtidSet, disks: &BTreeSet<ServerName>) -> Option<Refusal> {
     let server = case.cluster.primary().filter(|it| !disks.contains(*it))?;
     let is_over = case.seen.doubt.is_some() && dead(case, None).is_empty()
         || case.facts(server).is_some_and(|facts| !facts.is_writable());
-    let missing =
-        is_over.then(|| coverage::committed(case).beyond(&GtidSet::union_of(received.values())))?;
+    let missing = is_over.then(|| coverage::committed(case).beyond(held))?;
     (!missing.is_empty())
         .then(|| Refusal::WritesMissing { server: server.clone(), gtids: missing.to_string() })
 }
 
 /// Acknowledgements that a new primary's commits will wait for.
 pub fn wanted_acks(cluster: &ClusterState) -> u32 {
-    cluster.definition.wanted_acks()
+    let wanted = cluster.definition.wanted_acks();
+    let agreed = cluster.regime().filter(|_| witness::are_awaited(cluster));
+    agreed.map_or(wanted, |regime| wanted.min(regime.acks.max(1)))
 }
 
-/// Servers that would acknowledge `candidate`'s commits: frozen, and defined as ackers. Those that have not
+/// The servers and witnesses that would acknowledge `candidate`'s commits: frozen, and defined as ackers. Those that have not
 /// rejoined, and those with errant transactions, count only if the others are too few.
 pub fn ackers_for(
     cluster: &ClusterState,
@@ -464,6 +484,7 @@ pub fn ackers_for(
         cluster.locks.get(candidate).is_some_and(|locked| locked.contains(name))
     };
     ackers.retain(|name| recruits.contains(name) && is_clean(name) && !is_locked(name));
+    ackers.extend(witness::ackers_for(cluster, candidate, recruits));
     let is_errant = |name: &ServerName| field.errant.contains_key(name);
     let is_former = |name: &ServerName| field.formers.contains(name);
     for is_spare in [&is_former as &dyn Fn(&ServerName) -> bool, &is_errant] {

@@ -72,9 +72,9 @@ pub fn is_reached_by_others(me: ManagerId, seen: &ClusterView, now: Mono) -> boo
     reached.any(|route| seen.lost.get(route).is_some_and(|since| now.since(*since) >= URGENT))
 }
 
-/// Servers weigh more than their hosts.
+/// Servers and witnesses weigh more than hosts.
 fn weight(lacking: &Ways) -> (usize, usize) {
-    let servers = lacking.iter().filter(|(_, route)| matches!(route, Route::Server(_))).count();
+    let servers = lacking.iter().filter(|(_, route)| !matches!(route, Route::Host(_))).count();
     (servers, lacking.len() - servers)
 }
 
@@ -82,6 +82,7 @@ fn told(route: &Route) -> String {
     match route {
         Route::Server(server) => server.to_string(),
         Route::Host(server) => format!("the host of {server}"),
+        Route::Witness(name) => format!("witness {name}"),
     }
 }
 
@@ -108,7 +109,12 @@ fn wanted(view: &View) -> Option<(Ways, Micros)> {
         let refused = refused(case);
         is_held_up |= !refused.is_empty() || stands_still(case);
         is_calm &= cluster.attempt.is_none() && seen.doubt.is_none_or(|doubt| doubt >= CALM);
-        let steps = cluster.attempt.iter().flat_map(to_do);
+        let steps = cluster.attempt.iter().flat_map(to_do).map(|route| match route {
+            Route::Server(name) | Route::Host(name) if cluster.witnesses.contains_key(&name) => {
+                Route::Witness(name)
+            }
+            route => route,
+        });
         ways.extend(steps.chain(refused).map(|route| (name.clone(), route)));
     }
     match (is_held_up, is_calm) {
@@ -129,7 +135,13 @@ fn all(view: &View) -> Ways {
 }
 
 fn servers(cluster: &ClusterState) -> impl Iterator<Item = Route> {
-    cluster.definition.servers.iter().map(|server| Route::Server(server.name.clone()))
+    let witnesses = cluster.witnesses.keys().cloned().map(Route::Witness);
+    cluster
+        .definition
+        .servers
+        .iter()
+        .map(|server| Route::Server(server.name.clone()))
+        .chain(witnesses)
 }
 
 /// A script that runs is heard out: whoever leads next would call it again.
@@ -171,6 +183,7 @@ fn cure(cluster: &ClusterState, refusal: &Refusal) -> Option<Vec<Route>> {
         Refusal::NoCoverage { .. }
         | Refusal::NoCandidate { .. }
         | Refusal::WritesMissing { .. }
+        | Refusal::WitnessGap { .. }
         | Refusal::TooFewAckers { .. }
         | Refusal::ReplicaNeeded { .. }
         | Refusal::CandidateRefused { .. } => {

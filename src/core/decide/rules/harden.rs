@@ -139,6 +139,7 @@ impl Hardening {
                 let ackers = regime.ackers.clone();
                 let acks = self.needs.iter().find_map(acks);
                 match acks.filter(|_| regime.primary == self.server) {
+                    Some(_) if super::witness::are_awaited(cluster) => return None,
                     Some(acks) => StepKind::Arm { acks, ackers, by },
                     None => {
                         let (account, heartbeat_ms) = self.needs.iter().filter_map(link).max()?;
@@ -168,7 +169,9 @@ impl Hardening {
     /// The account that it is to have: every manager must be able to log in with it.
     pub fn account(&self) -> Option<&str> {
         self.needs.iter().find_map(|need| match &need.remedy {
-            Remedy::Account { account, .. } => Some(account.as_str()),
+            Remedy::Account { account, .. } | Remedy::WitnessAccount { account } => {
+                Some(account.as_str())
+            }
             _ => None,
         })
     }
@@ -190,11 +193,17 @@ impl Hardening {
         });
         let is_let_in = tried.values().any(|it| *it == Admission::LetIn);
         for need in &mut self.needs {
-            let Remedy::Account { account, heartbeat_ms } = &need.remedy else { continue };
+            let (account, heartbeat_ms) = match &need.remedy {
+                Remedy::Account { account, heartbeat_ms } => (account, Some(*heartbeat_ms)),
+                Remedy::WitnessAccount { account } => (account, None),
+                _ => continue,
+            };
             let text = match (&*lacking, unknown.clone(), &*refused) {
                 ("", None, "") => {
-                    let (account, heartbeat_ms) = (Some(account.clone()), *heartbeat_ms);
-                    need.remedy = Remedy::Relink { account, heartbeat_ms };
+                    if let Some(heartbeat_ms) = heartbeat_ms {
+                        need.remedy =
+                            Remedy::Relink { account: Some(account.clone()), heartbeat_ms };
+                    }
                     continue;
                 }
                 ("", None, _) if !is_let_in => continue,

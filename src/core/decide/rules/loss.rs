@@ -26,7 +26,8 @@ pub fn describe(
         (Mode::Quorum, _) => {
             let holders = match needs_logs {
                 true => format!("the surviving replicas and the binary log of {old} have"),
-                false => "the surviving replicas have".to_owned(),
+                false if election.sealed.is_empty() => "the surviving replicas have".to_owned(),
+                false => "the surviving replicas and witnesses have".to_owned(),
             };
             let seen = format!("every transaction that a manager saw committed on {old}");
             match risks.is_empty() {

@@ -65,7 +65,10 @@ pub fn has_lost_its_own(case: Case<'_>, facts: &ServerFacts) -> bool {
     let others = others.filter_map(|name| case.facts(name));
     let others = others.filter(|other| other.has_no_gtids() == facts.has_no_gtids());
     let mut theirs = others.map(|other| other.received().of_origins(&[&facts.uuid]));
+    let witnesses = super::witness::holdings(case, super::fault::Fault::Present).into_values();
+    let mut witnessed = witnesses.map(|it| it.received.of_origins(&[&facts.uuid]));
     theirs.any(|set| !set.is_subset(&facts.executed))
+        || witnessed.any(|set| !set.is_subset(&facts.executed))
 }
 
 /// Whether a primary is read-only because of a restart: it restarted after it was last seen writable. If it was never

@@ -59,3 +59,4 @@ pub mod traits;
 pub mod upkeep;
 pub mod verdict;
 pub mod vouch;
+pub mod witness;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{chain, errant, filter, forgetful, listing, postponement, readiness, stopped, traits};
+use super::{
+    chain, errant, filter, forgetful, listing, postponement, readiness, stopped, traits, witness,
+};
 use crate::{
     decide::{
         case::Case,
@@ -65,6 +67,10 @@ pub(super) fn step_order(case: Case<'_>, step: &StepRecord, term: Term) -> Optio
     if matches!(step.goal, StepKind::Fence { .. }) {
         target.server.service = service(cluster, seen, &step.target).cloned();
     }
+    let leeway = leeway(case, step);
+    if matches!(step.goal, StepKind::Witness { .. }) && leeway.command.is_none() {
+        return None;
+    }
     let servers = cluster.definition.servers.iter().map(|server| &server.name);
     // Nothing else is ever done with these.
     let is_rescue = matches!(step.goal, StepKind::Rescue { .. });
@@ -109,7 +115,7 @@ pub(super) fn step_order(case: Case<'_>, step: &StepRecord, term: Term) -> Optio
         },
         is_chore,
         was_replaced: cluster.was_replaced(&step.target),
-        leeway: leeway(case, step),
+        leeway,
         publish: listing::for_step(cluster, seen, step, term),
         is_on_other_host: seen
             .audits
@@ -155,6 +161,13 @@ fn leeway(case: Case<'_>, step: &StepRecord) -> Leeway {
             && !by_place
             && (!is_switchover || matches!(step.goal, StepKind::Level { .. })),
         renews_password: readiness::has_stale_password(case, &step.target),
+        witnesses: cluster
+            .witnesses
+            .iter()
+            .map(|(name, it)| (name.clone(), it.definition.clone()))
+            .collect(),
+        command: witness::order::command(case, step).map(Box::new),
+        holder: witness::order::holder(case, step),
         has_nontransactional_tables: tables(&step.target).is_some_and(|it| !it.is_empty()),
         may_record_torn: case.view.group.format >= GroupState::CHECKS_PREMISES,
         is_donor_errant: step.goal.donor().is_some_and(|donor| would_replay_rows(case, donor)),
@@ -260,7 +273,8 @@ fn known(cluster: &ClusterState, seen: &ClusterView, read: &StepRecord) -> Known
         | StepEvidence::Host { .. }
         | StepEvidence::Log { .. }
         | StepEvidence::Examined { .. }
-        | StepEvidence::Hook { .. } => None,
+        | StepEvidence::Hook { .. }
+        | StepEvidence::Sealed { .. } => None,
     });
     // Without GTIDs whoever has least is brought all of it from there on.
     let mut looks = seen.observations.values().filter_map(|look| look.seen.as_ref().ok());

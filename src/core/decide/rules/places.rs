@@ -233,7 +233,8 @@ fn source_of<'a>(attempt: &'a Attempt, server: &ServerName) -> Option<&'a str> {
         StepEvidence::Host { .. }
         | StepEvidence::Log { .. }
         | StepEvidence::Examined { .. }
-        | StepEvidence::Hook { .. } => None,
+        | StepEvidence::Hook { .. }
+        | StepEvidence::Sealed { .. } => None,
     }
 }
 

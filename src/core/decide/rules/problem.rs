@@ -62,6 +62,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
         out.extend(of_readiness(case, server));
     }
     out.extend(of_copies(cluster, seen));
+    out.extend(super::witness::report::problems(case));
     out.extend(of_vips(case));
     out.extend(publisher::problems(case));
     out.extend(of_managers(view, seen));
@@ -77,6 +78,8 @@ fn rests_on_old_probe(case: Case<'_>, problem: &Problem) -> bool {
     match problem {
         Problem::LastAckerLost { .. } | Problem::AcksLost { .. } => {
             cluster.members.keys().any(|it| is_old(it) && case.facts(it).is_some())
+                || view.now.since(seen.progress_at) < crate::decide::view::FRESH
+                    && seen.witnesses.values().any(|it| it.at < seen.progress_at && it.seen.is_ok())
         }
         Problem::PrimaryRestarted { .. }
         | Problem::PrimaryReadOnly { .. }

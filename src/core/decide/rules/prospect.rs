@@ -3,7 +3,7 @@
 use super::{
     backlog,
     candidate::{self, Choice},
-    errant, gate, member, postponement, readiness, traits,
+    errant, gate, member, postponement, readiness, traits, witness,
 };
 use crate::{
     decide::case::Case,
@@ -35,6 +35,7 @@ pub(super) fn not_ready(case: Case<'_>, field: &candidate::Field) -> Option<Refu
     let server = field.best.clone()?;
     let mut able = case.reached();
     able.retain(|name| !cluster.is_set_apart(name));
+    able.extend(witness::standing(case));
     let ackers = gate::ackers_for(cluster, &server, &able, field);
     let hindrances = readiness::of_candidate(case, &server);
     let hindrance = readiness::fatal(hindrances, &ackers, gate::wanted_acks(cluster));
@@ -109,10 +110,13 @@ pub(super) fn delays(case: Case<'_>, field: &candidate::Field) -> Vec<Delay> {
     let Some(server) = field.best.clone() else { return Vec::new() };
     let mut able = case.reached();
     able.retain(|name| !case.cluster.is_set_apart(name));
+    let holdings = witness::holdings(case, gate::Fault::Present);
+    let all = witness::reach(&holdings, &field.target).held;
+    able.extend(holdings.into_keys());
     let ackers = gate::ackers_for(case.cluster, &server, &able, field);
     let acker = backlog::of_ackers(case, ackers, gate::wanted_acks(case.cluster));
     let applier = Delay {
-        ms: backlog::of_applier(case, &server, &field.target),
+        ms: backlog::of_applier(case, &server, &all),
         server: server.clone(),
         is_applier: true,
     };

@@ -100,6 +100,7 @@ const FIT: &[Criterion] = &[
         let definition = &it.case.cluster.definition;
         let mut ackers = definition.ackers_of(&it.server.name);
         ackers.retain(|name| !it.case.cluster.is_set_apart(name) && it.case.facts(name).is_some());
+        ackers.extend(super::witness::standing(it.case));
         mark(
             readiness::fatal(hindrances.to_vec(), &ackers, definition.wanted_acks())
                 .is_some()

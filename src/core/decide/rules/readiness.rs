@@ -74,6 +74,19 @@ pub fn of_candidate(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
             out.push(Hindrance::SameServerId { replica });
         }
     }
+    for witness in &cluster.definition.policy.witnesses {
+        let (replica, account) = (witness.name.clone(), witness.replication_account.clone());
+        let is_absent = |all: &Vec<Account>| !all.iter().any(|it| it.user == account);
+        let is_admitted = cluster.witnesses.get(&replica).is_some_and(|it| it.is_admitted);
+        let fault = if lacks_route(seen, name, &replica) {
+            Some(LoginFault::NoRoute)
+        } else if setup(name).and_then(|it| it.accounts.as_ref()).is_some_and(is_absent) {
+            Some(LoginFault::NoAccount).filter(|_| is_admitted)
+        } else {
+            seen.audits.get(name).and_then(|it| it.rehearsal.logins.get(&account)?.err())
+        };
+        out.extend(fault.map(|fault| Hindrance::Login { replica, account, fault }));
+    }
     out.extend(of_any_role(cluster, seen, name));
     out
 }
@@ -291,7 +304,7 @@ fn login_fault(
 }
 
 /// Whether one server's host cannot connect to another server. If that host cannot be asked, the opposite direction counts.
-fn lacks_route(seen: &ClusterView, from: &ServerName, to: &ServerName) -> bool {
+pub(super) fn lacks_route(seen: &ClusterView, from: &ServerName, to: &ServerName) -> bool {
     let report = |server: &ServerName| seen.audits.get(server)?.host.as_ref();
     let is_missing = |from, to| report(from).is_some_and(|it| it.unreachable.contains(to));
     let is_asked = !matches!(seen.logins.get(from), Some(Err(_)))

@@ -14,7 +14,7 @@ pub(in crate::decide) fn outdates_votes(case: Case<'_>, primary: &ServerName) ->
     let span = seen.doubt.map_or(FRESH, |suspected_for| suspected_for.min(FRESH));
     let is_recent = |at: &Mono| view.now.since(*at) < span;
     let counts = |route: &Route| match route {
-        Route::Server(_) => true,
+        Route::Server(_) | Route::Witness(_) => true,
         Route::Host(server) => server == primary,
     };
     seen.regained.iter().any(|(route, at)| counts(route) && is_recent(at))

@@ -67,6 +67,8 @@ pub fn foreign_replicas(view: &View, name: &ClusterName) -> BTreeSet<String> {
     let all = || facts(view, name).map(|(_, facts)| facts);
     let mut dumps: Vec<&String> =
         all().filter_map(|it| it.inbound.as_ref()).flat_map(|it| &it.dumps).collect();
+    let witnesses = view.group.get(name).into_iter().flat_map(|it| it.witnesses.values());
+    witnesses.for_each(|witness| dumps.retain(|it| **it != witness.definition.replication_account));
     for link in all().filter_map(|it| it.replica.as_ref()) {
         dumps.iter().position(|it| **it == link.account).map(|at| dumps.swap_remove(at));
     }
@@ -132,6 +134,7 @@ pub fn drain_ends_protection(
     let others = || cluster.definition.servers.iter().filter(stays);
     let acks =
         if cluster.definition.mode.counts_acks() { cluster.definition.acks as usize } else { 0 };
+    let acks = acks.saturating_sub(super::witness::standing(case).len());
     let mut candidates = others().filter(|it| it.promotion != PromotionRule::Never).peekable();
     if candidates.peek().is_none() {
         return Some("no other replica can be promoted".into());

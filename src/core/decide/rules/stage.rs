@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     candidate::Field, chain, coverage, errant, forgetful, gate, mail, member, places, publish,
-    rescue, stopped,
+    rescue, stopped, witness,
 };
 use crate::{
     decide::view::{ClusterView, Wish},
@@ -56,7 +56,13 @@ pub fn freeze(cluster: &ClusterState) -> Vec<Planned> {
     };
     let calls = calls.into_iter().flatten().filter(|call| !is_spared(call));
     let reads = rescue::reads(cluster).filter(|read| !cluster.was_replaced(&read.target));
-    stops.chain(fences).chain(shuts).chain(reads).chain(calls).collect()
+    stops
+        .chain(witness::seals(cluster))
+        .chain(fences)
+        .chain(shuts)
+        .chain(reads)
+        .chain(calls)
+        .collect()
 }
 
 /// Freeze of a planned switchover. The candidate comes level, and as many replicas as the primary can
@@ -104,15 +110,20 @@ pub fn switch(
     }));
     let able = replicas.iter().copied().chain((!plan.leaves_old).then_some(primary));
     out.extend(publish::drain_steps(cluster, view, primary));
+    // The witnesses that acknowledge are level already.
+    let source =
+        cluster.definition.server(primary).map(|it| (&*it.host, it.port)).unwrap_or_default();
+    let copies = view.witnesses.values().filter_map(|it| it.seen.as_ref().ok()?.copy.as_ref());
     let close = StepKind::CloseForWrites {
         candidate: candidate.clone(),
         ackers: able.filter(|name| wanted.contains(*name)).cloned().collect(),
-        acks,
+        acks: acks.saturating_sub(copies.filter(|it| it.acknowledges_to(source)).count() as u32),
     };
     out.push(planned(primary, close));
     let others = cluster.definition.servers.iter().map(|server| &server.name);
     let others = others.filter(|name| *name != primary && !ahead.contains(name)).filter(answers);
     out.extend(others.filter(is_moved).map(|name| planned(name, StepKind::StopReceiver)));
+    out.extend(witness::seals(cluster));
     out.extend(hooks(cluster, &Moment::of(HookEvent::Opened, Some(plan), primary)));
     let closing = Moment::of(HookEvent::Closing, Some(plan), primary);
     out.extend(hooks(cluster, &Moment { new: Some(candidate), ..closing }));
@@ -231,7 +242,32 @@ pub fn elect(
         }
         false => Some(donor(&candidate, &received, field)?),
     };
-    let mut ackers = gate::ackers_for(cluster, &candidate, &able(attempt, &recruits), field);
+    // Where it yields to the disk, what it has itself need not come from there.
+    let target = field.target.union(mine);
+    let mut rescues = match by_place {
+        true => places::rescue(cluster, attempt, &candidate, &field.target).into_iter().collect(),
+        false => rescue::plan(cluster, attempt, &target, needs_logs),
+    };
+    let holdings = attempt.sealed();
+    let usable = witness::reach(
+        &holdings,
+        &rescue::held(&GtidSet::union_of(received.values()), &attempt.logs()),
+    )
+    .usable;
+    let with = |rescues: &[Rescue], is_sure: fn(&&Rescue) -> bool| {
+        GtidSet::union_of(rescues.iter().filter(is_sure).map(|it| &it.gtids).chain([&target]))
+    };
+    if attempt.opening.cause.switchover().is_none() {
+        let is_sure: fn(&&Rescue) -> bool =
+            if attempt.opening.accepts_loss { |_| true } else { |it| it.is_needed };
+        rescues.extend(witness::rescues(attempt, &usable, &with(&rescues, is_sure)));
+    }
+    // A witness goes on with its copy only if the candidate is sure to get all of it.
+    let sure = with(&rescues, |it| it.is_needed);
+    let goes_on = holdings.iter().filter(|(_, it)| it.received.beyond(&sure).is_empty());
+    let able =
+        able(attempt, &recruits).into_iter().chain(goes_on.map(|(name, _)| name.clone())).collect();
+    let mut ackers = gate::ackers_for(cluster, &candidate, &able, field);
     // A repair task raises the number again once more ackers have returned.
     let most = u32::try_from(ackers.len()).ok().filter(|_| attempt.opening.accepts_loss);
     let acks = gate::wanted_acks(cluster).min(most.unwrap_or(u32::MAX));
@@ -242,9 +278,8 @@ pub fn elect(
     if acks > 0 {
         ackers.extend(ahead(cluster, attempt, &candidate).difference(&recruits).cloned());
     }
-    // Where it yields to the disk, what it has itself need not come from there.
-    let target = field.target.union(mine);
     Some(Election {
+        sealed: holdings.into_keys().collect(),
         donor,
         levels_all: field.levels_all,
         link: field.link.clone(),
@@ -253,12 +288,7 @@ pub fn elect(
         acks,
         ranking: field.ranking.clone(),
         loss: rescue::loss(cluster, attempt, &target),
-        rescues: match by_place {
-            true => {
-                places::rescue(cluster, attempt, &candidate, &field.target).into_iter().collect()
-            }
-            false => rescue::plan(cluster, attempt, &target, needs_logs),
-        },
+        rescues,
         target,
         recruits,
         candidate,
@@ -342,7 +372,12 @@ pub fn promote(cluster: &ClusterState, view: &ClusterView, election: &Election) 
     let mut out: Vec<Planned> = is_detached_first.then(detach).into_iter().collect();
     out.extend(switched.map(|attempt| planned(&attempt.old_primary, StepKind::CutClients)));
     let ackers = election.ackers.iter().filter(|name| !is_ahead(attempt, name));
-    out.extend(ackers.map(|acker| planned(acker, follow(cluster, view, (acker, candidate), true))));
+    out.extend(ackers.map(
+        |acker| match cluster.witnesses.get(acker).and_then(|it| it.admitted()) {
+            Some(copy) => witness::admission(cluster, acker, copy),
+            None => planned(acker, follow(cluster, view, (acker, candidate), true)),
+        },
+    ));
     let old = switched.filter(|attempt| {
         let plan = attempt.opening.cause.switchover();
         plan.is_some_and(|plan| !plan.leaves_old) && !election.ackers.contains(&attempt.old_primary)
@@ -492,7 +527,13 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
         undone(cluster, attempt, why).into_iter().chain(mail::plan(cluster, attempt, None, why));
     let unfence = is_held(cluster, attempt).then(|| planned(old, StepKind::Unfence));
     let first = reopen.into_iter().chain(unfence).chain(publish::undo_steps(attempt));
-    first.chain(resumes).chain(back).chain(wake).chain(calls).collect()
+    first
+        .chain(resumes)
+        .chain(witness::unseals(cluster, with_taken_over(cluster, attempt)))
+        .chain(back)
+        .chain(wake)
+        .chain(calls)
+        .collect()
 }
 
 /// The replicas of `primary` whose receivers superseded attempts may have left stopped. Either their repointing is

@@ -101,9 +101,8 @@ pub fn has_had_its_chance<'a>(
 
 /// Whether the candidate's opening waits for this step.
 fn is_awaited(attempt: &Attempt, election: &Election, step: &StepRecord) -> bool {
-    let acknowledges = |step: &StepRecord| {
-        matches!(step.goal, StepKind::Follow { .. }) && election.ackers.contains(&step.target)
-    };
+    let acknowledges =
+        |step: &StepRecord| step.goal.connects() && election.ackers.contains(&step.target);
     let connected = attempt.steps.iter().filter(|step| acknowledges(step) && step.met().is_some());
     let is_own = matches!(
         step.goal,

@@ -46,6 +46,7 @@ fn field(case: Case<'_>, wish: &Wish) -> (BTreeSet<ServerName>, candidate::Field
         .filter_map(|name| Some((name.clone(), case.facts(name)?.received())))
         .collect();
     let field = candidate::rank(case, &received, wish.wanted.as_ref());
+    reached.extend(super::witness::standing(case));
     (reached, field)
 }
 
@@ -93,7 +94,9 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
         out.push(Refusal::CandidateRefused { server: primary.clone(), why });
         return out;
     }
-    out.extend(uncovered(cluster, &reached));
+    // A witness with a full disk can still be sealed.
+    let sealable = super::witness::holdings(case, super::fault::Fault::Present).into_keys();
+    out.extend(uncovered(cluster, &reached.iter().cloned().chain(sealable).collect()));
     // Who is asked for and unfit is looked at to the end; where nobody is fit, each may be the one.
     let asked = wish.wanted.clone().filter(|name| cluster.definition.server(name).is_some());
     let candidate = candidate(case, wish).or(asked);

@@ -16,7 +16,7 @@ use crate::{
     decide::view::{FRESH, StepOrder},
     model::{
         Applier, Family, GtidSet, Micros, Mono, Observation, Receiver, Regime, ServerFacts,
-        ServerName, StepEvidence, StepKind, StepOutcome, Syntax,
+        ServerName, StepEvidence, StepKind, StepOutcome, Syntax, WitnessDefinition,
     },
 };
 
@@ -62,6 +62,8 @@ pub struct Vouches {
     runs: BTreeMap<ServerName, Run>,
     /// The primary's own transactions that were seen committed.
     committed: GtidSet,
+    /// The cluster's witnesses. Their copies are durable, so they need no vouching.
+    witnesses: BTreeMap<ServerName, WitnessDefinition>,
 }
 
 /// An acker since it last restarted or lost a transaction.
@@ -84,7 +86,18 @@ impl Vouches {
     fn turn_to(&mut self, primary: &ServerName) {
         if self.primary.as_ref() != Some(primary) {
             let boots = self.ahead.remove(primary).unwrap_or_default();
-            *self = Self { primary: Some(primary.clone()), boots, ..Self::default() };
+            let witnesses = std::mem::take(&mut self.witnesses);
+            *self = Self { primary: Some(primary.clone()), boots, witnesses, ..Self::default() };
+        }
+    }
+
+    /// Takes the witnesses that are on record now.
+    pub(crate) fn know_witnesses<'a>(
+        &mut self,
+        all: impl Iterator<Item = &'a WitnessDefinition> + Clone,
+    ) {
+        if !self.witnesses.values().eq(all.clone()) {
+            self.witnesses = all.map(|it| (it.name.clone(), it.clone())).collect();
         }
     }
 
@@ -97,8 +110,9 @@ impl Vouches {
     pub fn record_ended(&mut self, regime: &Regime, look: &Observation, now: Mono) {
         let primary = &regime.primary;
         self.turn_to(primary);
-        if !self.level_at.keys().eq(&regime.ackers) {
-            self.level_at = regime.ackers.iter().map(|name| (name.clone(), None)).collect();
+        let replicas = regime.ackers.iter().filter(|name| !self.witnesses.contains_key(*name));
+        if !self.level_at.keys().eq(replicas.clone()) {
+            self.level_at = replicas.map(|name| (name.clone(), None)).collect();
         }
         let Ok(facts) = &look.seen else { return };
         if look.server == *primary {
@@ -268,9 +282,18 @@ impl Vouches {
         self.uuid = Some(facts.uuid.clone());
         if facts.is_writable() {
             let acker = |name: &ServerName| {
-                self.runs.get(name).map(|it| it.acker.clone()).unwrap_or_default()
+                let witness =
+                    self.witnesses.get(name).map(|it| Acker::of_witness(it, facts.family()));
+                witness
+                    .or_else(|| self.runs.get(name).map(|it| it.acker.clone()))
+                    .unwrap_or_default()
             };
-            self.unarmed = unarmed(regime, facts, acker);
+            let was_unarmed =
+                std::mem::replace(&mut self.unarmed, unarmed(regime, facts, acker)).is_some();
+            // A witness counts again at once, so the last guard must know the commits that did not wait for it.
+            if was_unarmed && !self.witnesses.is_empty() {
+                self.committed = self.committed.union(&facts.executed.of_origins(&[&facts.uuid]));
+            }
             self.connected = facts.semi_sync.as_ref().and_then(|it| {
                 let all = it.connected.clone()?;
                 let others = all.len().saturating_sub(it.clients as usize);

@@ -35,6 +35,7 @@ mod switchover;
 mod tick;
 mod upkeep;
 mod verdict;
+mod witness;
 mod yielding;
 
 use crate::{

@@ -18,6 +18,7 @@ impl ClusterDefinition {
             (9, any_server(|it| it.ssh.is_some() && it.data_dir.is_empty())),
             (12, self.has_ipv6_vip()),
             (12, !self.policy.layout.is_empty() || !self.policy.publishers.is_empty()),
+            (18, !self.policy.witnesses.is_empty()),
         ];
         let keys = self.policy.keys().into_iter().map(|key| (key.format, !key.is_default));
         let used = parts.into_iter().chain(keys).filter(|(_, is_used)| *is_used);

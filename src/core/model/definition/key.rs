@@ -130,11 +130,14 @@ macro_rules! policy {
             pub layout: crate::model::Layout,
             /// The systems in which the primary and the readers are published. They are here for the same reason.
             pub publishers: Vec<crate::model::PublisherDefinition>,
+            /// The cluster's binlog witnesses. They are here for the same reason.
+            #[doc(hidden)]
+            pub witnesses: Vec<crate::model::WitnessDefinition>,
         }
 
         impl Default for Policy {
             fn default() -> Self {
-                Self { $($name: $default,)* layout: Default::default(), publishers: Vec::new() }
+                Self { $($name: $default,)* layout: Default::default(), publishers: Vec::new(), witnesses: Vec::new() }
             }
         }
 
@@ -151,6 +154,9 @@ macro_rules! policy {
                 }
                 if !self.publishers.is_empty() {
                     map.serialize_entry("publishers", &self.publishers)?;
+                }
+                if !self.witnesses.is_empty() {
+                    map.serialize_entry("witnesses", &self.witnesses)?;
                 }
                 map.end()
             }

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::{ClusterDefinition, PolicyKey, PromotionRule, ServerDefinition, Vip};
-use crate::model::{HookDefinition, HookEvent, MailDefinition, MhaScript, PublisherDefinition};
+use crate::model::{
+    HookDefinition, HookEvent, MailDefinition, MhaScript, PublisherDefinition, WitnessDefinition,
+};
 
 impl ClusterDefinition {
     /// Every rule that a definition breaks, each as one sentence; empty: it may be applied.
@@ -13,6 +15,7 @@ impl ClusterDefinition {
         self.mistakes_of_numbers(&mut out);
         self.mistakes_of_hooks(&mut out);
         self.mistakes_of_layout(&mut out);
+        self.mistakes_of_witnesses(&mut out);
         out.extend(PublisherDefinition::mistakes_of(&self.policy.publishers));
         out.extend(self.mail.iter().flat_map(MailDefinition::mistakes));
         out
@@ -94,7 +97,8 @@ impl ClusterDefinition {
 
     fn mistakes_of_numbers(&self, out: &mut Vec<String>) {
         let ackers = self.servers.iter().filter(|server| server.acker).count();
-        if self.mode.counts_acks() && (self.acks == 0 || self.acks as usize >= ackers) {
+        let needs_replicas = self.mode.counts_acks() && self.policy.witnesses.is_empty();
+        if needs_replicas && (self.acks == 0 || self.acks as usize >= ackers) {
             out.push(format!(
                 "mode quorum with acks = {} needs at least {} servers with acker = true, found \
                  {ackers}: one is the primary, {} acknowledge",
@@ -133,6 +137,55 @@ impl ClusterDefinition {
             if self.policy.stay_in_zone && !layout.zones.contains_key(name) {
                 out.push(format!(
                     "server {name}: policy stay_in_zone needs a zone for each server"
+                ));
+            }
+        }
+    }
+
+    fn mistakes_of_witnesses(&self, out: &mut Vec<String>) {
+        let all = &self.policy.witnesses;
+        let Some(first) = all.first().map(|it| &it.name) else { return };
+        if !self.mode.counts_acks() {
+            out.push(format!("witness {first}: witnesses need mode = \"quorum\""));
+        } else if !(1..=2).contains(&self.acks) {
+            out.push(format!(
+                "mode quorum with witnesses needs acks = 2 on MySQL, or 1 on MariaDB; found {}",
+                self.acks
+            ));
+        }
+        if all.len() != WitnessDefinition::COUNT {
+            out.push(format!(
+                "witness {first}: a cluster has three witnesses or none, found {}",
+                all.len()
+            ));
+        }
+        for (at, WitnessDefinition { name, host, port, replication_account: account }) in
+            all.iter().enumerate()
+        {
+            let earlier = || all[..at].iter();
+            let is_taken = self.server(name).is_some()
+                || self.keeps_log(name)
+                || earlier().any(|it| {
+                    WitnessDefinition::server_id(&it.name) == WitnessDefinition::server_id(name)
+                });
+            if !is_word(name.as_str()) || is_taken {
+                out.push(format!(
+                    "witness {name}: needs a unique name of 1 to 48 letters, digits, '_' or '-'"
+                ));
+            }
+            if host.is_empty() || !(1..u16::MAX).contains(port) {
+                out.push(format!("witness {name}: needs a host, and a port from 1 to 65534"));
+            } else if earlier().any(|it| (&it.host, it.port) == (host, *port)) {
+                out.push(format!(
+                    "witness {name}: {host}:{port} is the address of another witness too"
+                ));
+            }
+            let is_shared = self.is_for_managers(account)
+                || self.servers.iter().any(|it| it.replication_account == *account)
+                || earlier().any(|it| it.replication_account == *account);
+            if is_shared || !(1..=32).contains(&account.chars().count()) {
+                out.push(format!(
+                    "witness {name}: needs a replication_account of its own, of 1 to 32 characters; found {account:?}"
                 ));
             }
         }

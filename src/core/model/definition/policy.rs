@@ -122,6 +122,9 @@ policy! {
     wake_clients: bool = true, format 17;
     /// A switchover waits this long for the transactions that run through [`conclave proxy`](../operating/proxy.md).
     proxy_hold_ms: Millis = Millis(1000), format 17, 10..=60_000;
+    /// Each [witness](../operating/witnesses.md#disk-space) keeps at most this many MiB of this cluster's binlog, even if a replica
+    /// still needs older transactions.
+    witness_limit_mb: u64 = 10_240, format 18, 4..=1 << 24;
 }
 
 impl Policy {

@@ -3,7 +3,7 @@
 use std::{borrow::Cow, collections::BTreeSet};
 
 use super::{BinlogServer, ClusterDefinition, ServerDefinition};
-use crate::model::{Regime, ServerName};
+use crate::model::{Regime, ServerName, WitnessDefinition};
 
 /// A host from which the managers can read a binlog.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +35,8 @@ impl<'a> LogHolder<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct AckQuorum<'a> {
     pub(crate) ackers: Cow<'a, BTreeSet<ServerName>>,
+    /// See [`Regime::paired`].
+    pub(crate) paired: Cow<'a, BTreeSet<ServerName>>,
     /// Zero: replication is asynchronous.
     pub(crate) acks: u32,
 }
@@ -43,13 +45,16 @@ impl AckQuorum<'_> {
     /// Whether every commit needs one of these ackers. They then hold every acknowledged transaction between them, and
     /// no commit succeeds while they are stopped.
     pub(crate) fn needs_one_of(&self, is_chosen: impl Fn(&ServerName) -> bool) -> bool {
-        self.ackers.iter().filter(|name| !is_chosen(name)).count() < self.acks as usize
+        let left = self.ackers.iter().filter(|name| !is_chosen(name));
+        let is_lone = left.clone().filter(|name| self.paired.contains(*name)).count() == 1;
+        left.count() - usize::from(is_lone) < self.acks as usize
     }
 }
 
 impl Regime {
     pub(crate) fn ack_quorum(&self) -> AckQuorum<'_> {
-        AckQuorum { ackers: Cow::Borrowed(&self.ackers), acks: self.acks }
+        let (ackers, paired) = (Cow::Borrowed(&self.ackers), Cow::Borrowed(&self.paired));
+        AckQuorum { ackers, paired, acks: self.acks }
     }
 }
 
@@ -79,6 +84,19 @@ impl ClusterDefinition {
     pub(crate) fn ack_quorum(&self, primary: &ServerName) -> AckQuorum<'static> {
         let ackers =
             if self.mode.counts_acks() { self.ackers_of(primary) } else { BTreeSet::new() };
-        AckQuorum { ackers: Cow::Owned(ackers), acks: self.wanted_acks() }
+        AckQuorum { ackers: Cow::Owned(ackers), paired: Cow::default(), acks: self.wanted_acks() }
+    }
+
+    /// The witness of that name.
+    #[doc(hidden)]
+    pub fn witness(&self, name: &ServerName) -> Option<&WitnessDefinition> {
+        self.policy.witnesses.iter().find(|it| it.name == *name)
+    }
+
+    /// The replication accounts of the servers and the witnesses.
+    #[doc(hidden)]
+    pub fn replication_accounts(&self) -> BTreeSet<&str> {
+        let of_servers = self.servers.iter().map(|it| it.replication_account.as_str());
+        of_servers.chain(self.policy.witnesses.iter().map(|it| &*it.replication_account)).collect()
     }
 }

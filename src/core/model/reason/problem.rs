@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::codes::{OTHER_MANAGER, codes, names, read_lock, verb};
-use crate::model::{Blockage, Hindrance, PublisherFault, ServerName};
+use crate::model::{Blockage, Hindrance, PublisherFault, ServerName, WitnessFaultKind};
 
 codes! {
     /// A fault of a cluster. [`crate::decide::problem`] finds them.
@@ -171,7 +171,7 @@ codes! {
         cause: "Fewer semi-sync replicas are available than the cluster configuration requires. Or \
             last_acker = \"lower\" in [policy] let commits continue after they had waited for \
             last_acker_ms.",
-        remedy: "Start or repair the semi-sync replicas. The managers then raise the number again.",
+        remedy: "Start or repair the semi-sync replicas, and any witnesses. The managers then raise the number again.",
         examples: [Self::AcksLowered { primary: "db1".into(), acks: 0, wanted: 1 }],
         // Without any acknowledgement, a committed write may be lost.
         is_critical: *acks == 0,
@@ -549,6 +549,31 @@ codes! {
         },
         examples: [Self::SoleHolder { server: "db3".into(), candidate: "db2".into(), is_filtered: false }],
         is_critical: true,
+    }
+
+    /// A witness does not acknowledge the primary's commits, or does not count for a failover.
+    WitnessDown { witness: ServerName, why: String, fault: Option<WitnessFaultKind> } => {
+        code: "problem.witness_down",
+        server: Some(witness),
+        sentence: format!("witness {witness} does not count: {why}"),
+        cause: "A witness counts once it holds a copy of the primary's binlog and acknowledges commits. The managers \
+            admit a new or wiped witness by themselves. Without a second witness, a failover may be refused.",
+        remedy: match fault {
+            None => "Start `conclave-witness` on the host of SERVER, and check that the managers reach its port.",
+            Some(WitnessFaultKind::Network) => "Let the host of SERVER connect to the primary, and to the other witnesses.",
+            Some(WitnessFaultKind::Login) => "Run `conclave cluster harden CLUSTER --apply`, which creates a missing \
+                account. Unlock the account on the primary if it is locked.",
+            Some(WitnessFaultKind::Disk) => "Free space on the disk of SERVER, or lower `witness_limit_mb`. To replace \
+                the disk, start the witness with an empty directory.",
+            Some(WitnessFaultKind::Refused) => "If the primary lacks transactions of SERVER, save the witness's files, and \
+                then start it with an empty directory. Otherwise the managers give it a new copy.",
+            Some(WitnessFaultKind::Source) => "Correct the named cause. The witness tries again every second.",
+        },
+        examples: [Self::WitnessDown { witness: "w2".into(), why: "it does not answer".into(), fault: None }, Self::WitnessDown {
+            witness: "w2".into(),
+            why: "write to its disk: No space left on device".into(),
+            fault: Some(WitnessFaultKind::Disk),
+        }],
     }
 
     /// The work for this cluster, or for one of its servers, has panicked in the manager.

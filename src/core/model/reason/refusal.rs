@@ -439,4 +439,19 @@ codes! {
             hindrance: Hindrance::Blocked { by: read_lock() },
         }],
     }
+
+    /// The witnesses have deleted transactions that no reachable replica has.
+    WitnessGap { witness: ServerName, gtids: String } => {
+        code: "gate.witness_gap",
+        server: Some(witness),
+        sentence: format!(
+            "no reachable replica could be promoted without a loss: the copy of witness {witness} begins after \
+             transactions that the replicas lack: {gtids}"
+        ),
+        cause: "A witness keeps the transactions that a replica still needs, but only up to `witness_limit_mb`. A new \
+            copy also leaves out the backlog of a replica that is stopped.",
+        remedy: "Let a replica catch up while the primary runs. If the primary is down, bring back its host. If that \
+            host is permanently lost, run `conclave failover CLUSTER --old-primary-is-dead --accept-loss`.",
+        examples: [Self::WitnessGap { witness: "w1".into(), gtids: "3e11fa47-...:394-612".into() }],
+    }
 }

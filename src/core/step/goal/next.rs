@@ -12,7 +12,7 @@ pub enum Next {
     Met,
     /// Execute the action, then probe again.
     Act(SqlAction),
-    /// Copy the missing transactions from the host of a dead server or of a witness, apply them, then probe again.
+    /// Copy the missing transactions from a dead server's host, a replica's host or a witness, apply them, then probe again.
     Carry(Box<Rescue>),
     /// Copy the donor to the server's host with a tool other than the clone plugin, then probe again.
     Copy,
@@ -57,4 +57,7 @@ pub struct Run {
     /// The transactions per second that the candidate of a switchover has executed during this run; `None`: the run is too
     /// young to tell.
     pub candidate_rate: Option<u64>,
+    /// The number of witnesses among the goal's ackers that acknowledge the primary's commits.
+    #[doc(hidden)]
+    pub witnesses: usize,
 }

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     decide::StepOrder,
     model::{Applier, Duties, Receiver, ServerFacts, ServerName, Setting},
-    ports::SqlAction,
+    ports::{Adjustment, SqlAction},
 };
 
 /// As in [`super::arm`], the marker shows that the others hold all that was acknowledged with the help of
@@ -26,6 +26,23 @@ pub(super) fn lock_out(order: &StepOrder, facts: &ServerFacts, account: &str, ac
         (1, true) => Next::Act(SqlAction::WriteMarker { step: order.record.id }),
         (_, true) => Next::Met,
         (_, false) => Next::Impossible(format!("account {account} is still in use")),
+    }
+}
+
+/// The marker has the same purpose as in [`lock_out`].
+pub(super) fn lock_witness(
+    order: &StepOrder,
+    facts: &ServerFacts,
+    account: &str,
+    acts: usize,
+) -> Next {
+    let is_connected = facts.inbound.as_ref().is_some_and(|it| it.connected.contains(account));
+    match acts {
+        _ if !facts.is_writable() => Next::Impossible("it is not writable".into()),
+        0 => Next::Act(Adjustment::LockEverywhere { account: account.into() }.into()),
+        _ if is_connected => Next::Impossible(format!("account {account} is still in use")),
+        1 => Next::Act(SqlAction::WriteMarker { step: order.record.id }),
+        _ => Next::Met,
     }
 }
 

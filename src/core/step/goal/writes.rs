@@ -122,6 +122,7 @@ pub(super) fn make_ready(
     facts: &ServerFacts,
     seen: &BTreeMap<ServerName, ServerFacts>,
     (acks, ackers, recruits): (u32, &BTreeSet<ServerName>, &BTreeSet<ServerName>),
+    of_replicas: usize,
 ) -> Next {
     if let Some(name) = recruits.iter().find(|name| reads_from_revoked(order, name, seen)) {
         return Next::Impossible(format!("{name} replicates from a replaced primary again"));
@@ -135,7 +136,7 @@ pub(super) fn make_ready(
     if !order.is_handover && !order.is_chore && facts.replica.as_ref().is_some_and(is_applying) {
         return Next::Wait;
     }
-    if connected(order, seen, ackers) < acks as usize {
+    if connected(order, seen, ackers) < of_replicas {
         return match facts.offline && facts.super_read_only && !order.is_chore {
             // `offline_mode` keeps its ackers from logging in.
             true => Next::Act(SqlAction::SetOffline { on: false }),
@@ -236,8 +237,7 @@ pub(super) fn make_room(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Ne
 pub(super) fn arm(
     order: &StepOrder,
     facts: &ServerFacts,
-    seen: &BTreeMap<ServerName, ServerFacts>,
-    (acks, ackers): (u32, &BTreeSet<ServerName>),
+    (acks, are_connected): (u32, bool),
     acts: usize,
 ) -> Next {
     if !facts.is_writable() {
@@ -255,7 +255,7 @@ pub(super) fn arm(
     let is_set = semi_sync.is_armed(acks) && semi_sync.acks == acks;
     match (acts, is_set) {
         // Writes continue meanwhile. They are no sign that another acker is about to connect.
-        (0, _) if connected(order, seen, ackers) < acks as usize => Next::Settle,
+        (0, _) if !are_connected => Next::Settle,
         (0, _) => Next::Act(SqlAction::SetSemiSyncSource { on: true, acks }),
         (1, true) => Next::Act(SqlAction::WriteMarker { step: order.record.id }),
         (_, true) => Next::Met,

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::{PATIENCE_MS, Play};
 use crate::{
-    Act, Statement, Status,
+    Act, Fate, Statement, Status,
+    act::At,
     remedy::{self, Resolve, Task},
 };
 
@@ -102,6 +103,10 @@ impl Play<'_> {
                 self.act(Act::LowerAcks, "db1", "db1")?;
             }
             Task::Start => self.act(Act::Mend, "db1", "db1")?,
+            Task::GiveSource => {
+                self.perform(&[(At::All, Act::GiveSource)], &self.primary.clone())?
+            }
+            Task::RepairWitnesses => self.act(Act::Witnesses(Fate::Repair), "db1", "db1")?,
             Task::Sql(server, statement) => self.act(Act::Sql(statement), &server, &server)?,
             Task::Repair(server) => self.repair(server.as_deref())?,
             Task::Command(words) => {

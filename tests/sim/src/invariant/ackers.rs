@@ -41,12 +41,10 @@ impl Invariant for Ackers {
             }
             // One that was locked out has lost its connection there, whatever it knows of it yet:
             // nothing that it sends is taken.
-            let others = world.servers.iter().filter(|s| !primary.locked.contains(&s.ix));
-            let real = others.filter(|server| {
-                let wire = server.link.as_ref().and_then(|link| link.wire);
-                wire.is_some_and(|w| w.source == ix && w.boot == primary.boot && w.is_semi)
-            });
-            let mut real = real.map(|server| &world.names[server.ix]);
+            let others = world.wires().filter(|(client, _)| !primary.locked.contains(client));
+            let real =
+                others.filter(|(_, w)| w.source == ix && w.boot == primary.boot && w.is_semi);
+            let mut real = real.map(|(client, _)| world.client_name(client));
             if let Some(name) = real.find(|name| !regime.ackers.contains(*name)) {
                 let of = &regime.primary;
                 return Err(format!("{name} acknowledges commits of {of} and is not on record"));

@@ -60,6 +60,7 @@ impl Invariant for Coverage {
             | Event::Acting { .. }
             | Event::Acted { .. }
             | Event::RemoteActed
+            | Event::WitnessActed { .. }
             | Event::RemoteActing { .. }
             | Event::Tick => Ok(()),
         }

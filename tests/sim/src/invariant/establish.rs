@@ -14,7 +14,7 @@ use conclave_core::{
 use super::{Event, Invariant, goal, of, one_primary::can_acknowledge};
 use crate::{clock::Micros, network::Ix, world::World};
 
-/// When each replica was last seen to acknowledge each source's commits, and who was on record as
+/// When each replica or witness was last seen to acknowledge each source's commits, and who was on record as
 /// primary while each epoch was the newest.
 #[derive(Default)]
 pub struct Establish {
@@ -27,11 +27,8 @@ const SLACK: Micros = 5_000_000;
 
 impl Establish {
     fn look(&mut self, world: &World) {
-        for server in &world.servers {
-            let wire = server.link.as_ref().and_then(|link| link.wire);
-            if let Some(wire) = wire.filter(|wire| wire.is_semi) {
-                self.connected.insert((wire.source, server.ix), world.sim.now());
-            }
+        for (client, wire) in world.wires().filter(|(_, wire)| wire.is_semi) {
+            self.connected.insert((wire.source, client), world.sim.now());
         }
     }
 
@@ -84,6 +81,7 @@ impl Invariant for Establish {
             | Event::Acting { .. }
             | Event::Acted { .. }
             | Event::RemoteActed
+            | Event::WitnessActed { .. }
             | Event::RemoteActing { .. }
             | Event::Acknowledged { .. }
             | Event::Tick => Ok(()),

@@ -4,13 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{
-    model::{Attempt, Receiver, ServerName, Stage, StepId, StepKind, StepRecord, Token},
+    model::{
+        Attempt, Receiver, ServerName, Stage, StepId, StepKind, StepRecord, Token, WitnessDuty,
+        WitnessTask,
+    },
     ports::SqlAction,
     state::{Command, Reply},
 };
 
 use super::{Event, Invariant, goal, of};
-use crate::{clock::Micros, network::Ix, world::World};
+use crate::{clock::Micros, network::Ix, witness::Witness, world::World};
 
 /// What became of the goals that somebody is working on.
 #[derive(Default)]
@@ -19,7 +22,7 @@ pub struct Goals {
     begun: BTreeMap<StepId, (ServerName, bool)>,
     /// Whoever found the goal met on getting the lock, and it has been so ever since.
     idle: BTreeMap<Token, Ix>,
-    /// The runs that have sent `SET super_read_only` since they took the lock.
+    /// The runs that have sent `SET super_read_only`, or MariaDB's `STOP SLAVE IO_THREAD`, since they took the lock.
     closers: BTreeSet<Token>,
     /// How much the candidate has, and since when.
     moved: Option<(u64, Micros)>,
@@ -34,6 +37,12 @@ const TRIES: usize = 3;
 impl Goals {
     fn look(&mut self, world: &World) {
         for (step, (target, was_met)) in &mut self.begun {
+            if let Some((StepKind::Witness { task }, n)) =
+                world.goals.get(step).zip(world.witness_ix(target))
+            {
+                *was_met |= is_done(&world.witnesses[n], task, *step);
+                continue;
+            }
             let now = world.goals.get(step).zip(world.ix(target));
             *was_met |= now.and_then(|(goal, ix)| is_met(world, goal, ix)).unwrap_or(true);
         }
@@ -84,6 +93,21 @@ fn is_met_by(world: &World, token: Token, ix: Ix) -> bool {
         && goal(world, token).and_then(|goal| is_met(world, goal, ix)) == Some(true)
 }
 
+fn is_done(witness: &Witness, task: &WitnessTask, step: StepId) -> bool {
+    let copy = |id: &str| witness.copy.as_ref().filter(|it| it.id == id);
+    match task {
+        WitnessTask::Copy { directory } => {
+            copy(&WitnessTask::copy_id(directory, step.seq)).is_some_and(|it| it.is_complete)
+        }
+        WitnessTask::Acknowledge { copy: id, .. } => {
+            copy(id).is_some_and(|it| it.duty == WitnessDuty::Acknowledge)
+        }
+        WitnessTask::Seal { copy: id } => copy(id).is_some_and(|it| it.duty == WitnessDuty::Sealed),
+        // The files of a witness that does not answer stay.
+        WitnessTask::Forget => true,
+    }
+}
+
 /// Whether nothing is left to do for a goal; `None`: it is not judged here.
 fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
     let (server, host) = (&world.servers[ix], &world.hosts[ix]);
@@ -104,11 +128,15 @@ fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
             return None;
         }
         StepKind::CatchUp { target, .. } => {
-            is_off && target.is_subset(&server.received()) && server.rescue.is_none()
+            is_off
+                && target.is_subset(&server.as_reported(server.received()))
+                && server.rescue.is_none()
         }
-        StepKind::Apply { target } => target.is_subset(&server.executed()),
+        StepKind::Apply { target } => target.is_subset(&server.as_reported(server.executed())),
         StepKind::Detach => link.is_none() && !server.semi.replica && server.rescue.is_none(),
         StepKind::CloseForWrites { .. } => server.super_read_only,
+        // MariaDB has no `offline_mode`, so its clients may connect again at once.
+        StepKind::CutClients if server.config.is_mariadb => return None,
         StepKind::CutClients => server.offline,
         StepKind::OpenForWrites { acks, .. } => {
             is_open && waits(*acks) && (*acks == 0 || server.semi.acks == *acks)
@@ -140,10 +168,12 @@ fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
         | StepKind::Unfence
         | StepKind::Arm { .. }
         | StepKind::LockOut { .. }
+        | StepKind::LockWitness { .. }
         | StepKind::LetIn { .. }
         | StepKind::Harden { .. }
         | StepKind::Relink { .. }
         | StepKind::MakeAccount { .. }
+        | StepKind::Witness { .. }
         | StepKind::Hook { .. } => return None,
     })
 }
@@ -166,14 +196,20 @@ impl Invariant for Goals {
                 let is_idle = self.idle.contains_key(token) && is_met_by(world, *token, *server);
                 let name = &world.names[*server];
                 // A probe cannot prove that writes have ended, so each run sends that statement once.
-                let is_proof = matches!(action, SqlAction::CloseForWrites { .. })
+                // On MariaDB the same holds for the stop of a receiver.
+                let is_stop =
+                    *action == SqlAction::StopReceiver && world.servers[*server].config.is_mariadb;
+                let is_proof = (is_stop || matches!(action, SqlAction::CloseForWrites { .. }))
                     && self.closers.insert(*token);
                 match is_idle && !is_proof {
                     true => Err(format!("{action:?} on {name} by {token}, whose goal was met")),
                     false => Ok(()),
                 }
             }
-            Event::Acted { .. } | Event::RemoteActed | Event::Opened { .. } => {
+            Event::Acted { .. }
+            | Event::RemoteActed
+            | Event::WitnessActed { .. }
+            | Event::Opened { .. } => {
                 self.look(world);
                 Ok(())
             }

@@ -22,6 +22,7 @@ impl Invariant for Identity {
             | Event::Locked { .. }
             | Event::Acted { .. }
             | Event::RemoteActed
+            | Event::WitnessActed { .. }
             | Event::Opened { .. }
             | Event::RemoteActing { .. }
             | Event::Acknowledged { .. }

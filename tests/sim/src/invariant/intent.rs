@@ -48,6 +48,7 @@ impl Invariant for Intent {
             Event::RemoteActing { token, command, .. } => {
                 self.check(*token, format!("{command:?}"))
             }
+            Event::WitnessActed { token, .. } => self.check(*token, "an order to a witness".into()),
             Event::Committed { .. }
             | Event::Locked { .. }
             | Event::Acted { .. }

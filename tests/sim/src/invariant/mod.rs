@@ -24,6 +24,7 @@ mod recruited;
 mod stale;
 mod time;
 mod two_keys;
+mod witnesses;
 
 use std::sync::Arc;
 
@@ -93,6 +94,13 @@ pub enum Event {
     },
     /// A command behind a turnstile has taken effect.
     RemoteActed,
+    /// A witness has accepted a command.
+    WitnessActed {
+        /// The identity of its directory.
+        directory: String,
+        /// The actor.
+        token: Token,
+    },
     /// A script has opened a new primary by itself.
     Opened {
         /// The server.
@@ -151,6 +159,7 @@ impl Checker {
             Box::new(publication::Publication::default()),
             Box::new(published::Published::default()),
             Box::new(places::Places),
+            Box::new(witnesses::Witnesses::default()),
         ];
         match mode {
             Mode::Quorum => {

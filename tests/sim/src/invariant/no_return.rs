@@ -69,7 +69,7 @@ fn is_level(cluster: Option<&ClusterState>, world: &World) -> Result<(), String>
     let server = &world.servers[ix];
     let lacking = match (election.target.is_of_places(), world.ix(&attempt.old_primary)) {
         (true, Some(old)) => world.servers[old].missing_before(&election.target, server),
-        (_, _) => election.target.minus(&server.executed()),
+        (_, _) => election.target.minus(&server.as_reported(server.executed())),
     };
     match lacking.is_empty() {
         true => Ok(()),

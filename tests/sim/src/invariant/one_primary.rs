@@ -3,7 +3,7 @@
 use conclave_core::model::Receiver;
 
 use super::{Event, Invariant};
-use crate::{network::Ix, world::World};
+use crate::{network::Ix, witness, world::World};
 
 /// Looks at all servers whenever something changes.
 pub struct OnePrimary;
@@ -28,7 +28,14 @@ pub(super) fn can_acknowledge(world: &World, ix: Ix) -> bool {
                 .as_ref()
                 .is_some_and(|link| link.receiver != Receiver::Off && link.source == server.address)
     });
-    ackers.count() >= server.semi.acks as usize
+    // A witness that does not run connects again by its stored order.
+    let acknowledges = |n: &usize| {
+        world.witnesses[*n].acknowledged_source().is_some_and(|it| it.primary == world.names[ix])
+            && !server.locked.contains(&(witness::FIRST + n))
+            && (!world.are_witnesses_paired() || world.witness_peers(*n).next().is_some())
+    };
+    let witnesses = (0..world.witnesses.len()).filter(acknowledges);
+    ackers.count() + witnesses.count() >= server.semi.acks as usize
 }
 
 impl Invariant for OnePrimary {
@@ -37,7 +44,7 @@ impl Invariant for OnePrimary {
     }
 
     fn see(&mut self, event: &Event, world: &World) -> Result<(), String> {
-        if !matches!(event, Event::Tick | Event::Acted { .. }) {
+        if !matches!(event, Event::Tick | Event::Acted { .. } | Event::WitnessActed { .. }) {
             return Ok(());
         }
         let able = (0..world.servers.len()).filter(|ix| can_acknowledge(world, *ix));

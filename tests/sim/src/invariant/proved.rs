@@ -68,6 +68,7 @@ impl Invariant for Proved {
             | Event::Acting { .. }
             | Event::Acted { .. }
             | Event::RemoteActed
+            | Event::WitnessActed { .. }
             | Event::Opened { .. }
             | Event::RemoteActing { .. }
             | Event::Acknowledged { .. }

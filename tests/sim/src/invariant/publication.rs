@@ -64,6 +64,7 @@ impl Invariant for Publication {
             | Event::Acting { .. }
             | Event::Acted { .. }
             | Event::RemoteActed
+            | Event::WitnessActed { .. }
             | Event::Opened { .. }
             | Event::Acknowledged { .. } => Ok(()),
         }

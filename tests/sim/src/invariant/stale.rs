@@ -47,6 +47,7 @@ impl Invariant for Stale {
             Event::Committed { .. }
             | Event::Acted { .. }
             | Event::RemoteActed
+            | Event::WitnessActed { .. }
             | Event::Opened { .. }
             | Event::Acknowledged { .. }
             | Event::Tick => Ok(()),

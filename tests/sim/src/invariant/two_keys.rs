@@ -223,6 +223,7 @@ impl Invariant for TwoKeys {
             | Event::Locked { .. }
             | Event::Acted { .. }
             | Event::RemoteActed
+            | Event::WitnessActed { .. }
             | Event::Opened { .. }
             | Event::Acknowledged { .. } => Ok(()),
         }

@@ -147,7 +147,7 @@ impl World {
                 && ![it.config.stored_password, self.passwords.1].contains(&self.passwords.0)
         };
         Setup {
-            accounts: Some((0..self.servers.len()).map(of_replica).collect()),
+            accounts: Some(self.replication_clients().map(of_replica).collect()),
             privileged: server.config.is_mariadb.then(|| server.privileged_accounts().collect()),
             has_large_binlog: server.config.has_large_binlog,
             rotated: self.servers.iter().filter(is_outdated).map(|it| account(it.ix)).collect(),
@@ -178,6 +178,10 @@ impl World {
         };
         let unreachable =
             self.servers.iter().filter(is_unreachable).map(|it| self.names[it.ix].clone());
+        let witnesses = self.witness_nodes().zip(&self.witnesses);
+        let witnesses =
+            witnesses.filter(|(node, _)| self.network.missing.contains(&(Node::Host(ix), *node)));
+        let unreachable = unreachable.chain(witnesses.map(|(_, it)| it.definition.name.clone()));
         HostReport { traits, unreachable: unreachable.collect(), ..HostReport::default() }
     }
 
@@ -215,6 +219,11 @@ impl World {
                 .expiring
                 .extend(replica.config.has_expired_password.then(|| (account(replica.ix), 0)));
             found.logins.insert(account(replica.ix), login);
+        }
+        for witness in &self.witnesses {
+            let login =
+                (self.passwords.0 == self.passwords.1).then_some(()).ok_or(LoginFault::Denied);
+            found.logins.insert(witness.definition.replication_account.clone(), login);
         }
         found
     }

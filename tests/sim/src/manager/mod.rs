@@ -9,6 +9,7 @@ mod lead;
 mod ping;
 mod poll;
 mod rest;
+mod witness;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -261,6 +262,9 @@ impl World {
         for ix in 0..self.servers.len() {
             self.sim.spawn(owner, ctx.clone().poll_loop(id, ix));
             self.sim.spawn(owner, ctx.clone().audit_loop(id, ix));
+        }
+        for n in 0..self.witnesses.len() {
+            self.sim.spawn(owner, ctx.clone().witness_loop(id, n));
         }
         self.sim.spawn(owner, ctx.tick_loop(id));
         self.watch_publishers(id);

@@ -75,6 +75,7 @@ pub fn run(hunt: &Hunt, mut show: impl FnMut(&Row)) -> io::Result<bool> {
             breaks: "nothing".into(),
             scenario: None,
             by_place: false,
+            witnesses: false,
             by_stories: false,
             with: Vec::new(),
             edit: Vec::new(),
@@ -209,8 +210,9 @@ impl Den {
         if !built.status.success() {
             return Ok(End::Void { why: last(&built.stderr, 30) });
         }
-        let end =
-            self.play(&mutant.name, if mutant.by_place { &["--by-place"] } else { &[] }, hunt)?;
+        let kinds = [(mutant.by_place, "--by-place"), (mutant.witnesses, "--witnesses")];
+        let kind: Vec<&str> = kinds.iter().filter(|it| it.0).map(|it| it.1).collect();
+        let end = self.play(&mutant.name, &kind, hunt)?;
         if end != End::Survived || hunt.seeds_only {
             return Ok(end);
         }

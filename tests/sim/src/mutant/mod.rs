@@ -31,6 +31,9 @@ pub struct Mutant {
     /// It is shown to seeds whose servers have no GTIDs.
     #[serde(default)]
     pub by_place: bool,
+    /// It is shown to seeds whose clusters have witnesses.
+    #[serde(default)]
+    pub witnesses: bool,
     /// It is a fault that users had. The stories of [`crate::search`] hunt it, and no scenario does. Each of its
     /// edits replaces one expression by another of the same type, so that `weave` can put all such mutants into one build.
     #[serde(default)]
@@ -100,6 +103,7 @@ fn weave(mutants: &[Mutant], root: &Path) -> Result<BTreeMap<String, String>, St
         breaks,
         scenario: None,
         by_place: false,
+        witnesses: false,
         by_stories: true,
         with: Vec::new(),
         edit,

@@ -1,16 +1,19 @@
 //! The acts of a story, in the simulated world.
 
 use conclave_core::{
-    model::{ClusterDefinition, LastAckerPolicy, Millis, PromotionRule},
+    model::{
+        ClusterDefinition, LastAckerPolicy, LinkOptions, Millis, PromotionRule, WitnessDefinition,
+    },
     state::{Command, Reply},
 };
-use conclave_search::{Act, Client, Peer};
+use conclave_search::{Act, Client, Fate, Peer};
 
 use super::{Simulated, TRY_EVERY, commands::operator};
 use crate::{
     client::Door,
     fault::Fault,
     network::{Ix, Node},
+    server::Link,
     world::World,
 };
 
@@ -110,9 +113,22 @@ impl World {
             Act::PowerOff => self.power_off(ix),
             Act::Destroy => self.destroy(ix),
             Act::Restore => self.restore(ix),
+            Act::GiveSource => {
+                let link = Link::new(self.servers[named].address.clone(), LinkOptions::default());
+                let server = &mut self.servers[ix];
+                if ix != named && server.is_serving() {
+                    server.link.get_or_insert(link);
+                }
+            }
+            Act::Witness(fate) => self.befall(ix % WitnessDefinition::COUNT, fate, ix),
+            Act::Witnesses(fate) => {
+                (0..WitnessDefinition::COUNT).for_each(|n| self.befall(n, fate, ix))
+            }
             Act::Cut(peer) => {
+                let are_cut = peer == Peer::Replicas && ix == self.primary();
                 self.peers(ix, peer)
                     .into_iter()
+                    .chain(self.witness_nodes().filter(|_| are_cut))
                     .for_each(|it| self.network.part(Node::Host(ix), it));
             }
             Act::Unroute(peer) => {
@@ -157,6 +173,26 @@ impl World {
         }
         self.servers[ix].changed();
         Ok(())
+    }
+
+    fn befall(&mut self, n: usize, fate: Fate, ix: Ix) {
+        match fate {
+            Fate::Kill => self.kill_witness(n),
+            Fate::Pause => self.pause_witness(n),
+            Fate::PowerOff => self.power_off_witness(n),
+            Fate::Lose => self.lose_witness(n),
+            Fate::Wipe => self.wipe_witness(n),
+            Fate::Fill => self.witnesses[n].is_full = true,
+            Fate::Unroute => {
+                let (server, witness) = (Node::Host(ix), Node::Witness(n));
+                self.network.missing.extend([(server, witness), (witness, server)]);
+            }
+            Fate::Repair if self.witnesses[n].is_lost => self.wipe_witness(n),
+            Fate::Repair => {
+                self.witnesses[n].is_full = false;
+                self.start_witness(n);
+            }
+        }
     }
 
     fn managers_among(&self, peer: Peer) -> Vec<u64> {
@@ -231,6 +267,7 @@ impl World {
                 self.unmask(ix);
             }
         }
+        (0..self.witnesses.len()).for_each(|n| self.start_witness(n));
         for id in self.managers_among(Peer::Managers).into_iter().filter(|id| Some(*id) != retired)
         {
             self.sim.resume(self.managers[&id].owner);

@@ -26,10 +26,15 @@ use crate::{
 const WRITE_EVERY: u64 = 100_000;
 const TRY_EVERY: u64 = 400_000;
 
+/// From this seed on, every story's cluster has witnesses.
+pub const FIRST_WITH_WITNESSES: u64 = 1_000_000;
+
 /// The story of a seed.
 pub fn story(seed: u64) -> Story {
     let mut rng = Rng::new(seed ^ 0x5EA2C4);
-    Story::random(seed, Reach::Simulator, |limit| rng.below(limit))
+    let random =
+        if seed >= FIRST_WITH_WITNESSES { Story::random_with_witnesses } else { Story::random };
+    random(seed, Reach::Simulator, |limit| rng.below(limit))
 }
 
 /// Plays a story. The run has the trace, if one is wanted.
@@ -90,6 +95,9 @@ impl Simulated {
         (setup.writers, setup.write_every_us, setup.relay_log_recovery) = (1, WRITE_EVERY, true);
         (setup.is_mariadb, setup.has_invariants, setup.trace) =
             (story.cluster.is_mariadb, false, trace);
+        if story.cluster.has_witnesses {
+            setup = setup.witnessed();
+        }
         let mut run = Run::new(&setup);
         run.world(|world| (world.knows_hosts, world.keeps_applied) = (true, true));
         (0..story.cluster.servers).for_each(|ix| run.ctx.run_client(Door::Server(ix), TRY_EVERY));

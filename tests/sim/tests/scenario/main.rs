@@ -26,6 +26,7 @@ mod silence;
 mod step;
 mod switchover;
 mod vip;
+mod witness;
 
 use conclave_core::model::{Outcome, Refusal};
 use conclave_sim::{network::Node, run::Run};
@@ -82,5 +83,6 @@ fn isolate(run: &Run, ix: usize) {
         for other in (0..world.servers.len()).filter(|other| *other != ix) {
             world.network.part(Node::Host(ix), Node::Host(other));
         }
+        world.witness_nodes().for_each(|witness| world.network.part(Node::Host(ix), witness));
     });
 }

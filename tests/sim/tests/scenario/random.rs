@@ -68,6 +68,16 @@ fn replica_that_its_rebuilt_relay_refuses_does_not_wait_to_rejoin_for_ever() {
     assert_eq!(random::play(10_355, Kind::Chained, false).0.violations, [""; 0]);
 }
 
+#[test]
+fn seeds_of_random_faults_with_witnesses_come_right() {
+    let promoted = |seed| {
+        let report = random::play(seed, Kind::Witnesses, false).0;
+        assert_eq!(report.violations, [""; 0], "seed {seed}");
+        report.promoted
+    };
+    assert!((0..40).map(promoted).sum::<u64>() >= 20, "the storms did not bite");
+}
+
 fn comes_right(seed: u64) {
     assert_eq!(random::play(seed, Kind::ByGtid, false).0.violations, [""; 0], "seed {seed}");
 }

@@ -33,6 +33,36 @@ fn seeds_of_random_faults_in_untidy_clusters_break_no_statement() {
 }
 
 #[test]
+fn seeds_of_random_faults_in_clusters_with_witnesses_break_no_statement() {
+    let seeds = (search::FIRST_WITH_WITNESSES..).take(40);
+    let promotions: usize = seeds.map(|seed| played(&search::story(seed)).promotions).sum();
+    assert!(promotions >= 12, "only {promotions} promotions");
+}
+
+#[test]
+fn two_servers_stay_protected_without_one_witness_and_not_without_two() {
+    for condition in ["stopped_witness", "paused_witness", "full_witness", "lost_witness"] {
+        let with =
+            |on| holds(&format!("quorum+witnesses+two; given {condition} on {on}; then lost_host"));
+        let one = with("db1");
+        assert_eq!(
+            (one.was_protected, one.promotions, one.remedies.len()),
+            (true, 1, 0),
+            "{condition}"
+        );
+        assert!(!with("db1 db2").was_protected, "{condition}");
+    }
+}
+
+#[test]
+fn rebuilt_group_fails_over_to_the_only_survivor_once_it_has_a_source() {
+    for cluster in ["fenced+two", "quorum+witnesses+two"] {
+        let outcome = holds(&format!("{cluster}; during restore on db2 after 2; then lost_site"));
+        assert!(outcome.remedies.contains(&"GiveSource".into()), "{:?}", outcome.remedies);
+    }
+}
+
+#[test]
 fn status_promises_no_failover_without_a_route_between_the_replicas() {
     assert!(!holds("quorum; given no_route_to_replicas on db2; then kill").was_protected);
 }

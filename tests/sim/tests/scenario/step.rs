@@ -18,7 +18,7 @@ use conclave_sim::{
     world::World,
 };
 
-use super::{closed, cut_managers_from};
+use super::{closed, cut_managers_from, witness};
 
 /// How a run comes to a kind of step.
 struct Story {
@@ -96,6 +96,14 @@ fn stories() -> Vec<Story> {
         story("harden", SERVER, hardened, 0),
         story("relink", SERVER, relinked, 0),
         story("make_account", SERVER, with_an_account_more, 0),
+        story("seal", HOST, failover_with_witnesses, 1),
+        story("admit_witness", HOST, failover_with_witnesses, 1),
+        story("rescue", SERVER, failover_with_witnesses, 1),
+        story("copy_binlog", HOST, replaced_witness, 0),
+        story("admit_witness", HOST, replaced_witness, 0),
+        story("seal", HOST, replaced_witness, 0),
+        story("forget_copy", HOST, replaced_witness, 0),
+        story("lock_witness", SERVER, replaced_lost_witness, 0),
     ]
 }
 
@@ -445,6 +453,30 @@ fn with_an_account_more(ambush: Ambush) -> Run {
     run.pass(3_000);
     let (account, ackers) = ("repl_new".into(), ackers());
     plan(run, ambush, "db1", StepKind::MakeAccount { account, acks: 1, ackers, by: Actor::Group })
+}
+
+/// Only the witnesses have the last acknowledged transactions.
+fn failover_with_witnesses(ambush: Ambush) -> Run {
+    let mut run = witness::with_a_replica_behind(&witness::two_servers());
+    lay(&run, ambush);
+    run.world(|world| world.power_off(0));
+    run.until(10_000, "the freeze", |world| world.epoch() == 1);
+    run
+}
+
+fn replaced_witness(ambush: Ambush) -> Run {
+    let mut run = witness::started(&witness::two_servers());
+    lay(&run, ambush);
+    witness::replace_w3(&mut run);
+    run
+}
+
+fn replaced_lost_witness(ambush: Ambush) -> Run {
+    let mut run = witness::started(&witness::two_servers());
+    lay(&run, ambush);
+    run.world(|world| world.lose_witness(2));
+    witness::replace_w3(&mut run);
+    run
 }
 
 /// Whatever a story has broken is mended.

@@ -49,6 +49,17 @@ pub(super) fn own_account(subject: Subject<'_>) -> Option<Need> {
     })
 }
 
+/// The accounts are created one after the other, so only the first missing one is named.
+pub(super) fn witness_accounts(subject: Subject<'_>) -> Option<Need> {
+    let case = subject.member().filter(|it| it.is_primary())?.case?;
+    let mut witnesses = subject.definition.policy.witnesses.iter();
+    let witness = witnesses
+        .find(|it| crate::decide::rules::witness::upkeep::lacks_account(case, &it.name))?;
+    let account = witness.replication_account.clone();
+    let what = format!("the replication account {account} for witness {}", witness.name);
+    Some(Need::new(what, Remedy::WitnessAccount { account }))
+}
+
 /// Without these privileges the server would refuse steps, and only a failover would show it.
 pub fn managers_privileges(subject: Subject<'_>) -> Option<Need> {
     let lacking = Some(&subject.facts.inbound.as_ref()?.lacking).filter(|it| !it.is_empty())?;

@@ -56,6 +56,11 @@ pub enum Remedy {
         /// Statements and instructions, one per line.
         text: String,
     },
+    /// The replication account of a witness is created.
+    WitnessAccount {
+        /// Its name.
+        account: String,
+    },
 }
 
 impl Need {
@@ -96,6 +101,7 @@ impl Need {
             Remedy::Options { .. } | Remedy::KillSignal { .. } => has_ssh,
             Remedy::Relink { .. }
             | Remedy::Account { .. }
+            | Remedy::WitnessAccount { .. }
             | Remedy::UseGtid
             | Remedy::Hand { .. } => true,
         };
@@ -175,6 +181,10 @@ impl Remedy {
                     .map(Into::into)
                     .into()
             }
+            Remedy::WitnessAccount { account } => vec![
+                format!("CREATE USER '{account}'@'%' IDENTIFIED BY '...'"),
+                format!("GRANT REPLICATION SLAVE ON *.* TO '{account}'@'%'"),
+            ],
             Remedy::Hand { text } => text.lines().map(str::to_owned).collect(),
         }
     }

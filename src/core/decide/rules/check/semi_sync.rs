@@ -7,7 +7,7 @@ use crate::{
     decide::rules::mariadb,
     model::{
         ClusterDefinition, Family, Micros, Receiver, Regime, SemiSync, ServerFacts, ServerName,
-        Setting, Syntax, facts::Wait,
+        Setting, Syntax, WitnessDefinition, facts::Wait,
     },
 };
 
@@ -121,6 +121,14 @@ pub struct Acker {
 }
 
 impl Acker {
+    /// A witness, as a primary of that family lists it.
+    pub(crate) fn of_witness(witness: &WitnessDefinition, family: Family) -> Self {
+        Self {
+            uuid: Some(witness.identity(family)),
+            account: Some(witness.replication_account.clone()),
+            is_silent: false,
+        }
+    }
     /// The acker by its last answer.
     pub fn of(facts: &ServerFacts) -> Self {
         let link = facts.replica.as_ref();
@@ -162,7 +170,9 @@ pub fn unknown_ackers(
 pub(super) fn known_ackers(subject: Subject<'_>) -> Option<Need> {
     of_primary(subject)?;
     let acker = |name: &ServerName| {
-        subject.case.and_then(|case| case.seen.last_answer(name)).map(Acker::of).unwrap_or_default()
+        let witness = subject.cluster.witnesses.get(name);
+        let witness = witness.map(|it| Acker::of_witness(&it.definition, subject.facts.family()));
+        witness.or_else(|| subject.case?.seen.last_answer(name).map(Acker::of)).unwrap_or_default()
     };
     let (clients, known) = unknown_ackers(subject.cluster.regime()?, subject.facts, acker)?;
     let what = format!(
@@ -185,7 +195,9 @@ fn odd_accounts(definition: &ClusterDefinition, primary: &ServerFacts) -> String
     let dumps = primary.inbound.as_ref().map_or(&[][..], |inbound| &inbound.dumps);
     let is_odd = |account: &&String| {
         let users = definition.servers.iter().filter(|it| it.replication_account == **account);
-        dumps.iter().filter(|other| other == account).count() > users.count()
+        let witnesses =
+            definition.policy.witnesses.iter().filter(|it| it.replication_account == **account);
+        dumps.iter().filter(|other| other == account).count() > users.count() + witnesses.count()
     };
     let odd: BTreeSet<&str> = dumps.iter().filter(is_odd).map(String::as_str).collect();
     match odd.is_empty() {

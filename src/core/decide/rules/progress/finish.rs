@@ -58,10 +58,13 @@ impl Driver<'_> {
         let resumes = || {
             self.steps(|goal| match goal {
                 StepKind::Follow { source, .. } => *source == self.attempt.old_primary,
-                goal => matches!(
-                    goal,
-                    StepKind::ResumeReceiver | StepKind::Reopen { .. } | StepKind::Unfence
-                ),
+                goal => {
+                    goal.admits_witness()
+                        || matches!(
+                            goal,
+                            StepKind::ResumeReceiver | StepKind::Reopen { .. } | StepKind::Unfence
+                        )
+                }
             })
         };
         if self.is_fence_at_work() {

@@ -35,6 +35,9 @@ const STRAGGLER_BESIDE_BINLOG: Micros = Micros(2_000_000);
 /// their server is promoted.
 const STRAGGLER_WITHOUT_GTIDS: Micros = Micros(5_000_000);
 
+/// How long to wait for the seal of a witness that the attempt can do without. Such a witness needs a new copy afterwards.
+const SPARE_WITNESS: Micros = Micros(100_000);
+
 /// How long to wait for a probe that was delayed by the stop of a receiver.
 const PROBE_WAIT: Micros = Micros(3_000_000);
 
@@ -53,7 +56,7 @@ impl Driver<'_> {
         let fence = self.fence();
         let is_settled = self.stops().all(|step| {
             self.is_settled(step, None) && !self.may_hold_more(step) && !self.is_favourite(step)
-        });
+        }) && self.seals().all(|step| self.is_seal_settled(step));
         let is_fence_due = self.is_fence_due(confirmation, is_settled);
         // In `quorum` mode the stopped receivers are the proof. The fence runs in parallel with the recovery. Unless it
         // is postponed, it must end before the candidate becomes writable. If the primary answers again, the fence must
@@ -82,6 +85,18 @@ impl Driver<'_> {
 
     fn stops(&self) -> impl Iterator<Item = &StepRecord> {
         self.steps(|goal| *goal == StepKind::StopReceiver)
+    }
+
+    fn seals(&self) -> impl Iterator<Item = &StepRecord> {
+        self.steps(StepKind::seals)
+    }
+
+    pub(super) fn is_seal_settled(&self, seal: &StepRecord) -> bool {
+        let waited = self.seen.running.get(&seal.id).map(|began| self.view.now.since(*began));
+        self.is_settled(seal, None)
+            || waited.is_some_and(|it| it >= SPARE_WITNESS)
+                && self.attempt.sealed().len() >= 2
+                && self.is_covered_with(&BTreeMap::new())
     }
 
     /// The moves in place of the stage's steps, while the primary may be alive. `None`: the stage goes on.
@@ -121,7 +136,7 @@ impl Driver<'_> {
         moves.extend(self.call(HookEvent::Opened));
         let is_drained = || fence::is_drained(self.view, self.seen, self.attempt);
         if !self.attempt.mode.fences_first() || fence.is_enough && is_drained() {
-            moves.extend(self.stops().filter_map(|step| self.run(step)));
+            moves.extend(self.stops().chain(self.seals()).filter_map(|step| self.run(step)));
         } else {
             moves.extend(fence::standing_down(self.attempt).filter_map(|step| self.run(step)));
         }
@@ -209,6 +224,7 @@ impl Driver<'_> {
             let may_give_up = self.attempt.mode.keeps_every_write()
                 && self.attempt.opening.accepts_loss
                 && (needs_logs
+                    || election.rescues.iter().any(|it| election.sealed.contains(&it.from))
                     || received.keys().any(|it| filter::is_given_up(self.cluster, self.seen, it)));
             election.loss = match is_covered && !lacks_writes && !may_give_up {
                 true => loss::describe(self.case(), self.attempt, &election, needs_logs),
@@ -273,8 +289,12 @@ impl Driver<'_> {
         let received = self.attempt.received();
         let names: Vec<&str> = received.keys().map(ServerName::as_str).collect();
         let stopped = match names.is_empty() {
-            true => "no receiver was".to_owned(),
-            false => format!("only the receiver(s) of {} were", names.join(", ")),
+            true if self.attempt.sealed().is_empty() => "no receiver was".to_owned(),
+            _ if !self.attempt.sealed().is_empty() => {
+                let all = received.keys().cloned().chain(self.attempt.sealed().into_keys());
+                format!("only {} were", all.map(|it| it.0).collect::<Vec<_>>().join(", "))
+            }
+            _ => format!("only the receiver(s) of {} were", names.join(", ")),
         };
         if let Some(step) = self.missed_call(HookEvent::Opened) {
             return format!("required {} did not finish", hook_name(step));

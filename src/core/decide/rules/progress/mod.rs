@@ -79,7 +79,8 @@ impl<'a> Driver<'a> {
                 StepEvidence::Host { .. }
                 | StepEvidence::Log { .. }
                 | StepEvidence::Examined { .. }
-                | StepEvidence::Hook { .. },
+                | StepEvidence::Hook { .. }
+                | StepEvidence::Sealed { .. },
             )
             | None => GtidSet::empty(),
         }

@@ -156,10 +156,12 @@ impl Promotion<'_> {
     }
 
     /// Too few replicas acknowledge without the old primary of a switchover, which is slow to become a replica.
+    /// Witnesses are not relied on: one may accept its order, and then fail to write.
     fn needs_old_primary(&self) -> bool {
         let is_other_acker = |step: &&StepRecord| {
             step.target != self.driver.attempt.old_primary
                 && self.election.ackers.contains(&step.target)
+                && !step.goal.admits_witness()
         };
         self.follows().filter(is_other_acker).count() < self.election.acks as usize
     }
@@ -233,7 +235,7 @@ impl Promotion<'_> {
     }
 
     fn follows(&self) -> impl Iterator<Item = &StepRecord> {
-        self.driver.steps(|goal| matches!(goal, StepKind::Follow { .. }))
+        self.driver.steps(StepKind::connects)
     }
 
     fn semi_sync_steps(&self) -> impl Iterator<Item = &StepRecord> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Driver;
 use crate::{
-    decide::rules::{coverage, rescue, vouch},
+    decide::rules::{coverage, rescue, vouch, witness},
     model::{
         DiskLog, Family, GtidSet, Micros, Regime, ServerName, StepEvidence, StepKind, StepRecord,
     },
@@ -17,16 +17,16 @@ impl Driver<'_> {
 
     /// Whether an operator has accepted a loss, and no old primary can have a further commit acknowledged.
     pub(super) fn is_loss_accepted(&self) -> bool {
-        let Driver { attempt, seen, .. } = *self;
-        let recruits: BTreeSet<ServerName> = attempt.received().into_keys().collect();
-        let is_armed = seen.unarmed.is_none() && !attempt.opening.tally.is_unarmed();
+        let Driver { attempt, .. } = *self;
+        let recruits = self.stopped();
+        let is_armed = self.is_armed();
         let is_stopped = |regime: &Regime| {
             is_armed && coverage::is_revoked(regime, &recruits)
                 || attempt.is_fenced(&regime.primary)
                 || attempt.stood_down(&regime.primary).is_some()
         };
         attempt.opening.accepts_loss
-            && !recruits.is_empty()
+            && !attempt.received().is_empty()
             && (attempt.opening.asserted_dead || attempt.revokes.iter().all(is_stopped))
     }
 
@@ -38,10 +38,12 @@ impl Driver<'_> {
         if !self.attempt.mode.counts_acks() {
             return !received.is_empty();
         }
-        let recruits: BTreeSet<ServerName> = received.keys().cloned().collect();
-        let intact = recruits.iter().filter(|name| self.is_intact(name)).cloned().collect();
-        let union = received.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
-        let held = rescue::held(&union, logs);
+        let (recruits, union) = (self.stopped(), GtidSet::union_of(received.values()));
+        let witness::Reach { usable, held } =
+            witness::reach(&self.attempt.sealed(), &rescue::held(&union, logs));
+        let witnesses = usable.into_iter().filter(|_| self.is_armed());
+        let intact =
+            received.into_keys().filter(|name| self.is_intact(name)).chain(witnesses).collect();
         coverage::committed(self.case()).is_subset(&held)
             && self.attempt.revokes.iter().all(|regime| {
                 rescue::is_covered_by_log(self.attempt, regime, logs, &held)
@@ -56,17 +58,26 @@ impl Driver<'_> {
     /// its ackers no longer read from it. If an operator makes it writable by hand, its commits get no acknowledgement.
     fn is_closed_and_revoked(&self) -> bool {
         let received = self.attempt.received();
-        let recruits: BTreeSet<ServerName> = received.keys().cloned().collect();
-        let union = received.values().fold(GtidSet::empty(), |sum, set| sum.union(set));
+        let (recruits, union) = (self.stopped(), GtidSet::union_of(received.values()));
         let is_revoked = !self.attempt.mode.counts_acks()
             || self.attempt.revokes.iter().all(|regime| coverage::is_revoked(regime, &recruits));
         is_revoked && self.attempt.closed().is_some_and(|closed| closed.is_subset(&union))
     }
 
+    /// The replicas that were read back as stopped, and the witnesses that were read back as sealed.
+    fn stopped(&self) -> BTreeSet<ServerName> {
+        self.attempt.received().into_keys().chain(self.attempt.sealed().into_keys()).collect()
+    }
+
+    /// Whether the old primary's commits waited as agreed when the managers last saw it.
+    fn is_armed(&self) -> bool {
+        !self.attempt.opening.tally.is_unarmed() && self.seen.unarmed.is_none()
+    }
+
     /// Whether the server still holds every transaction that it acknowledged. Either this manager knows that its relay
     /// log is intact, or another manager knew that when the attempt began and the server has not restarted since.
     fn is_intact(&self, server: &ServerName) -> bool {
-        if self.attempt.opening.tally.is_unarmed() || self.seen.unarmed.is_some() {
+        if !self.is_armed() {
             return false;
         }
         if self.seen.vouched.contains(server) {

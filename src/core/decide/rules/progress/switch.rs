@@ -24,12 +24,14 @@ impl Driver<'_> {
         if self.missed_call(HookEvent::Opened).is_some() {
             return moves;
         }
-        let phases: [fn(&StepKind) -> bool; 5] = [
+        let phases: [fn(&StepKind) -> bool; 6] = [
             |goal| matches!(goal, StepKind::Level { .. }),
             |goal| matches!(goal, StepKind::Follow { .. }),
             StepKind::pauses_clients,
             |goal| goal.hook().is_some_and(|call| call.event == HookEvent::Closing),
             |goal| matches!(goal, StepKind::CloseForWrites { .. } | StepKind::StopReceiver),
+            // The last commits need the witnesses' acknowledgements.
+            StepKind::seals,
         ];
         let closed = self.steps(|goal| matches!(goal, StepKind::CloseForWrites { .. })).next();
         // The record may show the step as met before this manager sees the step end.
@@ -41,6 +43,7 @@ impl Driver<'_> {
             StepKind::Hook { .. } | StepKind::Drain { .. } | StepKind::Hold { .. } => {
                 is_called_out(step)
             }
+            StepKind::Witness { .. } => self.is_seal_settled(step),
             _ => step.met().is_some(),
         };
         let open = |phase: &&fn(&StepKind) -> bool| self.steps(**phase).any(|step| !is_over(step));
@@ -70,7 +73,8 @@ impl Driver<'_> {
     fn obstacle(&self, plan: &Switchover) -> Option<String> {
         let failed = self.attempt.steps.iter().find(|step| {
             let may_fail = matches!(step.goal, StepKind::StopReceiver | StepKind::Hook { .. })
-                || step.goal.pauses_clients();
+                || step.goal.pauses_clients()
+                || step.goal.seals();
             step.has_failed() && !may_fail && !self.may_be_dying(step)
         });
         if let Some(step) = failed {

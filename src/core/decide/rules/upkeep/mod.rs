@@ -22,6 +22,7 @@ use crate::{
         case::Case,
         rules::{
             ackers, durability, harden, heal, lease, mariadb, member, order, publish, verdict,
+            witness,
         },
         view::{ClusterView, Move},
     },
@@ -34,6 +35,9 @@ const RETRY: Micros = Micros(3_000_000);
 
 /// The same for a task that waiting commits depend on.
 const URGENT_RETRY: Micros = Micros(200_000);
+
+/// The same for a task on a witness, which changes no server.
+const WITNESS_RETRY: Micros = Micros(500_000);
 
 /// Moves for a cluster without an open attempt.
 pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
@@ -49,6 +53,9 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
             for server in cluster.definition.servers.iter().map(|server| &server.name) {
                 moves.extend(chore(case, primary, server, term));
             }
+            moves.extend(
+                cluster.witnesses.keys().filter_map(|name| witness_chore(case, name, term)),
+            );
             moves.extend(heal::next(case));
             moves.extend(heal::end_interval(case));
             moves.extend(crate::decide::rules::routine::adopt_gtids(case));
@@ -104,6 +111,30 @@ fn chore(case: Case<'_>, primary: &ServerName, server: &ServerName, term: Term) 
         }
         (Some(step), Wanted::Step(_)) if seen.running.contains_key(&step.id) => None,
         (_, Wanted::Step(goal)) => Some(plan(cluster, server, goal)),
+    }
+}
+
+/// Plans or runs the repair task that one witness needs. A task whose goal has been met otherwise is dropped.
+fn witness_chore(case: Case<'_>, witness: &ServerName, term: Term) -> Option<Move> {
+    let Case { cluster, seen, .. } = case;
+    let present = cluster.chores.get(witness);
+    // A task leaves the record a moment before its run ends.
+    let is_busy = |step: &_| cluster.step(*step).is_none_or(|it| it.target == *witness);
+    if seen.running.keys().any(is_busy) {
+        return None;
+    }
+    match (present, witness::upkeep::goal(case, witness)) {
+        (Some(step), Some(goal)) if step.goal == goal => order::due(
+            case,
+            step,
+            term,
+            if seen.stuck.is_some() { URGENT_RETRY } else { WITNESS_RETRY },
+        ),
+        (_, Some(goal)) => Some(plan(cluster, witness, goal)),
+        (Some(step), None) if ackers::acknowledges(case, witness) && !step.runs.is_empty() => {
+            Some(Move::propose(Command::DropChore { cluster: name(cluster), step: step.id }))
+        }
+        (_, None) => None,
     }
 }
 

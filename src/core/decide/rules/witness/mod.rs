@@ -1,0 +1,166 @@
+//! Which witnesses count in a failover, and which transactions a candidate gets from them (docs/internals/witnesses.md).
+
+pub(super) mod order;
+pub mod report;
+pub(super) mod upkeep;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::fault::Fault;
+use crate::{
+    decide::{ClusterView, case::Case},
+    model::{
+        Attempt, GtidSet, Holding, Mono, Rescue, ServerName, StepKind, WitnessCopy, WitnessDuty,
+        WitnessFaultKind, WitnessTask,
+    },
+    state::{ClusterState, Planned},
+};
+
+pub(super) type Holdings = BTreeMap<ServerName, Holding>;
+
+/// The copy that a witness has reported to a recent probe, whether or not it is on record.
+pub(super) fn copy<'a>(case: Case<'a>, name: &ServerName) -> Option<&'a WitnessCopy> {
+    case.seen.witness(name, case.view.now)?.copy.as_ref()
+}
+
+/// The same, if it is the copy that counts.
+fn admitted<'a>(case: Case<'a>, name: &ServerName) -> Option<&'a WitnessCopy> {
+    let id = case.cluster.witnesses.get(name)?.admitted()?;
+    copy(case, name).filter(|it| it.id == *id)
+}
+
+/// Whether a defined witness acknowledges with the admitted copy, on the wanted terms.
+pub(crate) fn is_in_place(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    name: &ServerName,
+    now: Mono,
+) -> bool {
+    let id = cluster
+        .definition
+        .witness(name)
+        .and(cluster.witnesses.get(name))
+        .and_then(|it| it.admitted());
+    let copy =
+        seen.witness(name, now).and_then(|it| it.copy.as_ref()).filter(|it| Some(&it.id) == id);
+    copy.is_some_and(|it| {
+        it.duty == WitnessDuty::Acknowledge
+            && !it.has_other_password
+            && order::source(cluster, name).as_ref() == Some(&it.source)
+    })
+}
+
+/// The witnesses that a failover could seal after this fault, with their transactions.
+pub(super) fn holdings(case: Case<'_>, fault: Fault) -> Holdings {
+    let Case { cluster, .. } = case;
+    let primary = cluster.primary().and_then(|it| cluster.definition.server(it));
+    let hosts = primary.iter().flat_map(|it| it.ssh.iter().map(|ssh| &ssh.host).chain([&it.host]));
+    let lost: Vec<&String> = hosts.filter(|_| fault == Fault::Host).collect();
+    let left = cluster.witnesses.iter().filter(|(_, it)| !lost.contains(&&it.definition.host));
+    left.filter_map(|(name, _)| Some((name.clone(), admitted(case, name)?.holding.clone())))
+        .collect()
+}
+
+/// The witnesses that would acknowledge a new primary's commits, as things are now.
+pub(super) fn standing(case: Case<'_>) -> BTreeSet<ServerName> {
+    holdings(case, Fault::Present).into_keys().filter(|it| !has_disk_fault(case, it)).collect()
+}
+
+/// Such a witness can be sealed, and its copy counts. It cannot acknowledge the commits of any primary.
+pub(super) fn has_disk_fault(case: Case<'_>, name: &ServerName) -> bool {
+    copy(case, name).is_some_and(|it| it.has_fault(WitnessFaultKind::Disk))
+}
+
+/// The witnesses from which a server could get everything that they have acknowledged.
+pub(super) struct Reach {
+    /// In an order in which each copy continues the ones before it.
+    pub(super) usable: Vec<ServerName>,
+    /// The server's transactions, and those of these witnesses.
+    pub(super) held: GtidSet,
+}
+
+/// `own` are the transactions that the server has without any witness.
+pub(super) fn reach(holdings: &Holdings, own: &GtidSet) -> Reach {
+    let mut found = Reach { usable: Vec::new(), held: own.clone() };
+    loop {
+        let is_next = |(name, it): &(&ServerName, &Holding)| {
+            !found.usable.contains(name) && it.purged.beyond(&found.held).is_empty()
+        };
+        let next = holdings.iter().filter(is_next).max_by_key(|(_, it)| it.received.count());
+        let Some((name, holding)) = next else { return found };
+        found.held = found.held.union(&holding.received.beyond(&found.held));
+        found.usable.push(name.clone());
+    }
+}
+
+/// The recoveries that give a server with `known` the transactions of these witnesses.
+pub(super) fn rescues(attempt: &Attempt, usable: &[ServerName], known: &GtidSet) -> Vec<Rescue> {
+    let (sealed, mut known) = (attempt.sealed(), known.clone());
+    let rescue = |from: &ServerName| {
+        let gtids = Some(sealed.get(from)?.received.beyond(&known)).filter(|it| !it.is_empty())?;
+        known = known.union(&gtids);
+        let is_needed = !attempt.opening.accepts_loss;
+        Some(Rescue { from: from.clone(), gtids, pieces: Vec::new(), is_needed })
+    };
+    usable.iter().filter_map(rescue).collect()
+}
+
+/// Those of these witnesses that would acknowledge the commits of `candidate`. A paired witness is of no use alone.
+pub(super) fn ackers_for(
+    cluster: &ClusterState,
+    candidate: &ServerName,
+    able: &BTreeSet<ServerName>,
+) -> Vec<ServerName> {
+    let is_locked =
+        |name: &ServerName| cluster.locks.get(candidate).is_some_and(|it| it.contains(name));
+    let defined = cluster.definition.policy.witnesses.iter().map(|it| it.name.clone());
+    let found: Vec<ServerName> =
+        defined.filter(|name| able.contains(name) && !is_locked(name)).collect();
+    match &found[..] {
+        [lone] if is_paired(cluster, lone) => Vec::new(),
+        _ => found,
+    }
+}
+
+fn is_paired(cluster: &ClusterState, name: &ServerName) -> bool {
+    cluster.regime().is_some_and(|regime| regime.paired.contains(name))
+}
+
+/// Whether the cluster has witnesses, and fewer of them are admitted than a commit is to wait for. Commits then keep
+/// waiting for the earlier number of acknowledgements.
+pub(super) fn are_awaited(cluster: &ClusterState) -> bool {
+    let defined = &cluster.definition.policy.witnesses;
+    let is_admitted = |name| cluster.witnesses.get(name).is_some_and(|it| it.is_admitted);
+    !defined.is_empty() && defined.iter().filter(|it| is_admitted(&it.name)).count() < 2
+}
+
+/// The steps that seal every admitted witness.
+pub(super) fn seals(cluster: &ClusterState) -> impl Iterator<Item = Planned> {
+    let all = cluster.witnesses.iter().filter(|_| cluster.definition.mode.counts_acks());
+    all.filter_map(|(name, witness)| {
+        let task = WitnessTask::Seal { copy: witness.admitted()?.clone() };
+        Some(Planned { target: name.clone(), goal: StepKind::Witness { task } })
+    })
+}
+
+/// The step that makes a witness acknowledge the primary's commits with this copy.
+pub(super) fn admission(cluster: &ClusterState, name: &ServerName, copy: &str) -> Planned {
+    let task =
+        WitnessTask::Acknowledge { copy: copy.to_owned(), is_paired: is_paired(cluster, name) };
+    Planned { target: name.clone(), goal: StepKind::Witness { task } }
+}
+
+/// The steps that undo the seals of these attempts.
+pub(super) fn unseals<'a>(
+    cluster: &ClusterState,
+    attempts: impl Iterator<Item = &'a Attempt>,
+) -> Vec<Planned> {
+    let seals = attempts.flat_map(|it| &it.steps).filter(|it| it.may_have_acted());
+    let copies: BTreeMap<&ServerName, &String> = seals
+        .filter_map(|step| match &step.goal {
+            StepKind::Witness { task: WitnessTask::Seal { copy } } => Some((&step.target, copy)),
+            _ => None,
+        })
+        .collect();
+    copies.into_iter().map(|(name, copy)| admission(cluster, name, copy)).collect()
+}

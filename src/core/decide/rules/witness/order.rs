@@ -1,0 +1,132 @@
+//! The orders that steps give to witnesses.
+
+use super::super::{ackers, member, order::failures, readiness};
+use crate::{
+    decide::{ClusterView, case::Case},
+    model::{
+        GtidSet, Holding, PromotionRule, Receiver, ServerDefinition, ServerFacts, ServerName,
+        StepKind, StepRecord, WitnessCommand, WitnessFaultKind, WitnessSource, WitnessTask,
+    },
+    state::ClusterState,
+};
+
+/// The terms on which a witness is to follow the primary in force.
+pub(super) fn source(cluster: &ClusterState, name: &ServerName) -> Option<WitnessSource> {
+    let (regime, policy) = (cluster.regime()?, &cluster.definition.policy);
+    let primary = cluster.definition.server(&regime.primary)?;
+    let peers = cluster.witnesses.values().map(|it| &it.definition).filter(|it| it.name != *name);
+    Some(WitnessSource {
+        witness: name.clone(),
+        primary: primary.name.clone(),
+        host: primary.host.clone(),
+        port: primary.port,
+        identity: member::known_uuid(cluster, &primary.name)?.to_owned(),
+        epoch: regime.epoch,
+        account: cluster.account_of(name)?.clone(),
+        heartbeat_ms: policy.heartbeat_ms,
+        limit_bytes: policy.witness_limit_mb << 20,
+        peers: peers.map(|it| (it.host.clone(), it.port)).collect(),
+    })
+}
+
+/// `None`: the step is not on a witness, or cannot be run now.
+pub(in crate::decide::rules) fn command(
+    case: Case<'_>,
+    step: &StepRecord,
+) -> Option<WitnessCommand> {
+    let StepKind::Witness { task } = &step.goal else { return None };
+    let source = || source(case.cluster, &step.target);
+    Some(match task {
+        WitnessTask::Copy { directory } => WitnessCommand::Copy {
+            directory: directory.clone(),
+            from: start(case, step)?,
+            saves_beyond: superseded(case, &step.target),
+            source: source()?,
+        },
+        WitnessTask::Acknowledge { copy, .. } => {
+            let base = case.cluster.regime()?.base.clone();
+            WitnessCommand::Acknowledge { copy: copy.clone(), source: source()?, base }
+        }
+        WitnessTask::Seal { .. } => WitnessCommand::Seal,
+        WitnessTask::Forget => WitnessCommand::Forget,
+    })
+}
+
+/// The primary's transactions, if the witness's old copy may have others. It may be their only copy.
+fn superseded(case: Case<'_>, name: &ServerName) -> Option<GtidSet> {
+    let (regime, copy) = (case.cluster.regime()?, super::copy(case, name)?);
+    let is_followed = member::known_uuid(case.cluster, &regime.primary)
+        == Some(&copy.source.identity)
+        && !copy.has_fault(WitnessFaultKind::Refused);
+    let executed = case.facts(&regime.primary).map(|it| &it.executed).filter(|it| it.is_exact());
+    (!is_followed).then(|| executed.unwrap_or(&regime.base).clone())
+}
+
+/// The transactions that a new copy leaves out. They must be committed, because the witness's acknowledgements will cover
+/// them. The copy includes the backlog of the running candidates, unless commits are waiting for it.
+fn start(case: Case<'_>, step: &StepRecord) -> Option<GtidSet> {
+    let regime = case.cluster.regime()?;
+    let primary = case.facts(&regime.primary)?;
+    let is_running =
+        |it: &&ServerFacts| it.replica.as_ref().is_some_and(|link| link.receiver == Receiver::On);
+    let replicas: Vec<&ServerFacts> = promotable(case.cluster, case.seen)
+        .filter_map(|it| case.facts(&it.name))
+        .filter(is_running)
+        .collect();
+    // MariaDB shows a transaction as executed while its commit still waits.
+    let may_wait = !primary.executed.is_exact()
+        && primary.semi_sync.as_ref().is_some_and(|it| it.source_enabled);
+    let committed = match (may_wait, GtidSet::union_of(replicas.iter().map(|it| it.received()))) {
+        (false, _) => primary.executed.clone(),
+        (true, received) => primary.executed.common(&GtidSet::union_of([
+            &received,
+            &regime.base,
+            &acknowledged(case),
+        ])),
+    };
+    let is_hurried = failures(step) > 0
+        || match regime.acks {
+            0 => super::upkeep::waited_for(case, primary) > 0,
+            1.. => ackers::are_too_few(case),
+        };
+    let backlogs = replicas.iter().filter(|_| !is_hurried);
+    Some(backlogs.fold(committed, |from, it| from.common(&it.executed)).union(&primary.purged))
+}
+
+/// On MariaDB: the transactions that this manager has seen on an acker, or on the primary while no commit waited.
+fn acknowledged(case: Case<'_>) -> GtidSet {
+    let primary = case.cluster.primary().and_then(|it| case.facts(it));
+    let idle = primary.filter(|it| {
+        it.semi_sync.as_ref().is_some_and(|it| it.waiting == 0) && case.seen.stuck.is_none()
+    });
+    GtidSet::union_of(idle.map(|it| &it.executed).into_iter().chain([&case.seen.committed]))
+}
+
+/// The replicas that a failover may promote.
+pub(super) fn promotable<'a>(
+    cluster: &'a ClusterState,
+    seen: &'a ClusterView,
+) -> impl Iterator<Item = &'a ServerDefinition> {
+    let link = move |name| seen.last_answer(name).and_then(|it| it.replica.as_ref());
+    cluster.definition.servers.iter().filter(move |it| {
+        !cluster.is_primary(&it.name)
+            && it.promotion != PromotionRule::Never
+            && link(&it.name).is_none_or(|link| link.delay_seconds == 0)
+    })
+}
+
+/// The witness from which this run of a recovery fetches. After a failed run it is another one that holds the same.
+pub(in crate::decide::rules) fn holder(case: Case<'_>, step: &StepRecord) -> Option<ServerName> {
+    let StepKind::Rescue { rescue } = &step.goal else { return None };
+    let sealed = case.cluster.attempt.as_ref()?.sealed();
+    sealed.get(&rescue.from)?;
+    let holds = |it: &Holding| {
+        rescue.gtids.is_subset(&it.received) && rescue.gtids.common(&it.purged).is_empty()
+    };
+    let holders = sealed.iter().filter(|(name, it)| **name == rescue.from || holds(it));
+    let mut holders: Vec<&ServerName> = holders.map(|(name, _)| name).collect();
+    holders.sort_by_key(|name| {
+        (readiness::lacks_route(case.seen, &step.target, name), **name != rescue.from)
+    });
+    Some(holders[failures(step) % holders.len()].clone())
+}

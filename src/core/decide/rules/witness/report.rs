@@ -1,0 +1,142 @@
+//! The state of each witness, for status, and the transactions that witnesses may delete.
+
+use super::{super::ackers, admitted, copy, order, upkeep};
+use crate::{
+    decide::{ClusterView, View, case::Case},
+    model::{
+        ClusterName, GtidSet, Problem, ServerName, WitnessDefinition, WitnessDuty, WitnessFacts,
+        WitnessFaultKind,
+    },
+    state::{ClusterState, Standing},
+};
+
+/// A witness's part in its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Acknowledging,
+    /// It is being admitted.
+    Copying,
+    /// A failover or a switchover has sealed it.
+    Sealed,
+    /// It answers, and does not count.
+    Stopped,
+    Unreachable,
+    /// The configuration no longer has it.
+    Leaving,
+}
+
+/// One witness, as this manager sees it.
+#[derive(Clone, Debug)]
+pub struct Report<'a> {
+    pub definition: &'a WitnessDefinition,
+    pub role: Role,
+    pub facts: Option<&'a WitnessFacts>,
+    /// The primary's transactions that it lacks.
+    pub lag: Option<u64>,
+}
+
+/// Every witness on record.
+pub fn list<'a>(view: &'a View, name: &ClusterName) -> Vec<Report<'a>> {
+    let Some(case) = Case::of(view, name) else { return Vec::new() };
+    let primary = case.cluster.primary().and_then(|it| case.seen.observations.get(it));
+    let report = |(name, record): (&ServerName, &'a crate::state::Witness)| {
+        // Only a probe of the primary that is older than the witness's shows transactions that the witness lacks.
+        let is_newer = |at| case.seen.witnesses.get(name).is_some_and(|it| it.at >= at);
+        let is_late = |it: &&crate::model::WitnessCopy| {
+            !it.is_connected || primary.is_some_and(|it| is_newer(it.at))
+        };
+        let lag = primary.and_then(|it| it.seen.as_ref().ok()).zip(copy(case, name)).map(
+            |(primary, copy)| {
+                Some(copy)
+                    .filter(is_late)
+                    .map_or(0, |it| primary.executed.beyond(&it.holding.received).about())
+            },
+        );
+        Report {
+            definition: &record.definition,
+            role: role(case, name),
+            facts: case.seen.witness(name, view.now),
+            lag,
+        }
+    };
+    case.cluster.witnesses.iter().map(report).collect()
+}
+
+fn role(case: Case<'_>, name: &ServerName) -> Role {
+    match (copy(case, name).map(|it| (it.duty, it.fault.is_some())), admitted(case, name)) {
+        _ if case.cluster.definition.witness(name).is_none() => Role::Leaving,
+        _ if case.seen.witness(name, case.view.now).is_none() => Role::Unreachable,
+        (_, Some(_)) if ackers::acknowledges(case, name) => Role::Acknowledging,
+        (Some((WitnessDuty::Copy, false)), _) => Role::Copying,
+        (Some((WitnessDuty::Sealed, _)), _) if case.cluster.attempt.is_some() => Role::Sealed,
+        (_, _) => Role::Stopped,
+    }
+}
+
+/// The witnesses that do not count. An attempt changes them all, so none is reported during one.
+pub(in crate::decide::rules) fn problems(case: Case<'_>) -> Vec<Problem> {
+    let Case { cluster, seen, .. } = case;
+    let has_primary = cluster.primary().and_then(|it| case.facts(it)).is_some();
+    let problem = |witness: &WitnessDefinition| {
+        let (name, account) = (&witness.name, &witness.replication_account);
+        let probe = seen.witnesses.get(name).filter(|it| it.at >= seen.progress_at)?;
+        let found = copy(case, name);
+        let (why, fault) = match (role(case, name), found.and_then(|it| it.fault.as_ref())) {
+            (Role::Unreachable, _) => {
+                (probe.seen.clone().err().unwrap_or_else(|| "it does not answer".into()), None)
+            }
+            (_, _) if upkeep::twin(case, name).is_some() => (
+                format!("it is the same process as {}", upkeep::twin(case, name)?),
+                Some(WitnessFaultKind::Source),
+            ),
+            (Role::Acknowledging | Role::Sealed | Role::Leaving, _) => return None,
+            (_, Some(fault)) if has_primary || fault.kind == WitnessFaultKind::Disk => {
+                (fault.why.clone(), Some(fault.kind))
+            }
+            (_, _) if !has_primary => return None,
+            (_, _) if upkeep::lacks_account(case, name) => {
+                (format!("its account {account} does not exist"), Some(WitnessFaultKind::Login))
+            }
+            (_, _)
+                if found.is_some_and(|it| {
+                    it.is_connected && it.is_paired && it.duty == WitnessDuty::Acknowledge
+                }) && admitted(case, name).is_some() =>
+            {
+                ("it reaches no other witness".into(), Some(WitnessFaultKind::Network))
+            }
+            (_, _) => {
+                let failed = cluster.chores.get(name).and_then(|it| it.outcome()?.why());
+                let why = failed.unwrap_or(if cluster.pause.is_some() {
+                    "the cluster is paused, so it is not admitted"
+                } else {
+                    "it is not admitted yet"
+                });
+                (why.into(), Some(WitnessFaultKind::Source))
+            }
+        };
+        Some(Problem::WitnessDown { witness: name.clone(), why, fault })
+    };
+    cluster
+        .definition
+        .policy
+        .witnesses
+        .iter()
+        .filter(|_| cluster.attempt.is_none())
+        .filter_map(problem)
+        .collect()
+}
+
+/// The transactions that every replica has executed, by its last answer. `None`: a replica's are not known, or no replica
+/// is left, so the witnesses keep everything.
+pub fn executed_by_all(cluster: &ClusterState, seen: &ClusterView) -> Option<GtidSet> {
+    let is_member = |name: &&ServerName| {
+        cluster.members.get(*name).is_some_and(|it| it.standing == Standing::Member)
+    };
+    let replicas = order::promotable(cluster, seen).map(|it| &it.name).filter(is_member);
+    let sets: Option<Vec<&GtidSet>> =
+        replicas.map(|name| seen.last_answer(name).map(|it| &it.executed)).collect();
+    sets.filter(|_| cluster.attempt.is_none())?
+        .into_iter()
+        .cloned()
+        .reduce(|all, it| all.common(&it))
+}

@@ -1,0 +1,341 @@
+//! Binlog witnesses: the commands that a witness accepts, their record, and their part in a failover.
+
+use std::collections::BTreeSet;
+
+use super::{bereft_view, seen};
+use crate::{
+    decide::{View, gate, view::WitnessProbe},
+    fixture::*,
+    model::*,
+    state::{Command, Planned, Reply},
+};
+
+fn w(number: u64) -> ServerName {
+    witness(number).name
+}
+
+fn set(names: &[&str]) -> BTreeSet<ServerName> {
+    names.iter().map(|name| ServerName::from(*name)).collect()
+}
+
+fn token(epoch: u64, seq: u64) -> Token {
+    Token { epoch: Epoch(epoch), term: Term(TERM), seq }
+}
+
+fn source(epoch: u64) -> WitnessSource {
+    WitnessSource {
+        witness: w(1),
+        primary: name(1),
+        host: "10.0.0.1".into(),
+        port: 3306,
+        identity: uuid(1),
+        epoch: Epoch(epoch),
+        account: "repl_w1".into(),
+        heartbeat_ms: Millis(500),
+        limit_bytes: 1 << 30,
+        peers: Vec::new(),
+    }
+}
+
+/// The transactions of db1 after `purged`, up to `received`.
+fn holding(purged: u64, received: u64) -> Holding {
+    Holding { received: run(1, received), purged: run(1, purged) }
+}
+
+/// A witness in the directory `a` that has stored the token of step 4 in epoch 1.
+fn facts(id: &str, duty: WitnessDuty, holding: Holding) -> WitnessFacts {
+    let copy = WitnessCopy {
+        id: id.into(),
+        source: source(0),
+        duty,
+        is_complete: true,
+        is_connected: false,
+        is_paired: false,
+        has_peer: false,
+        fault: None,
+        holding,
+        position: LogPoint::default(),
+        bytes: 0,
+        moved_bytes: 0,
+        has_other_password: false,
+    };
+    let (directory, token) = ("a".into(), Some(token(1, 4)));
+    WitnessFacts { directory, token, copy: Some(copy), ..WitnessFacts::default() }
+}
+
+fn copy_into(directory: &str) -> WitnessCommand {
+    WitnessCommand::Copy {
+        directory: directory.into(),
+        from: run(1, 2),
+        saves_beyond: None,
+        source: source(0),
+    }
+}
+
+fn acknowledge(copy: &str, epoch: u64, base: u64) -> WitnessCommand {
+    WitnessCommand::Acknowledge { copy: copy.into(), source: source(epoch), base: run(1, base) }
+}
+
+#[test]
+fn witness_refuses_every_command_with_an_older_fencing_token() {
+    let facts = facts("a-1", WitnessDuty::Acknowledge, holding(2, 9));
+    let all =
+        [copy_into("a"), acknowledge("a-1", 0, 5), WitnessCommand::Seal, WitnessCommand::Forget];
+    for command in all {
+        let refused = Err(WitnessRefusal::Superseded(token(1, 4)));
+        assert_eq!(facts.judge(token(0, 7), &command), refused, "{command:?}");
+        assert!(facts.judge(token(1, 4), &command).is_ok(), "{command:?}");
+    }
+}
+
+#[test]
+fn only_a_newer_fencing_token_undoes_a_seal() {
+    let facts = facts("a-1", WitnessDuty::Sealed, holding(2, 9));
+    let unseal = acknowledge("a-1", 0, 5);
+    assert_eq!(facts.judge(token(1, 4), &WitnessCommand::Seal), Ok(WitnessChange::Seal));
+    assert_eq!(facts.judge(token(1, 4), &unseal), Err(WitnessRefusal::Superseded(token(1, 4))));
+    assert_eq!(facts.judge(token(1, 5), &unseal), Ok(WitnessChange::Acknowledge));
+}
+
+#[test]
+fn wiped_witness_refuses_the_commands_for_its_former_directory() {
+    let wiped = WitnessFacts { directory: "b".into(), ..WitnessFacts::default() };
+    assert_eq!(wiped.judge(token(0, 1), &copy_into("a")), Err(WitnessRefusal::OtherDirectory));
+    assert_eq!(wiped.judge(token(0, 2), &acknowledge("a-1", 0, 5)), Err(WitnessRefusal::OtherCopy));
+    assert_eq!(wiped.judge(token(0, 3), &copy_into("b")), Ok(WitnessChange::Begin));
+}
+
+#[test]
+fn incomplete_copy_does_not_acknowledge_and_begins_again_only_after_a_fault() {
+    let mut facts = facts("a-4", WitnessDuty::Copy, holding(2, 9));
+    facts.copy.as_mut().unwrap().is_complete = false;
+    assert_eq!(facts.judge(token(1, 5), &acknowledge("a-4", 0, 5)), Err(WitnessRefusal::OtherCopy));
+    assert_eq!(facts.judge(token(1, 4), &copy_into("a")), Ok(WitnessChange::None));
+    assert_eq!(facts.judge(token(1, 5), &copy_into("a")), Ok(WitnessChange::Begin));
+    let fault = WitnessFault { kind: WitnessFaultKind::Refused, why: "purged".into() };
+    facts.copy.as_mut().unwrap().fault = Some(fault);
+    assert_eq!(facts.judge(token(1, 4), &copy_into("a")), Ok(WitnessChange::Begin));
+}
+
+#[test]
+fn copy_does_not_go_on_under_a_new_primary_that_lacks_one_of_its_transactions() {
+    let facts = facts("a-1", WitnessDuty::Sealed, holding(2, 9));
+    let ahead = WitnessRefusal::Ahead(GtidSet::run(&uuid(1), 9, 9));
+    assert_eq!(facts.judge(token(1, 5), &acknowledge("a-1", 1, 8)), Err(ahead));
+    assert_eq!(facts.judge(token(1, 5), &acknowledge("a-1", 1, 9)), Ok(WitnessChange::Acknowledge));
+}
+
+#[test]
+fn identity_of_a_witness_stays_the_same_in_every_release() {
+    let identity = (WitnessDefinition::server_id(&w(1)), WitnessDefinition::uuid(&w(1)));
+    assert_eq!(identity, (3_293_693_469, "c0c1a7e0-0000-4000-8000-88a38c3b4757".into()));
+}
+
+#[test]
+fn each_mistake_in_the_witnesses_of_a_cluster_file_is_named() {
+    assert_eq!(witnessed().mistakes(), [""; 0]);
+    type Change = fn(&mut ClusterDefinition);
+    let cases: [(Change, &str); 8] = [
+        (|it| it.mode = Mode::Fenced, "witness w1: witnesses need mode = \"quorum\""),
+        (|it| it.acks = 3, "mode quorum with witnesses needs acks = 2 on MySQL"),
+        (|it| it.policy.witnesses.truncate(2), "witness w1: a cluster has three witnesses or none"),
+        (|it| it.policy.witnesses[1].name = name(2), "witness db2: needs a unique name"),
+        (|it| it.policy.witnesses[1].name = w(1), "witness w1: needs a unique name"),
+        (|it| it.policy.witnesses[1].port = u16::MAX, "witness w2: needs a host, and a port"),
+        (|it| it.policy.witnesses[1].host = "10.0.0.1".into(), "witness w2: 10.0.0.1:7310 is the"),
+        (
+            |it| it.policy.witnesses[1].replication_account = "repl1".into(),
+            "witness w2: needs a repl",
+        ),
+    ];
+    for (change, start) in cases {
+        let mut definition = witnessed();
+        change(&mut definition);
+        let found = definition.mistakes();
+        assert!(matches!(&found[..], [only] if only.starts_with(start)), "{start}: {found:?}");
+    }
+}
+
+fn begin_chore(group: &mut Group, target: ServerName, goal: StepKind) -> StepId {
+    let planned = Planned { target: target.clone(), goal };
+    let plan = Command::PlanChore { cluster: "app1".into(), epoch: Epoch(0), planned };
+    assert_eq!(group.apply(plan), Reply::Ok);
+    let step = group.cluster().chores[&target].id;
+    assert_eq!(group.begin(step), Reply::Ok);
+    step
+}
+
+fn finish_task(group: &mut Group, number: u64, task: WitnessTask, evidence: StepEvidence) {
+    let step = begin_chore(group, w(number), StepKind::Witness { task });
+    assert_eq!(group.end(step, StepOutcome::Done { evidence }), Reply::Ok);
+}
+
+fn stored() -> StepEvidence {
+    StepEvidence::Host { text: "stored".into() }
+}
+
+fn copy_of(group: &Group, number: u64) -> String {
+    group.cluster().witnesses[&w(number)].copy.clone().expect("a copy is on record")
+}
+
+/// Three witnesses are admitted, and commits wait for two acknowledgements.
+fn admitted() -> Group {
+    let mut group = Group::with(witnessed());
+    for number in 1..=3 {
+        finish_task(&mut group, number, WitnessTask::Copy { directory: "a".into() }, stored());
+        let task = WitnessTask::Acknowledge { copy: copy_of(&group, number), is_paired: false };
+        finish_task(&mut group, number, task, stored());
+    }
+    let ackers = group.cluster().regimes[0].ackers.clone();
+    let arm = begin_chore(&mut group, name(1), StepKind::Arm { acks: 2, ackers, by: Actor::Group });
+    assert_eq!(group.end(arm, met(&run(1, 5))), Reply::Ok);
+    group
+}
+
+fn redefine(group: &mut Group, change: impl FnOnce(&mut ClusterDefinition)) -> Reply {
+    let mut definition = Box::new(group.cluster().definition.clone());
+    change(&mut definition);
+    group.apply(Command::ApplyDefinition { definition, replaces: None, actor: ann() })
+}
+
+#[test]
+fn adopted_cluster_counts_its_witnesses_as_ackers_and_promises_no_acknowledgement_yet() {
+    let regime = Group::with(witnessed()).cluster().regimes[0].clone();
+    assert_eq!((regime.ackers, regime.acks), (set(&["db2", "w1", "w2", "w3"]), 0));
+    assert_eq!(admitted().cluster().regimes[0].acks, 2);
+}
+
+#[test]
+fn witness_stops_counting_when_its_new_copy_begins_and_stays_an_acker() {
+    let mut group = admitted();
+    let task = WitnessTask::Copy { directory: "b".into() };
+    let step = begin_chore(&mut group, w(2), StepKind::Witness { task });
+    assert_eq!(copy_of(&group, 2), format!("b-{}", step.seq));
+    assert_eq!(group.cluster().witnesses[&w(2)].admitted(), None);
+    assert!(group.cluster().regimes[0].ackers.contains(&w(2)));
+}
+
+#[test]
+fn acknowledging_witness_keeps_its_address_and_its_account_until_it_is_removed() {
+    let mut group = admitted();
+    let is_refused = |reply: Reply, words: &str| match reply {
+        Reply::Rejected { rejection: Rejection::NotNow { why } } => why.starts_with(words),
+        _ => false,
+    };
+    let moved = redefine(&mut group, |it| it.policy.witnesses[2].host = "10.0.0.9".into());
+    assert!(is_refused(moved, "witness w3 acknowledges commits"));
+    let heir = WitnessDefinition { replication_account: "repl_w3".into(), ..witness(4) };
+    let reused = redefine(&mut group, |it| it.policy.witnesses[2] = heir);
+    assert!(is_refused(reused, "witness w3 is not removed yet"));
+    let replaced = redefine(&mut group, |it| it.policy.witnesses[2] = witness(4));
+    assert_eq!(replaced, Reply::Version { version: 2 });
+    assert_eq!(group.cluster().regimes[0].ackers, set(&["db2", "w1", "w2", "w3"]));
+}
+
+#[test]
+fn removed_witness_leaves_its_transactions_as_a_debt_of_the_other_ackers() {
+    let mut group = admitted();
+    redefine(&mut group, |it| it.policy.witnesses[2] = witness(4));
+    let seal = WitnessTask::Seal { copy: copy_of(&group, 3) };
+    finish_task(&mut group, 3, seal, StepEvidence::Sealed { holding: holding(2, 12) });
+    let regime = group.cluster().regimes[0].clone();
+    assert_eq!((regime.ackers, regime.base), (set(&["db2", "w1", "w2"]), run(1, 12)));
+    finish_task(&mut group, 3, WitnessTask::Forget, stored());
+    assert!(group.cluster().witnesses.keys().eq(&set(&["w1", "w2", "w4"])));
+}
+
+/// The receiver of db2 is stopped, and the first witnesses are sealed.
+fn sealed(count: usize) -> Group {
+    let mut group = admitted();
+    group.open();
+    group.meet("stop_receiver", &run(1, 9));
+    for step in group.steps("seal").into_iter().take(count) {
+        let evidence = StepEvidence::Sealed { holding: holding(2, 9) };
+        assert_eq!(
+            (group.begin(step), group.end(step, StepOutcome::Done { evidence })),
+            (Reply::Ok, Reply::Ok)
+        );
+    }
+    group
+}
+
+fn elect(group: &mut Group, sealed: &[&str], ackers: &[&str]) -> Reply {
+    let (recruits, sealed, ackers) = (names(&[2]), set(sealed), set(ackers));
+    let election = Box::new(Election { recruits, sealed, ackers, ..election() });
+    let (cluster, epoch) = ("app1".into(), Epoch(1));
+    group.apply(Command::Elect { cluster, epoch, election, steps: Vec::new(), at_us: None })
+}
+
+#[test]
+fn election_may_count_only_witnesses_that_were_read_back_as_sealed() {
+    let why = "witness w3 was not confirmed as sealed".into();
+    let reply = elect(&mut sealed(2), &["w1", "w2", "w3"], &["w1", "w2"]);
+    assert_eq!(reply, Reply::Rejected { rejection: Rejection::WrongStage { why } });
+}
+
+#[test]
+fn point_of_no_return_keeps_only_the_copies_of_the_elections_ackers() {
+    let mut group = sealed(2);
+    group.meet("fence", &GtidSet::empty());
+    assert!(matches!(elect(&mut group, &["w1", "w2"], &["w1"]), Reply::Opened { .. }));
+    let (cluster, epoch, executed) = ("app1".into(), Epoch(1), run(1, 9));
+    let pass =
+        Command::PassPointOfNoReturn { cluster, epoch, executed, steps: Vec::new(), at_us: None };
+    assert!(matches!(group.apply(pass), Reply::Opened { .. }));
+    let cluster = group.cluster();
+    let records = cluster.witnesses.values().map(|it| (it.is_admitted, it.may_acknowledge));
+    assert_eq!(records.collect::<Vec<_>>(), [(true, true), (false, false), (false, true)]);
+    assert_eq!(cluster.regimes[0].recruited, set(&["db2", "w1", "w2"]));
+    assert_eq!(cluster.regimes[1].ackers, set(&["w1", "w3"]), "w3 was not sealed");
+}
+
+/// The primary is dead, db2 has its transactions up to 9, and these witnesses answer.
+fn with_witnesses(group: &Group, answers: &[(u64, Holding)]) -> View {
+    let mut view = bereft_view(group);
+    let seen = seen(&mut view);
+    seen.observations.remove(&name(3));
+    seen.vouched = names(&[2]);
+    seen.logins.insert(name(1), Err("no answer over SSH".into()));
+    for (number, holding) in answers {
+        let found = facts(&copy_of(group, *number), WitnessDuty::Acknowledge, holding.clone());
+        seen.witnesses.insert(w(*number), WitnessProbe { at: NOW, seen: Ok(found) });
+    }
+    view
+}
+
+fn refusals(view: &View) -> Vec<&'static str> {
+    gate::refusals(view, &"app1".into(), None).iter().map(Refusal::code).collect()
+}
+
+#[test]
+fn failover_of_two_servers_needs_two_witnesses_with_the_copies_on_record() {
+    let (group, both) = (admitted(), [(2, holding(2, 12)), (3, holding(2, 11))]);
+    let mut view = with_witnesses(&group, &both);
+    assert_eq!(refusals(&view), [""; 0]);
+    let alone = refusals(&with_witnesses(&group, &both[..1]));
+    assert_eq!(alone.first(), Some(&"gate.no_coverage"));
+    let probe = seen(&mut view).witnesses.get_mut(&w(3)).unwrap();
+    probe.seen = Ok(facts("b-9", WitnessDuty::Acknowledge, holding(2, 11)));
+    assert_eq!(refusals(&view), alone);
+}
+
+#[test]
+fn witness_with_a_full_disk_covers_the_old_primary_and_is_no_acker_of_the_new_one() {
+    let mut view = with_witnesses(&admitted(), &[(2, holding(2, 12)), (3, holding(2, 11))]);
+    let probe = seen(&mut view).witnesses.get_mut(&w(3)).unwrap();
+    let copy = probe.seen.as_mut().unwrap().copy.as_mut().unwrap();
+    copy.fault = Some(WitnessFault { kind: WitnessFaultKind::Disk, why: "full".into() });
+    let too_few = Refusal::TooFewAckers { candidate: name(2), left: 1, acks: 2 };
+    assert_eq!(gate::refusals(&view, &"app1".into(), None), [too_few]);
+}
+
+#[test]
+fn copy_that_begins_after_the_replicas_transactions_counts_only_if_another_copy_fills_the_gap() {
+    let found = |other| {
+        let view = with_witnesses(&admitted(), &[(2, holding(11, 14)), (3, other)]);
+        gate::refusals(&view, &"app1".into(), None)
+    };
+    assert_eq!(found(holding(9, 11)), []);
+    let gtids = GtidSet::run(&uuid(1), 11, 11).to_string();
+    assert_eq!(found(holding(9, 10)), [Refusal::WitnessGap { witness: w(2), gtids }]);
+}

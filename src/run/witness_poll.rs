@@ -1,0 +1,42 @@
+//! Polls one witness of one cluster.
+
+use conclave_core::{
+    decide::{
+        view::{WitnessProbe, place},
+        witness::executed_by_all,
+    },
+    model::{ClusterName, ServerName},
+    ports::Clock,
+};
+
+use super::{
+    live::Bell,
+    probe::{State, Supervisor},
+};
+use crate::adapters::clock::SystemClock;
+
+impl Supervisor {
+    pub(super) async fn witness_polls(
+        &self,
+        state: &State,
+        cluster: &ClusterName,
+        name: &ServerName,
+    ) {
+        let mut bell = self.live.bell(cluster, Bell::Poll, SystemClock.now());
+        loop {
+            let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
+            let Some(place) = place(&agreed, name) else { return };
+            let executed = self
+                .is_leader()
+                .then(|| self.live.with_probes(cluster, |seen| executed_by_all(&agreed, seen)));
+            let at = SystemClock.now();
+            let deadline = at.plus(agreed.definition.policy.connect_deadline_ms);
+            let seen = Box::pin(self.witnesses.poll(&place, executed.flatten(), deadline)).await;
+            let probe = WitnessProbe { at, seen: seen.map_err(|error| error.to_string()) };
+            let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
+            let pause = self.live.probed_witness(&agreed, name, probe, SystemClock.now());
+            drop(agreed);
+            self.pace.rest_unless(&mut bell, pause).await;
+        }
+    }
+}

@@ -1,0 +1,515 @@
+//! The files of one cluster's copy.
+//!
+//! ```text
+//!   copy.json        the directory's identity, the last order, the login, and the list of binlog files
+//!   seal             the token of the last seal; it is overwritten in place, so a full disk can still store it
+//!   synced           a recent durable length of the newest file; damage before it is not a torn end
+//!   binlog.NNNNNN    a format description, and complete transactions
+//! ```
+
+use std::{
+    fs::{self, File},
+    io::{self, BufRead, BufReader, Seek, SeekFrom, Write},
+    ops::Range,
+    os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use conclave_binlog::{Format, Gtid};
+use conclave_core::model::{Epoch, GtidSet, Holding, Term, Token, WitnessDuty, WitnessSource};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Login,
+    events::{self, Events, Role},
+    stream::Sink,
+};
+
+const RECORD: &str = "copy.json";
+const SEAL: &str = "seal";
+const SYNCED: &str = "synced";
+const SEAL_BYTES: usize = 28;
+const MAGIC: u64 = 4;
+const LARGEST_FILE: u64 = 64 << 20;
+/// The most bytes that wait in memory for their write.
+const BUFFER: usize = 256 << 10;
+/// The distance between two [`Segment::marks`].
+const MARK: u64 = 1 << 20;
+/// A replica may lose its last commits in a power cut, so a file stays for this long after every replica has executed it.
+const GRACE: Duration = Duration::from_secs(60);
+
+/// The contents of `copy.json`.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(crate) directory: String,
+    pub(crate) id: String,
+    /// The token of the last order other than a seal.
+    pub(crate) token: Token,
+    pub(crate) acknowledges: bool,
+    pub(crate) source: WitnessSource,
+    /// The newest login, and the one before it.
+    pub(crate) logins: Vec<Login>,
+    pub(crate) is_complete: bool,
+    pub(crate) is_mariadb: bool,
+    pub(crate) has_tls: bool,
+    /// The transactions that the copy leaves out.
+    pub(crate) from: GtidSet,
+    pub(crate) segments: Vec<Segment>,
+}
+
+/// One binlog file.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Segment {
+    number: u64,
+    /// The transactions before it.
+    pub(crate) previous: GtidSet,
+    /// Its durable length.
+    #[serde(skip)]
+    pub(crate) bytes: u64,
+    /// Offsets between transactions, each with the transactions before it.
+    #[serde(skip)]
+    pub(crate) marks: Vec<(u64, GtidSet)>,
+    #[serde(skip)]
+    spare_since: Option<Instant>,
+}
+
+impl Segment {
+    pub(crate) fn path(&self, dir: &Path) -> PathBuf {
+        dir.join(format!("binlog.{:06}", self.number))
+    }
+}
+
+/// The newest file.
+struct Tail {
+    file: File,
+    format: Format,
+    written: u64,
+    buffer: Vec<u8>,
+    /// The end of the last complete transaction.
+    committed: u64,
+    /// The complete transactions that are not synced yet.
+    unsynced: Vec<Gtid>,
+}
+
+pub(crate) struct Store {
+    pub(crate) dir: PathBuf,
+    pub(crate) record: Record,
+    seal: Option<Token>,
+    /// The durable transactions.
+    pub(crate) received: GtidSet,
+    tail: Option<Tail>,
+    /// The bytes that were appended since the free space was last checked.
+    unchecked: u64,
+    /// The contents of the file `synced`.
+    noted: [u64; 2],
+}
+
+pub(crate) fn exists(dir: &Path) -> bool {
+    dir.join(RECORD).exists()
+}
+
+fn damaged(why: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why.into())
+}
+
+pub(crate) fn create(path: &Path) -> io::Result<File> {
+    File::options().read(true).write(true).create(true).truncate(true).mode(0o600).open(path)
+}
+
+/// The free bytes of a disk, and the part of them that a witness leaves to other programs.
+pub(crate) fn space(dir: &Path) -> io::Result<(u64, u64)> {
+    let found = rustix::fs::statvfs(dir)?;
+    Ok((found.f_bavail * found.f_frsize, (found.f_blocks * found.f_frsize / 20).min(512 << 20)))
+}
+
+/// Deletes a copy. The binlog files go first, so that an interruption leaves a copy that does not open.
+pub(crate) fn discard(dir: &Path) -> io::Result<()> {
+    let entries = match fs::read_dir(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries?.collect::<io::Result<Vec<_>>>()?,
+    };
+    for entry in entries.iter().filter(|it| it.file_name().to_string_lossy().starts_with("binlog."))
+    {
+        fs::remove_file(entry.path())?;
+    }
+    File::open(dir)?.sync_all()?;
+    fs::remove_dir_all(dir)
+}
+
+/// Reads the transactions of a file from an offset on, and calls `found` with each one's GTID and end. Returns the file's
+/// format. The first incomplete or damaged transaction ends the reading.
+pub(crate) fn scan(
+    path: &Path,
+    from: u64,
+    mut found: impl FnMut(Gtid, u64),
+) -> io::Result<(Format, u64)> {
+    let mut reader = BufReader::with_capacity(BUFFER, File::open(path)?);
+    let (mut events, mut at) = (Events::default(), reader.seek(SeekFrom::Start(MAGIC))?);
+    let mut head = None;
+    while let bytes @ [_, ..] = reader.fill_buf()? {
+        let Ok((taken, seen)) = events.push(bytes) else { break };
+        reader.consume(taken);
+        at += taken as u64;
+        match (seen.map(|it| it.role), events.format()) {
+            (Some(Role::Format), Some(format)) if head.is_none() => {
+                head = Some((format.clone(), at));
+                if from > at {
+                    (events, at) =
+                        (Events::within(format.clone()), reader.seek(SeekFrom::Start(from))?);
+                }
+            }
+            (Some(Role::Commit(gtid)), _) => found(gtid, at),
+            (Some(Role::Inside) | None, _) => {}
+            (Some(_), _) => break,
+        }
+    }
+    head.ok_or_else(|| damaged(format!("{} has no format description", path.display())))
+}
+
+/// The file's format, and the ranges of the transactions that are not in `has`. Their checksums are verified.
+pub(crate) fn missing(
+    path: &Path,
+    part: Range<u64>,
+    has: &GtidSet,
+) -> io::Result<(Format, Vec<Range<u64>>)> {
+    let (mut ranges, mut begin) = (Vec::<Range<u64>>::new(), part.start);
+    let (format, head) = scan(path, part.start, |gtid, end| {
+        match ranges.last_mut() {
+            _ if events::has(has, &gtid) || end > part.end => {}
+            Some(last) if last.end == begin => last.end = end,
+            _ => ranges.push(begin..end),
+        }
+        begin = end;
+    })?;
+    ranges.iter_mut().for_each(|range| range.start = range.start.max(head));
+    match begin.max(head) < part.end {
+        true => {
+            Err(io::Error::other(format!("{} is damaged after offset {begin}", path.display())))
+        }
+        false => Ok((format, ranges)),
+    }
+}
+
+impl Store {
+    /// Replaces any earlier copy by an empty one.
+    pub(crate) fn begin(dir: &Path, record: Record) -> io::Result<Self> {
+        discard(dir)?;
+        fs::DirBuilder::new().mode(0o700).create(dir)?;
+        File::open(dir.parent().unwrap_or(dir))?.sync_all()?;
+        let mut seal = create(&dir.join(SEAL))?;
+        seal.write_all(&[0; SEAL_BYTES])?;
+        seal.sync_all()?;
+        let mut store = Self {
+            dir: dir.to_owned(),
+            received: record.from.clone(),
+            record,
+            seal: None,
+            tail: None,
+            unchecked: 0,
+            noted: [0; 2],
+        };
+        store.change(|_| {})?;
+        Ok(store)
+    }
+
+    /// Opens a copy, and cuts off an incomplete transaction. Everything that it then holds is durable.
+    pub(crate) fn open(dir: &Path) -> io::Result<Self> {
+        // A process that was killed may have left its last changes in the page cache.
+        for path in [dir.join(RECORD), dir.join(SEAL), dir.to_owned()] {
+            File::open(path)?.sync_all()?;
+        }
+        let record = serde_json::from_slice(&fs::read(dir.join(RECORD))?);
+        let mut record: Record = record
+            .map_err(|it| damaged(format!("{RECORD} is damaged in column {}", it.column())))?;
+        let seal = decode(&fs::read(dir.join(SEAL))?)?;
+        for segment in &mut record.segments {
+            segment.bytes = fs::metadata(segment.path(dir)).map_or(0, |it| it.len());
+        }
+        // The copy has no gap, so it begins after the last missing file.
+        if let Some(missing) = record.segments.iter().rposition(|it| it.bytes == 0) {
+            let gone: Vec<Segment> = record.segments.drain(..=missing).collect();
+            if record.segments.is_empty() {
+                return Err(damaged("its newest binlog file is missing"));
+            }
+            gone.iter().for_each(|it| drop(fs::remove_file(it.path(dir))));
+        }
+        let (mut received, mut tail) = (record.from.clone(), None);
+        if let Some(last) = record.segments.last_mut() {
+            received = last.previous.clone();
+            let mut end = 0;
+            let (format, head) = scan(&last.path(dir), 0, |gtid, at| {
+                events::add(&mut received, &gtid);
+                end = at;
+            })?;
+            last.bytes = end.max(head);
+            let noted = fs::read(dir.join(SYNCED)).ok().and_then(|it| unpack(&it));
+            if noted.is_some_and(|[number, bytes]| number == last.number && bytes > last.bytes) {
+                return Err(damaged(format!(
+                    "{} is damaged after offset {}",
+                    last.path(dir).display(),
+                    last.bytes
+                )));
+            }
+            let file = File::options().read(true).write(true).open(last.path(dir))?;
+            file.set_len(last.bytes)?;
+            file.sync_all()?;
+            tail = Some(Tail {
+                file,
+                format,
+                written: last.bytes,
+                buffer: Vec::new(),
+                committed: last.bytes,
+                unsynced: Vec::new(),
+            });
+        }
+        Ok(Self { dir: dir.to_owned(), record, seal, received, tail, unchecked: 0, noted: [0; 2] })
+    }
+
+    /// Changes the record durably. After an error the disk may hold either version.
+    pub(crate) fn change(&mut self, change: impl FnOnce(&mut Record)) -> io::Result<()> {
+        let mut record = self.record.clone();
+        change(&mut record);
+        let part = self.dir.join("copy.part");
+        let mut file = create(&part)?;
+        file.write_all(&serde_json::to_vec(&record)?)?;
+        file.sync_all()?;
+        fs::rename(&part, self.dir.join(RECORD))?;
+        File::open(&self.dir)?.sync_all()?;
+        self.record = record;
+        Ok(())
+    }
+
+    /// The seal holds from now on, even if it cannot be stored.
+    pub(crate) fn seal(&mut self, token: Token) -> io::Result<()> {
+        self.seal = Some(token);
+        let file = File::options().write(true).open(self.dir.join(SEAL))?;
+        file.write_all_at(&pack([token.epoch.0, token.term.0, token.seq]), 0)?;
+        file.sync_data()
+    }
+
+    pub(crate) fn token(&self) -> Token {
+        self.seal.map_or(self.record.token, |seal| seal.max(self.record.token))
+    }
+
+    pub(crate) fn duty(&self) -> WitnessDuty {
+        match (self.seal >= Some(self.record.token), self.record.acknowledges) {
+            (true, _) => WitnessDuty::Sealed,
+            (false, true) => WitnessDuty::Acknowledge,
+            (false, false) => WitnessDuty::Copy,
+        }
+    }
+
+    pub(crate) fn holding(&self) -> Holding {
+        let purged = self.record.segments.first().map_or(&self.record.from, |it| &it.previous);
+        Holding { received: self.received.clone(), purged: purged.clone() }
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.record.segments.iter().map(|it| it.bytes).sum()
+    }
+
+    pub(crate) fn format(&self) -> Option<&Format> {
+        self.tail.as_ref().map(|it| &it.format)
+    }
+
+    /// Makes the complete transactions durable.
+    pub(crate) fn sync(&mut self) -> io::Result<()> {
+        let (Some(tail), Some(segment)) = (&mut self.tail, self.record.segments.last_mut()) else {
+            return Ok(());
+        };
+        if tail.unsynced.is_empty() {
+            return Ok(());
+        }
+        // A second sync after a failed one could succeed without the data.
+        let unsynced = std::mem::take(&mut tail.unsynced);
+        tail.write()?;
+        tail.file.sync_data()?;
+        unsynced.iter().for_each(|gtid| events::add(&mut self.received, gtid));
+        segment.bytes = tail.committed;
+        if segment.bytes >= segment.marks.last().map_or(0, |(at, _)| *at) + MARK {
+            segment.marks.push((segment.bytes, self.received.clone()));
+        }
+        Ok(())
+    }
+
+    /// The note needs no sync: each earlier one is true as well.
+    pub(crate) fn note_synced(&mut self) -> io::Result<()> {
+        let Some(now) = self
+            .record
+            .segments
+            .last()
+            .map(|it| [it.number, it.bytes])
+            .filter(|it| *it != self.noted)
+        else {
+            return Ok(());
+        };
+        let file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o600)
+            .open(self.dir.join(SYNCED))?;
+        file.write_all_at(&pack(now), 0).map(|()| self.noted = now)
+    }
+
+    /// Drops everything that is not durable.
+    pub(crate) fn rewind(&mut self) -> io::Result<()> {
+        let (Some(tail), Some(segment)) = (&mut self.tail, self.record.segments.last()) else {
+            return Ok(());
+        };
+        (tail.buffer, tail.unsynced) = (Vec::new(), Vec::new());
+        (tail.written, tail.committed) = (segment.bytes, segment.bytes);
+        if tail.file.metadata()?.len() != segment.bytes {
+            tail.file.set_len(segment.bytes)?;
+            tail.file.sync_data()?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the witness must leave the rest of the disk to other programs.
+    pub(crate) fn check_space(&self) -> io::Result<()> {
+        match space(&self.dir)? {
+            (free, reserve) if free < reserve => {
+                Err(io::Error::other(format!("only {} MiB are free", free >> 20)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Deletes the files that every replica has executed, and the oldest files beyond the limit.
+    pub(crate) fn trim(&mut self, executed_by_all: Option<&GtidSet>) -> io::Result<()> {
+        let (now, is_full) = (Instant::now(), self.check_space().is_err());
+        let segments = &mut self.record.segments;
+        for at in 1..segments.len() {
+            let is_spare =
+                executed_by_all.is_some_and(|all| segments[at].previous.beyond(all).is_empty());
+            segments[at - 1].spare_since =
+                is_spare.then(|| segments[at - 1].spare_since.unwrap_or(now));
+        }
+        let before = segments.len();
+        while let [oldest, _, rest @ ..] = &self.record.segments[..] {
+            let is_spare = oldest.spare_since.is_some_and(|since| is_full || now - since >= GRACE);
+            // The file before the newest one has the last transactions, however large it is.
+            if !is_spare && (self.bytes() <= self.record.source.limit_bytes || rest.is_empty()) {
+                break;
+            }
+            fs::remove_file(oldest.path(&self.dir)).or_else(|it| {
+                if it.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(it) }
+            })?;
+            self.record.segments.remove(0);
+        }
+        if self.record.segments.len() < before { self.change(|_| {}) } else { Ok(()) }
+    }
+
+    /// Continues in a new file. No transaction is open.
+    fn rotate(&mut self, format: Format) -> io::Result<()> {
+        self.sync()?;
+        self.rewind()?;
+        let (head, number) =
+            (format.file_head(), self.record.segments.last().map_or(1, |it| it.number + 1));
+        let bytes = head.len() as u64;
+        let segment = Segment {
+            number,
+            previous: self.received.clone(),
+            bytes,
+            marks: Vec::new(),
+            spare_since: None,
+        };
+        let mut file = create(&segment.path(&self.dir))?;
+        file.write_all(&head)?;
+        file.sync_all()?;
+        File::open(&self.dir)?.sync_all()?;
+        self.change(|record| record.segments.push(segment))?;
+        self.tail = Some(Tail {
+            file,
+            format,
+            written: bytes,
+            buffer: Vec::new(),
+            committed: bytes,
+            unsynced: Vec::new(),
+        });
+        Ok(())
+    }
+
+    /// Prepares for a new connection. After a failed change the disk may name another newest file than this process does.
+    pub(crate) fn recover(&mut self) -> io::Result<()> {
+        self.rewind()?;
+        self.check_space()?;
+        self.change(|_| {})
+    }
+}
+
+impl Tail {
+    fn write(&mut self) -> io::Result<()> {
+        self.file.write_all_at(&self.buffer, self.written)?;
+        self.written += self.buffer.len() as u64;
+        self.buffer.clear();
+        Ok(())
+    }
+}
+
+impl Sink for Store {
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.unchecked += bytes.len() as u64;
+        if self.unchecked >= MARK {
+            self.unchecked = 0;
+            self.check_space()?;
+        }
+        // The events before the first format description belong to no transaction.
+        let Some(tail) = &mut self.tail else { return Ok(()) };
+        tail.buffer.extend_from_slice(bytes);
+        if tail.buffer.len() >= BUFFER { tail.write() } else { Ok(()) }
+    }
+
+    fn take_back(&mut self, bytes: u64) -> io::Result<()> {
+        let Some(tail) = &mut self.tail else { return Ok(()) };
+        let end = tail.written + tail.buffer.len() as u64 - bytes;
+        tail.buffer.truncate(end.saturating_sub(tail.written) as usize);
+        if end < tail.written {
+            tail.written = end;
+            tail.file.set_len(end)?;
+        }
+        Ok(())
+    }
+
+    fn commit(&mut self, gtid: Gtid) -> io::Result<()> {
+        let tail = self
+            .tail
+            .as_mut()
+            .ok_or_else(|| damaged("a transaction before the format description"))?;
+        tail.committed = tail.written + tail.buffer.len() as u64;
+        tail.unsynced.push(gtid);
+        let is_full = tail.committed >= (self.record.source.limit_bytes / 4).min(LARGEST_FILE);
+        is_full.then(|| tail.format.clone()).map_or(Ok(()), |format| self.rotate(format))
+    }
+
+    fn use_format(&mut self, format: &Format) -> io::Result<()> {
+        if self.format().is_some_and(|it| it.is_like(format)) {
+            Ok(())
+        } else {
+            self.rotate(format.clone())
+        }
+    }
+}
+
+/// Numbers with a checksum.
+fn pack<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
+    let mut bytes = numbers.map(u64::to_le_bytes).concat();
+    bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+    bytes
+}
+
+fn unpack<const N: usize>(bytes: &[u8]) -> Option<[u64; N]> {
+    let numbers = <[[u8; 8]; N]>::try_from(bytes.as_chunks().0).ok()?.map(u64::from_le_bytes);
+    (pack(numbers) == bytes).then_some(numbers)
+}
+
+/// `None`: the copy was never sealed.
+fn decode(bytes: &[u8]) -> io::Result<Option<Token>> {
+    match unpack(bytes) {
+        Some([epoch, term, seq]) => Ok(Some(Token { epoch: Epoch(epoch), term: Term(term), seq })),
+        None if bytes == [0; SEAL_BYTES] => Ok(None),
+        None => Err(damaged("its seal is damaged")),
+    }
+}
