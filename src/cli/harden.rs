@@ -128,7 +128,10 @@ async fn settled(
         let answer = answer?;
         let found: HardenDocument = read(&answer)?;
         // A step is planned again until an audit has seen its result.
-        if matches!(args.output, Output::Table) && !found.planned.is_empty() && found.planned != printed {
+        if matches!(args.output, Output::Table)
+            && !found.planned.is_empty()
+            && found.planned != printed
+        {
             found.planned.iter().for_each(|sentence| println!("planned: {}", safe(sentence)));
             printed.clone_from(&found.planned);
         }

@@ -45,8 +45,11 @@ impl Supervisor {
                 Err(error) => tracing::debug!(%cluster, %server, %error, "no audit"),
             }
             // A witness is admitted only after an audit has found its account.
-            let awaits_accounts = agreed.is_primary(server) && agreed.witnesses.values().any(|it| !it.is_admitted);
-            let is_wanted = std::mem::take(&mut is_new_leader) || self.live.is_asked(cluster) || awaits_accounts;
+            let awaits_accounts =
+                agreed.is_primary(server) && agreed.witnesses.values().any(|it| !it.is_admitted);
+            let is_wanted = std::mem::take(&mut is_new_leader)
+                || self.live.is_asked(cluster)
+                || awaits_accounts;
             if is_wanted || round % SETUP_EVERY == 0 {
                 let accounts = agreed.definition.replication_accounts();
                 let began = SystemClock.now();

@@ -54,9 +54,11 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
         StepKind::OpenForWrites { ackers, recruits, acks }
         | StepKind::MakeReady { ackers, recruits, acks } => {
             // The old primary of a switchover is busy rejecting clients. It is not a stopped replica, so it is probed
-            // only if its acknowledgements are needed.
+            // only if its acknowledgements are needed. A binlog witness may fail to write, so it is not relied on.
             let others: BTreeSet<_> = ackers.difference(&order.revoked).cloned().collect();
-            let is_enough = others.len() >= *acks as usize;
+            let is_enough =
+                others.iter().filter(|it| !order.leeway.witnesses.contains_key(*it)).count()
+                    >= *acks as usize;
             let ackers = if is_enough { &others } else { ackers };
             ackers.union(recruits).cloned().collect()
         }

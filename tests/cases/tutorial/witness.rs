@@ -18,9 +18,12 @@ fn two_servers_are_adopted_and_lose_a_host(product: Product) {
     }
     site.replicate("db1", &["db2"]);
     if product == Product::Mysql {
-        on(db2, "mysql -e 'STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1; START REPLICA'");
+        on(
+            db2,
+            "mysql -e 'STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1; START REPLICA'",
+        );
     }
-site.start_writer();
+    site.start_writer();
     site.start_group_with("--witnesses");
     site.manual("conclave cluster harden app1 --apply");
     site.await_protection();

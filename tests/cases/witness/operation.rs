@@ -22,7 +22,8 @@ fn stays_protected(group: &Group<'_>, what: &str, is_so: impl Fn(&serde_json::Va
     let is_so = |it: &serde_json::Value| {
         assert!(it["acks"].as_u64() >= Some(1), "{it:#}");
         // A probe may fail on a loaded machine.
-        let are_reached = it["servers"].as_array().unwrap().iter().all(|it| it["is_reached"] == true);
+        let are_reached =
+            it["servers"].as_array().unwrap().iter().all(|it| it["is_reached"] == true);
         assert!(!are_reached || it["forecasts"][0]["to"].is_string(), "{it:#}");
         is_so(it)
     };

@@ -7,8 +7,8 @@ use secrecy::{ExposeSecret, SecretString};
 
 use super::{
     mariadb,
-    release::{Age, Dialect},
     mysql8::for_channel,
+    release::{Age, Dialect},
     terms::{Link, quote},
 };
 use crate::adapters::mysql::RESCUE_CHANNEL;

@@ -569,11 +569,7 @@ codes! {
                 then start it with an empty directory. Otherwise the managers give it a new copy.",
             Some(WitnessFaultKind::Source) => "Correct the named cause. The witness tries again every second.",
         },
-        examples: [Self::WitnessDown { witness: "w2".into(), why: "it does not answer".into(), fault: None }, Self::WitnessDown {
-            witness: "w2".into(),
-            why: "write to its disk: No space left on device".into(),
-            fault: Some(WitnessFaultKind::Disk),
-        }],
+        examples: [Self::WitnessDown { witness: "w2".into(), why: "it does not answer".into(), fault: None }],
     }
 
     /// The work for this cluster, or for one of its servers, has panicked in the manager.
