@@ -1,9 +1,9 @@
 //! Ends an attempt that cannot succeed, for an operator or for the group.
 
-use super::{ackers, gate, stage, witness};
+use super::{gate, stage, witness};
 use crate::{
     decide::{View, case::Case},
-    model::{ClusterName, Stage, StepKind, StepRecord},
+    model::{ClusterName, ServerName, Stage, StepKind, StepRecord},
     state::{Command, GroupState},
 };
 
@@ -64,10 +64,11 @@ pub(in crate::decide) fn for_witnesses(case: Case<'_>) -> Option<Command> {
             matches!(step.goal, StepKind::MakeReady { .. } | StepKind::OpenForWrites { .. });
         (waits || step.goal.admits_witness()) && step.has_failed()
     };
+    let may_acknowledge =
+        |name: &&ServerName| case.facts(name).is_some() || witness::standing(case).contains(*name);
     let spare = witness::upkeep::spare(case).next()?;
     let is_dead_end = attempt.steps.iter().any(is_blocked)
-        && election.ackers.iter().filter(|it| ackers::acknowledges(case, it)).count()
-            < election.acks as usize
+        && election.ackers.iter().filter(may_acknowledge).count() < election.acks as usize
         && cluster.pause.is_none()
         && !attempt.opening.leaves_read_only;
     let why =

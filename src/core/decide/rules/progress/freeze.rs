@@ -95,7 +95,13 @@ impl Driver<'_> {
         let waited = self.seen.running.get(&seal.id).map(|began| self.view.now.since(*began));
         self.is_settled(seal, None)
             || waited.is_some_and(|it| it >= SPARE_WITNESS)
-                && self.attempt.sealed().len() >= 2
+                && self
+                    .attempt
+                    .sealed()
+                    .keys()
+                    .filter(|it| !super::super::witness::has_disk_fault(self.case(), it))
+                    .count()
+                    >= 2
                 && self.is_covered_with(&BTreeMap::new())
     }
 
