@@ -38,7 +38,7 @@ pub(crate) fn save(store: &Store, has: &GtidSet) -> io::Result<()> {
 }
 
 fn extract(path: &Path, bytes: u64, has: &GtidSet, target: &Path) -> io::Result<()> {
-    let (format, ranges) = store::missing(path, 0..bytes, has)?;
+    let (format, ranges) = store::missing(path, 0..bytes, has, &Default::default())?;
     let (mut from, mut to) = (File::open(path)?, store::create(target)?);
     to.write_all(&format.file_head())?;
     for range in ranges {

@@ -34,6 +34,7 @@ use crate::{
 const LOGIN: Duration = Duration::from_secs(5);
 /// A failover drops its channel long before this time.
 const SESSION: Duration = Duration::from_secs(24 * 3600);
+const SIGN_OF_LIFE: Duration = Duration::from_millis(500);
 const CONNECTIONS: usize = 1024;
 const TICKETS: usize = 4096;
 /// The largest command, which is a GTID set.
@@ -51,6 +52,7 @@ pub(crate) struct Shelf {
     segments: Vec<Segment>,
     format: Format,
     has_tls: bool,
+    /// The bytes that were searched or sent.
     sent: AtomicU64,
 }
 
@@ -220,7 +222,7 @@ fn requested_set(request: &[u8]) -> Option<GtidSet> {
 }
 
 /// Sends the transactions that the candidate lacks. The connection then stays open and silent.
-async fn send(client: &mut Downstream, shelf: &Shelf, has: GtidSet) -> Result<(), LinkError> {
+async fn send(client: &mut Downstream, shelf: &Arc<Shelf>, has: GtidSet) -> Result<(), LinkError> {
     let is_held = |set: &GtidSet| set.beyond(&has).is_empty();
     let first = shelf.segments.iter().rposition(|it| is_held(&it.previous));
     let first = first.ok_or_else(|| {
@@ -233,13 +235,19 @@ async fn send(client: &mut Downstream, shelf: &Shelf, has: GtidSet) -> Result<()
             segment.marks.iter().rfind(|(_, before)| is_held(before)).map_or(0, |(at, _)| *at);
         let file = tokio::fs::File::open(&path).await?;
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let (next, ranges) =
-            tokio::task::spawn_blocking(move || store::missing(&path, from..length, &has))
-                .await
-                .map_err(io::Error::from)??;
-        for event in [&format.rotate_to(&name, 4)[..], &next.placeless_head()[4..]] {
-            client.queue((0, event.len() + 1), &[&[0], event].concat());
-        }
+        let counted = shelf.clone();
+        let mut search = tokio::task::spawn_blocking(move || {
+            store::missing(&path, from..length, &has, &counted.sent)
+        });
+        // A replica gives up a silent connection, and a large file takes long to search.
+        let (next, ranges) = loop {
+            if let Ok(found) = timeout(SIGN_OF_LIFE, &mut search).await {
+                break found.map_err(io::Error::from)??;
+            }
+            begin_file(client, &name, &format, &format);
+            client.flush().await?;
+        };
+        begin_file(client, &name, &format, &next);
         format = next;
         let mut reader = BufReader::with_capacity(CHUNK, file);
         for range in ranges {
@@ -247,6 +255,13 @@ async fn send(client: &mut Downstream, shelf: &Shelf, has: GtidSet) -> Result<()
         }
     }
     client.flush().await
+}
+
+/// The first event has the format of the events before it.
+fn begin_file(client: &mut Downstream, name: &str, before: &Format, next: &Format) {
+    for event in [&before.rotate_to(name, 4)[..], &next.placeless_head()[4..]] {
+        client.queue((0, event.len() + 1), &[&[0], event].concat());
+    }
 }
 
 async fn send_range(

@@ -13,6 +13,7 @@ use std::{
     ops::Range,
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
+    sync::atomic::{AtomicU64, Ordering},
     time::{Duration, Instant},
 };
 
@@ -138,10 +139,11 @@ pub(crate) fn discard(dir: &Path) -> io::Result<()> {
 }
 
 /// Reads the transactions of a file from an offset on, and calls `found` with each one's GTID and end. Returns the file's
-/// format. The first incomplete or damaged transaction ends the reading.
+/// format. The first incomplete or damaged transaction ends the reading. `read` counts the bytes.
 pub(crate) fn scan(
     path: &Path,
     from: u64,
+    read: &AtomicU64,
     mut found: impl FnMut(Gtid, u64),
 ) -> io::Result<(Format, u64)> {
     let mut reader = BufReader::with_capacity(BUFFER, File::open(path)?);
@@ -151,6 +153,7 @@ pub(crate) fn scan(
         let Ok((taken, seen)) = events.push(bytes) else { break };
         reader.consume(taken);
         at += taken as u64;
+        read.fetch_add(taken as u64, Ordering::Relaxed);
         match (seen.map(|it| it.role), events.format()) {
             (Some(Role::Format), Some(format)) if head.is_none() => {
                 head = Some((format.clone(), at));
@@ -172,9 +175,10 @@ pub(crate) fn missing(
     path: &Path,
     part: Range<u64>,
     has: &GtidSet,
+    read: &AtomicU64,
 ) -> io::Result<(Format, Vec<Range<u64>>)> {
     let (mut ranges, mut begin) = (Vec::<Range<u64>>::new(), part.start);
-    let (format, head) = scan(path, part.start, |gtid, end| {
+    let (format, head) = scan(path, part.start, read, |gtid, end| {
         match ranges.last_mut() {
             _ if events::has(has, &gtid) || end > part.end => {}
             Some(last) if last.end == begin => last.end = end,
@@ -238,7 +242,7 @@ impl Store {
         if let Some(last) = record.segments.last_mut() {
             received = last.previous.clone();
             let mut end = 0;
-            let (format, head) = scan(&last.path(dir), 0, |gtid, at| {
+            let (format, head) = scan(&last.path(dir), 0, &AtomicU64::default(), |gtid, at| {
                 events::add(&mut received, &gtid);
                 end = at;
             })?;

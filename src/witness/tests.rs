@@ -182,7 +182,7 @@ fn only_the_transactions_that_the_primary_lacks_are_saved() {
     crate::saving::save(&store, &up_to(3)).unwrap();
     let mut saved = GtidSet::empty();
     for file in fs::read_dir(dir.path().join("app1.saved")).unwrap() {
-        crate::store::scan(&file.unwrap().path(), 0, |gtid, _| {
+        crate::store::scan(&file.unwrap().path(), 0, &Default::default(), |gtid, _| {
             crate::events::add(&mut saved, &gtid)
         })
         .unwrap();
