@@ -229,10 +229,13 @@ fn peak_mib(group: &mut Group<'_>, name: &str) -> u64 {
 }
 
 /// The transaction has events of 64 MiB, which take several packets each.
-fn large_transaction(rows: usize) {
-    let my_cnf = vec!["max_allowed_packet=1G".into(), "innodb_redo_log_capacity=512M".into()];
-    let lab = Release::Mysql.lab(LabSpec { my_cnf, ..two() });
-    let mut group = Release::Mysql.group(&lab, &[]);
+fn large_transaction(release: Release, rows: usize) {
+    let my_cnf =
+        ["max_allowed_packet=1G", "loose_innodb_redo_log_capacity=512M", "binlog_format=ROW"]
+            .map(String::from)
+            .into();
+    let lab = release.lab(LabSpec { my_cnf, ..two() });
+    let mut group = release.group(&lab, &[]);
     let [db1, db2] = &lab.servers()[..] else { panic!("two servers") };
     db1.sql(BLOBS).unwrap();
     let before = NAMES.map(|name| peak_mib(&mut group, name));
@@ -258,11 +261,17 @@ fn large_transaction(rows: usize) {
 
 #[test]
 fn transaction_of_128_mib_is_stored_and_recovered_in_bounded_memory() {
-    large_transaction(2);
+    large_transaction(Release::Mysql, 2);
+}
+
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn transaction_of_256_mib_on_mariadb_is_stored_and_recovered_in_bounded_memory() {
+    large_transaction(Release::MariaDb, 4);
 }
 
 #[test]
 #[ignore = "takes 8 GB of disk: run it by hand"]
 fn transaction_of_1_gib_is_stored_and_recovered_in_bounded_memory() {
-    large_transaction(16);
+    large_transaction(Release::Mysql, 16);
 }
