@@ -9,6 +9,7 @@
 // The witness measures silence and the age of files. No decision about safety depends on a clock.
 #![allow(clippy::disallowed_methods)]
 
+mod envelope;
 mod events;
 mod keeper;
 mod message;

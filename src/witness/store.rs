@@ -1,7 +1,8 @@
 //! The files of one cluster's copy.
 //!
 //! ```text
-//!   copy.json        the directory's identity, the last order, the login, and the list of binlog files
+//!   copy.json        the directory's identity, the last order, the login, and the list of binlog files;
+//!                    `envelope` adds a version and a checksum
 //!   seal             the token of the last seal; it is overwritten in place, so a full disk can still store it
 //!   synced           a recent durable length of the newest file; damage before it is not a torn end
 //!   binlog.NNNNNN    a format description, and complete transactions
@@ -22,7 +23,7 @@ use conclave_core::model::{Epoch, GtidSet, Holding, Term, Token, WitnessDuty, Wi
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Login,
+    Login, envelope,
     events::{self, Events, Role},
     stream::Sink,
 };
@@ -223,9 +224,8 @@ impl Store {
         for path in [dir.join(RECORD), dir.join(SEAL), dir.to_owned()] {
             File::open(path)?.sync_all()?;
         }
-        let record = serde_json::from_slice(&fs::read(dir.join(RECORD))?);
-        let mut record: Record = record
-            .map_err(|it| damaged(format!("{RECORD} is damaged in column {}", it.column())))?;
+        let record = envelope::decode(&fs::read(dir.join(RECORD))?);
+        let mut record: Record = record.map_err(|fault| damaged(format!("{RECORD} {fault}")))?;
         let seal = decode(&fs::read(dir.join(SEAL))?)?;
         for segment in &mut record.segments {
             segment.bytes = fs::metadata(segment.path(dir)).map_or(0, |it| it.len());
@@ -276,7 +276,7 @@ impl Store {
         change(&mut record);
         let part = self.dir.join("copy.part");
         let mut file = create(&part)?;
-        file.write_all(&serde_json::to_vec(&record)?)?;
+        file.write_all(&envelope::encode(&record)?)?;
         file.sync_all()?;
         fs::rename(&part, self.dir.join(RECORD))?;
         File::open(&self.dir)?.sync_all()?;
