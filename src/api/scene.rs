@@ -603,6 +603,7 @@ pub fn witness(name: &str, received: GtidSet) -> WitnessFacts {
         has_other_password: false,
     };
     WitnessFacts {
+        damage: None,
         version: "1.2.3".into(),
         directory: name.into(),
         token: None,

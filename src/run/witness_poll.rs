@@ -23,6 +23,7 @@ impl Supervisor {
         name: &ServerName,
     ) {
         let mut bell = self.live.bell(cluster, Bell::Poll, SystemClock.now());
+        let mut damage = None;
         loop {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let Some(place) = place(&agreed, name) else { return };
@@ -32,6 +33,13 @@ impl Supervisor {
             let at = SystemClock.now();
             let deadline = at.plus(agreed.definition.policy.connect_deadline_ms);
             let seen = Box::pin(self.witnesses.poll(&place, executed.flatten(), deadline)).await;
+            // The managers may replace a damaged copy within a second, so status alone would not tell an operator.
+            if let Some(facts) = seen.as_ref().ok().filter(|it| it.damage != damage) {
+                damage.clone_from(&facts.damage);
+                if let Some(why) = &damage {
+                    tracing::warn!(%cluster, "the copy of witness {name} is damaged: {why}");
+                }
+            }
             let probe = WitnessProbe { at, seen: seen.map_err(|error| error.to_string()) };
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let pause = self.live.probed_witness(&agreed, name, probe, SystemClock.now());

@@ -134,8 +134,8 @@ struct Work<'a> {
     /// The directory's identity. It is stored with the first copy.
     directory: String,
     store: Option<Store>,
-    /// The disk has failed while the copy was opened. The next tick tries again.
-    is_unread: bool,
+    /// Why the directory's copy does not open.
+    damage: Option<io::Error>,
     link: Link,
     fault: Option<WitnessFault>,
     position: LogPoint,
@@ -152,7 +152,7 @@ impl<'a> Work<'a> {
             context,
             directory: random(),
             store: None,
-            is_unread: false,
+            damage: None,
             link,
             fault: None,
             position,
@@ -165,23 +165,19 @@ impl<'a> Work<'a> {
         work
     }
 
-    /// A copy that does not open counts as wiped. Its files stay until the managers order a new one.
+    /// A copy that does not open is reported as damaged. Its fencing token is not known, so the directory keeps a new identity.
     fn read(&mut self) {
         let dir = &self.context.dir;
-        let was_unread = std::mem::take(&mut self.is_unread);
+        let was_damaged = self.damage.take().is_some();
         match store::exists(dir).then(|| Store::open(dir)) {
             Some(Ok(store)) => {
                 (self.directory, self.store) = (store.record.directory.clone(), Some(store))
             }
             Some(Err(error)) => {
-                self.is_unread =
-                    !matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound);
-                if !was_unread {
-                    tracing::error!(
-                        cluster = self.context.cluster,
-                        "the copy cannot be used: {error}"
-                    );
+                if !was_damaged {
+                    tracing::error!(cluster = self.context.cluster, "the copy is damaged: {error}");
                 }
+                self.damage = Some(error);
             }
             None => {}
         }
@@ -221,6 +217,12 @@ impl<'a> Work<'a> {
         if change != WitnessChange::None {
             tracing::info!(cluster = self.context.cluster, %token, "order: {change:?}");
         }
+        let discards = matches!(change, WitnessChange::Begin | WitnessChange::Forget);
+        if discards && self.damage.is_some() {
+            saving::set_aside(&self.context.dir, &self.directory).map_err(|error| {
+                Error::Failed(format!("save the files of its damaged copy: {error}"))
+            })?;
+        }
         let done = match (change, command) {
             (WitnessChange::Begin, WitnessCommand::Copy { from, saves_beyond, source, .. }) => {
                 if let Some((store, has)) = self.store.as_mut().zip(saves_beyond) {
@@ -256,14 +258,14 @@ impl<'a> Work<'a> {
             (_, _) => Ok(()),
         };
         // Without a stored token, only a new identity keeps an older order out.
-        if self.store.is_none() && matches!(change, WitnessChange::Begin | WitnessChange::Forget) {
+        if self.store.is_none() && discards {
             self.directory = random();
         }
         done.map_err(|error| Error::Failed(format!("write to its disk: {error}")))
     }
 
     fn drop_copy(&mut self) {
-        (self.link, self.store, self.is_unread, self.fault, self.position) = Default::default();
+        (self.link, self.store, self.damage, self.fault, self.position) = Default::default();
     }
 
     fn acknowledge(
@@ -309,7 +311,11 @@ impl<'a> Work<'a> {
 
     /// A sealed copy does not change, because the managers have recorded its transactions.
     fn tidy(&mut self) {
-        if self.is_unread {
+        // An error of the disk or of a permission may pass. Wrong or missing contents do not.
+        let may_pass = |it: &io::Error| {
+            !matches!(it.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound)
+        };
+        if self.damage.as_ref().is_some_and(may_pass) {
             self.read();
         }
         // A missing note only makes the next start check less.
@@ -366,6 +372,7 @@ impl<'a> Work<'a> {
             directory: self.directory.clone(),
             token: self.store.as_ref().map(Store::token),
             copy,
+            damage: self.damage.as_ref().map(ToString::to_string),
             free_bytes: self.free_bytes,
         };
         Answer { facts, login: self.login.clone() }

@@ -1,4 +1,4 @@
-//! Keeps the transactions of a discarded copy that the primary lacks.
+//! Keeps the transactions of a discarded copy that the primary lacks, or may lack.
 
 use std::{
     fs::{self, File},
@@ -28,13 +28,35 @@ pub(crate) fn save(store: &Store, has: &GtidSet) -> io::Result<()> {
             path.file_name().unwrap_or_default().display()
         ));
         extract(&path, segment.bytes, has, &target).or_else(|_| fs::rename(&path, &target))?;
-        folder.ancestors().take(2).try_for_each(|it| File::open(it)?.sync_all())?;
+        sync(&folder)?;
         tracing::warn!(
             "the primary lacks {lacking}; these transactions are saved in {}",
             target.display()
         );
     }
     Ok(())
+}
+
+/// Moves every binlog file of a copy that does not open to that folder, because its transactions are not known. `label`
+/// is unique, so no earlier file is replaced.
+pub(crate) fn set_aside(dir: &Path, label: &str) -> io::Result<()> {
+    let (folder, files) = (dir.with_extension("saved"), store::binlog_files(dir)?);
+    if files.is_empty() {
+        return Ok(());
+    }
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+    sync(&folder)?;
+    for file in files {
+        let name = format!("damaged-{label}.{}", file.file_name().display());
+        fs::rename(file.path(), folder.join(name))?;
+    }
+    tracing::warn!("the binlog files of the damaged copy are saved in {}", folder.display());
+    sync(&folder)
+}
+
+/// Makes a folder and its entries durable.
+fn sync(folder: &Path) -> io::Result<()> {
+    folder.ancestors().take(2).try_for_each(|it| File::open(it)?.sync_all())
 }
 
 fn extract(path: &Path, bytes: u64, has: &GtidSet, target: &Path) -> io::Result<()> {

@@ -107,8 +107,31 @@ pub(crate) struct Store {
     noted: [u64; 2],
 }
 
+/// Whether the directory may hold a copy, or the remains of one. An interrupted [`Store::begin`] leaves no record, no
+/// binlog file and no token in the seal.
 pub(crate) fn exists(dir: &Path) -> bool {
-    dir.join(RECORD).exists()
+    let has_traces = || -> io::Result<bool> {
+        Ok(dir.join(RECORD).try_exists()?
+            || !binlog_files(dir)?.is_empty()
+            || unless_missing(fs::read(dir.join(SEAL)))?.iter().any(|byte| *byte != 0))
+    };
+    has_traces().unwrap_or_else(|error| error.kind() != io::ErrorKind::NotADirectory)
+}
+
+/// The binlog files in a directory, whether or not the record lists them.
+pub(crate) fn binlog_files(dir: &Path) -> io::Result<Vec<fs::DirEntry>> {
+    let mut entries: Vec<fs::DirEntry> =
+        unless_missing(fs::read_dir(dir).and_then(Iterator::collect))?;
+    entries.retain(|it| it.file_name().to_string_lossy().starts_with("binlog."));
+    Ok(entries)
+}
+
+/// A missing file counts as an empty one. Every other error stays an error.
+fn unless_missing<T: Default>(result: io::Result<T>) -> io::Result<T> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(T::default()),
+        result => result,
+    }
 }
 
 fn damaged(why: impl Into<String>) -> io::Error {
@@ -127,14 +150,10 @@ pub(crate) fn space(dir: &Path) -> io::Result<(u64, u64)> {
 
 /// Deletes a copy. The binlog files go first, so that an interruption leaves a copy that does not open.
 pub(crate) fn discard(dir: &Path) -> io::Result<()> {
-    let entries = match fs::read_dir(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        entries => entries?.collect::<io::Result<Vec<_>>>()?,
-    };
-    for entry in entries.iter().filter(|it| it.file_name().to_string_lossy().starts_with("binlog."))
-    {
-        fs::remove_file(entry.path())?;
+    if !dir.try_exists()? {
+        return Ok(());
     }
+    binlog_files(dir)?.iter().try_for_each(|it| fs::remove_file(it.path()))?;
     File::open(dir)?.sync_all()?;
     fs::remove_dir_all(dir)
 }
@@ -222,13 +241,15 @@ impl Store {
     pub(crate) fn open(dir: &Path) -> io::Result<Self> {
         // A process that was killed may have left its last changes in the page cache.
         for path in [dir.join(RECORD), dir.join(SEAL), dir.to_owned()] {
-            File::open(path)?.sync_all()?;
+            let named =
+                |it: io::Error| io::Error::new(it.kind(), format!("{}: {it}", path.display()));
+            File::open(&path).and_then(|it| it.sync_all()).map_err(named)?;
         }
         let record = envelope::decode(&fs::read(dir.join(RECORD))?);
         let mut record: Record = record.map_err(|fault| damaged(format!("{RECORD} {fault}")))?;
         let seal = decode(&fs::read(dir.join(SEAL))?)?;
         for segment in &mut record.segments {
-            segment.bytes = fs::metadata(segment.path(dir)).map_or(0, |it| it.len());
+            segment.bytes = unless_missing(fs::metadata(segment.path(dir)).map(|it| it.len()))?;
         }
         // The copy has no gap, so it begins after the last missing file.
         if let Some(missing) = record.segments.iter().rposition(|it| it.bytes == 0) {
@@ -398,9 +419,7 @@ impl Store {
             if !is_spare && (self.bytes() <= self.record.source.limit_bytes || rest.is_empty()) {
                 break;
             }
-            fs::remove_file(oldest.path(&self.dir)).or_else(|it| {
-                if it.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(it) }
-            })?;
+            unless_missing(fs::remove_file(oldest.path(&self.dir)))?;
             self.record.segments.remove(0);
         }
         if self.record.segments.len() < before { self.change(|_| {}) } else { Ok(()) }

@@ -1,3 +1,5 @@
+mod damage;
+
 use std::{fs, path::Path};
 
 use conclave_core::model::{

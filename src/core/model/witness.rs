@@ -178,6 +178,8 @@ pub enum WitnessFaultKind {
     Refused,
     /// The witness's disk is full, fails or stalls.
     Disk,
+    /// The files of its copy do not open.
+    Damage,
     /// Any other fault of the primary or of its events.
     #[serde(other)]
     Source,
@@ -241,6 +243,9 @@ pub struct WitnessFacts {
     /// The highest fencing token that it has stored.
     pub token: Option<Token>,
     pub copy: Option<WitnessCopy>,
+    /// Why the copy in its directory does not open. Without a copy and without damage, the directory is empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub damage: Option<String>,
     /// The free space on its disk.
     pub free_bytes: u64,
 }

@@ -206,3 +206,28 @@ fn witnesses_keep_acknowledging_through_a_rotation_of_the_passwords() {
     writes_more(&mut writer, 20);
     no_write_has_failed(writer);
 }
+
+#[test]
+fn damaged_copy_is_named_by_status_and_is_replaced_and_its_binlog_files_stay() {
+    let lab = Release::Mysql.lab(two());
+    let mut group = Release::Mysql.group(&lab, &[]);
+    let mut writer = patient_writer(&lab, &lab.host("db1").unwrap());
+    group.expect("client", &["pause", "app1", "--reason", "test"]).unwrap();
+    group.witness("w2").unwrap().kill().unwrap();
+    group
+        .on_witness_host("w2", &format!("sed -i s/:3306,/:3307,/ {DATA_DIR}/app1/copy.json"))
+        .unwrap();
+    group.start_witness("w2").unwrap();
+    let sentence =
+        "witness w2 does not count: its copy is damaged: copy.json does not match its checksum";
+    group.wait_cluster(sentence, SOON, |it| it["problems"].to_string().contains(sentence)).unwrap();
+    wait_log(&group, "m1", "the copy of witness w2 is damaged", 1);
+
+    group.expect("client", &["resume", "app1"]).unwrap();
+    settled(&group);
+    let mysqlbinlog = lab.install().program("mysqlbinlog");
+    let read = format!("{} {DATA_DIR}/app1.saved/damaged-*", mysqlbinlog.display());
+    assert!(group.on_witness_host("w2", &read).unwrap().contains("Write_rows"));
+    writes_more(&mut writer, 20);
+    no_write_has_failed(writer);
+}

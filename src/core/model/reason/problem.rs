@@ -563,6 +563,8 @@ codes! {
             Some(WitnessFaultKind::Network) => "Let the host of SERVER connect to the primary, and to the other witnesses.",
             Some(WitnessFaultKind::Login) => "Run `conclave cluster harden CLUSTER --apply`, which creates a missing \
                 account. Unlock the account on the primary if it is locked.",
+            Some(WitnessFaultKind::Damage) => "Check the disk of SERVER, and the owner of the witness's files. While the \
+                primary runs and the cluster is not paused, the managers give SERVER a new copy. It keeps the old binlog files.",
             Some(WitnessFaultKind::Disk) => "Free space on the disk of SERVER, or lower `witness_limit_mb`. To replace \
                 the disk, start the witness with an empty directory.",
             Some(WitnessFaultKind::Refused) => "If the primary lacks transactions of SERVER, save the witness's files, and \

@@ -207,6 +207,7 @@ impl World {
             has_other_password: copy.password != self.passwords.1,
         });
         WitnessFacts {
+            damage: None,
             version: env!("CARGO_PKG_VERSION").into(),
             directory: witness.directory.clone(),
             token: witness.token,

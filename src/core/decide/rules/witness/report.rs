@@ -81,6 +81,7 @@ pub(in crate::decide::rules) fn problems(case: Case<'_>) -> Vec<Problem> {
         let (name, account) = (&witness.name, &witness.replication_account);
         let probe = seen.witnesses.get(name).filter(|it| it.at >= seen.progress_at)?;
         let found = copy(case, name);
+        let damage = probe.seen.as_ref().ok().and_then(|it| it.damage.as_ref());
         let (why, fault) = match (role(case, name), found.and_then(|it| it.fault.as_ref())) {
             (Role::Unreachable, _) => {
                 (probe.seen.clone().err().unwrap_or_else(|| "it does not answer".into()), None)
@@ -89,6 +90,9 @@ pub(in crate::decide::rules) fn problems(case: Case<'_>) -> Vec<Problem> {
                 format!("it is the same process as {}", upkeep::twin(case, name)?),
                 Some(WitnessFaultKind::Source),
             ),
+            (_, _) if damage.is_some() => {
+                (format!("its copy is damaged: {}", damage?), Some(WitnessFaultKind::Damage))
+            }
             (Role::Acknowledging | Role::Sealed | Role::Leaving, _) => return None,
             (_, Some(fault)) if has_primary || fault.kind == WitnessFaultKind::Disk => {
                 (fault.why.clone(), Some(fault.kind))
