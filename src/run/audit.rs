@@ -50,15 +50,10 @@ impl Supervisor {
                 agreed.is_primary(server) && agreed.witnesses.values().any(|it| !it.is_admitted);
             let is_wanted = std::mem::take(&mut is_new_leader)
                 || self.live.is_asked(cluster)
+                || self.live.with_probes(cluster, |seen| seen.is_setup_outdated(server))
                 || awaits_accounts;
             if is_wanted || round % SETUP_EVERY == 0 {
-                let accounts = agreed.definition.replication_accounts();
-                let began = SystemClock.now();
-                if let Ok(setup) =
-                    Box::pin(self.mysql.setup(&at, &accounts, began.plus(AUDIT_DEADLINE))).await
-                {
-                    self.live.audited(cluster, server, |audit| audit.setup = Some((began, setup)));
-                }
+                Box::pin(self.inspector().setup(&agreed, server)).await;
             }
             let may_connect = !is_blocked && (can_connect || round % SETUP_EVERY == 0);
             if is_standby && may_connect && self.is_leader() && !self.pace.load.is_large() {

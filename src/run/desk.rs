@@ -236,6 +236,7 @@ impl Desk for Office {
         let Some(cluster) = group.clusters.get(cluster) else { return };
         let inspector = &Inspector { live: &self.live, mysql: &self.mysql, remote: &self.remote };
         let audits = cluster.members.keys().map(|server| async move {
+            inspector.setup(cluster, server).await;
             inspector.data(cluster, server, &mut Default::default()).await;
             inspector.host(cluster, server, false).await
         });

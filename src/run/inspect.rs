@@ -1,4 +1,4 @@
-//! The slow audits of a server: its host over SSH, and its tables and errant transactions over SQL.
+//! The slow audits of a server: its host over SSH, and its setup, tables and errant transactions over SQL.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -9,7 +9,7 @@ use conclave_core::{
     },
     observe::schedule::{
         audits,
-        durations::{DATA_AUDIT_DEADLINE, HOST_AUDIT_DEADLINE, ROUTE_CHECK},
+        durations::{AUDIT_DEADLINE, DATA_AUDIT_DEADLINE, HOST_AUDIT_DEADLINE, ROUTE_CHECK},
     },
     ports::{Clock, Place},
     state::ClusterState,
@@ -42,6 +42,10 @@ pub(super) struct Read {
 }
 
 impl Supervisor {
+    pub(super) fn inspector(&self) -> Inspector<'_> {
+        Inspector { live: &self.live, mysql: &self.mysql, remote: &self.remote }
+    }
+
     /// A server's files can move only while it is down, so its host is also checked after each restart. A step may have
     /// changed the host too.
     pub(super) async fn inspections(
@@ -50,7 +54,7 @@ impl Supervisor {
         cluster: &ClusterName,
         server: &ServerName,
     ) {
-        let inspector = Inspector { live: &self.live, mysql: &self.mysql, remote: &self.remote };
+        let inspector = self.inspector();
         let (mut host_due, mut data_due, mut host_at) =
             (Mono::default(), Mono::default(), Mono::default());
         let (mut uptime, mut was_leader, mut read) = (0, false, Read::default());
@@ -123,6 +127,19 @@ fn errant_of(cluster: &ClusterState, seen: &ClusterView, server: &ServerName) ->
 }
 
 impl Inspector<'_> {
+    pub(super) async fn setup(&self, cluster: &ClusterState, server: &ServerName) {
+        let Some(at) = place(cluster, server) else { return };
+        let (accounts, began) = (cluster.definition.replication_accounts(), SystemClock.now());
+        if let Ok(setup) = self.mysql.setup(&at, &accounts, began.plus(AUDIT_DEADLINE)).await {
+            self.live.audited(&at.cluster, server, |audit| {
+                // An operator's request audits the server too, and that audit may have ended first.
+                if audit.setup.as_ref().is_none_or(|(other, _)| *other <= began) {
+                    audit.setup = Some((began, setup));
+                }
+            });
+        }
+    }
+
     pub(super) async fn data(&self, cluster: &ClusterState, server: &ServerName, read: &mut Read) {
         let (name, began) = (&cluster.definition.name, SystemClock.now());
         let Some(at) = place(cluster, server) else { return };
@@ -138,7 +155,11 @@ impl Inspector<'_> {
             tables: tables.unwrap_or_default(),
             harmless: read.found.clone().map(|it| it.1),
         };
-        self.live.audited(name, server, |audit| audit.data = Some((began, report)));
+        self.live.audited(name, server, |audit| {
+            if audit.data.as_ref().is_none_or(|(other, _)| *other <= began) {
+                audit.data = Some((began, report));
+            }
+        });
     }
 
     fn answers(&self, cluster: &ClusterName, name: &ServerName) -> bool {
@@ -192,7 +213,11 @@ impl Inspector<'_> {
         let kept: Vec<ServerName> = missing.into_iter().filter(is_untried).collect();
         report.unreachable.extend(kept);
         self.live.audited(&at.cluster, server, |audit| {
-            (audit.host, audit.host_at) = (Some(report), began)
+            let newer = audit.host.take().filter(|_| audit.host_at > began);
+            // The newer audit has the host's present files. It may not have tried the routes.
+            let HostReport { unreachable, undecided, .. } = report.clone();
+            audit.host = Some(HostReport { unreachable, undecided, ..newer.unwrap_or(report) });
+            audit.host_at = audit.host_at.max(began);
         });
         Some(is_fine)
     }

@@ -51,7 +51,7 @@ impl Supervisor {
             let may_wait = is_denied
                 || found.as_ref().is_ok_and(|found| found.as_ref().is_none_or(has_no_fault));
             self.live.audited(cluster, server, |audit| match found {
-                Ok(Some(found)) => audit.rehearsal = found,
+                Ok(Some(found)) => (audit.rehearsal, audit.rehearsed_at) = (found, began),
                 Ok(None) => {}
                 Err(error) => {
                     audit.rehearsal.refusal = (failures >= FAILURES).then(|| error.to_string())

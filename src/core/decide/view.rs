@@ -46,6 +46,9 @@ pub struct ClusterView {
     pub witnesses: BTreeMap<ServerName, WitnessProbe>,
     /// Newest audit of each server; missing: none yet.
     pub audits: BTreeMap<ServerName, Audit>,
+    /// The recent changes of replication accounts, which those audits may not show yet.
+    #[doc(hidden)]
+    pub account_changes: crate::model::AccountChanges,
     /// Whether each server still receives from the primary, as this manager judges.
     pub hearing: BTreeMap<ServerName, Hearing>,
     /// The ackers whose relay logs are known to be intact: they have not restarted since this manager saw them
@@ -381,6 +384,13 @@ impl ClusterView {
     #[doc(hidden)]
     pub fn last_answer(&self, server: &ServerName) -> Option<&ServerFacts> {
         self.last_facts(server).or_else(|| self.last_answers.get(server))
+    }
+
+    /// Whether a server's accounts have changed since the last audit of its setup began.
+    #[doc(hidden)]
+    pub fn is_setup_outdated(&self, server: &ServerName) -> bool {
+        let setup = self.audits.get(server).and_then(|it| it.setup.as_ref());
+        setup.is_some_and(|(began, _)| self.account_changes.call_for_audit(server, *began))
     }
 
     /// The servers that answered a probe that began at most `age` ago.

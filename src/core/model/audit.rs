@@ -271,6 +271,9 @@ pub struct Audit {
     pub data: Option<(Mono, DataReport)>,
     /// The newest rehearsal. Only the leader makes one.
     pub rehearsal: Rehearsal,
+    /// When that rehearsal began.
+    #[doc(hidden)]
+    pub rehearsed_at: Mono,
     /// The checks of the server's fence agent.
     #[doc(hidden)]
     pub power: Option<super::PowerAudit>,

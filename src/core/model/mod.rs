@@ -1,5 +1,6 @@
 //! Values: the words of the product. No behaviour beyond arithmetic and formatting.
 
+mod account_change;
 mod agent;
 mod apply_rate;
 pub mod audit;
@@ -41,6 +42,9 @@ pub mod time;
 mod vip;
 mod witness;
 
+pub(crate) use account_change::AccountChange;
+#[doc(hidden)]
+pub use account_change::AccountChanges;
 pub use agent::Agent;
 #[doc(hidden)]
 pub use agent::{AgentTrust, Power, PowerAudit};

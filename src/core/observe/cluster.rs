@@ -1,6 +1,6 @@
 //! One manager's observations of one cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{catch_up::CatchUp, change, rest};
 use crate::{
@@ -13,9 +13,9 @@ use crate::{
         vouch::Vouches,
     },
     model::{
-        Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId, Hearing, ManagerId,
-        MhaScript, Micros, Mono, Observation, Outcome, Receiver, Route, ServerDefinition,
-        ServerFacts, ServerName, Tally,
+        AccountChange, Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId,
+        Hearing, ManagerId, MhaScript, Micros, Mono, Observation, Outcome, Receiver, Route,
+        ServerDefinition, ServerFacts, ServerName, Tally,
     },
     state::ClusterState,
 };
@@ -43,6 +43,8 @@ pub(super) struct Watch {
     /// The primary's commits wait for acknowledgements, and an acker gives none.
     pub(super) misses_acker: bool,
     record: Option<Record>,
+    /// The servers' replication accounts in the last definition.
+    accounts: BTreeSet<String>,
 }
 
 /// The replicated record of attempts, as far as a change of it counts as progress.
@@ -110,6 +112,7 @@ impl Watch {
             return false;
         }
         self.trackers.entry(look.server.clone()).or_default().record_ended(&look, now);
+        self.view.account_changes.probed(&look, state.is_primary(&look.server), now);
         if let Ok(facts) = &look.seen {
             if state.primary() == Some(&look.server) && facts.is_writable() {
                 self.view.seen_writable = Some(look.at);
@@ -244,6 +247,27 @@ impl Watch {
         definition.servers.iter().filter(|server| server.name != *primary).map(judge).collect()
     }
 
+    /// Notes the accounts that a new definition or a repair task changes. Every manager reads that from the replicated
+    /// state, so a new leader knows it too.
+    fn follow_accounts(&mut self, cluster: &ClusterState, now: Mono) {
+        let changes = &mut self.view.account_changes;
+        let named = cluster.definition.servers.iter().map(|it| it.replication_account.clone());
+        let before = std::mem::replace(&mut self.accounts, named.collect());
+        for account in self.accounts.difference(&before).filter(|_| !before.is_empty()) {
+            changes.begin(account, AccountChange::Named);
+        }
+        changes.end_all(now);
+        for step in cluster.chores.values() {
+            let own = cluster.account_of(&step.target).map_or("", String::as_str);
+            let Some((account, change)) = AccountChange::of(&step.goal, own) else { continue };
+            if step.has_failed() {
+                changes.cancel(account, change);
+            } else {
+                changes.begin(account, change);
+            }
+        }
+    }
+
     /// Notes when an attempt starts, makes progress, or is undone. Returns an attempt that has just started.
     pub(super) fn follow_record(
         &mut self,
@@ -252,6 +276,7 @@ impl Watch {
     ) -> Option<FailoverId> {
         self.forget_witnesses(cluster);
         self.forget_fence_agents(&cluster.definition);
+        self.follow_accounts(cluster, now);
         let open = cluster.attempt.as_ref();
         let progress = open.map_or(cluster.history.len(), Attempt::progress);
         let record = Record { epoch: cluster.epoch.0, progress, is_open: open.is_some() };

@@ -1,3 +1,5 @@
+mod accounts;
+
 use super::*;
 use crate::{
     fixture::{Group, failed, look, name, no_look, primary_facts, replica_facts, run},

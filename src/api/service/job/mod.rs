@@ -163,6 +163,10 @@ impl<D: Desk> Job<D> {
         let work: futures::future::BoxFuture<'_, Ended> = Box::pin(work);
         let ended =
             contain::future(work).await.unwrap_or_else(|panic| Err(panic.to_string().into()));
+        // The operator's next command must not see the audits from before the job's changes.
+        if !self.is_dry && ask.kind() != JobKind::Purge {
+            Box::pin(self.service.desk.audit_now(self.name())).await;
+        }
         let mut progress = self.progress.lock().unpoisoned();
         (progress.is_over, progress.error) = (true, ended.err().map(|it| it.0));
     }

@@ -76,14 +76,14 @@ pub fn of_candidate(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
     }
     for witness in &cluster.definition.policy.witnesses {
         let (replica, account) = (witness.name.clone(), witness.replication_account.clone());
-        let is_absent = |all: &Vec<Account>| !all.iter().any(|it| it.user == account);
         let is_admitted = cluster.witnesses.get(&replica).is_some_and(|it| it.is_admitted);
         let fault = if lacks_route(seen, name, &replica) {
             Some(LoginFault::NoRoute)
-        } else if setup(name).and_then(|it| it.accounts.as_ref()).is_some_and(is_absent) {
-            Some(LoginFault::NoAccount).filter(|_| is_admitted)
+        } else if accounts_of(seen, name, &account).is_some_and(|it| it.is_empty()) {
+            Some(LoginFault::NoAccount)
+                .filter(|it| is_admitted && is_current(seen, name, (&account, *it)))
         } else {
-            seen.audits.get(name).and_then(|it| it.rehearsal.logins.get(&account)?.err())
+            tried(seen, name, &account).and_then(Result::err)
         };
         out.extend(fault.map(|fault| Hindrance::Login { replica, account, fault }));
     }
@@ -257,12 +257,15 @@ fn login_fault(
         return Some(LoginFault::NoRoute);
     }
     let setup = cluster.primary().and_then(audit).and_then(|it| it.setup.as_ref());
-    if setup.is_some_and(|(_, it)| it.rotated.contains(&replica.replication_account)) {
+    let user = replica.replication_account.as_str();
+    if setup.is_some_and(|(_, it)| it.rotated.contains(user))
+        && cluster.primary().is_some_and(|it| is_current(seen, it, (user, LoginFault::Rotated)))
+    {
         return Some(LoginFault::Rotated);
     }
     let is_locked_by_us =
         cluster.locks.get(candidate).is_some_and(|locked| locked.contains(&replica.name));
-    let has_expired = tried(seen, candidate, replica) == Some(Err(LoginFault::Expired));
+    let has_expired = tried(seen, candidate, user) == Some(Err(LoginFault::Expired));
     // The replica keeps its stored password if the managers' one is wrong everywhere. A receiver that is not
     // connected to a running primary does not show whether the stored one is still right.
     let is_unproved = cluster.attempt.is_none()
@@ -271,15 +274,15 @@ fn login_fault(
     let is_wrong_everywhere = !is_unproved
         && cluster
             .primary()
-            .is_some_and(|it| tried(seen, it, replica) == Some(Err(LoginFault::Denied)));
-    let refused = tried(seen, candidate, replica).and_then(Result::err);
+            .is_some_and(|it| tried(seen, it, user) == Some(Err(LoginFault::Denied)));
+    let refused = tried(seen, candidate, user).and_then(Result::err);
     if let Some(fault) = refused.filter(|_| has_expired || !is_locked_by_us && !is_wrong_everywhere)
     {
         return Some(fault);
     }
-    let here = accounts(seen, candidate, replica)?;
+    let here = accounts_of(seen, candidate, user)?;
     let on_primary =
-        cluster.primary().and_then(|primary| accounts(seen, primary, replica)).unwrap_or_default();
+        cluster.primary().and_then(|primary| accounts_of(seen, primary, user)).unwrap_or_default();
     // The managers do not know under which address a server sees the replica. Where the primary has an entry
     // that fits the replica's defined host, that is taken to be the one.
     let fits = |account: &&Account| is_like(&replica.host, &account.host);
@@ -289,6 +292,7 @@ fn login_fault(
     };
     let is_right_on_primary = on_primary.iter().any(|account| account.password == Password::Right);
     let has_tls = facts.replica.as_ref().is_none_or(|link| link.options.tls);
+    let counts = |fault: &LoginFault| is_current(seen, candidate, (user, *fault));
     let fault = |account: &&Account| {
         let faults = [
             (!account.may_replicate, LoginFault::NoPrivilege),
@@ -297,10 +301,20 @@ fn login_fault(
             (account.needs_tls && !has_tls, LoginFault::NeedsTls),
             (account.password == Password::Wrong && is_right_on_primary, LoginFault::OtherPassword),
         ];
-        faults.into_iter().find_map(|(is_so, fault)| is_so.then_some(fault))
+        faults.into_iter().find_map(|(is_so, fault)| is_so.then_some(fault).filter(counts))
     };
     let faults: Option<Vec<LoginFault>> = here.iter().map(fault).collect();
-    faults.map(|faults| faults.first().copied().unwrap_or(LoginFault::NoAccount))
+    faults.map(|faults| faults.first().copied().unwrap_or(LoginFault::NoAccount)).filter(counts)
+}
+
+/// Whether the last audit of a server's setup is newer than each change that corrects this fault of an account.
+pub(super) fn is_current(
+    seen: &ClusterView,
+    server: &ServerName,
+    finding: (&str, LoginFault),
+) -> bool {
+    let setup = seen.audits.get(server).and_then(|it| it.setup.as_ref());
+    setup.is_some_and(|(began, _)| !seen.account_changes.outdate(finding, server, *began))
 }
 
 /// Whether one server's host cannot connect to another server. If that host cannot be asked, the opposite direction counts.
@@ -312,13 +326,12 @@ pub(super) fn lacks_route(seen: &ClusterView, from: &ServerName, to: &ServerName
     is_missing(from, to) || !is_asked && is_missing(to, from)
 }
 
-/// The result of this manager's last login to `server` with the replica's replication account.
-fn tried(
-    seen: &ClusterView,
-    server: &ServerName,
-    replica: &ServerDefinition,
-) -> Option<Result<(), LoginFault>> {
-    seen.audits.get(server)?.rehearsal.logins.get(&replica.replication_account).copied()
+/// The result of this manager's last login to `server` with a replication account, unless a change has outdated it.
+fn tried(seen: &ClusterView, server: &ServerName, account: &str) -> Option<Result<(), LoginFault>> {
+    let audit = seen.audits.get(server)?;
+    let is_outdated =
+        |fault| seen.account_changes.outdate((account, fault), server, audit.rehearsed_at);
+    audit.rehearsal.logins.get(account).copied().filter(|it| !it.is_err_and(is_outdated))
 }
 
 /// The error of a receiver whose source refuses its password.
@@ -334,28 +347,21 @@ pub(super) fn has_stale_password(case: Case<'_>, server: &ServerName) -> bool {
         let Some(source) = cluster.definition.server_at(&link.source_host, link.source_port) else {
             return false;
         };
-        let entries = accounts(seen, &source.name, replica).unwrap_or_default();
+        let entries = accounts_of(seen, &source.name, &link.account).unwrap_or_default();
         link.account == replica.replication_account
-            && (tried(seen, &source.name, replica) == Some(Ok(()))
+            && (tried(seen, &source.name, &link.account) == Some(Ok(()))
                 || entries.iter().any(|it| it.password == Password::Right))
     })
 }
 
-/// The entries on `server` of the replica's replication account; `None` if they are not known.
-fn accounts<'a>(
+/// The entries on `server` of a replication account; `None` if they are not known.
+pub(super) fn accounts_of<'a>(
     seen: &'a ClusterView,
     server: &ServerName,
-    replica: &ServerDefinition,
+    user: &str,
 ) -> Option<Vec<&'a Account>> {
     let (_, setup) = seen.audits.get(server)?.setup.as_ref()?;
-    Some(
-        setup
-            .accounts
-            .as_ref()?
-            .iter()
-            .filter(|it| it.user == replica.replication_account)
-            .collect(),
-    )
+    Some(setup.accounts.as_ref()?.iter().filter(|it| it.user == user).collect())
 }
 
 /// SQL's `LIKE`, without regard to case.

@@ -82,9 +82,10 @@ impl World {
         let (name, server, is_leader) = (self.cluster.clone(), self.names[ix].clone(), due.since.1);
         let mut is_news = !blockages.is_empty();
         let seen = self.manager(id).0.seen(&name);
+        let is_wanted = seen.is_asked() || seen.is_setup_outdated(&server);
         let mut audit: Audit = seen.audits.remove(&server).unwrap_or_default();
         audit.record(began, blockages);
-        if due.round.is_multiple_of(audits::SETUP_EVERY) || seen.is_asked() {
+        if due.round.is_multiple_of(audits::SETUP_EVERY) || is_wanted {
             let setup = self.setup(ix);
             is_news |= audit.setup.as_ref().is_none_or(|(_, it)| *it != setup);
             audit.setup = Some((began, setup));
@@ -109,7 +110,7 @@ impl World {
                 (Some((began, data)), began.plus(audits::data(Micros(0), load)));
         }
         if may_inspect && is_leader && began >= due.rehearsal {
-            audit.rehearsal = self.rehearsal(ix);
+            (audit.rehearsal, audit.rehearsed_at) = (self.rehearsal(ix), began);
             let Rehearsal { refusal, logins, .. } = &audit.rehearsal;
             let may_wait = refusal.is_none() && logins.values().all(Result::is_ok);
             due.rehearsal = began.plus(audits::rehearsal(may_wait, load));

@@ -7,14 +7,14 @@
 //! ```
 
 use super::{
-    super::{ackers, member, verdict},
+    super::{ackers, member, readiness, verdict},
     admitted, copy,
 };
 use crate::{
     decide::case::Case,
     model::{
-        GtidSet, Micros, ServerFacts, ServerName, StepKind, WitnessCopy, WitnessDuty, WitnessFacts,
-        WitnessFaultKind, WitnessTask,
+        GtidSet, LoginFault, Micros, ServerFacts, ServerName, StepKind, WitnessCopy, WitnessDuty,
+        WitnessFacts, WitnessFaultKind, WitnessTask,
     },
 };
 
@@ -184,10 +184,14 @@ pub(super) fn twin<'a>(case: Case<'a>, name: &ServerName) -> Option<&'a ServerNa
     earlier.take_while(|it| *it != name).find(|it| directory(it) == Some(own))
 }
 
-/// Whether the last audit of the primary has found no account for the witness.
+/// Whether the last audit of the primary has found no account for the witness, and no step has created it since.
 pub(in crate::decide::rules) fn lacks_account(case: Case<'_>, name: &ServerName) -> bool {
-    let audit = case.cluster.primary().and_then(|it| case.seen.audits.get(it));
-    let accounts = audit.and_then(|it| it.setup.as_ref()?.1.accounts.as_ref());
-    accounts
-        .is_some_and(|all| !all.iter().any(|it| Some(&it.user) == case.cluster.account_of(name)))
+    let Case { cluster, seen, .. } = case;
+    cluster.primary().zip(cluster.account_of(name)).is_some_and(|(primary, user)| {
+        let goal = cluster.chores.get(primary).map(|it| &it.goal);
+        let is_pending =
+            matches!(goal, Some(StepKind::MakeAccount { account, .. }) if account == user);
+        readiness::accounts_of(seen, primary, user).is_some_and(|it| it.is_empty())
+            && (is_pending || readiness::is_current(seen, primary, (user, LoginFault::NoAccount)))
+    })
 }
