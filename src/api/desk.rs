@@ -129,11 +129,15 @@ pub trait Desk: Send + Sync + 'static {
         account: &str,
     ) -> impl Future<Output = Admission> + Send;
 
-    /// Audits each server's host and data now, so that the next snapshot shows an operator's latest changes.
+    /// Audits each server's setup, host and data now, so that the next snapshot shows an operator's latest changes.
     #[doc(hidden)]
     fn audit_now(&self, _cluster: &ClusterName) -> impl Future<Output = ()> + Send {
         async {}
     }
+
+    /// Tells the audits that an account has a new password.
+    #[doc(hidden)]
+    fn note_rotation(&self, _cluster: &ClusterName, _account: &str) {}
 
     /// Asks the host of each server that has a service unit which signal ends it (`KillSignal`).
     fn kill_signals(

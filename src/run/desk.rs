@@ -243,6 +243,10 @@ impl Desk for Office {
         drop(tokio::time::timeout(ASKED, join_all(audits)).await);
     }
 
+    fn note_rotation(&self, cluster: &ClusterName, account: &str) {
+        self.live.with(cluster, |seen| seen.account_changes.rotated(account, SystemClock.now()));
+    }
+
     async fn kill_signals(
         &self,
         cluster: &ClusterName,

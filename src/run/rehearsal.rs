@@ -22,10 +22,15 @@ impl Supervisor {
     ) {
         let (mut denials, mut failures) = (Denials::default(), 0);
         let mut due = SystemClock.now().plus(audits::first_rehearsal(self.pace.now()));
+        let mut last = SystemClock.now();
         loop {
             self.pace.routine(audits::rehearsal_check(self.pace.now())).await;
             let began = SystemClock.now();
-            if began < due || !self.is_leader() || self.pace.load.is_congested() {
+            let is_outdated = || {
+                self.live
+                    .with_probes(cluster, |seen| seen.account_changes.call_for_audit(server, last))
+            };
+            if !self.is_leader() || self.pace.load.is_congested() || began < due && !is_outdated() {
                 continue;
             }
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
@@ -35,6 +40,7 @@ impl Supervisor {
                 failures = 0;
                 continue;
             }
+            last = began;
             let accounts = agreed.definition.replication_accounts();
             let found = Box::pin(self.mysql.rehearse(
                 &at,

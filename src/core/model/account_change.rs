@@ -21,13 +21,14 @@ pub(crate) enum AccountChange {
 }
 
 impl AccountChange {
-    /// The account that a step changes. `own` is the replication account of the step's target.
-    pub(crate) fn of<'a>(goal: &'a StepKind, own: &'a str) -> Option<(&'a str, Self)> {
+    /// The account that a step changes.
+    pub(crate) fn of(goal: &StepKind) -> Option<(&str, Self)> {
         match goal {
             StepKind::MakeAccount { account, .. } => Some((account, Self::Created)),
             StepKind::LetIn { account, .. } => Some((account, Self::Unlocked)),
-            StepKind::Relink { account: Some(account), .. } => Some((account, Self::Named)),
-            StepKind::Relink { renews_password: true, .. } => Some((own, Self::NewPassword)),
+            StepKind::Relink { account: Some(account), renews_password: false, .. } => {
+                Some((account, Self::Named))
+            }
             _ => None,
         }
     }
@@ -37,10 +38,11 @@ impl AccountChange {
             LoginFault::NoAccount => matches!(self, Self::Named | Self::Created),
             LoginFault::NoPrivilege => self == Self::Created,
             LoginFault::Locked => self == Self::Unlocked,
-            LoginFault::OtherPassword | LoginFault::Denied | LoginFault::Rotated => {
-                self == Self::NewPassword
-            }
-            LoginFault::Expired | LoginFault::NeedsTls | LoginFault::NoRoute => false,
+            LoginFault::OtherPassword
+            | LoginFault::Denied
+            | LoginFault::Rotated
+            | LoginFault::Expired => self == Self::NewPassword,
+            LoginFault::NeedsTls | LoginFault::NoRoute => false,
         }
     }
 
@@ -76,6 +78,12 @@ impl AccountChanges {
     /// Notes that a step begins to change an account.
     pub(crate) fn begin(&mut self, account: &str, change: AccountChange) {
         self.0.insert((account.to_owned(), change), Spread::default());
+    }
+
+    /// Notes that this manager has given an account a new password on the primary.
+    pub fn rotated(&mut self, account: &str, now: Mono) {
+        let spread = Spread { ended: Some(now), ..Spread::default() };
+        self.0.insert((account.to_owned(), AccountChange::NewPassword), spread);
     }
 
     /// Forgets a change whose step has failed.

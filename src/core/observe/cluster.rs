@@ -258,8 +258,7 @@ impl Watch {
         }
         changes.end_all(now);
         for step in cluster.chores.values() {
-            let own = cluster.account_of(&step.target).map_or("", String::as_str);
-            let Some((account, change)) = AccountChange::of(&step.goal, own) else { continue };
+            let Some((account, change)) = AccountChange::of(&step.goal) else { continue };
             if step.has_failed() {
                 changes.cancel(account, change);
             } else {

@@ -47,6 +47,9 @@ impl<D: Desk> Job<D> {
             };
             self.step(format!("{account}: add a new password beside the old one"), add).await?;
             self.switch_to(user, new).await?;
+            if !self.is_dry {
+                self.service.desk.note_rotation(self.name(), account);
+            }
         }
         Ok(())
     }

@@ -122,6 +122,10 @@ pub fn of_any_role(
     let lacking = lacking.filter(|it| !tried.contains_key(*it)).chain(denied);
     let lacking: BTreeSet<String> = lacking.filter(|it| !is_told(it)).cloned().collect();
     let refusal = refusal.clone().map(|why| Hindrance::NoNewConnections { why });
+    let mut expiring = expiring.clone();
+    expiring.retain(|account, _| {
+        !seen.account_changes.outdate((account, LoginFault::Expired), name, audit.rehearsed_at)
+    });
     let expiry = expiring.values().min().map(|days| {
         let first = expiring.iter().filter(|(_, left)| *left == days);
         Hindrance::PasswordsExpire {

@@ -121,3 +121,14 @@ fn audit_says_nothing_about_an_account_that_was_configured_later() {
     manager.audit(&[]);
     assert_eq!(manager.finding(), MISSING);
 }
+
+#[test]
+fn rotation_ends_the_warning_about_the_expiry_of_that_password_alone() {
+    let mut manager = Manager::new();
+    let seen = manager.observer.notes(&manager.cluster(), manager.now);
+    seen.audits.entry(name(2)).or_default().rehearsal.expiring =
+        [(user(), 2), ("other".into(), 5)].into();
+    seen.account_changes.rotated(&user(), manager.now);
+    let warning = Hindrance::PasswordsExpire { accounts: ["other".to_owned()].into(), days: 5 };
+    assert_eq!(readiness::of_any_role(manager.group.cluster(), seen, &name(2)), [warning]);
+}

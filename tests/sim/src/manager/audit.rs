@@ -84,6 +84,9 @@ impl World {
         let seen = self.manager(id).0.seen(&name);
         let is_wanted = seen.is_asked() || seen.is_setup_outdated(&server);
         let mut audit: Audit = seen.audits.remove(&server).unwrap_or_default();
+        if seen.account_changes.call_for_audit(&server, audit.rehearsed_at) {
+            due.rehearsal = began;
+        }
         audit.record(began, blockages);
         if due.round.is_multiple_of(audits::SETUP_EVERY) || is_wanted {
             let setup = self.setup(ix);
