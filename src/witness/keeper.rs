@@ -21,7 +21,7 @@ use tokio::{
 
 use self::follow::Link;
 use crate::{
-    Answer, Contain, Error, Login, Order, Peers, Probe, lock, random, saving,
+    Answer, Contain, Error, Login, Order, Peers, Probe, directory, lock, random, saving,
     serve::Shelf,
     store::{self, Record, Store},
 };
@@ -169,7 +169,7 @@ impl<'a> Work<'a> {
     fn read(&mut self) {
         let dir = &self.context.dir;
         let was_damaged = self.damage.take().is_some();
-        match store::exists(dir).then(|| Store::open(dir)) {
+        match directory::exists(dir).then(|| Store::open(dir)) {
             Some(Ok(store)) => {
                 (self.directory, self.store) = (store.record.directory.clone(), Some(store))
             }
@@ -219,9 +219,12 @@ impl<'a> Work<'a> {
         }
         let discards = matches!(change, WitnessChange::Begin | WitnessChange::Forget);
         if discards && self.damage.is_some() {
-            saving::set_aside(&self.context.dir, &self.directory).map_err(|error| {
-                Error::Failed(format!("save the files of its damaged copy: {error}"))
-            })?;
+            let dir = &self.context.dir;
+            directory::binlog_files(dir)
+                .and_then(|files| directory::set_aside(dir, &files, &self.directory))
+                .map_err(|error| {
+                    Error::Failed(format!("save the files of its damaged copy: {error}"))
+                })?;
         }
         let done = match (change, command) {
             (WitnessChange::Begin, WitnessCommand::Copy { from, saves_beyond, source, .. }) => {
@@ -253,7 +256,7 @@ impl<'a> Work<'a> {
             (WitnessChange::Seal, _) => self.seal(token),
             (WitnessChange::Forget, _) => {
                 self.drop_copy();
-                store::discard(&self.context.dir)
+                directory::discard(&self.context.dir)
             }
             (_, _) => Ok(()),
         };

@@ -9,6 +9,7 @@
 // The witness measures silence and the age of files. No decision about safety depends on a clock.
 #![allow(clippy::disallowed_methods)]
 
+mod directory;
 mod envelope;
 mod events;
 mod keeper;
@@ -83,7 +84,7 @@ impl Witness {
             if let Some(name) = path
                 .file_name()
                 .and_then(|it| it.to_str())
-                .filter(|it| is_name(it) && store::exists(&path))
+                .filter(|it| is_name(it) && directory::exists(&path))
             {
                 witness.keeper(name).map_err(|error| error.to_string())?;
             }

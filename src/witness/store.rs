@@ -23,15 +23,16 @@ use conclave_core::model::{Epoch, GtidSet, Holding, Term, Token, WitnessDuty, Wi
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Login, envelope,
+    Login,
+    directory::{RECORD, SEAL, discard, set_aside, unless_missing},
+    envelope,
     events::{self, Events, Role},
     stream::Sink,
 };
 
-const RECORD: &str = "copy.json";
-const SEAL: &str = "seal";
 const SYNCED: &str = "synced";
 const SEAL_BYTES: usize = 28;
+const NOTE_BYTES: usize = 20;
 const MAGIC: u64 = 4;
 const LARGEST_FILE: u64 = 64 << 20;
 /// The most bytes that wait in memory for their write.
@@ -66,6 +67,9 @@ pub(crate) struct Segment {
     number: u64,
     /// The transactions before it.
     pub(crate) previous: GtidSet,
+    /// Its final length. The newest file has none, and neither has a file that version 1 of the record listed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    closed_at: Option<u64>,
     /// Its durable length.
     #[serde(skip)]
     pub(crate) bytes: u64,
@@ -107,33 +111,6 @@ pub(crate) struct Store {
     noted: [u64; 2],
 }
 
-/// Whether the directory may hold a copy, or the remains of one. An interrupted [`Store::begin`] leaves no record, no
-/// binlog file and no token in the seal.
-pub(crate) fn exists(dir: &Path) -> bool {
-    let has_traces = || -> io::Result<bool> {
-        Ok(dir.join(RECORD).try_exists()?
-            || !binlog_files(dir)?.is_empty()
-            || unless_missing(fs::read(dir.join(SEAL)))?.iter().any(|byte| *byte != 0))
-    };
-    has_traces().unwrap_or_else(|error| error.kind() != io::ErrorKind::NotADirectory)
-}
-
-/// The binlog files in a directory, whether or not the record lists them.
-pub(crate) fn binlog_files(dir: &Path) -> io::Result<Vec<fs::DirEntry>> {
-    let mut entries: Vec<fs::DirEntry> =
-        unless_missing(fs::read_dir(dir).and_then(Iterator::collect))?;
-    entries.retain(|it| it.file_name().to_string_lossy().starts_with("binlog."));
-    Ok(entries)
-}
-
-/// A missing file counts as an empty one. Every other error stays an error.
-fn unless_missing<T: Default>(result: io::Result<T>) -> io::Result<T> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(T::default()),
-        result => result,
-    }
-}
-
 fn damaged(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
@@ -146,16 +123,6 @@ pub(crate) fn create(path: &Path) -> io::Result<File> {
 pub(crate) fn space(dir: &Path) -> io::Result<(u64, u64)> {
     let found = rustix::fs::statvfs(dir)?;
     Ok((found.f_bavail * found.f_frsize, (found.f_blocks * found.f_frsize / 20).min(512 << 20)))
-}
-
-/// Deletes a copy. The binlog files go first, so that an interruption leaves a copy that does not open.
-pub(crate) fn discard(dir: &Path) -> io::Result<()> {
-    if !dir.try_exists()? {
-        return Ok(());
-    }
-    binlog_files(dir)?.iter().try_for_each(|it| fs::remove_file(it.path()))?;
-    File::open(dir)?.sync_all()?;
-    fs::remove_dir_all(dir)
 }
 
 /// Reads the transactions of a file from an offset on, and calls `found` with each one's GTID and end. Returns the file's
@@ -249,15 +216,23 @@ impl Store {
         let mut record: Record = record.map_err(|fault| damaged(format!("{RECORD} {fault}")))?;
         let seal = decode(&fs::read(dir.join(SEAL))?)?;
         for segment in &mut record.segments {
-            segment.bytes = unless_missing(fs::metadata(segment.path(dir)).map(|it| it.len()))?;
-        }
-        // The copy has no gap, so it begins after the last missing file.
-        if let Some(missing) = record.segments.iter().rposition(|it| it.bytes == 0) {
-            let gone: Vec<Segment> = record.segments.drain(..=missing).collect();
-            if record.segments.is_empty() {
-                return Err(damaged("its newest binlog file is missing"));
+            let path = segment.path(dir);
+            segment.bytes =
+                unless_missing(File::open(&path).and_then(|it| Ok(it.metadata()?.len())))?;
+            if let Some(wanted) = segment.closed_at.filter(|it| ![0, *it].contains(&segment.bytes))
+            {
+                return Err(damaged(format!(
+                    "{} has {} of {wanted} bytes",
+                    path.display(),
+                    segment.bytes
+                )));
             }
-            gone.iter().for_each(|it| drop(fs::remove_file(it.path(dir))));
+        }
+        // The copy has no gap, so it begins after the last missing file. A power cut during `trim` may leave older ones.
+        let first = record.segments.iter().rposition(|it| it.bytes == 0).map_or(0, |at| at + 1);
+        let before_gap: Vec<Segment> = record.segments.drain(..first).collect();
+        if first > 0 && record.segments.is_empty() {
+            return Err(damaged("its newest binlog file is missing"));
         }
         let (mut received, mut tail) = (record.from.clone(), None);
         if let Some(last) = record.segments.last_mut() {
@@ -267,8 +242,10 @@ impl Store {
                 events::add(&mut received, &gtid);
                 end = at;
             })?;
-            last.bytes = end.max(head);
-            let noted = fs::read(dir.join(SYNCED)).ok().and_then(|it| unpack(&it));
+            let length = std::mem::replace(&mut last.bytes, end.max(head));
+            // An altered note cannot show that the rest of the file is only a torn end.
+            let noted = read_note(dir)
+                .or_else(|it| if last.bytes < length { Err(it) } else { Ok(None) })?;
             if noted.is_some_and(|[number, bytes]| number == last.number && bytes > last.bytes) {
                 return Err(damaged(format!(
                     "{} is damaged after offset {}",
@@ -288,6 +265,9 @@ impl Store {
                 unsynced: Vec::new(),
             });
         }
+        let stranded: Vec<PathBuf> =
+            before_gap.iter().filter(|it| it.bytes > 0).map(|it| it.path(dir)).collect();
+        set_aside(dir, &stranded, &record.id)?;
         Ok(Self { dir: dir.to_owned(), record, seal, received, tail, unchecked: 0, noted: [0; 2] })
     }
 
@@ -435,6 +415,7 @@ impl Store {
         let segment = Segment {
             number,
             previous: self.received.clone(),
+            closed_at: None,
             bytes,
             marks: Vec::new(),
             spare_since: None,
@@ -443,7 +424,12 @@ impl Store {
         file.write_all(&head)?;
         file.sync_all()?;
         File::open(&self.dir)?.sync_all()?;
-        self.change(|record| record.segments.push(segment))?;
+        self.change(|record| {
+            if let Some(last) = record.segments.last_mut() {
+                last.closed_at = Some(last.bytes);
+            }
+            record.segments.push(segment);
+        })?;
         self.tail = Some(Tail {
             file,
             format,
@@ -526,6 +512,17 @@ fn pack<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
 fn unpack<const N: usize>(bytes: &[u8]) -> Option<[u64; N]> {
     let numbers = <[[u8; 8]; N]>::try_from(bytes.as_chunks().0).ok()?.map(u64::from_le_bytes);
     (pack(numbers) == bytes).then_some(numbers)
+}
+
+/// The number and the synced length of a file. A power cut may leave the first note short or zeroed.
+fn read_note(dir: &Path) -> io::Result<Option<[u64; 2]>> {
+    let bytes = unless_missing(fs::read(dir.join(SYNCED)))?;
+    match unpack(&bytes) {
+        None if bytes.len() >= NOTE_BYTES && bytes.iter().any(|byte| *byte != 0) => {
+            Err(damaged(format!("its file {SYNCED} does not match its checksum")))
+        }
+        note => Ok(note),
+    }
 }
 
 /// `None`: the copy was never sealed.

@@ -94,3 +94,35 @@ async fn binlog_files_of_a_damaged_copy_outlive_a_new_copy_and_a_removal() {
         assert_eq!(saved, [binlog]);
     }
 }
+
+/// A copy of five transactions in three files.
+fn rotated(dir: &Path) -> Store {
+    let mut store = begin(dir, 40_000);
+    receive(&mut store, &Primary::with(5, 5_000).sent);
+    store.note_synced().unwrap();
+    store
+}
+
+#[test]
+fn file_before_a_gap_is_saved() {
+    let dir = tempfile::tempdir().unwrap();
+    let copy = rotated(dir.path()).dir;
+    let first = fs::read(copy.join("binlog.000001")).unwrap();
+    fs::remove_file(copy.join("binlog.000002")).unwrap();
+    assert_eq!(Store::open(&copy).unwrap().holding().purged, up_to(4));
+    assert_eq!(fs::read(dir.path().join("app1.saved/damaged-d-1.binlog.000001")).unwrap(), first);
+}
+
+#[test]
+fn shortened_file_is_damage_even_if_the_note_of_the_synced_length_is_altered() {
+    for name in ["binlog.000001", "binlog.000003"] {
+        let dir = tempfile::tempdir().unwrap();
+        let copy = rotated(dir.path()).dir;
+        fs::write(copy.join("synced"), [7; 20]).unwrap();
+        assert_eq!(Store::open(&copy).unwrap().received, up_to(5));
+        let file = fs::File::options().write(true).open(copy.join(name)).unwrap();
+        file.set_len(1000).unwrap();
+        assert!(Store::open(&copy).is_err(), "{name}");
+        assert_eq!(file.metadata().unwrap().len(), 1000);
+    }
+}
