@@ -58,7 +58,8 @@ impl Export {
                 found.0, found.1, known.0, known.1
             ));
         }
-        serde_json::from_str(text).map_err(odd)
+        // The Raft crate reads the state from bytes too. Another reader would compile all its types a second time.
+        serde_json::from_slice(text.as_bytes()).map_err(odd)
     }
 }
 

@@ -370,7 +370,7 @@ pub(super) fn read<T: DeserializeOwned>(document: &Document) -> Result<T, Failur
     if document.format != FORMAT {
         return Err(wrong(format!("it has format {}, not {FORMAT}", document.format)));
     }
-    serde_json::from_str(&document.json).map_err(|error| wrong(error.to_string()))
+    serde_json::from_slice(document.json.as_bytes()).map_err(|error| wrong(error.to_string()))
 }
 
 /// Prints a document's own text, for `-o json`.

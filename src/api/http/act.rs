@@ -312,8 +312,9 @@ pub(super) async fn rejoin<D: Desk>(
     });
     let document = site.service.call(&caller.asker, call).await?.document()?;
     if document.exit_code != 0 && !dry_run {
-        let found: crate::api::document::RejoinDocument = serde_json::from_str(&document.json)
-            .map_err(|error| ApiError::internal(error.to_string()))?;
+        let found: crate::api::document::RejoinDocument =
+            serde_json::from_slice(document.json.as_bytes())
+                .map_err(|error| ApiError::internal(error.to_string()))?;
         return Err(ApiError::failed_precondition(found.refusals.join("\n")).into());
     }
     site.forget_status().await;

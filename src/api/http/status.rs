@@ -97,8 +97,8 @@ impl<D: Desk> Site<D> {
             .await?
             .document()?
             .json;
-        let mut document: StatusDocument =
-            serde_json::from_str(&json).map_err(|error| ApiError::internal(error.to_string()))?;
+        let mut document: StatusDocument = serde_json::from_slice(json.as_bytes())
+            .map_err(|error| ApiError::internal(error.to_string()))?;
         // A leader of version 0.1 sends the same forecasts without their codes.
         for cluster in &mut document.clusters {
             for (forecast, code) in

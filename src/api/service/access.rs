@@ -171,7 +171,7 @@ impl<D: Desk> Service<D> {
 pub(super) fn add_own_expiry(asker: &Asker, answer: Answer) -> Result<Answer, ApiError> {
     let own = asker.certificate.as_ref().filter(|it| !asker.is_forwarded && is_soon(it.expires_s));
     let Some(own) = own else { return Ok(answer) };
-    let status = serde_json::from_str(&answer.document()?.json);
+    let status = serde_json::from_slice(answer.document()?.json.as_bytes());
     let mut status: StatusDocument =
         status.map_err(|error| ApiError::internal(error.to_string()))?;
     warn(

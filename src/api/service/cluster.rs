@@ -61,7 +61,8 @@ impl<D: Desk> Service<D> {
         asker: &Asker,
         ask: ClusterApplyRequest,
     ) -> Result<ClusterApplyReply, ApiError> {
-        let parsed: Result<ClusterDefinition, _> = serde_json::from_str(&ask.definition);
+        let parsed: Result<ClusterDefinition, _> =
+            serde_json::from_slice(ask.definition.as_bytes());
         let mut definition = parsed.map_err(|error| {
             let text =
                 format!("this manager's version cannot read the cluster configuration: {error}");

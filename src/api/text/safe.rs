@@ -47,7 +47,9 @@ pub(super) fn safe_copy<T: Serialize + DeserializeOwned>(document: &T) -> T {
     }
     let mut value = serde_json::to_value(document).expect("documents have a JSON form");
     escape(&mut value);
-    serde_json::from_value(value).expect("coded values contain no control characters")
+    // The program reads documents from bytes. `from_value` would compile all their types a second time.
+    serde_json::from_slice(value.to_string().as_bytes())
+        .expect("coded values contain no control characters")
 }
 
 /// A writer for logs. Each write is one event, and becomes one line.

@@ -12,7 +12,7 @@ impl<D: Desk> Job<D> {
     /// The argument is JSON: the definition, and the version that its author has seen.
     pub(super) fn preview_apply(&self, argument: &str) -> Ended {
         let (definition, known): (ClusterDefinition, u64) =
-            serde_json::from_str(argument).map_err(|it| it.to_string())?;
+            serde_json::from_slice(argument.as_bytes()).map_err(|it| it.to_string())?;
         let merged = routine::merge(&self.cluster, definition, known);
         config::difference::between(&self.cluster.definition, &merged.definition)
             .into_iter()

@@ -17,7 +17,7 @@ impl<D: Desk> Job<D> {
     /// The argument is JSON: the donor's name and the new server's entry.
     pub(super) async fn seed(&self, argument: &str) -> Ended {
         let (donor, server): (ServerName, ServerDefinition) =
-            serde_json::from_str(argument).map_err(|it| it.to_string())?;
+            serde_json::from_slice(argument.as_bytes()).map_err(|it| it.to_string())?;
         let (mysql, donor) = (self.mysql()?, &self.place(&donor)?);
         let mut new = Place { server: server.clone(), ..self.primary()? };
         let (copier, wanted) = self.check_empty(&new, donor).await?;
