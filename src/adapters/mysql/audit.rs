@@ -265,6 +265,17 @@ impl Shared {
 }
 
 async fn blockages(wire: &mut Wire, deadline: Mono) -> Result<Vec<Blockage>, Fault> {
+    match all_blockages(wire, deadline).await {
+        // The server answers, and cannot run a query. A hanging commit must stay a finding then.
+        Err(fault) if fault.code().is_some() => {
+            let sets = wire.run(audit::ASK_SESSIONS, deadline).await.unwrap_or_default();
+            Some(audit::waits(set(&sets, 0)).map_err(odd)?).filter(|it| !it.is_empty()).ok_or(fault)
+        }
+        found => found,
+    }
+}
+
+async fn all_blockages(wire: &mut Wire, deadline: Mono) -> Result<Vec<Blockage>, Fault> {
     let sets = wire.run(audit::ASK_ACTIVITY, deadline).await?;
     let state = set(&sets, 0)
         .first()

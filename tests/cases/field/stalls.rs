@@ -57,3 +57,25 @@ fn primary_with_a_full_disk_is_failed_over_by_policy() {
     stand::writes_again(&mut writer, stand::now());
     stand::nothing_lost(&lab, writer, "db2");
 }
+
+#[test]
+fn hanging_commit_is_critical_although_the_full_disk_fails_the_managers_queries() {
+    let lab = profile::lab_of(LabSpec { srv_mb: Some(300), ..LabSpec::default() });
+    let mut group = profile::group(&lab, "quorum");
+    let _writer = stand::slow_writer(&lab);
+    let db1 = lab.host("db1").unwrap();
+    group.names().iter().for_each(|name| group.kill(name).unwrap());
+    let _disk = Frozen::while_it_syncs(&db1, "processlist_user = 'app'", 0).unwrap();
+    db1.fill_disk().unwrap();
+    // Each session takes one of the temporary tablespaces that the server has made in advance.
+    let mut sessions = Vec::new();
+    let has_failed = (0..100).any(|_| {
+        sessions.push(db1.session().unwrap());
+        let query = "SELECT COUNT(*) FROM information_schema.processlist";
+        sessions.last_mut().unwrap().sql(stand::SOON, query).is_err()
+    });
+    assert!(has_failed, "the server still has temporary tablespaces");
+    group.names().iter().for_each(|name| group.start(name).unwrap());
+    wait_told(&group, CODE, "stalled disk");
+    assert_eq!(health(&group), Some(2));
+}

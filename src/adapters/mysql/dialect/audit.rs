@@ -1,5 +1,7 @@
 //! The statements of an audit, and the statements that enable events. All releases understand them.
 
+use std::cmp::Reverse;
+
 use conclave_core::model::{Blockage, Event, Lock, LockKind};
 use mysql_async::Row;
 
@@ -11,9 +13,14 @@ use crate::adapters::mysql::reply::{Named, Odd};
 pub(in crate::adapters::mysql) const ASK_ACTIVITY: &str = "SELECT @@performance_schema AS is_instrumented, @@GLOBAL.read_only AS read_only, \
      @@GLOBAL.max_connections AS most, (SELECT COUNT(*) FROM information_schema.processlist \
      WHERE USER NOT IN ('system user', 'event_scheduler')) AS used; \
-     SELECT ID AS id, USER = 'system user' AS is_replication, STATE AS state, TIME AS seconds \
+     SELECT ID AS Id, USER AS User, STATE AS State, TIME AS Time \
      FROM information_schema.processlist WHERE STATE LIKE 'Waiting for%lock' OR STATE LIKE 'Waiting for disk space%' \
      OR STATE IN ('waiting for handler commit', 'query end', 'Commit') ORDER BY TIME DESC, ID LIMIT 100";
+
+const COMMIT_STATES: [&str; 3] = ["waiting for handler commit", "query end", "Commit"];
+
+/// Every session. Unlike `information_schema.processlist` it needs no temporary table, so it works on a full disk.
+pub(in crate::adapters::mysql) const ASK_SESSIONS: &str = "SHOW PROCESSLIST";
 
 /// The holders of locks on the whole server. Before MySQL 8.0 the table is empty or missing.
 pub(in crate::adapters::mysql) const ASK_LOCKS: &str = "SELECT m.OBJECT_TYPE AS kind, t.PROCESSLIST_ID AS id, t.PROCESSLIST_USER AS account \
@@ -54,20 +61,24 @@ pub(in crate::adapters::mysql) fn ask_accounts<'a>(
 pub(in crate::adapters::mysql) const ASK_LOCKED_ON_MARIADB: &str = "SELECT User, Host FROM mysql.global_priv \
      WHERE JSON_VALUE(Priv, '$.account_locked') IN ('true', '1')";
 
-/// What the second reply to [`ASK_ACTIVITY`] shows.
+/// The blockages in the second reply to [`ASK_ACTIVITY`], or in the reply to [`ASK_SESSIONS`].
 pub(in crate::adapters::mysql) fn waits(rows: &[Row]) -> Result<Vec<Blockage>, Odd> {
-    let (mut applier, mut commit) = (None, None);
+    let (mut applier, mut commits) = (None, Vec::new());
     for row in rows.iter().map(Named) {
-        let state = row.text("state")?;
-        let is_for_lock = state.ends_with("lock");
+        let state = row.maybe("State")?.unwrap_or_default();
+        let is_for_lock = state.starts_with("Waiting for") && state.ends_with("lock");
+        let is_for_disk = state.starts_with("Waiting for disk space");
+        let is_commit = COMMIT_STATES.iter().any(|it| it.eq_ignore_ascii_case(&state));
         // The time of a replication thread is its lag, so it does not tell how long the thread has waited.
-        if row.flag("is_replication")? {
-            let is_blocked = is_for_lock || state.starts_with("Waiting for disk");
-            applier = applier.or(is_blocked.then_some(Blockage::Applier { state }));
-        } else if !is_for_lock && row.value::<i64>("seconds")? >= 1 {
-            commit = commit.or(Some(Blockage::Commit { connection: row.value("id")?, state }));
+        if row.text("User")? == "system user" {
+            applier =
+                applier.or((is_for_lock || is_for_disk).then_some(Blockage::Applier { state }));
+        } else if is_commit || is_for_disk {
+            commits.push((Reverse(row.value::<i64>("Time")?), row.value::<u64>("Id")?, state));
         }
     }
+    let oldest = commits.into_iter().min().filter(|(Reverse(seconds), ..)| *seconds >= 1);
+    let commit = oldest.map(|(_, connection, state)| Blockage::Commit { connection, state });
     Ok(applier.into_iter().chain(commit).collect())
 }
 
