@@ -9,7 +9,7 @@ use crate::{
         case::Case,
         view::{View, Wish},
     },
-    model::{Cause, ClusterName, Micros, Mono, Refusal, Stage},
+    model::{Answer, Cause, ClusterName, Evidence, Micros, Mono, Refusal, Stage},
     state::GroupState,
 };
 
@@ -80,9 +80,13 @@ pub(in crate::decide) fn superseding(case: Case<'_>, wish: &Wish) -> Option<(Cau
 /// cause just before the request, or the previous switchover may have just ended.
 pub fn awaits_probes(view: &View, name: &ClusterName, since: Mono) -> bool {
     Case::of(view, name).is_some_and(|case| {
-        case.reached().iter().any(|server| {
-            case.seen.observations[server].at < since
-                || readiness::is_hindered_by_audit_before(case, server, since)
-        })
+        // The managers begin to ping a new primary only after its promotion.
+        let mut votes =
+            case.seen.tally.iter().flat_map(|it| it.ballots.values()).map(|it| &it.ballot);
+        votes.any(|it| it.answer == Answer::Unknown && it.evidence == Evidence::NotProbed)
+            || case.reached().iter().any(|server| {
+                case.seen.observations[server].at < since
+                    || readiness::is_hindered_by_audit_before(case, server, since)
+            })
     })
 }

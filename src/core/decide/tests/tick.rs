@@ -130,6 +130,9 @@ fn refused_wish_is_answered_with_every_reason_once_all_have_voted_or_time_is_up(
     assert_eq!(moves(&view), [""; 0], "the probes are older than the request");
     seen(&mut view).observations.values_mut().for_each(|look| look.at = NOW);
     assert_eq!(moves(&view), [refused]);
+    seen(&mut view).wish = Some(Wish { asserted_dead: false, ..wish() });
+    seen(&mut view).tally = Some(tally(Epoch(0), [Answer::Unknown; 3]));
+    assert_eq!(moves(&view), [""; 0], "the managers have not pinged this primary yet");
 }
 
 #[test]
