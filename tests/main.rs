@@ -3,6 +3,8 @@
 // Real servers take real time: here the clock is what is waited for.
 #![allow(clippy::disallowed_methods)]
 
+use cases::local::program;
+
 mod cases {
     mod adapters;
     mod add_server;
@@ -33,7 +35,7 @@ mod cases {
     mod ipv6;
     mod kubernetes;
     mod leader;
-    mod local;
+    pub mod local;
     mod login;
     mod mariadb;
     mod mariadb_quorum;

@@ -28,11 +28,14 @@ pub fn find(named: Option<&Path>) -> anyhow::Result<PathBuf> {
 }
 
 /// The program beside this one, as a test has it: whoever runs all tests has built it. It is built
-/// only if it is missing.
+/// only if it is missing. `CONCLAVE_PROGRAM` names another one.
 ///
 /// # Errors
 /// As [`find`].
 pub fn built() -> anyhow::Result<PathBuf> {
+    if let Some(named) = std::env::var_os("CONCLAVE_PROGRAM") {
+        return find(Some(named.as_ref()));
+    }
     match (beside(), std::env::var_os("CARGO")) {
         (Err(_), Some(cargo)) => build(cargo).and_then(|()| beside()),
         (found, _) => found,

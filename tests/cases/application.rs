@@ -37,7 +37,7 @@ impl Desk {
 
     fn words(&self, name: &str, more: &[&str]) -> Vec<String> {
         let conf = format!("--conf={}", self.conf.display());
-        let head = [&*self.env, env!("CARGO_BIN_EXE_conclave"), name, &*conf];
+        let head = [&*self.env, crate::program(), name, &*conf];
         head.iter().chain(more).map(|word| (*word).to_owned()).collect()
     }
 

@@ -172,7 +172,7 @@ impl Crowd {
 
     /// A command of MHA's, typed at the desk.
     fn line(&self, command: &str) -> String {
-        let (desk, program) = (self.desk.display(), env!("CARGO_BIN_EXE_conclave"));
+        let (desk, program) = (self.desk.display(), crate::program());
         let ca = self.desk.join("tls/ca.pem");
         format!("cd {desk} && SSL_CERT_FILE={} exec {program} {command}", ca.display())
     }

@@ -36,7 +36,7 @@ impl Desk {
     /// Types a command and these answers, each on a line.
     fn run(&self, line: &str, answers: &[&str]) -> (Option<i32>, String) {
         let answers = self.words(&answers.join("\n")).join(" ") + "\n";
-        let program = env!("CARGO_BIN_EXE_conclave");
+        let program = crate::program();
         let words = self.words(line);
         let output = self.manager.run_within(SOON, program, &words, answers.as_bytes()).unwrap();
         (output.status.code(), said_by(&output))
@@ -52,7 +52,7 @@ impl Desk {
 
     /// Starts a command that stays, and waits until its log has these words.
     fn start(&self, line: &str, log: &str, until: &str) -> Process {
-        let (program, log) = (env!("CARGO_BIN_EXE_conclave"), self.dir.join(log));
+        let (program, log) = (crate::program(), self.dir.join(log));
         let process = self.manager.spawn(program, &self.words(line), &[], &log).unwrap();
         let said = || fs::read_to_string(&log).unwrap_or_default();
         stand::wait(until, || said().contains(until));

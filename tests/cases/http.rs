@@ -56,7 +56,7 @@ impl Secured {
     }
 
     fn start_manager(&mut self, id: u64) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
+        let mut command = Command::new(crate::program());
         command.args(["manager", "--config"]).arg(self.local.path(&format!("m{id}.toml")));
         self.local.spawn(id, command);
     }

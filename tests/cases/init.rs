@@ -7,11 +7,9 @@ use serde_json::{Value, json};
 
 use super::stand::SOON;
 
-const CONCLAVE: &str = env!("CARGO_BIN_EXE_conclave");
-
 /// Runs `conclave init` in the client's `/srv`, without a terminal.
 fn init(client: &Host, flags: &str) -> Output {
-    let mut args = vec!["-C", "/srv", CONCLAVE, "init", "-o", "json"];
+    let mut args = vec!["-C", "/srv", crate::program(), "init", "-o", "json"];
     args.extend(flags.split_whitespace());
     client.run("env", &args, b"").unwrap()
 }
@@ -123,7 +121,7 @@ fn init_finds_the_servers_refuses_wrong_input_and_asks_on_a_terminal() {
         "hunter2",
         REPL_PASSWORD,
     ];
-    let args = [&["-c", DIALOGUE, "sh", CONCLAVE], &answers[..]].concat();
+    let args = [&["-c", DIALOGUE, "sh", crate::program()], &answers[..]].concat();
     let output = client.run_within(SOON, "sh", &args, b"").unwrap();
     let screen = String::from_utf8_lossy(&output.stdout);
     println!("{screen}");

@@ -89,7 +89,7 @@ fn file_that_is_no_configuration_gets_a_short_refusal_under_a_memory_cap() {
     for (file, cause) in [(&*small, "line 1"), (&large, "larger than"), ("/dev/zero", "NUL")] {
         for command in commands {
             let mut sh = Command::new("sh");
-            sh.args(["-c", "ulimit -v 1500000; exec \"$@\"", "sh", env!("CARGO_BIN_EXE_conclave")]);
+            sh.args(["-c", "ulimit -v 1500000; exec \"$@\"", "sh", crate::program()]);
             let ran = sh.args(command.split(' ')).arg(file).output().unwrap();
             let said = String::from_utf8_lossy(&ran.stderr);
             assert!(matches!(ran.status.code(), Some(1 | 2)), "{command} {file}: {ran:?}");

@@ -17,6 +17,13 @@ use tempfile::TempDir;
 /// Generous: a loaded machine is not a failure.
 const SOON: Duration = Duration::from_secs(30);
 
+/// The `conclave` program under test: the one that `CONCLAVE_PROGRAM` names, or the one that Cargo has built with this test.
+pub fn program() -> &'static str {
+    static NAMED: std::sync::LazyLock<Option<String>> =
+        std::sync::LazyLock::new(|| std::env::var("CONCLAVE_PROGRAM").ok());
+    NAMED.as_deref().unwrap_or(env!("CARGO_BIN_EXE_conclave"))
+}
+
 /// How a command ended.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Said {
@@ -27,7 +34,7 @@ pub struct Said {
 
 /// Runs the command line to its end.
 pub fn conclave(args: &[&str]) -> Said {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
+    let mut command = Command::new(program());
     let output = command.args(args).stdin(Stdio::null()).output().expect("run conclave");
     Said {
         code: output.status.code(),
@@ -77,7 +84,7 @@ impl Local {
         let secrets = dir.path().join("secrets.toml");
         fs::write(&secrets, "[mysql.conclave]\npassword = \"hunter2\"\n").expect("write secrets");
         fs::set_permissions(&secrets, fs::Permissions::from_mode(0o600)).expect("protect them");
-        let program = env!("CARGO_BIN_EXE_conclave").into();
+        let program = program().into();
         Self { dir, ports: BTreeMap::new(), running: BTreeMap::new(), more: "", program }
     }
 

@@ -368,7 +368,7 @@ fn manager_whose_disk_is_full_stops_and_rejoins_once_there_is_room() {
     let text = local.manager_toml(3, &local.path("disk").join("data"));
     let config = local.file("m3.toml", &text);
     let run = || {
-        let mut command = disk.enter(env!("CARGO_BIN_EXE_conclave"));
+        let mut command = disk.enter(crate::program());
         command.args(["manager", "--config", &config]);
         command
     };

@@ -64,7 +64,7 @@ impl Desk {
     fn run(&mut self, line: &str) -> Option<i32> {
         let dir = self.dir.path().display().to_string();
         let mut words = line.split(' ').map(|word| word.replace("DIR", &dir));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
+        let mut command = Command::new(crate::program());
         command.arg0(words.next().expect("a name")).args(words).stdin(Stdio::null());
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("CONCLAVE_")) {
             command.env_remove(name);
@@ -354,7 +354,7 @@ pub(super) fn own_accounts(lab: &Lab, conf: &Path) {
 /// Runs a command of MHA's on the manager's host; its exit code and what it said.
 pub(super) fn run(host: &Host, name: &str, args: &[&str]) -> (Option<i32>, String) {
     let all: Vec<&str> = [name].into_iter().chain(args.iter().copied()).collect();
-    let output = host.run_within(SOON, env!("CARGO_BIN_EXE_conclave"), &all, b"").unwrap();
+    let output = host.run_within(SOON, crate::program(), &all, b"").unwrap();
     let said = said_by(&output);
     (output.status.code(), said)
 }
@@ -372,7 +372,7 @@ fn one_process_replaces_a_killed_master_once_and_then_refuses_for_eight_hours() 
     assert!(said.contains("MySQL Replication Health is OK."), "{said}");
     let args = ["masterha_manager", &conf, "--remove_dead_master_conf"];
     let log = dir.join("screen.log");
-    let mut process = manager.spawn(env!("CARGO_BIN_EXE_conclave"), &args, &[], &log).unwrap();
+    let mut process = manager.spawn(crate::program(), &args, &[], &log).unwrap();
     let said = || {
         let read = |name| fs::read_to_string(dir.join(name)).unwrap_or_default();
         read("manager.log") + &read("screen.log")
@@ -399,7 +399,7 @@ fn one_process_replaces_a_killed_master_once_and_then_refuses_for_eight_hours() 
     assert!(dir.join("app1.failover.complete").exists());
     assert!(!dir.join("app1.master_status.health").exists());
     // Its successor watches the new master, and says what stands against another failover.
-    let mut next = manager.spawn(env!("CARGO_BIN_EXE_conclave"), &args, &[], &log).unwrap();
+    let mut next = manager.spawn(crate::program(), &args, &[], &log).unwrap();
     stand::wait("its successor to refuse", || said().contains("too early to do failover again"));
     stand::wait("the new master to be watched", || {
         fs::read_to_string(dir.join("app1.master_status.health"))
@@ -431,7 +431,7 @@ fn an_interrupted_switch_is_finished_and_a_lost_host_is_replaced_though_the_addr
     let to = format!("--new_master_host={db2_ip}");
     let switch = ["masterha_master_switch", &conf, "--interactive=0"];
     let alive = ["--master_state=alive", "--orig_master_is_new_slave", &to];
-    let (log, program) = (dir.join("screen.log"), env!("CARGO_BIN_EXE_conclave"));
+    let (log, program) = (dir.join("screen.log"), crate::program());
     let args = [&switch[..], &alive].concat();
     let mut process = manager.spawn(program, &args, &[], &log).unwrap();
     stand::wait("the script to begin", || dir.join("begun").exists());

@@ -7,10 +7,8 @@ use serde_json::{Value, json};
 
 use super::stand::{SOON, wait};
 
-const CONCLAVE: &str = env!("CARGO_BIN_EXE_conclave");
-
 fn conclave(host: &Host, line: &str) -> Output {
-    let args = ["-C", "/srv", CONCLAVE].into_iter().chain(line.split_whitespace());
+    let args = ["-C", "/srv", crate::program()].into_iter().chain(line.split_whitespace());
     host.run_within(SOON, "env", &args.collect::<Vec<_>>(), b"").unwrap()
 }
 
@@ -96,7 +94,7 @@ fn imported_hook_lists_run_in_a_switchover_and_in_a_failover() {
             fs::read_to_string(&config).unwrap() + "\n[raft]\nelection_ms = [3000, 4000]\n";
         fs::write(config, patient).unwrap();
         let args = ["manager", "--config", "/srv/conclave/manager.toml"];
-        host.spawn(CONCLAVE, &args, &[], &host.dir().join("manager.log")).unwrap()
+        host.spawn(crate::program(), &args, &[], &host.dir().join("manager.log")).unwrap()
     };
     let _managers: Vec<_> = servers.iter().zip(1..).map(start).collect();
     let ask = |line: &str| format!("{line} --client-config conclave-shop/client.toml");

@@ -35,7 +35,7 @@ impl Heirs {
             let text = text.replace(&ports[0], &ports[1]).replace("/srv/conclave", "/srv/heir");
             fs::write(of("-heir.toml"), text).unwrap();
             let (config, log) = (of("-heir.toml").display().to_string(), of("-heir.log"));
-            let program = env!("CARGO_BIN_EXE_conclave");
+            let program = crate::program();
             let args = ["-n", "-10", program, "manager", "--config", &config];
             running.push(host.spawn("nice", &args, &[], &log).unwrap());
             logs.push(log);

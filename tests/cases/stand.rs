@@ -26,7 +26,7 @@ pub fn lab_with_error_log() -> Lab {
 
 /// The product's own defaults.
 pub fn spec() -> GroupSpec {
-    GroupSpec::new(env!("CARGO_BIN_EXE_conclave"))
+    GroupSpec::new(crate::program())
 }
 
 /// The group in the defaults, but with further lines of policy.

@@ -11,7 +11,7 @@ pub(super) fn stale(epoch: u64) -> String {
          \"what\":\"stale\",\"limit\":{{\"secs\":5,\"nanos\":0}},\"start_by_cs\":{},\"body\":\"echo never\"}}' \
          : main | {} turnstile --protocol 3",
         u64::MAX,
-        env!("CARGO_BIN_EXE_conclave")
+        crate::program()
     )
 }
 
@@ -19,7 +19,7 @@ pub(super) fn stale(epoch: u64) -> String {
 fn failover_goes_through_the_turnstile_that_is_installed_on_the_hosts() {
     let lab = stand::lab();
     for host in lab.servers() {
-        host.install_conclave(env!("CARGO_BIN_EXE_conclave")).unwrap();
+        host.install_conclave(crate::program()).unwrap();
     }
     let group = stand::group(&lab, &[]);
     let mut writer = stand::writer(&lab);

@@ -19,7 +19,7 @@ fn beacon(lab: &Lab, group: &Group<'_>, host: &str, server: &str, more: &[&str])
     let reach = ["--managers", &managers, "--ca", &ca, "--cert", &cert, "--key", &key];
     let args = [&["beacon", "app1", server], &reach[..], more].concat();
     let log = group.log(&format!("beacon-{host}"));
-    lab.host(host).unwrap().spawn(env!("CARGO_BIN_EXE_conclave"), &args, &[], &log).unwrap()
+    lab.host(host).unwrap().spawn(crate::program(), &args, &[], &log).unwrap()
 }
 
 /// Like a cloud's load balancer, it spreads clients over all hosts that pass.

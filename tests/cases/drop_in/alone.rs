@@ -41,8 +41,7 @@ fn manager_changes_nothing_and_after_its_restart_replaces_a_dead_master_among_er
     insert(&db1, 1);
     let args = ["masterha_manager", &format!("--conf={}", file.display())];
     let screen = file.with_file_name("screen.log");
-    let mut manager =
-        lab.host("m1").unwrap().spawn(env!("CARGO_BIN_EXE_conclave"), &args, &[], &screen).unwrap();
+    let mut manager = lab.host("m1").unwrap().spawn(crate::program(), &args, &[], &screen).unwrap();
     let health = file.with_file_name("app1.master_status.health");
     let mut pings = std::collections::BTreeSet::new();
     stand::wait("three good pings", || {

@@ -72,7 +72,7 @@ fn policy_that_refuses_errant_candidates_makes_check_repl_say_not_ok() {
         format!("CONCLAVE_CA={tls}/ca.pem"),
         format!("CONCLAVE_CERT={tls}/admin.pem"),
         format!("CONCLAVE_KEY={tls}/admin.key"),
-        env!("CARGO_BIN_EXE_conclave").into(),
+        crate::program().into(),
         "masterha_check_repl".into(),
         conf,
     ];

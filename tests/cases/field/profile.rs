@@ -46,7 +46,7 @@ pub fn grants() -> String {
 
 /// The same for a release.
 pub fn grants_for(server: &str) -> String {
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_conclave"));
+    let mut command = std::process::Command::new(crate::program());
     let output = command.args(["grants", "--server", server]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap()

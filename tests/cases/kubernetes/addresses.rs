@@ -66,7 +66,7 @@ impl<'a> Pods<'a> {
             let subject = |it| format!("--manager={it}={},{}", name(it), self.host(it).ip());
             let dir = format!("--dir={}", self.lab.root().join("group/tls").display());
             let args = [&["tls".into(), "init".into(), dir][..], &MANAGERS.map(subject)].concat();
-            let made = self.host("client").run(env!("CARGO_BIN_EXE_conclave"), &args, b"").unwrap();
+            let made = self.host("client").run(crate::program(), &args, b"").unwrap();
             assert!(made.status.success(), "{made:?}");
         }
         let mut group = Group::form(self.lab, spec).unwrap();

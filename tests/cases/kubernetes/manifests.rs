@@ -13,7 +13,6 @@ use serde_json::Value;
 use super::{deployed, follow_by_name};
 use crate::cases::stand::{self, SOON};
 
-const CONCLAVE: &str = env!("CARGO_BIN_EXE_conclave");
 const PAGE: &str = include_str!("../../../docs/operating/kubernetes.md");
 
 /// Stands in for `kubectl exec` inside the pod.
@@ -84,7 +83,7 @@ fn managers_of_the_manifests_form_a_group_and_the_services_follow_a_failover() {
     api.kubectl("label namespace mysql pod-security.kubernetes.io/enforce=restricted").unwrap();
     let dir = lab.root().join("manifests");
     copy_files(&api, &dir);
-    api.bash(CONCLAVE, &dir, script(0)).unwrap();
+    api.bash(crate::program(), &dir, script(0)).unwrap();
     api.wait("the managers' pods", || api.succeeds("get pods conclave-0 conclave-1 conclave-2"));
     api.wait("the disruption budget to cover them", || {
         api.get("pdb conclave").unwrap()["status"]["desiredHealthy"] == 2
@@ -92,7 +91,7 @@ fn managers_of_the_manifests_form_a_group_and_the_services_follow_a_failover() {
 
     let start = |number: usize| {
         let host = lab.host(&format!("m{}", number + 1)).unwrap();
-        Pod::start(&api, &format!("conclave-{number}"), host, CONCLAVE).unwrap()
+        Pod::start(&api, &format!("conclave-{number}"), host, crate::program()).unwrap()
     };
     let mut pods: Vec<Pod> = (0..3).map(start).collect();
     api.wait("the managers to run", || pods.iter().all(|pod| pod.passes("livenessProbe")));

@@ -207,7 +207,7 @@ mount --bind /srv/slow /usr/bin/stat
 pub fn candidate_without_room_for_the_tail_is_passed_over_and_left_as_it_was(kind: Kind) {
     let lab = kind.lab(LabSpec { srv_mb: Some(1000), ..LabSpec::default() });
     let (group, [db1, db2, db3]) = (group(&lab, "fenced", &[]), hosts(&lab));
-    db1.install_conclave(env!("CARGO_BIN_EXE_conclave")).unwrap();
+    db1.install_conclave(crate::program()).unwrap();
     data::large(&tail(&lab), 60);
     let before = state(&db1);
     let filled = db2.run("sh", &["-ec", FILL], &[]).unwrap();

@@ -7,13 +7,12 @@ use conclave_lab::{Host, Lab, LabSpec, mariadb, mysql5};
 use super::kind::{Kind, Product, level, with};
 use crate::cases::data::state;
 
-const CONCLAVE: &str = env!("CARGO_BIN_EXE_conclave");
 const SOCKET: &str = "/run/mysqld/mysqld.sock";
 
 /// Runs a tool on a host; its exit status and what it printed.
 fn node(host: &Host, args: &[&str]) -> (Option<i32>, String) {
     let args = [&["node"], args].concat();
-    let output = host.run(CONCLAVE, &args, b"").unwrap();
+    let output = host.run(crate::program(), &args, b"").unwrap();
     let text = [output.stdout, output.stderr].concat();
     (output.status.code(), String::from_utf8_lossy(&text).into_owned())
 }
@@ -97,7 +96,7 @@ pub fn replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary(k
             .concat();
     assert!(must(&db2, &generate).starts_with("50 transactions"), "it is whole");
     let text = b"DELIMITER ;\n# End of log file\nROLLBACK /* added by mysqlbinlog */;\n";
-    let filtered = db3.run(CONCLAVE, &["node", "filter_mysqlbinlog"], text).unwrap();
+    let filtered = db3.run(crate::program(), &["node", "filter_mysqlbinlog"], text).unwrap();
     assert!(String::from_utf8_lossy(&filtered.stdout).contains("\n# ROLLBACK"), "{filtered:?}");
 
     // What nobody has, out of the dead primary's binary logs; by GTIDs and by position the same.

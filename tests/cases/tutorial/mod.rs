@@ -83,8 +83,7 @@ fn lab() -> (Lab, Vec<Process>) {
 fn package(out: &Path) {
     let mut package = Command::new(format!("{CHECKOUT}/deploy/package.sh"));
     // The variable lets the case run with the static binary of deploy/package.sh.
-    let binary =
-        std::env::var("CONCLAVE_PACKAGED").unwrap_or(env!("CARGO_BIN_EXE_conclave").into());
+    let binary = std::env::var("CONCLAVE_PACKAGED").unwrap_or(crate::program().into());
     package.args(["deb", "--fast", "--binary", &binary, "--out"]).arg(out);
     let packaged = package.output().unwrap();
     assert!(packaged.status.success(), "{packaged:?}");
