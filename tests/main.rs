@@ -57,6 +57,7 @@ mod cases {
     mod rebuild;
     mod relay_log;
     mod rescue;
+    mod restart;
     mod returning;
     mod secrets;
     mod stand;

@@ -2,7 +2,9 @@
 
 use std::{env, fs};
 
-use conclave_lab::{Group, GroupSpec};
+use conclave_core::state::GroupState;
+
+use conclave_lab::{Group, GroupSpec, Lab, LabSpec, Witnessing, witness::NAMES};
 
 use super::stand::{self, SOON};
 
@@ -22,6 +24,15 @@ fn warns(group: &Group<'_>, text: &str) -> bool {
     status["group"]["warnings"].to_string().contains(text)
 }
 
+/// The format of the group's replicated state.
+fn format(group: &Group<'_>) -> u64 {
+    let file = group.dir().join("export.json");
+    group.expect("client", &["group", "export", file.to_str().unwrap()]).unwrap();
+    let export: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    fs::remove_file(file).unwrap();
+    export["state"]["format"].as_u64().unwrap()
+}
+
 /// `CONCLAVE_BEFORE` is the program of the version before.
 #[test]
 #[ignore = "needs an earlier version: CONCLAVE_BEFORE=/path/to/conclave"]
@@ -32,7 +43,9 @@ fn managers_of_two_versions_fail_over_and_hand_over_and_go_on_as_the_newer_one()
     let policy = vec!["last_failover_minutes = 0".to_owned()];
     let spec = GroupSpec { policy, ..GroupSpec::new(&before) };
     let mut group = Group::start_all(&lab, spec).unwrap();
+    let mut released = 0;
     for name in ["m1", "m2", "m3"] {
+        released = format(&group);
         replaced(&mut group, name, &now);
         let old = group.wait_healthy(SOON).unwrap()["primary"].as_str().unwrap().to_owned();
         // Whoever leads, of either version. Nobody writes when it dies: it comes back with nothing extra.
@@ -49,15 +62,62 @@ fn managers_of_two_versions_fail_over_and_hand_over_and_go_on_as_the_newer_one()
         stand::writes_again(&mut writer, stand::now());
         stand::nothing_lost(&lab, writer, &stand::new_primary(&group, &primary));
     }
-    let agreed =
-        |name: &String| fs::read_to_string(group.log(name)).unwrap().contains("\"upgrade\"");
-    stand::wait("the new format", || group.names().iter().any(agreed));
+    let newest = u64::from(GroupState::FORMAT);
+    stand::wait("the newest format", || format(&group) == newest);
     stand::wait("no warning", || !warns(&group, "older version"));
-    // One that is put back to the version before does not go on with what it cannot read.
-    group.kill("m3").unwrap();
-    group.start_by("m3", &before).unwrap();
-    stand::wait("its end", || !group.manager("m3").unwrap().is_running());
-    stand::wait("a warning", || warns(&group, "manager 3 last answered the leader"));
+    // A downgraded manager runs only if it knows the group's format.
+    if released == newest {
+        replaced(&mut group, "m3", &before);
+    } else {
+        group.kill("m3").unwrap();
+        group.start_by("m3", &before).unwrap();
+        stand::wait("its end", || !group.manager("m3").unwrap().is_running());
+        stand::wait("a warning", || warns(&group, "manager 3 last answered the leader"));
+    }
     replaced(&mut group, "m3", &now);
     group.wait_healthy(SOON).unwrap();
+}
+
+#[test]
+#[ignore = "needs an earlier version with witnesses: CONCLAVE_BEFORE=/path/to/conclave"]
+fn witnesses_keep_their_copies_through_an_upgrade_and_a_downgrade() {
+    let before = env::var("CONCLAVE_BEFORE").expect("CONCLAVE_BEFORE names the program");
+    let lab = Lab::up_replicated(LabSpec { servers: 2, ..LabSpec::default() }).unwrap();
+    let spec = GroupSpec { witnessing: Witnessing::Mysql, ..GroupSpec::new(&before) };
+    let mut group = Group::start_all(&lab, spec).unwrap();
+    let mut writer = stand::slow_writer(&lab);
+    let record = |group: &Group<'_>, name: &str| -> serde_json::Value {
+        group.wait_witness(name, "acknowledging", SOON).unwrap();
+        serde_json::from_str(
+            &group.on_witness_host(name, "cat /srv/witness/app1/copy.json").unwrap(),
+        )
+        .unwrap()
+    };
+    let restart = |group: &mut Group<'_>, name: &str, program: &str| {
+        let old = record(group, name);
+        group.witness(name).unwrap().kill().unwrap();
+        group.wait_witness(name, "unreachable", SOON).unwrap();
+        group.start_witness_by(name, program).unwrap();
+        assert_eq!(record(group, name)["id"], old["id"], "{name} has lost its copy");
+    };
+    for (witness, manager) in NAMES.into_iter().zip(group.names()) {
+        restart(&mut group, witness, crate::program());
+        replaced(&mut group, &manager, crate::program());
+    }
+    // A new primary makes each witness write its record in the new form.
+    group.wait_healthy(SOON).unwrap();
+    stand::wait_fit(&group, "db2");
+    let output = stand::say(&group, "client", &["switchover", "app1", "--yes", "--to", "db2"]);
+    assert!(output.status.success(), "{output:?}");
+    assert!(record(&group, "w3")["checksum"].is_string());
+    restart(&mut group, "w3", &before);
+
+    group.wait_healthy(SOON).unwrap();
+    // Only the witnesses have the next writes.
+    lab.cut("db2", "db1").unwrap();
+    stand::writes_again(&mut writer, stand::now());
+    lab.host("db2").unwrap().power_off().unwrap();
+    stand::new_primary(&group, "db2");
+    stand::writes_again(&mut writer, stand::now());
+    stand::nothing_lost(&lab, writer, "db1");
 }

@@ -84,6 +84,14 @@ impl Group<'_> {
     /// # Errors
     /// Its host is off.
     pub fn start_witness(&mut self, name: &str) -> Result<()> {
+        self.start_witness_by(name, &self.program())
+    }
+
+    /// The same, with another program than the group's.
+    ///
+    /// # Errors
+    /// As [`Group::start_witness`].
+    pub fn start_witness_by(&mut self, name: &str, program: &str) -> Result<()> {
         let host = self.witness_host(name)?;
         let (tls, manager) = (self.dir().join("tls").display().to_string(), host.name());
         let security = match self.spec.is_tls {
@@ -99,7 +107,7 @@ impl Group<'_> {
         );
         fs::write(&file, text).context(|| format!("write {}", file.display()))?;
         let args = ["witness".into(), "--config".into(), file.display().to_string()];
-        let process = host.spawn(self.program(), &args, &[], &self.log(name))?;
+        let process = host.spawn(program, &args, &[], &self.log(name))?;
         self.witnesses.insert(name.to_owned(), process);
         Ok(())
     }
