@@ -7,23 +7,45 @@
 without_unsafe_checks=(--config 'build.rustflags = ["-Cdebug-assertions=off", "-Coverflow-checks=on",
     "--cfg=debug_assertions", "-Aexplicit_builtin_cfgs_in_flags"]')
 
-# build CARGO_OPTION...: checks formatting, then lints and builds. Writes "NAME PROGRAM PACKAGE_FOLDER" to
-# $work/programs for each test program. NAME is the path of its source file without ".rs".
-build() {
-    say "formatting, lints and build"
-    install_basic_tools
-    { cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || rustup component add rustfmt clippy
+# Line tables make the build slower. Without them, a panic still names its file and line.
+export CARGO_PROFILE_DEV_DEBUG=${CARGO_PROFILE_DEV_DEBUG:-false}
+
+# The compiler allocates with jemalloc, and huge pages reduce its page faults.
+cargo() { MALLOC_CONF=thp:always,metadata_thp:always command cargo "$@"; }
+
+# For code that is compiled once. Incremental compilation makes the first build slower.
+plain_cargo() { CARGO_INCREMENTAL=0 cargo "$@"; }
+
+check_formatting() {
+    say "formatting"
     cargo fmt --all --check
-    export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/run/compile.sh
-    export CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__
-    # Incremental compilation makes the first build slower. Every run uses the same
-    # setting, because Cargo builds the whole workspace again when the setting changes.
-    export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
-    # Line tables make the build slower. Without them, a panic still names its file and line.
-    export CARGO_PROFILE_DEV_DEBUG=${CARGO_PROFILE_DEV_DEBUG:-false}
-    # The compiler allocates with jemalloc, and huge pages reduce its page faults.
-    MALLOC_CONF=thp:always,metadata_thp:always \
-        cargo build --quiet --workspace --bins "$@" --message-format json-render-diagnostics >"$work/built"
+}
+
+build_release() {
+    say "release build"
+    plain_cargo build --quiet --release --locked --bin conclave
+    CONCLAVE_PROGRAM=$target/release/conclave
+}
+
+# targets_for TEXT: Cargo's options for the test programs that may have a case with TEXT in its name.
+targets_for() {
+    local program word=${1%::}
+    printf '%s\n' --bin=conclave --bin=conclave-lab --test=main
+    [[ $1 != *cases::* ]] || return 0
+    for program in tests/lab/tests/{lab,facts} jepsen/tests/short; do
+        if [[ $program == *"${1%% *}"* ]] || grep -rhE '^(fn|mod) ' "$program"* | grep -F -- "${word##*::}" >/dev/null; then
+            echo "--test=${program##*/}"
+        fi
+    done
+}
+
+# build CARGO_OPTION...: lints and builds. Writes "NAME PROGRAM PACKAGE_FOLDER" to $work/programs for each test program.
+# NAME is the path of its source file without ".rs". Cargo compiles incrementally unless the variable CI is set.
+build() {
+    say "lints and build"
+    [ -z "${CI:-}" ] || export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
+    RUSTC_WORKSPACE_WRAPPER=$PWD/tests/run/compile.sh CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__ \
+        cargo build --quiet --workspace "$@" --message-format json-render-diagnostics >"$work/built"
     local pattern='"manifest_path":"([^"]*)/Cargo.toml".*"src_path":"([^"]*)\.rs"'
     pattern+='.*"profile":\{[^}]*"test":true\}.*"executable":"([^"]*)"'
     grep -v '"kind":\["bench"\]' "$work/built" | sed -nE "s|.*$pattern.*|\2\t\3\t\1|p" \

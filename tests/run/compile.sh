@@ -7,6 +7,8 @@ case " $* " in
 *" src/core/lib.rs "*" --test "* | *" tests/sim/src/lib.rs "*" --test "* | *" tests/model/src/lib.rs "*" --test "*)
     options=(-C opt-level=0)
     ;;
+# An incremental build compiles only the units that a change touches, so it needs many small ones.
+*" -C incremental="*) ;;
 # One code generation unit takes less processor time than several. Other crates keep the second core busy.
 *" -C opt-level=2 "*) [ "$(nproc)" -gt 2 ] || options=(-C codegen-units=1) ;;
 esac

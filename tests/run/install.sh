@@ -23,9 +23,8 @@ install_basic_tools() {
 # apt uses only one core, so it runs in the background. sudo asks for its password before that.
 start_installer() {
     as_root true || refuse "the cases on real servers need root or sudo; tests/run.sh fast needs neither"
-    install_basic_tools
     case $tier in
-    default | soak) deploy/install-tools.sh --tests & ;;
+    default) deploy/install-tools.sh --tests & ;;
     *) deploy/install-tools.sh --all-tests & ;;
     esac
     installer=$!
@@ -43,7 +42,11 @@ install_servers() {
     say "the lab's servers"
     wait "$installer"
     installer=
+    as_root "$target/debug/conclave-lab" install
+}
+
+# It needs the tools of the installer.
+check_scripts() {
     shellcheck tests/run.sh tests/run/*.sh tests/cases/tutorial/*.sh tests/lab/drivers/*.sh deploy/*.sh deploy/package/*.sh \
         deploy/ansible/roles/conclave/files/*.sh src/config/orchestrator/hook.sh
-    as_root "$target/debug/conclave-lab" install
 }

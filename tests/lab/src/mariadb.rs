@@ -36,11 +36,11 @@ const TEN_ELEVEN: Product =
 fn product() -> Result<Product> {
     let found = std::env::var(VARIABLE).unwrap_or_default();
     match found.as_str() {
-        "" => Ok(NEWEST),
+        "" | "11.8" => Ok(NEWEST),
         "10.11" => Ok(TEN_ELEVEN),
         _ => Err(Error::Malformed {
             what: format!("read {VARIABLE}"),
-            wanted: "10.11, or nothing for the newest".into(),
+            wanted: "11.8, 10.11, or nothing for the newest".into(),
             found,
         }),
     }

@@ -35,12 +35,12 @@ impl Release {
     pub(crate) fn from_env() -> Result<Release> {
         let found = std::env::var(VARIABLE).unwrap_or_default();
         match found.as_str() {
-            "" => Ok(Release::Newest),
+            "" | "9.7" => Ok(Release::Newest),
             "8.4" => Ok(Release::EightFour),
             "8.0" => Ok(Release::EightZero),
             _ => Err(Error::Malformed {
                 what: format!("read {VARIABLE}"),
-                wanted: "8.4, 8.0, or nothing for the newest".into(),
+                wanted: "9.7, 8.4, 8.0, or nothing for the newest".into(),
                 found,
             }),
         }
