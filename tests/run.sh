@@ -88,7 +88,6 @@ default)
     # A renamed case must not leave a dead line in tests/plan.txt.
     every_case | plan full >/dev/null
     listed_cases | plan >"$work/runs"
-    build_released
     start_beside play_simulations
     install_servers
     check_scripts
@@ -127,7 +126,6 @@ soak)
     mapfile -t targets < <(targets_for "$tier")
     build "${targets[@]}" "${without_unsafe_checks[@]}"
     every_case | grep -F -- "$tier" | plan >"$work/runs" || refuse "no case has $tier in its name"
-    build_released
     install_servers
     play_runs
     ;;

@@ -53,17 +53,24 @@ play_lane() {
     done
 }
 
-# Plays $work/runs. Each lane is a background job, so a signal reaches this shell at once.
-play_runs() {
+# play_lanes KIND [FIRST_KIND]: all lanes play the runs of a kind. One lane first plays those of FIRST_KIND.
+# Each lane is a background job, so a signal reaches this shell at once.
+play_lanes() {
     local lane running=()
-    say "$(wc -l <"$work/runs") runs on real servers, $lanes at a time"
-    play_lane systemd any &
+    play_lane "${@:2}" "$1" &
     running+=($!)
     for ((lane = 2; lane <= lanes; lane++)); do
-        play_lane any &
+        play_lane "$1" &
         running+=($!)
     done
     for lane in "${running[@]}"; do wait "$lane"; done
-    play_lane alone &
-    wait $!
+}
+
+# Plays $work/runs. The upgrades come late, so the build of the released programs delays no other result.
+play_runs() {
+    say "$(wc -l <"$work/runs") runs on real servers, $lanes at a time"
+    play_lanes any systemd
+    build_released
+    play_lanes upgrade
+    lanes=1 play_lanes alone
 }

@@ -45,7 +45,6 @@ check_documentation() {
 # play_full I N: every Nth run, beginning with run I. The first shard has the tests without servers.
 play_full() {
     every_case | plan | awk -v shard="$1" -v shards="$2" '(NR - shard) % shards == 0' >"$work/runs"
-    build_released
     [ -n "${CONCLAVE_PROGRAM:-}" ] || build_release
     copy_programs
     install_servers

@@ -2,7 +2,7 @@
 #
 #   awk -v tier=TIER -f tests/run/plan.awk tests/plan.txt -
 #
-# LANE is "any", "systemd" or "alone".
+# LANE is "any", "systemd", "upgrade" or "alone".
 
 BEGIN {
     variable["mysql"] = "CONCLAVE_LAB_MYSQL"
@@ -40,7 +40,7 @@ NR == FNR {
         if (property[rule] ~ /=|^own$/) split(property[rule], servers, "=")
     }
     if (tier == "full" && is["soak"] || tier == "soak" && !is["soak"] && !is["sweep"]) next
-    run = (is["alone"] ? "alone" : is["systemd"] ? "systemd" : "any") " " $0
+    run = (is["alone"] ? "alone" : is["systemd"] ? "systemd" : servers[1] == "before" ? "upgrade" : "any") " " $0
     if (tier == "soak" && is["sweep"]) run = run " ROUNDS=8"
     name = variable[servers[1]]
     count = split(servers[2], releases, ",")
