@@ -1,4 +1,5 @@
 mod damage;
+mod released;
 
 use std::{fs, path::Path};
 

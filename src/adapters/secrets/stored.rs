@@ -225,6 +225,24 @@ mod tests {
     }
 
     #[test]
+    fn secrets_of_6dd8e95_open_whole_and_give_the_password_that_a_witness_had() {
+        let [manager, witness] = ["manager", "witness"]
+            .map(|it| crate::golden::unpack(&format!("released/6dd8e95/{it}.tar.gz")));
+        let data = manager.path().join("manager");
+        let secrets = Secrets::of_account("other", "unused".into());
+        secrets.stored().open(&data).unwrap();
+        // Managers of two versions compare their summaries.
+        let index = fs::read_to_string(data.join("secrets/index.json")).unwrap();
+        assert_eq!(secrets.stored().summary(), digest(&index));
+
+        let copy = fs::read(witness.path().join("witness/app1/copy.json")).unwrap();
+        let copy: serde_json::Value = serde_json::from_slice(&copy).unwrap();
+        let account = copy["source"]["account"].as_str().unwrap();
+        let password = secrets.mysql_password(&"app1".into(), account).unwrap();
+        assert_eq!(copy["logins"][0]["password"], password.expose_secret());
+    }
+
+    #[test]
     fn rotated_password_replaces_the_configured_one_until_an_operator_changes_that() {
         let cluster = ClusterName::from("app1");
         let (key, entry) = Secrets::of_account("repl", "first".into()).next_password(

@@ -145,16 +145,18 @@ pub(in crate::cli) async fn back_up(reach: &Reach, args: BackupArgs) -> Done {
     Ok(0)
 }
 
-pub(in crate::cli) async fn restore(reach: &Reach, args: RestoreArgs) -> Done {
-    let bytes = fs::read(&args.file).map_err(failed(&args.file))?;
-    let backup =
-        serde_json::from_slice::<Backup>(&bytes).ok().filter(|it| it.conclave_backup == FORMAT);
-    let backup = backup.ok_or_else(|| {
+fn read(file: &Path) -> Result<Backup, Failure> {
+    let backup = serde_json::from_slice::<Backup>(&fs::read(file).map_err(failed(file))?).ok();
+    backup.filter(|it| it.conclave_backup == FORMAT).ok_or_else(|| {
         Failure::refused(format!(
             "{} is not a complete file of conclave group backup",
-            args.file.display()
+            file.display()
         ))
-    })?;
+    })
+}
+
+pub(in crate::cli) async fn restore(reach: &Reach, args: RestoreArgs) -> Done {
+    let backup = read(&args.file)?;
     let export = match args.only {
         Some(_) => rebuild::fetch(reach).await?.0,
         None => Export::parse(&backup.export).map_err(Failure::refused)?,
@@ -263,4 +265,36 @@ fn unpack(backup: &Backup, dir: &Path) -> Result<Option<Reach>, Failure> {
             key: copy(2, "admin.key")?,
         },
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::{config, golden};
+
+    #[test]
+    fn backup_of_6dd8e95_opens_whole_and_has_the_files_of_each_manager() {
+        let file = golden::path("released/6dd8e95/group.backup");
+        let value = |text: &str| serde_json::from_str::<Value>(text).unwrap();
+        let backup = read(&file).unwrap();
+        assert_eq!(json!(backup), value(&fs::read_to_string(file).unwrap()));
+        let export = Export::parse(&backup.export).unwrap();
+        assert_eq!(json!(export), value(&backup.export));
+        assert_eq!((export.state.format, export.managers.len()), (19, 3));
+
+        let dir = tempfile::tempdir().unwrap();
+        assert!(unpack(&backup, dir.path()).unwrap().is_some());
+        assert!(dir.path().join("tls/ca.key").exists());
+        for (id, manager) in &export.managers {
+            let stored = backup.managers[&manager.addr].file(Path::new(files::CONFIG)).unwrap();
+            let path = dir.path().join("manager.toml");
+            fs::write(&path, stored.content()).unwrap();
+            assert_eq!(
+                config::load_with_notes(&path, config::ManagerConfig::parse).unwrap().0.id.0,
+                *id
+            );
+        }
+    }
 }

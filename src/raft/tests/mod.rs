@@ -3,6 +3,7 @@
 mod certificate;
 mod format;
 mod group;
+mod released;
 pub mod sim;
 mod store;
 mod suite;

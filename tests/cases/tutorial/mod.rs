@@ -20,6 +20,7 @@ mod package;
 mod proxy;
 mod repeated;
 mod site;
+mod stored;
 mod witness;
 
 const CHECKOUT: &str = env!("CARGO_MANIFEST_DIR");

@@ -6,7 +6,8 @@ use super::{
     stand,
 };
 
-fn two_servers_are_adopted_and_lose_a_host(product: Product) {
+/// A protected cluster of db1, db2 and three witnesses, under writes.
+pub(super) fn adopted(product: Product) -> Site {
     let site = Site::up(product, 3);
     let (db1, db2) = (site.host("db1"), site.host("db2"));
     on(site.host("db3"), "systemctl stop mysql");
@@ -27,6 +28,12 @@ fn two_servers_are_adopted_and_lose_a_host(product: Product) {
     site.start_group_with("--witnesses");
     site.manual("conclave cluster harden app1 --apply");
     site.await_protection();
+    site
+}
+
+fn two_servers_are_adopted_and_lose_a_host(product: Product) {
+    let site = adopted(product);
+    let (db1, db2) = (site.host("db1"), site.host("db2"));
     println!("{}", site.status());
     on(db1, "for m in db1 db2 db3; do ssh root@$m systemctl restart conclave-witness; done");
     site.await_protection();
