@@ -28,6 +28,9 @@ const ANSWER: Duration = Duration::from_secs(20);
 /// change may have made one probe fail.
 const FIRST_ROUNDS: usize = 10;
 
+/// After its changes, the command reports a missing setting only if so many further requests still find it.
+const LAST_ROUNDS: usize = 12;
+
 /// Check and apply the server settings that the cluster's mode requires
 ///
 /// Without --apply, it lists the missing settings of each server and changes nothing. conclave status
@@ -96,7 +99,22 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
         }
     }
     if args.apply {
+        let may_change = is_progress_possible(&found);
         (answer, found) = settled(reach, &args, true).await?;
+        // The primary counts a replica twice for a moment after the change of its account, and a probe may predate a step.
+        for _ in 0..LAST_ROUNDS {
+            if !may_change || found.is_all_there() {
+                break;
+            }
+            tokio::time::sleep(POLL).await;
+            let Ok(Ok(later)) = tokio::time::timeout(ANSWER, ask(reach, &args, false)).await else {
+                break;
+            };
+            let document: HardenDocument = read(&later)?;
+            if document.is_all_there() {
+                (answer, found) = (later, document);
+            }
+        }
         if found.is_all_there() {
             // The changes are complete, so a failed request for the status must not fail the command.
             drop(await_probes(reach, &args.cluster).await);
