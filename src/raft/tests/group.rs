@@ -145,6 +145,19 @@ impl Hosts {
             }
         }
     }
+
+    /// Resumes the change after a new election, as the command line does. Returns the last leader and the voters.
+    async fn change(&self, mut change: Change) -> (u64, BTreeMap<u64, MemberNode>) {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let leader = self.leader().await;
+            match leader.change_group(change.clone()).await {
+                Ok(after) => return (leader.id(), after),
+                Err(e) => assert!(Instant::now() < deadline, "{e}"),
+            }
+            change.is_resumed = true;
+        }
+    }
 }
 
 /// Of a port that the system gives to nobody who asks for just any: it is free again after a kill.
@@ -444,7 +457,7 @@ async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
     let members = hosts.members();
     let of = |ids: [u64; 2]| ids.into_iter().map(|id| (id, members[&id].clone())).collect();
     let grown = Change { added: of([2, 3]), ..Change::default() };
-    let after = hosts.leader().await.change_group(grown).await.expect("three");
+    let after = hosts.change(grown).await.1;
     assert_eq!(after.len(), 3);
     hosts.put("three").await;
     for id in [4, 5] {
@@ -453,7 +466,7 @@ async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
     let members = hosts.members();
     let of = |ids: [u64; 2]| ids.into_iter().map(|id| (id, members[&id].clone())).collect();
     let grown = Change { added: of([4, 5]), ..Change::default() };
-    hosts.leader().await.change_group(grown).await.expect("five");
+    assert_eq!(hosts.change(grown).await.1.len(), 5);
     hosts.put("five").await;
     sees(&hosts.node(5), "five").await;
     // Two of five may be lost now.
@@ -464,7 +477,7 @@ async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
     }
     hosts.put("without two").await;
     let shrunk = Change { removed: lost.into_iter().collect(), ..Change::default() };
-    let after = hosts.leader().await.change_group(shrunk).await.expect("three again");
+    let after = hosts.change(shrunk).await.1;
     assert_eq!(after.len(), 3);
     hosts.put("three again").await;
 }
@@ -474,17 +487,9 @@ async fn a_leader_that_is_to_be_removed_leaves_that_to_one_who_stays() {
     let hosts = Hosts::formed().await;
     hosts.put("first").await;
     let stays = hosts.leader().await.id() % 3 + 1;
-    let mut change =
+    let change =
         Change { removed: (1..=3).filter(|id| *id != stays).collect(), ..Change::default() };
-    let deadline = Instant::now() + PATIENCE;
-    let (by, after) = loop {
-        let leader = hosts.leader().await;
-        match leader.change_group(change.clone()).await {
-            Ok(after) => break (leader.id(), after),
-            Err(e) => assert!(Instant::now() < deadline, "{e}"),
-        }
-        change.is_resumed = true;
-    };
+    let (by, after) = hosts.change(change).await;
     assert_eq!((by, after.into_keys().collect()), (stays, vec![stays]));
     hosts.put("second").await;
     sees(&hosts.node(stays), "second").await;
