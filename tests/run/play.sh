@@ -71,17 +71,14 @@ wait_beside() {
     cat "$work/beside"
 }
 
-# stop_tree PID: ends a process and its descendants. A parent ends first, so no interrupted test is recorded as a failure.
-stop_tree() {
-    local child children
-    children=$(pgrep -P "$1") || true
-    kill "$1" 2>/dev/null || true
-    for child in $children; do stop_tree "$child"; done
-}
-
+# Ends the background jobs and their descendants, but not the installer. A parent ends first, so no interrupted test is
+# recorded as a failure.
 stop_tests() {
-    local job
-    for job in $(jobs -p); do
-        [ "$job" = "$installer" ] || stop_tree "$job"
+    local generation all=()
+    mapfile -t generation < <(jobs -rp | grep -vx "$installer")
+    while [ ${#generation[@]} -gt 0 ]; do
+        all+=("${generation[@]}")
+        mapfile -t generation < <(IFS=, && pgrep -P "${generation[*]}")
     done
+    kill "${all[@]}" 2>/dev/null || true
 }
