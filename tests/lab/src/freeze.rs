@@ -1,7 +1,6 @@
 //! A server's thread that stands still, as one does whose disk hangs, while all others go on.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
 use nix::libc;
@@ -100,7 +99,9 @@ fn stopped(thread: Pid) {
 
 /// The id here of a thread of a host's mysqld, by its id inside.
 fn outside(host: &Host, inside: &str) -> Pid {
-    let srv = fs::metadata(host.srv()).expect("the host has a disk").ino();
+    // Another lab may run at the same time, and its files may have the same inode numbers.
+    let network = |process: i32| fs::read_link(format!("/proc/{process}/ns/net")).ok();
+    let own = network(host.namespaces().expect("the host is on").pid);
     let numbers = |dir: &str| {
         let entries = fs::read_dir(dir).into_iter().flatten().flatten();
         entries.filter_map(|entry| entry.file_name().to_string_lossy().parse::<i32>().ok())
@@ -108,8 +109,7 @@ fn outside(host: &Host, inside: &str) -> Pid {
     for process in numbers("/proc") {
         let at = format!("/proc/{process}");
         let is_mysqld = fs::read_to_string(format!("{at}/comm")).is_ok_and(|c| c == "mysqld\n");
-        let is_here = fs::metadata(format!("{at}/root/srv")).is_ok_and(|meta| meta.ino() == srv);
-        if !is_mysqld || !is_here {
+        if !is_mysqld || network(process) != own {
             continue;
         }
         for thread in numbers(&format!("{at}/task")) {
