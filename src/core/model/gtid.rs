@@ -303,6 +303,22 @@ impl GtidSet {
         self.minus(&behind)
     }
 
+    /// Adds the earlier primaries in `history` that the GTID state of a restored MariaDB server does not name. Its dump has their
+    /// transactions if it has replicated a later one in the same domain. A transaction of its `own` server id shows nothing.
+    pub(crate) fn with_restored_past(&self, history: &Self, own: u32) -> Self {
+        let mut all = self.clone();
+        for (domain, server, last) in history.newest() {
+            let origin = Origin::Domain { domain, server };
+            let is_later = |(within, by, number): (u32, u32, u64)| {
+                within == domain && by != own && number > last
+            };
+            if !self.origins.contains_key(&origin) && self.newest().any(is_later) {
+                all.insert(origin, Interval { first: 1, last });
+            }
+        }
+        all
+    }
+
     /// The same with all that those servers of MariaDB's in `history` have numbered whose last number it is past.
     #[must_use]
     pub fn with_past(&self, history: &Self) -> Self {

@@ -76,3 +76,13 @@ fn former_primary_whose_commits_wait_is_fenced_and_never_demoted_by_kill() {
     assert_eq!(next(true), ["plan fence db3"]);
     assert_eq!(next(false), [""; 0]);
 }
+
+#[test]
+fn restored_replica_has_the_transactions_of_earlier_primaries_once_it_has_replicated_a_later_one() {
+    let set = |text: &str| text.parse::<crate::model::GtidSet>().unwrap();
+    let completed = |state: &str| set(state).with_restored_past(&set("0-9-10,0-1-12"), 2);
+    assert_eq!(completed("0-1-11"), set("0-9-10,0-1-11"));
+    for unchanged in ["0-1-7", "0-9-4,0-1-11", "0-2-15", "1-1-15"] {
+        assert_eq!(completed(unchanged), set(unchanged));
+    }
+}
