@@ -1,10 +1,34 @@
-//! The shell text that calls a VIP's OCF agent on a database host.
+//! Calls a VIP's OCF agent on a database host.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Mutex};
 
-use conclave_core::model::Vip;
+use conclave_core::{
+    model::{ClusterName, Epoch, ServerName, Term, Token, Vip},
+    ports::Place,
+};
 
 use super::shell::quote;
+use crate::contain::Unpoisoned;
+
+/// The last successful `start` of each address by this manager. The `monitor` of some agents looks only at the local interface, so it
+/// cannot tell that the cloud's route has moved to another host since.
+#[derive(Default)]
+pub(super) struct Starts(Mutex<BTreeMap<(ClusterName, String), Start>>);
+
+type Start = (ServerName, Epoch, Term);
+
+impl Starts {
+    /// Whether no other host can have started the address since this one did. The answer is given once for each success.
+    pub(super) fn take(&self, vip: &Vip, place: &Place, token: Token) -> bool {
+        let last = self.0.lock().unpoisoned().remove(&(place.cluster.clone(), vip.address.clone()));
+        last == Some((place.server.name.clone(), token.epoch, token.term))
+    }
+
+    pub(super) fn note(&self, vip: &Vip, place: &Place, token: Token) {
+        let start = (place.server.name.clone(), token.epoch, token.term);
+        self.0.lock().unpoisoned().insert((place.cluster.clone(), vip.address.clone()), start);
+    }
+}
 
 /// Runs one action of the agent, and leaves its last lines in `said`. The agent's background processes must keep neither
 /// the turnstile's locks (8 and 9) nor the output open.
@@ -54,10 +78,10 @@ without_locks() {
 "#;
 
 /// The agent's word counts only if its `monitor` then finds the address on this host. Some agents interrupt a working address when
-/// they start it again, so that is skipped.
+/// they start it again, so that is skipped with `is_started`.
 pub(super) const START: &str = r#"
 bring() {
-  [ -n "$(ip -o addr show to "$address" 2>/dev/null)" ] && ocf monitor && return 0
+  [ -n "${is_started:-}" ] && [ -n "$(ip -o addr show to "$address" 2>/dev/null)" ] && ocf monitor && return 0
   ocf start && ocf monitor
 }
 if without_locks bring; then

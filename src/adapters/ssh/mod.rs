@@ -91,6 +91,7 @@ struct Shared {
     ring: Arc<KeyRing>,
     /// One per host that was ever named; bounded by the definitions.
     slots: Mutex<BTreeMap<Key, Slot>>,
+    starts: address_agent::Starts,
 }
 
 /// Host, port, user.
@@ -111,7 +112,9 @@ impl SshPort {
     /// Prepares for sessions; opens none.
     pub fn new(secrets: Arc<Secrets>, options: &SshPortOptions) -> Self {
         let ring = KeyRing::new(secrets, options.accept_any_host_key);
-        Self { shared: Arc::new(Shared { ring, slots: Mutex::default() }) }
+        Self {
+            shared: Arc::new(Shared { ring, slots: Mutex::default(), starts: Default::default() }),
+        }
     }
 
     /// Opens the standing session ahead of need, or finds it open. Keepalives notice a dead host
@@ -399,7 +402,15 @@ impl Remote for SshPort {
         deadline: Mono,
     ) -> Result<String, PortError> {
         let (about, body) = (command::describe(command), command::script(command));
-        self.pass(place, token, (&about, &body), deadline).await
+        let RemoteCommand::TakeVip { vip, .. } = command else {
+            return self.pass(place, token, (&about, &body), deadline).await;
+        };
+        let starts = &self.shared.starts;
+        let body =
+            if starts.take(vip, place, token) { format!("is_started=1\n{body}") } else { body };
+        self.pass(place, token, (&about, &body), deadline)
+            .await
+            .inspect(|_| starts.note(vip, place, token))
     }
 
     async fn back_up(

@@ -27,19 +27,43 @@ fn has_label(host: &Host) -> bool {
     String::from_utf8_lossy(&shown.stdout).contains("eth1:ocf")
 }
 
+fn install(host: &Host, agent: &str) {
+    let script = "mount -t tmpfs own /usr/lib/ocf/resource.d && cd /usr/lib/ocf/resource.d && mkdir conclave && cat >conclave/cloud && chmod 755 conclave/cloud";
+    assert!(host.run("sh", &["-c", script], agent.as_bytes()).unwrap().status.success());
+}
+
+#[test]
+fn agent_is_started_on_a_host_that_still_has_the_address() {
+    let lab = stand::lab();
+    for server in lab.servers() {
+        install(&server, "#!/bin/sh\necho $1 $OCF_RESKEY_ip >>/srv/actions\n");
+    }
+    let group = stand::group(&lab, &[]);
+    define(&group, "agent = \"ocf:conclave:cloud\"");
+    let db2 = lab.host("db2").unwrap();
+    // The host answers no ARP request for the address, as in a cloud.
+    let keep = format!(
+        "echo 1 >/proc/sys/net/ipv4/conf/all/arp_ignore; ip addr add {WRITER_VIP}/32 dev lo"
+    );
+    assert!(db2.run("sh", &["-ec", &keep], b"").unwrap().status.success());
+    stand::wait_fit(&group, "db2");
+    crate::cases::switchover::switched(&group, &["--to", "db2"]);
+    let actions = std::fs::read_to_string(db2.srv().join("actions")).unwrap();
+    assert!(actions.contains(&format!("start {WRITER_VIP}")), "{actions}");
+}
+
 /// An agent whose `start` waits for a cloud that does not answer.
 const HANGING: &str = "#!/bin/sh\ncase $1 in start) echo $$ >/run/starting; exec sleep 100 ;; monitor) exit 7 ;; esac\n";
 
 #[test]
 fn hanging_agent_delays_no_fence_and_is_ended_by_it() {
     let lab = stand::lab();
-    let install = "mount -t tmpfs own /usr/lib/ocf/resource.d && cd /usr/lib/ocf/resource.d && mkdir conclave && cat >conclave/slow && chmod 755 conclave/slow";
     for server in lab.servers() {
         let agent = if server.name() == "db1" { HANGING } else { "#!/bin/sh\n" };
-        assert!(server.run("sh", &["-c", install], agent.as_bytes()).unwrap().status.success());
+        install(&server, agent);
     }
     let group = stand::group_in(&lab, "fenced", &[]);
-    define(&group, "agent = \"ocf:conclave:slow\"");
+    define(&group, "agent = \"ocf:conclave:cloud\"");
     let db1 = lab.host("db1").unwrap();
     let is_starting = || {
         db1.run("sh", &["-c", "grep -q sleep /proc/$(cat /run/starting)/cmdline"], b"")
