@@ -96,8 +96,9 @@ impl Supervisor {
                     if checks_routes && is_fine.is_some() {
                         (routes_due, routed) = (host_at.plus(ROUTE_CHECK), peers);
                     }
+                    // Another program may answer a step some seconds later, for example by taking a VIP back.
                     host_due = host_at.plus(audits::host(
-                        is_fine == Some(true),
+                        is_fine == Some(true) && !has_stepped,
                         is_leader,
                         self.pace.now(),
                     ));

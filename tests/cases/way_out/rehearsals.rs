@@ -158,3 +158,19 @@ fn hosts_with_a_token_of_an_earlier_group_are_named_until_the_cluster_is_taken_o
     group.expect("client", &["cluster", "take-over", "app1", "--yes"]).unwrap();
     group.wait_healthy(SOON).unwrap();
 }
+
+#[test]
+fn second_holder_of_the_writer_vip_is_named_although_the_managers_reach_the_primary() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    let (db3, vip) = (server(&lab, "db3"), conclave_lab::WRITER_VIP);
+    let take = format!(
+        "nft 'add table arp mute; add chain arp mute out {{ type filter hook output priority 0; }}; \
+         add rule arp mute out arp saddr ip {vip} drop'; ip addr add {vip}/32 dev eth1"
+    );
+    let output = db3.run("sh", &["-ec", &take], b"").unwrap();
+    assert!(output.status.success(), "{output:?}");
+    wait_reason(&group, "problem.vip_contested", "db3");
+    db3.drop_vip(vip).unwrap();
+    group.wait_healthy(SOON).unwrap();
+}

@@ -1,9 +1,9 @@
 //! The problems of a cluster's VIPs.
 
-use super::{member, publish};
+use super::{hosts, member, publish};
 use crate::{
     decide::case::Case,
-    model::{Problem, ServerName, VipHistory},
+    model::{Problem, ServerName, Vip, VipHistory},
     state::ClusterState,
 };
 
@@ -21,8 +21,11 @@ pub(super) fn problems(case: Case<'_>) -> Vec<Problem> {
         let newest = case.seen.vips.get(&vip.address).or(history.and_then(VipHistory::fault));
         let is_outage = cluster.definition.writer.as_ref() == Some(vip)
             && history.is_some_and(VipHistory::is_lasting);
-        let rival = history.and_then(VipHistory::rival).map(|uuid| holder(cluster, uuid));
         let why = newest.and_then(|it| misplaced(cluster, it, &homes));
+        let rival = history.and_then(VipHistory::rival).map(|uuid| holder(cluster, uuid));
+        let rival = rival.or_else(|| {
+            second_holder(case, primary, vip).filter(|_| why.is_none()).map(ToString::to_string)
+        });
         out.extend(rival.map(|rival| Problem::VipContested { vip: vip.address.clone(), rival }));
         out.extend(why.map(|why| Problem::VipMisplaced {
             vip: vip.address.clone(),
@@ -31,6 +34,28 @@ pub(super) fn problems(case: Case<'_>) -> Vec<Problem> {
         }));
     }
     out
+}
+
+/// A replica whose host has the writer VIP too. The leader's probes may reach the primary while clients reach that host. In a cloud
+/// the route decides, so a second holder does no harm there.
+fn second_holder<'a>(case: Case<'a>, primary: &ServerName, vip: &Vip) -> Option<&'a ServerName> {
+    let Case { cluster, seen, .. } = case;
+    let writer =
+        cluster.definition.writer.as_ref().filter(|it| *it == vip && it.agent.is_none())?;
+    let address = writer.address.parse().ok()?;
+    let addresses = |name: &ServerName| {
+        let audit = seen.audits.get(name)?;
+        let is_current =
+            seen.ended.values().chain([&case.view.leads_since]).all(|at| *at <= audit.host_at);
+        audit.host.as_ref().map(|it| &it.addresses).filter(|it| is_current && it.contains(&address))
+    };
+    let own = addresses(primary)?;
+    cluster.members.keys().find(|name| {
+        addresses(name).is_some_and(|theirs| theirs != own)
+            && case.facts(name).is_some()
+            && member::is_member(cluster, name)
+            && !hosts::is_lost_with(case, primary, name)
+    })
 }
 
 fn holder(cluster: &ClusterState, uuid: &str) -> String {

@@ -617,14 +617,14 @@ codes! {
         is_critical: *is_behind,
     }
 
-    /// Another server answers at the writer VIP again after a repair.
+    /// Another host has the writer VIP too, or takes it back after a repair.
     VipContested { vip: String, rival: String } => {
         code: "problem.vip_contested",
         server: None,
-        sentence: format!("VIP {vip} keeps returning to {rival} after the managers have moved it to the primary"),
-        cause: "Another program manages the same address, for example keepalived or Pacemaker. The problem ends a \
+        sentence: format!("VIP {vip} belongs on the primary, but {rival} takes it too"),
+        cause: "Another program manages the same address, for example keepalived or Pacemaker. The problem ends at most a \
             minute after the managers last saw the wrong server there.",
-        remedy: "Stop and disable the program that adds this address on that host, such as keepalived.",
+        remedy: "Stop and disable the program that adds this address on that host, such as keepalived. Then remove the address there.",
         examples: [Self::VipContested { vip: "198.51.100.100".into(), rival: "db2".into() }],
         is_critical: true,
     }
