@@ -3,7 +3,7 @@
 use super::{
     rules::{
         abandon, first_commit, gate, handover, learn, mail, member, progress, prospect, publisher,
-        reconnect, replace, request, stage, switchover, upkeep,
+        reconnect, replace, request, reroute, stage, switchover, upkeep,
     },
     view,
 };
@@ -83,9 +83,11 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
     let Case { cluster, seen, .. } = case;
     let name = &cluster.definition.name;
     let mut moves = Vec::new();
+    let own_wish = reroute::wish(case);
+    let wish = seen.wish.as_ref().or(own_wish.as_ref());
     if let Some(primary) = cluster.primary() {
-        moves.extend(ask(case, primary));
-        match open(case, primary) {
+        moves.extend(ask(case, primary, wish));
+        match open(case, primary, wish) {
             Opened::Yes(opening) => return vec![*opening],
             Opened::Refused(refusals) => moves.extend(say_why_not(name, cluster, seen, &refusals)),
             Opened::AwaitsVotes => moves.push(say_awaiting_votes(name)),
@@ -97,7 +99,7 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
     if let Some(command) = replaced.or_else(abandoned) {
         return vec![Move::propose(command)];
     }
-    moves.extend(switchover::survey(case));
+    moves.extend(switchover::survey_for(case, wish));
     moves.extend(answer_wish(case));
     moves.extend(publisher::next(case, term));
     match &cluster.attempt {
@@ -113,11 +115,11 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
 }
 
 /// Asks for votes: often while the primary is suspected, and rarely while it is healthy.
-fn ask(case: Case<'_>, primary: &ServerName) -> Option<Move> {
+fn ask(case: Case<'_>, primary: &ServerName, wish: Option<&Wish>) -> Option<Move> {
     let Case { view, cluster, seen } = case;
     let name = &cluster.definition.name;
     // A dry run of a switchover needs fresh votes too, because old votes do not count.
-    let is_wished = seen.is_asked() && cluster.attempt.is_none();
+    let is_wished = (seen.is_asked() || wish.is_some()) && cluster.attempt.is_none();
     let may_supersede = cluster.attempt.as_ref().is_none_or(|attempt| {
         attempt.stage.point_of_no_return().is_some() || attempt.opening.cause.switchover().is_some()
     });
@@ -144,7 +146,7 @@ enum Opened {
 
 /// Starts an attempt if there is a cause and the gate has no refusal. A primary counts as dead on two conditions: a
 /// majority votes it down, and no replica receives from it.
-fn open(case: Case<'_>, primary: &ServerName) -> Opened {
+fn open(case: Case<'_>, primary: &ServerName, wish: Option<&Wish>) -> Opened {
     let Case { view, cluster, seen } = case;
     let name = &cluster.definition.name;
     let tally = seen.tally.as_ref().filter(|tally| tally.primary == *primary);
@@ -160,8 +162,7 @@ fn open(case: Case<'_>, primary: &ServerName) -> Opened {
             }
         }
         Some(open) => (Cause::CandidateLost { superseded: open.id.clone() }, None),
-        None if seen.wish.is_some() => {
-            let wish = seen.wish.as_ref();
+        None if wish.is_some() => {
             let plan = wish.and_then(|wish| wish.switchover.clone());
             let is_deserted = gate::is_deserted(case, gate::DESERTED);
             let is_asserted = wish.is_some_and(|wish| wish.asserted_dead);

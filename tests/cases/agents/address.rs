@@ -115,3 +115,29 @@ fn ipaddr2_moves_the_vips_in_a_switchover_and_after_the_loss_of_a_host() {
     stand::wait("the reader VIP to reach the replica", || replica.has_address(READER_VIP).unwrap());
     stand::nothing_lost(&lab, writer, &primary);
 }
+
+#[test]
+fn new_primary_whose_agent_lacks_its_rights_is_replaced() {
+    let lab = stand::lab();
+    for server in lab.servers() {
+        let start = u8::from(server.name() == "db2");
+        install(&server, &format!("#!/bin/sh\n[ $1 != start ] || exit {start}\n"));
+    }
+    let group = stand::group(&lab, &[]);
+    redefine(&group, |text| {
+        text.replacen(
+            "interface = \"eth1\"\n",
+            "interface = \"eth1\"\nagent = \"ocf:conclave:cloud\"\n",
+            1,
+        )
+        .replace("name = \"db2\"\n", "name = \"db2\"\npromotion = \"prefer\"\n")
+    });
+    group.wait_healthy(SOON).unwrap();
+    let mut writer = stand::slow_writer(&lab);
+    lab.host("db1").unwrap().kill_mysqld().unwrap();
+    stand::writes_again(&mut writer, stand::now());
+    assert_eq!(stand::new_primary(&group, "db2"), "db3");
+    let last = stand::report(&group);
+    assert_eq!([&last["old_primary"], &last["by"]], ["db2", "the group"]);
+    stand::nothing_lost(&lab, writer, "db3");
+}

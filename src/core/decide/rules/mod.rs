@@ -50,6 +50,7 @@ pub mod rejoin;
 pub mod replace;
 pub mod request;
 pub mod requirement;
+pub mod reroute;
 pub mod rescue;
 pub mod routine;
 pub mod stage;

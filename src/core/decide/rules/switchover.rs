@@ -52,8 +52,13 @@ fn field(case: Case<'_>, wish: &Wish) -> (BTreeSet<ServerName>, candidate::Field
 
 /// Asks who is busy on the primary, while somebody waits for the answer.
 pub fn survey(case: Case<'_>) -> Option<Move> {
+    survey_for(case, case.seen.wish.as_ref())
+}
+
+/// [`survey`] for a request that may be the managers' own.
+pub fn survey_for(case: Case<'_>, wish: Option<&Wish>) -> Option<Move> {
     let Case { cluster, seen, .. } = case;
-    let is_wished = seen.wish.as_ref().is_some_and(|wish| wish.switchover.is_some());
+    let is_wished = wish.is_some_and(|wish| wish.switchover.is_some());
     let is_due = seen.last_survey.is_none_or(|at| case.view.now.since(at) >= SURVEY_PAUSE);
     if !(is_wished || seen.is_survey_wanted) || !is_due || cluster.attempt.is_some() {
         return None;

@@ -1,0 +1,65 @@
+//! Replaces a new primary whose host cannot take the writer VIP.
+//!
+//! No check proves that a cloud lets a host move an address. The new primary is writable by the time its agent fails, and may have
+//! taken writes at its own address. So the managers replace it by a switchover, with all of a switchover's checks.
+
+use super::{
+    order::{TRIES, failures},
+    prospect, readiness, switchover,
+};
+use crate::{
+    decide::{case::Case, view::Wish},
+    model::{Actor, Attempt, Obstacle, ServerName, StepKind, StepRecord, Switchover, VipHistory},
+};
+
+/// The switchover that the managers ask for themselves. Each server is tried once.
+pub fn wish(case: Case<'_>) -> Option<Wish> {
+    let Case { cluster, seen, .. } = case;
+    let writer = cluster.definition.writer.as_ref().filter(|it| it.agent.is_some())?;
+    let goal = StepKind::TakeVip { vip: writer.clone() };
+    let is_refused = |step: &StepRecord| {
+        step.goal == goal
+            && step.met().is_none()
+            && failures(step) > 0
+            && step.runs.iter().all(|run| run.obstacle() != Some(Obstacle::Host))
+    };
+    let lacks_address =
+        |attempt: &Attempt| attempt.steps.iter().any(|it| is_refused(it) && failures(it) >= TRIES);
+    let regime = cluster.regime()?;
+    let is_due = cluster.definition.policy.automatic
+        && cluster.pause.is_none()
+        && seen.wish.is_none()
+        && lacks_address(cluster.attempt_of(regime.epoch)?)
+        && is_refused(cluster.chores.get(&regime.primary)?)
+        && seen.vip_histories.get(&writer.address).is_some_and(VipHistory::is_lasting)
+        && case.facts(&regime.primary)?.is_writable()
+        && readiness::cannot_commit(seen, &regime.primary, case.view.now).is_none()
+        && seen.stuck.is_none()
+        && seen.doubt.is_none();
+    if !is_due {
+        return None;
+    }
+    let earlier =
+        cluster.closed().rev().take_while(|it| lacks_address(it) || it.election().is_none());
+    let tried: Vec<&ServerName> = earlier
+        .filter_map(|it| it.election().map(|it| &it.candidate).or(it.opening.wanted.as_ref()))
+        .collect();
+    let to = |server: ServerName| Wish {
+        actor: Actor::Group,
+        wanted: Some(server),
+        asserted_dead: false,
+        interval_waived: false,
+        leaves_read_only: false,
+        accepts_loss: false,
+        switchover: Some(Switchover {
+            deadline_ms: Switchover::DEADLINE,
+            leaves_old: false,
+            cuts: false,
+            long_s: None,
+        }),
+    };
+    // A named candidate passes rules that only an operator may waive, so the server must also be eligible without a name.
+    let ranking = prospect::field(case, Default::default()).ranking.into_iter();
+    let eligible = ranking.filter(|it| it.against.is_empty() && !tried.contains(&&it.server));
+    eligible.map(|it| to(it.server)).find(|wish| switchover::candidate(case, wish).is_some())
+}
