@@ -168,6 +168,7 @@ impl Desk for Office {
 
     fn is_taken_over(&self, cluster: &ClusterName) -> bool {
         self.live.is_taken_over(cluster)
+            || self.group().get(cluster).is_some_and(|it| it.ceded_to.is_some())
     }
 
     async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {

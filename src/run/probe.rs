@@ -120,6 +120,9 @@ impl Supervisor {
             me.pace.load.set_servers(servers);
             for name in changed.into_iter().chain(again.drain(..)) {
                 let cluster = group.get(&name).inspect(|cluster| me.mysql.know(cluster));
+                if cluster.is_some_and(|it| it.primary().is_none()) {
+                    me.live.note_lock_check(&name, true, SystemClock.now());
+                }
                 let mut old = running.remove(&name).unwrap_or_default();
                 for job in cluster.map(|cluster| jobs(&name, cluster)).unwrap_or_default() {
                     let kept = old.remove(&job).filter(|handle| !handle.is_finished());

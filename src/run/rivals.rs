@@ -28,35 +28,60 @@ impl Supervisor {
     pub(super) async fn rivals(&self, state: &State, cluster: &ClusterName, primary: &ServerName) {
         let Some((place, policy)) = target(state, cluster, primary) else { return };
         let mut sentry = None;
-        let mut seen_before = false;
+        // A holder counts from its second sighting, because a manager of this group may just be taking the lock. It is gone after two
+        // checks without one, because it may just be moving the lock to a new primary.
+        let mut last = self.live.with_probes(cluster, |seen| seen.rival.clone());
+        let mut is_known = last.is_some();
         loop {
-            if self.live.is_taken_over(cluster) {
-                // The group that has taken over needs the lock.
-                sentry = None;
-                self.pace.routine(LOCK_CHECK).await;
-                continue;
-            }
-            if let Some(sentry) = self.sentry(&mut sentry, &place, MhaLock::Monitor) {
+            let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
+            if self.live.is_taken_over(cluster) || agreed.ceded_to.is_some() {
+                // The other group needs the lock.
+                (sentry, last, is_known) = (None, None, false);
+                self.live.saw_monitor(cluster, None, false);
+            } else if let Some(sentry) = self.sentry(&mut sentry, &place, MhaLock::Monitor) {
                 // Holding the lock takes a connection. While probes are stretched, only the leader spends one.
                 let shares = self.pace.now().is_stretched() && !self.is_leader();
                 let _turn = if shares { self.turn(&place).await } else { None };
                 let deadline = SystemClock.now().plus(policy.connect_deadline_ms);
-                let holder = match shares {
+                let mut holder = match shares {
                     true => sentry.look_out_over((&self.mysql, &place), deadline).await,
-                    false => sentry.look_out(true, deadline).await,
+                    false => sentry.look_out(!is_known, deadline).await,
                 };
+                let is_group = matches!(&holder, Ok(found @ Some(_)) if *found == last)
+                    && sentry.has_found_group();
+                if (last.is_some() || is_known) && matches!(holder, Ok(None)) {
+                    holder = Ok(Box::pin(self.monitor_of_replica(&agreed)).await);
+                }
                 match holder {
-                    // The first sighting may be a manager of this group that is taking the lock.
-                    Ok(Some(_)) if !seen_before => seen_before = true,
-                    Ok(rival) => {
-                        seen_before = rival.is_some();
-                        self.live.saw_rival(cluster, MhaLock::Monitor, rival);
+                    Ok(found) => {
+                        if std::mem::replace(&mut last, found.clone()).is_some() == found.is_some()
+                        {
+                            is_known = found.is_some();
+                            self.live.saw_monitor(cluster, found, is_group);
+                        }
                     }
                     Err(error) => tracing::debug!(%cluster, %error, "cannot check MHA's lock"),
                 }
             }
-            self.between_lock_checks(cluster, seen_before).await;
+            if last.is_none() || is_known {
+                self.live.note_lock_check(cluster, false, SystemClock.now());
+            }
+            drop(agreed);
+            self.between_lock_checks(cluster, last.is_some() || is_known).await;
         }
+    }
+
+    /// The foreign holder of the monitor lock on another server than the recorded primary. That manager has promoted the server.
+    async fn monitor_of_replica(&self, cluster: &ClusterState) -> Option<String> {
+        let deadline = SystemClock.now().plus(cluster.definition.policy.connect_deadline_ms);
+        let others = cluster.members.keys().filter(|name| !cluster.is_primary(name));
+        let asked = others.map(|name| async move {
+            let (at, mut sentry) = (place(cluster, name)?, None);
+            let sentry = self.sentry(&mut sentry, &at, MhaLock::Monitor)?;
+            let holder = sentry.look_out_over((&self.mysql, &at), deadline).await.ok()??;
+            Some(format!("{holder} on {name}"))
+        });
+        join_all(asked).await.into_iter().flatten().next()
     }
 
     /// The pause is not stretched while a lock has a foreign holder, or the leader suspects the primary. A stretched pause ends

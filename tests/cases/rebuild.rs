@@ -190,3 +190,36 @@ fn new_group_takes_a_cluster_over_by_its_definition_alone() {
     assert_eq!(stand::reached_writable(&lab), [&*primary]);
     stand::nothing_lost(&lab, writer, &primary);
 }
+
+#[test]
+fn second_group_changes_no_server_after_a_switchover_until_it_takes_the_cluster_over() {
+    let lab = stand::lab();
+    let mut group = stand::group(&lab, &[]);
+    let file = group.write_cluster("", &[]).unwrap().display().to_string();
+    let second = Heirs::start(&lab, &group);
+    let mut form = vec!["group", "init", "--members"];
+    form.extend(second.members.iter().map(String::as_str));
+    for command in [&form[..], &["cluster", "apply", &file]] {
+        stand::wait("the second group", || second.say(&group, command).0 == Some(0));
+    }
+    let has_ceded = |cluster: &Value| {
+        cluster["problems"].to_string().contains("another Conclave group, last seen")
+    };
+    stand::wait("the second group to record the first one", || has_ceded(&second.cluster(&group)));
+
+    super::switchover::switched(&group, &["--to", "db2"]);
+    group.wait_healthy(stand::SOON).unwrap();
+    group.names().iter().for_each(|name| group.kill(name).unwrap());
+    stand::wait("the second group to see the new primary", || {
+        let cluster = second.cluster(&group);
+        has_ceded(&cluster) && stand::problems(&cluster).contains(&"problem.two_writable".into())
+    });
+    assert_eq!(stand::writable(&lab), ["db2"]);
+
+    let writer = stand::slow_writer(&lab);
+    let said = second.say(&group, &["cluster", "take-over", "app1", "--yes"]);
+    assert_eq!(said.0, Some(0), "{said:?}");
+    stand::wait("a healthy cluster", || is_healthy(&second.cluster(&group)));
+    assert_eq!(second.cluster(&group)["primary"], "db2");
+    stand::nothing_lost(&lab, writer, "db2");
+}

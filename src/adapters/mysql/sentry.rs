@@ -62,13 +62,28 @@ pub struct Sentry {
     marker: Option<Wire>,
     /// It may have the lock.
     has_taken: bool,
+    /// The last foreign holder was a manager of another Conclave group.
+    has_found_group: bool,
 }
 
 impl Sentry {
     pub(super) fn new(target: Arc<Target>, lock: MhaLock, group: &str) -> Self {
         let short: String = group.chars().take(16).collect();
         let mark = format!("conclave.{}.{short}", lock.mark());
-        Self { target, lock, mark, wire: None, marker: None, has_taken: false }
+        Self {
+            target,
+            lock,
+            mark,
+            wire: None,
+            marker: None,
+            has_taken: false,
+            has_found_group: false,
+        }
+    }
+
+    /// Whether the holder that was named last is a manager of another Conclave group. On MySQL 5.6 that is not known.
+    pub(crate) fn has_found_group(&self) -> bool {
+        self.has_found_group
     }
 
     /// Says who else has the lock; `None`: nobody but this group. If it is free it is taken, and kept,
@@ -131,6 +146,11 @@ impl Sentry {
             }
             return Ok(None);
         }
+        let ask = format!(
+            "SELECT IFNULL(IS_USED_LOCK({}), '') AS holder",
+            of_any_group(self.lock.name())
+        );
+        self.has_found_group = said(&wire.run(&ask, deadline).await?, "holder")? == holder;
         let sessions = wire.run("SHOW FULL PROCESSLIST", deadline).await?;
         Ok(name(self.lock, &holder, sessions.iter().flatten()))
     }
@@ -160,6 +180,11 @@ fn said(sets: &[Vec<Row>], column: &str) -> Result<String, Fault> {
     Ok(value.map_err(|odd| Fault::Odd(odd.0))?.unwrap_or_default())
 }
 
+/// The quoted name of a lock that every Conclave group takes with one of MHA's.
+fn of_any_group(lock: &str) -> String {
+    quote(&format!("conclave.{lock}"))
+}
+
 fn is_mine(lock: &str) -> String {
     format!("SELECT IFNULL(IS_USED_LOCK({}) = CONNECTION_ID(), 0) AS mine", quote(lock))
 }
@@ -167,9 +192,11 @@ fn is_mine(lock: &str) -> String {
 /// Asks for the number of the connection that has the lock without the mark; empty: there is none.
 /// `has_many`: a session can hold both.
 fn question(lock: &str, mark: &str, takes: bool, has_many: bool) -> String {
-    let (lock, mark) = (quote(lock), quote(mark));
+    let (lock, mark, any) = (quote(lock), quote(mark), of_any_group(lock));
     let take = match (takes, has_many) {
-        (true, true) => format!("WHEN GET_LOCK({lock}, 0) = 1 THEN LEFT(GET_LOCK({mark}, 1), 0) "),
+        (true, true) => format!(
+            "WHEN GET_LOCK({lock}, 0) = 1 THEN LEFT(GET_LOCK({mark}, 1) + GET_LOCK({any}, 1), 0) "
+        ),
         (true, false) => format!("WHEN GET_LOCK({lock}, 0) = 1 THEN '' "),
         (false, _) => String::new(),
     };

@@ -115,6 +115,12 @@ pub struct ClusterView {
     /// Names a manager outside this group that holds MHA's lock on the primary, or MHA's failover lock on another
     /// server, as of the last successful check.
     pub rival: Option<String>,
+    /// The holder of MHA's lock on the primary is a manager of another Conclave group.
+    #[doc(hidden)]
+    pub is_rival_a_group: bool,
+    /// The cluster is new in this group, and this manager has not checked that lock yet.
+    #[doc(hidden)]
+    pub awaits_lock_check: bool,
     /// The UUID of the server that answers at each VIP, or why no server answers; missing: not probed.
     pub vips: BTreeMap<String, Result<String, String>>,
     /// The earlier probes of each VIP. Each step empties `vips`, and leaves these.

@@ -115,6 +115,7 @@ impl GroupState {
             Command::AdoptGtids { cluster, epoch, executed } => {
                 self.cluster_mut(&cluster)?.adopt_gtids(epoch, executed)
             }
+            Command::Cede { cluster, epoch, to } => self.cluster_mut(&cluster)?.cede(epoch, to),
             Command::Access { change } => self.access.apply(change),
             Command::Upgrade { format } if format <= self.format => {
                 let why = format!("the group already uses format {}", self.format);

@@ -22,6 +22,7 @@ impl ClusterState {
         term: Term,
     ) -> Applied {
         self.same_epoch(expected)?;
+        self.is_own()?;
         let refused = |refusal| Err(Rejection::Refused { refusal });
         let Some(regime) = self.regimes.last() else {
             return refused(Refusal::NoPrimary {

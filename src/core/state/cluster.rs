@@ -156,6 +156,9 @@ pub struct ClusterState {
     /// MariaDB's errant transactions that an operator has accepted. Every server counts as having them.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub accepted: GtidSet,
+    /// Another group was seen to manage the cluster, over this session. Only a take-over ends that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ceded_to: Option<String>,
     /// Number of the next step.
     pub next_seq: u64,
 }
@@ -187,6 +190,7 @@ impl ClusterState {
             history: VecDeque::new(),
             duties: None,
             accepted: GtidSet::empty(),
+            ceded_to: None,
             next_seq: 1,
         };
         cluster.record_witnesses();

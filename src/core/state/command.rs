@@ -361,6 +361,15 @@ pub enum Command {
         /// The primary's transactions.
         executed: GtidSet,
     },
+    /// Another group manages the cluster. This group changes no server until an operator takes the cluster over.
+    Cede {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The epoch that the decision was made in.
+        epoch: Epoch,
+        /// The other group's session, for people.
+        to: String,
+    },
     /// Changes the tokens, the revoked certificates or the audit log.
     Access {
         /// The change.
@@ -443,6 +452,7 @@ impl Command {
             | Command::EndExpired { cluster, .. }
             | Command::Amend { cluster, .. }
             | Command::AdoptGtids { cluster, .. }
+            | Command::Cede { cluster, .. }
             | Command::LeaveOut { cluster, .. } => Some(cluster),
             Command::Access { .. } | Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
         }
@@ -505,6 +515,7 @@ impl Command {
             | Command::EndExpired { .. }
             | Command::Amend { .. }
             | Command::AdoptGtids { .. } => GroupState::HAS_ROUTINES,
+            Command::Cede { .. } => 20,
             // An upgrade itself says that all managers know its format.
             Command::Upgrade { .. }
             | Command::RemoveCluster { .. }
@@ -567,6 +578,7 @@ impl Command {
             Command::EndExpired { .. } => "end_expired",
             Command::Amend { .. } => "amend",
             Command::AdoptGtids { .. } => "adopt_gtids",
+            Command::Cede { .. } => "cede",
             Command::Access { .. } => "access",
             Command::Upgrade { .. } => "upgrade",
             Command::AdvanceTime { .. } => "advance_time",

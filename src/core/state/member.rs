@@ -127,6 +127,7 @@ impl ClusterState {
     pub(super) fn plan_chore(&mut self, epoch: Epoch, planned: Planned) -> Applied {
         self.same_epoch(epoch)?;
         self.no_attempt("a chore")?;
+        self.is_own()?;
         if !self.members.contains_key(&planned.target)
             && !self.witnesses.contains_key(&planned.target)
         {

@@ -99,8 +99,8 @@ impl GroupState {
     /// [`Self::TOLERATES_ERRANT`], 11 [`Self::HAS_ACCESS`], 12 [`Self::HAS_PUBLISHERS`], 13
     /// [`Self::RELAXES_FLUSHING`], 14 [`Self::CHECKS_PREMISES`], 15 [`Self::HAS_INTERVENTIONS`], 16 [`Self::HAS_ROUTINES`], 17
     /// [`crate::model::StepKind::Hold`] and the policy for clients, 18 binlog witnesses, 19 fence agents, address agents and
-    /// the Kubernetes publisher.
-    pub const FORMAT: u32 = 19;
+    /// the Kubernetes publisher, 20 [`Command::Cede`].
+    pub const FORMAT: u32 = 20;
 
     /// The format that came with pauses and drains that expire, [`Amendment`], the switch to GTIDs, rotated passwords, and
     /// rebuilds without the clone plugin.

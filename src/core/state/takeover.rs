@@ -1,7 +1,7 @@
-//! A group goes on with a cluster that another one looked after, and lost.
+//! A group leaves a cluster to another group, or takes it over from one.
 
 use super::{ClusterState, Reply};
-use crate::model::{Epoch, Rejection};
+use crate::model::{Epoch, Refusal, Rejection};
 
 impl ClusterState {
     /// Epochs go on in a later generation, which the servers and hosts were told of before: whoever acts
@@ -15,9 +15,38 @@ impl ClusterState {
             );
             return Err(Rejection::NotNow { why });
         }
+        if self.ceded_to.is_some() {
+            // The other group may have replaced the primary, so this group finds the servers' roles anew.
+            *self = Self {
+                version: self.version,
+                pause: self.pause.take(),
+                pause_ends_ms: self.pause_ends_ms,
+                history: std::mem::take(&mut self.history),
+                accepted: std::mem::take(&mut self.accepted),
+                next_seq: self.next_seq,
+                ..Self::new(self.definition.clone())
+            };
+        }
         self.chores.clear();
         self.epoch = epoch;
         Ok(Reply::Ok)
+    }
+
+    pub(super) fn cede(&mut self, epoch: Epoch, to: String) -> Result<Reply, Rejection> {
+        self.same_epoch(epoch)?;
+        self.no_attempt("leaving the cluster to another group")?;
+        self.chores.clear();
+        self.ceded_to = Some(to);
+        Ok(Reply::Ok)
+    }
+
+    /// # Errors
+    /// This group has left the cluster to another one.
+    #[doc(hidden)]
+    pub fn is_own(&self) -> Result<(), Rejection> {
+        self.ceded_to.clone().map_or(Ok(()), |who| {
+            Err(Rejection::Refused { refusal: Refusal::OtherManager { who } })
+        })
     }
 
     /// The epoch of the next attempt.
@@ -58,6 +87,16 @@ mod tests {
         }
         assert!(matches!(group.open(), Reply::Opened { id } if id.to_string() == "app1-2000001"));
         assert!(is_rejected(&take_over(&mut group, Epoch::first_of(3))), "an attempt is open");
+    }
+
+    #[test]
+    fn ceded_cluster_gets_no_failover_and_a_take_over_forgets_its_primary() {
+        let mut group = Group::adopted();
+        let stored = r#"{"command":"cede","cluster":"app1","epoch":0,"to":"connection 7"}"#;
+        assert_eq!(group.apply(serde_json::from_str(stored).unwrap()), Reply::Ok);
+        assert!(matches!(group.open(), Reply::Rejected { rejection: Rejection::Refused { .. } }));
+        assert_eq!(take_over(&mut group, Epoch::first_of(1)), Reply::Ok);
+        assert_eq!((group.cluster().primary(), group.cluster().is_own()), (None, Ok(())));
     }
 
     #[test]

@@ -333,6 +333,27 @@ impl Live {
         }
     }
 
+    /// Records the foreign holder of MHA's monitor lock, and whether it is a manager of another group.
+    pub(super) fn saw_monitor(&self, cluster: &ClusterName, rival: Option<String>, is_group: bool) {
+        self.saw_rival(cluster, MhaLock::Monitor, rival);
+        self.change(cluster, |seen| {
+            std::mem::replace(&mut seen.is_rival_a_group, is_group) != is_group
+        });
+    }
+
+    /// Records whether repairs wait for the first check of that lock. An earlier holder is forgotten when the wait begins.
+    pub(super) fn note_lock_check(&self, cluster: &ClusterName, is_awaited: bool, now: Mono) {
+        if is_awaited {
+            self.saw_monitor(cluster, None, false);
+        }
+        let mut inner = self.lock(now);
+        if std::mem::replace(&mut inner.observer.notes(cluster, now).awaits_lock_check, is_awaited)
+            != is_awaited
+        {
+            inner.touch(cluster);
+        }
+    }
+
     /// Records which group has taken the cluster over from this one; `None`: no group has.
     pub fn saw_claim(&self, cluster: &ClusterName, by: Option<String>, now: Mono) {
         let mut inner = self.lock(now);

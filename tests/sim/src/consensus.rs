@@ -542,6 +542,7 @@ fn told(command: &Command) -> String {
         | Command::EndExpired { .. }
         | Command::Amend { .. }
         | Command::AdoptGtids { .. }
+        | Command::Cede { .. }
         | Command::Access { .. }
         | Command::Upgrade { .. }
         | Command::AdvanceTime { .. } => String::new(),

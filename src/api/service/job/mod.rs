@@ -116,6 +116,9 @@ impl<D: Desk> Service<D> {
             .cluster(&name)
             .map_err(|it| ApiError::not_found(it.to_string()))?
             .clone();
+        if !is_dry {
+            cluster.is_own().map_err(|it| ApiError::failed_precondition(it.to_string()))?;
+        }
         let progress =
             Arc::new(Mutex::new(JobDocument { id: crate::clock::wall_ms(), ..Default::default() }));
         let job = Job {

@@ -155,7 +155,7 @@ pub(super) fn agreed(case: Case<'_>, wish: Option<&Wish>) -> Vec<Refusal> {
     }
     // A dead primary cannot tell that they are gone: then somebody's word has to do.
     let is_waived = wish.is_some_and(|wish| wish.asserted_dead);
-    let rival = seen.rival.as_ref().filter(|_| !is_waived);
+    let rival = super::owner::rival(case).filter(|_| !is_waived || cluster.ceded_to.is_some());
     out.extend(rival.map(|who| Refusal::OtherManager { who: who.clone() }));
     let left_ms = cluster.interval_left_ms(view.group.clock_ms);
     if left_ms > 0 && !wish.is_some_and(|wish| wish.interval_waived) {

@@ -62,7 +62,11 @@ pub fn for_repair(
     // A manager that has just started would take every replica for dead.
     let servers = &cluster.definition.servers;
     let are_all_probed = servers.iter().all(|server| seen.observations.contains_key(&server.name));
-    if !is_open_to_clients(cluster) || is_left_to_step || !are_all_probed || seen.rival.is_some() {
+    if !is_open_to_clients(cluster)
+        || is_left_to_step
+        || !are_all_probed
+        || !super::owner::may_repair(case)
+    {
         return None;
     }
     Some(PublishOrder {

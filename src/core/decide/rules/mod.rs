@@ -33,6 +33,7 @@ pub mod mail;
 pub mod mariadb;
 pub mod member;
 pub mod order;
+pub mod owner;
 pub mod peak;
 pub mod places;
 pub mod postponement;

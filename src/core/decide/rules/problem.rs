@@ -36,7 +36,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
             out.push(Problem::NoPrimary { why });
         }
         Some(regime) => {
-            out.extend(seen.rival.as_ref().map(|who| Problem::OtherManager {
+            out.extend(super::owner::rival(case).map(|who| Problem::OtherManager {
                 primary: regime.primary.clone(),
                 who: who.clone(),
             }));

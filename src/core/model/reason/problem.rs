@@ -377,8 +377,8 @@ codes! {
              action: {who}"
         ),
         cause: OTHER_MANAGER,
-        remedy: "Stop the other manager (for MHA, run masterha_stop). If another group has taken the \
-            cluster over, run `conclave cluster remove CLUSTER` in this group. If that group no \
+        remedy: "Stop the other manager (for MHA, run masterha_stop). If another group manages the \
+            cluster, run `conclave cluster remove CLUSTER` in this group. If that group no \
             longer exists, run `conclave cluster take-over CLUSTER`.",
         examples: [Self::OtherManager {
             primary: "db1".into(),

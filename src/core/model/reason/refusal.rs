@@ -401,7 +401,7 @@ codes! {
         sentence: format!("a manager outside this group also monitors the primary: {who}"),
         cause: OTHER_MANAGER,
         remedy: "Stop the other manager (for MHA, run masterha_stop). Conclave notices this \
-            within seconds.",
+            within seconds. If the other manager was of a Conclave group, then run `conclave cluster take-over CLUSTER`.",
         examples: [Self::OtherManager { who: "mha@10.0.0.5:41022, connection 17".into() }],
     }
 

@@ -21,8 +21,8 @@ use crate::{
     decide::{
         case::Case,
         rules::{
-            ackers, durability, harden, heal, lease, mariadb, member, order, publish, verdict,
-            witness,
+            ackers, durability, harden, heal, lease, mariadb, member, order, owner, publish,
+            verdict, witness,
         },
         view::{ClusterView, Move},
     },
@@ -45,8 +45,7 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
     let mut moves = Vec::new();
     match cluster.primary() {
         None => moves.extend(adopt(case)),
-        // A foreign manager may have made the changes that look like faults.
-        Some(_) if case.seen.rival.is_some() => {}
+        Some(_) if !owner::may_repair(case) => moves.extend(owner::cede(case)),
         Some(primary) => {
             moves.extend(identify(case));
             moves.extend(lease::withdraw(case));

@@ -1,0 +1,31 @@
+//! Decides whether this group may change a cluster's servers while MHA or another group may manage them too.
+
+use crate::{
+    decide::{case::Case, view::Move},
+    state::Command,
+};
+
+/// The manager outside this group, if one is known.
+pub fn rival(case: Case<'_>) -> Option<&String> {
+    case.seen.rival.as_ref().or(case.cluster.ceded_to.as_ref())
+}
+
+/// Whether repairs may run. Another manager may have made the changes that look like faults.
+pub fn may_repair(case: Case<'_>) -> bool {
+    rival(case).is_none() && !case.seen.awaits_lock_check
+}
+
+/// Records another group, because its lock ends with each restart or change of the primary. A group that an operator has given the
+/// cluster does not cede it. The former group stops once it reads the take-over marker.
+pub fn cede(case: Case<'_>) -> Option<Move> {
+    let Case { cluster, seen, .. } = case;
+    let is_due =
+        seen.is_rival_a_group && cluster.ceded_to.is_none() && cluster.epoch.generation() == 0;
+    let to =
+        format!("another Conclave group, last seen as {}", seen.rival.as_ref().filter(|_| is_due)?);
+    Some(Move::propose(Command::Cede {
+        cluster: cluster.definition.name.clone(),
+        epoch: cluster.epoch,
+        to,
+    }))
+}
