@@ -239,7 +239,7 @@ impl Desk for Office {
         let audits = cluster.members.keys().map(|server| async move {
             inspector.setup(cluster, server).await;
             inspector.data(cluster, server, &mut Default::default()).await;
-            inspector.host(cluster, server, false).await
+            inspector.host(cluster, server).await
         });
         drop(tokio::time::timeout(ASKED, join_all(audits)).await);
     }

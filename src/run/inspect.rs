@@ -1,15 +1,15 @@
 //! The slow audits of a server: its host over SSH, and its setup, tables and errant transactions over SQL.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use conclave_core::{
     decide::{ClusterView, errant, view::place},
     model::{
-        ClusterName, DataReport, GtidSet, HostFault, HostReport, Mono, ServerDefinition, ServerName,
+        ClusterName, DataReport, GtidSet, HostFault, HostReport, Mono, OptionalCheck, ServerName,
     },
     observe::schedule::{
-        audits,
-        durations::{AUDIT_DEADLINE, DATA_AUDIT_DEADLINE, HOST_AUDIT_DEADLINE, ROUTE_CHECK},
+        Routes, audits,
+        durations::{AUDIT_DEADLINE, DATA_AUDIT_DEADLINE, HOST_AUDIT_DEADLINE},
     },
     ports::{Clock, Place},
     state::ClusterState,
@@ -59,7 +59,7 @@ impl Supervisor {
         let (mut host_due, mut data_due, mut host_at) =
             (Mono::default(), Mono::default(), Mono::default());
         let (mut uptime, mut was_leader, mut read) = (0, false, Read::default());
-        let (mut routes_due, mut routed) = (Mono::default(), BTreeSet::new());
+        let mut routes = Routes::default();
         self.live.begin_audits(cluster, server);
         loop {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
@@ -69,6 +69,9 @@ impl Supervisor {
             {
                 let is_new = std::mem::replace(&mut uptime, now) > now || is_leader && !was_leader;
                 was_leader = is_leader;
+                if is_new || host_at == Mono::default() {
+                    routes = self.known_routes(cluster, server);
+                }
                 let (has_stepped, errant) = self.live.with_probes(cluster, |seen| {
                     (seen.ended.values().any(|at| *at > host_at), errant_of(&agreed, seen, server))
                 });
@@ -83,19 +86,9 @@ impl Supervisor {
                         began.plus(audits::data(SystemClock.now().since(began), self.pace.now()));
                 }
                 if is_new || has_stepped || began >= host_due {
-                    let is_first = host_at == Mono::default();
                     host_at = SystemClock.now();
-                    // A missing route delays an audit by seconds, so the host's other facts are read first.
-                    if is_first {
-                        Box::pin(inspector.host(&agreed, server, false)).await;
-                    }
+                    let is_fine = Box::pin(inspector.host(&agreed, server)).await;
                     Box::pin(inspector.resolve(&agreed, server)).await;
-                    let peers = inspector.peers(&agreed, server).map(|it| it.name).collect();
-                    let checks_routes = host_at >= routes_due || !routed.is_superset(&peers);
-                    let is_fine = Box::pin(inspector.host(&agreed, server, checks_routes)).await;
-                    if checks_routes && is_fine.is_some() {
-                        (routes_due, routed) = (host_at.plus(ROUTE_CHECK), peers);
-                    }
                     // Another program may answer a step some seconds later, for example by taking a VIP back.
                     host_due = host_at.plus(audits::host(
                         is_fine == Some(true) && !has_stepped,
@@ -103,6 +96,7 @@ impl Supervisor {
                         self.pace.now(),
                     ));
                 }
+                Box::pin(self.try_route(&agreed, server, &mut routes)).await;
             }
             drop(agreed);
             self.pace.routine(audits::inspection_check(self.pace.now())).await;
@@ -147,7 +141,10 @@ impl Inspector<'_> {
         let (name, began) = (&cluster.definition.name, SystemClock.now());
         let Some(at) = place(cluster, server) else { return };
         let deadline = began.plus(DATA_AUDIT_DEADLINE);
-        let tables = self.mysql.nontransactional_tables(&at, deadline).await;
+        let tables = match cluster.definition.policy.skip_checks.contains(&OptionalCheck::Tables) {
+            true => Ok(None),
+            false => self.mysql.nontransactional_tables(&at, deadline).await,
+        };
         let errant = self.live.with_probes(name, |seen| errant_of(cluster, seen, server));
         if read.is_outdated_by(&errant) {
             let harmless = self.mysql.harmless(&at, &errant, deadline).await;
@@ -184,78 +181,30 @@ impl Inspector<'_> {
         }
     }
 
-    fn answers(&self, cluster: &ClusterName, name: &ServerName) -> bool {
-        self.live.uptime(cluster, name).is_some()
-            || self
-                .live
-                .with_probes(cluster, |seen| seen.witness(name, SystemClock.now()).is_some())
-    }
-
-    /// The other servers and the witnesses that answer this manager, each with the port from which it sends its binlog.
-    fn peers(
-        &self,
-        cluster: &ClusterState,
-        server: &ServerName,
-    ) -> impl Iterator<Item = ServerDefinition> {
-        let definition = &cluster.definition;
-        let witnesses = definition
-            .policy
-            .witnesses
-            .iter()
-            .map(|it| ServerDefinition { port: it.mysql_port(), ..it.as_server() });
-        let all = definition.servers.iter().cloned().chain(witnesses);
-        all.filter(move |it| it.name != *server && self.answers(&definition.name, &it.name))
-    }
-
-    /// Returns whether the host has no fault; `None`: the audit has failed. A missing or undecided route is always tried again.
-    pub(super) async fn host(
-        &self,
-        cluster: &ClusterState,
-        server: &ServerName,
-        checks_routes: bool,
-    ) -> Option<bool> {
+    /// Returns whether the host has no fault; `None`: the audit has failed.
+    pub(super) async fn host(&self, cluster: &ClusterState, server: &ServerName) -> Option<bool> {
         let Some(at) = defined(cluster, server) else { return Some(true) };
         let began = SystemClock.now();
-        let before =
-            self.live.with_probes(&at.cluster, |seen| seen.audits.get(server)?.host.clone());
-        let HostReport { unreachable: missing, undecided, .. } = before.unwrap_or_default();
-        let is_due = |it: &ServerDefinition| {
-            checks_routes || missing.contains(&it.name) || undecided.contains(&it.name)
-        };
-        let peers: Vec<ServerDefinition> = self.peers(cluster, server).filter(is_due).collect();
-        let peers: Vec<&ServerDefinition> = peers.iter().collect();
-        let mut report = self.check_host(cluster, &at, &peers).await?;
-        report.unreachable.retain(|name| self.peers(cluster, server).any(|it| it.name == *name));
-        let is_fine = report.faults.is_empty()
-            && report.unreachable.is_empty()
-            && report.undecided.is_empty();
-        // A missing route stays missing until a try succeeds. A route to a server that is down could not be tried.
-        let is_untried =
-            |name: &ServerName| report.undecided.contains(name) || !self.answers(&at.cluster, name);
-        let kept: Vec<ServerName> = missing.into_iter().filter(is_untried).collect();
-        report.unreachable.extend(kept);
+        let mut report = self.check_host(cluster, &at).await?;
+        let is_fine = report.faults.is_empty();
         self.live.audited(&at.cluster, server, |audit| {
-            let newer = audit.host.take().filter(|_| audit.host_at > began);
-            // The newer audit has the host's present files. It may not have tried the routes.
-            let HostReport { unreachable, undecided, .. } = report.clone();
-            audit.host = Some(HostReport { unreachable, undecided, ..newer.unwrap_or(report) });
-            audit.host_at = audit.host_at.max(began);
+            if audit.host_at <= began {
+                report.set_routes(audit.host.take().unwrap_or_default().routes);
+                (audit.host, audit.host_at) = (Some(report), began);
+            }
         });
         Some(is_fine)
     }
 
     /// mysqld is also missing from its host if it dies during the check. So that finding counts only if the
     /// server answers again, and a second check repeats it while the server still answers afterwards.
-    async fn check_host(
-        &self,
-        cluster: &ClusterState,
-        at: &Place,
-        peers: &[&ServerDefinition],
-    ) -> Option<HostReport> {
-        let scans_tables = self.live.with_probes(&at.cluster, |seen| {
-            let data = seen.audits.get(&at.server.name).and_then(|audit| audit.data.as_ref());
-            data.is_none_or(|(_, data)| data.tables.is_none())
-        });
+    async fn check_host(&self, cluster: &ClusterState, at: &Place) -> Option<HostReport> {
+        let skipped = &cluster.definition.policy.skip_checks;
+        let scans_tables = !skipped.contains(&OptionalCheck::Tables)
+            && self.live.with_probes(&at.cluster, |seen| {
+                let data = seen.audits.get(&at.server.name).and_then(|audit| audit.data.as_ref());
+                data.is_none_or(|(_, data)| data.tables.is_none())
+            });
         let ask = async || {
             self.mysql.whereabouts(at, SystemClock.now().plus(HOST_AUDIT_DEADLINE)).await.ok()
         };
@@ -268,7 +217,7 @@ impl Inspector<'_> {
                         vips: &cluster.vips(),
                         wakes_clients: cluster.definition.policy.wake_clients,
                         scans_tables,
-                        peers,
+                        calls_agents: !skipped.contains(&OptionalCheck::AddressAgents),
                     },
                     HOST_AUDIT_DEADLINE,
                 )

@@ -33,6 +33,7 @@ mod publish;
 mod rehearsal;
 mod reload;
 mod rivals;
+mod routes;
 mod serve;
 pub mod stock;
 pub mod takeover;

@@ -2,7 +2,7 @@
 
 use conclave_core::{
     decide::view::place,
-    model::{ClusterName, Rehearsal, ServerName},
+    model::{ClusterName, OptionalCheck, Rehearsal, ServerName},
     observe::schedule::{audits, durations::AUDIT_DEADLINE},
     ports::{Clock, Trouble},
 };
@@ -35,6 +35,11 @@ impl Supervisor {
             }
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let Some(at) = place(&agreed, server) else { return };
+            if agreed.definition.policy.skip_checks.contains(&OptionalCheck::Rehearsal) {
+                return self
+                    .live
+                    .audited(cluster, server, |audit| audit.rehearsal = Rehearsal::default());
+            }
             let answers = || self.live.uptime(cluster, server).is_some();
             if agreed.attempt.is_some() || !answers() {
                 failures = 0;

@@ -98,6 +98,8 @@ impl MysqlPort {
             duties,
             (settings, (binlog_bytes, binlog_filters)),
         ) = asked.await?.map_err(failed)?;
+        let limited = users.iter().flatten().flatten().filter(|row| has_limit(row));
+        let limited = limited.filter_map(|row| Named(row).text("User").ok()).collect();
         let mut accounts = match users {
             Some(sets) => {
                 Some(self.shared.accounts(place, &sets).await.map_err(odd).map_err(failed)?)
@@ -116,6 +118,7 @@ impl MysqlPort {
             duties,
             privileged,
             rotated,
+            limited,
             binlog_filters,
             has_large_binlog: binlog_bytes > LARGE_BINLOG,
             logs_statements: is("binlog_format", "STATEMENT"),
@@ -341,6 +344,12 @@ async fn locked_on_mariadb(
     let sets = optional(wire, audit::ASK_LOCKED_ON_MARIADB, deadline).await?.unwrap_or_default();
     let account = |row: Named<'_>| Ok((row.text("User")?, row.text("Host")?));
     set(&sets, 0).iter().map(Named).map(account).collect::<Result<_, Odd>>().map_err(odd)
+}
+
+/// Whether a row of `mysql.user` has a limit that a check's login would use up.
+pub(super) fn has_limit(entry: &Row) -> bool {
+    let is_unlimited = |column: &str| Named(entry).value::<i64>(column).is_ok_and(|most| most == 0);
+    !["max_connections", "max_user_connections", "max_questions"].into_iter().all(is_unlimited)
 }
 
 /// The rows of `SHOW VARIABLES`.

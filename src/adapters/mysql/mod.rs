@@ -39,6 +39,7 @@ mod read;
 mod rehearsal;
 mod release;
 mod reply;
+mod route;
 mod routine;
 mod sentry;
 mod session;

@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     MysqlPort,
-    audit::TOO_MANY_CONNECTIONS,
+    audit::{TOO_MANY_CONNECTIONS, has_limit},
     dialect::{audit, rehearsal},
     fault::Fault,
     privilege::{self, Release},
@@ -34,7 +34,7 @@ const FIRST_PAUSE: Micros = Micros(15_000_000);
 const LONGEST_PAUSE: Micros = Micros(3_600_000_000);
 
 /// The errors of a server that is full, shutting down or in `offline_mode`. Other checks report these states.
-const OF_THE_SERVER: [u16; 3] = [TOO_MANY_CONNECTIONS, 1053, 3032];
+pub(super) const OF_THE_SERVER: [u16; 3] = [TOO_MANY_CONNECTIONS, 1053, 3032];
 
 /// Why a login has failed.
 #[derive(Clone)]
@@ -149,15 +149,7 @@ impl MysqlPort {
         let target =
             Target::new(admin.label.clone(), &server.host, server.port, account, &password, &tls);
         let target = Arc::new(target.with_trial_of(&admin));
-        let login = async {
-            let mut wire = Wire::open(&target, deadline).await?;
-            // A server may admit an expired password, and refuse the first statement.
-            let grants = wire.run("SHOW GRANTS", deadline).await?;
-            wire.close(deadline).await;
-            // Unlike `mysql.user`, these lines include the privileges of the active roles.
-            let mut lines = grants.iter().flatten().filter_map(|row| Named(row).first().ok());
-            Ok::<bool, Fault>(lines.any(|line: String| privilege::allows_replication(&line)))
-        };
+        let login = async { may_replicate(Wire::open(&target, deadline).await?, deadline).await };
         let fault = match login.await {
             Ok(may_replicate) => {
                 denials.0.remove(account);
@@ -184,16 +176,23 @@ impl MysqlPort {
     }
 }
 
+/// Whether the account of a new connection has `REPLICATION SLAVE`. Closes the connection.
+pub(super) async fn may_replicate(mut wire: Wire, deadline: Mono) -> Result<bool, Fault> {
+    // A server may admit an expired password, and refuse the first statement.
+    let grants = wire.run("SHOW GRANTS", deadline).await?;
+    wire.close(deadline).await;
+    // Unlike `mysql.user`, these lines include the privileges of the active roles.
+    let mut lines = grants.iter().flatten().filter_map(|row| Named(row).first().ok());
+    Ok(lines.any(|line: String| privilege::allows_replication(&line)))
+}
+
 /// Whether a login from this manager shows what a replica would get, and costs the replicas nothing.
 fn may_be_tried(account: &Account, entry: &Row, peer: &str) -> bool {
-    let is_unlimited = |column: &str| Named(entry).value::<i64>(column).is_ok_and(|most| most == 0);
     is_like(peer, &account.host)
         && !account.is_locked
         && !account.needs_tls
         && account.password != Password::Wrong
-        && ["max_connections", "max_user_connections", "max_questions"]
-            .into_iter()
-            .all(is_unlimited)
+        && !has_limit(entry)
 }
 
 async fn try_privileges(wire: &mut Wire, deadline: Mono) -> Result<BTreeMap<String, bool>, Fault> {

@@ -197,6 +197,19 @@ impl Wire {
         Ok(Self::open_with(target, KEEPALIVE, deadline).await?.0)
     }
 
+    /// [`Wire::open`] through a tunnel on this machine that accepts one connection.
+    pub(super) async fn open_once(
+        target: Target,
+        tunnel: IpAddr,
+        deadline: Mono,
+    ) -> Result<Self, Fault> {
+        let target = Arc::new(Target { trial: None, ..target });
+        let handshake = contain::future(Box::pin(target.clone().handshake(tunnel, KEEPALIVE)));
+        let conn =
+            timeout(SystemClock.left(deadline), handshake).await.map_err(|_| Fault::Late)??;
+        Self::set_up(&target, conn.map_err(Fault::Error)?, deadline).await
+    }
+
     /// [`Wire::open`], with a watch for the end of the connection if its socket is found.
     pub(super) async fn open_watched(
         target: &Arc<Target>,

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    model::{Files, HostFault, HostReport, Micros, ServerDefinition, Vip},
+    model::{Files, HostFault, HostReport, Micros, Vip},
     ports::{Place, PortError, Trouble},
 };
 use tokio::time::timeout;
@@ -79,31 +79,6 @@ if [ -n "$found" ] && [ -n "$unit" ] && find_unit; then
 fi
 "#;
 
-/// Tries to connect from mysqld's network to each of `peers`. A complete login is refused, but unlike a bare TCP connection
-/// it does not count towards `max_connect_errors`. Only the client's errors before the first packet are findings. The client
-/// runs without privileges, because root may not own it.
-const ROUTES: &str = r#"
-admin=$(command -v mariadb-admin || command -v mysqladmin)
-if [ -z "$admin" ] && [ -n "$peers" ] && [ "$found/root" -ef / ] && program=$(readlink "$found/exe"); then
-  for program in "${program%/*}"/../bin/mariadb-admin "${program%/*}"/../bin/mysqladmin; do
-    [ ! -x "$program" ] || admin=$program
-  done
-fi
-if [ -n "$peers" ] && [ -n "$admin" ] && [ -n "$found" ] && [ "$found/ns/net" -ef /proc/self/ns/net ]; then
-  echo "$peers" | {
-    while read -r peer_host peer_port peer; do
-      {
-        said=$(timeout 7 chroot --userspec=65534:65534 / \
-          "$admin" --no-defaults --protocol=tcp --connect-timeout=2 --user=conclave_route_check \
-          --host="$peer_host" --port="$peer_port" ping 2>&1 </dev/null) || [ $? != 124 ] || echo "undecided $peer"
-        echo "$said" | grep -qE "Can't connect to (MySQL )?server on|Unknown (MySQL )?server host" && echo "no_route $peer"
-      } &
-    done
-    wait
-  }
-fi
-"#;
-
 /// What an audit checks beside the host itself.
 #[derive(Clone, Copy)]
 pub(crate) struct Scope<'a> {
@@ -112,12 +87,9 @@ pub(crate) struct Scope<'a> {
     pub(crate) wakes_clients: bool,
     /// The data directory is searched for tables.
     pub(crate) scans_tables: bool,
-    /// The host tries to connect to these servers.
-    pub(crate) peers: &'a [&'a ServerDefinition],
+    /// The VIPs' agents make their own checks.
+    pub(crate) calls_agents: bool,
 }
-
-/// The limit that [`ROUTES`] gives its client. It comes on top of the audit's deadline, so that a busy host still finds a missing route.
-const ROUTE_LIMIT: Micros = Micros(7_000_000);
 
 /// The most output that is read.
 const OUTPUT_BYTES: usize = 16 << 10;
@@ -137,7 +109,7 @@ impl SshPort {
         self.audit_host(
             place,
             server,
-            Scope { vips, wakes_clients: false, scans_tables: true, peers: &[] },
+            Scope { vips, wakes_clients: false, scans_tables: true, calls_agents: true },
             patience,
         )
         .await
@@ -161,8 +133,6 @@ impl SshPort {
             .ok_or_else(|| failed(Trouble::Local, "the server has no ssh setting"))?;
         let mut channel =
             self.shared.start(target, &script(place, server, scope), patience).await?;
-        let patience =
-            if scope.peers.is_empty() { patience } else { Micros(patience.0 + ROUTE_LIMIT.0) };
         let agents = scope.vips.iter().filter(|vip| vip.agent.is_some()).count() as u64;
         let patience = Micros(patience.0 + agents * address_agent::CHECK_LIMIT_US);
         let ended =
@@ -174,9 +144,7 @@ impl SshPort {
 }
 
 fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
-    let Scope { vips, wakes_clients, scans_tables, peers } = scope;
-    let peers: Vec<String> =
-        peers.iter().map(|it| format!("{} {} {}", it.host, it.port, it.name)).collect();
+    let Scope { vips, wakes_clients, scans_tables, calls_agents } = scope;
     let interfaces = |is_wanted: fn(&&Vip) -> bool| {
         let names: BTreeSet<&str> =
             vips.iter().filter(is_wanted).map(|vip| &*vip.interface).collect();
@@ -198,13 +166,13 @@ fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
         ("ipv4", &interfaces(|vip| !vip.is_ipv6() && vip.agent.is_none())),
         ("ipv6", &interfaces(|vip| vip.is_ipv6())),
         ("listener", &listener),
-        ("peers", &peers.join("\n")),
         ("wakes_clients", if wakes_clients { "1" } else { "" }),
         ("scans_tables", if scans_tables { "1" } else { "" }),
     ];
     let values = values.map(|(name, value)| format!("{name}={}\n", quote(value))).concat();
     let agents: String = vips
         .iter()
+        .filter(|_| calls_agents)
         .filter_map(address_agent::definitions)
         .map(|it| it + address_agent::CHECK)
         .collect();
@@ -212,7 +180,7 @@ fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
         "{} | head -n 2 | awk '{{ print \"token \" substr($0, 1, 80) }}'\n",
         turnstile::show(&place.cluster)
     );
-    [&values, &tokens, unit::FIND, CHECK, ROUTES, traits::READ, &agents, "echo end\n"].concat()
+    [&values, &tokens, unit::FIND, CHECK, traits::READ, &agents, "echo end\n"].concat()
 }
 
 /// `None` if the script has not run to its end.
@@ -259,7 +227,6 @@ fn read(printed: &str, server: &Whereabouts, defined_dir: &str) -> Option<HostRe
             .filter(|it| it.0 == "address")
             .filter_map(|it| it.1.parse().ok())
             .collect(),
-        unreachable: lines.iter().filter(|it| it.0 == "no_route").map(|it| it.1.into()).collect(),
-        undecided: lines.iter().filter(|it| it.0 == "undecided").map(|it| it.1.into()).collect(),
+        ..HostReport::default()
     })
 }

@@ -21,6 +21,7 @@ mod pattern;
 mod reader;
 mod rescue;
 mod restart;
+mod route;
 mod routine;
 mod save;
 mod session;

@@ -9,7 +9,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{GtidSet, Micros, Mono, NontransactionalTables, ServerName, Traits};
+use super::{GtidSet, Micros, Mono, NontransactionalTables, RouteTrial, ServerName, Traits};
 
 /// A lock on a whole server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -153,6 +153,8 @@ pub struct Setup {
     pub lacking: BTreeSet<String>,
     /// The cluster's replication accounts; `None` if the managers may not read them.
     pub accounts: Option<Vec<Account>>,
+    /// Those accounts that have a limit on connections or queries.
+    pub limited: BTreeSet<String>,
     /// The enabled events and the scheduler, without channels; `None` if the managers may not list events.
     pub duties: Option<Duties>,
     /// `binlog_format` is `STATEMENT`, so its applier refuses row events. `None`: the server has not told.
@@ -252,12 +254,28 @@ pub struct HostReport {
     pub traits: Traits,
     /// The servers that answer this manager, and to which the host cannot connect.
     pub unreachable: BTreeSet<ServerName>,
-    /// The servers to which the host's last try to connect had no result in time.
+    /// The servers to which the host's last try to connect had no result.
     pub undecided: BTreeSet<ServerName>,
+    /// The last try of the route to each other server and each witness. The two sets above follow from it.
+    #[doc(hidden)]
+    pub routes: BTreeMap<ServerName, RouteTrial>,
     /// The global addresses of the host's interfaces.
     pub addresses: BTreeSet<IpAddr>,
     /// The epoch of the highest fencing token that the host has stored for the cluster.
     pub token_epoch: super::Epoch,
+}
+
+impl HostReport {
+    /// Replaces the results of the routes.
+    #[doc(hidden)]
+    pub fn set_routes(&mut self, routes: BTreeMap<ServerName, RouteTrial>) {
+        let peers = |is_wanted: fn(&RouteTrial) -> bool| {
+            routes.iter().filter(|(_, it)| is_wanted(it)).map(|(peer, _)| peer.clone()).collect()
+        };
+        self.unreachable = peers(|it| matches!(it, RouteTrial::Missing(_)));
+        self.undecided = peers(|it| matches!(it, RouteTrial::Unproved(_)));
+        self.routes = routes;
+    }
 }
 
 /// The part of an audit that may take long on a large server.

@@ -68,6 +68,8 @@ pub enum Hindrance {
     LoginError { replica: ServerName, account: String, why: String },
     /// Its host has a fencing token of this later epoch. `is_needed`: a failover needs a command on a host.
     NewerToken { epoch: super::Epoch, is_needed: bool },
+    /// Its mysqld cannot connect to this port of a witness.
+    NoRouteToWitness { witness: ServerName, port: u16 },
 }
 
 impl Hindrance {
@@ -76,6 +78,7 @@ impl Hindrance {
         match self {
             Hindrance::Login { replica, .. }
             | Hindrance::LoginError { replica, .. }
+            | Hindrance::NoRouteToWitness { witness: replica, .. }
             | Hindrance::Purged { replica, .. }
             | Hindrance::ReplicaHeld { replica }
             | Hindrance::SameServerId { replica } => Some(replica),
@@ -125,6 +128,9 @@ impl Hindrance {
                 format!(
                     "{replica} could not replicate from it, because a login as {account} fails: {why}"
                 )
+            }
+            Hindrance::NoRouteToWitness { witness, port } => {
+                format!("its mysqld cannot connect to port {port} of witness {witness}")
             }
             Hindrance::Purged { replica, gtids } => {
                 format!("it has purged binary logs that {replica} needs ({gtids})")
@@ -194,6 +200,10 @@ impl Hindrance {
             Hindrance::LoginError { .. } => {
                 "Correct the cause of that error. If SERVER lacks the account's authentication plugin, load the plugin, or \
                  give the account another one with ALTER USER on the primary."
+            }
+            Hindrance::NoRouteToWitness { .. } => {
+                "Repair the network or the firewall between SERVER and that witness. With SELinux, run \
+                 `semanage port -a -t mysqld_port_t -p tcp PORT` on the host of SERVER."
             }
             Hindrance::ReplicaHeld { .. } => {
                 "Start or repair another replica that has acker = true. Or end the backup or the delay on that replica."

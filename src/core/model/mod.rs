@@ -22,6 +22,7 @@ pub mod lease;
 mod loss;
 pub mod mail;
 mod opening;
+mod optional_check;
 mod orderly;
 mod premise;
 mod proxy;
@@ -32,6 +33,7 @@ mod receive_rate;
 pub mod record;
 pub mod rescue;
 pub mod retry;
+mod route_trial;
 pub mod setting;
 mod step;
 pub mod switchover;
@@ -81,6 +83,7 @@ pub use id::{ClusterName, Epoch, FailoverId, ManagerId, Nonce, ServerName, StepI
 pub use layout::Layout;
 pub use lease::{Backing, Charge, Guard, Lease};
 pub use mail::{MailDefinition, MailTls};
+pub use optional_check::OptionalCheck;
 pub use premise::{
     Assumption, Guarantee, Inventory, NontransactionalTables, Supervision, Traits, not_cloned,
 };
@@ -102,6 +105,8 @@ pub use record::{
 };
 pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Obstacle, Progress, Rescue, Unit};
 pub use retry::Retry;
+#[doc(hidden)]
+pub use route_trial::{RouteLogin, RouteTrial, Unproved};
 pub use setting::Setting;
 pub use switchover::{Busy, Closing, Survey, Switchover, Work};
 pub use syntax::Syntax;

@@ -6,6 +6,7 @@ mod hiccups;
 mod mariadb;
 mod rehearsals;
 mod remedies;
+mod routes;
 mod times;
 
 use conclave_lab::{Group, Host, Lab};

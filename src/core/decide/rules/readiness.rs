@@ -9,8 +9,8 @@ use crate::{
     decide::{case::Case, view::ClusterView},
     model::{
         Account, Applier, Blockage, Family, GtidSet, Hindrance, LoginFault, Micros, Mode, Mono,
-        Password, Receiver, Rehearsal, ServerDefinition, ServerFacts, ServerName, StallPolicy,
-        StepEvidence,
+        Password, Receiver, Rehearsal, RouteTrial, ServerDefinition, ServerFacts, ServerName,
+        StallPolicy, StepEvidence,
     },
     state::{ClusterState, Standing},
 };
@@ -47,7 +47,7 @@ pub fn of_candidate(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
         let Some(theirs) = case.facts(&replica.name) else { continue };
         let login = login_fault(cluster, seen, name, (replica, theirs));
         let (replica, account) = (replica.name.clone(), replica.replication_account.clone());
-        out.extend(login_error(seen, name, &replica, &account));
+        out.extend(login_error(seen, name, &replica, &account).filter(|_| login.is_none()));
         out.extend(login.map(|fault| Hindrance::Login {
             replica: replica.clone(),
             account,
@@ -79,9 +79,11 @@ pub fn of_candidate(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
     for witness in &cluster.definition.policy.witnesses {
         let (replica, account) = (witness.name.clone(), witness.replication_account.clone());
         let is_admitted = cluster.witnesses.get(&replica).is_some_and(|it| it.is_admitted);
-        let fault = if lacks_route(seen, name, &replica) {
-            Some(LoginFault::NoRoute)
-        } else if accounts_of(seen, name, &account).is_some_and(|it| it.is_empty()) {
+        if lacks_route(seen, name, &replica) {
+            out.push(Hindrance::NoRouteToWitness { witness: replica, port: witness.mysql_port() });
+            continue;
+        }
+        let fault = if accounts_of(seen, name, &account).is_some_and(|it| it.is_empty()) {
             Some(LoginFault::NoAccount)
                 .filter(|it| is_admitted && is_current(seen, name, (&account, *it)))
         } else {
@@ -176,6 +178,7 @@ pub fn fatal(
         Hindrance::Blocked { by } => by.stops_commits() || matches!(by, Blockage::Applier { .. }),
         Hindrance::Login { .. }
         | Hindrance::LoginError { .. }
+        | Hindrance::NoRouteToWitness { .. }
         | Hindrance::Purged { .. }
         | Hindrance::ReplicaHeld { .. }
         | Hindrance::SameServerId { .. } => is_short,
@@ -264,7 +267,10 @@ fn login_error(
     replica: &ServerName,
     account: &str,
 ) -> Option<Hindrance> {
-    let why = seen.audits.get(candidate)?.rehearsal.errors.get(account)?.clone();
+    let why = match route(seen, replica, candidate) {
+        Some(RouteTrial::Refused(why)) => why.clone(),
+        _ => seen.audits.get(candidate)?.rehearsal.errors.get(account)?.clone(),
+    };
     Some(Hindrance::LoginError { replica: replica.clone(), account: account.into(), why })
 }
 
@@ -314,7 +320,8 @@ fn login_fault(
     };
     let is_right_on_primary = on_primary.iter().any(|account| account.password == Password::Right);
     // The account may have the privilege through a role.
-    let has_logged_in = tried(seen, candidate, user) == Some(Ok(()));
+    let has_logged_in = tried(seen, candidate, user) == Some(Ok(()))
+        || route(seen, &replica.name, candidate) == Some(&RouteTrial::Works);
     let has_tls = facts.replica.as_ref().is_none_or(|link| link.options.tls);
     let counts = |fault: &LoginFault| is_current(seen, candidate, (user, *fault));
     let fault = |account: &&Account| {
@@ -339,6 +346,15 @@ pub(super) fn is_current(
 ) -> bool {
     let setup = seen.audits.get(server).and_then(|it| it.setup.as_ref());
     setup.is_some_and(|(began, _)| !seen.account_changes.outdate(finding, server, *began))
+}
+
+/// The last try of one server's host to log in to another server.
+pub(super) fn route<'a>(
+    seen: &'a ClusterView,
+    from: &ServerName,
+    to: &ServerName,
+) -> Option<&'a RouteTrial> {
+    seen.audits.get(from)?.host.as_ref()?.routes.get(to)
 }
 
 /// Whether one server's host cannot connect to another server. If that host cannot be asked, the opposite direction counts.

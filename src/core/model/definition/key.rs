@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 
 use serde_json::Value;
 
-use crate::model::{Assumption, Millis};
+use crate::model::{Assumption, Millis, OptionalCheck};
 
 /// The values that a key takes in a cluster file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,6 +80,7 @@ key_types! {
     String => KeyKind::Name,
     BTreeSet<String> => KeyKind::Names,
     BTreeSet<Assumption> => KeyKind::Words(Assumption::NAMED.iter().map(|(word, _)| *word).collect()),
+    BTreeSet<OptionalCheck> => KeyKind::Words(OptionalCheck::NAMED.iter().map(|(word, _)| *word).collect()),
 }
 
 impl<T: KeyType> KeyType for Option<T> {

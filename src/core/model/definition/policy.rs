@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::key::{policy, words};
-use crate::model::{Assumption, Millis};
+use crate::model::{Assumption, Millis, OptionalCheck};
 
 policy! {
     /// The managers fail over without being asked.
@@ -125,6 +125,8 @@ policy! {
     /// Each [witness](../operating/witnesses.md#disk-space) keeps at most this many MiB of this cluster's binlog, even if a replica
     /// still needs older transactions.
     witness_limit_mb: u64 = 10_240, format 18, 4..=1 << 24;
+    /// The managers do not make [these checks](../operating/audits.md#turn-a-check-off).
+    skip_checks: BTreeSet<OptionalCheck> = BTreeSet::new(), format 20;
 }
 
 impl Policy {

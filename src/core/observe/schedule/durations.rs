@@ -82,7 +82,11 @@ pub const STRETCHED_POWER_CHECK: Millis = Millis(900_000);
 pub const HOST_AUDIT: Millis = Millis(15_000);
 /// The pause after an audit of a host that has failed or found a fault.
 pub const HOST_AUDIT_AGAIN: Millis = Millis(5_000);
-/// The pause between two checks whether a host can connect to the other servers. Each check is a refused login there.
+/// The leader's pause between two tries of a working route from a host to another server.
+pub const LEADERS_ROUTE_CHECK: Millis = Millis(60_000);
+/// The deadline of one such try.
+pub const ROUTE_DEADLINE: Micros = Micros(12_000_000);
+/// A follower's pause between two such tries, and the longest pause after a refused login.
 pub const ROUTE_CHECK: Millis = Millis(3_600_000);
 /// The deadline of each part of an audit of a host.
 pub const HOST_AUDIT_DEADLINE: Micros = Micros(5_000_000);

@@ -9,6 +9,7 @@ pub mod durations;
 mod load;
 mod pings;
 mod polls;
+mod routes;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,7 @@ pub use self::{
     load::Load,
     pings::{Line, Pings, between_reports},
     polls::{Attention, Polls},
+    routes::{Route, Routes},
 };
 use crate::model::Millis;
 

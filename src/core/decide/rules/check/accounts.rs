@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Need, Remedy, Subject, link};
 use crate::{
     decide::rules::readiness,
-    model::{Account, Family, LoginFault, ServerDefinition},
+    model::{Account, Family, LoginFault, PromotionRule, RouteTrial, ServerDefinition},
 };
 
 /// The longest name of an account.
@@ -77,6 +77,26 @@ pub(super) fn primary_account(subject: Subject<'_>) -> Option<Need> {
                  -- with skip_name_resolve, write the server's IP address as the host"
             ),
         )
+    })
+}
+
+/// The primary's host tries the login with which it would rejoin behind each candidate.
+pub(super) fn way_back(subject: Subject<'_>) -> Option<Need> {
+    let Subject { definition, server, case, .. } =
+        subject.settled().filter(|it| it.is_primary() && primary_account(*it).is_none())?;
+    let (case, account) = (case?, &server.replication_account);
+    let mut candidates = definition
+        .servers
+        .iter()
+        .filter(|it| it.promotion != PromotionRule::Never && case.facts(&it.name).is_some());
+    candidates.find_map(|ServerDefinition { name, .. }| {
+        let (RouteTrial::Missing(why) | RouteTrial::Refused(why)) = readiness::route(case.seen, &server.name, name)? else {
+            return None;
+        };
+        Some(Need::by_hand(
+            format!("a login to {name} as {account} from its own host ({why}): it could not rejoin as a replica"),
+            format!("-- check the firewall between the two hosts, and the account {account} on {name}"),
+        ))
     })
 }
 

@@ -78,6 +78,8 @@ pub static TABLE: &[Check] = &[
         "each server has a replication account of its own"),
     row("primary_account", ALL, Warns, NONE, accounts::primary_account,
         "the primary's replication account exists for the primary's own host"),
+    row("way_back", ALL, Warns, NONE, accounts::way_back,
+        "the primary's host can log in to each candidate with the primary's replication account"),
     row("witness_accounts", QUORUM, Warns, NONE, accounts::witness_accounts,
         "each [witness](../operating/witnesses.md) has its replication account"),
     row("managers_privileges", ALL, RefusesSwitchover, NONE, accounts::managers_privileges,

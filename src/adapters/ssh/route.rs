@@ -1,0 +1,162 @@
+//! Opens a connection from a database host, as its mysqld would, and relays it over SSH.
+//!
+//! mysqld itself connects only for a replication channel. The end of a second channel's receiver would switch the semi-sync status of the
+//! whole replica off. So a shell connects, with mysqld's user and group, and with its SELinux context on the socket.
+
+use conclave_core::{
+    model::{Mono, RouteTrial, ServerDefinition, Unproved},
+    ports::Place,
+};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader},
+    time::timeout,
+};
+
+use super::{
+    SshPort,
+    command::{MYSQLD, in_sh, quote},
+    target,
+};
+use crate::adapters::{clock::SystemClock, names};
+
+/// Runs as root, and becomes mysqld's user. A login script may print other lines than those with `route:`.
+const AS_MYSQLD: &str = r#"
+PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
+give_up() { echo "route: unproved $1"; exit 0; }
+scan
+set -- $found
+[ $# -gt 0 ] || give_up "mysqld was not found on its host"
+[ "/proc/$1/ns/net" -ef /proc/self/ns/net ] || give_up "mysqld has a network of its own"
+for program in bash chroot timeout; do
+  command -v "$program" >/dev/null 2>&1 || give_up "the host lacks the program $program"
+done
+while read -r key _ id _; do
+  case $key in Uid:) user=$id ;; Gid:) group=$id ;; esac
+done <"/proc/$1/status"
+context=
+[ "$(cat /sys/fs/selinux/enforce 2>/dev/null)" != 1 ] || context=$(tr -d '\0' <"/proc/$1/attr/current")
+exec timeout 15 chroot --userspec="+$user:+$group" / bash --norc -c "$relay" relay "$host" "$port" "$context"
+"#;
+
+/// Bash's own message shows whether it could not make the socket, or could not connect it. A slow name server does not count as a
+/// missing route.
+const CONNECT: &str = r#"
+export LC_ALL=C
+began=$SECONDS
+getent ahosts "$1" >/dev/null 2>&1
+exec 2>&1
+{ sleep $((3 + SECONDS - began)) >&- 2>&- && echo "route: missing no answer" && kill $$; } &
+[ -z "$3" ] || printf %s "$3" >/proc/self/attr/sockcreate
+exec 3<>"/dev/tcp/$1/$2"
+status=$?
+exec 2>/dev/null
+kill $!
+[ $status = 0 ] || exit 0
+echo "route: connected"
+"#;
+
+/// Copies the bytes in both directions until the server closes the connection.
+const COPY: &str = r#"
+cat <&0 >&3 &
+cat <&3
+kill $!
+"#;
+
+/// The most output before the connection's own bytes.
+const PREAMBLE: u64 = 16 << 10;
+
+fn unproved(why: impl ToString) -> RouteTrial {
+    RouteTrial::Unproved(Unproved::Host(why.to_string()))
+}
+
+/// The result that a line of the scripts gives, if any.
+fn read(line: &str) -> Option<Result<(), RouteTrial>> {
+    if let Some(error) = line.strip_prefix("relay: ") {
+        let why = error.rsplit(": ").next()?;
+        let is_local = error.contains("socket: ")
+            || error.contains("printf: ")
+            || error.contains("sockcreate: ");
+        // Bash without network redirections looks for a file.
+        let is_local = is_local || why == "No such file or directory";
+        return Some(Err(if is_local {
+            unproved(format!("the host cannot open a socket as mysqld: {why}"))
+        } else {
+            RouteTrial::Missing(why.into())
+        }));
+    }
+    Some(match line.strip_prefix("route: ")?.split_once(' ') {
+        None => Ok(()),
+        Some(("missing", why)) => Err(RouteTrial::Missing(why.into())),
+        Some((_, why)) => Err(unproved(why)),
+    })
+}
+
+impl SshPort {
+    /// A connection from the host of `from` to `peer`. `from` has the data directory that its host's audit has found. Unless `relays`,
+    /// the host closes the connection at once.
+    ///
+    /// # Errors
+    /// The host has not connected.
+    pub(crate) async fn connect_as_mysqld(
+        &self,
+        from: &Place,
+        (peer, relays): (&ServerDefinition, bool),
+        deadline: Mono,
+    ) -> Result<impl AsyncRead + AsyncWrite + Unpin + use<>, RouteTrial> {
+        let host = names::stand_in(&peer.host).map_or(peer.host.clone(), |it| it.to_string());
+        let relay = if relays { [CONNECT, COPY].concat() } else { CONNECT.to_owned() };
+        let values = [
+            ("data_dir", &from.server.data_dir),
+            ("host", &host),
+            ("port", &peer.port.to_string()),
+            ("relay", &relay),
+        ];
+        let values = values.map(|(name, value)| format!("{name}={}\n", quote(value))).concat();
+        let connect = async {
+            let target = target(from).map_err(unproved)?;
+            let (login, _) = self.shared.login(target, deadline).await.map_err(unproved)?;
+            let channel = login
+                .begin(&target.user, in_sh(&[&values, MYSQLD, AS_MYSQLD].concat()))
+                .await
+                .map_err(unproved)?;
+            let mut preamble = BufReader::new(channel.into_stream()).take(PREAMBLE);
+            let mut line = Vec::new();
+            while preamble.read_until(b'\n', &mut line).await.map_err(unproved)? > 0 {
+                if let Some(result) = read(String::from_utf8_lossy(&line).trim_end()) {
+                    return result.map(|()| preamble.into_inner());
+                }
+                line.clear();
+            }
+            Err(unproved("the host cannot run a shell as mysqld's user"))
+        };
+        timeout(SystemClock.left(deadline), connect)
+            .await
+            .map_err(|_| unproved("the host has not answered in time"))?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{net::TcpListener, process::Command};
+
+    use super::*;
+
+    #[test]
+    fn closed_port_is_a_missing_route_and_an_open_one_is_none() {
+        let tried = |port: u16| {
+            let mut bash = Command::new("bash");
+            let output = bash
+                .args(["--norc", "-c", CONNECT, "relay", "127.0.0.1", &port.to_string(), ""])
+                .output()
+                .unwrap();
+            String::from_utf8_lossy(&output.stdout).lines().find_map(read)
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        assert_eq!(tried(listener.local_addr().unwrap().port()), Some(Ok(())));
+        assert_eq!(
+            tried(client.local_addr().unwrap().port()),
+            Some(Err(RouteTrial::Missing("Connection refused".into())))
+        );
+    }
+}

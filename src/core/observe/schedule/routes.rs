@@ -1,0 +1,269 @@
+//! Decides which route a server's host tries next, and with which login.
+//!
+//! A bare connection counts towards `max_connect_errors`, and a refused login can lock an account or delay its next logins. So a
+//! route to a server is tried only with a login that the audits expect to work. No route to the primary is tried.
+
+use std::collections::BTreeMap;
+
+use super::{Load, durations::*};
+use crate::{
+    decide::{ClusterView, readiness::is_like},
+    model::{
+        Account, Family, LinkOptions, Millis, Mono, OptionalCheck, Password, RouteLogin,
+        RouteTrial, ServerDefinition, ServerName, Unproved,
+    },
+    state::ClusterState,
+};
+
+/// A missing route is tried so often before its pause grows.
+const QUICK_TRIES: u32 = 12;
+
+/// One route to try.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Route {
+    /// The server or the witness, with the port from which it sends its binlog.
+    pub peer: ServerDefinition,
+    /// `None`: a witness has an account only during a failover, and counts no bare connections.
+    pub login: Option<RouteLogin>,
+    /// The channel has options that the login lacks.
+    is_partial: bool,
+    /// A change of the peer's account or variables calls for a new try.
+    setup: (Vec<Account>, BTreeMap<String, String>),
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    route: Option<Route>,
+    due: Mono,
+    /// The tries in a row that have not worked.
+    failures: u32,
+    result: Option<RouteTrial>,
+}
+
+/// The routes of one server's host.
+#[derive(Debug, Default)]
+pub struct Routes(BTreeMap<ServerName, Entry>);
+
+impl Routes {
+    /// Goes on from earlier results. A finding stays until a later try ends it.
+    pub fn after(results: BTreeMap<ServerName, RouteTrial>) -> Self {
+        Self(
+            results
+                .into_iter()
+                .map(|(peer, it)| (peer, Entry { result: Some(it), ..Entry::default() }))
+                .collect(),
+        )
+    }
+
+    /// The route that has been due for the longest time.
+    pub fn next(
+        &mut self,
+        cluster: &ClusterState,
+        seen: &ClusterView,
+        server: &ServerName,
+        now: Mono,
+    ) -> Option<Route> {
+        let definition = &cluster.definition;
+        let is_on = !definition.policy.skip_checks.contains(&OptionalCheck::Routes);
+        let servers = definition
+            .servers
+            .iter()
+            .map(|it| &it.name)
+            .filter(|it| *it != server && !cluster.is_primary(it));
+        let witnesses = definition.policy.witnesses.iter().map(|it| &it.name);
+        let peers: Vec<&ServerName> =
+            servers.chain(witnesses).filter(|_| is_on && cluster.primary().is_some()).collect();
+        self.0.retain(|peer, _| peers.contains(&peer));
+        let mut due = Vec::new();
+        for peer in peers {
+            let entry = self.0.entry(peer.clone()).or_default();
+            match plan(cluster, seen, (server, peer), now) {
+                // The peer is tried again as soon as it answers.
+                None => entry.route = None,
+                Some(Err(why)) => {
+                    entry.route = None;
+                    entry.result = Some(RouteTrial::Unproved(why));
+                }
+                Some(Ok(route)) => {
+                    if entry.route.replace(route.clone()).as_ref() != Some(&route) {
+                        entry.due = entry.due.min(now);
+                    }
+                    due.extend((entry.due <= now).then_some((entry.due, route)));
+                }
+            }
+        }
+        due.into_iter().min_by_key(|(at, _)| *at).map(|(_, route)| route)
+    }
+
+    /// Takes the result of a try that has just ended.
+    pub fn record(
+        &mut self,
+        route: &Route,
+        found: RouteTrial,
+        (is_leader, load): (bool, Load),
+        now: Mono,
+    ) {
+        let entry = self.0.entry(route.peer.name.clone()).or_default();
+        let is_of_same_kind = matches!(found, RouteTrial::Missing(_))
+            == matches!(entry.result, Some(RouteTrial::Missing(_)));
+        let before = if is_of_same_kind { entry.failures } else { 0 };
+        entry.failures = if found == RouteTrial::Works { 0 } else { before.saturating_add(1) };
+        let usual = if is_leader {
+            load.stretched_far(LEADERS_ROUTE_CHECK, ROUTE_CHECK)
+        } else {
+            ROUTE_CHECK
+        };
+        let doubled = |times: u32| Millis(HOST_AUDIT_AGAIN.0 << times.min(10));
+        entry.due = now.plus(match found {
+            RouteTrial::Works => usual,
+            RouteTrial::Missing(_) => {
+                doubled(before.saturating_sub(QUICK_TRIES)).min(LEADERS_ROUTE_CHECK)
+            }
+            RouteTrial::Unproved(_) => doubled(before).min(usual),
+            RouteTrial::Refused(_) => doubled(before).min(ROUTE_CHECK),
+        });
+        let has_finding =
+            matches!(entry.result, Some(RouteTrial::Missing(_) | RouteTrial::Refused(_)));
+        match found {
+            RouteTrial::Works if route.is_partial => {
+                entry.result = Some(RouteTrial::Unproved(Unproved::Options))
+            }
+            RouteTrial::Unproved(Unproved::Host(_)) if has_finding => {}
+            // The account may have changed since its last audit.
+            RouteTrial::Refused(_) if before == 0 && !has_finding => {}
+            found => entry.result = Some(found),
+        }
+    }
+
+    /// The last result of each route.
+    pub fn results(&self) -> BTreeMap<ServerName, RouteTrial> {
+        self.0.iter().filter_map(|(peer, it)| Some((peer.clone(), it.result.clone()?))).collect()
+    }
+}
+
+/// `None`: the peer does not answer, or its accounts have not been read.
+fn plan(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    (server, peer): (&ServerName, &ServerName),
+    now: Mono,
+) -> Option<Result<Route, Unproved>> {
+    let definition = &cluster.definition;
+    if let Some(witness) = definition.policy.witnesses.iter().find(|it| it.name == *peer) {
+        seen.witness(peer, now)?;
+        let peer = ServerDefinition { port: witness.mysql_port(), ..witness.as_server() };
+        return Some(Ok(Route { peer, login: None, is_partial: false, setup: Default::default() }));
+    }
+    let (own, facts) =
+        (definition.server(server)?, seen.answer_if_up(peer).filter(|it| !it.offline)?);
+    let audit = seen.audits.get(peer).filter(|_| !seen.is_setup_outdated(peer))?;
+    let ((_, setup), account) = (audit.setup.as_ref()?, own.replication_account.clone());
+    let mut entries: Vec<Account> =
+        setup.accounts.iter().flatten().filter(|it| it.user == account).cloned().collect();
+    let hosts: Vec<String> = seen
+        .addresses_of(server)
+        .iter()
+        .map(ToString::to_string)
+        .chain([own.host.clone()])
+        .collect();
+    let fits = |entry: &Account| hosts.iter().any(|it| is_like(it, &entry.host));
+    if entries.iter().any(fits) {
+        entries.retain(fits);
+    }
+    // A former primary gets the channel options of its successor.
+    let options = &seen.last_answer(server)?.replica.as_ref().or(facts.replica.as_ref())?.options;
+    let any = |is_so: fn(&Account) -> bool| entries.iter().any(is_so);
+    let has_logged_in = audit.rehearsal.logins.get(&account) == Some(&Ok(()));
+    let is_unconfirmed = any(|it| it.password == Password::Wrong)
+        || any(|it| it.password == Password::Unknown) && !has_logged_in;
+    let needs_tls = any(|it| it.needs_tls);
+    let obstacles = [
+        (setup.accounts.is_none() || is_unconfirmed, Unproved::Password),
+        (
+            entries.is_empty()
+                || any(|it| it.is_locked || it.is_expired)
+                || needs_tls && !options.tls,
+            Unproved::Account,
+        ),
+        (
+            audit.rehearsal.logins.get(&account).is_some_and(Result::is_err)
+                || audit.rehearsal.errors.contains_key(&account),
+            Unproved::Account,
+        ),
+        (setup.limited.contains(&account), Unproved::Limits),
+        (needs_tls && options.security.contains_key("SSL_CERT"), Unproved::Options),
+    ];
+    if let Some((_, why)) = obstacles.into_iter().find(|(is_so, _)| *is_so) {
+        return Some(Err(why));
+    }
+    let is_mariadb = facts.family() == Family::MariaDb;
+    let mut further = LinkOptions::SECURITY
+        .into_iter()
+        .chain(["COMPRESSION_ALGORITHMS"])
+        .filter_map(|it| options.security.get(it));
+    // Without a CA, MariaDB verifies a certificate by the account's password.
+    let verifies = options.tls && (!options.tls_ca.is_empty() || options.tls_verify && !is_mariadb);
+    Some(Ok(Route {
+        peer: definition.server(peer)?.clone(),
+        login: Some(RouteLogin {
+            account,
+            uses_tls: options.tls,
+            accepts_plain_text: is_mariadb && !options.tls_verify,
+            needs_tls,
+        }),
+        is_partial: verifies || further.any(|it| it != "uncompressed"),
+        setup: (entries, setup.variables.clone()),
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{fixture::*, model::Setup};
+
+    /// The seconds at which db2 tries its route to db3 within five minutes, and the last results.
+    fn tries(password: Password, found: &RouteTrial) -> (Vec<u64>, Vec<RouteTrial>) {
+        let group = Group::adopted();
+        let mut seen = view(&group, healthy()).clusters.pop_first().unwrap().1;
+        let user = definition(3).servers[1].replication_account.clone();
+        let account = Account {
+            user,
+            host: "%".into(),
+            may_replicate: true,
+            is_locked: false,
+            is_expired: false,
+            needs_tls: false,
+            password,
+        };
+        for server in 1..=3 {
+            let setup = Setup { accounts: Some(vec![account.clone()]), ..Setup::default() };
+            seen.audits.entry(name(server)).or_default().setup = Some((NOW, setup));
+        }
+        let (mut routes, mut times) = (Routes::default(), Vec::new());
+        for second in 0..300 {
+            let now = NOW.plus(Millis(second * 1000));
+            if let Some(route) = routes.next(group.cluster(), &seen, &name(2), now) {
+                assert_eq!(route.peer.name, name(3));
+                routes.record(&route, found.clone(), (false, Load::default()), now);
+                times.push(second);
+            }
+        }
+        (times, routes.results().into_values().collect())
+    }
+
+    #[test]
+    fn refused_login_is_repeated_after_growing_pauses() {
+        let refused = RouteTrial::Refused("error 1045".into());
+        assert_eq!(tries(Password::Right, &refused), (vec![0, 5, 15, 35, 75, 155], vec![refused]));
+    }
+
+    #[test]
+    fn unconfirmed_password_is_never_tried() {
+        for password in [Password::Wrong, Password::Unknown] {
+            assert_eq!(
+                tries(password, &RouteTrial::Works),
+                (vec![], vec![RouteTrial::Unproved(Unproved::Password)])
+            );
+        }
+    }
+}
