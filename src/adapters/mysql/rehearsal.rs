@@ -42,6 +42,8 @@ enum Refusal {
     Known(LoginFault),
     /// The server's error.
     Other(String),
+    /// The server has not answered in time. A busy server does that once.
+    Late,
 }
 
 /// The last failed login of each account. Quick repeats could lock the account, or make the server delay its logins.
@@ -117,7 +119,7 @@ impl MysqlPort {
                     Some(Ok(())) => drop(out.logins.insert(user, Ok(()))),
                     Some(Err(Refusal::Known(fault))) => drop(out.logins.insert(user, Err(fault))),
                     Some(Err(Refusal::Other(why))) => drop(out.errors.insert(user, why)),
-                    None => {}
+                    Some(Err(Refusal::Late)) | None => {}
                 }
             }
         }
@@ -166,6 +168,9 @@ impl MysqlPort {
             }
             Some(1045 | 1698) => (Refusal::Known(LoginFault::Denied), None),
             Some(_) => (Refusal::Other(fault.found()), Some(longer)),
+            None if matches!(fault, Fault::Late) => {
+                (last.map_or(Refusal::Late, |_| Refusal::Other(fault.found())), Some(longer))
+            }
             // Only a success ends an earlier finding.
             None => (last?.refusal.clone(), Some(longer)),
         };
