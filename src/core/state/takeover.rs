@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn ceded_cluster_gets_no_failover_and_a_take_over_forgets_its_primary() {
         let mut group = Group::adopted();
-        let stored = r#"{"command":"cede","cluster":"app1","epoch":0,"to":"connection 7"}"#;
+        let stored = r#"{"cede":{"cluster":"app1","epoch":0,"to":"connection 7"}}"#;
         assert_eq!(group.apply(serde_json::from_str(stored).unwrap()), Reply::Ok);
         assert!(matches!(group.open(), Reply::Rejected { rejection: Rejection::Refused { .. } }));
         assert_eq!(take_over(&mut group, Epoch::first_of(1)), Reply::Ok);

@@ -65,7 +65,7 @@ pub fn for_repair(
     if !is_open_to_clients(cluster)
         || is_left_to_step
         || !are_all_probed
-        || !super::owner::may_repair(case)
+        || !super::owner::may_repair(cluster, seen)
     {
         return None;
     }

@@ -1,8 +1,11 @@
 //! Decides whether this group may change a cluster's servers while MHA or another group may manage them too.
 
 use crate::{
-    decide::{case::Case, view::Move},
-    state::Command,
+    decide::{
+        case::Case,
+        view::{ClusterView, Move},
+    },
+    state::{ClusterState, Command},
 };
 
 /// The manager outside this group, if one is known.
@@ -11,8 +14,8 @@ pub fn rival(case: Case<'_>) -> Option<&String> {
 }
 
 /// Whether repairs may run. Another manager may have made the changes that look like faults.
-pub fn may_repair(case: Case<'_>) -> bool {
-    rival(case).is_none() && !case.seen.awaits_lock_check
+pub fn may_repair(cluster: &ClusterState, seen: &ClusterView) -> bool {
+    seen.rival.is_none() && cluster.ceded_to.is_none() && !seen.awaits_lock_check
 }
 
 /// Records another group, because its lock ends with each restart or change of the primary. A group that an operator has given the

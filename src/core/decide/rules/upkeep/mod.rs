@@ -45,7 +45,7 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
     let mut moves = Vec::new();
     match cluster.primary() {
         None => moves.extend(adopt(case)),
-        Some(_) if !owner::may_repair(case) => moves.extend(owner::cede(case)),
+        Some(_) if !owner::may_repair(cluster, case.seen) => moves.extend(owner::cede(case)),
         Some(primary) => {
             moves.extend(identify(case));
             moves.extend(lease::withdraw(case));
