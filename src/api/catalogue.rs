@@ -4,7 +4,7 @@
 mod page;
 pub mod remedy;
 
-use conclave_core::model::{Problem, Refusal};
+use conclave_core::model::{Note, Problem, Refusal};
 
 pub use self::page::page;
 
@@ -35,7 +35,13 @@ pub fn all() -> Vec<Entry> {
         cause: problem.cause(),
         remedy: problem_remedy(&problem),
     });
-    let mut out: Vec<Entry> = refusals.chain(problems).collect();
+    let notes = Note::examples().into_iter().map(|note| Entry {
+        code: note.code(),
+        sentence: note.sentence(),
+        cause: note.cause(),
+        remedy: note.remedy(),
+    });
+    let mut out: Vec<Entry> = refusals.chain(problems).chain(notes).collect();
     out.sort_by_key(|entry| entry.code);
     out
 }

@@ -313,6 +313,9 @@ pub struct ClusterDocument {
     /// the mode's guarantees then hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guarantees_left: Option<Vec<String>>,
+    /// The limits of the managers' knowledge. They do not change `health`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<ReasonDocument>,
     /// The failover or switchover in progress.
     pub attempt: Option<AttemptDocument>,
     /// The last finished failover or switchover.

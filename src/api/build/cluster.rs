@@ -1,8 +1,8 @@
 //! How is one cluster?
 
 use conclave_core::{
-    decide::{ClusterView, View, check},
-    model::{Attempt, ClusterName, Mono, Problem, Tally},
+    decide::{ClusterView, View, check, note},
+    model::{Attempt, ClusterName, Mono, Note, Problem, Tally},
     state::ClusterState,
 };
 
@@ -51,6 +51,11 @@ pub(super) fn document(
         guarantees_left: (!risks.is_empty())
             .then(|| left.iter().map(|it| it.code().into()).collect()),
         risks: risks.iter().map(risk).collect(),
+        notes: crate::contain::call(|| note::list(view, name))
+            .unwrap_or_default()
+            .iter()
+            .map(|it| noted(name, it))
+            .collect(),
         name: name.to_string(),
         health,
         mode: cluster.definition.mode.as_str().into(),
@@ -115,6 +120,20 @@ fn problem(cluster: &ClusterState, problem: &Problem) -> ProblemDocument {
                 _ => None,
             },
         },
+    }
+}
+
+fn noted(cluster: &ClusterName, note: &Note) -> ReasonDocument {
+    ReasonDocument {
+        code: note.code().into(),
+        sentence: note.sentence(),
+        remedy: if note.needs_operator() {
+            catalogue::remedy::of_note(cluster, note)
+        } else {
+            String::new()
+        },
+        server: note.server().map(ToString::to_string),
+        finding: None,
     }
 }
 

@@ -15,7 +15,7 @@ The messages below are examples. In a remedy, `CLUSTER` and `SERVER` stand for y
 ";
 
 /// Prefix of the codes, heading and introduction.
-const AREAS: [(&str, &str, &str); 2] = [
+const AREAS: [(&str, &str, &str); 3] = [
     (
         "problem.",
         "Problems",
@@ -25,6 +25,11 @@ const AREAS: [(&str, &str, &str); 2] = [
         "gate.",
         "Refusals",
         "The gate is the set of checks that run before a failover or switchover. Each check that fails gives\none of these codes. `conclave status` also runs the checks in advance.",
+    ),
+    (
+        "note.",
+        "Notes",
+        "A note names a limit of the managers' knowledge. It does not change the exit code of `conclave status`.",
     ),
 ];
 

@@ -1,13 +1,20 @@
 //! Remedies for one cluster: the catalogue's text with the real names, and with commands that work
 //! in the cluster's mode.
 
-use conclave_core::model::{ClusterDefinition, ClusterName, Mode, Problem, Refusal, ServerName};
+use conclave_core::model::{
+    ClusterDefinition, ClusterName, Mode, Note, Problem, Refusal, ServerName,
+};
 
 use super::{problem_remedy, refusal_remedy};
 
 /// What to do about a refusal in this cluster.
 pub fn of_refusal(cluster: &ClusterName, refusal: &Refusal) -> String {
     fill(refusal_remedy(refusal), cluster, refusal.server())
+}
+
+/// The remedy of a note in this cluster.
+pub(crate) fn of_note(cluster: &ClusterName, note: &Note) -> String {
+    fill(note.remedy(), cluster, note.server())
 }
 
 /// What to do about a problem in this cluster. Without its definition, the remedy fits `quorum` mode.

@@ -276,6 +276,13 @@ fn cluster(cluster: &ClusterDocument, paint: Paint) -> String {
         out += "\n  Reasons that block a failover:\n";
     }
     out.extend(refusals.iter().map(|it| protection::refusal(it, &cluster.problems)));
+    // Notes would distract from an outage.
+    if cluster.health != Health::Critical && cluster.attempt.is_none() {
+        out += &apart(
+            !cluster.notes.is_empty(),
+            cluster.notes.iter().map(|it| reason(2, "", it)).collect(),
+        );
+    }
     out + &super::witness::hint(cluster)
 }
 

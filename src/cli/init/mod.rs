@@ -219,6 +219,15 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
     let facts: Vec<_> = topology.servers.iter().map(|server| &server.seen.facts).collect();
     let mut findings = Findings::new(&topology, &definition, modes::assess(&definition, &facts));
     findings.notes.extend_from_slice(&imported.notes);
+    let notes =
+        conclave_core::decide::note::of_definition(&definition).into_iter().filter(|_| !args.check);
+    findings.notes.extend(notes.map(|it| {
+        format!(
+            "{}. {}",
+            it.sentence(),
+            crate::api::catalogue::remedy::of_note(&definition.name, &it)
+        )
+    }));
     findings.ignored_keys.clone_from(&imported.ignored_keys);
     let managers =
         draft::managers(managers, &definition, if args.check { &[] } else { &args.rack })?;

@@ -96,7 +96,7 @@ pub use published::{
 pub use publisher::{
     Destination, DnsRecords, Hostgroups, PublisherDefinition, PublisherKind, TsigAlgorithm,
 };
-pub use reason::{Problem, Refusal, Rejection};
+pub use reason::{Note, Problem, Refusal, Rejection};
 pub use receive_rate::ReceiveRate;
 pub use record::{
     Actor, Attempt, Cause, Election, EntryNine, FirstCommit, Mark, Opening, Outcome,

@@ -57,6 +57,10 @@ pub enum Assumption {
     UnprivilegedApplications,
     /// No `KILL` on a MariaDB primary hits a commit.
     NoKilledCommits,
+    /// A load balancer or the driver leads the applications to a new primary.
+    ClientRoute,
+    /// The agent of each VIP may move its address to every host.
+    AddressAgents,
 }
 
 impl Assumption {
@@ -68,6 +72,8 @@ impl Assumption {
         ("kill_signal", Assumption::KillSignal),
         ("unprivileged_applications", Assumption::UnprivilegedApplications),
         ("no_killed_commits", Assumption::NoKilledCommits),
+        ("client_route", Assumption::ClientRoute),
+        ("address_agents", Assumption::AddressAgents),
     ];
 }
 

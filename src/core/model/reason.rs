@@ -1,12 +1,13 @@
 //! Refusals, rejections and problems as values. Each has the same code and sentence in commands, logs and reports.
 
 mod codes;
+mod note;
 mod problem;
 mod refusal;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::{problem::Problem, refusal::Refusal};
+pub use self::{note::Note, problem::Problem, refusal::Refusal};
 use super::Epoch;
 
 /// Why the state machine did not take a command. Nothing was changed.

@@ -180,7 +180,8 @@ export function clusterView(name, session) {
       cluster.interval_left_s > 0 && button("end-interval", "End the interval…", endInterval),
       button("pause", cluster.paused ? "Resume…" : "Pause…", pause));
     const problems = cluster.problems.filter((it) => !it.is_consequence && it.sentence !== cluster.headline?.cause).sort((a, b) => b.is_critical - a.is_critical);
-    show(notes, verdict(cluster, last), recentFailover(cluster, last), groupNotes(last), problems.map((it) => note(it.is_critical ? "critical" : "warning", reason(it))));
+    show(notes, verdict(cluster, last), recentFailover(cluster, last), groupNotes(last), problems.map((it) => note(it.is_critical ? "critical" : "warning", reason(it))),
+      cluster.health !== "critical" && (cluster.notes ?? []).map((it) => note("unknown", reason(it))));
     show(running, cluster.attempt && section(`${cluster.attempt.id} is running`, runningAttempt(cluster.attempt)));
     show(rackList, racks(cluster, button));
     drawChannels(topology, cluster);

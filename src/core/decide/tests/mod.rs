@@ -21,6 +21,7 @@ mod interventions;
 mod lease;
 mod mail;
 mod mariadb;
+mod note;
 mod places;
 mod postponement;
 mod preflight;

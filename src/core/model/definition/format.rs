@@ -3,7 +3,7 @@
 use super::{
     ClusterDefinition, ErrantPolicy, Policy, PromotedPolicy, ServerDefinition, StallPolicy,
 };
-use crate::model::HookDefinition;
+use crate::model::{Assumption, HookDefinition};
 
 impl ClusterDefinition {
     /// The oldest stored format in which managers read this definition as it is meant.
@@ -22,6 +22,13 @@ impl ClusterDefinition {
             (19, !self.policy.fence_agents.is_empty()),
             (19, self.writer.iter().chain(&self.readers).any(|it| it.agent.is_some())),
             (19, self.policy.publishers.iter().any(|it| it.kind.is_kubernetes())),
+            (
+                20,
+                self.policy
+                    .assume
+                    .iter()
+                    .any(|it| matches!(it, Assumption::ClientRoute | Assumption::AddressAgents)),
+            ),
         ];
         let keys = self.policy.keys().into_iter().map(|key| (key.format, !key.is_default));
         let used = parts.into_iter().chain(keys).filter(|(_, is_used)| *is_used);

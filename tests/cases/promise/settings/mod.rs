@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use conclave_core::decide::check::TABLE;
+use conclave_core::{
+    decide::{check::TABLE, note},
+    model::Family,
+};
 use conclave_lab::{
     Lab, LabSpec, mariadb,
     mysql5::{self, Five},
@@ -35,6 +38,13 @@ fn names(table: &str) -> BTreeSet<&str> {
 
 fn has_verdicts(lab: &Lab) {
     let server = lab.host("db1").unwrap();
+    let version = server.sql_value("SELECT @@version").unwrap();
+    let numbers: Vec<u32> = version.split('.').map_while(|it| it.parse().ok()).collect();
+    let family = if version.contains("MariaDB") { Family::MariaDb } else { Family::Mysql };
+    assert!(
+        (numbers[0], numbers[1]) <= note::newest_reviewed(family),
+        "review {version}, and raise that release"
+    );
     let (variables, plugins) =
         (names(include_str!("variables.txt")), names(include_str!("plugins.txt")));
     let rows =

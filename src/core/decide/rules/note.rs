@@ -1,0 +1,107 @@
+//! Lists the limits of the managers' knowledge about a cluster.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    decide::{case::Case, view::View},
+    model::{
+        Assumption, ClusterDefinition, ClusterName, Family, HookDefinition, HookEvent, MhaScript,
+        Note, OptionalCheck, RouteTrial, ServerDefinition, ServerName, Unproved,
+    },
+};
+
+/// These agents change only the host's own interface.
+const LOCAL_AGENTS: [&str; 3] = ["IPaddr2", "IPaddr", "IPv6addr"];
+
+/// The newest release in the tables of `tests/cases/promise/settings/`.
+pub fn newest_reviewed(family: Family) -> (u32, u32) {
+    match family {
+        Family::Mysql => (9, 7),
+        Family::MariaDb => (11, 8),
+    }
+}
+
+/// Every note of a cluster, as this manager sees it.
+pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
+    let Some(case) = Case::of(view, name) else { return Vec::new() };
+    let mut out = of_definition(&case.cluster.definition);
+    out.retain(|it| {
+        *it != Note::NoClientRoute || case.seen.proxies.listed(view.now).next().is_none()
+    });
+    let routes = grouped(case, |server| unproved_routes(case, server));
+    out.extend(routes.map(|(why, servers)| Note::RouteUnproved { servers, why }));
+    let releases = grouped(case, |server| {
+        let facts = case.seen.last_answer(&server.name);
+        facts
+            .filter(|it| it.release() > newest_reviewed(it.family()))
+            .map(|it| it.product())
+            .into_iter()
+            .collect()
+    });
+    out.extend(releases.map(|(product, servers)| Note::NewerRelease { servers, product }));
+    out
+}
+
+/// The notes that follow from the cluster file alone.
+pub fn of_definition(definition: &ClusterDefinition) -> Vec<Note> {
+    let policy = &definition.policy;
+    let has_route = definition.writer.is_some()
+        || !policy.publishers.is_empty()
+        || definition.hooks.iter().any(may_route)
+        || policy.assume.contains(&Assumption::ClientRoute);
+    let mut out: Vec<Note> = (!has_route).then_some(Note::NoClientRoute).into_iter().collect();
+    let vips = definition
+        .writer
+        .iter()
+        .chain(&definition.readers)
+        .filter(|_| !policy.assume.contains(&Assumption::AddressAgents));
+    out.extend(vips.filter_map(|vip| {
+        let agent = vip.agent.as_ref().filter(|it| !LOCAL_AGENTS.contains(&it.ocf_name().1))?;
+        Some(Note::AgentUnproved { vip: vip.address.clone(), agent: agent.name.clone() })
+    }));
+    let skipped = OptionalCheck::NAMED.iter().filter(|(_, it)| policy.skip_checks.contains(it));
+    let checks: Vec<String> = skipped.map(|(name, _)| (*name).into()).collect();
+    out.extend((!checks.is_empty()).then_some(Note::ChecksSkipped { checks }));
+    out
+}
+
+/// Whether a failover tells this hook of the new primary.
+fn may_route(hook: &HookDefinition) -> bool {
+    hook.mha.is_some_and(|it| it.script == MhaScript::MasterIpFailover)
+        || hook.on.iter().any(|it| {
+            matches!(it, HookEvent::Promoting | HookEvent::Published | HookEvent::Finished)
+        })
+}
+
+/// Each text, with the servers that have it.
+fn grouped(
+    case: Case<'_>,
+    texts: impl Fn(&ServerDefinition) -> Vec<String>,
+) -> impl Iterator<Item = (String, Vec<ServerName>)> {
+    let mut all: BTreeMap<String, Vec<ServerName>> = BTreeMap::new();
+    for server in &case.cluster.definition.servers {
+        for text in texts(server) {
+            let servers = all.entry(text).or_default();
+            servers.push(server.name.clone());
+            servers.dedup();
+        }
+    }
+    all.into_iter()
+}
+
+fn unproved_routes(case: Case<'_>, server: &ServerDefinition) -> Vec<String> {
+    if case.cluster.definition.policy.skip_checks.contains(&OptionalCheck::Routes)
+        || case.facts(&server.name).is_none()
+    {
+        return Vec::new();
+    }
+    let host = case.seen.audits.get(&server.name).and_then(|it| it.host.as_ref());
+    let reasons = host.into_iter().flat_map(|it| it.routes.values()).filter_map(|it| match it {
+        RouteTrial::Unproved(why) => Some(why),
+        _ => None,
+    });
+    reasons
+        .chain(server.ssh.is_none().then_some(&Unproved::NoSsh))
+        .map(|it| it.sentence().to_owned())
+        .collect()
+}

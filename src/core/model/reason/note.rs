@@ -1,0 +1,68 @@
+//! The notes that status shows. Each code is one entry.
+
+use serde::{Deserialize, Serialize};
+
+use super::codes::{codes, names};
+use crate::model::ServerName;
+
+codes! {
+    /// A limit of the managers' knowledge about a cluster. It changes neither the health nor the exit code.
+    pub enum Note;
+    /// Whether status prints the remedy. Otherwise only `conclave explain` does.
+    pub fn needs_operator;
+
+    /// Nothing leads the applications to a new primary.
+    NoClientRoute => {
+        code: "note.no_client_route",
+        server: None,
+        sentence: "no VIP, proxy, publisher or hook would lead the applications to a new primary".into(),
+        cause: "A failover makes another server writable. Applications that connect to the old primary's own \
+            address then get errors. The managers cannot see a load balancer, or a driver with a list of hosts.",
+        remedy: "Add a VIP or a publisher to the cluster file, or run `conclave proxy CLUSTER`. If a load balancer or \
+            the driver finds the primary, add \"client_route\" to assume in [policy].",
+        examples: [Self::NoClientRoute],
+        needs_operator: true,
+    }
+
+    /// The checks of a VIP's agent do not show that it can move the address.
+    AgentUnproved { vip: String, agent: String } => {
+        code: "note.agent_unproved",
+        server: None,
+        sentence: format!("the managers cannot prove that the agent {agent} may move VIP {vip} to each host"),
+        cause: "The checks of most cloud agents pass on a host that lacks the rights to move the address.",
+        remedy: "Switch over to each candidate once. Then add \"address_agents\" to assume in [policy].",
+        examples: [Self::AgentUnproved { vip: "198.51.100.100".into(), agent: "aws-vpc-move-ip".into() }],
+        needs_operator: true,
+    }
+
+    /// The managers have not proved that these servers can reach their next source.
+    RouteUnproved { servers: Vec<ServerName>, why: String } => {
+        code: "note.route_unproved",
+        server: None,
+        sentence: format!("it is not proved that {} could replicate from a new primary: {why}", names(servers)),
+        cause: "The managers try each server's login to each replica from that server's host. They try no login that \
+            could fail because of the check itself.",
+        remedy: "Remove the cause, or test the routes by a switchover to each candidate.",
+        examples: [Self::RouteUnproved { servers: vec!["db2".into()], why: "the cluster file has no ssh login".into() }],
+    }
+
+    /// An operator has turned these checks off.
+    ChecksSkipped { checks: Vec<String> } => {
+        code: "note.checks_skipped",
+        server: None,
+        sentence: format!("these checks are turned off: {}", checks.join(", ")),
+        cause: "The cluster file has skip_checks in [policy]. Status misses the faults that these checks would find.",
+        remedy: "Remove a name from skip_checks to turn that check on again.",
+        examples: [Self::ChecksSkipped { checks: vec!["routes".into()] }],
+    }
+
+    /// These servers have a release whose settings Conclave has not reviewed.
+    NewerRelease { servers: Vec<ServerName>, product: String } => {
+        code: "note.newer_release",
+        server: None,
+        sentence: format!("{product} on {} is newer than the releases whose settings the managers know", names(servers)),
+        cause: "A new release may have a variable or a default that breaks a guarantee, and that no check covers.",
+        remedy: "Upgrade Conclave. Until then, read the release's notes on replication, and test a failover.",
+        examples: [Self::NewerRelease { servers: vec!["db3".into()], product: "MariaDB 12.3.2".into() }],
+    }
+}
