@@ -11,7 +11,7 @@ use conclave_core::{
         Routes, audits,
         durations::{AUDIT_DEADLINE, DATA_AUDIT_DEADLINE, HOST_AUDIT_DEADLINE},
     },
-    ports::{Clock, Place},
+    ports::{Clock, Place, Trouble},
     state::ClusterState,
 };
 
@@ -127,14 +127,24 @@ impl Inspector<'_> {
     pub(super) async fn setup(&self, cluster: &ClusterState, server: &ServerName) {
         let Some(at) = place(cluster, server) else { return };
         let (accounts, began) = (cluster.definition.replication_accounts(), SystemClock.now());
-        if let Ok(setup) = self.mysql.setup(&at, &accounts, began.plus(AUDIT_DEADLINE)).await {
-            self.live.audited(&at.cluster, server, |audit| {
-                // An operator's request audits the server too, and that audit may have ended first.
-                if audit.setup.as_ref().is_none_or(|(other, _)| *other <= began) {
-                    audit.setup = Some((began, setup));
+        let found = self.mysql.setup(&at, &accounts, began.plus(AUDIT_DEADLINE)).await;
+        self.live.audited(&at.cluster, server, |audit| match found {
+            // An operator's request audits the server too, and that audit may have ended first.
+            Ok(_) if audit.setup.as_ref().is_some_and(|(other, _)| *other > began) => {}
+            Ok(mut setup) => {
+                if let Some((_, before)) = audit.setup.take().filter(|_| setup.variables.is_empty())
+                {
+                    setup.variables = before.variables;
                 }
-            });
-        }
+                audit.unread =
+                    setup.variables.is_empty().then(|| "SHOW GLOBAL VARIABLES has failed".into());
+                audit.setup = Some((began, setup));
+            }
+            Err(error) if audit.setup.is_none() && error.trouble == Trouble::Answered => {
+                audit.unread = Some(error.to_string())
+            }
+            Err(_) => {}
+        });
     }
 
     pub(super) async fn data(&self, cluster: &ClusterState, server: &ServerName, read: &mut Read) {

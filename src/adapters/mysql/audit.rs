@@ -40,6 +40,8 @@ pub struct Whereabouts {
     pub peer_port: u16,
     /// The release boots read-only only with `super_read_only`.
     pub(crate) needs_super_read_only: bool,
+    /// Empty if the server has none.
+    pub(crate) init_file: String,
     _wire: Wire,
 }
 
@@ -83,9 +85,7 @@ impl MysqlPort {
             let events = optional(wire, audit::ASK_EVENTS, deadline).await?;
             // Without that privilege the list is empty, and no error says so.
             let duties = events.filter(|_| !lacking.contains("EVENT")).map(|sets| duties(&sets));
-            let settings =
-                optional(wire, &audit::ask_settings(), deadline).await?.unwrap_or_default();
-            let settings = variables(set(&settings, 0)).map_err(odd)?;
+            let settings = settings(wire, deadline).await?;
             let locked = locked_on_mariadb(wire, deadline).await?;
             let privileged = privileged(wire, deadline).await?;
             let settings = (settings, binlog(wire, deadline).await?);
@@ -111,7 +111,6 @@ impl MysqlPort {
         }
         let rotated =
             self.rotated(place, accounts.as_deref().unwrap_or_default(), deadline).await?;
-        let is = |name: &str, value: &str| settings.get(name).map(|found| found == value);
         Ok(Setup {
             lacking,
             accounts,
@@ -121,9 +120,7 @@ impl MysqlPort {
             limited,
             binlog_filters,
             has_large_binlog: binlog_bytes > LARGE_BINLOG,
-            logs_statements: is("binlog_format", "STATEMENT"),
-            is_scheduler_disabled: is("event_scheduler", "DISABLED") == Some(true),
-            variables: settings,
+            ..settings
         })
     }
 
@@ -188,6 +185,7 @@ impl MysqlPort {
                 Dialect::of(wire.version()),
                 Ok(Dialect::Mysql8 { .. })
             ),
+            init_file: take("init_file").unwrap_or_default(),
             _wire: wire,
         })
     }
@@ -316,6 +314,34 @@ async fn all_blockages(wire: &mut Wire, deadline: Mono) -> Result<Vec<Blockage>,
     Ok(out)
 }
 
+/// The part of a setup that follows from the variables, the channel options and the plugins.
+async fn settings(wire: &mut Wire, deadline: Mono) -> Result<Setup, Fault> {
+    let sets = optional(wire, &audit::ask_settings(), deadline).await?.unwrap_or_default();
+    let mut variables = variables(set(&sets, 0)).map_err(odd)?;
+    if matches!(Dialect::of(wire.version()), Ok(Dialect::Mysql8 { .. })) {
+        for row in
+            optional(wire, audit::ASK_CHANNEL_OPTIONS, deadline).await?.iter().flatten().flatten()
+        {
+            let names = row.columns_ref().iter().map(|it| it.name_str().into_owned());
+            let values =
+                names.filter_map(|name| Named(row).text(&name).ok().map(|value| (name, value)));
+            variables.extend(values.filter(|(_, value)| !matches!(value.as_str(), "" | "0")));
+        }
+    }
+    let plugins = optional(wire, audit::ASK_UNLOADED_PLUGINS, deadline).await?.unwrap_or_default();
+    let is = |name: &str, value: &str| variables.get(name).map(|found| found == value);
+    Ok(Setup {
+        logs_statements: is("binlog_format", "STATEMENT"),
+        is_scheduler_disabled: is("event_scheduler", "DISABLED") == Some(true),
+        unloaded_plugins: set(&plugins, 0)
+            .iter()
+            .filter_map(|row| Named(row).first().ok())
+            .collect(),
+        variables,
+        ..Setup::default()
+    })
+}
+
 /// The size of the current binary log file, and the binlog filters. They are zero and empty if the server does not tell.
 async fn binlog(wire: &mut Wire, deadline: Mono) -> Result<(u64, String), Fault> {
     let Ok(dialect) = Dialect::of(wire.version()) else { return Ok(Default::default()) };
@@ -354,7 +380,10 @@ pub(super) fn has_limit(entry: &Row) -> bool {
 
 /// The rows of `SHOW VARIABLES`.
 fn variables(rows: &[Row]) -> Result<BTreeMap<String, String>, Odd> {
-    rows.iter().map(Named).map(|row| Ok((row.text("Variable_name")?, row.text("Value")?))).collect()
+    rows.iter()
+        .map(Named)
+        .map(|row| Ok((row.text("Variable_name")?, row.maybe("Value")?.unwrap_or_default())))
+        .collect()
 }
 
 fn duties(sets: &[Vec<Row>]) -> Result<Duties, Odd> {

@@ -67,6 +67,14 @@ for interface in $interfaces; do
   [ -n "$(ip -o link show dev "$interface" up 2>/dev/null)" ] || echo "no_interface $interface"
 done
 [ -z "$found" ] || ip -o addr show scope global 2>/dev/null | awk -F '[ /]+' 'NR <= 64 { print "address " $4 }'
+if [ -n "$found" ] && [ -n "$init_file" ]; then
+  case $init_file in /*) file=$found/root$init_file ;; *) file=$found/cwd/$init_file ;; esac
+  if [ ! -f "$file" ]; then :
+  elif head -c 1048576 "$file" | grep -avE '^[[:space:]]*(#|--)' | tr -s '[:space:]' ' ' |
+    grep -aqiE "[ .]read_only ?:?= ?.?(0|off|false|default)|start (all )?(slave|replica)"; then echo init_file takes_role
+  else echo init_file harmless
+  fi
+fi
 while read -r key mask; do
   [ "$key" = CapEff: ] || continue
   [ $((0x$mask >> 5 & 1)) = 1 ] || echo "no_capability CAP_KILL"
@@ -166,6 +174,7 @@ fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
         ("ipv4", &interfaces(|vip| !vip.is_ipv6() && vip.agent.is_none())),
         ("ipv6", &interfaces(|vip| vip.is_ipv6())),
         ("listener", &listener),
+        ("init_file", &server.init_file),
         ("wakes_clients", if wakes_clients { "1" } else { "" }),
         ("scans_tables", if scans_tables { "1" } else { "" }),
     ];
@@ -227,6 +236,10 @@ fn read(printed: &str, server: &Whereabouts, defined_dir: &str) -> Option<HostRe
             .filter(|it| it.0 == "address")
             .filter_map(|it| it.1.parse().ok())
             .collect(),
+        init_file_takes_role: lines
+            .iter()
+            .find(|it| it.0 == "init_file")
+            .map(|it| it.1 == "takes_role"),
         ..HostReport::default()
     })
 }

@@ -167,8 +167,10 @@ pub struct Setup {
     pub has_large_binlog: bool,
     /// The server's binlog filters, as `binlog_do_db = app`; empty: it has none. A probe reads them only on a replica.
     pub binlog_filters: String,
-    /// The global values of the system variables that checks need, by name.
+    /// The values of the global variables and the channel options that checks need, by name.
     pub variables: BTreeMap<String, String>,
+    /// The authentication plugins that accounts use, and that the server has not loaded.
+    pub unloaded_plugins: BTreeSet<String>,
     /// The replication accounts whose password has changed since a connected replica logged in with them. Only those count
     /// for which this manager's password is wrong.
     pub rotated: BTreeSet<String>,
@@ -261,6 +263,8 @@ pub struct HostReport {
     pub routes: BTreeMap<ServerName, RouteTrial>,
     /// The global addresses of the host's interfaces.
     pub addresses: BTreeSet<IpAddr>,
+    /// Whether the `init_file` makes the server writable or starts replication. `None`: the host has not shown such a file.
+    pub init_file_takes_role: Option<bool>,
     /// The epoch of the highest fencing token that the host has stored for the cluster.
     pub token_epoch: super::Epoch,
 }
@@ -297,6 +301,8 @@ pub struct Audit {
     blockages: BTreeMap<Blockage, Mono>,
     /// The newest setup, and when it was asked for.
     pub setup: Option<(Mono, Setup)>,
+    /// The error with which the server has refused every reading of its variables.
+    pub unread: Option<String>,
     /// The newest check of the host.
     pub host: Option<HostReport>,
     /// When that check began.

@@ -70,6 +70,8 @@ pub enum Hindrance {
     NewerToken { epoch: super::Epoch, is_needed: bool },
     /// Its mysqld cannot connect to this port of a witness.
     NoRouteToWitness { witness: ServerName, port: u16 },
+    /// One of its settings does not suit a primary. `is_fatal`: no application could write to it.
+    Setting { what: String, is_fatal: bool },
 }
 
 impl Hindrance {
@@ -86,6 +88,7 @@ impl Hindrance {
             | Hindrance::Offline
             | Hindrance::LogsRows { .. }
             | Hindrance::NoScheduler
+            | Hindrance::Setting { .. }
             | Hindrance::Privileges { .. }
             | Hindrance::NoNewConnections { .. }
             | Hindrance::NoLogin
@@ -148,6 +151,7 @@ impl Hindrance {
                 format!("the managers' account {account} lacks {}", lacking.join(", "))
             }
             Hindrance::Host { fault } => fault.sentence(),
+            Hindrance::Setting { what, .. } => what.clone(),
             Hindrance::NewerToken { epoch, .. } => {
                 format!(
                     "its host refuses this group's commands, because it has a fencing token of epoch {epoch}"
@@ -222,6 +226,9 @@ impl Hindrance {
                 "On the primary, run ALTER USER ... PASSWORD EXPIRE NEVER for these accounts. If the primary is down, run it on \
                  each replica with sql_log_bin = 0. Or give them new \
                  passwords, put these into each manager's secrets file, and reload the managers."
+            }
+            Hindrance::Setting { .. } => {
+                "Change that setting on SERVER, or set promotion = \"never\" for it."
             }
             Hindrance::Purged { .. } => "Let that replica catch up from the primary.",
             Hindrance::SameServerId { .. } => "Give SERVER a unique server_id.",

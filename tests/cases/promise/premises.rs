@@ -148,6 +148,8 @@ fn each_harmful_variable_is_a_risk_while_it_is_set() {
         ("exact_applier", "replica_exec_mode", "IDEMPOTENT"),
         ("exact_applier", "replica_type_conversions", "ALL_LOSSY"),
         ("binlog_errors", "binlog_error_action", "IGNORE_ERROR"),
+        ("exact_applier", "default_storage_engine", "BLACKHOLE"),
+        ("logged_rows", "init_connect", "'SET SQL_LOG_BIN = 0'"),
     ] {
         db2.sql(&format!("SET GLOBAL {name} = {value}")).unwrap();
         assert!(wait_risk(&group, check).contains(name));
@@ -158,4 +160,25 @@ fn each_harmful_variable_is_a_risk_while_it_is_set() {
     assert!(
         wait_risk(&group, "persisted_settings").contains("replica_skip_errors = OFF (it is 1062)")
     );
+}
+
+#[test]
+fn status_names_an_init_file_a_channel_option_and_the_settings_of_a_useless_candidate() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    let [_, db2, db3] = &lab.servers()[..] else { panic!("three servers") };
+    let wait_for = |list: &str, words: &str| {
+        group.wait_cluster(words, SOON, |it| it[list].to_string().contains(words)).unwrap()
+    };
+    db3.sql("CHANGE REPLICATION SOURCE TO SOURCE_CONNECTION_AUTO_FAILOVER = 1; SET GLOBAL max_user_connections = 90").unwrap();
+    assert!(wait_risk(&group, "sole_control").contains("SOURCE_CONNECTION_AUTO_FAILOVER = 0"));
+    wait_for("notes", "on db3, max_user_connections is 90");
+
+    std::fs::write(db2.srv().join("init.sql"), "DO 1;\n").unwrap();
+    stand::restart_with(db2, &format!("init_file=/srv/init.sql\nbind_address={}", db2.ip()));
+    wait_for("problems", "would refuse connections to VIP");
+    std::fs::write(db2.srv().join("init.sql"), "SET GLOBAL read_only = OFF;\n").unwrap();
+    assert!(wait_risk(&group, "harmless_init_file").contains("a failover to db3"));
+    db3.sql("SET GLOBAL transaction_read_only = ON").unwrap();
+    assert!(wait_for("problems", "transaction_read_only is ON")["forecasts"][0]["to"].is_null());
 }

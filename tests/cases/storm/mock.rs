@@ -434,6 +434,13 @@ impl Cluster {
                 |name: &str| vec![Some(name.into()), Some("EXPLICIT".into()), Some("ON".into())];
             let all = ["read_only", "super_read_only", "skip_replica_start"].map(of);
             rows(&["name", "origin", "persisted"], all.into())
+        } else if starts("SHOW GLOBAL VARIABLES WHERE Variable_name IN ('binlog_format'") {
+            rows(
+                &["Variable_name", "Value"],
+                vec![vec![Some("binlog_format".into()), Some("ROW".into())]],
+            )
+        } else if starts("SELECT NETWORK_INTERFACE") || starts("SELECT DISTINCT plugin") {
+            rows(&["none"], Vec::new())
         } else if starts("SHOW GRANTS") {
             let grant = "GRANT ALL PRIVILEGES ON *.* TO `conclave`@`%` WITH GRANT OPTION";
             rows(&["Grants"], vec![vec![Some(grant.into())]])
@@ -573,6 +580,7 @@ impl Cluster {
                 ("Replicate_Ignore_Table", None),
                 ("Replicate_Wild_Do_Table", None),
                 ("Replicate_Wild_Ignore_Table", None),
+                ("Replicate_Ignore_Server_Ids", None),
                 ("Replicate_Rewrite_DB", None),
             ]
         };

@@ -49,13 +49,21 @@ pub(in crate::adapters::mysql) fn ask_settings() -> String {
     format!("SHOW GLOBAL VARIABLES WHERE Variable_name IN ({})", names.join(", "))
 }
 
+/// The options of MySQL 8's channels that checks need. A primary's channels lead out of the cluster.
+pub(in crate::adapters::mysql) const ASK_CHANNEL_OPTIONS: &str = "SELECT NETWORK_INTERFACE AS SOURCE_BIND, NETWORK_NAMESPACE, \
+     SOURCE_CONNECTION_AUTO_FAILOVER FROM performance_schema.replication_connection_configuration WHERE @@GLOBAL.read_only";
+
+/// See [`conclave_core::model::Setup::unloaded_plugins`].
+pub(in crate::adapters::mysql) const ASK_UNLOADED_PLUGINS: &str = "SELECT DISTINCT plugin FROM mysql.user WHERE LENGTH(plugin) > 0 AND \
+     CAST(LOWER(plugin) AS BINARY) NOT IN (SELECT CAST(LOWER(PLUGIN_NAME) AS BINARY) FROM information_schema.plugins WHERE PLUGIN_STATUS = 'ACTIVE')";
+
 pub(in crate::adapters::mysql) const STOP_SCHEDULER: &str = "SET GLOBAL event_scheduler = OFF";
 
 pub(in crate::adapters::mysql) const START_SCHEDULER: &str = "SET GLOBAL event_scheduler = ON";
 
 /// The server's files, its port, and this connection's address as the server sees it. `SHOW VARIABLES` leaves
 /// out a name that a release lacks.
-pub(in crate::adapters::mysql) const ASK_FILES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('datadir', 'log_bin_basename', 'pid_file', 'port', 'server_uuid'); \
+pub(in crate::adapters::mysql) const ASK_FILES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('datadir', 'init_file', 'log_bin_basename', 'pid_file', 'port', 'server_uuid'); \
      SELECT HOST AS peer FROM information_schema.processlist WHERE ID = CONNECTION_ID()";
 
 /// The rows of these accounts. Each release has other columns.

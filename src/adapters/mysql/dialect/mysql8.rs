@@ -393,7 +393,7 @@ fn rescue(replies: &Replies<'_>) -> Result<Option<Applier>, Odd> {
 
 /// What a replica leaves out, in the words of `SHOW REPLICA STATUS`.
 fn filters(row: &Named<'_>) -> Result<String, Odd> {
-    const COLUMNS: [&str; 7] = [
+    const COLUMNS: [&str; 8] = [
         "Replicate_Do_DB",
         "Replicate_Ignore_DB",
         "Replicate_Do_Table",
@@ -401,6 +401,7 @@ fn filters(row: &Named<'_>) -> Result<String, Odd> {
         "Replicate_Wild_Do_Table",
         "Replicate_Wild_Ignore_Table",
         "Replicate_Rewrite_DB",
+        "Replicate_Ignore_Server_Ids",
     ];
     let mut out = Vec::new();
     for column in COLUMNS {

@@ -62,6 +62,7 @@ pub mod suspect;
 pub mod switchover;
 pub mod traits;
 pub mod upkeep;
+mod variables;
 pub mod verdict;
 mod vip;
 pub mod vouch;

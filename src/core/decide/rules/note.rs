@@ -30,6 +30,8 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
     });
     let routes = grouped(case, |server| unproved_routes(case, server));
     out.extend(routes.map(|(why, servers)| Note::RouteUnproved { servers, why }));
+    let settings = grouped(case, |server| super::variables::doubts(case, &server.name));
+    out.extend(settings.map(|(what, servers)| Note::UnusualSetting { servers, what }));
     let releases = grouped(case, |server| {
         let facts = case.seen.last_answer(&server.name);
         facts

@@ -34,6 +34,7 @@ pub fn of_candidate(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
         .map(|by| Hindrance::Blocked { by: by.clone() });
     let mut out: Vec<Hindrance> = blocked.collect();
     out.extend(facts.offline.then_some(Hindrance::Offline));
+    out.extend(super::variables::hindrances(case, name));
     let lacks_login =
         cluster.definition.writer.is_some() && matches!(seen.logins.get(name), Some(Err(_)));
     out.extend(lacks_login.then_some(Hindrance::NoLogin));
@@ -102,7 +103,8 @@ pub fn is_hindered_by_audit_before(case: Case<'_>, name: &ServerName, since: Mon
     let is_older = |hindrance: &Hindrance| {
         let has_older_setup = audit.setup.as_ref().is_some_and(|(at, _)| *at < since);
         matches!(hindrance, Hindrance::Blocked { .. }) && audit.began() < since
-            || matches!(hindrance, Hindrance::Login { .. }) && has_older_setup
+            || matches!(hindrance, Hindrance::Login { .. } | Hindrance::Setting { .. })
+                && has_older_setup
     };
     !case.cluster.is_primary(name) && of_candidate(case, name).iter().any(is_older)
 }
@@ -186,6 +188,7 @@ pub fn fatal(
             true
         }
         Hindrance::NewerToken { is_needed, .. } => *is_needed,
+        Hindrance::Setting { is_fatal, .. } => *is_fatal,
         Hindrance::Offline
         | Hindrance::LogsRows { .. }
         | Hindrance::Backlog { .. }

@@ -56,6 +56,19 @@ codes! {
         examples: [Self::ChecksSkipped { checks: vec!["routes".into()] }],
     }
 
+    /// These servers have a setting whose effect the managers cannot judge.
+    UnusualSetting { servers: Vec<ServerName>, what: String } => {
+        code: "note.unusual_setting",
+        server: None,
+        sentence: format!("on {}, {what}", names(servers)),
+        cause: "The setting is harmless at many sites. Its effect on a failover depends on the workload.",
+        remedy: "Return to the default, or test a failover under your usual load.",
+        examples: [Self::UnusualSetting {
+            servers: vec!["db3".into()],
+            what: "relay_log_space_limit is 1048576, so a full relay log pauses the receiver and its acknowledgements".into(),
+        }],
+    }
+
     /// These servers have a release whose settings Conclave has not reviewed.
     NewerRelease { servers: Vec<ServerName>, product: String } => {
         code: "note.newer_release",

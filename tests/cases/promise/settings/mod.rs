@@ -26,7 +26,7 @@ fn names(table: &str) -> BTreeSet<&str> {
                 TABLE.iter().any(|it| it.code == code)
                     || conclave::api::catalogue::find(code).is_some()
             }
-            None => ["harmless", "handled", "open"].contains(&verdict),
+            None => ["harmless", "handled", "limit"].contains(&verdict),
         };
         assert!(is_known, "{head}");
         for name in names.split_whitespace() {
@@ -54,9 +54,12 @@ fn has_verdicts(lab: &Lab) {
     assert!(missing.contains("sync_binlog"), "{missing:?}");
     missing.retain(|it| !variables.contains(it.as_str()));
     // The lab's MySQL 5.6 comes without a folder of plugins.
-    let files =
-        std::fs::read_dir(server.sql_value("SELECT @@plugin_dir").unwrap()).into_iter().flatten();
-    let files = files.map(|it| it.unwrap().file_name().to_string_lossy().to_lowercase());
+    let files = std::fs::read_dir(server.sql_value("SELECT @@plugin_dir").unwrap());
+    assert!(files.is_ok() || version.starts_with("5.6."), "{files:?}");
+    let files = files
+        .into_iter()
+        .flatten()
+        .map(|it| it.unwrap().file_name().to_string_lossy().to_lowercase());
     missing
         .extend(files.filter(|it| it.strip_suffix(".so").is_some_and(|it| !plugins.contains(it))));
     assert!(

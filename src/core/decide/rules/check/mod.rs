@@ -19,8 +19,8 @@ pub use self::{
     semi_sync::{Acker, unknown_ackers},
     subject::Subject,
     table::{NO_ERRANT_ROWS, TABLE, UNPRIVILEGED_APPLICATIONS},
-    variables::variable_names,
 };
+pub use super::variables::variable_names;
 use crate::{
     decide::case::Case,
     model::{Assumption, Guarantee, Mode, ServerDefinition, ServerName},

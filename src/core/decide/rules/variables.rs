@@ -1,0 +1,305 @@
+//! The system variables, channel options and plugins whose defaults are safe, with their harmful values. The audit of a server's setup
+//! reads them. `tests/cases/promise/settings/` has the verdict on every other setting.
+
+use std::net::IpAddr;
+
+use self::Harmful::{Containing, OtherThan, Value};
+use crate::{
+    decide::{case::Case, view::ClusterView},
+    model::{Hindrance, ServerName, Setup},
+};
+
+/// The harmful values of a variable. Case does not matter, and an empty value is harmless.
+enum Harmful {
+    OtherThan(&'static str),
+    Value(&'static str),
+    /// The value may hold a secret, so a message quotes only this word. An empty word stands for any value.
+    Containing(&'static str),
+}
+
+/// A variable by its names, the newest one first. A release that lacks it has no finding.
+pub(super) struct Variable(&'static [&'static str], Harmful);
+
+/// Variables that do the same harm.
+pub(super) struct Harm {
+    variables: &'static [Variable],
+    /// One clause about the server.
+    pub(super) effect: &'static str,
+}
+
+pub(super) static INEXACT_APPLIER: Harm = Harm {
+    variables: &[
+        Variable(&["replica_skip_errors", "slave_skip_errors"], OtherThan("OFF")),
+        Variable(&["replica_exec_mode", "slave_exec_mode"], OtherThan("STRICT")),
+        Variable(&["sql_replica_skip_counter", "sql_slave_skip_counter"], OtherThan("0")),
+        Variable(&["replicate_events_marked_for_skip"], OtherThan("REPLICATE")),
+        Variable(&["replica_type_conversions", "slave_type_conversions"], Containing("ALL_LOSSY")),
+        Variable(&["slave_run_triggers_for_rbr"], OtherThan("NO")),
+        Variable(&["secure_timestamp"], Value("YES")),
+        Variable(&["server_id_bits"], OtherThan("32")),
+        Variable(&["default_storage_engine"], Value("BLACKHOLE")),
+        Variable(&["enforce_storage_engine"], Value("BLACKHOLE")),
+    ],
+    effect: "its applier can count a transaction as executed without the primary's rows",
+};
+
+pub(super) static IGNORED_BINLOG_ERRORS: Harm = Harm {
+    variables: &[Variable(&["binlog_error_action"], OtherThan("ABORT_SERVER"))],
+    effect: "after a write error in its binlog, commits would get OK without an acknowledgement",
+};
+
+pub(super) static IGNORED_PERSISTED: Harm = Harm {
+    variables: &[Variable(&["persisted_globals_load"], OtherThan("ON"))],
+    effect: "after a restart, it would ignore the settings that the managers persist",
+};
+
+pub(super) static UNLOGGED_ROWS: Harm = Harm {
+    variables: &[
+        Variable(&["binlog_format"], Value("STATEMENT")),
+        Variable(&["init_connect"], Containing("sql_log_bin")),
+        Variable(&["ndb_connectstring"], Containing("")),
+    ],
+    effect: "its binlog may not give a replica the rows that a client has written",
+};
+
+pub(super) static UNSYNCED: Harm = Harm {
+    variables: &[
+        Variable(&["debug_no_sync"], OtherThan("OFF")),
+        Variable(&["innodb_flush_method"], Value("nosync")),
+        Variable(&["innodb_support_xa"], OtherThan("ON")),
+    ],
+    effect: "a power cut can take rows whose GTIDs it still reports",
+};
+
+pub(super) static UNCONTROLLED: Harm = Harm {
+    variables: &[
+        Variable(&["wsrep_on"], OtherThan("OFF")),
+        Variable(&["group_replication_group_name"], Containing("")),
+        Variable(&["skip_grant_tables"], OtherThan("OFF")),
+        Variable(&["handlersocket_port_wr"], Containing("")),
+        Variable(&["daemon_memcached_engine_lib_name"], Containing("")),
+        Variable(&["SOURCE_CONNECTION_AUTO_FAILOVER"], OtherThan("0")),
+    ],
+    effect: "it can take writes or choose a source beyond the managers' control",
+};
+
+/// The applications or the managers could not use such a primary.
+static UNUSABLE: [Harm; 2] = [
+    Harm {
+        variables: &[
+            Variable(&["transaction_read_only", "tx_read_only"], OtherThan("OFF")),
+            Variable(&["innodb_read_only"], OtherThan("OFF")),
+            Variable(&["innodb_force_recovery"], OtherThan("0")),
+        ],
+        effect: "it would refuse the applications' writes",
+    },
+    Harm {
+        variables: &[Variable(&["max_prepared_stmt_count"], Value("0"))],
+        effect: "it would refuse the managers' prepared statements",
+    },
+];
+
+/// These values do harm only together with something that the managers cannot see.
+static DOUBTFUL: [Harm; 12] = [
+    Harm {
+        variables: &[Variable(&["init_replica", "init_slave"], Containing(""))],
+        effect: "that statement also runs when a failover starts the applier",
+    },
+    Harm {
+        variables: &[Variable(&["relay_log_space_limit"], OtherThan("0"))],
+        effect: "a full relay log pauses the receiver and its acknowledgements",
+    },
+    Harm {
+        variables: &[Variable(&["thread_handling"], OtherThan("one-thread-per-connection"))],
+        effect: "a pool whose threads all wait in commits admits no replica and no manager",
+    },
+    Harm {
+        variables: &[Variable(&["max_user_connections"], OtherThan("0"))],
+        effect: "the limit also counts for the managers' account and the replication accounts",
+    },
+    Harm {
+        variables: &[Variable(
+            &["replica_compressed_protocol", "slave_compressed_protocol"],
+            OtherThan("OFF"),
+        )],
+        effect: "some releases delay acknowledgements on a compressed connection",
+    },
+    Harm {
+        variables: &[Variable(&["binlog_checksum"], Value("NONE"))],
+        effect: "a damaged event in a binlog or in a witness's copy may go unnoticed",
+    },
+    Harm {
+        variables: &[Variable(&["log_error_services"], Containing("dragnet"))],
+        effect: "the proof that a transaction was never acknowledged needs each shutdown in the error log",
+    },
+    Harm {
+        variables: &[
+            Variable(&["performance_schema_max_metadata_locks"], Value("0")),
+            Variable(&["performance_schema_max_thread_instances"], Value("0")),
+            Variable(&["performance_schema_max_thread_classes"], Value("0")),
+        ],
+        effect: "the managers may not see a backup's lock",
+    },
+    Harm {
+        variables: &[
+            Variable(&["mandatory_roles"], Containing("")),
+            Variable(&["check_proxy_users"], OtherThan("OFF")),
+        ],
+        effect: "the managers do not see the privileges that accounts get in this way",
+    },
+    Harm {
+        variables: &[
+            Variable(&["SOURCE_BIND"], Containing("")),
+            Variable(&["NETWORK_NAMESPACE"], Containing("")),
+            Variable(&["replica_allow_higher_version_source"], Value("OFF")),
+        ],
+        effect: "the check of the routes does not show whether the receiver can then use another source",
+    },
+    Harm {
+        variables: &[Variable(&["binlog_alter_two_phase"], OtherThan("OFF"))],
+        effect: "a failover between the two phases leaves an ALTER unfinished",
+    },
+    Harm {
+        variables: &[
+            Variable(&["gtid_ignore_duplicates"], OtherThan("OFF")),
+            Variable(&["replica_type_conversions", "slave_type_conversions"], Containing("SIGNED")),
+        ],
+        effect: "the applier reports no error for some differences from the primary",
+    },
+];
+
+const TABLE_NAMES: &str = "lower_case_table_names";
+const BIND_ADDRESS: &str = "bind_address";
+const INIT_FILE: &str = "init_file";
+
+/// The applications would notice another value after a failover.
+const SAME_AS_PRIMARY: [&str; 2] = ["system_time_zone", "init_connect"];
+
+/// The names of the variables that the audit must read.
+#[doc(hidden)]
+pub fn variable_names() -> impl Iterator<Item = &'static str> {
+    let premises = [
+        &INEXACT_APPLIER,
+        &IGNORED_BINLOG_ERRORS,
+        &IGNORED_PERSISTED,
+        &UNLOGGED_ROWS,
+        &UNSYNCED,
+        &UNCONTROLLED,
+    ];
+    let variables =
+        premises.into_iter().chain(&UNUSABLE).chain(&DOUBTFUL).flat_map(|it| it.variables);
+    variables
+        .flat_map(|it| it.0)
+        .copied()
+        .chain([TABLE_NAMES, BIND_ADDRESS, INIT_FILE, "performance_schema"])
+        .chain(SAME_AS_PRIMARY)
+}
+
+/// A harmful value on one server.
+pub(super) struct Found {
+    pub(super) name: &'static str,
+    /// The requirement, with the value.
+    pub(super) wanted: String,
+    /// The value, as a clause.
+    fact: String,
+}
+
+impl Harm {
+    /// The first harmful value in the last audit of a server.
+    pub(super) fn on(&self, seen: &ClusterView, server: &ServerName) -> Option<Found> {
+        let values = &setup(seen, server)?.variables;
+        // Without the performance schema the managers find locks in another way.
+        let has_schema = values.get("performance_schema").is_some_and(|it| it == "ON");
+        self.variables.iter().find_map(|Variable(names, harmful)| {
+            let (name, value) = names
+                .iter()
+                .find_map(|name| Some((*name, values.get(*name).filter(|it| !it.is_empty())?)))?;
+            let is = || format!("{name} is {value}");
+            let (wanted, fact) = match *harmful {
+                _ if name.starts_with("performance_schema") && !has_schema => return None,
+                OtherThan(safe) if !value.eq_ignore_ascii_case(safe) => {
+                    (format!("{name} = {safe} (it is {value})"), is())
+                }
+                Value(bad) if value.eq_ignore_ascii_case(bad) => {
+                    (format!("another {name} than {value}"), is())
+                }
+                Containing("") => (format!("no {name}"), format!("{name} is set")),
+                Containing(word) if value.to_lowercase().contains(&word.to_lowercase()) => {
+                    (format!("{name} without {word}"), format!("{name} has {word}"))
+                }
+                _ => return None,
+            };
+            Some(Found { name, wanted, fact })
+        })
+    }
+
+    fn sentence(&self, seen: &ClusterView, server: &ServerName) -> Option<String> {
+        Some(format!("{}, so {}", self.on(seen, server)?.fact, self.effect))
+    }
+}
+
+fn setup<'a>(seen: &'a ClusterView, server: &ServerName) -> Option<&'a Setup> {
+    seen.audits.get(server)?.setup.as_ref().map(|(_, it)| it)
+}
+
+fn differs_from_primary(case: Case<'_>, server: &ServerName, name: &str) -> bool {
+    let value = |server| setup(case.seen, server)?.variables.get(name);
+    value(server)
+        .zip(case.cluster.primary().and_then(value))
+        .is_some_and(|(own, theirs)| own != theirs)
+}
+
+/// The settings with which a server would make a poor primary.
+pub(super) fn hindrances(case: Case<'_>, server: &ServerName) -> Vec<Hindrance> {
+    let Case { cluster, seen, .. } = case;
+    let Some(own) = setup(seen, server).filter(|it| !it.variables.is_empty()) else {
+        return Vec::new();
+    };
+    let unbound = cluster.definition.writer.as_ref().filter(|it| !it.is_ipv6()).and_then(|vip| {
+        let (bound, address) = (own.variables.get(BIND_ADDRESS)?, vip.address.parse().ok()?);
+        // A name or a wildcard is no address.
+        let is_other = |it: &str| {
+            it.trim()
+                .parse::<IpAddr>()
+                .is_ok_and(|it| !it.is_unspecified() && it != IpAddr::V4(address))
+        };
+        bound.split(',').all(is_other).then(|| {
+            format!("{BIND_ADDRESS} is {bound}, so it would refuse connections to VIP {address}")
+        })
+    });
+    let fatal = UNUSABLE.iter().filter_map(|it| it.sentence(seen, server)).chain(unbound);
+    let names = differs_from_primary(case, server, TABLE_NAMES).then(|| {
+        format!("{TABLE_NAMES} differs from the primary's, so table names with capitals would fail")
+    });
+    let of_primary =
+        cluster.primary().and_then(|it| setup(seen, it)).map(|it| &it.unloaded_plugins);
+    let plugins = of_primary.into_iter().flat_map(|theirs| own.unloaded_plugins.difference(theirs));
+    let plugins = plugins.map(|it| {
+        format!("the plugin {it} is not loaded, so the accounts that use it could not log in")
+    });
+    let others = plugins.chain(names).map(|what| Hindrance::Setting { what, is_fatal: false });
+    fatal.map(|what| Hindrance::Setting { what, is_fatal: true }).chain(others).collect()
+}
+
+/// The settings of a server whose effect the managers cannot judge, each as a clause.
+pub(super) fn doubts(case: Case<'_>, server: &ServerName) -> Vec<String> {
+    let mut out: Vec<String> =
+        DOUBTFUL.iter().filter_map(|it| it.sentence(case.seen, server)).collect();
+    let different = SAME_AS_PRIMARY.into_iter().filter(|it| differs_from_primary(case, server, it));
+    out.extend(different.map(|it| {
+        format!(
+            "{it} differs from the primary's, so sessions would behave differently after a failover"
+        )
+    }));
+    let has_script = setup(case.seen, server)
+        .and_then(|it| it.variables.get(INIT_FILE))
+        .is_some_and(|it| !it.is_empty());
+    let is_read = case
+        .seen
+        .audits
+        .get(server)
+        .and_then(|it| it.host.as_ref()?.init_file_takes_role)
+        .is_some();
+    out.extend((has_script && !is_read).then(|| format!("the managers have not read the {INIT_FILE}, which could make a restarted server writable")));
+    out
+}
