@@ -85,7 +85,15 @@ impl MysqlPort {
             let events = optional(wire, audit::ASK_EVENTS, deadline).await?;
             // Without that privilege the list is empty, and no error says so.
             let duties = events.filter(|_| !lacking.contains("EVENT")).map(|sets| duties(&sets));
-            let settings = settings(wire, deadline).await?;
+            let mut settings = settings(wire, deadline).await?;
+            if matches!(Dialect::of(wire.version()), Ok(Dialect::Mysql8 { .. }))
+                && privilege::sees_roles(&lines)
+            {
+                let found = optional(wire, audit::ASK_PRIVILEGED_CLIENTS, deadline).await?;
+                settings.privileged_clients = found.map(|sets| {
+                    set(&sets, 0).iter().filter_map(|row| Named(row).first().ok()).collect()
+                });
+            }
             let locked = locked_on_mariadb(wire, deadline).await?;
             let privileged = privileged(wire, deadline).await?;
             let settings = (settings, binlog(wire, deadline).await?);

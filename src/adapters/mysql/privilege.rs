@@ -186,9 +186,13 @@ impl Purpose {
                 ("DELETE", "conclave.*"),
                 ("CREATE", "conclave.*"),
             ],
-            (Purpose::Accounts, Mysql84 | Mysql80) => {
-                &[("INSERT", "mysql.plugin"), ("DELETE", "mysql.plugin"), ("DROP", "conclave.*")]
-            }
+            (Purpose::Accounts, Mysql84 | Mysql80) => &[
+                ("INSERT", "mysql.plugin"),
+                ("DELETE", "mysql.plugin"),
+                ("DROP", "conclave.*"),
+                ROLE_TABLES[0],
+                ROLE_TABLES[1],
+            ],
             (Purpose::Accounts, MariaDb) => &[("DROP", "conclave.*")],
             (Purpose::Positions, Mysql84 | Mysql80 | Mysql57) => {
                 &[("SELECT", "mysql.slave_relay_log_info")]
@@ -223,6 +227,18 @@ pub fn statements(release: Release, purposes: &[Purpose], user: &str, host: &str
 
 /// The required privileges that the lines of `SHOW GRANTS` do not give.
 pub(super) fn lacking(release: Release, lines: &[String]) -> BTreeSet<String> {
+    lacking_of(Purpose::REQUIRED.into_iter().flat_map(|purpose| purpose.grants(release)), lines)
+}
+
+/// MySQL 8's tables of dynamic privileges and of roles.
+const ROLE_TABLES: [Grant; 2] = [("SELECT", "mysql.global_grants"), ("SELECT", "mysql.role_edges")];
+
+/// Whether the lines of `SHOW GRANTS` let the account see the roles and the dynamic privileges of other accounts.
+pub(super) fn sees_roles(lines: &[String]) -> bool {
+    lacking_of(ROLE_TABLES.into_iter(), lines).is_empty()
+}
+
+fn lacking_of(wanted: impl Iterator<Item = Grant>, lines: &[String]) -> BTreeSet<String> {
     let held: Vec<(String, String)> = lines.iter().flat_map(|line| read(line)).collect();
     let is_held = |(wanted, object): &Grant| {
         let database = object.split_once('.').map(|(database, _)| format!("{database}.*"));
@@ -234,7 +250,6 @@ pub(super) fn lacking(release: Release, lines: &[String]) -> BTreeSet<String> {
                     || name == "SUPER" && is_part_of_super(wanted))
         })
     };
-    let wanted = Purpose::REQUIRED.into_iter().flat_map(|purpose| purpose.grants(release));
     wanted.filter(|grant| !is_held(grant)).map(name).collect()
 }
 

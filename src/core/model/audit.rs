@@ -163,6 +163,9 @@ pub struct Setup {
     pub is_scheduler_disabled: bool,
     /// See [`Traits::privileged`].
     pub privileged: Option<BTreeSet<String>>,
+    /// On a writable MySQL 8: the connected accounts with `SUPER` or `CONNECTION_ADMIN`, also through a role. `None`: the managers may
+    /// not read the roles.
+    pub privileged_clients: Option<BTreeSet<String>>,
     /// A replica would wait noticeably while the server searches its current binary log file.
     pub has_large_binlog: bool,
     /// The server's binlog filters, as `binlog_do_db = app`; empty: it has none. A probe reads them only on a replica.

@@ -182,3 +182,19 @@ fn status_names_an_init_file_a_channel_option_and_the_settings_of_a_useless_cand
     db3.sql("SET GLOBAL transaction_read_only = ON").unwrap();
     assert!(wait_for("problems", "transaction_read_only is ON")["forecasts"][0]["to"].is_null());
 }
+
+#[test]
+fn application_with_a_privileged_role_is_a_risk_and_unreadable_roles_are_noted() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    let (db1, _writer) = (lab.host("db1").unwrap(), stand::slow_writer(&lab));
+    db1.sql("CREATE ROLE a, b; GRANT CONNECTION_ADMIN ON *.* TO a; GRANT a TO b; GRANT b TO app")
+        .unwrap();
+    assert!(wait_risk(&group, "unprivileged_applications").contains("privileges: app)"));
+    db1.sql("REVOKE SELECT ON mysql.role_edges FROM conclave@'10.77.%'").unwrap();
+    group
+        .wait_cluster("waiting for the note", SOON, |it| {
+            it["notes"][0]["code"] == "note.roles_unseen"
+        })
+        .unwrap();
+}

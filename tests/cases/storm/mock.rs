@@ -439,7 +439,10 @@ impl Cluster {
                 &["Variable_name", "Value"],
                 vec![vec![Some("binlog_format".into()), Some("ROW".into())]],
             )
-        } else if starts("SELECT NETWORK_INTERFACE") || starts("SELECT DISTINCT plugin") {
+        } else if starts("SELECT NETWORK_INTERFACE")
+            || starts("SELECT DISTINCT plugin")
+            || starts("WITH RECURSIVE")
+        {
             rows(&["none"], Vec::new())
         } else if starts("SHOW GRANTS") {
             let grant = "GRANT ALL PRIVILEGES ON *.* TO `conclave`@`%` WITH GRANT OPTION";

@@ -57,6 +57,13 @@ pub(in crate::adapters::mysql) const ASK_CHANNEL_OPTIONS: &str = "SELECT NETWORK
 pub(in crate::adapters::mysql) const ASK_UNLOADED_PLUGINS: &str = "SELECT DISTINCT plugin FROM mysql.user WHERE LENGTH(plugin) > 0 AND \
      CAST(LOWER(plugin) AS BINARY) NOT IN (SELECT CAST(LOWER(PLUGIN_NAME) AS BINARY) FROM information_schema.plugins WHERE PLUGIN_STATUS = 'ACTIVE')";
 
+/// See [`conclave_core::model::Setup::privileged_clients`]. An account can activate each role that it has.
+pub(in crate::adapters::mysql) const ASK_PRIVILEGED_CLIENTS: &str = "WITH RECURSIVE p (account, host) AS (\
+     SELECT User, Host FROM mysql.user WHERE Super_priv = 'Y' UNION SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'CONNECTION_ADMIN' \
+     UNION SELECT e.TO_USER, e.TO_HOST FROM mysql.role_edges e JOIN p ON e.FROM_USER = p.account AND e.FROM_HOST = p.host) \
+     SELECT DISTINCT p.account FROM p JOIN information_schema.processlist l ON CAST(l.USER AS BINARY) = CAST(p.account AS BINARY) \
+     WHERE l.HOST NOT LIKE 'localhost%' AND l.HOST <> '' AND l.COMMAND NOT LIKE 'Binlog Dump%' AND NOT @@GLOBAL.read_only";
+
 pub(in crate::adapters::mysql) const STOP_SCHEDULER: &str = "SET GLOBAL event_scheduler = OFF";
 
 pub(in crate::adapters::mysql) const START_SCHEDULER: &str = "SET GLOBAL event_scheduler = ON";

@@ -32,6 +32,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
     out.extend(routes.map(|(why, servers)| Note::RouteUnproved { servers, why }));
     let settings = grouped(case, |server| super::variables::doubts(case, &server.name));
     out.extend(settings.map(|(what, servers)| Note::UnusualSetting { servers, what }));
+    out.extend(unseen_roles(case));
     let releases = grouped(case, |server| {
         let facts = case.seen.last_answer(&server.name);
         facts
@@ -89,6 +90,20 @@ fn grouped(
         }
     }
     all.into_iter()
+}
+
+fn unseen_roles(case: Case<'_>) -> Option<Note> {
+    let definition = &case.cluster.definition;
+    let primary = definition.server(case.cluster.primary()?)?;
+    let (_, setup) = case.seen.audits.get(&primary.name)?.setup.as_ref()?;
+    let is_unseen = definition.mode.counts_acks()
+        && case.facts(&primary.name)?.has_persist()
+        && setup.privileged_clients.is_none()
+        && !definition.policy.assume.contains(&Assumption::UnprivilegedApplications);
+    is_unseen.then(|| Note::RolesUnseen {
+        primary: primary.name.clone(),
+        account: definition.admin_account_on(primary).clone(),
+    })
 }
 
 fn unproved_routes(case: Case<'_>, server: &ServerDefinition) -> Vec<String> {

@@ -69,6 +69,18 @@ codes! {
         }],
     }
 
+    /// The managers see only the applications with a direct grant of `SUPER`.
+    RolesUnseen { primary: ServerName, account: String } => {
+        code: "note.roles_unseen",
+        server: Some(primary),
+        sentence: format!("the managers' account {account} cannot see whether an application has CONNECTION_ADMIN or a privileged role"),
+        cause: "Such an application stays connected when the managers close an old primary.",
+        remedy: "On SERVER, grant that account SELECT on mysql.global_grants and mysql.role_edges. Or add \
+            \"unprivileged_applications\" to assume in [policy].",
+        examples: [Self::RolesUnseen { primary: "db1".into(), account: "conclave".into() }],
+        needs_operator: true,
+    }
+
     /// These servers have a release whose settings Conclave has not reviewed.
     NewerRelease { servers: Vec<ServerName>, product: String } => {
         code: "note.newer_release",

@@ -138,7 +138,13 @@ pub(super) fn unprivileged_applications(subject: Subject<'_>) -> Option<Need> {
     let what = format!("application accounts without {privileges}");
     let (found, verb) = match facts.has_persist() {
         true if subject.is_primary() && !facts.read_only && is_quorum(subject) => {
-            (facts.inbound.as_ref()?.privileged.clone(), "connected with these privileges")
+            let setup =
+                subject.case.and_then(|it| it.seen.audits.get(&server.name)?.setup.as_ref());
+            let audited = setup.into_iter().flat_map(|(_, it)| &it.privileged_clients).flatten();
+            (
+                facts.inbound.as_ref()?.privileged.iter().chain(audited).cloned().collect(),
+                "connected with these privileges",
+            )
         }
         true => return None,
         false => match subject.traits().privileged {
