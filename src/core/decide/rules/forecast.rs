@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    candidate, filter,
+    candidate, errant, filter,
     gate::{self, Fault},
-    hosts, prospect, request, stage, switchover,
+    hosts, loss, prospect, request, stage, switchover,
 };
 use crate::{
     decide::{
@@ -36,7 +36,7 @@ pub struct Forecast {
     pub catch_up_ms: Millis,
     /// Why nobody would.
     pub refusals: Vec<Refusal>,
-    /// The acknowledged writes that the failover could lose by design.
+    /// The acknowledged writes that the failover could lose. Without it, the report denies a loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub possible_loss: Option<PossibleLoss>,
 }
@@ -52,6 +52,8 @@ pub enum PossibleLoss {
     LastWrites,
     /// The primary has binlog filters.
     UnloggedRows,
+    /// A premise is false or unchecked, so the report would not rule a loss out.
+    UnmetRequirement,
 }
 
 impl PossibleLoss {
@@ -61,6 +63,7 @@ impl PossibleLoss {
             Self::FilteredRows => "the rows that its replication filters skip",
             Self::LastWrites => "the last writes, if the old primary's binlog cannot be read",
             Self::UnloggedRows => "the rows that the primary's binlog filters omit",
+            Self::UnmetRequirement => "writes, because a requirement is not met",
         }
     }
 }
@@ -98,7 +101,8 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
     let without_host = (!neighbours.is_empty()).then(|| after(process, neighbours));
     let host = without_host.as_ref().map(|seen| Case { seen, ..case });
     let survivors = host.map(|host| prospect::field(host, Default::default()));
-    let usual = Prospect::of(case, &field);
+    let has_risks = loss::premises(process).next().is_some();
+    let usual = Prospect::of(case, &field, has_risks);
     vec![
         usual.forecast("process", format!("mysqld on {primary} dies"), against),
         usual.forecast(
@@ -106,12 +110,15 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
             format!("mysqld on {primary} and the leader die"),
             leader,
         ),
-        Prospect { reads_binlog: false, ..survivors.map_or(usual, |it| Prospect::of(case, &it)) }
-            .forecast(
-                "host",
-                format!("the host of {primary} is lost"),
-                gate::feasible(host.unwrap_or(process), Fault::Host, None),
-            ),
+        Prospect {
+            reads_binlog: false,
+            ..survivors.map_or(usual, |it| Prospect::of(case, &it, has_risks))
+        }
+        .forecast(
+            "host",
+            format!("the host of {primary} is lost"),
+            gate::feasible(host.unwrap_or(process), Fault::Host, None),
+        ),
     ]
 }
 
@@ -135,11 +142,16 @@ struct Prospect<'a> {
     catch_up: Millis,
     /// The leader could read the dead primary's binlog.
     reads_binlog: bool,
+    /// The report would name an unmet premise.
+    has_risks: bool,
 }
 
 impl<'a> Prospect<'a> {
-    fn of(case: Case<'a>, field: &candidate::Field) -> Self {
+    fn of(case: Case<'a>, field: &candidate::Field, has_risks: bool) -> Self {
+        let errant = field.best.as_ref().and_then(|best| field.errant.get_key_value(best));
         Self {
+            has_risks: has_risks
+                || errant.is_some_and(|(best, it)| errant::may_change_rows(case, best, it)),
             case,
             to: field.best.clone(),
             not_ready: prospect::not_ready(case, field),
@@ -173,6 +185,7 @@ impl<'a> Prospect<'a> {
                 !cluster.definition.mode.keeps_every_write() && !self.reads_binlog,
                 PossibleLoss::LastWrites,
             ),
+            (self.has_risks, PossibleLoss::UnmetRequirement),
         ];
         losses.into_iter().find_map(|(is_so, loss)| is_so.then_some(loss))
     }

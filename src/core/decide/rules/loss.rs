@@ -78,11 +78,13 @@ pub(super) fn of_switchover(case: Case<'_>, election: &Election) -> String {
     }
 }
 
+/// The unmet premises that a report names. Errant transactions spread only from the candidate, and the election has the exact ones.
+pub(super) fn premises(case: Case<'_>) -> impl Iterator<Item = check::Unmet> {
+    check::risks(case).into_iter().filter(|it| it.check.code != check::NO_ERRANT_ROWS)
+}
+
 fn risks(case: Case<'_>, election: &Election, counts: fn(&check::Need) -> bool) -> Vec<String> {
-    // Errant transactions spread only from the candidate, and the election has the exact ones.
-    let premises = check::risks(case)
-        .into_iter()
-        .filter(|it| it.check.code != check::NO_ERRANT_ROWS && counts(&it.need));
+    let premises = premises(case).filter(|it| counts(&it.need));
     let filters = super::filter::of_primary(case.cluster, case.seen);
     premises
         .map(|it| format!("{}: {}", it.server, it.need.what))
