@@ -29,7 +29,7 @@ fn has_vip(lab: &Lab, host: &str) -> bool {
 }
 
 fn killed_primary_is_replaced(policy: &[&str]) -> Lab {
-    let lab = stand::lab();
+    let lab = stand::stock_lab();
     let group = stand::group(&lab, policy);
     let mut writer = stand::writer(&lab);
     let at = stand::now();
@@ -53,7 +53,7 @@ fn killed_primary_is_replaced(policy: &[&str]) -> Lab {
 
 #[test]
 fn stopped_primary_is_replaced_and_takes_no_write_when_it_wakes_up() {
-    let lab = stand::lab();
+    let lab = stand::stock_lab();
     let group = stand::group(&lab, &[]);
     let mut writer = stand::writer(&lab);
     let watcher = lab.watch("db1").unwrap();
@@ -74,7 +74,7 @@ fn stopped_primary_is_replaced_and_takes_no_write_when_it_wakes_up() {
 
 #[test]
 fn powered_off_host_is_replaced_and_rejoins_when_it_is_back() {
-    let lab = stand::lab();
+    let lab = stand::stock_lab();
     let group = stand::group(&lab, &[]);
     // Nothing is under way when the power goes, so nothing extra is left on its disk.
     stand::nothing_lost(&lab, stand::writer(&lab), "db1");
@@ -92,7 +92,7 @@ fn powered_off_host_is_replaced_and_rejoins_when_it_is_back() {
 
 #[test]
 fn primary_cut_off_from_managers_and_replicas_acknowledges_nothing_once_replaced() {
-    let lab = stand::lab();
+    let lab = stand::stock_lab();
     let group = stand::group(&lab, &[]);
     let mut writer = stand::writer(&lab);
     // On its own host: the network does not stop it.
@@ -124,7 +124,7 @@ fn primary_cut_off_from_managers_and_replicas_acknowledges_nothing_once_replaced
 
 #[test]
 fn managers_cut_off_from_a_primary_that_its_replicas_hear_do_not_fail_over() {
-    let lab = stand::lab();
+    let lab = stand::stock_lab();
     let group = stand::group(&lab, &[]);
     let writer = stand::writer(&lab);
     for manager in ["m1", "m2", "m3"] {
@@ -141,7 +141,7 @@ fn managers_cut_off_from_a_primary_that_its_replicas_hear_do_not_fail_over() {
 
 #[test]
 fn primary_whose_acker_is_missing_is_not_replaced_and_status_says_why_beforehand() {
-    let lab = stand::lab();
+    let lab = stand::stock_lab();
     let group = stand::group(&lab, &[]);
     let mut writer = stand::writer(&lab);
     lab.isolate("db3").unwrap();

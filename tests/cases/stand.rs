@@ -18,7 +18,12 @@ pub fn lab() -> Lab {
     Lab::up_replicated(LabSpec::default()).expect("bring the lab up")
 }
 
-/// The same, with the performance schema on, as servers have it by default: it holds their error log.
+/// The same with stock servers, which [`group`] adopts and hardens.
+pub fn stock_lab() -> Lab {
+    Lab::up_replicated(LabSpec::stock()).expect("bring the lab up")
+}
+
+/// [`lab`], with the performance schema on, as servers have it by default: it holds their error log.
 pub fn lab_with_error_log() -> Lab {
     let spec = LabSpec { performance_schema: true, ..LabSpec::default() };
     Lab::up_replicated(spec).expect("bring the lab up")

@@ -164,7 +164,7 @@ fn each_harmful_variable_is_a_risk_while_it_is_set() {
 
 #[test]
 fn status_names_an_init_file_a_channel_option_and_the_settings_of_a_useless_candidate() {
-    let lab = stand::lab();
+    let lab = stand::stock_lab();
     let group = stand::group(&lab, &[]);
     let [_, db2, db3] = &lab.servers()[..] else { panic!("three servers") };
     let wait_for = |list: &str, words: &str| {
@@ -185,7 +185,7 @@ fn status_names_an_init_file_a_channel_option_and_the_settings_of_a_useless_cand
 
 #[test]
 fn application_with_a_privileged_role_is_a_risk_and_unreadable_roles_are_noted() {
-    let lab = stand::lab();
+    let lab = stand::stock_lab();
     let group = stand::group(&lab, &[]);
     let (db1, _writer) = (lab.host("db1").unwrap(), stand::slow_writer(&lab));
     db1.sql("CREATE ROLE a, b; GRANT CONNECTION_ADMIN ON *.* TO a; GRANT a TO b; GRANT b TO app")

@@ -55,6 +55,9 @@ enum Command {
         /// Leave the servers read-only, without replication
         #[arg(long)]
         bare: bool,
+        /// Give the servers the defaults of their release, and asynchronous replication
+        #[arg(long)]
+        stock: bool,
     },
     /// Take a lab down and remove every trace of it
     Down,
@@ -192,13 +195,14 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Install => {
             say(format!("MySQL is in {}", Install::ensure()?.prefix().display()));
         }
-        Command::Up { keep, servers, managers, performance_schema, srv_mb, bare } => {
+        Command::Up { keep, servers, managers, performance_schema, srv_mb, bare, stock } => {
             let defaults = LabSpec {
                 name: name.clone(),
                 keep,
                 servers,
                 managers,
                 srv_mb,
+                is_stock: stock,
                 ..LabSpec::default()
             };
             up(LabSpec { performance_schema, ..defaults }, bare)?;

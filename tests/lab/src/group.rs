@@ -1,6 +1,7 @@
 //! Managers on a lab's manager hosts: the same commands that a person would type, with the files
 //! they need, for tests, benchmarks and the quickstart.
 
+mod adoption;
 pub mod witness;
 
 use std::collections::BTreeMap;
@@ -75,13 +76,16 @@ pub struct Group<'a> {
 }
 
 impl<'a> Group<'a> {
+    fn without_processes(lab: &'a Lab, spec: GroupSpec) -> Self {
+        Self { lab, spec, managers: BTreeMap::new(), witnesses: BTreeMap::new(), newest_id: 0 }
+    }
+
     /// Makes files and certificates, starts the founders and forms the group; no cluster yet.
     ///
     /// # Errors
     /// A manager does not start, or the group is not formed: its log says why.
     pub fn form(lab: &'a Lab, spec: GroupSpec) -> Result<Self> {
-        let mut group =
-            Self { lab, spec, managers: BTreeMap::new(), witnesses: BTreeMap::new(), newest_id: 0 };
+        let mut group = Self::without_processes(lab, spec);
         group.write_files()?;
         if group.spec.witnessing != Witnessing::Off {
             group.set_up_witnesses()?;
@@ -103,11 +107,16 @@ impl<'a> Group<'a> {
     }
 
     /// [`Group::form`], then applies the lab's cluster and waits until its primary is adopted and
-    /// nothing critical is left to say about it.
+    /// nothing critical is left to say about it. A stock lab is adopted as the manual describes, with TLS and without witnesses.
     ///
     /// # Errors
     /// As [`Group::form`], or the cluster did not become healthy.
     pub fn start_all(lab: &'a Lab, spec: GroupSpec) -> Result<Self> {
+        if lab.spec().is_stock {
+            let mut group = Self::without_processes(lab, spec);
+            group.adopt()?;
+            return group.wait_healthy(Duration::from_secs(30)).map(|_| group);
+        }
         let group = Self::form(lab, spec)?;
         let file = group.write_cluster("", &[])?;
         let file = file.display().to_string();
@@ -522,7 +531,10 @@ impl<'a> Group<'a> {
 
     fn arguments(&self, managers: &str, args: &[&str]) -> Vec<String> {
         let mut all: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-        let is_local = matches!(args.first(), Some(&("tls" | "manager" | "--help" | "version")));
+        let is_local = matches!(
+            args.first(),
+            Some(&("tls" | "manager" | "--help" | "version" | "grants" | "init" | "join"))
+        );
         if !is_local {
             all.extend(["--managers".into(), managers.into()]);
             let tls = self.dir().join("tls");

@@ -172,6 +172,9 @@ fn mounts(files: &Files, place: Place) -> Result<()> {
     let state = files.host(&place.name()).join("var-lib");
     fs::create_dir_all(&state).context(|| format!("make {}", state.display()))?;
     let mut binds = vec![(files.host(&place.name()).join("srv"), "/srv"), (state, "/var/lib")];
+    if files.nsswitch().exists() {
+        binds.push((files.nsswitch(), "/etc/nsswitch.conf"));
+    }
     // A minimal image may lack it; then hosts go by their addresses.
     if Path::new("/etc/hosts").exists() {
         binds.push((files.etc_hosts(), "/etc/hosts"));

@@ -401,6 +401,14 @@ pub(crate) fn write_etc_hosts(shared: &Shared) -> Result<()> {
     for place in shared.spec.places() {
         let _ = writeln!(text, "{} {place}", place.ip());
     }
+    // A stock server resolves the address of each client, and the lab has no name server.
+    if shared.spec.is_stock {
+        fs::write(
+            shared.files.nsswitch(),
+            "passwd: files\ngroup: files\nshadow: files\nhosts: files\n",
+        )
+        .context(|| "write nsswitch.conf".into())?;
+    }
     let path = shared.files.etc_hosts();
     fs::write(&path, text).context(|| format!("write {}", path.display()))
 }

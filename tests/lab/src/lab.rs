@@ -70,6 +70,9 @@ impl Files {
     pub fn etc_hosts(&self) -> PathBuf {
         self.root.join("etc-hosts")
     }
+    pub fn nsswitch(&self) -> PathBuf {
+        self.root.join("nsswitch.conf")
+    }
     pub fn ssh(&self, name: &str) -> PathBuf {
         self.root.join("ssh").join(name)
     }

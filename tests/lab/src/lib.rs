@@ -53,6 +53,7 @@ pub mod show;
 pub mod smtp;
 pub mod spec;
 mod ssh;
+mod stock;
 pub mod sweep;
 pub mod sysbench;
 mod systemd;

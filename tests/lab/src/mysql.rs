@@ -305,10 +305,14 @@ pub fn change_source(replica: &str, source: Ipv4Addr) -> String {
 impl Lab {
     /// Makes one server the primary: writable, semi-sync source, writer VIP; all others follow it
     /// as semi-sync replicas. Returns when they are connected and semi-sync is on at both ends.
+    /// A stock lab replicates asynchronously.
     ///
     /// # Errors
     /// A server is down or refuses, or a replica does not connect within 10 s.
     pub fn replicate(&self, primary: &str) -> Result<()> {
+        if self.spec().is_stock {
+            return crate::stock::replicate(self, primary);
+        }
         let source = self.host(primary)?;
         let is_replica = |host: &Host| host.name() != primary;
         let replicas: Vec<Host> = self.servers().into_iter().filter(is_replica).collect();
@@ -359,7 +363,11 @@ impl Host {
     }
 }
 
-fn until_true(host: &Host, what: &str, mut check: impl FnMut() -> Result<bool>) -> Result<()> {
+pub(crate) fn until_true(
+    host: &Host,
+    what: &str,
+    mut check: impl FnMut() -> Result<bool>,
+) -> Result<()> {
     let until = Instant::now() + SQL_LIMIT;
     while !check()? {
         if Instant::now() > until {

@@ -55,9 +55,17 @@ pub struct LabSpec {
     /// Names of the lab's own settings that are left to the server's defaults.
     #[serde(default)]
     pub unset: Vec<String>,
+    /// The servers are [stock](LabSpec::stock). Otherwise their option files prepare them for `quorum` mode.
+    #[serde(default)]
+    pub is_stock: bool,
 }
 
 impl LabSpec {
+    /// A lab whose MySQL servers have the defaults of their release. `stock.rs` lists the differences.
+    pub fn stock() -> LabSpec {
+        LabSpec { is_stock: true, ..LabSpec::default() }
+    }
+
     /// A lab whose servers have MySQL's default buffer pool, redo log and table cache, in place of the lab's small ones.
     pub fn with_default_sizes() -> LabSpec {
         let sizes = ["innodb_buffer_pool_size", "innodb_redo_log_capacity", "table_open_cache"];
@@ -69,6 +77,7 @@ impl LabSpec {
         let is_set = |line: &&str| {
             let name = line.split('=').next().unwrap_or_default();
             self.unset.iter().all(|unset| unset != name)
+                && (!self.is_stock || crate::stock::keeps(name))
         };
         let lines = usual.lines().filter(is_set).chain(self.my_cnf.iter().map(String::as_str));
         lines.flat_map(|line| [line, "\n"]).collect()
@@ -89,6 +98,7 @@ impl Default for LabSpec {
             mysqld: None,
             my_cnf: Vec::new(),
             unset: Vec::new(),
+            is_stock: false,
         }
     }
 }
