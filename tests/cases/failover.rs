@@ -32,10 +32,11 @@ fn killed_primary_is_replaced(policy: &[&str]) -> Lab {
     let lab = stand::stock_lab();
     let group = stand::group(&lab, policy);
     let mut writer = stand::writer(&lab);
+    let forecast = stand::Forecast::before(&group, "process");
     let at = stand::now();
     lab.host("db1").unwrap().kill_mysqld().unwrap();
     stand::writes_again(&mut writer, at);
-    let primary = stand::new_primary(&group, "db1");
+    let primary = forecast.comes_true(&group, "db1");
     stand::nothing_lost(&lab, writer, &primary);
     let holders = ["db1", &primary].map(|name| has_vip(&lab, name));
     assert_eq!(holders, [false, true], "the VIP on db1 and on {primary}");
@@ -57,12 +58,13 @@ fn stopped_primary_is_replaced_and_takes_no_write_when_it_wakes_up() {
     let group = stand::group(&lab, &[]);
     let mut writer = stand::writer(&lab);
     let watcher = lab.watch("db1").unwrap();
+    let forecast = stand::Forecast::before(&group, "process");
     let at = stand::now();
     let db1 = lab.host("db1").unwrap();
     db1.stop_mysqld().unwrap();
     stand::writes_again(&mut writer, at);
     let moved = stand::now();
-    let primary = stand::new_primary(&group, "db1");
+    let primary = forecast.comes_true(&group, "db1");
     // The fence kills a stopped mysqld; one that nobody could fence would wake up here.
     let woken = db1.cont_mysqld();
     std::thread::sleep(Duration::from_millis(500));
@@ -78,12 +80,13 @@ fn powered_off_host_is_replaced_and_rejoins_when_it_is_back() {
     let group = stand::group(&lab, &[]);
     // Nothing is under way when the power goes, so nothing extra is left on its disk.
     stand::nothing_lost(&lab, stand::writer(&lab), "db1");
+    let forecast = stand::Forecast::before(&group, "host");
     let at = stand::now();
     let db1 = lab.host("db1").unwrap();
     db1.power_off().unwrap();
     let mut writer = lab.write(&conclave_lab::WriterSpec::default()).unwrap();
     stand::writes_again(&mut writer, at);
-    let primary = stand::new_primary(&group, "db1");
+    let primary = forecast.comes_true(&group, "db1");
     db1.power_on(true).unwrap();
     let healthy = group.wait_healthy(SOON).expect("the old primary rejoins");
     assert_eq!(stand::role(&healthy, "db1"), "replica");
@@ -104,11 +107,12 @@ fn primary_cut_off_from_managers_and_replicas_acknowledges_nothing_once_replaced
         ..Default::default()
     };
     let local = lab.write(&local).unwrap();
+    let forecast = stand::Forecast::before(&group, "host");
     let at = stand::now();
     lab.isolate("db1").unwrap();
     stand::writes_again(&mut writer, at);
     let moved = stand::now();
-    let primary = stand::new_primary(&group, "db1");
+    let primary = forecast.comes_true(&group, "db1");
     std::thread::sleep(Duration::from_millis(500));
     lab.heal().unwrap();
     group

@@ -244,3 +244,37 @@ pub fn report(group: &Group<'_>) -> Value {
     let text = group.expect("client", &["report", "app1", "-o", "json"]).expect("a report");
     serde_json::from_str(&text).expect("a JSON document")
 }
+
+/// The forecast for one fault, from just before that fault.
+#[must_use]
+pub struct Forecast(Value);
+
+impl Forecast {
+    /// `fault` is `process`, `process_and_leader` or `host`.
+    pub fn before(group: &Group<'_>, fault: &str) -> Self {
+        let cluster = group.cluster().expect("a status");
+        Self(
+            cluster["forecasts"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .find(|it| it["code"] == fault)
+                .unwrap()
+                .clone(),
+        )
+    }
+
+    /// Waits for the failover, and returns the new primary. Its report must deny a loss unless the forecast named one or a refusal.
+    pub fn comes_true(self, group: &Group<'_>, old: &str) -> String {
+        let (primary, report) = (new_primary(group, old), report(group));
+        let loss = report["loss"].as_str().expect("a line on loss");
+        let is_promised = self.0["to"].is_string() && self.0["possible_loss"].is_null();
+        let is_denied = ["no acknowledged write", "nothing"].iter().any(|it| loss.starts_with(it));
+        assert!(
+            is_denied || !is_promised,
+            "the forecast was {}, and the report says: {loss}",
+            self.0
+        );
+        primary
+    }
+}

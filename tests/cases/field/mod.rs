@@ -59,9 +59,10 @@ fn health(group: &Group<'_>) -> Option<i32> {
 /// Returns the new primary's name.
 fn fail_over(lab: &Lab, group: &Group<'_>) -> String {
     let mut writer = stand::slow_writer(lab);
+    let forecast = stand::Forecast::before(group, "process");
     lab.host("db1").unwrap().kill_mysqld().unwrap();
     stand::writes_again(&mut writer, stand::now());
-    let primary = stand::new_primary(group, "db1");
+    let primary = forecast.comes_true(group, "db1");
     let history = stand::nothing_lost(lab, writer, &primary);
     println!("longest pause of writes: {:?}", history.longest_gap());
     primary

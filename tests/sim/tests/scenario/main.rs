@@ -6,6 +6,7 @@ mod chain;
 mod fault;
 mod fence;
 mod foolish;
+mod forecast;
 mod freeze;
 mod guard;
 mod handover;
