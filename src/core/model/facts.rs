@@ -665,7 +665,9 @@ impl ServerFacts {
         if self.is_forgetful() {
             self.executed = self.executed.with_past(&logs.history);
         } else if !logs.history.is_subset(&self.executed) {
-            self.executed = self.executed.with_restored_past(&logs.history, self.server_id);
+            let replicated = self.executed.minus(&logs.accepted);
+            self.executed =
+                self.executed.union(&replicated.with_restored_past(&logs.history, self.server_id));
         }
         if logs.head.as_ref() == Some(&self.uuid)
             && let Some(own) = self.own_log()
