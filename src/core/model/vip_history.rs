@@ -11,6 +11,8 @@ pub struct VipHistory {
     /// The newest probe if it was bad, and the number of bad probes in a row.
     fault: Option<(Result<String, String>, u32)>,
     rival: Option<Rival>,
+    /// The right server has answered at least once.
+    has_worked: bool,
 }
 
 /// A server that has answered in place of the right one.
@@ -29,6 +31,7 @@ impl VipHistory {
         let in_a_row = self.fault.take().map_or(0, |(_, count)| count);
         self.fault = (holder.is_err() || other.is_some())
             .then(|| (holder.clone(), in_a_row.saturating_add(1)));
+        self.has_worked |= self.fault.is_none();
         self.rival.take_if(|it| at.since(it.seen_at) > RIVAL);
         if let Some(uuid) = other {
             let repaired_at =
@@ -57,6 +60,11 @@ impl VipHistory {
     /// Whether the fault has lasted for longer than its repair usually takes.
     pub(crate) fn is_lasting(&self) -> bool {
         self.fault.as_ref().is_some_and(|(_, count)| *count > 1)
+    }
+
+    /// Whether no probe has found the VIP at this primary, and several have missed it.
+    pub(crate) fn has_never_arrived(&self) -> bool {
+        self.is_lasting() && !self.has_worked
     }
 
     /// The UUID of a server that keeps taking the VIP.

@@ -20,18 +20,17 @@ pub fn wish(case: Case<'_>) -> Option<Wish> {
     let is_refused = |step: &StepRecord| {
         step.goal == goal
             && step.met().is_none()
-            && failures(step) > 0
+            && failures(step) >= TRIES
             && step.runs.iter().all(|run| run.obstacle() != Some(Obstacle::Host))
     };
-    let lacks_address =
-        |attempt: &Attempt| attempt.steps.iter().any(|it| is_refused(it) && failures(it) >= TRIES);
+    let lacks_address = |attempt: &Attempt| attempt.steps.iter().any(is_refused);
     let regime = cluster.regime()?;
     let is_due = cluster.definition.policy.automatic
         && cluster.pause.is_none()
         && seen.wish.is_none()
         && lacks_address(cluster.attempt_of(regime.epoch)?)
         && is_refused(cluster.chores.get(&regime.primary)?)
-        && seen.vip_histories.get(&writer.address).is_some_and(VipHistory::is_lasting)
+        && seen.vip_histories.get(&writer.address).is_some_and(VipHistory::has_never_arrived)
         && case.facts(&regime.primary)?.is_writable()
         && readiness::cannot_commit(seen, &regime.primary, case.view.now).is_none()
         && seen.stuck.is_none()
