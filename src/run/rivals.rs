@@ -34,6 +34,7 @@ impl Supervisor {
         let mut is_known = last.is_some();
         loop {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
+            let mut is_blind = false;
             if self.live.is_taken_over(cluster) || agreed.ceded_to.is_some() {
                 // The other group needs the lock.
                 (sentry, last, is_known) = (None, None, false);
@@ -43,43 +44,59 @@ impl Supervisor {
                 let shares = self.pace.now().is_stretched() && !self.is_leader();
                 let _turn = if shares { self.turn(&place).await } else { None };
                 let deadline = SystemClock.now().plus(policy.connect_deadline_ms);
-                let mut holder = match shares {
+                let holder = match shares {
                     true => sentry.look_out_over((&self.mysql, &place), deadline).await,
                     false => sentry.look_out(!is_known, deadline).await,
                 };
-                let is_group = matches!(&holder, Ok(found @ Some(_)) if *found == last)
-                    && sentry.has_found_group();
-                if (last.is_some() || is_known) && matches!(holder, Ok(None)) {
-                    holder = Ok(Box::pin(self.monitor_of_replica(&agreed)).await);
+                let holder = holder.inspect_err(
+                    |error| tracing::debug!(%cluster, %error, "cannot check MHA's lock"),
+                );
+                let mut answer =
+                    holder.ok().map(|it| it.map(|session| (session, sentry.has_found_group())));
+                let (is_awaited, reaches_none) = self.live.with_probes(cluster, |seen| {
+                    (seen.awaits_lock_check, seen.contacts.is_empty())
+                });
+                is_blind = answer.is_none() && reaches_none;
+                if (is_awaited || last.is_some() || is_known) && !matches!(answer, Some(Some(_))) {
+                    answer = Box::pin(self.monitor_of_replica(&agreed)).await.map(Some).or(answer);
                 }
-                match holder {
-                    Ok(found) => {
-                        if std::mem::replace(&mut last, found.clone()).is_some() == found.is_some()
-                        {
-                            is_known = found.is_some();
-                            self.live.saw_monitor(cluster, found, is_group);
-                        }
+                // A dead primary cannot show that a known holder has gone.
+                if let Some(found) = answer.or((!is_known).then_some(None)) {
+                    let (found, is_group) = found.unzip();
+                    let before = std::mem::replace(&mut last, found.clone());
+                    if before.is_some() == found.is_some() {
+                        is_known = found.is_some();
+                        self.live.saw_monitor(
+                            cluster,
+                            found,
+                            is_group == Some(true) && before == last,
+                        );
                     }
-                    Err(error) => tracing::debug!(%cluster, %error, "cannot check MHA's lock"),
                 }
             }
             if last.is_none() || is_known {
-                self.live.note_lock_check(cluster, false, SystemClock.now());
+                self.live.note_lock_check(cluster, is_blind, SystemClock.now());
             }
             drop(agreed);
-            self.between_lock_checks(cluster, last.is_some() || is_known).await;
+            self.between_lock_checks(cluster, last.is_some() || is_known || is_blind).await;
         }
     }
 
-    /// The foreign holder of the monitor lock on another server than the recorded primary. That manager has promoted the server.
-    async fn monitor_of_replica(&self, cluster: &ClusterState) -> Option<String> {
+    /// The foreign holder of the monitor lock on a server that another manager may have promoted, and whether it is of a Conclave group.
+    async fn monitor_of_replica(&self, cluster: &ClusterState) -> Option<(String, bool)> {
         let deadline = SystemClock.now().plus(cluster.definition.policy.connect_deadline_ms);
-        let others = cluster.members.keys().filter(|name| !cluster.is_primary(name));
+        let is_replica = |name: &ServerName| {
+            self.live.with_probes(&cluster.definition.name, |seen| {
+                seen.answer_if_up(name).is_some_and(|it| it.read_only && it.replica_is_running())
+            })
+        };
+        let others =
+            cluster.members.keys().filter(|name| !cluster.is_primary(name) && !is_replica(name));
         let asked = others.map(|name| async move {
             let (at, mut sentry) = (place(cluster, name)?, None);
             let sentry = self.sentry(&mut sentry, &at, MhaLock::Monitor)?;
             let holder = sentry.look_out_over((&self.mysql, &at), deadline).await.ok()??;
-            Some(format!("{holder} on {name}"))
+            Some((format!("{holder} on {name}"), sentry.has_found_group()))
         });
         join_all(asked).await.into_iter().flatten().next()
     }

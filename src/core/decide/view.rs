@@ -118,7 +118,7 @@ pub struct ClusterView {
     /// The holder of MHA's lock on the primary is a manager of another Conclave group.
     #[doc(hidden)]
     pub is_rival_a_group: bool,
-    /// The cluster is new in this group, and this manager has not checked that lock yet.
+    /// This manager has not checked that lock since its start, since it got the cluster, or since it reached no server.
     #[doc(hidden)]
     pub awaits_lock_check: bool,
     /// The UUID of the server that answers at each VIP, or why no server answers; missing: not probed.

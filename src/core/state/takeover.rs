@@ -23,6 +23,7 @@ impl ClusterState {
                 pause_ends_ms: self.pause_ends_ms,
                 history: std::mem::take(&mut self.history),
                 accepted: std::mem::take(&mut self.accepted),
+                locks: std::mem::take(&mut self.locks),
                 next_seq: self.next_seq,
                 ..Self::new(self.definition.clone())
             };

@@ -341,11 +341,8 @@ impl Live {
         });
     }
 
-    /// Records whether repairs wait for the first check of that lock. An earlier holder is forgotten when the wait begins.
+    /// Records whether repairs wait for a check of that lock.
     pub(super) fn note_lock_check(&self, cluster: &ClusterName, is_awaited: bool, now: Mono) {
-        if is_awaited {
-            self.saw_monitor(cluster, None, false);
-        }
         let mut inner = self.lock(now);
         if std::mem::replace(&mut inner.observer.notes(cluster, now).awaits_lock_check, is_awaited)
             != is_awaited
