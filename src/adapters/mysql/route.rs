@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use conclave_core::{
+    decide::readiness::is_like,
     model::{Mono, RouteLogin, RouteTrial, Unproved},
     ports::Place,
 };
@@ -14,6 +15,7 @@ use tokio::{
 
 use super::{
     MysqlPort,
+    dialect::rehearsal::ASK_SESSION,
     fault::Fault,
     rehearsal::{OF_THE_SERVER, may_replicate},
     reply::Named,
@@ -37,11 +39,20 @@ impl MysqlPort {
         connect: impl Future<Output = Result<S, RouteTrial>>,
         deadline: Mono,
     ) -> Result<(), RouteTrial> {
-        let password = self.shared.password(&peer.cluster, &login.account).map_err(unproved)?;
-        let uses_tls = login.uses_tls && self.has_tls(peer, deadline).await?;
-        if login.needs_tls && !uses_tls {
-            return Err(RouteTrial::Unproved(Unproved::Tls));
-        }
+        let (has_tls, own_hosts) = self.own_session(peer, deadline).await?;
+        let (account, password, uses_tls) = match login {
+            RouteLogin::Replication { needs_tls: true, .. } if !has_tls => {
+                return Err(RouteTrial::Unproved(Unproved::Tls));
+            }
+            RouteLogin::Replication { account, uses_tls, .. } => {
+                (account, self.shared.password(&peer.cluster, account), *uses_tls && has_tls)
+            }
+            RouteLogin::Managers { from } if is_like(from, &own_hosts) => {
+                (&peer.admin_account, self.shared.admin_password(peer), has_tls)
+            }
+            RouteLogin::Managers { .. } => return Err(RouteTrial::Unproved(Unproved::Account)),
+        };
+        let password = password.map_err(unproved)?;
         let mut tls = self.shared.tls(&peer.cluster);
         tls.options.take_if(|_| !uses_tls);
         // The driver opens its own socket.
@@ -51,7 +62,7 @@ impl MysqlPort {
             peer.server.name.to_string(),
             &peer.server.host,
             tunnel.port(),
-            &login.account,
+            account,
             &password,
             &tls,
         );
@@ -61,26 +72,44 @@ impl MysqlPort {
         let log_in = async {
             may_replicate(Wire::open_once(target, tunnel.ip(), deadline).await?, deadline).await
         };
-        match tokio::join!(log_in, timeout(SystemClock.left(deadline), relay)).0 {
-            Ok(true) if login.uses_tls && !uses_tls && !login.accepts_plain_text => {
+        let may_replicate = tokio::join!(log_in, timeout(SystemClock.left(deadline), relay))
+            .0
+            .map_err(|fault| {
+                // A broken connection may be a fault of the relay.
+                match fault
+                    .code()
+                    .map_or(matches!(fault, Fault::Late), |it| !OF_THE_SERVER.contains(&it))
+                {
+                    true => RouteTrial::Refused(fault.found()),
+                    false => unproved(fault.found()),
+                }
+            })?;
+        match login {
+            RouteLogin::Replication { .. } if !may_replicate => {
+                Err(RouteTrial::Refused("the account lacks REPLICATION SLAVE".into()))
+            }
+            RouteLogin::Replication { uses_tls: true, accepts_plain_text: false, .. }
+                if !has_tls =>
+            {
                 Err(RouteTrial::Unproved(Unproved::Tls))
             }
-            Ok(true) => Ok(()),
-            Ok(false) => Err(RouteTrial::Refused("the account lacks REPLICATION SLAVE".into())),
-            Err(fault) if fault.code().is_some_and(|it| OF_THE_SERVER.contains(&it)) => {
-                Err(unproved(fault.found()))
-            }
-            Err(fault) => Err(RouteTrial::Refused(fault.found())),
+            _ => Ok(()),
         }
     }
 
-    /// Whether this manager's own connections to the server use TLS. A failed TLS handshake would count against the host too.
-    async fn has_tls(&self, peer: &Place, deadline: Mono) -> Result<bool, RouteTrial> {
-        let asked = self.shared.borrow(peer, deadline, async |wire| {
-            wire.run("SHOW SESSION STATUS LIKE 'Ssl_cipher'", deadline).await
-        });
-        let sets =
-            asked.await.map_err(unproved)?.map_err(|fault: Fault| unproved(fault.found()))?;
-        Ok(sets.iter().flatten().any(|row| Named(row).text("Value").is_ok_and(|it| !it.is_empty())))
+    /// Whether this manager's own connections to the server use TLS, and the host pattern of its account. A failed TLS handshake would
+    /// count against the host too.
+    async fn own_session(
+        &self,
+        peer: &Place,
+        deadline: Mono,
+    ) -> Result<(bool, String), RouteTrial> {
+        let asked =
+            self.shared.borrow(peer, deadline, async |wire| wire.run(ASK_SESSION, deadline).await);
+        let sets = asked.await.map_err(unproved)?.map_err(|fault| unproved(fault.found()))?;
+        let text = |column: &str| {
+            sets.iter().flatten().find_map(|row| Named(row).text(column).ok()).unwrap_or_default()
+        };
+        Ok((!text("Value").is_empty(), text("hosts")))
     }
 }

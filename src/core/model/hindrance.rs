@@ -203,7 +203,7 @@ impl Hindrance {
             }
             Hindrance::LoginError { .. } => {
                 "Correct the cause of that error. If SERVER lacks the account's authentication plugin, load the plugin, or \
-                 give the account another one with ALTER USER on the primary."
+                 give the account another one with ALTER USER on the primary. `conclave switchover CLUSTER --dry-run` makes the managers try again."
             }
             Hindrance::NoRouteToWitness { .. } => {
                 "Repair the network or the firewall between SERVER and that witness. With SELinux, run \

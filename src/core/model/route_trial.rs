@@ -1,16 +1,20 @@
 //! One try of the connection that a server would make to its next source.
 
-/// The login that a server's receiver would make.
+/// The login with which a route is tried.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RouteLogin {
-    /// The server's replication account.
-    pub account: String,
-    /// The channel asks for TLS.
-    pub uses_tls: bool,
-    /// The channel goes on without TLS if the source has none, as on MariaDB.
-    pub accepts_plain_text: bool,
-    /// The source accepts this account only over TLS.
-    pub needs_tls: bool,
+pub enum RouteLogin {
+    /// The login that the server's receiver would make.
+    Replication {
+        account: String,
+        /// The channel asks for TLS.
+        uses_tls: bool,
+        /// The channel goes on without TLS if the source has none, as on MariaDB.
+        accepts_plain_text: bool,
+        /// The source accepts this account only over TLS.
+        needs_tls: bool,
+    },
+    /// The managers' own login, if their account admits this host. It proves only the network.
+    Managers { from: String },
 }
 
 /// The result of a try.

@@ -6,6 +6,9 @@ use super::terms::quote;
 pub(in crate::adapters::mysql) const ASK_PEER: &str =
     "SELECT SUBSTRING_INDEX(USER(), '@', -1) AS peer";
 
+/// This connection's cipher, and the host pattern of its account.
+pub(in crate::adapters::mysql) const ASK_SESSION: &str = "SHOW SESSION STATUS LIKE 'Ssl_cipher'; SELECT SUBSTRING_INDEX(CURRENT_USER(), '@', -1) AS hosts";
+
 /// Each statement fails on every server: first for a missing privilege, and otherwise for its value or its channel.
 pub(in crate::adapters::mysql) const TRIALS_MYSQL8: &[(&str, &str)] = &[
     ("SYSTEM_VARIABLES_ADMIN", "SET GLOBAL read_only = 'rehearsal'"),

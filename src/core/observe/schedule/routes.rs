@@ -25,8 +25,8 @@ pub struct Route {
     pub peer: ServerDefinition,
     /// `None`: a witness has an account only during a failover, and counts no bare connections.
     pub login: Option<RouteLogin>,
-    /// The channel has options that the login lacks.
-    is_partial: bool,
+    /// Why even a working login would not prove the route.
+    gap: Option<Unproved>,
     /// A change of the peer's account or variables calls for a new try.
     setup: (Vec<Account>, BTreeMap<String, String>),
 }
@@ -35,6 +35,7 @@ pub struct Route {
 struct Entry {
     route: Option<Route>,
     due: Mono,
+    tried_at: Mono,
     /// The tries in a row that have not worked.
     failures: u32,
     result: Option<RouteTrial>,
@@ -77,20 +78,16 @@ impl Routes {
         let mut due = Vec::new();
         for peer in peers {
             let entry = self.0.entry(peer.clone()).or_default();
-            match plan(cluster, seen, (server, peer), now) {
-                // The peer is tried again as soon as it answers.
-                None => entry.route = None,
-                Some(Err(why)) => {
-                    entry.route = None;
-                    entry.result = Some(RouteTrial::Unproved(why));
-                }
-                Some(Ok(route)) => {
-                    if entry.route.replace(route.clone()).as_ref() != Some(&route) {
-                        entry.due = entry.due.min(now);
-                    }
-                    due.extend((entry.due <= now).then_some((entry.due, route)));
-                }
+            let route = plan(cluster, seen, (server, peer), now);
+            // A peer that has returned counts as changed. An operator's request may follow a repair.
+            let has_changed = std::mem::replace(&mut entry.route, route.clone()) != route;
+            let is_asked = seen.is_asked()
+                && entry.failures > 0
+                && now >= entry.tried_at.plus(HOST_AUDIT_AGAIN);
+            if has_changed || is_asked {
+                entry.due = entry.due.min(now);
             }
+            due.extend(route.filter(|_| entry.due <= now).map(|it| (entry.due, it)));
         }
         due.into_iter().min_by_key(|(at, _)| *at).map(|(_, route)| route)
     }
@@ -124,15 +121,18 @@ impl Routes {
         });
         let has_finding =
             matches!(entry.result, Some(RouteTrial::Missing(_) | RouteTrial::Refused(_)));
-        match found {
-            RouteTrial::Works if route.is_partial => {
-                entry.result = Some(RouteTrial::Unproved(Unproved::Options))
+        let is_stand_in = matches!(route.login, Some(RouteLogin::Managers { .. }));
+        entry.tried_at = now;
+        entry.result = Some(match (found, route.gap.clone()) {
+            (found @ RouteTrial::Missing(_), _) => found,
+            (RouteTrial::Unproved(Unproved::Host(_)), _) if has_finding => return,
+            (found, Some(gap)) if is_stand_in || found == RouteTrial::Works => {
+                RouteTrial::Unproved(gap)
             }
-            RouteTrial::Unproved(Unproved::Host(_)) if has_finding => {}
             // The account may have changed since its last audit.
-            RouteTrial::Refused(_) if before == 0 && !has_finding => {}
-            found => entry.result = Some(found),
-        }
+            (RouteTrial::Refused(_), _) if before == 0 && !has_finding => return,
+            (found, _) => found,
+        });
     }
 
     /// The last result of each route.
@@ -147,12 +147,12 @@ fn plan(
     seen: &ClusterView,
     (server, peer): (&ServerName, &ServerName),
     now: Mono,
-) -> Option<Result<Route, Unproved>> {
+) -> Option<Route> {
     let definition = &cluster.definition;
     if let Some(witness) = definition.policy.witnesses.iter().find(|it| it.name == *peer) {
         seen.witness(peer, now)?;
         let peer = ServerDefinition { port: witness.mysql_port(), ..witness.as_server() };
-        return Some(Ok(Route { peer, login: None, is_partial: false, setup: Default::default() }));
+        return Some(Route { peer, login: None, gap: None, setup: Default::default() });
     }
     let (own, facts) =
         (definition.server(server)?, seen.answer_if_up(peer).filter(|it| !it.offline)?);
@@ -167,7 +167,10 @@ fn plan(
         .chain([own.host.clone()])
         .collect();
     let fits = |entry: &Account| hosts.iter().any(|it| is_like(it, &entry.host));
-    if entries.iter().any(fits) {
+    // Only the server can match a name or a netmask.
+    let is_numeric =
+        |entry: &Account| entry.host.chars().all(|it| it.is_ascii_digit() || ".%_".contains(it));
+    if entries.iter().any(fits) || entries.iter().all(is_numeric) {
         entries.retain(fits);
     }
     // A former primary gets the channel options of its successor.
@@ -194,7 +197,13 @@ fn plan(
         (needs_tls && options.security.contains_key("SSL_CERT"), Unproved::Options),
     ];
     if let Some((_, why)) = obstacles.into_iter().find(|(is_so, _)| *is_so) {
-        return Some(Err(why));
+        let login = Some(RouteLogin::Managers { from: own.host.clone() });
+        return Some(Route {
+            peer: definition.server(peer)?.clone(),
+            login,
+            gap: Some(why),
+            setup: Default::default(),
+        });
     }
     let is_mariadb = facts.family() == Family::MariaDb;
     let mut further = LinkOptions::SECURITY
@@ -203,17 +212,17 @@ fn plan(
         .filter_map(|it| options.security.get(it));
     // Without a CA, MariaDB verifies a certificate by the account's password.
     let verifies = options.tls && (!options.tls_ca.is_empty() || options.tls_verify && !is_mariadb);
-    Some(Ok(Route {
+    Some(Route {
         peer: definition.server(peer)?.clone(),
-        login: Some(RouteLogin {
+        login: Some(RouteLogin::Replication {
             account,
             uses_tls: options.tls,
             accepts_plain_text: is_mariadb && !options.tls_verify,
             needs_tls,
         }),
-        is_partial: verifies || further.any(|it| it != "uncompressed"),
+        gap: (verifies || further.any(|it| it != "uncompressed")).then_some(Unproved::Options),
         setup: (entries, setup.variables.clone()),
-    }))
+    })
 }
 
 #[cfg(test)]
@@ -221,7 +230,7 @@ mod tests {
     use super::*;
     use crate::{fixture::*, model::Setup};
 
-    /// The seconds at which db2 tries its route to db3 within five minutes, and the last results.
+    /// The seconds at which db2 tries its replication account on db3 within five minutes, and the last results.
     fn tries(password: Password, found: &RouteTrial) -> (Vec<u64>, Vec<RouteTrial>) {
         let group = Group::adopted();
         let mut seen = view(&group, healthy()).clusters.pop_first().unwrap().1;
@@ -245,7 +254,9 @@ mod tests {
             if let Some(route) = routes.next(group.cluster(), &seen, &name(2), now) {
                 assert_eq!(route.peer.name, name(3));
                 routes.record(&route, found.clone(), (false, Load::default()), now);
-                times.push(second);
+                times.extend(
+                    matches!(route.login, Some(RouteLogin::Replication { .. })).then_some(second),
+                );
             }
         }
         (times, routes.results().into_values().collect())
