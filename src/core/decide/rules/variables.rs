@@ -129,7 +129,10 @@ static DOUBTFUL: [Harm; 12] = [
         effect: "a damaged event in a binlog or in a witness's copy may go unnoticed",
     },
     Harm {
-        variables: &[Variable(&["log_error_services"], Containing("dragnet"))],
+        variables: &[
+            Variable(&["log_error_services"], Containing("dragnet")),
+            Variable(&["log_error_suppression_list"], Containing("")),
+        ],
         effect: "the proof that a transaction was never acknowledged needs each shutdown in the error log",
     },
     Harm {
@@ -170,10 +173,11 @@ static DOUBTFUL: [Harm; 12] = [
 
 const TABLE_NAMES: &str = "lower_case_table_names";
 const BIND_ADDRESS: &str = "bind_address";
+const TIME_ZONE: &str = "system_time_zone";
 const INIT_FILE: &str = "init_file";
 
 /// The applications would notice another value after a failover.
-const SAME_AS_PRIMARY: [&str; 2] = ["system_time_zone", "init_connect"];
+const SAME_AS_PRIMARY: [&str; 2] = [TIME_ZONE, "init_connect"];
 
 /// The names of the variables that the audit must read.
 #[doc(hidden)]
@@ -285,7 +289,14 @@ pub(super) fn hindrances(case: Case<'_>, server: &ServerName) -> Vec<Hindrance> 
 pub(super) fn doubts(case: Case<'_>, server: &ServerName) -> Vec<String> {
     let mut out: Vec<String> =
         DOUBTFUL.iter().filter_map(|it| it.sentence(case.seen, server)).collect();
-    let different = SAME_AS_PRIMARY.into_iter().filter(|it| differs_from_primary(case, server, it));
+    // Older releases keep the name of the season in which they have started.
+    let is_comparable = |name: &&str| {
+        *name != TIME_ZONE || case.seen.last_answer(server).is_some_and(|it| it.has_persist())
+    };
+    let different = SAME_AS_PRIMARY
+        .into_iter()
+        .filter(is_comparable)
+        .filter(|it| differs_from_primary(case, server, it));
     out.extend(different.map(|it| {
         format!(
             "{it} differs from the primary's, so sessions would behave differently after a failover"
