@@ -62,7 +62,7 @@ pub(in crate::adapters::mysql) const ASK_PRIVILEGED_CLIENTS: &str = "WITH RECURS
      SELECT User, Host FROM mysql.user WHERE Super_priv = 'Y' UNION SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'CONNECTION_ADMIN' \
      UNION SELECT e.TO_USER, e.TO_HOST FROM mysql.role_edges e JOIN p ON e.FROM_USER = p.account AND e.FROM_HOST = p.host) \
      SELECT DISTINCT p.account FROM p JOIN information_schema.processlist l ON CAST(l.USER AS BINARY) = CAST(p.account AS BINARY) \
-     WHERE l.HOST NOT LIKE 'localhost%' AND l.HOST <> '' AND l.COMMAND NOT LIKE 'Binlog Dump%' AND NOT @@GLOBAL.read_only";
+     WHERE p.host NOT IN ('localhost', '127.0.0.1', '::1') AND l.HOST NOT LIKE 'localhost%' AND l.HOST <> '' AND l.COMMAND NOT LIKE 'Binlog Dump%' AND NOT @@GLOBAL.read_only";
 
 pub(in crate::adapters::mysql) const STOP_SCHEDULER: &str = "SET GLOBAL event_scheduler = OFF";
 
