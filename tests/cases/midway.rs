@@ -80,7 +80,7 @@ fn grant(server: &Host, sql: &str) {
 
 #[test]
 fn step_that_a_server_refuses_undoes_the_switchover_and_leaves_everybody_as_before() {
-    let lab = stand::stock_lab();
+    let lab = stand::lab();
     let group = stand::group(&lab, &[]);
     let go_on = gate(&group);
     let mut writer = stand::writer(&lab);

@@ -211,7 +211,7 @@ fn switch_after_repair(group: &Group<'_>, candidate: &Host, [fault, repair, code
 
 #[test]
 fn candidate_that_lags_or_is_blocked_is_refused_only_while_the_cause_lasts() {
-    let lab = stand::stock_lab();
+    let lab = stand::lab();
     let group = stand::group(&lab, &[]);
     let [db1, db2, db3] = ["db1", "db2", "db3"].map(|name| lab.host(name).unwrap());
     let [lock, unlock] = ["LOCK", "UNLOCK"].map(|verb| {
@@ -243,7 +243,7 @@ fn candidate_that_lags_or_is_blocked_is_refused_only_while_the_cause_lasts() {
 
 #[test]
 fn locked_tables_are_no_secret_without_the_performance_schema() {
-    let lab = stand::stock_lab();
+    let lab = stand::lab();
     let group = stand::group(&lab, &[]);
     let writer = stand::writer(&lab);
     let mut locks = lab.host("db1").unwrap().session().unwrap();
@@ -627,7 +627,7 @@ const PRIVILEGES: &str = "SUPER, SYSTEM_VARIABLES_ADMIN, REPLICATION_SLAVE_ADMIN
 
 #[test]
 fn server_that_would_refuse_the_managers_is_named_and_no_switchover_begins() {
-    let lab = stand::stock_lab();
+    let lab = stand::lab();
     let group = stand::group(&lab, &[]);
     let mut writer = stand::writer(&lab);
     // The old primary would refuse to be closed, the candidate to be opened, the third one to follow.
