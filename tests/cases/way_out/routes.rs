@@ -33,13 +33,13 @@ fn names_a_refusal_and_a_firewall(lab: &Lab, group: &Group<'_>) {
     group.wait_healthy(SOON).unwrap();
 
     filter_input(&db2, &format!("ip saddr {} tcp dport 3306 drop", db1.ip()));
-    redefine(group, |text| text + "skip_checks = [\"tables\"]\n");
+    redefine(group, |text| text.to_owned() + "skip_checks = [\"tables\"]\n");
     wait_reason(
         group,
         "problem.requirement",
         "a login to db2 as repl_db1 from its own host (no answer)",
     );
-    redefine(group, |text| text + "skip_checks = [\"routes\"]\n");
+    redefine(group, |text| text.to_owned() + "skip_checks = [\"routes\"]\n");
     group.wait_healthy(SOON).unwrap();
 }
 
