@@ -131,9 +131,11 @@ static DOUBTFUL: [Harm; 12] = [
     Harm {
         variables: &[
             Variable(&["log_error_services"], Containing("dragnet")),
-            Variable(&["log_error_suppression_list"], Containing("")),
+            Variable(&["log_error_suppression_list"], Containing("13172")),
+            Variable(&["log_error_suppression_list"], Containing("11153")),
+            Variable(&["log_error_suppression_list"], Containing("ER_")),
         ],
-        effect: "the proof that a transaction was never acknowledged needs each shutdown in the error log",
+        effect: "the proof that a transaction was never acknowledged needs each shutdown and each semi-sync timeout in the error log",
     },
     Harm {
         variables: &[
