@@ -38,10 +38,7 @@ impl Group<'_> {
             self.start(&name)?;
         }
         let file = dir.join(format!("m1/clusters/{}.toml", self.spec.cluster));
-        write_private(
-            &file,
-            &format!("{}\n[policy]\n{}\n", read(&file)?, self.spec.policy.join("\n")),
-        )?;
+        write_private(&file, &format!("{}{}\n", read(&file)?, self.spec.policy.join("\n")))?;
         self.wait_listening(Duration::from_secs(20))?;
         self.type_on("m1", &join("m1"))?;
         self.expect("m1", &["cluster", "harden", &self.spec.cluster, "--apply"]).map(drop)
