@@ -231,7 +231,11 @@ fn commands_of_format_19_are_written_as_they_were_and_read_back() {
 fn commands_of_format_14_are_written_as_they_were_and_read_back() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_format_14.json");
     let mut definition = Box::new(definition(2));
-    definition.policy.assume = Assumption::NAMED.iter().map(|(_, it)| *it).collect();
+    definition.policy.assume = Assumption::NAMED
+        .iter()
+        .map(|(_, it)| *it)
+        .filter(|it| *it <= Assumption::NoKilledCommits)
+        .collect();
     definition.policy.administrators.insert("dba".into());
     let traits = Box::new(Traits {
         boot: Boot::Open,

@@ -61,7 +61,10 @@ fn manual_lists_every_row_once_and_every_assumption() {
     };
     check_table("internals/quorum-requirements.md", "check/table.rs", TABLE.iter().map(row));
     assert_eq!(codes(|_| true).len(), TABLE.len());
-    for (name, _) in Assumption::NAMED {
+    // The other words end a note, whose remedy names them.
+    let ends_a_note =
+        |it: Assumption| matches!(it, Assumption::ClientRoute | Assumption::AddressAgents);
+    for (name, _) in Assumption::NAMED.iter().filter(|(_, it)| !ends_a_note(*it)) {
         assert!(codes(|it| it.assumption().is_some()).contains(name), "{name}");
         assert!(page("concepts/guarantees.md").contains(&format!("| `{name}`")), "{name}");
     }
