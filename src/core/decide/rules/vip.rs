@@ -46,7 +46,7 @@ fn second_holder<'a>(case: Case<'a>, primary: &ServerName, vip: &Vip) -> Option<
     let addresses = |name: &ServerName| {
         let audit = seen.audits.get(name)?;
         let is_current =
-            seen.ended.values().chain([&case.view.leads_since]).all(|at| *at <= audit.host_at);
+            seen.ended.values().chain([&seen.progress_at]).all(|at| *at <= audit.host_at);
         audit.host.as_ref().map(|it| &it.addresses).filter(|it| is_current && it.contains(&address))
     };
     let own = addresses(primary)?;
