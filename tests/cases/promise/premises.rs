@@ -170,7 +170,7 @@ fn status_names_an_init_file_a_channel_option_and_the_settings_of_a_useless_cand
     let wait_for = |list: &str, words: &str| {
         group.wait_cluster(words, SOON, |it| it[list].to_string().contains(words)).unwrap()
     };
-    db3.sql("CHANGE REPLICATION SOURCE TO SOURCE_CONNECTION_AUTO_FAILOVER = 1; SET GLOBAL max_user_connections = 90").unwrap();
+    db3.sql("STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_CONNECTION_AUTO_FAILOVER = 1; START REPLICA; SET GLOBAL max_user_connections = 90").unwrap();
     assert!(wait_risk(&group, "sole_control").contains("SOURCE_CONNECTION_AUTO_FAILOVER = 0"));
     wait_for("notes", "on db3, max_user_connections is 90");
 
