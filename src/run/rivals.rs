@@ -23,6 +23,12 @@ use crate::adapters::{
     mysql::{Claim, MhaLock, Sentry},
 };
 
+/// The first repair waits for at most so many checks that a running server has not answered.
+const MISSES: u64 = 5;
+
+/// The foreign session that holds the monitor lock, if any, and whether it is of a Conclave group.
+type Holder = Option<(String, bool)>;
+
 impl Supervisor {
     /// Checks MHA's monitor lock on the primary. One manager of the group holds it for all.
     pub(super) async fn rivals(&self, state: &State, cluster: &ClusterName, primary: &ServerName) {
@@ -31,7 +37,7 @@ impl Supervisor {
         // A holder counts from its second sighting, because a manager of this group may just be taking the lock. It is gone after two
         // checks without one, because it may just be moving the lock to a new primary.
         let mut last = self.live.with_probes(cluster, |seen| seen.rival.clone());
-        let mut is_known = last.is_some();
+        let (mut is_known, mut misses) = (last.is_some(), 0);
         loop {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let mut is_blind = false;
@@ -53,13 +59,19 @@ impl Supervisor {
                 );
                 let mut answer =
                     holder.ok().map(|it| it.map(|session| (session, sentry.has_found_group())));
-                let (is_awaited, reaches_none) = self.live.with_probes(cluster, |seen| {
-                    (seen.awaits_lock_check, seen.contacts.is_empty())
+                let (is_awaited, reached) = self.live.with_probes(cluster, |seen| {
+                    (seen.awaits_lock_check, BTreeSet::from_iter(seen.contacts.keys().cloned()))
                 });
-                is_blind = answer.is_none() && reaches_none;
+                let mut has_missed = answer.is_none() && reached.contains(primary);
+                is_blind = answer.is_none() && reached.is_empty();
                 if (is_awaited || last.is_some() || is_known) && !matches!(answer, Some(Some(_))) {
-                    answer = Box::pin(self.monitor_of_replica(&agreed)).await.map(Some).or(answer);
+                    for (server, found) in Box::pin(self.monitors_of_replicas(&agreed)).await {
+                        has_missed |= found.is_none() && reached.contains(server);
+                        answer = found.filter(Option::is_some).or(answer);
+                    }
                 }
+                misses = if has_missed { misses + 1 } else { 0 };
+                is_blind |= is_awaited && (1..=MISSES).contains(&misses);
                 // A dead primary cannot show that a known holder has gone.
                 if let Some(found) = answer.or((!is_known).then_some(None)) {
                     let (found, is_group) = found.unzip();
@@ -82,23 +94,30 @@ impl Supervisor {
         }
     }
 
-    /// The foreign holder of the monitor lock on a server that another manager may have promoted, and whether it is of a Conclave group.
-    async fn monitor_of_replica(&self, cluster: &ClusterState) -> Option<(String, bool)> {
+    /// The holder on each server that another manager may have promoted. `None`: that server has not answered.
+    async fn monitors_of_replicas<'a>(
+        &self,
+        cluster: &'a ClusterState,
+    ) -> Vec<(&'a ServerName, Option<Holder>)> {
         let deadline = SystemClock.now().plus(cluster.definition.policy.connect_deadline_ms);
         let is_replica = |name: &ServerName| {
             self.live.with_probes(&cluster.definition.name, |seen| {
                 seen.answer_if_up(name).is_some_and(|it| it.read_only && it.replica_is_running())
             })
         };
-        let others =
-            cluster.members.keys().filter(|name| !cluster.is_primary(name) && !is_replica(name));
-        let asked = others.map(|name| async move {
+        let others: Vec<&ServerName> = cluster
+            .members
+            .keys()
+            .filter(|name| !cluster.is_primary(name) && !is_replica(name))
+            .collect();
+        let asked = others.iter().map(|name| async move {
             let (at, mut sentry) = (place(cluster, name)?, None);
             let sentry = self.sentry(&mut sentry, &at, MhaLock::Monitor)?;
-            let holder = sentry.look_out_over((&self.mysql, &at), deadline).await.ok()??;
-            Some((format!("{holder} on {name}"), sentry.has_found_group()))
+            let holder = sentry.look_out_over((&self.mysql, &at), deadline).await.ok()?;
+            Some(holder.map(|it| (format!("{it} on {name}"), sentry.has_found_group())))
         });
-        join_all(asked).await.into_iter().flatten().next()
+        let answers = join_all(asked).await;
+        others.into_iter().zip(answers).collect()
     }
 
     /// The pause is not stretched while a lock has a foreign holder, or the leader suspects the primary. A stretched pause ends
