@@ -56,6 +56,12 @@ const CHANGES: [&str; 13] = [
     "KILL ",
 ];
 
+/// These statements test a privilege. The server rejects their value or their channel, so they change nothing.
+const REHEARSALS: [&str; 2] = [
+    "SET GLOBAL read_only = 'rehearsal'",
+    "CHANGE REPLICATION FILTER REPLICATE_DO_DB = () FOR CHANNEL 'conclave_rehearsal'",
+];
+
 /// What makes a step necessary, until its leader is stopped.
 #[derive(Default)]
 struct Cause {
@@ -354,6 +360,7 @@ fn statements(host: &Host, from: Ipv4Addr) -> Vec<String> {
             // The server works out whether there is something to end, and for whom; the end has a line of
             // its own.
             && !what.starts_with("SET @kill = ")
+            && !REHEARSALS.contains(&what)
             && CHANGES.iter().any(|change| what.contains(change))
         {
             found.push(format!("{STATEMENT} on {}: {what}", host.name()));
