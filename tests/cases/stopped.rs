@@ -468,7 +468,15 @@ fn candidate_behind(rounds: &Rounds<'_>) -> Cause {
     let executed = primary.sql_value("SELECT @@global.gtid_executed").unwrap();
     let wait = format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', 60)");
     assert_eq!(rounds.host(&donor).sql_within(SOON * 2, &wait).unwrap(), [["0"]]);
-    death(rounds)
+    // A receiver whose connect gets no answer stops too slowly, and the failover goes on without its replica. So the network
+    // heals after the crash. The old connection must be closed by then, or the primary's kernel would deliver the row.
+    let state = "SELECT SERVICE_STATE FROM performance_schema.replication_connection_status";
+    stand::wait("the receiver to reconnect", || {
+        rounds.host(&candidate).sql_value(state).unwrap() == "CONNECTING"
+    });
+    let cause = death(rounds);
+    rounds.lab.heal().unwrap();
+    cause
 }
 
 /// The primary dies with rows that nobody else has.
