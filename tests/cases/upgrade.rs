@@ -62,6 +62,8 @@ fn managers_of_two_versions_fail_over_and_hand_over_and_go_on_as_the_newer_one()
         stand::writes_again(&mut writer, stand::now());
         stand::nothing_lost(&lab, writer, &stand::new_primary(&group, &primary));
     }
+    // An older command line refuses to export a newer format.
+    group.use_program(&now);
     let newest = u64::from(GroupState::FORMAT);
     stand::wait("the newest format", || format(&group) == newest);
     stand::wait("no warning", || !warns(&group, "older version"));

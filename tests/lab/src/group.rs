@@ -433,6 +433,11 @@ impl<'a> Group<'a> {
         self.run_cli(host, &self.addresses(), args, said)
     }
 
+    /// Runs later commands with another program.
+    pub fn use_program(&mut self, program: &str) {
+        self.spec.program = program.into();
+    }
+
     /// Where all managers listen.
     fn addresses(&self) -> String {
         let managers = self.names().into_iter().filter_map(|name| self.lab.host(&name).ok());
