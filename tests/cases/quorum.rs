@@ -117,6 +117,34 @@ fn neglect(lab: &Lab) {
 }
 
 #[test]
+fn harden_stops_no_receiver_for_an_unusable_configured_account_and_creates_a_missing_one() {
+    let lab = stand::lab();
+    let (db1, db2) = (lab.host("db1").unwrap(), lab.host("db2").unwrap());
+    db2.sql(&format!(
+        "STOP REPLICA IO_THREAD; CHANGE REPLICATION SOURCE TO SOURCE_USER = 'repl_db1', \
+         SOURCE_PASSWORD = '{REPL_PASSWORD}'; START REPLICA IO_THREAD"
+    ))
+    .unwrap();
+    db1.sql("ALTER USER repl_db2@'%' IDENTIFIED BY 'another'").unwrap();
+    let group = Group::form(&lab, stand::spec()).expect("form the group");
+    let file = group.write_cluster("", &[]).unwrap();
+    group.expect("m1", &["cluster", "apply", &file.display().to_string()]).unwrap();
+    stand::wait("the finding", || harden(&group, &[]).1.contains("configured account"));
+    let receiver = "SELECT MAX(ID) FROM information_schema.PROCESSLIST WHERE USER = 'repl_db1' \
+                    AND COMMAND LIKE 'Binlog Dump%'";
+    let before = value(&db1, receiver);
+
+    let (code, said) = harden(&group, &["--apply"]);
+    assert!(code == Some(1) && said.contains("cannot log in as repl_db2"), "{said}");
+    assert_eq!(value(&db1, receiver), before);
+
+    db1.sql("DROP USER repl_db2@'%'").unwrap();
+    stand::wait("harden to succeed", || harden(&group, &["--apply"]).0 == Some(0));
+    let user = "SELECT USER FROM performance_schema.replication_connection_configuration";
+    assert_eq!(value(&db2, user), "repl_db2");
+}
+
+#[test]
 fn plugins_heartbeats_and_accounts_are_put_right_while_clients_write() {
     let lab = stand::lab();
     neglect(&lab);

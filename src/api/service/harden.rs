@@ -57,13 +57,8 @@ impl<D: Desk> Service<D> {
     }
 
     /// The unmet requirements of every server, including those that only its host or another manager can check.
-    /// With `makes_passwords`, an account for which no manager has a password gets a new one.
-    async fn lacking(
-        &self,
-        asker: &Asker,
-        name: &ClusterName,
-        makes_passwords: bool,
-    ) -> Vec<Hardening> {
+    /// With `applies`, an account for which no manager has a password gets a new one.
+    async fn lacking(&self, asker: &Asker, name: &ClusterName, applies: bool) -> Vec<Hardening> {
         self.desk.audit_now(name).await;
         let mut list = harden::list(&self.desk.snapshot_of(name).view, name);
         for each in &mut list {
@@ -71,7 +66,7 @@ impl<D: Desk> Service<D> {
                 let mut tried = self.try_everywhere(asker, name, account).await;
                 if tried.values().all(|it| *it == Admission::NoPassword) && self.can_store_secrets()
                 {
-                    if !makes_passwords {
+                    if !applies {
                         continue;
                     }
                     tried = match self.make_password(asker, name, account).await {
@@ -80,6 +75,8 @@ impl<D: Desk> Service<D> {
                     };
                 }
                 each.try_out(name, &tried);
+            } else if applies && let Some(account) = each.channel_account() {
+                each.note_login(&self.desk.try_account(name, &account).await);
             }
         }
         list

@@ -176,6 +176,31 @@ impl Hardening {
         })
     }
 
+    /// The existing account to which the server's channel must change.
+    pub fn channel_account(&self) -> Option<String> {
+        self.needs.iter().find_map(|need| link(need)?.0)
+    }
+
+    /// Withdraws the change of the channel's account unless the leader has logged in with that account.
+    /// The step would stop a working receiver, and then fail at the same login.
+    pub fn note_login(&mut self, found: &Admission) {
+        let why = match found {
+            Admission::LetIn => return,
+            Admission::NoPassword => "its secrets have no password for this account",
+            Admission::Refused => "the primary denies access",
+            Admission::Unknown { why } => why,
+        };
+        for need in &mut self.needs {
+            if let Some((Some(account), _)) = link(need) {
+                let text = format!(
+                    "-- the leading manager cannot log in as {account}: {why}\n\
+                     -- correct the account or the managers' secrets, and run this command again"
+                );
+                need.remedy = Remedy::Hand { text };
+            }
+        }
+    }
+
     /// Says of the account that this server is to have what can be done next, from what every manager
     /// found: one that could not log in with it could put no server behind another.
     pub fn try_out(&mut self, cluster: &ClusterName, tried: &BTreeMap<String, Admission>) {

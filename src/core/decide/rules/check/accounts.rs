@@ -19,7 +19,14 @@ pub(super) fn configured_account(subject: Subject<'_>) -> Option<Need> {
     let is_shared = !subject.definition.sharing_account(&subject.server.name).is_empty();
     (!found.is_empty() && found != wanted && !is_shared).then(|| {
         let what = format!("replication with the configured account {wanted:?} (it is {found:?})");
-        link::relink(subject, what, Some(wanted.clone()), link::period(subject, replica))
+        let (account, heartbeat_ms) = (wanted.clone(), link::period(subject, replica));
+        let on_primary = subject.case.zip(subject.cluster.primary());
+        let entries =
+            on_primary.and_then(|(case, it)| readiness::accounts_of(case.seen, it, wanted));
+        match subject.facts.can_relink() && entries.is_some_and(|it| it.is_empty()) {
+            true => Need::new(what, Remedy::Account { account, heartbeat_ms }),
+            false => link::relink(subject, what, Some(account), heartbeat_ms),
+        }
     })
 }
 
