@@ -74,7 +74,10 @@ fn managers_of_two_versions_fail_over_and_hand_over_and_go_on_as_the_newer_one()
         group.kill("m3").unwrap();
         group.start_by("m3", &before).unwrap();
         stand::wait("its end", || !group.manager("m3").unwrap().is_running());
-        stand::wait("a warning", || warns(&group, "manager 3 last answered the leader"));
+        // If m3 was the leader, its successor has never heard it.
+        let warnings =
+            ["manager 3 last answered the leader", "manager 3 has not answered this leader"];
+        stand::wait("a warning", || warnings.iter().any(|it| warns(&group, it)));
     }
     replaced(&mut group, "m3", &now);
     group.wait_healthy(SOON).unwrap();
