@@ -45,11 +45,11 @@ async fn closed_standing_connection_is_noticed_without_a_ping() {
 }
 
 #[test]
-fn file_that_sets_silence_ms_keeps_a_fixed_deadline() {
+fn deadline_is_fixed_unless_the_file_sets_adaptive_silence() {
     let mut local = Local::group(1);
     let policies = [
-        ("", true),
-        ("[policy]\nrefusals = 4\n", true),
+        ("", false),
+        ("[policy]\nrefusals = 4\n", false),
         ("[policy]\nsilence_ms = 2000\n", false),
         ("[policy]\nsilence_ms = 5000\nadaptive_silence = true\n", true),
         ("[policy]\nadaptive_silence = false\n", false),
