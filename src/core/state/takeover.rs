@@ -16,7 +16,7 @@ impl ClusterState {
             return Err(Rejection::NotNow { why });
         }
         if self.ceded_to.is_some() {
-            // The other group may have replaced the primary, so this group finds the servers' roles anew.
+            // The other group may have replaced the primary, so this group detects the servers' roles again.
             *self = Self {
                 version: self.version,
                 pause: self.pause.take(),
