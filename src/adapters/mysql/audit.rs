@@ -18,7 +18,7 @@ use super::{
     privilege::{self, Release},
     read,
     reply::{Named, Odd},
-    wire::{Wire, optional},
+    wire::{Wire, if_granted, optional},
 };
 use crate::contain::Unpoisoned;
 
@@ -327,7 +327,7 @@ async fn settings(wire: &mut Wire, deadline: Mono) -> Result<Setup, Fault> {
     let mut variables = variables(set(&sets, 0)).map_err(odd)?;
     // An empty map tells the caller that the variables were not read, so it gets no other entry.
     if !variables.is_empty() && matches!(Dialect::of(wire.version()), Ok(Dialect::Mysql8 { .. })) {
-        let redo = optional(wire, audit::ASK_REDO_LOG, deadline).await?.unwrap_or_default();
+        let redo = if_granted(wire, audit::ASK_REDO_LOG, deadline).await?;
         variables.extend(self::variables(set(&redo, 0)).map_err(odd)?);
         for row in
             optional(wire, audit::ASK_CHANNEL_OPTIONS, deadline).await?.iter().flatten().flatten()
@@ -363,7 +363,7 @@ async fn settings(wire: &mut Wire, deadline: Mono) -> Result<Setup, Fault> {
 /// Adds the state of the current binary log file, and the binlog filters. They stay empty without the privilege.
 async fn add_binlog(wire: &mut Wire, setup: &mut Setup, deadline: Mono) -> Result<(), Fault> {
     let Ok(dialect) = Dialect::of(wire.version()) else { return Ok(()) };
-    let sets = super::wire::if_granted(wire, dialect.ask_log_status(), deadline).await?;
+    let sets = if_granted(wire, dialect.ask_log_status(), deadline).await?;
     let row = set(&sets, 0).first();
     setup.has_large_binlog =
         row.and_then(|it| Named(it).value("Position").ok()) > Some(LARGE_BINLOG);
@@ -393,7 +393,7 @@ async fn prepared_on_mariadb(
     if Release::of(wire.version()) != Release::MariaDb {
         return Ok(BTreeMap::new());
     }
-    let sets = optional(wire, "XA RECOVER", deadline).await?.unwrap_or_default();
+    let sets = if_granted(wire, "XA RECOVER", deadline).await?;
     Ok(set(&sets, 0)
         .iter()
         .filter_map(|row| Some((row.get_opt("data")?.ok()?, Mono::default())))
