@@ -2,6 +2,8 @@
 //!
 //! `cargo bench --bench healing -- --kills 20`
 
+use std::path::PathBuf;
+
 use anyhow::ensure;
 use clap::Parser;
 use conclave_lab::{GroupSpec, healing};
@@ -11,14 +13,17 @@ struct Args {
     /// How many primaries are killed.
     #[arg(long, default_value_t = 20)]
     kills: usize,
+    /// The `conclave` program that is measured, if it is not the one that cargo has built.
+    #[arg(long, default_value = env!("CARGO_BIN_EXE_conclave"))]
+    program: PathBuf,
     /// Given by `cargo bench`.
     #[arg(long, hide = true)]
     bench: bool,
 }
 
 fn main() -> anyhow::Result<()> {
-    let played =
-        healing::play(GroupSpec::new(env!("CARGO_BIN_EXE_conclave")), Args::parse().kills)?;
+    let args = Args::parse();
+    let played = healing::play(GroupSpec::new(&args.program), args.kills)?;
     println!("{}", serde_json::to_string_pretty(&played)?);
     ensure!(played.lost == 0, "{} acknowledged writes were lost", played.lost);
     Ok(())
