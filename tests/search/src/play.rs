@@ -53,6 +53,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
         repaired: BTreeSet::new(),
         stages_done: 0,
         has_accepted_loss: false,
+        reports_at_start: None,
         backed_up: BTreeSet::new(),
         outcome: Outcome::default(),
     };
@@ -101,6 +102,8 @@ struct Play<'a> {
     repaired: BTreeSet<(&'static str, String, String)>,
     stages_done: usize,
     has_accepted_loss: bool,
+    /// The number of reports when the operator first started stopped servers as a remedy.
+    reports_at_start: Option<usize>,
     /// The servers that the operator has backed up, because a remedy said so.
     backed_up: BTreeSet<String>,
     outcome: Outcome,

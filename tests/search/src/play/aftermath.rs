@@ -90,9 +90,9 @@ impl Play<'_> {
 
     /// [`Play::judge_time`] has checked that a promised failover took place.
     fn judge_forecast(&mut self, before: &Before, reports: &[Report]) {
-        // A start of the old primary ends the recovery of its binlog.
-        let is_disturbed = self.story.cluster.mode != crate::Mode::Quorum
-            && self.outcome.remedies.contains(&format!("{:?}", crate::remedy::Task::Start));
+        // A start of the old primary during the failover ends the recovery of its binlog.
+        let is_disturbed = self.story.cluster.mode != Mode::Quorum
+            && self.reports_at_start == Some(before.reports);
         let is_denied = !is_disturbed
             && self.is_promised(&before.status)
             && match self.class() {

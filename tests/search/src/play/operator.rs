@@ -105,7 +105,10 @@ impl Play<'_> {
                 self.has_accepted_loss = true;
                 self.act(Act::LowerAcks, "db1", "db1")?;
             }
-            Task::Start => self.act(Act::Mend, "db1", "db1")?,
+            Task::Start => {
+                self.reports_at_start.get_or_insert_with(|| self.site.reports().len());
+                self.act(Act::Mend, "db1", "db1")?;
+            }
             Task::GiveSource => {
                 self.perform(&[(At::All, Act::GiveSource)], &self.primary.clone())?
             }
