@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{errant, member, rescue};
+use super::{errant, filter, member, rescue};
 use crate::{
     decide::case::Case,
     model::{ErrantPolicy, GtidSet, ServerFacts, ServerName},
@@ -20,8 +20,8 @@ pub(super) fn may_serve(case: Case<'_>, server: &ServerName) -> bool {
 }
 
 /// Whether an operator may promote a server that has not rejoined, is quarantined, or has errant transactions that no
-/// replica may keep. Every other server must be in one of these states too, or must have failed to get this server's
-/// transactions.
+/// replica may keep. Every other server must be in one of these states too, must be ruled out by its filters, or must
+/// have failed to get this server's transactions.
 pub(super) fn is_last_resort(
     case: Case<'_>,
     (received, errant): (&BTreeMap<ServerName, GtidSet>, &errant::Errant),
@@ -30,6 +30,9 @@ pub(super) fn is_last_resort(
     let is_out = |name: &ServerName| {
         !member::is_member(case.cluster, name)
             || errant.get(name).is_some_and(|it| !errant::is_tolerable(case, it))
+            || name != server
+                && !case.cluster.definition.lets_filters_differ()
+                && !filter::filtered(case.cluster, case.seen, name).is_empty()
     };
     let others =
         GtidSet::union_of(received.iter().filter(|(name, _)| *name != server).map(|(_, set)| set));

@@ -298,3 +298,13 @@ fn status_names_the_error_of_a_receiver_that_cannot_rejoin() {
         "quorum seed 1289; given stopped_receiver on db2 db3; given no_route_to_replicas on db3; then storm_ambush",
     );
 }
+
+#[test]
+fn former_primary_can_be_promoted_if_the_only_replica_has_filters() {
+    holds(
+        "quorum seed 12405; given filter on db2; given stopped_receiver on db2 db3; then lost_candidate",
+    );
+    holds(
+        "quorum+mariadb seed 12007; given privileged_client on db1; given filter on db3; then lost_candidate",
+    );
+}
