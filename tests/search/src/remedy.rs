@@ -65,7 +65,7 @@ fn repairs(code: &str, server: Option<&str>) -> Vec<Task> {
         | "problem.cannot_commit"
         | "problem.host_unreachable"
         | "gate.witness_gap" => vec![this],
-        "gate.no_primary" => vec![GiveSource],
+        "gate.no_primary" => vec![GiveSource, Repair(None)],
         _ => Vec::new(),
     }
 }

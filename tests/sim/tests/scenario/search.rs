@@ -308,3 +308,8 @@ fn former_primary_can_be_promoted_if_the_only_replica_has_filters() {
         "quorum+mariadb seed 12007; given privileged_client on db1; given filter on db3; then lost_candidate",
     );
 }
+
+#[test]
+fn lost_primary_is_adopted_after_the_repair_of_a_replica() {
+    holds("quorum+mariadb seed 12130; given logs_no_updates on db3; then lost_site");
+}

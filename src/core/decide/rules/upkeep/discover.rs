@@ -181,9 +181,11 @@ fn of_one_family(case: Case<'_>) -> Result<(), String> {
             "{first} runs {ours} and {other} {theirs}: a cluster cannot mix MySQL and MariaDB"
         ));
     }
-    let mut all = cluster.definition.servers.iter().filter_map(|server| case.facts(&server.name));
-    let refusal = all.find_map(|facts| mariadb::no_quorum(&cluster.definition, facts));
-    refusal.map_or(Ok(()), |why| Err(why.into()))
+    let refusal = cluster.definition.servers.iter().find_map(|server| {
+        let why = mariadb::no_quorum(&cluster.definition, case.facts(&server.name)?)?;
+        Some(format!("{}: {why}", server.name))
+    });
+    refusal.map_or(Ok(()), Err)
 }
 
 pub(super) fn adopt(case: Case<'_>) -> Option<Move> {
