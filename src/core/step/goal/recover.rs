@@ -93,7 +93,9 @@ pub(super) fn catch_up(
         ));
     }
     let broken = facts.replica.as_ref().filter(|link| link.applier.has_failed());
-    if let Some(link) = broken.filter(|_| facts.has_one_channel()) {
+    // With a failed applier, MariaDB discards its relay log at each stop of the receiver.
+    let is_discarded = facts.family() == Family::MariaDb && run.has_started;
+    if let Some(link) = broken.filter(|_| facts.has_one_channel() || is_discarded) {
         return applying(link);
     }
     match aim(order, facts, donor, None, run) {

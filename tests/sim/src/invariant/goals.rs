@@ -134,9 +134,11 @@ fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
             return None;
         }
         StepKind::CatchUp { target, .. } => {
-            is_off
-                && target.is_subset(&server.as_reported(server.received()))
-                && server.rescue.is_none()
+            // MariaDB discards the relay log of two stopped threads.
+            let is_discarded =
+                server.config.is_mariadb && link.is_some_and(|it| it.are_both_stopped());
+            let held = if is_discarded { server.executed() } else { server.received() };
+            is_off && target.is_subset(&server.as_reported(held)) && server.rescue.is_none()
         }
         StepKind::Apply { target } => target.is_subset(&server.as_reported(server.executed())),
         // Outside `quorum` mode the semi-sync flag is the user's own, and stays.

@@ -313,3 +313,10 @@ fn former_primary_can_be_promoted_if_the_only_replica_has_filters() {
 fn lost_primary_is_adopted_after_the_repair_of_a_replica() {
     holds("quorum+mariadb seed 12130; given logs_no_updates on db3; then lost_site");
 }
+
+#[test]
+fn mariadb_candidate_with_a_failed_applier_is_given_up() {
+    holds(
+        "quorum+mariadb seed 13310; given overtaken_flush on db3; during rolling_restart on db2 after 1; then lost_host",
+    );
+}
