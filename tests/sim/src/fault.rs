@@ -368,6 +368,8 @@ impl World {
         let mut definition = state.definition;
         match self.rng.chance(70) {
             true => definition.servers[server].acker = !definition.servers[server].acker,
+            // MariaDB waits for one acknowledgement only.
+            false if self.servers[server].config.is_mariadb => {}
             false => definition.acks = 1 + self.rng.below(2) as u32,
         }
         if definition.mistakes().is_empty() {

@@ -221,7 +221,11 @@ impl Thread {
         if has_more && track.is_none() && !me.config.is_mariadb {
             return Dial::Fatal(1236, "the replica has more GTIDs than the source has");
         }
-        let first = server.binlog.iter().position(|trx| !me.has_received(*trx));
+        // MariaDB sends the events after the replica's position, and no earlier one that the replica lacks.
+        let position = me.position().filter(|_| me.config.is_mariadb);
+        let start = position.and_then(|it| server.binlog.iter().position(|trx| *trx == it));
+        let first = (start.unwrap_or(0)..server.binlog.len())
+            .find(|at| !me.has_received(server.binlog[*at]));
         let next = first.unwrap_or(server.binlog.len());
         if next < server.config.purged {
             return Dial::Fatal(1236, "the source has purged transactions that the replica needs");

@@ -35,7 +35,6 @@ pub(crate) fn lacks(action: &SqlAction) -> bool {
             | SetLogSync { .. }
             | LockAccount { .. }
             | UnlockAccount { .. }
-            | ChangeLink { .. }
             | RepointReceiver { .. }
             | MakeAccount { .. }
             | Persist { .. }

@@ -106,10 +106,10 @@ impl Ports for SimPorts {
         self.moment(Moment::BeforeAct).await?;
         self.ctx.sim.sleep(20_000).await;
         let mut world = self.ctx.world();
-        if let Some(ix) =
-            world.ix(&place.server.name).filter(|_| *task == conclave_core::model::Task::Crash)
-        {
-            world.kill_server(ix);
+        match (task, world.ix(&place.server.name)) {
+            (conclave_core::model::Task::Crash, Some(ix)) => world.kill_server(ix),
+            (conclave_core::model::Task::Unlink, Some(ix)) => world.unlink(ix)?,
+            _ => {}
         }
         Ok(Vec::new())
     }

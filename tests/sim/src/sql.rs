@@ -578,6 +578,9 @@ impl World {
     }
 
     fn change_link(&mut self, at: Ix, heartbeat_ms: u64) -> Result<(), PortError> {
+        if self.servers[at].config.is_mariadb && self.is_replicating(at) {
+            return Err(answered("error 1198: this operation cannot run with a running slave"));
+        }
         self.change_receiver(at)?.options.heartbeat_ms = heartbeat_ms;
         Ok(())
     }
@@ -595,6 +598,15 @@ impl World {
             link.retrieved = Gtids::default();
         }
         Ok(link)
+    }
+
+    /// Removes a server's replication channel, if it has one.
+    pub(crate) fn unlink(&mut self, at: Ix) -> Result<(), PortError> {
+        if self.servers[at].link.is_none() {
+            return Ok(());
+        }
+        self.set(at, &SqlAction::StopReplica)?;
+        self.forget(at)
     }
 
     fn is_replicating(&self, at: Ix) -> bool {

@@ -320,3 +320,15 @@ fn mariadb_candidate_with_a_failed_applier_is_given_up() {
         "quorum+mariadb seed 13310; given overtaken_flush on db3; during rolling_restart on db2 after 1; then lost_host",
     );
 }
+
+#[test]
+fn replica_gets_no_local_statement_from_before_its_position() {
+    holds(
+        "fenced+mariadb+two seed 15401; given overtaken_flush on db2; while drill on db2 for 1830; then lost_host",
+    );
+}
+
+#[test]
+fn removed_server_gets_no_more_transactions() {
+    holds("quorum+heal+four seed 5116; while server_remove on db2 for 3044; then isolated_reboot");
+}
