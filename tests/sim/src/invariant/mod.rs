@@ -29,7 +29,7 @@ mod witnesses;
 use std::sync::Arc;
 
 use conclave_core::{
-    model::{ClusterName, Mode, StepId, StepKind, Token},
+    model::{Cause, ClusterName, Mode, Opening, StepId, StepKind, Token},
     ports::{RemoteCommand, SqlAction},
     state::{Command, GroupState, Reply},
 };
@@ -211,4 +211,13 @@ fn of<'a>(
     name: &ClusterName,
 ) -> Option<&'a conclave_core::state::ClusterState> {
     state.get(name)
+}
+
+/// Whether an operator begins a failover again that has not ended. The first beginning had the votes and kept the interval.
+fn restarts_failover(
+    opening: &Opening,
+    before: Option<&conclave_core::state::ClusterState>,
+) -> bool {
+    let open = before.and_then(|cluster| cluster.attempt.as_ref());
+    opening.cause == Cause::Manual && open.is_some_and(|it| it.opening.cause.switchover().is_none())
 }

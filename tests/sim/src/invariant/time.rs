@@ -34,6 +34,7 @@ impl Invariant for Time {
         match (command, reply) {
             (Command::OpenAttempt { opening, .. }, Reply::Opened { .. }) => {
                 let is_bound = !opening.interval_waived
+                    && !super::restarts_failover(opening, of(before, &world.cluster))
                     && opening.cause.switchover().is_none()
                     && !matches!(
                         opening.cause,

@@ -197,9 +197,12 @@ impl Invariant for TwoKeys {
             Event::Committed {
                 command: Command::OpenAttempt { opening, .. },
                 reply: Reply::Opened { .. },
+                before,
                 state,
                 ..
-            } if is_of_death(&opening.cause) => {
+            } if is_of_death(&opening.cause)
+                && !super::restarts_failover(opening, of(before, &world.cluster)) =>
+            {
                 let Some(cluster) = of(state, &world.cluster) else { return Ok(()) };
                 self.judge(opening, &cluster.definition.policy)
             }

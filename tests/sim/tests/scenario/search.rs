@@ -332,3 +332,10 @@ fn replica_gets_no_local_statement_from_before_its_position() {
 fn removed_server_gets_no_more_transactions() {
     holds("quorum+heal+four seed 5116; while server_remove on db2 for 3044; then isolated_reboot");
 }
+
+#[test]
+fn operator_can_begin_a_stuck_failover_again() {
+    holds(
+        "quorum+mariadb seed 3724; given no_route_to_replicas on db3; given no_route_to_primary on db2; then kill",
+    );
+}
