@@ -395,7 +395,9 @@ impl Server {
     /// Writes a transaction of its own; the client is told when it is committed.
     pub fn commit(&mut self, client: Option<(u64, Told)>) -> Trx {
         let trx = Trx { origin: self.ix, number: self.next };
-        self.past_read_only.extend(self.read_only.then_some(trx));
+        self.past_read_only.extend(
+            (self.read_only || self.link.is_some() && !self.boots_read_only).then_some(trx),
+        );
         self.append(trx, client, false);
         trx
     }

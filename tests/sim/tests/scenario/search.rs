@@ -339,3 +339,8 @@ fn operator_can_begin_a_stuck_failover_again() {
         "quorum+mariadb seed 3724; given no_route_to_replicas on db3; given no_route_to_primary on db2; then kill",
     );
 }
+
+#[test]
+fn last_acker_keeps_a_write_that_it_took_after_a_writable_boot() {
+    holds("quorum seed 4741; given boots_writable on db2; then power_cut");
+}
