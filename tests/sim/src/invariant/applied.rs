@@ -4,7 +4,7 @@
 use conclave_core::ports::SqlAction;
 
 use super::{Event, Invariant};
-use crate::world::World;
+use crate::{server::Trx, world::World};
 
 /// Looks before each change of source.
 pub struct Applied;
@@ -30,7 +30,17 @@ impl Invariant for Applied {
         let is_sent_again = |trx| {
             world.touched.contains(&server.ix) && world.servers[world.primary()].has_logged(trx)
         };
-        match queue.find(|trx| !server.executed.has(**trx) && !is_sent_again(**trx)) {
+        // A donor has passed on an errant transaction of its own, and still has it.
+        let is_errant = |trx: &Trx| {
+            world
+                .servers
+                .get(trx.origin)
+                .is_some_and(|it| it.past_read_only.contains(trx) && it.has_logged(*trx))
+                && trx.origin != world.primary()
+        };
+        match queue
+            .find(|trx| !server.executed.has(**trx) && !is_sent_again(**trx) && !is_errant(trx))
+        {
             None => Ok(()),
             Some(trx) => Err(format!("{} throws {trx:?} away", world.names[server.ix])),
         }

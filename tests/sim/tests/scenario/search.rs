@@ -344,3 +344,10 @@ fn operator_can_begin_a_stuck_failover_again() {
 fn last_acker_keeps_a_write_that_it_took_after_a_writable_boot() {
     holds("quorum seed 4741; given boots_writable on db2; then power_cut");
 }
+
+#[test]
+fn candidate_may_discard_the_errant_transaction_of_its_donor() {
+    holds(
+        "quorum+mariadb seed 5782; given overtaken_flush on db2; then storm_swap_server; then storm_ambush",
+    );
+}
