@@ -76,6 +76,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
         play.backed_up.extend(is_replayed.then(|| before.status.primary.clone()));
         play.site.pass(*millis);
     }
+    let triggered = play.site.now();
     for trigger in &story.triggers {
         let primary = play.primary();
         play.perform(trigger.steps, &primary)?;
@@ -86,7 +87,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
     if is_judged && !play.judge_time(&before, struck) {
         play.follow_remedies(struck)?;
     }
-    play.judge_aftermath(&before)?;
+    play.judge_aftermath(&before, triggered)?;
     play.outcome.is_promise_due = play.outcome.was_protected && !play.has_accepted_loss;
     Ok(play.outcome)
 }

@@ -15,7 +15,11 @@ const CANCELLATIONS: usize = 12;
 type Rows = BTreeMap<String, BTreeSet<u64>>;
 
 impl Play<'_> {
-    pub(super) fn judge_aftermath(&mut self, before: &Before) -> Result<(), String> {
+    pub(super) fn judge_aftermath(
+        &mut self,
+        before: &Before,
+        triggered: u64,
+    ) -> Result<(), String> {
         self.let_servers_return()?;
         self.end_routine()?;
         // The managers may be choosing a leader.
@@ -54,7 +58,7 @@ impl Play<'_> {
         // nothing about the later ones either.
         let on_replicas = writes.iter().filter(|it| !succession.contains(&&*it.server));
         for write in
-            on_replicas.chain(stray).filter(|it| mode != Mode::Quorum || it.answered < before.at)
+            on_replicas.chain(stray).filter(|it| mode != Mode::Quorum || it.answered < triggered)
         {
             owed.remove(&write.row);
         }

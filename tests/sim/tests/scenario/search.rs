@@ -351,3 +351,10 @@ fn candidate_may_discard_the_errant_transaction_of_its_donor() {
         "quorum+mariadb seed 5782; given overtaken_flush on db2; then storm_swap_server; then storm_ambush",
     );
 }
+
+#[test]
+fn report_does_not_cover_a_write_on_a_restarted_replica() {
+    holds(
+        "quorum+four seed 6692; given boots_writable on db3; while restart on db3 for 7359; then kill",
+    );
+}
