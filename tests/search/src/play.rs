@@ -294,8 +294,8 @@ impl Play<'_> {
         3_usize.saturating_sub(stopping.collect::<BTreeSet<_>>().len())
     }
 
-    /// Whether a slow applier has had no work, so that no forecast can know its speed.
-    fn has_unseen_slow_applier(&self) -> bool {
+    /// Whether a slow applier or receiver has had no work, so that no forecast can know its speed.
+    fn has_unseen_slow_replica(&self) -> bool {
         let on = |is_it: fn(&Condition) -> bool| -> BTreeSet<&String> {
             self.story
                 .conditions
@@ -306,6 +306,8 @@ impl Play<'_> {
         };
         !on(|it| it.name == "lagging_applier")
             .is_disjoint(&on(|it| it.stops_acks || it.name == "stopped_applier"))
+            || !on(|it| it.name == "lagging_receiver")
+                .is_disjoint(&on(|it| it.stops_acks && it.name != "lagging_receiver"))
     }
 
     /// No trigger has struck yet.
@@ -353,7 +355,7 @@ impl Play<'_> {
             && before.was_writing
             // The promise is about the primary. A passing fault may strike the last replica that can acknowledge.
             && !(class == Some(Class::Passing) && self.is_starved_without(self.lost.len()))
-            && !self.has_unseen_slow_applier();
+            && !self.has_unseen_slow_replica();
         let is_brief = matches!(class, Some(Class::Hiccup | Class::Pause)) && !self.is_starved();
         let is_back =
             self.writes_return(struck, if is_promised || is_brief { limit } else { PATIENCE_MS });
