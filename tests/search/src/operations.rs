@@ -70,7 +70,12 @@ impl Operation {
     }
 
     /// Whether it takes a server out of service for a time, so that the forecast from before it does not hold.
-    pub(crate) fn changes_forecast(self) -> bool {
-        !matches!(self, Self::Passwords | Self::Harden | Self::Add)
+    pub(crate) fn changes_forecast(self, cluster: Cluster) -> bool {
+        match self {
+            Self::Harden | Self::Add => false,
+            // MariaDB discards the relay log when a channel's password changes.
+            Self::Passwords => cluster.is_mariadb && cluster.mode == crate::Mode::Quorum,
+            _ => true,
+        }
     }
 }

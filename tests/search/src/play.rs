@@ -328,7 +328,11 @@ impl Play<'_> {
             [] => None,
             [only]
                 if only.class == Class::Interruption
-                    || !self.story.operation.iter().any(|it| it.0.changes_forecast()) =>
+                    || !self
+                        .story
+                        .operation
+                        .iter()
+                        .any(|it| it.0.changes_forecast(self.story.cluster)) =>
             {
                 Some(only.class)
             }

@@ -269,6 +269,9 @@ impl<'a> Planner<'a> {
                     "the receiver of {server} would stay stopped for its whole delay; {others}"
                 ),
             );
+            if is_relinked && facts.family() == Family::MariaDb && definition.mode.counts_acks() {
+                self.note(format!("a failover may be refused while {server} reconnects"));
+            }
             let drops_accounts =
                 facts.replica.as_ref().is_some_and(|it| it.filters.contains("mysql"));
             self.refuse(drops_accounts, format!("the replication filters of {server} name the schema mysql; change the passwords by hand"));
