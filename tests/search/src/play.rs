@@ -85,7 +85,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
     // Slow or stopped ackers are no failure of the primary.
     let is_judged = !story.triggers.is_empty() || !play.is_starved();
     if is_judged && !play.judge_time(&before, struck) {
-        play.follow_remedies(struck)?;
+        play.follow_remedies(&before, struck)?;
     }
     play.judge_aftermath(&before, triggered)?;
     play.outcome.is_promise_due = play.outcome.was_protected && !play.has_accepted_loss;
@@ -120,6 +120,13 @@ struct Before {
     reports: usize,
     /// The clients had got recent answers.
     was_writing: bool,
+}
+
+impl Before {
+    /// The time that the judge allows for the longest backlog in a forecast.
+    fn catch_up_ms(&self) -> u64 {
+        self.status.forecasts.iter().map(|it| it.backlog_ms).max().unwrap_or(0) * 3 / 2
+    }
 }
 
 impl Play<'_> {
@@ -352,8 +359,7 @@ impl Play<'_> {
 
     /// Waits for writes without any help. Returns whether they are back.
     fn judge_time(&mut self, before: &Before, struck: u64) -> bool {
-        let backlog = before.status.forecasts.iter().map(|it| it.backlog_ms).max().unwrap_or(0);
-        let (limit, class) = (MARGIN_MS + backlog * 3 / 2, self.class());
+        let (limit, class) = (MARGIN_MS + before.catch_up_ms(), self.class());
         let is_promised = self.is_promised(&before.status)
             && class != Some(Class::Disaster)
             && before.was_writing

@@ -21,7 +21,7 @@ impl Play<'_> {
         triggered: u64,
     ) -> Result<(), String> {
         self.let_servers_return()?;
-        self.end_routine()?;
+        self.end_routine(before)?;
         // The managers may be choosing a leader.
         self.wait(MARGIN_MS, |me| !me.status().primary.is_empty());
         let (writes, primary) = (self.site.writes(), self.primary());
@@ -73,7 +73,7 @@ impl Play<'_> {
     }
 
     /// The operator cancels a routine that does not end by itself. It must then end, and the cluster must take writes.
-    fn end_routine(&mut self) -> Result<(), String> {
+    fn end_routine(&mut self, before: &Before) -> Result<(), String> {
         if self.story.operation.is_none() {
             return Ok(());
         }
@@ -83,7 +83,7 @@ impl Play<'_> {
                 let is_fine = !self.outcome.violations.is_empty()
                     || self.is_starved()
                     || self.writes_return(now, MARGIN_MS);
-                return if is_fine { Ok(()) } else { self.follow_remedies(now) };
+                return if is_fine { Ok(()) } else { self.follow_remedies(before, now) };
             }
             self.act(Act::Conclave("routine cancel app1"), "db1", "db1")?;
             self.act(Act::Mend, "db1", "db1")?;

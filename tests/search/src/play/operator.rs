@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{PATIENCE_MS, Play};
+use super::{Before, PATIENCE_MS, Play};
 use crate::{
     Act, Fate, Statement, Status,
     act::At,
@@ -17,18 +17,18 @@ const ROUNDS: [Resolve; 12] = {
 
 /// In so many rounds the operator abandons only an attempt that status calls stuck.
 const PATIENT_ROUNDS: usize = 8;
-/// After those rounds the operator gives a running attempt this much more time.
+/// After those rounds the operator gives a running attempt this much more time, beyond the forecast's.
 const ATTEMPT_MS: u64 = 60_000;
 
 impl Play<'_> {
-    pub(super) fn follow_remedies(&mut self, since: u64) -> Result<(), String> {
+    pub(super) fn follow_remedies(&mut self, before: &Before, since: u64) -> Result<(), String> {
         let mut refusal = String::new();
         for (round, resolve) in ROUNDS.into_iter().enumerate() {
             if round == PATIENT_ROUNDS {
                 let is_running = |me: &mut Self| {
                     me.status().reasons.iter().any(|it| it.code == "gate.attempt_open")
                 };
-                self.wait(ATTEMPT_MS, |me| !is_running(me));
+                self.wait(ATTEMPT_MS + before.catch_up_ms(), |me| !is_running(me));
                 if self.writes_return(since, PATIENCE_MS) {
                     return Ok(());
                 }
