@@ -230,7 +230,7 @@ pub struct Server {
     pub has_lost_rows: bool,
     /// An operator has switched its flushes off.
     pub was_unflushed_by_hand: bool,
-    /// The transactions that it has committed past `read_only`.
+    /// The transactions that it has committed past `read_only`, or as a replica that has booted writable.
     pub past_read_only: Vec<Trx>,
     /// The configuration file says `read_only` and `super_read_only`.
     pub boots_read_only: bool,

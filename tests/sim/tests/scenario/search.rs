@@ -358,3 +358,10 @@ fn report_does_not_cover_a_write_on_a_restarted_replica() {
         "quorum+four seed 6692; given boots_writable on db3; while restart on db3 for 7359; then kill",
     );
 }
+
+#[test]
+fn managers_make_room_for_witnesses_on_a_full_primary() {
+    holds(
+        "quorum+mariadb+witnesses+two seed 1001521; given few_connections on db1; then replicas_cut_off",
+    );
+}
