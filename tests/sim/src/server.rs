@@ -396,7 +396,8 @@ impl Server {
     pub fn commit(&mut self, client: Option<(u64, Told)>) -> Trx {
         let trx = Trx { origin: self.ix, number: self.next };
         self.past_read_only.extend(
-            (self.read_only || self.link.is_some() && !self.boots_read_only).then_some(trx),
+            (self.read_only || (self.link.is_some() || self.is_copy) && !self.boots_read_only)
+                .then_some(trx),
         );
         self.append(trx, client, false);
         trx
