@@ -185,6 +185,7 @@ impl Story {
             rescues: Vec::new(),
             sealed: BTreeSet::new(),
             levels_all: false,
+            may_lack_rows: false,
             errant: Default::default(),
             link: None,
         };
@@ -329,6 +330,7 @@ impl Story {
             rescues: Vec::new(),
             sealed: BTreeSet::new(),
             levels_all: false,
+            may_lack_rows: false,
             errant: Default::default(),
             link: None,
         };

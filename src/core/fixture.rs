@@ -325,6 +325,7 @@ pub fn election() -> Election {
         loss: String::new(),
         rescues: Vec::new(),
         levels_all: false,
+        may_lack_rows: false,
         link: None,
         errant: BTreeMap::new(),
     }

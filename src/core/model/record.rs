@@ -96,6 +96,9 @@ pub struct Election {
     /// are caught up before they are repointed.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub levels_all: bool,
+    /// A filter or a setting may have kept rows from the candidate, although it has their GTIDs.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub may_lack_rows: bool,
     /// The options of the candidate's replication channel. The promotion removes that channel, which may be the last
     /// one in the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -512,6 +512,7 @@ impl Command {
             ]),
             Command::Elect { election, .. } => newest(&[
                 (GroupState::KEEPS_LINK, election.link.is_some()),
+                (GroupState::RECORDS_ROUTINES, election.may_lack_rows),
                 (GroupState::TOLERATES_ERRANT, !election.errant.is_empty()),
             ]),
             Command::DropChore { .. } => 2,

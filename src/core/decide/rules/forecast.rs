@@ -246,6 +246,7 @@ pub fn dry_run(view: &View, name: &ClusterName, wish: &Wish) -> DryRun {
             loss: String::new(),
             rescues: Vec::new(),
             levels_all: false,
+            may_lack_rows: false,
             link: None,
             errant: Default::default(),
             sealed,

@@ -1,9 +1,10 @@
 //! The report's line on loss. It says what the managers checked, and which premises they could not rely on.
 
-use super::{check, coverage};
+use super::{check, coverage, filter, variables};
 use crate::{
     decide::case::Case,
     model::{Attempt, Election, GtidSet, Mode},
+    state::GroupState,
 };
 
 /// The transactions that a manager saw committed on the old primary, and that the candidate will not get.
@@ -78,6 +79,20 @@ pub(super) fn of_switchover(case: Case<'_>, election: &Election) -> String {
     }
 }
 
+/// See [`Election::may_lack_rows`].
+pub(super) fn may_lack_rows(case: Case<'_>, election: &Election) -> bool {
+    let Case { view, cluster, seen } = case;
+    let mut appliers = election.donor.iter().chain([&election.candidate]);
+    let may_lack = filter::own(seen, &election.candidate).is_some()
+        || filter::of_primary(cluster, seen).is_some()
+        || appliers.any(|it| variables::INEXACT_APPLIER.on(case, it).is_some())
+        || cluster
+            .regimes
+            .iter()
+            .any(|it| variables::UNLOGGED_ROWS.on(case, &it.primary).is_some());
+    may_lack && view.group.format >= GroupState::RECORDS_ROUTINES
+}
+
 /// The unmet premises that a report names. Errant transactions spread only from the candidate, and the election has the exact ones.
 pub(super) fn premises(case: Case<'_>) -> impl Iterator<Item = check::Unmet> {
     check::risks(case).into_iter().filter(|it| it.check.code != check::NO_ERRANT_ROWS)
@@ -85,7 +100,7 @@ pub(super) fn premises(case: Case<'_>) -> impl Iterator<Item = check::Unmet> {
 
 fn risks(case: Case<'_>, election: &Election, counts: fn(&check::Need) -> bool) -> Vec<String> {
     let premises = premises(case).filter(|it| counts(&it.need));
-    let filters = super::filter::of_primary(case.cluster, case.seen);
+    let filters = filter::of_primary(case.cluster, case.seen);
     premises
         .map(|it| format!("{}: {}", it.server, it.need.what))
         .chain(filters.map(|(primary, it)| format!("{primary}: no binlog filters (it has {it})")))
@@ -97,7 +112,7 @@ fn of_candidate(case: Case<'_>, election: &Election) -> Vec<String> {
     let mut out = Vec::new();
     let candidate = &election.candidate;
     out.extend(
-        super::filter::own(case.seen, candidate)
+        filter::own(case.seen, candidate)
             .map(|it| format!("{candidate}: no replication filters (it has {it})")),
     );
     // A server shows its filters only with a replication channel.

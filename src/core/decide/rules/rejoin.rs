@@ -119,6 +119,11 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         Standing::Quarantined { errant, findings, saved } => {
             out.extra = errant.clone();
             out.refusals.extend(unfit(server, errant, discard, findings.as_ref()));
+let incomplete = promoted_without_rows(case, server).filter(|_| discard != Discard::All);
+out.refusals.extend(incomplete.map(|it| format!(
+"{it} was promoted although a filter or a setting may have kept rows from it, and \
+                     {server} may hold their only copy. Back up {server}, then run \
+                     `conclave rejoin {name} {server} --discard-all`")));
             if saved.is_none() {
                 let has_ssh = cluster.definition.server(server).is_some_and(|s| s.ssh.is_some());
                 out.refusals.push(match has_ssh {
@@ -343,6 +348,7 @@ pub(super) fn donor_among(
             && primary.purged.is_subset(&facts.executed)
             && kept.is_none_or(|kept| kept.is_subset(&facts.executed))
             && member::errant(primary, facts).is_empty()
+            && super::variables::INEXACT_APPLIER.on(case, name).is_none()
             && !facts.conditions.is_emptied
             && unfit_donor(case, server, name).is_none()
             && case.cluster.members.get(name).is_some_and(|it| !it.is_torn && !it.is_unflushed)
@@ -382,4 +388,14 @@ pub(super) fn may_hold_replaced_rows(case: Case<'_>, server: &ServerName) -> boo
             super::errant::may_change_rows(case, &it.candidate, &errant)
         })
     })
+}
+
+/// Another server that was promoted while it may have lacked rows. The GTIDs of a donor do not show that gap.
+fn promoted_without_rows<'a>(case: Case<'a>, server: &ServerName) -> Option<&'a ServerName> {
+    let entries = case.cluster.closed().filter_map(|it| it.stage.point_of_no_return());
+    entries
+        .map(|it| &it.election)
+        .filter(|it| it.may_lack_rows)
+        .map(|it| &it.candidate)
+        .find(|it| *it != server)
 }

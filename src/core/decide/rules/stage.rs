@@ -306,6 +306,7 @@ pub fn elect(
         sealed: holdings.into_keys().collect(),
         donor,
         levels_all: field.levels_all,
+        may_lack_rows: false,
         link: field.link.clone(),
         errant: errant::recorded(attempt.mode, &field.tolerated, &candidate, &ackers),
         ackers,

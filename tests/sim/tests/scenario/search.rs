@@ -365,3 +365,10 @@ fn managers_make_room_for_witnesses_on_a_full_primary() {
         "quorum+mariadb+witnesses+two seed 1001521; given few_connections on db1; then replicas_cut_off",
     );
 }
+
+#[test]
+fn healing_keeps_the_rows_that_the_new_primary_has_filtered_out() {
+    holds(
+        "quorum+heal+witnesses+two seed 1002872; given filter on db2; then storm_reboot_isolated",
+    );
+}

@@ -240,6 +240,7 @@ impl Driver<'_> {
         let field = candidate::rank_for(self.case(), &received, (&self.attempt.opening).into());
         let needs_logs = !self.is_covered_with(&BTreeMap::new());
         let mut election = stage::elect(self.cluster, self.attempt, &field, needs_logs)?;
+        election.may_lack_rows = loss::may_lack_rows(self.case(), &election);
         if self.attempt.opening.cause.switchover().is_none() {
             let lacks_writes = self.attempt.mode.keeps_every_write()
                 && !loss::missing(self.case(), &election).is_empty();

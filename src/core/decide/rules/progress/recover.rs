@@ -5,7 +5,7 @@ use super::Driver;
 use crate::{
     decide::{
         rules::{
-            candidate, durability,
+            candidate, durability, loss,
             order::{TRIES, failures},
             places, readiness, rescue, stage, stuck,
         },
@@ -152,9 +152,12 @@ impl Driver<'_> {
         let wanted = self.attempt.opening.wanted.as_ref();
         let choice = candidate::Choice { wanted, accepts_loss: self.attempt.opening.accepts_loss };
         let field = candidate::rank_for(self.case(), &self.attempt.received(), choice);
-        stage::elect(self.cluster, self.attempt, &field, false).filter(|other| {
-            other.candidate != election.candidate && election.target.is_subset(&other.target)
-        })
+        let mut other =
+            stage::elect(self.cluster, self.attempt, &field, false).filter(|other| {
+                other.candidate != election.candidate && election.target.is_subset(&other.target)
+            })?;
+        other.may_lack_rows = loss::may_lack_rows(self.case(), &other);
+        Some(other)
     }
 
     /// Why policy `stop_on_conflict` ends the attempt at this step of the candidate.
