@@ -6,9 +6,14 @@ use super::{closed, problems};
 
 /// The primary is dead, and db2 has applied some of its backlog without flushing.
 fn catching_up() -> Run {
+    catching_up_after(|_| {})
+}
+
+fn catching_up_after(change: fn(&mut Run)) -> Run {
     let mut setup = Setup::quorum().aged().prefer(1).traced();
     (setup.write_every_us, setup.relay_log_recovery) = (2_000, false);
     let mut run = Run::new(&setup);
+    change(&mut run);
     run.world(|world| (1..3).for_each(|ix| world.servers[ix].apply_us = 8_000));
     run.until(20_000, "a backlog", |world| {
         world.servers[1..].iter().all(|it| it.link.as_ref().is_some_and(|it| it.queue.len() > 700))
@@ -55,4 +60,18 @@ fn candidate_that_lost_power_unflushed_is_passed_over_and_named() {
     run.world(|world| world.power_on(1));
     let run = ends_with(run, "db3");
     assert!(problems(&run).contains(&"problem.rows_may_be_lost"), "{:?}", problems(&run));
+}
+
+#[test]
+fn report_names_the_false_premise_after_a_change_of_the_candidate() {
+    let mut run = catching_up_after(|run| {
+        run.world(|world| world.servers[0].sync_binlog = 0);
+        run.pass(10_000);
+    });
+    run.world(|world| world.power_off(1));
+    run.pass(1_000);
+    run.world(|world| world.power_on(1));
+    let state = ends_with(run, "db3").state();
+    let loss = &state.history[0].election().unwrap().loss;
+    assert!(loss.starts_with("not ruled out"), "{loss}");
 }

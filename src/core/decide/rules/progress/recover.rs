@@ -157,6 +157,13 @@ impl Driver<'_> {
                 other.candidate != election.candidate && election.target.is_subset(&other.target)
             })?;
         other.may_lack_rows = loss::may_lack_rows(self.case(), &other);
+        other.loss = match self.is_loss_accepted() {
+            _ if self.attempt.opening.cause.switchover().is_some() => {
+                loss::of_switchover(self.case(), &other)
+            }
+            true => loss::accepted(self.case(), self.attempt, &other),
+            false => loss::describe(self.case(), self.attempt, &other, false),
+        };
         Some(other)
     }
 
