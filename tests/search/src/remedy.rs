@@ -34,7 +34,8 @@ pub(crate) enum Task {
     Command(Vec<String>),
 }
 
-const STATEMENTS: [&str; 2] = ["SET GLOBAL read_only = OFF", "SET GLOBAL offline_mode = OFF"];
+const STATEMENTS: [&str; 2] = ["SET GLOBAL read_only = OFF", GO_ONLINE];
+pub(crate) const GO_ONLINE: &str = "SET GLOBAL offline_mode = OFF";
 const CLOSE: &str = "SET GLOBAL read_only = ON";
 
 /// The work on hosts, servers and the network that docs/reference/codes.md asks for.

@@ -113,6 +113,8 @@ impl Play<'_> {
                 self.perform(&[(At::All, Act::GiveSource)], &self.primary.clone())?
             }
             Task::RepairWitnesses => self.act(Act::Witnesses(Fate::Repair), "db1", "db1")?,
+            // The remedy asks for it only if the variable is on, and MariaDB has no such variable.
+            Task::Sql(_, remedy::GO_ONLINE) if self.story.cluster.is_mariadb => {}
             Task::Sql(server, statement) => self.act(Act::Sql(statement), &server, &server)?,
             Task::Repair(server) => self.repair(server.as_deref())?,
             Task::Command(words) => {
