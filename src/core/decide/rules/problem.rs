@@ -177,9 +177,9 @@ fn of_primary(case: Case<'_>, regime: &Regime) -> Vec<Problem> {
 
 /// Why the managers have ended the promotion of a primary that has not been writable yet.
 fn unfinished_promotion<'a>(cluster: &'a ClusterState, regime: &Regime) -> Option<&'a String> {
-    let crate::model::Outcome::Aborted { why, .. } =
-        cluster.attempt_of(regime.epoch)?.outcome.as_ref()?
-    else {
+    // A failover that was to replace this server may have been undone.
+    let last = cluster.attempt_of(regime.epoch).and(cluster.closed().next_back())?;
+    let crate::model::Outcome::Aborted { why, .. } = last.outcome.as_ref()? else {
         return None;
     };
     (!regime.is_open && cluster.attempt.is_none() && cluster.pause.is_none()).then_some(why)

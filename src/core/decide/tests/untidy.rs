@@ -50,3 +50,18 @@ fn xa_transaction_that_stays_prepared_only_on_a_replica_hinders_its_promotion() 
         assert_eq!(rules::readiness::of_candidate(case, &name(2)).len(), count);
     }
 }
+
+#[test]
+fn status_names_the_unfinished_promotion_after_its_replacement_was_undone() {
+    let mut group = Group::passed();
+    let cluster = group.cluster_mut();
+    let mut first = cluster.attempt.take().unwrap();
+    let mut second = first.clone();
+    first.outcome = Some(Outcome::Superseded { by: Epoch(2) });
+    second.id.epoch = Epoch(2);
+    second.outcome = Some(Outcome::Aborted { why: "no acker".into(), unfinished: Vec::new() });
+    cluster.history.extend([first.into(), second.into()]);
+    let view = view(&group, [no_look(1), look(2, replica_facts(2, 1, run(1, 9)))]);
+    let problems = crate::decide::problems(&view, &"app1".into());
+    assert!(problems.iter().any(|it| it.code() == "problem.promotion_unfinished"), "{problems:?}");
+}
