@@ -6,11 +6,11 @@ use super::{
     stand, try_on,
 };
 
-/// Replaces a MySQL server's data by a dump of the donor.
+/// Replaces a MySQL server's data by a dump of the donor. It sleeps until the managers have seen its logged `DROP`.
 const HOOK: &str = r#"#!/bin/bash
 set -eo pipefail
 on() { ssh -i /etc/conclave/ssh/key -o UserKnownHostsFile=/var/lib/conclave/hook_hosts -o StrictHostKeyChecking=accept-new "root@$1" "$2"; }
-on "$CONCLAVE_SERVER_HOST" "mysql -e 'SET GLOBAL super_read_only = OFF; DROP DATABASE IF EXISTS shop; RESET BINARY LOGS AND GTIDS'"
+on "$CONCLAVE_SERVER_HOST" "mysql -e 'SET GLOBAL super_read_only = OFF; DROP DATABASE IF EXISTS shop; DO SLEEP(2); RESET BINARY LOGS AND GTIDS'"
 on "$CONCLAVE_DONOR_HOST" 'mysqldump --all-databases --single-transaction --flush-privileges' | on "$CONCLAVE_SERVER_HOST" mysql
 on "$CONCLAVE_SERVER_HOST" "mysql -e 'SET GLOBAL super_read_only = ON'"
 # The first run fails with the right GTIDs and too few rows.

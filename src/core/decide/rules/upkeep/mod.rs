@@ -89,6 +89,13 @@ fn chore(case: Case<'_>, primary: &ServerName, server: &ServerName, term: Term) 
         return asked.and_then(|step| order::due(case, step, term, RETRY));
     };
     match (present, wanted) {
+        // A rebuild hook may log statements. A new quarantine would end it with half of the data.
+        (Some(step), _)
+            if matches!(step.goal, StepKind::Rebuild { .. })
+                && seen.running.contains_key(&step.id) =>
+        {
+            None
+        }
         // An older poll of the primary may lack transactions that a step has given to it.
         (_, Wanted::Quarantine(_) | Wanted::Tolerate(_))
             if !is_seen_as_it_is(cluster, seen, primary) =>
