@@ -62,6 +62,6 @@ fn status_names_the_unfinished_promotion_after_its_replacement_was_undone() {
     second.outcome = Some(Outcome::Aborted { why: "no acker".into(), unfinished: Vec::new() });
     cluster.history.extend([first.into(), second.into()]);
     let view = view(&group, [no_look(1), look(2, replica_facts(2, 1, run(1, 9)))]);
-    let problems = crate::decide::problems(&view, &"app1".into());
+    let problems = rules::problem::list(&view, &"app1".into());
     assert!(problems.iter().any(|it| it.code() == "problem.promotion_unfinished"), "{problems:?}");
 }
