@@ -22,9 +22,10 @@ systemctl enable --now conclave-proxy@app1"#;
 
 /// One session of the `mysql` client spans a switchover.
 const SESSION: &str = "{ echo 'SET @kept = 7; SELECT @@server_id;'
+    for _ in $(seq 300); do [ -s answers ] && break; sleep 0.1; done
     conclave switchover app1 --to db2 --yes >&2
     echo 'SELECT @@server_id, @kept;'
-} | mysql -ushop -pshop -h 127.0.0.1 -P 4306 --skip-reconnect --skip-column-names";
+} | mysql -ushop -pshop -h 127.0.0.1 -P 4306 --skip-reconnect --skip-column-names --unbuffered | tee answers";
 
 #[test]
 fn proxy_runs_under_systemd_and_keeps_a_session_of_the_mysql_client() {
