@@ -99,7 +99,8 @@ fn fenced_primary_stays_down_over_a_reboot_of_its_host_until_it_is_wanted_back()
 fn primary_that_one_manager_reaches_over_sql_alone_is_closed_for_good_and_replaced() {
     let lab = super::modes::without_semi_sync(stand::prepared_lab());
     // Without SSH the managers cannot read the primary's option files.
-let group = stand::group_in(&lab, "fenced", &["assume = [\"read_only_boot\"]"]); let no_login = "name = \"db1\"\nssh = { user = \"root\", port = 1 }\n";
+    let group = stand::group_in(&lab, "fenced", &["assume = [\"read_only_boot\"]"]);
+    let no_login = "name = \"db1\"\nssh = { user = \"root\", port = 1 }\n";
     redefine(&group, |text| text.replace("name = \"db1\"\n", no_login));
     stand::wait_problem(&group, "problem.host_unreachable");
     write_and_settle(&lab, "db1");
