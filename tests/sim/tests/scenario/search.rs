@@ -372,3 +372,9 @@ fn healing_keeps_the_rows_that_the_new_primary_has_filtered_out() {
         "quorum+heal+witnesses+two seed 1002872; given filter on db2; then storm_reboot_isolated",
     );
 }
+
+#[test]
+fn quarantined_server_that_boots_writable_is_a_risk() {
+    let story = "quorum+mariadb+witnesses seed 1005436; given boots_writable on db3; during restore on db3 after 2";
+    assert!(!holds(story).was_protected);
+}

@@ -32,6 +32,13 @@ fn stays_down(subject: Subject<'_>) -> bool {
 
 /// In `fenced` mode the boot value is no premise for a server that [`stays_down`].
 pub(super) fn read_only(subject: Subject<'_>) -> Option<Need> {
+    let standing = subject.cluster.members.get(&subject.server.name).map(|it| &it.standing);
+    // A quarantined server keeps running, and `harden` does not change it.
+    if matches!(standing, Some(crate::state::Standing::Quarantined { .. })) {
+        let is_open = subject.definition.mode.counts_acks() && subject.traits().boot == Boot::Open;
+        let need = at_boot(subject, Setting::BootReadOnly, Some(!is_open))?;
+        return Some(Need::by_hand(need.what, "-- set this in my.cnf"));
+    }
     let is_held = stays_down(subject) || !subject.may_be_primary();
     if subject.member()?.definition.mode == Mode::Fenced && is_held {
         return None;
