@@ -47,7 +47,7 @@ impl Invariant for Account {
         if told.is_of_places() {
             return Ok(());
         }
-        let lacks = lacks.minus(&told);
+        let lacks = lacks.minus(&told).minus(&super::overtaken(world, &world.servers[*server]));
         match lacks.is_empty() {
             true => Ok(()),
             false => Err(format!(

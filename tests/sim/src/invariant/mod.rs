@@ -221,3 +221,12 @@ fn restarts_failover(
     let open = before.and_then(|cluster| cluster.attempt.as_ref());
     opening.cause == Cause::Manual && open.is_some_and(|it| it.opening.cause.switchover().is_none())
 }
+
+/// The local statements of MariaDB replicas that are older than this server's position. No source sends those.
+fn overtaken(world: &World, server: &crate::server::Server) -> conclave_core::model::GtidSet {
+    let position = server.position().filter(|_| server.config.is_mariadb);
+    let all = world.servers.iter().flat_map(|it| &it.past_read_only);
+    let mut local = crate::gtids::Gtids::default();
+    local.extend(all.filter(|trx| position.is_some_and(|it| it.number > trx.number)).copied());
+    local.set(&server.uuids)
+}

@@ -71,13 +71,7 @@ fn is_level(cluster: Option<&ClusterState>, world: &World) -> Result<(), String>
         (true, Some(old)) => world.servers[old].missing_before(&election.target, server),
         (_, _) => election.target.minus(&server.as_reported(server.executed())),
     };
-    // MariaDB never sends a local statement from before a replica's position.
-    let mut local = crate::gtids::Gtids::default();
-    let is_passed = |trx: &&crate::server::Trx| {
-        server.config.is_mariadb && server.position().is_some_and(|it| it.number > trx.number)
-    };
-    local.extend(world.servers.iter().flat_map(|it| &it.past_read_only).filter(is_passed).copied());
-    let lacking = lacking.minus(&server.as_reported(local.set(&server.uuids)));
+    let lacking = lacking.minus(&server.as_reported(super::overtaken(world, server)));
     match lacking.is_empty() {
         true => Ok(()),
         false => Err(format!("{} is to be opened without {lacking}", election.candidate)),
