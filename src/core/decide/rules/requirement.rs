@@ -11,8 +11,8 @@ use crate::{
     state::ClusterState,
 };
 
-/// The requirements of `quorum` mode for which a switchover is refused. The list is empty if the server is unreachable
-/// or no member, or if the cluster has another mode.
+/// The requirements of `quorum` mode for which a switchover is refused. The list is empty if the server is unreachable,
+/// or if the cluster has another mode.
 pub fn of(case: Case<'_>, server: &ServerDefinition) -> Vec<Need> {
     let facts = case.facts(&server.name).filter(|_| case.cluster.definition.mode.counts_acks());
     let Some(facts) = facts else { return Vec::new() };
