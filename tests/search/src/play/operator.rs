@@ -149,6 +149,12 @@ impl Play<'_> {
         let reasons = self.status().reasons;
         let broken = reasons.iter().filter(|it| it.code == "problem.replica_broken");
         for server in broken.filter_map(|it| it.server.as_ref()).filter(is_meant) {
+            // docs/operating/mariadb.md has this remedy for a local statement.
+            if self.story.cluster.is_mariadb
+                && self.story.triggers.iter().any(|it| it.name == "storm_errant_write")
+            {
+                self.act(Act::Sql("SET GLOBAL gtid_strict_mode = OFF"), server, server)?;
+            }
             self.act(Act::Sql("START REPLICA"), server, server)?;
         }
         Ok(())
