@@ -32,10 +32,11 @@ fn stays_down(subject: Subject<'_>) -> bool {
 
 /// In `fenced` mode the boot value is no premise for a server that [`stays_down`].
 pub(super) fn read_only(subject: Subject<'_>) -> Option<Need> {
+    let boot = subject.traits().boot;
     let standing = subject.cluster.members.get(&subject.server.name).map(|it| &it.standing);
     // A quarantined server keeps running, and `harden` does not change it.
     if matches!(standing, Some(crate::state::Standing::Quarantined { .. })) {
-        let is_open = subject.definition.mode.counts_acks() && subject.traits().boot == Boot::Open;
+        let is_open = subject.definition.mode.counts_acks() && boot == Boot::Open;
         let need = at_boot(subject, Setting::BootReadOnly, Some(!is_open))?;
         return Some(Need::by_hand(need.what, "-- set this in my.cnf"));
     }
@@ -43,7 +44,6 @@ pub(super) fn read_only(subject: Subject<'_>) -> Option<Need> {
     if subject.member()?.definition.mode == Mode::Fenced && is_held {
         return None;
     }
-    let boot = subject.traits().boot;
     at_boot(
         subject,
         Setting::BootReadOnly,
