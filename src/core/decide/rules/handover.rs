@@ -111,7 +111,7 @@ fn wanted(view: &View) -> Option<(Ways, Micros)> {
         let Some(case) = Case::of(view, name) else { continue };
         let Case { cluster, seen, .. } = case;
         let refused = refused(case);
-        is_held_up |= !refused.is_empty() || stands_still(case);
+        is_held_up |= !runs_hook(case) && (!refused.is_empty() || stands_still(case));
         is_calm &= cluster.attempt.is_none() && seen.doubt.is_none_or(|doubt| doubt >= CALM);
         let steps = cluster.attempt.iter().flat_map(to_do).map(|route| match route {
             Route::Server(name) | Route::Host(name) if cluster.witnesses.contains_key(&name) => {
@@ -154,13 +154,14 @@ fn servers(cluster: &ClusterState) -> impl Iterator<Item = Route> {
         .chain(witnesses)
 }
 
-/// A script that runs is heard out: whoever leads next would call it again.
+/// The next leader would call a running hook again.
+fn runs_hook(case: Case<'_>) -> bool {
+    let mut steps = case.cluster.attempt.iter().flat_map(|it| &it.steps);
+    steps.any(|step| step.goal.hook().is_some() && case.seen.running.contains_key(&step.id))
+}
+
 fn stands_still(case: Case<'_>) -> bool {
-    let Case { seen, .. } = case;
-    let Some(attempt) = &case.cluster.attempt else { return false };
-    let mut calls = attempt.steps.iter().filter(|step| step.goal.hook().is_some());
-    let is_heard_out = calls.any(|step| seen.running.contains_key(&step.id));
-    !is_heard_out && case.view.now.since(seen.progress_at) >= STILL
+    case.cluster.attempt.is_some() && case.view.now.since(case.seen.progress_at) >= STILL
 }
 
 /// For want of these a dead primary is not replaced, and for nothing else.
