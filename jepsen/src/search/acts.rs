@@ -12,7 +12,7 @@ use crate::variant::Variant;
 /// A statement may wait for acknowledgements that no replica gives. The story then goes on without its answer.
 const STATEMENT: Duration = Duration::from_secs(4);
 /// The audits that a new definition makes due take this long, and two failed connections take longer.
-const AUDITS: Duration = Duration::from_secs(4);
+pub(super) const AUDITS: Duration = Duration::from_secs(4);
 const FAILED_CONNECTIONS: Duration = Duration::from_secs(8);
 /// Without a new definition, the slowest audit comes within this time.
 const SLOWEST_AUDIT: Duration = Duration::from_secs(17);

@@ -185,7 +185,21 @@ impl<'a> Servers<'a> {
         site.group.wait_cluster("waiting for a forecast", SOON, |it| {
             it["forecasts"][1]["to"].is_string()
         })?;
+        if story.has(Act::Ssh(false)) {
+            site.wait_for_host_audits()?;
+        }
         Ok(site)
+    }
+
+    /// Status gives a forecast before the first audit of each host. A host that refuses SSH that early stays unchecked.
+    fn wait_for_host_audits(&self) -> anyhow::Result<()> {
+        // Status names an unchecked premise only once the audits have begun.
+        std::thread::sleep(acts::AUDITS);
+        self.group.wait_cluster("waiting for the audits of the hosts", SOON, |cluster| {
+            let mut risks = cluster["risks"].as_array().into_iter().flatten();
+            !risks.any(|it| it["check"] == "read_only_boot" && it["is_certain"] == false)
+        })?;
+        Ok(())
     }
 
     fn host(&self, name: &str) -> anyhow::Result<Host> {

@@ -32,6 +32,8 @@ pub struct Outcome {
     pub was_protected: bool,
     /// It did, and the operator has accepted no loss since.
     pub is_promise_due: bool,
+    /// The problems and refusals that status named before the triggers.
+    pub warnings: Vec<String>,
     /// The failovers and switchovers that chose a new primary.
     pub promotions: usize,
     /// The acknowledged writes.
@@ -62,6 +64,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
     play.judge_calm(began);
     let before = play.look();
     play.outcome.was_protected = before.status.is_protected();
+    play.outcome.warnings = before.status.reasons.iter().map(|it| it.sentence.clone()).collect();
     if let Some((operation, server, millis)) = &story.operation {
         play.act(Act::Begin(*operation), server, server)?;
         play.backed_up.extend((*operation == crate::Operation::Rebuild).then(|| server.clone()));
