@@ -373,10 +373,12 @@ codes! {
         code: "gate.not_surveyed",
         server: Some(server),
         sentence: format!("the managers could not list the sessions on {server}: {why}"),
-        cause: "Before a switchover, the managers list the sessions on the primary. The primary did \
-            not answer, or the managers' MySQL account lacks a privilege.",
-        remedy: "Grant PROCESS and SELECT on performance_schema.* to the managers' MySQL account. \
-            With --cut, the switchover skips this check and kills the sessions.",
+        cause: "Before a switchover, the managers list the sessions on the primary. The primary \
+            did not answer within 1 s, the managers' MySQL account lacks a privilege, or the \
+            server hides the holder of a table lock.",
+        remedy: "After a timeout, lower the primary's load and repeat the command. After a denied \
+            access, grant PROCESS and SELECT on performance_schema.* to the managers' MySQL \
+            account. For a hidden table lock, --cut kills the sessions.",
         examples: [Self::NotSurveyed { server: "db1".into(), why: "access denied".into() }],
     }
 
