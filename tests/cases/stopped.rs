@@ -608,7 +608,7 @@ fn leader_stopped_while_it_gives_a_server_its_own_account_changes_nothing_when_i
     let lab = lab();
     let mut rounds = Rounds::new(&lab, "quorum", &[]);
     rounds.is_hardened = true;
-    for goal in ["make_account", "relink"] {
+    for goal in ["task", "relink"] {
         rounds.stop_in(goal, shared_account);
     }
     rounds.end();
