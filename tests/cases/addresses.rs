@@ -13,7 +13,7 @@ fn reader_home(cluster: &Value) -> Option<String> {
 }
 
 /// Waits until the readers' address stands somewhere; returns where.
-fn placed(group: &Group<'_>) -> String {
+pub(super) fn placed(group: &Group<'_>) -> String {
     let is_placed = |cluster: &Value| reader_home(cluster).is_some();
     let cluster = group.wait_cluster("waiting for the readers' address", SOON, is_placed);
     reader_home(&cluster.unwrap()).unwrap()

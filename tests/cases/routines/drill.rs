@@ -13,7 +13,9 @@ fn drill_proves_every_candidate_without_an_error_behind_the_proxy_and_a_crash_ke
     let group = stand::group(&lab, &[]);
     let _proxy = group.proxy(&[]).unwrap();
     let mut session = lab.host("client").unwrap().application(proxy::WRITER, SOON).unwrap();
-    let mut drill = group.start_cli("m1", &["drill", "app1", "--yes"]).unwrap();
+    // A drill is refused until the managers have seen the reader VIP on a replica.
+    crate::cases::addresses::placed(&group);
+    let mut drill = group.start_in_terminal(&["drill", "app1", "--yes"]).unwrap();
     let mut id = 0;
     stand::wait("the drill's end", || {
         id += 1;
