@@ -549,6 +549,29 @@ fn transactions_on_the_disk_are_required_if_a_replica_was_not_waited_for() {
 }
 
 #[test]
+fn slow_replica_gets_more_time_if_only_newer_releases_have_stopped() {
+    let mut group = Group::with(defined(Mode::Fenced, 3, Policy::default()));
+    group.open();
+    group.meet("fence", &GtidSet::empty());
+    let [first, slow] = group.steps("stop_receiver")[..] else { panic!("two replicas") };
+    group.begin(first);
+    group.end(first, met(&run(1, 9)));
+    group.begin(slow);
+    let after = |version: &str, ms: u64| {
+        let mut view = bereft_view(&group);
+        seen(&mut view).running.insert(slow, NOW.minus(Millis(ms)));
+        for (server, version) in [(2, "9.7.0"), (3, version)] {
+            let probe = seen(&mut view).observations.get_mut(&name(server)).unwrap();
+            probe.seen.as_mut().unwrap().version = version.into();
+        }
+        short(&next(&view))
+    };
+    assert_eq!(after("9.7.0", 2500), ["run read_log db1"]);
+    assert_eq!(after("8.4.2", 2500), [""; 0]);
+    assert_eq!(after("8.4.2", 5500), ["run read_log db1"]);
+}
+
+#[test]
 fn without_semi_sync_a_replica_that_is_slow_to_stop_and_to_be_seen_is_waited_for() {
     let mut group = Group::with(defined(Mode::Fenced, 3, Policy::default()));
     group.open();

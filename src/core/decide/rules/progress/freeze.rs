@@ -35,6 +35,9 @@ const STRAGGLER_BESIDE_BINLOG: Micros = Micros(2_000_000);
 /// their server is promoted.
 const STRAGGLER_WITHOUT_GTIDS: Micros = Micros(5_000_000);
 
+/// The same for a replica that could not replicate from any stopped server.
+const STRAGGLER_OF_OLDER_RELEASE: Micros = Micros(5_000_000);
+
 /// How long to wait for the seal of a witness that the attempt can do without. Such a witness needs a new copy afterwards.
 const SPARE_WITNESS: Micros = Micros(100_000);
 
@@ -58,7 +61,10 @@ impl Driver<'_> {
         }
         let fence = self.fence();
         let is_settled = self.stops().all(|step| {
-            self.is_settled(step, None) && !self.may_hold_more(step) && !self.is_favourite(step)
+            self.is_settled(step, None)
+                && !self.may_hold_more(step)
+                && !self.is_favourite(step)
+                && !self.would_be_stranded(step)
         }) && self.seals().all(|step| self.is_seal_settled(step));
         let is_fence_due = self.is_fence_due(confirmation, is_settled);
         // In `quorum` mode the stopped receivers are the proof. The fence runs in parallel with the recovery. Unless it
@@ -423,6 +429,19 @@ impl Driver<'_> {
         };
         let is_under_way = stop.met().is_none() && !stop.has_failed();
         is_under_way && !self.attempt.frozen().keys().any(has_as_much)
+    }
+
+    /// Whether the receiver is still stopping, and every stopped server has a newer release. The ranking compares only
+    /// stopped servers, so it would choose a primary that this replica cannot follow.
+    fn would_be_stranded(&self, stop: &StepRecord) -> bool {
+        let release = |name: &ServerName| self.seen.last_answer(name).map(ServerFacts::release);
+        let is_recent = |began: &Mono| self.view.now.since(*began) < STRAGGLER_OF_OLDER_RELEASE;
+        let oldest = self.attempt.frozen().keys().filter_map(release).min();
+        stop.met().is_none()
+            && !stop.runs.is_empty()
+            && !stop.has_failed()
+            && self.seen.running.get(&stop.id).is_some_and(is_recent)
+            && release(&stop.target).zip(oldest).is_some_and(|(own, oldest)| own < oldest)
     }
 
     /// The server still applies its relay log, and would be chosen before the stopped ones: an operator asked for it,
