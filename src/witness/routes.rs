@@ -16,8 +16,9 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_secs(10);
 /// Frequent refused logins could lock the account.
 const PAUSE_AFTER_REFUSAL: Duration = Duration::from_secs(60);
-/// The errors for a wrong password or account, and for a host without any account.
-const REFUSED: [u16; 2] = [1045, 1130];
+/// The errors for a wrong password or account, and for a host without any account. A server pretends that an unknown account
+/// has a random plugin, which gives 1524 on MySQL 8.4 and 1698 on MariaDB.
+const REFUSED: [u16; 4] = [1045, 1130, 1524, 1698];
 const QUIT: u8 = 1;
 
 struct Route {

@@ -53,6 +53,13 @@ impl Fault {
         self.code().is_some_and(|code| matches!(code, 1044 | 1142 | 1143 | 1227))
     }
 
+    /// A login has ended as it does for an account that the server lacks. The server pretends that such an account has a
+    /// random plugin, which the server or the driver may lack. **Source:** MySQL bug 109635.
+    pub(super) fn may_be_unknown_account(&self) -> bool {
+        matches!(self, Fault::Error(Error::Driver(DriverError::UnknownAuthPlugin { .. })))
+            || self.code().is_some_and(|code| matches!(code, 1045 | 1130 | 1524 | 1698))
+    }
+
     /// Whether a statement that met this fault may have had its effect.
     pub(super) fn certainty(&self) -> Certainty {
         match self {
@@ -171,6 +178,10 @@ pub(super) fn sentence(error: &Error) -> String {
             "the server offers no TLS; enable it there, or change ssl_mode or [mysql] tls in manager.toml"
                 .into()
         }
+        Error::Driver(DriverError::UnknownAuthPlugin { name }) => format!(
+            "the account does not exist for that host, or it uses the plugin {name}, which the \
+             managers do not support"
+        ),
         Error::Driver(error) => error.to_string(),
         Error::Url(error) => error.to_string(),
         Error::Other(error) => error.to_string(),

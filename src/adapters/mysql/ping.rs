@@ -17,9 +17,6 @@ use super::{
 /// No such database, no such table.
 const NO_TABLE: [u16; 2] = [1049, 1146];
 
-/// Access denied, host not allowed.
-const UNKNOWN_ACCOUNT: [u16; 2] = [1045, 1130];
-
 /// What a ping met.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PingOutcome {
@@ -133,7 +130,7 @@ impl Pinger {
 
     /// A stranger's MySQL server may have got the address of a deleted host. Its refusals must not count as answers for ever.
     fn not_logged_in(&self, fault: &Fault) -> PingOutcome {
-        if fault.code().is_some_and(|code| UNKNOWN_ACCOUNT.contains(&code)) {
+        if fault.may_be_unknown_account() {
             crate::adapters::names::distrust(&self.target.host);
         }
         outcome(fault, &self.target.label)

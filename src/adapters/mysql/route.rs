@@ -27,6 +27,14 @@ fn unproved(why: impl ToString) -> RouteTrial {
     RouteTrial::Unproved(Unproved::Host(why.to_string()))
 }
 
+/// The audits have confirmed the account's plugin, so another plugin shows that the host has no account. A broken connection
+/// may be a fault of the relay.
+fn failed(fault: &Fault) -> RouteTrial {
+    let is_refused = fault.may_be_unknown_account()
+        || fault.code().map_or(matches!(fault, Fault::Late), |it| !OF_THE_SERVER.contains(&it));
+    if is_refused { RouteTrial::Refused(fault.found()) } else { unproved(fault.found()) }
+}
+
 impl MysqlPort {
     /// `connect` is awaited only once the login is prepared, because the server counts an abandoned handshake against the host.
     ///
@@ -74,16 +82,7 @@ impl MysqlPort {
         };
         let may_replicate = tokio::join!(log_in, timeout(SystemClock.left(deadline), relay))
             .0
-            .map_err(|fault| {
-                // A broken connection may be a fault of the relay.
-                match fault
-                    .code()
-                    .map_or(matches!(fault, Fault::Late), |it| !OF_THE_SERVER.contains(&it))
-                {
-                    true => RouteTrial::Refused(fault.found()),
-                    false => unproved(fault.found()),
-                }
-            })?;
+            .map_err(|fault| failed(&fault))?;
         match login {
             RouteLogin::Replication { .. } if !may_replicate => {
                 Err(RouteTrial::Refused("the account lacks REPLICATION SLAVE".into()))
@@ -111,5 +110,20 @@ impl MysqlPort {
             sets.iter().flatten().find_map(|row| Named(row).text(column).ok()).unwrap_or_default()
         };
         Ok((!text("Value").is_empty(), text("hosts")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mysql_async::DriverError;
+
+    use super::*;
+
+    #[test]
+    fn pretended_plugin_of_an_unknown_account_is_a_refusal() {
+        let trial = |error: DriverError| failed(&Fault::Error(error.into()));
+        let pretended = DriverError::UnknownAuthPlugin { name: "sha256_password".into() };
+        assert!(matches!(trial(pretended), RouteTrial::Refused(_)));
+        assert!(matches!(trial(DriverError::ConnectionClosed), RouteTrial::Unproved(_)));
     }
 }

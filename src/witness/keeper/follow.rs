@@ -30,7 +30,7 @@ const WAITING: usize = 1024;
 const UNASKED: u32 = 100;
 /// The errors of a primary that cannot continue a copy, and of one that refuses the account.
 const CANNOT_SEND: [u16; 2] = [1236, 13114];
-const DENIED: [u16; 10] = [1045, 1130, 1227, 1698, 1820, 1862, 3118, 3159, 3955, 4151];
+const DENIED: [u16; 11] = [1045, 1130, 1227, 1524, 1698, 1820, 1862, 3118, 3159, 3955, 4151];
 const TOO_MANY_CONNECTIONS: u16 = 1040;
 /// The errors of a primary that shuts down or is in `offline_mode`.
 const GOING_AWAY: [u16; 3] = [1053, 1927, 3032];

@@ -27,7 +27,7 @@ fn names_a_refusal_and_a_firewall(lab: &Lab, group: &Group<'_>) {
     // The open connection of db3 stays, and no table shows that this network excludes its host.
     let tied = "repl_db3@'10.77.9.0/255.255.255.0'";
     db1.sql(&format!("RENAME USER repl_db3 TO {tied}")).unwrap();
-    wait_reason(group, "problem.not_ready", "a login as repl_db3 fails: error");
+    wait_reason(group, "problem.not_ready", "a login as repl_db3 fails:");
     assert_eq!(group.cluster().unwrap()["forecasts"][0]["to"], "db3");
     db1.sql(&format!("RENAME USER {tied} TO repl_db3")).unwrap();
     group.wait_healthy(SOON).unwrap();
