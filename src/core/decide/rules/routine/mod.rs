@@ -1,4 +1,4 @@
-//! Routines: [`plan`] turns an operator's request into a list of items, and [`next`] works through that list.
+//! Routines: `plan` turns an operator's request into a list of items, and `next` works through that list.
 //!
 //! An item's rule only reads the record and the probes. Its steps are recorded and run like repair tasks. A repair of the same
 //! server comes first, and no item is worked on during a failover (docs/internals/routines.md).
