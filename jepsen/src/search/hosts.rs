@@ -143,7 +143,6 @@ impl Servers<'_> {
             self.lab.join(&cuts)?;
         }
         self.mend_managers()?;
-        self.mend_witnesses()?;
         let names = self.names.iter().filter(|name| !self.faults.destroyed.contains(*name));
         let hosts = names.map(|name| self.host(name)).collect::<anyhow::Result<Vec<_>>>()?;
         for host in &hosts {
@@ -156,6 +155,8 @@ impl Servers<'_> {
                 self.switch(Act::Thaw, host)?;
             }
         }
+        // This takes time, which must not prolong a server's short pause.
+        self.mend_witnesses()?;
         for host in hosts.iter().filter(|host| !self.runs(host)) {
             self.start(host);
         }
