@@ -137,9 +137,13 @@ impl<'a> Servers<'a> {
             units.insert(db1.name(), db1.move_to_systemd()?);
             let is_on = if variant.mode == variant::Mode::Quorum { "ON" } else { "OFF" };
             let open = format!(
-                "SET GLOBAL rpl_semi_sync_source_enabled = {is_on}; SET GLOBAL read_only = OFF"
+                "SET GLOBAL rpl_semi_sync_source_timeout = 4294967295; \
+                 SET GLOBAL rpl_semi_sync_source_enabled = {is_on}; SET GLOBAL read_only = OFF"
             );
             db1.sql(&acts::in_dialect(variant, &open))?;
+            for replica in &lab.servers()[1..] {
+                replica.sql("STOP REPLICA IO_THREAD; START REPLICA IO_THREAD")?;
+            }
         }
         if let Some(spare) = lab.servers().get(names.len()) {
             spare.sql("STOP REPLICA")?;
