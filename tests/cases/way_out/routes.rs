@@ -28,6 +28,9 @@ fn names_a_refusal_and_a_firewall(lab: &Lab, group: &Group<'_>) {
     let tied = "repl_db3@'10.77.9.0/255.255.255.0'";
     db1.sql(&format!("RENAME USER repl_db3 TO {tied}")).unwrap();
     wait_reason(group, "problem.not_ready", "a login as repl_db3 fails:");
+    let problems = group.cluster().unwrap()["problems"].to_string();
+    let refusals = ["repl_db3 fails: error", "repl_db3 fails: the account does not exist"];
+    assert!(refusals.iter().any(|it| problems.contains(*it)), "{problems}");
     assert_eq!(group.cluster().unwrap()["forecasts"][0]["to"], "db3");
     db1.sql(&format!("RENAME USER {tied} TO repl_db3")).unwrap();
     group.wait_healthy(SOON).unwrap();
