@@ -210,3 +210,20 @@ fn acker_that_shares_its_server_id_is_no_unknown_client() {
     facts_of(&mut view, 3).server_id = 2;
     assert_eq!(named(&view), [""; 0]);
 }
+
+#[test]
+fn acker_whose_receiver_a_failover_is_stopping_is_no_unknown_client() {
+    let is_named = |group: &Group| {
+        let mut view = view(group, healthy());
+        let primary = facts_of(&mut view, 1);
+        primary.inbound = None;
+        let semi_sync = primary.semi_sync.as_mut().unwrap();
+        (semi_sync.clients, semi_sync.connected) = (2, Some([uuid(2), uuid(3)].into()));
+        facts_of(&mut view, 2).semi_sync.as_mut().unwrap().replica_active = false;
+        named(&view).contains(&"db1 known_ackers".to_owned())
+    };
+    let mut group = Group::adopted();
+    assert!(is_named(&group));
+    group.open();
+    assert!(!is_named(&group));
+}

@@ -189,7 +189,10 @@ pub(super) fn known_ackers(subject: Subject<'_>) -> Option<Need> {
     let acker = |name: &ServerName| {
         let witness = subject.cluster.witnesses.get(name);
         let witness = witness.map(|it| Acker::of_witness(&it.definition, subject.facts.family()));
-        witness.or_else(|| subject.case?.seen.last_answer(name).map(Acker::of)).unwrap_or_default()
+        let server = || subject.case?.seen.last_answer(name).map(Acker::of);
+        let acker = witness.or_else(server).unwrap_or_default();
+        // An attempt stops the receivers. While one stops, MariaDB shows it as connected without semi-sync.
+        Acker { is_silent: acker.is_silent && subject.cluster.attempt.is_none(), ..acker }
     };
     let (clients, known) = unknown_ackers(subject.cluster.regime()?, subject.facts, acker)?;
     let what = format!(
