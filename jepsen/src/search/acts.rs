@@ -226,8 +226,10 @@ impl Servers<'_> {
             }
             Peer::Leader | Peer::Follower | Peer::Managers => self.managers(peer),
         };
-        peers.iter().try_for_each(|other| self.lab.split(at, other))?;
-        Ok(peers.into_iter().map(|other| (at.to_owned(), other)).collect())
+        let pairs: Vec<(String, String)> =
+            peers.into_iter().map(|other| (at.to_owned(), other)).collect();
+        self.lab.split_all(&pairs)?;
+        Ok(pairs)
     }
 
     fn act_on_managers(&mut self, act: Act) -> anyhow::Result<()> {

@@ -138,9 +138,18 @@ impl Lab {
     /// # Errors
     /// As [`Lab::cut`].
     pub fn split(&self, a: &str, b: &str) -> Result<()> {
+        self.split_all(&[(a.to_owned(), b.to_owned())])
+    }
+
+    /// [`Lab::split`] for these pairs of hosts, at the same moment.
+    ///
+    /// # Errors
+    /// As [`Lab::cut`].
+    pub fn split_all(&self, pairs: &[(String, String)]) -> Result<()> {
         self.change_faults(|faults| {
-            faults.cuts.insert((a.to_owned(), b.to_owned()));
-            faults.cuts.insert((b.to_owned(), a.to_owned()));
+            for (a, b) in pairs {
+                faults.cuts.extend([(a.clone(), b.clone()), (b.clone(), a.clone())]);
+            }
         })
     }
 
