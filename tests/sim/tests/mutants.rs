@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use conclave_sim::mutant::{all, root};
+use conclave_sim::mutant::{all, root, weave};
 
 #[test]
 fn every_mutant_still_applies_and_says_what_it_breaks() {
@@ -11,6 +11,7 @@ fn every_mutant_still_applies_and_says_what_it_breaks() {
     let mutants = all(&root).unwrap();
     let why: Vec<String> = mutants.iter().filter_map(|m| m.apply(&root).err()).collect();
     assert!(why.is_empty(), "{}", why.join("\n"));
+    weave(&mutants, &root).unwrap();
     let mute: Vec<&str> =
         mutants.iter().filter(|m| m.breaks.is_empty()).map(|m| m.name.as_str()).collect();
     assert_eq!(mute, [""; 0]);

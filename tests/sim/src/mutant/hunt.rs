@@ -1,8 +1,7 @@
-//! The hunt: every mutant is applied to a copy of the sources, built there, and must be noticed by
-//! random seeds within a bound, or else by a fixed scenario.
+//! The hunt: one copy of the sources is built with all mutants in it. Random seeds must notice each mutant
+//! within a bound, or else a fixed scenario must.
 //!
-//! The copy and its build stay in the target directory, so that each mutant is a small change to
-//! the one before. There are as many copies as threads: a compiler has little use for a second one.
+//! The copy and its build stay in the target directory.
 //! The product as it is comes first and must pass: otherwise a catch means nothing.
 
 use std::{
@@ -10,13 +9,16 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
-    sync::{Mutex, PoisonError, mpsc},
+    sync::mpsc,
     time::Duration,
 };
 
 use serde_json::Value;
 
-use super::{CHOICE, Mutant, all, root, table, weave};
+use super::{
+    Mutant, all, root, table,
+    weave::{CHOICE, weave},
+};
 pub use table::{End, Row, heading};
 
 /// How a hunt is made.
@@ -60,62 +62,33 @@ struct Den {
 }
 
 /// Hunts all mutants and hands each row over as it comes. True: the product as it is was not
-/// noticed, and every mutant was.
+/// noticed, and every mutant was. The stories need to notice only three quarters of their mutants.
 ///
 /// # Errors
-/// The sources cannot be copied.
+/// The sources cannot be copied or built.
 pub fn run(hunt: &Hunt, mut show: impl FnMut(&Row)) -> io::Result<bool> {
     let root = hunt.root.clone().unwrap_or_else(root);
-    if hunt.by_stories {
-        return run_woven(hunt, &root, show);
+    let mutants = all(&root)?;
+    let den = Den::new(&root, hunt.jobs)?;
+    den.copy(weave(&mutants, &root).map_err(io::Error::other)?)?;
+    let built = den.cargo("build", &[]).output()?;
+    if !built.status.success() {
+        return Err(io::Error::other(last(&built.stderr, 60)));
     }
-    if hunt.only.is_none() {
-        let unchanged = Mutant {
-            name: NONE.into(),
-            breaks: "nothing".into(),
-            scenario: None,
-            by_place: false,
-            witnesses: false,
-            by_stories: false,
-            with: Vec::new(),
-            edit: Vec::new(),
-        };
-        let base = Den::new(&root, 0, hunt.jobs)?.judge(&unchanged, hunt)?;
-        show(&base);
-        if base.end != End::Survived {
-            return Ok(false);
-        }
+    let mut judge = |mutant: &Mutant| -> io::Result<Row> {
+        let end = den.end(mutant, hunt)?;
+        let row = Row { mutant: mutant.name.clone(), breaks: mutant.breaks.clone(), end };
+        show(&row);
+        Ok(row)
+    };
+    let unchanged = Mutant { name: NONE.into(), breaks: "nothing".into(), ..Mutant::default() };
+    if hunt.only.is_none() && !hunt.by_stories && judge(&unchanged)?.end != End::Survived {
+        return Ok(false);
     }
-    let mut mutants = all(&root)?;
-    mutants.retain(|it| hunt.wants(it));
-    let count = hunt.jobs.clamp(1, mutants.len().max(1));
-    let dens: Vec<Den> = (0..count)
-        .map(|number| Den::new(&root, number, hunt.jobs / count))
-        .collect::<io::Result<_>>()?;
-    let left = Mutex::new(mutants.into_iter());
-    let next = || left.lock().unwrap_or_else(PoisonError::into_inner).next();
-    let (tell, told) = mpsc::channel();
-    std::thread::scope(|scope| {
-        for den in &dens {
-            let (tell, next) = (tell.clone(), &next);
-            scope.spawn(move || {
-                // Nobody listens any more once one of them could not go on.
-                while let Some(mutant) = next() {
-                    if tell.send(den.judge(&mutant, hunt)).is_err() {
-                        return;
-                    }
-                }
-            });
-        }
-        drop(tell);
-        let mut are_caught = true;
-        for row in told {
-            let row = row?;
-            show(&row);
-            are_caught &= row.is_caught();
-        }
-        Ok(are_caught)
-    })
+    let rows: Vec<Row> =
+        mutants.iter().filter(|it| hunt.wants(it)).map(judge).collect::<io::Result<_>>()?;
+    let caught = rows.iter().filter(|it| it.is_caught()).count();
+    Ok(if hunt.by_stories { caught * 4 >= rows.len() * 3 } else { caught == rows.len() })
 }
 
 impl Hunt {
@@ -125,42 +98,10 @@ impl Hunt {
     }
 }
 
-/// Hunts the mutants of [`Mutant::by_stories`] in one build. True: the stories catch at least three quarters of them.
-fn run_woven(hunt: &Hunt, root: &Path, mut show: impl FnMut(&Row)) -> io::Result<bool> {
-    let mut mutants = all(root)?;
-    mutants.retain(|it| it.by_stories);
-    let den = Den::new(root, 0, hunt.jobs)?;
-    den.copy(weave(&mutants, root).map_err(io::Error::other)?)?;
-    let built = den.cargo("build", &[]).output()?;
-    if !built.status.success() {
-        return Err(io::Error::other(last(&built.stderr, 60)));
-    }
-    // A seed that fails without the mutant proves nothing about it.
-    let mut hunt_one = |mutant: &Mutant| {
-        let with = mutant.with.iter().flat_map(|word| ["--with", word]);
-        let kind: Vec<&str> = ["--search"].into_iter().chain(with).collect();
-        let mut end = den.play(&mutant.name, &kind, hunt)?;
-        if let End::Seed { seed, .. } = end {
-            let from = seed.to_string();
-            let one = Hunt { seeds: 1, ..hunt.clone() };
-            if den.play(NONE, &["--search", "--from", &from], &one)? != End::Survived {
-                end = End::Void { why: format!("seed {seed} also fails without the mutant") };
-            }
-        }
-        let row = Row { mutant: mutant.name.clone(), breaks: mutant.breaks.clone(), end };
-        show(&row);
-        io::Result::Ok(row)
-    };
-    mutants.retain(|it| hunt.wants(it));
-    let rows: Vec<Row> = mutants.iter().map(&mut hunt_one).collect::<io::Result<_>>()?;
-    Ok(rows.iter().filter(|it| it.is_caught()).count() * 4 >= rows.len() * 3)
-}
-
 impl Den {
-    fn new(root: &Path, number: usize, jobs: usize) -> io::Result<Self> {
+    fn new(root: &Path, jobs: usize) -> io::Result<Self> {
         let exe = std::env::current_exe()?;
         let here = exe.ancestors().nth(2).unwrap_or(Path::new("target")).join("mutants");
-        let here = here.join(number.to_string());
         let (work, target) = (here.join("work"), here.join("target"));
         Ok(Self { root: root.to_owned(), work, target, jobs: jobs.max(1) })
     }
@@ -194,32 +135,30 @@ impl Den {
         Ok(())
     }
 
-    fn judge(&self, mutant: &Mutant, hunt: &Hunt) -> io::Result<Row> {
-        let end = match mutant.apply(&self.root) {
-            Ok(files) => {
-                self.copy(files)?;
-                self.end(mutant, hunt)?
-            }
-            Err(why) => End::Void { why },
-        };
-        Ok(Row { mutant: mutant.name.clone(), breaks: mutant.breaks.clone(), end })
-    }
-
     fn end(&self, mutant: &Mutant, hunt: &Hunt) -> io::Result<End> {
-        let built = self.cargo("build", &[]).output()?;
-        if !built.status.success() {
-            return Ok(End::Void { why: last(&built.stderr, 30) });
-        }
-        let kinds = [(mutant.by_place, "--by-place"), (mutant.witnesses, "--witnesses")];
+        let kinds = [
+            (mutant.by_place, "--by-place"),
+            (mutant.witnesses, "--witnesses"),
+            (mutant.by_stories, "--search"),
+        ];
         let kind: Vec<&str> = kinds.iter().filter(|it| it.0).map(|it| it.1).collect();
-        let end = self.play(&mutant.name, &kind, hunt)?;
-        if end != End::Survived || hunt.seeds_only {
+        let with: Vec<&str> = mutant.with.iter().flat_map(|word| ["--with", word]).collect();
+        let end = self.play(&mutant.name, &[&kind[..], &with].concat(), hunt)?;
+        // A seed that fails without the mutant proves nothing about it.
+        if let End::Seed { seed, .. } = end {
+            let (from, one) = (seed.to_string(), Hunt { seeds: 1, ..hunt.clone() });
+            if self.play(NONE, &[&kind[..], &["--from", &from]].concat(), &one)? != End::Survived {
+                return Ok(End::Void { why: format!("seed {seed} also fails without the mutant") });
+            }
+        }
+        if end != End::Survived || hunt.seeds_only || mutant.by_stories {
             return Ok(end);
         }
         let jobs = format!("--test-threads={}", self.jobs);
         let mut test = vec!["--test", "scenario", "--", "--skip", "random", &jobs];
         test.extend(mutant.scenario.as_deref());
         let mut tests = self.cargo("test", &test);
+        tests.env(CHOICE, &mutant.name);
         let child = tests.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let Some(output) = patient(child)? else {
             return Ok(End::Void { why: "the scenarios came to no end".into() });

@@ -3,11 +3,12 @@
 //! them.
 //!
 //! ```text
-//!   mutants/NAME.toml --apply--> a copy of the sources --build--> a simulator --seeds--> caught?
+//!   mutants/NAME.toml --weave--> a copy of the sources --build--> a simulator --seeds--> caught?
 //! ```
 
 pub mod hunt;
 mod table;
+mod weave;
 
 use std::{
     collections::BTreeMap,
@@ -17,8 +18,10 @@ use std::{
 
 use serde::Deserialize;
 
+pub use weave::weave;
+
 /// One wrong variant.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Mutant {
     /// The name of its file, without the ending.
@@ -34,8 +37,7 @@ pub struct Mutant {
     /// It is shown to seeds whose clusters have witnesses.
     #[serde(default)]
     pub witnesses: bool,
-    /// It is a fault that users had. The stories of [`crate::search`] hunt it, and no scenario does. Each of its
-    /// edits replaces one expression by another of the same type, so that `weave` can put all such mutants into one build.
+    /// It is a fault that users had. The stories of [`crate::search`] hunt it, and no scenario does.
     #[serde(default)]
     pub by_stories: bool,
     /// The fault needs a story with all these words, such as the name of a condition. The hunt skips the other seeds.
@@ -51,7 +53,7 @@ pub struct Mutant {
 pub struct Edit {
     /// The file, from the root of the repository.
     pub file: String,
-    /// The text to be replaced; it must occur exactly once.
+    /// The text to be replaced; it must occur exactly once, in a function of the core.
     pub old: String,
     /// What takes its place.
     pub new: String,
@@ -75,40 +77,6 @@ pub fn all(root: &Path) -> io::Result<Vec<Mutant>> {
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "toml"));
     paths.sort();
     paths.iter().map(|path| read(path)).collect()
-}
-
-/// The environment variable that names the active mutant of a woven build.
-const CHOICE: &str = "CONCLAVE_MUTANT";
-
-/// The files with all these mutants in them. Each one is active only while [`CHOICE`] names it.
-fn weave(mutants: &[Mutant], root: &Path) -> Result<BTreeMap<String, String>, String> {
-    let chosen = |name: &String, Edit { file, old, new }: &Edit| Edit {
-        file: file.clone(),
-        old: old.clone(),
-        new: format!("(if crate::is_mutant({name:?}) {{ {new} }} else {{ {old} }})"),
-    };
-    let mut edit: Vec<Edit> =
-        mutants.iter().flat_map(|it| it.edit.iter().map(|edit| chosen(&it.name, edit))).collect();
-    let switch = format!(
-        "fn is_mutant(name: &str) -> bool {{
-            static NAME: std::sync::OnceLock<String> = std::sync::OnceLock::new();
-            NAME.get_or_init(|| std::env::var({CHOICE:?}).unwrap_or_default()) == name
-        }}
-        pub mod step;"
-    );
-    edit.push(Edit { file: "src/core/lib.rs".into(), old: "pub mod step;".into(), new: switch });
-    let (name, breaks) = ("the woven mutants".into(), String::new());
-    Mutant {
-        name,
-        breaks,
-        scenario: None,
-        by_place: false,
-        witnesses: false,
-        by_stories: true,
-        with: Vec::new(),
-        edit,
-    }
-    .apply(root)
 }
 
 fn read(path: &Path) -> io::Result<Mutant> {
