@@ -295,6 +295,24 @@ fn half_a_transaction_in_the_relay_log_of_mysql_5_6_is_not_received() {
     assert_eq!(received("Yes", "Slave has read all relay log"), all, "the rest may come");
 }
 
+#[test]
+fn applier_of_mysql_5_6_is_busy_during_the_first_recovered_transaction() {
+    let is_applied = |is_through: u8| {
+        let text = MYSQL56
+            .replace("Slave_IO_Running: Yes", "Slave_IO_Running: No")
+            .replace("gtid_mode: ON", "gtid_mode: OFF");
+        let dialect = Dialect::Older(Age::Five6);
+        let mut facts = dialect.facts(&replies(&text), Plugins::default(), None).unwrap();
+        let places =
+            format!("----\n----\n***\nis_through: {is_through}\n----\n***\ngtid_mode: OFF\n");
+        dialect.tell_places(&mut facts, &replies(&places)).unwrap();
+        let link = facts.replica.unwrap();
+        assert_eq!(link.applied_to, link.read_to);
+        link.is_applied(&facts.executed)
+    };
+    assert_eq!([0, 1].map(is_applied), [false, true]);
+}
+
 /// Options that are not named are kept by all of them [ran on MariaDB and 5.6], but for the period.
 #[test]
 fn a_change_of_source_keeps_the_options_of_the_link() {

@@ -77,12 +77,16 @@ pub(super) fn tell(facts: &mut ServerFacts, sets: &[Vec<Row>]) -> Result<(), Odd
     };
     facts.purged = GtidSet::empty();
     facts.log_end = own.first().map(|row| place(row, "File", "Position")).transpose()?;
+    // On a server with one channel, recovered transactions lie beyond the stopped receiver's position.
+    let may_recover = facts.has_one_channel() && facts.is_receiver_off();
     let Some(replica) = &mut facts.replica else {
         facts.executed = before(&facts.uuid, &facts.log_end.clone().unwrap_or_default())?;
         return Ok(());
     };
     replica.retrieved = GtidSet::empty();
-    replica.is_untold = replica.applied_to != replica.read_to && !is_through;
+    let may_have_work =
+        replica.applied_to != replica.read_to || may_recover && replica.applier == Applier::On;
+    replica.is_untold = may_have_work && !is_through;
     let source = &replica.source_uuid;
     facts.executed = before(source, &replica.applied_to)?;
     if let Some(applier) = &mut facts.rescue {
