@@ -50,6 +50,8 @@ pub fn notice(attempt: &Attempt, called: &dyn Fn(&ServerName) -> String, logs: &
     let new = called(new);
     if lines.failed(MhaScript::MasterIpFailover, HookEvent::Promoting) {
         body.push(format!("Master failover to {new} done, but its IP address was not activated."));
+    } else if lost == 0 && lines.has_failed_recovery() {
+        body.push(format!("Master failover to {new} done, but applying logs failed."));
     } else if lost == 0 {
         subject += " succeeded";
         body.push(format!("Master failover to {new} completed successfully."));
@@ -98,6 +100,12 @@ impl Lines<'_> {
         self.calls(script, event).any(StepRecord::has_failed)
     }
 
+    /// Whether the candidate could not execute transactions that only a failed server's disk had.
+    fn has_failed_recovery(&self) -> bool {
+        let mut rescues = self.attempt.election().into_iter().flat_map(|it| &it.rescues);
+        rescues.any(|it| self.attempt.rescue_of(it).is_some_and(StepRecord::has_failed))
+    }
+
     fn out_of_service(&self) -> Vec<String> {
         let old = (self.called)(&self.attempt.old_primary);
         let is_cut = self.worked(MhaScript::MasterIpFailover, HookEvent::Opened);
@@ -143,7 +151,12 @@ impl Lines<'_> {
         let called = (self.called)(new);
         let mut out = vec![
             format!("Selected {called} as a new master."),
-            format!("{called}: OK: Applying all logs succeeded."),
+            match self.has_failed_recovery() {
+                true => {
+                    format!("{called}: ERROR: Applying logs failed. Lost: {}", self.attempt.loss())
+                }
+                false => format!("{called}: OK: Applying all logs succeeded."),
+            },
         ];
         let mut vips = self.attempt.steps.iter();
         let is_moved =

@@ -95,6 +95,24 @@ fn recovery(from: &str, pieces: Vec<LogPiece>, sealed: u64) -> String {
 }
 
 #[test]
+fn mail_names_the_transactions_of_a_failed_recovery() {
+    let story = succeeded();
+    let mut attempt = closed(&story).clone();
+    let gtids = GtidSet::run(UUIDS[0], 9001, 9003);
+    let rescue = Rescue { from: "db1".into(), gtids, pieces: Vec::new(), is_needed: false };
+    let mut step = attempt.steps[0].clone();
+    (step.target, step.goal) = ("db2".into(), StepKind::Rescue { rescue: rescue.clone() });
+    step.runs[0].outcome = Some(StepOutcome::failed("the disk is full".to_owned()));
+    attempt.steps.push(step);
+    let Stage::Repoint { entry } = &mut attempt.stage else { panic!("{:?}", attempt.stage) };
+    entry.election.rescues = vec![rescue];
+    let mail = report::document(&story.group.clusters[&app1()], &attempt).mail.unwrap();
+    assert!(!mail.subject.contains("succeeded"), "{}", mail.subject);
+    assert!(mail.body.contains("9001-9003; the disk is full"), "{}", mail.body);
+    assert!(!mail.body.contains("Applying all logs succeeded"), "{}", mail.body);
+}
+
+#[test]
 fn transactions_from_a_witness_are_not_called_unacknowledged() {
     let wanted = format!(
         "from witness w1: 3 transaction(s), {}:5013-5015; clients may have seen these as committed",
