@@ -53,7 +53,9 @@ fn merge<'a>(
         for ((body, own), branches) in bodies(variant).into_iter().zip(&own).zip(&mut branches) {
             let body = &variant[body];
             if body != &text[own.clone()] {
-                branches.push(format!("if crate::is_mutant({name:?}) {{\n{body}}} else "));
+                // The name is not quoted, because a scenario reads the kinds of step from the string literals of the core.
+                branches
+                    .push(format!("if crate::is_mutant(stringify!({name})) {{\n{body}}} else "));
             }
         }
     }
@@ -102,7 +104,7 @@ mod tests {
     #[test]
     fn only_the_edited_function_gets_a_second_body() {
         let woven = merge(TEXT, [("x", TEXT.replace('1', "3").as_str())].into_iter()).unwrap();
-        let body = "if crate::is_mutant(\"x\") {\n    3\n} else {\n    1\n}\n";
+        let body = "if crate::is_mutant(stringify!(x)) {\n    3\n} else {\n    1\n}\n";
         assert_eq!(woven, TEXT.replace("    1\n", body));
     }
 
