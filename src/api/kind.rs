@@ -210,6 +210,8 @@ coded! {
         OpenForWrites = "open_for_writes",
         /// The report is mailed.
         Mail = "mail",
+        /// A server executes transactions from a failed server's binlog.
+        Rescue = "rescue",
     }
 }
 

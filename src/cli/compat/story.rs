@@ -40,10 +40,21 @@ pub(super) fn exit_code(report: &ReportDocument) -> u8 {
 
 /// The script that was to put the new master into service, and failed.
 fn address_trouble(report: &ReportDocument) -> Option<&StepDocument> {
-    report.steps.iter().find(|step| {
-        let has_failed = matches!(step.step_state(), Some(StepState::Failed | StepState::Unknown));
-        step.required_on == Some(HookEvent::Promoting) && has_failed
-    })
+    report
+        .steps
+        .iter()
+        .find(|step| step.required_on == Some(HookEvent::Promoting) && has_failed(step))
+}
+
+/// Whether the new master could not execute the dead master's last transactions.
+fn has_failed_recovery(report: &ReportDocument) -> bool {
+    let mut steps =
+        report.steps.iter().filter(|it| Some(&it.target) == report.new_primary.as_ref());
+    steps.any(|step| step.is(Goal::Rescue) && has_failed(step))
+}
+
+fn has_failed(step: &StepDocument) -> bool {
+    matches!(step.step_state(), Some(StepState::Failed | StepState::Unknown))
 }
 
 /// How often the dead master refused a connection, by the manager that counted most; `None`: it was
@@ -121,7 +132,9 @@ pub(super) fn failover(report: &ReportDocument, faces: &Faces<'_>, journal: &Jou
                 false => "it is left read_only, as asked for",
             };
             journal.info(format!("{}: OK: {access}.", faces.full(new)));
-            journal.info("** Finished master recovery successfully.");
+            if !has_failed_recovery(report) {
+                journal.info("** Finished master recovery successfully.");
+            }
         }
         for line in heading(stage) {
             match *line {
@@ -146,6 +159,10 @@ fn ending(report: &ReportDocument, faces: &Faces<'_>, journal: &Journal) {
         journal.error(format!("Failed to activate master IP address for {new}: {why}"));
     }
     match (&report.new_primary, exit_code(report)) {
+        (Some(new), 0) if has_failed_recovery(report) => journal.error(format!(
+            "Master failover to {} done, but applying logs failed.",
+            faces.full(new)
+        )),
         (Some(new), 0) => {
             journal.info(format!("Master failover to {} completed successfully.", faces.full(new)))
         }
@@ -236,5 +253,14 @@ mod tests {
         };
         let text: String = text.lines().map(plain).collect();
         crate::golden::check("compat/failover.txt", &text);
+
+        let (goal, target, state) = ("rescue".into(), "db2".into(), "failed".into());
+        lost.steps.push(StepDocument { goal, target, state, ..report.steps[0].clone() });
+        lost.mail = None;
+        let log = dir.path().join("failed.log");
+        let journal = Journal::new(Some(log.clone()), LogLevel::Info);
+        failover(&lost, &Faces { application: &application, cluster: &cluster }, &journal);
+        let text = std::fs::read_to_string(log).unwrap();
+        assert!(text.contains("applying logs failed") && !text.contains("successfully"), "{text}");
     }
 }
