@@ -154,11 +154,23 @@ impl Den {
         if end != End::Survived || hunt.seeds_only || mutant.by_stories {
             return Ok(end);
         }
+        let end = self.scenarios(&mutant.name, mutant.scenario.as_slice())?;
+        if let End::Scenario { tests } = &end
+            && mutant.name != NONE
+            && self.scenarios(NONE, tests)? != End::Survived
+        {
+            return Ok(End::Void { why: "a scenario also fails without the mutant".into() });
+        }
+        Ok(end)
+    }
+
+    /// Plays the scenarios with these names, or all scenarios if there is no name.
+    fn scenarios(&self, mutant: &str, names: &[String]) -> io::Result<End> {
         let jobs = format!("--test-threads={}", self.jobs);
         let mut test = vec!["--test", "scenario", "--", "--skip", "random", &jobs];
-        test.extend(mutant.scenario.as_deref());
+        test.extend(names.iter().map(String::as_str));
         let mut tests = self.cargo("test", &test);
-        tests.env(CHOICE, &mutant.name);
+        tests.env(CHOICE, mutant);
         let child = tests.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let Some(output) = patient(child)? else {
             return Ok(End::Void { why: "the scenarios came to no end".into() });
