@@ -148,6 +148,32 @@ fn dead_acker_is_locked_out_so_that_the_others_are_enough_and_let_in_when_it_is_
     run.settle(10_000);
 }
 
+/// The receiver already runs, so no step on the replica records it as an acker.
+#[test]
+fn acker_that_reconnects_by_itself_is_recorded_before_its_account_is_unlocked() {
+    let mut run = Run::new(&five(1).policy(|policy| {
+        policy.dead_acker = DeadAckerPolicy::Drop;
+        policy.dead_acker_ms = Millis(5_000);
+    }));
+    run.pass(3_000);
+    run.world(|world| world.kill_server(4));
+    run.until(30_000, "db5 to be locked out", |world| {
+        world.state().is_some_and(|state| state.regime().is_some_and(|r| r.ackers.len() == 3))
+    });
+    super::cut_managers_from(&run, 4);
+    run.world(|world| world.start_server(4));
+    run.pass(5_000);
+    run.world(|world| {
+        world.servers[4].semi.replica = true;
+        world.start_receiver(4);
+        world.start_applier(4);
+        world.network.heal();
+    });
+    run.until(20_000, "its account to be unlocked", |world| world.servers[0].locked.is_empty());
+    assert_eq!(acker_count(&run), 4);
+    run.settle(10_000);
+}
+
 #[test]
 fn dead_acker_is_locked_out_after_a_long_time_without_any_other_change() {
     let setup = five(1).policy(|policy| {

@@ -1,7 +1,7 @@
 //! Troubles while receivers are being stopped, and right before: ackers that restart, hang or come
 //! late.
 
-use conclave_core::model::{Mode, Outcome};
+use conclave_core::model::{Mode, Outcome, Receiver};
 use conclave_sim::{
     ambush::{Ambush, Blow, Moment},
     client::Door,
@@ -25,11 +25,15 @@ fn wait_for_stop(run: &mut Run, skip: u32, millis: u64) {
 /// log has it, if that can be read.
 #[test]
 fn acker_that_restarts_right_before_its_receiver_is_stopped_is_no_evidence() {
-    for (seed, has_disk) in (0..10).map(|seed| (seed, seed % 2 == 1)) {
+    for (seed, has_disk) in (0..20).map(|seed| (seed, seed % 2 == 1)) {
         let mut setup = Setup::quorum().seed(seed).traced();
         setup.relay_log_recovery = true;
         let mut run = Run::new(&setup);
         run.pass(3_000);
+        // If a manager sees the last commits, the failover demands them whatever the ackers have.
+        if seed >= 10 {
+            cut_managers_from(&run, 0);
+        }
         run.world(|world| {
             world.servers[2].apply_us = 10_000_000;
             world.network.cut(Node::Host(0), Node::Host(1));
@@ -38,6 +42,10 @@ fn acker_that_restarts_right_before_its_receiver_is_stopped_is_no_evidence() {
         run.world(|world| {
             world.hosts[0].has_disk = has_disk;
             world.kill_server(0);
+            for manager in (1..=3).map(Node::Manager) {
+                world.network.mend(manager, Node::Host(0));
+                world.network.mend(Node::Host(0), manager);
+            }
         });
         wait_for_stop(&mut run, 1, 20);
         run.world(|world| {
@@ -99,7 +107,10 @@ fn stop_that_waits_at_an_acker_until_the_attempt_is_undone_is_not_made() {
         world.state().and_then(|state| Some(state.attempt?.stage.code())) == Some("undo")
     });
     run.world(|world| mend(world, 2));
-    run.pass(500);
+    let is_stopped = run.comes(2_000, |world| {
+        world.servers[2].link.as_ref().is_some_and(|link| link.receiver == Receiver::Off)
+    });
+    assert!(!is_stopped, "the receiver of db3 was stopped during the undo");
     run.world(|world| world.network.heal());
     closed(&mut run, 30_000, 1);
     assert!(matches!(outcomes(&run)[0], Some(Outcome::Aborted { .. })), "{:?}", outcomes(&run));

@@ -5,7 +5,7 @@
 
 use conclave_core::{
     decide::{forecast, problem},
-    model::{Attempt, Mode, Outcome, Problem, PromotionRule},
+    model::{Attempt, Millis, Mode, Outcome, Problem, PromotionRule},
     ports::SqlAction,
 };
 use conclave_sim::{
@@ -149,4 +149,22 @@ fn witnesses_with_a_lasting_unknown_error_get_new_copies() {
         assert!(stuck(&run).is_some_and(|why| why.contains(Obstacle::ERROR)), "{:?}", stuck(&run));
         run.settle(120_000);
     }
+}
+
+#[test]
+fn candidate_that_stays_read_only_beyond_the_budget_is_not_undone() {
+    let mut setup =
+        Setup::new(Mode::Fenced, 3, 0).policy(|it| it.progress_budget_ms = Millis(6_000));
+    // With GTIDs, the leader would leave this promotion to a repair task.
+    setup.goes_by_place = true;
+    setup.definition.servers[2].promotion = PromotionRule::Never;
+    let obstacle = Obstacle { server: 1, statement: SqlAction::SetWritable, way: Way::Fails };
+    let (mut run, _) = crash(&setup, Some(obstacle));
+    run.pass(20_000);
+    run.check();
+    let state = run.state();
+    assert_eq!((state.epoch.0, state.attempt.map(|it| it.stage.code())), (1, Some("promote")));
+    run.world(|world| world.obstacle = None);
+    run.settle(60_000);
+    assert_eq!(run.primary(), "db2");
 }

@@ -444,6 +444,10 @@ fn replica_on_its_way_to_the_candidate_is_put_back_by_the_failover_that_took_ove
     });
     closed(&mut run, 40_000, 2);
     assert_eq!(outcomes(&run), ["superseded", "aborted"]);
+    let state = run.state();
+    let mut steps = state.last_closed().unwrap().steps.iter().filter(|it| it.met().is_some());
+    let is_put_back = steps.any(|it| it.target == "db3".into() && it.goal.code() == "follow");
+    assert!(is_put_back, "the undo left db3 to a later repair");
     run.world(|world| world.hosts[0].has_ssh = true);
     run.settle(30_000);
 }
