@@ -119,15 +119,6 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         Standing::Quarantined { errant, findings, saved } => {
             out.extra = errant.clone();
             out.refusals.extend(unfit(server, errant, discard, findings.as_ref()));
-            let incomplete =
-                promoted_without_rows(case, server).filter(|_| discard != Discard::All);
-            out.refusals.extend(incomplete.map(|it| {
-                format!(
-                    "{it} was promoted although a filter or a setting may have kept rows from it, and \
-                     {server} may hold their only copy. Back up {server}, then run \
-                     `conclave rejoin {name} {server} --discard-all`"
-                )
-            }));
             if saved.is_none() {
                 let has_ssh = cluster.definition.server(server).is_some_and(|s| s.ssh.is_some());
                 out.refusals.push(match has_ssh {
@@ -149,6 +140,15 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
     }
     goals.extend(follow);
     out.steps = goals.into_iter().map(|goal| Planned { target: server.clone(), goal }).collect();
+    let incomplete =
+        promoted_without_rows(case, server).filter(|_| out.rebuilds() && discard != Discard::All);
+    out.refusals.extend(incomplete.map(|it| {
+        format!(
+            "{it} was promoted although a filter or a setting may have kept rows from it, and \
+                     {server} may hold their only copy. Back up {server}, then run \
+                     `conclave rejoin {name} {server} --discard-all`"
+        )
+    }));
     out
 }
 

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::{facts_of, repairs, seen};
 use crate::{
-    decide::{Move, View},
+    decide::{Move, View, rejoin},
     fixture::*,
     model::{
-        Discard, Doubt, Epoch, Findings, Micros, OrderlyStop, Outcome, Saved, StepEvidence,
+        Discard, Doubt, Epoch, Findings, Micros, OrderlyStop, Outcome, Saved, Stage, StepEvidence,
         StepOutcome,
     },
     state::{Command, Standing},
@@ -125,4 +125,24 @@ fn policy_ends_the_interval_once_the_old_primary_replicates_again() {
         super::short(&repairs(&view)).iter().any(|it| it.contains("end_interval"))
     };
     assert_eq!([ends(true, true), ends(true, false), ends(false, true)], [true, false, false]);
+}
+
+#[test]
+fn former_primary_behind_purged_binlogs_keeps_the_rows_that_its_successor_may_lack() {
+    let refusals = |may_lack_rows, discard| {
+        let mut group = replaced();
+        let attempt = group.cluster_mut().history.iter_mut().next().unwrap();
+        let Stage::Repoint { entry } = &mut attempt.stage else { panic!("{:?}", attempt.stage) };
+        entry.election.may_lack_rows = may_lack_rows;
+        let mut view = view_of(&group);
+        seen(&mut view).observations.insert(name(1), look(1, replica_facts(1, 2, run(1, 9))));
+        facts_of(&mut view, 1).replica = None;
+        let primary = facts_of(&mut view, 2);
+        (primary.executed, primary.purged) = (run(1, 9).union(&run(2, 5)), run(2, 3));
+        let plan = rejoin::plan(&view, &"app1".into(), &name(1), discard);
+        assert!(plan.rebuilds(), "{plan:?}");
+        plan.refusals.concat()
+    };
+    assert!(refusals(true, Discard::Proved).contains("may hold their only copy"));
+    assert_eq!([refusals(true, Discard::All), refusals(false, Discard::Proved)], [""; 2]);
 }
