@@ -43,7 +43,8 @@ impl GroupState {
                 self.cluster_mut(&cluster)?.open(expected, *opening, steps, clock_ms, term)
             }
             Command::BeginStep { cluster, step } => {
-                self.cluster_mut(&cluster)?.begin_step(step, index, term)
+                let format = self.format;
+                self.cluster_mut(&cluster)?.begin_step(step, index, term, format)
             }
             Command::EndStep { cluster, step, begun_in, outcome, took_us, at_us } => {
                 self.cluster_mut(&cluster)?.end_step(step, begun_in, outcome, took_us, at_us)

@@ -81,6 +81,9 @@ pub struct Member {
     /// operator since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_torn: bool,
+    /// A rebuild by the user's hook has begun and has not succeeded. The server may have GTIDs without their rows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_half_rebuilt: bool,
     /// Errant transactions with which it may replicate, because the primary's commits needed its acknowledgements.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub tolerated: GtidSet,
@@ -350,6 +353,7 @@ impl Member {
             is_unflushed: false,
             traits: Traits::default(),
             is_torn: false,
+            is_half_rebuilt: false,
             tolerated: GtidSet::empty(),
             drain_ends_ms: None,
             amendment: None,

@@ -1,7 +1,7 @@
 //! What the beginning and the end of a step change beside its record.
 
 use super::{
-    ClusterState, Member, Reply, Standing,
+    ClusterState, GroupState, Member, Reply, Standing,
     apply::{Applied, wrong_stage},
 };
 use crate::model::{
@@ -13,7 +13,13 @@ use crate::model::{
 const OWED_TRIES: usize = 3;
 
 impl ClusterState {
-    pub(super) fn begin_step(&mut self, step: StepId, index: u64, term: Term) -> Applied {
+    pub(super) fn begin_step(
+        &mut self,
+        step: StepId,
+        index: u64,
+        term: Term,
+        format: u32,
+    ) -> Applied {
         let epoch = self.epoch;
         let is_chore = self.chores.values().any(|chore| chore.id == step);
         let wrong = |why: String| Rejection::WrongStep { step: step.to_string(), why };
@@ -55,6 +61,9 @@ impl ClusterState {
         }
         if let Some(member) = self.members.get_mut(&target).filter(|_| is_chore) {
             member.is_half_linked |= goal.is_relinking();
+            member.is_half_rebuilt |= matches!(goal, StepKind::Rebuild { .. })
+                && self.definition.policy.rebuild_hook.is_some()
+                && format >= GroupState::RECORDS_ROUTINES;
         }
         // A script that is called before it is opened may open it by itself.
         let is_told = |call: &HookCall| call.event == HookEvent::Promoting;
@@ -242,6 +251,11 @@ impl ClusterState {
 }
 
 impl Member {
+    /// The server has a new copy of the data, or an operator has vouched for its rows.
+    pub(super) fn trust_rows(&mut self) {
+        self.is_half_rebuilt = false;
+    }
+
     /// What a completed chore changes about a server.
     fn chore_done(&mut self, goal: &StepKind, evidence: Option<&StepEvidence>) {
         self.is_half_linked &= !goal.is_relinking();
@@ -254,6 +268,7 @@ impl Member {
             StepKind::Rebuild { .. } => {
                 self.standing = Standing::Former { vips_dropped: true };
                 (self.is_unflushed, self.is_torn) = (false, false);
+                self.trust_rows();
                 self.tolerated = GtidSet::empty();
             }
             StepKind::MakeReadOnly => {

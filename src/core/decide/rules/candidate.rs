@@ -7,7 +7,7 @@ use super::{
     check::{self, Effect, Subject},
     coverage, durability, errant, filter, forgetful,
     former::{self, Override},
-    places,
+    member, places,
     ranking::{Candidate, Score},
     rescue, witness,
 };
@@ -363,6 +363,9 @@ fn reasons_against(
 fn incomplete(case: Case<'_>, server: &ServerName) -> Option<String> {
     if case.seen.last_answer(server).is_some_and(|it| it.conditions.is_emptied) {
         return Some(Conditions::EMPTIED.into());
+    }
+    if case.cluster.members.get(server).is_some_and(|it| it.is_half_rebuilt) {
+        return Some(member::HALF_REBUILT.into());
     }
     if durability::may_have_lost_rows(case, server) {
         return Some(

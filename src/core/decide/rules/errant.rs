@@ -58,7 +58,10 @@ pub(super) fn is_of_needed_replica(
     let is_last = member::is_member(cluster, server)
         && others.all(|(_, it)| matches!(it.standing, Standing::Quarantined { .. }));
     view.group.format >= GroupState::HAS_INTERVENTIONS
-        && cluster.members.get(server).is_some_and(|it| is_replica(it) && it.rejoin.is_none())
+        && cluster
+            .members
+            .get(server)
+            .is_some_and(|it| is_replica(it) && it.rejoin.is_none() && !it.is_half_rebuilt)
         && is_tolerable(case, errant)
         && errant.of_origins(&[&facts.uuid]) == *errant
         && (is_last || ackers::is_indispensable(case, server))

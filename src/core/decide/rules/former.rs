@@ -54,6 +54,7 @@ fn is_demoted(case: Case<'_>, server: &ServerName) -> bool {
             && !facts.has_no_gtids()
             && member::is_itself(cluster, server, facts)
             && !member::has_lost_its_own(case, facts)
+            && !member::is_half_rebuilt(cluster, facts)
     };
     view.group.format >= GroupState::HAS_INTERVENTIONS
         && cluster.attempt.as_ref().is_none_or(|it| it.opening.cause.switchover().is_none())

@@ -21,7 +21,9 @@ pub fn next(case: Case<'_>) -> Option<Move> {
     if !is_calm || case.facts(cluster.primary()?).is_none() {
         return None;
     }
-    let is_waiting = |member: &Member| member.rejoin.is_none() && member.left_out.is_none();
+    let is_waiting = |member: &Member| {
+        member.rejoin.is_none() && member.left_out.is_none() && !member.is_half_rebuilt
+    };
     let mut waiting = cluster.members.iter().filter(|(_, member)| is_waiting(member));
     waiting.find_map(|(server, member)| {
         let (discard, extra) = match &member.standing {

@@ -349,6 +349,14 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         };
         let why = format!("{}; {way}", Conditions::EMPTIED);
         out.push(Problem::ReplicaBroken { server: name.clone(), why });
+    } else if cluster.members.get(name).is_some_and(|it| it.is_half_rebuilt && it.rejoin.is_none())
+    {
+        let why = format!(
+            "{}; run `conclave rejoin {} {name} --discard-all`",
+            member::HALF_REBUILT,
+            cluster.definition.name
+        );
+        out.push(Problem::ReplicaBroken { server: name.clone(), why });
     } else if !is_primary
         && !is_member(cluster, name)
         && member::has_lost_its_own(case, facts)

@@ -63,7 +63,10 @@ pub fn reader_homes<'a>(case: Case<'a>) -> Vec<&'a ServerName> {
 pub(super) fn may_serve_reads(cluster: &ClusterState, server: &ServerName) -> bool {
     let member = cluster.members.get(server);
     member.is_some_and(|it| {
-        it.standing == Standing::Member && it.left_out.is_none() && !it.is_unflushed
+        it.standing == Standing::Member
+            && it.left_out.is_none()
+            && !it.is_unflushed
+            && !it.is_half_rebuilt
     })
 }
 

@@ -92,7 +92,11 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         needs_copy(case, it, discard)
             && (member.standing != Standing::Member || errant_of(case, server).is_empty())
     });
-    match &member.standing {
+    // An interrupted hook may have deleted the transactions of a quarantine, so none is left to save.
+    let is_wiped = member.is_half_rebuilt && needs_copy && errant_of(case, server).is_empty();
+    let standing =
+        if is_wiped { &Standing::Former { vips_dropped: true } } else { &member.standing };
+    match standing {
         Standing::Member if !needs_copy => match of_member(case, server, discard) {
             Ok((errant, goal)) => {
                 out.extra = errant;
@@ -238,6 +242,7 @@ pub(super) fn needs_copy(case: Case<'_>, facts: &ServerFacts, discard: Discard) 
         case.cluster.primary().and_then(|it| case.facts(it)).filter(|_| !facts.has_no_gtids());
     needs_clone(case, facts)
         || is_blank(case, facts)
+        || member::is_half_rebuilt(case.cluster, facts)
         || primary.is_some_and(|it| {
             !it.purged.is_subset(&facts.received()) && !facts.replica_is_running()
                 || discard == Discard::All && facts.has_nothing_of(it)
@@ -354,6 +359,7 @@ pub(super) fn donor_among(
             && member::errant(primary, facts).is_empty()
             && super::variables::INEXACT_APPLIER.on(case, name).is_none()
             && !facts.conditions.is_emptied
+            && !member::is_half_rebuilt(case.cluster, facts)
             && unfit_donor(case, server, name).is_none()
             && case.cluster.members.get(name).is_some_and(|it| !it.is_torn && !it.is_unflushed)
     };

@@ -12,7 +12,7 @@ use crate::{
         Discard, Doubt, Findings, Rejection, Rejoin, Saved, ServerFacts, StepKind, StepOutcome,
         Term,
     },
-    state::{Command, Planned, Reply, Standing},
+    state::{Command, GroupState, Planned, Reply, Standing},
 };
 
 /// db3 is quarantined for two transactions, examined and saved; all are proved but `doubtful` ones.
@@ -316,4 +316,36 @@ fn writable_primary_is_a_donor_although_a_newer_probe_of_a_replica_is_ahead_of_i
         asked(&view, Discard::Proved).refusals,
         ["no healthy server is available to clone from"]
     );
+}
+
+/// The hook logs a statement and is interrupted. The restore that it has started then sets the primary's GTIDs.
+#[test]
+fn server_of_an_interrupted_hook_stays_out_until_it_is_rebuilt_or_vouched_for() {
+    let mut group = quarantined(0);
+    group.state.format = GroupState::RECORDS_ROUTINES;
+    group.cluster_mut().definition.policy.rebuild_hook = Some("restore".into());
+    assert_eq!(agree(&mut group, Discard::All), Reply::Ok);
+    let goal = StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
+    let (cluster, epoch) = (|| "app1".into(), group.cluster().epoch);
+    let planned = Planned { target: name(3), goal };
+    group.apply(Command::PlanChore { cluster: cluster(), epoch, planned });
+    assert_eq!(group.begin(group.cluster().chores[&name(3)].id), Reply::Ok);
+    group.apply(Command::Quarantine {
+        cluster: cluster(),
+        epoch,
+        server: name(3),
+        errant: run(3, 3),
+    });
+
+    let restored =
+        |group: &Group| view_of(group, ServerFacts { executed: run(1, 9), ..returned() });
+    assert_eq!(moves(&restored(&group)), [""; 0]);
+    let again = asked(&restored(&group), Discard::All);
+    assert!(again.rebuilds() && again.refusals.is_empty(), "{again:?}");
+
+    let drain = |by| Command::LeaveOut { cluster: cluster(), server: name(3), by };
+    assert_eq!([Some(ann()), None].map(|by| group.apply(drain(by))), [Reply::Ok, Reply::Ok]);
+    assert_eq!(moves(&restored(&group)), [""; 0], "the end of a drain vouches for no rows");
+    group.apply(drain(None));
+    assert_eq!(moves(&restored(&group)), ["plan follow db3"]);
 }

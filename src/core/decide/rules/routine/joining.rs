@@ -151,10 +151,16 @@ pub(super) fn rejoin<'a>(
         (_, None) if approved.is_some_and(|it| !plan.extra.is_subset(it)) => Verdict::failed(
             format!("{server} has further errant transactions; run the command again"),
         ),
-        (Standing::Member, None) if plan.extra.is_empty() => Verdict::Propose(vec![
-            turn.change(RoutineChange::SetAside(server.clone())),
-            request(turn, server, Rejoin { actor, discard, extra: plan.extra, is_started: true }),
-        ]),
+        (Standing::Member | Standing::Quarantined { .. }, None) if plan.extra.is_empty() => {
+            Verdict::Propose(vec![
+                turn.change(RoutineChange::SetAside(server.clone())),
+                request(
+                    turn,
+                    server,
+                    Rejoin { actor, discard, extra: plan.extra, is_started: true },
+                ),
+            ])
+        }
         (Standing::Member, None) => Verdict::command(Command::Quarantine {
             cluster: turn.name(),
             epoch: cluster.epoch,

@@ -192,6 +192,7 @@ pub(super) fn follow_or_quarantine(
             Wanted::Tolerate(errant)
         }
         false => Wanted::Quarantine(errant),
+        true if member::is_half_rebuilt(case.cluster, facts) => return None,
         true if rejoin::is_blank(case, facts) && !is_half_linked(case.cluster, server) => {
             return None;
         }
