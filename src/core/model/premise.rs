@@ -133,6 +133,12 @@ pub struct Traits {
     /// Its `SOURCE_DELAY`, once it has had one. A rebuild removes its channel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delay_seconds: Option<u64>,
+    /// It has replicated with filters. Their removal does not bring the skipped rows back.
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub had_filters: bool,
+    /// It has had another setting that lets a replica's rows differ from the primary's.
+    #[serde(skip_serializing_if = "super::is_no")]
+    pub was_inexact: bool,
 }
 
 impl Traits {
@@ -150,6 +156,8 @@ impl Traits {
             lacked: self.lacked.or_else(|| older.lacked.clone()),
             writable_start: self.writable_start.or(older.writable_start),
             delay_seconds: self.delay_seconds.or(older.delay_seconds),
+            had_filters: self.had_filters || older.had_filters,
+            was_inexact: self.was_inexact || older.was_inexact,
         }
     }
 
@@ -163,9 +171,16 @@ impl Traits {
                 lacked: None,
                 writable_start: None,
                 delay_seconds: None,
+                had_filters: false,
+                was_inexact: false,
                 ..self
             },
         }
+    }
+
+    /// Whether the server's rows may differ from those of a server with the same GTIDs.
+    pub(crate) fn may_differ(&self) -> bool {
+        self.had_filters || self.was_inexact
     }
 
     /// Whether systemd is known to start mysqld again after it was killed.

@@ -254,6 +254,7 @@ impl Member {
     /// The server has a new copy of the data, or an operator has vouched for its rows.
     pub(super) fn trust_rows(&mut self) {
         self.is_half_rebuilt = false;
+        (self.traits.had_filters, self.traits.was_inexact) = (false, false);
     }
 
     /// What a completed chore changes about a server.

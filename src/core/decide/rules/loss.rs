@@ -80,10 +80,14 @@ pub(super) fn of_switchover(case: Case<'_>, election: &Election) -> String {
 }
 
 /// See [`Election::may_lack_rows`].
-pub(super) fn may_lack_rows(case: Case<'_>, election: &Election) -> bool {
+pub(in crate::decide) fn may_lack_rows(case: Case<'_>, election: &Election) -> bool {
     let Case { view, cluster, seen } = case;
     let mut appliers = election.donor.iter().chain([&election.candidate]);
+    let primaries = cluster.regimes.iter().map(|it| &it.primary);
+    let mut records =
+        primaries.chain([&election.candidate]).filter_map(|it| cluster.members.get(it));
     let may_lack = filter::own(seen, &election.candidate).is_some()
+        || records.any(|it| it.traits.may_differ())
         || filter::of_primary(cluster, seen).is_some()
         || appliers.any(|it| variables::INEXACT_APPLIER.on(case, it).is_some())
         || cluster

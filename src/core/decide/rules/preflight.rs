@@ -83,7 +83,7 @@ fn of_replica(
                 "has filters ({filters}) that other servers do not have; it is not promoted, and \
                  recovering transactions that only it received needs SSH"
             ),
-            "remove the filters; or never promote it, and let it keep its relay logs",
+            "remove the filters and repair its rows; or never promote it, and let it keep its relay logs",
         );
     }
     if let Some(lag) = replica.lag_seconds.filter(|lag| *lag > lag_s) {

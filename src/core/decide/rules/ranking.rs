@@ -108,6 +108,13 @@ const FIT: &[Criterion] = &[
             None,
         )
     }),
+    by("has had no replication filter removed", |it, _| {
+        let may_lack = super::filter::were_removed(it.case.cluster, it.case.seen, &it.server.name);
+        against(
+            may_lack,
+            "ranked last because its former replication filters may have skipped rows",
+        )
+    }),
     by("gives the managers' account its privileges", |it, _| {
         let missing =
             it.facts.and_then(|facts| requirement::of_managers(it.case.cluster, it.server, facts));
@@ -306,7 +313,7 @@ mod tests {
         let score = |at: &[usize]| {
             Score((0..criteria().count()).map(|it| at.contains(&it).into()).collect())
         };
-        let decided = score(&[19]).advantage_over(&score(&[13]));
+        let decided = score(&[20]).advantage_over(&score(&[14]));
         assert_eq!(decided.unwrap(), "it has the better promotion setting (preferred)");
     }
 }

@@ -361,7 +361,11 @@ pub(super) fn donor_among(
             && !facts.conditions.is_emptied
             && !member::is_half_rebuilt(case.cluster, facts)
             && unfit_donor(case, server, name).is_none()
-            && case.cluster.members.get(name).is_some_and(|it| !it.is_torn && !it.is_unflushed)
+            && case
+                .cluster
+                .members
+                .get(name)
+                .is_some_and(|it| !it.is_torn && !it.is_unflushed && !it.traits.may_differ())
     };
     let home = homes
         .into_iter()

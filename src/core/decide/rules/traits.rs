@@ -1,5 +1,6 @@
 //! Combines the sources of a server's traits. The freshest source wins, and an unknown value never erases a known one.
 
+use super::variables;
 use crate::{
     decide::{case::Case, view::ClusterView},
     model::{Boot, Copier, GtidSet, Micros, Mono, ServerFacts, ServerName, Traits},
@@ -40,7 +41,7 @@ pub fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerName, no
 }
 
 /// [`of`], with the findings that only a manager which has never seen the server running takes from the record.
-pub(super) fn to_record(case: Case<'_>, server: &ServerName) -> Traits {
+pub(in crate::decide) fn to_record(case: Case<'_>, server: &ServerName) -> Traits {
     let Case { cluster, seen, .. } = case;
     let known = of(case, server);
     let setup = seen.audits.get(server).and_then(|it| it.setup.as_ref()).map(|(_, it)| it);
@@ -57,10 +58,13 @@ pub(super) fn to_record(case: Case<'_>, server: &ServerName) -> Traits {
         .and_then(|it| it.replica.as_ref())
         .filter(|_| cluster.members.get(server).is_some_and(|it| it.rejoin.is_none()));
     let delay = primary.map(|_| 0).or(link.map(|it| it.delay_seconds));
+    let has = |harm: &variables::Harm| harm.on(case, server).is_some();
+    let logs_partly =
+        has(&variables::UNLOGGED_ROWS) || setup.is_some_and(|it| !it.binlog_filters.is_empty());
     // An empty finding is stored only in place of an earlier one.
     let found = Traits {
         harmful: setup
-            .and_then(super::variables::harmful)
+            .and_then(variables::harmful)
             .filter(|it| !it.is_empty() || known.harmful.is_some()),
         binlog_filters: setup
             .map(|it| it.binlog_filters.clone())
@@ -68,6 +72,9 @@ pub(super) fn to_record(case: Case<'_>, server: &ServerName) -> Traits {
         lacked: lacked.filter(|it| !it.is_empty() || known.lacked.is_some()),
         delay_seconds: delay.filter(|it| *it > 0 || known.delay_seconds.is_some()),
         writable_start: primary.and_then(|it| it.conditions.started_at),
+        had_filters: link.is_some_and(|it| !it.filters.is_empty()) && !cluster.is_primary(server),
+        was_inexact: primary.is_some() && logs_partly
+            || link.is_some() && has(&variables::INEXACT_APPLIER),
         ..Traits::default()
     };
     found.or(&known)

@@ -11,6 +11,7 @@ use crate::{
         rules::{
             check::{self, Effect, TABLE},
             errant::changes_no_row,
+            loss, rejoin, traits,
             vouch::Vouches,
         },
     },
@@ -18,6 +19,7 @@ use crate::{
     model::{
         Assumption, Audit, Boot, Guarantee, ManagerId, Mode, Refusal, SemiSync, Supervision, Traits,
     },
+    state::{Command, GroupState},
 };
 
 fn page(path: &str) -> String {
@@ -226,4 +228,29 @@ fn acker_whose_receiver_a_failover_is_stopping_is_no_unknown_client() {
     assert!(is_named(&group));
     group.open();
     assert!(!is_named(&group));
+}
+
+#[test]
+fn removed_filter_is_a_risk_until_an_operator_vouches_for_the_rows() {
+    let mut group = Group::adopted();
+    group.state.format = GroupState::RECORDS_ROUTINES;
+    let (cluster, server) = (group.cluster().definition.name.clone(), name(2));
+    for filters in ["Replicate_Ignore_DB: app", ""] {
+        let mut view = view(&group, healthy());
+        link(facts_of(&mut view, 2)).filters = filters.into();
+        let traits = Box::new(traits::to_record(Case::of(&view, &cluster).unwrap(), &server));
+        group.apply(Command::LearnTraits { cluster: cluster.clone(), server: name(2), traits });
+    }
+    let found = |group: &Group| {
+        let view = view(group, healthy());
+        let case = Case::of(&view, &"app1".into()).unwrap();
+        (
+            named(&view).concat(),
+            loss::may_lack_rows(case, &election()),
+            rejoin::donor(case, &name(3)),
+        )
+    };
+    assert_eq!(found(&group), ("db2 unfiltered_rows".into(), true, Some(name(1))));
+    group.apply(Command::LeaveOut { cluster, server, by: None });
+    assert_eq!(found(&group), (String::new(), false, Some(name(2))));
 }

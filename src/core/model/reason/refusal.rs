@@ -346,7 +346,7 @@ codes! {
         sentence: format!("{server} has replication or binlog filters: {what}"),
         cause: "A server with replication or binlog filters stores, or passes on, only part of the \
             data.",
-        remedy: "Remove the filters from SERVER, or choose another replica with --to.",
+        remedy: "Choose another replica with --to, or remove the filters and repair the rows of SERVER.",
         examples: [Self::Filters { server: "db3".into(), what: "Replicate_Do_DB: app".into() }],
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Need, Remedy, Subject};
 use crate::{
-    decide::rules::{errant, traits},
+    decide::rules::{errant, filter, traits},
     model::{Family, PromotionRule, Setting},
 };
 
@@ -116,6 +116,17 @@ pub(super) fn readable_donor(subject: Subject<'_>) -> Option<Need> {
             "an ssh login, or no errant transaction that changes rows: a failover fails if only this \
              server has the last transactions",
             format!("-- run: conclave errant {}", subject.definition.name),
+        )
+    })
+}
+
+pub(super) fn unfiltered_rows(subject: Subject<'_>) -> Option<Need> {
+    let case = subject.member().filter(|it| it.may_be_primary())?.case?;
+    let (cluster, name) = (&subject.definition.name, &subject.server.name);
+    filter::were_removed(case.cluster, case.seen, name).then(|| {
+        Need::by_hand(
+            "the rows that its former replication filters have skipped",
+            format!("-- compare its rows with the primary's and repair them, then run: conclave undrain {cluster} {name}"),
         )
     })
 }

@@ -110,6 +110,8 @@ pub static TABLE: &[Check] = &[
         "the managers can read each server's system variables"),
     row("exact_applier", ALL, Warns, WRITES, variables::exact_applier,
         "no applier of a candidate or an acker skips errors or events, or changes rows"),
+    row("unfiltered_rows", ALL, Warns, WRITES, data::unfiltered_rows,
+        "no candidate lacks rows because of a replication filter that was removed"),
     row("binlog_errors", QUORUM, Warns, BOTH, variables::binlog_errors,
         "`binlog_error_action = ABORT_SERVER`"),
     row("persisted_settings", WITH_PROOF, Warns, BOTH, variables::persisted_settings,
