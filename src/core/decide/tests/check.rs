@@ -19,7 +19,7 @@ use crate::{
     model::{
         Assumption, Audit, Boot, Guarantee, ManagerId, Mode, Refusal, SemiSync, Supervision, Traits,
     },
-    state::{Command, GroupState},
+    state::{Command, GroupState, Standing},
 };
 
 fn page(path: &str) -> String {
@@ -253,4 +253,15 @@ fn removed_filter_is_a_risk_until_an_operator_vouches_for_the_rows() {
     assert_eq!(found(&group), ("db2 unfiltered_rows".into(), true, Some(name(1))));
     group.apply(Command::LeaveOut { cluster, server, by: None });
     assert_eq!(found(&group), (String::new(), false, Some(name(2))));
+}
+
+#[test]
+fn running_former_primary_that_boots_writable_is_a_risk() {
+    let mut group = Group::adopted();
+    let member = group.cluster_mut().members.get_mut(&name(3)).unwrap();
+    member.standing = Standing::Former { vips_dropped: true };
+    let mut view = view(&group, healthy());
+    let facts = facts_of(&mut view, 3);
+    (facts.boot, facts.conditions.is_boot_persisted) = (Boot::Open, true);
+    assert_eq!(named(&view), ["db3 read_only_boot"]);
 }

@@ -1,7 +1,10 @@
 //! The checks on how a server starts and stops.
 
 use super::{Need, Remedy, Subject};
-use crate::model::{Boot, Mode, Setting, Supervision};
+use crate::{
+    model::{Boot, Mode, Setting, Supervision},
+    state::Standing,
+};
 
 /// Why the option files and the unit of a server are unknown.
 fn why_unknown(subject: Subject<'_>) -> &'static str {
@@ -34,11 +37,14 @@ fn stays_down(subject: Subject<'_>) -> bool {
 pub(super) fn read_only(subject: Subject<'_>) -> Option<Need> {
     let boot = subject.traits().boot;
     let standing = subject.cluster.members.get(&subject.server.name).map(|it| &it.standing);
-    // A quarantined server keeps running, and `harden` does not change it.
-    if matches!(standing, Some(crate::state::Standing::Quarantined { .. })) {
+    let is_running = subject.case.is_some_and(|it| it.facts(&subject.server.name).is_some());
+    // No fence keeps these servers down, and `harden` does not change them.
+    if matches!(standing, Some(Standing::Quarantined { .. }))
+        || is_running && matches!(standing, Some(Standing::Former { .. }))
+    {
         let is_open = subject.definition.mode.counts_acks() && boot == Boot::Open;
         let need = at_boot(subject, Setting::BootReadOnly, Some(!is_open))?;
-        return Some(Need::by_hand(need.what, "-- set this in my.cnf"));
+        return Some(Need::by_hand(need.what, "-- set this in my.cnf, and in any persisted value"));
     }
     let is_held = stays_down(subject) || !subject.may_be_primary();
     if subject.member()?.definition.mode == Mode::Fenced && is_held {
