@@ -144,8 +144,10 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
     }
     goals.extend(follow);
     out.steps = goals.into_iter().map(|goal| Planned { target: server.clone(), goal }).collect();
+    // A server that is down shows only after its start that it needs a copy.
+    let may_rebuild = out.rebuilds() || discard == Discard::Proved && case.facts(server).is_none();
     let incomplete =
-        promoted_without_rows(case, server).filter(|_| out.rebuilds() && discard != Discard::All);
+        promoted_without_rows(case, server).filter(|_| may_rebuild && discard != Discard::All);
     out.refusals.extend(incomplete.map(|it| {
         format!(
             "{it} was promoted although a filter or a setting may have kept rows from it, and \

@@ -135,12 +135,14 @@ fn former_primary_behind_purged_binlogs_keeps_the_rows_that_its_successor_may_la
         let Stage::Repoint { entry } = &mut attempt.stage else { panic!("{:?}", attempt.stage) };
         entry.election.may_lack_rows = may_lack_rows;
         let mut view = view_of(&group);
+        let while_down = rejoin::plan(&view, &"app1".into(), &name(1), discard);
         seen(&mut view).observations.insert(name(1), look(1, replica_facts(1, 2, run(1, 9))));
         facts_of(&mut view, 1).replica = None;
         let primary = facts_of(&mut view, 2);
         (primary.executed, primary.purged) = (run(1, 9).union(&run(2, 5)), run(2, 3));
         let plan = rejoin::plan(&view, &"app1".into(), &name(1), discard);
         assert!(plan.rebuilds(), "{plan:?}");
+        assert_eq!(plan.refusals, while_down.refusals);
         plan.refusals.concat()
     };
     assert!(refusals(true, Discard::Proved).contains("may hold their only copy"));
