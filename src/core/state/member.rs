@@ -6,7 +6,7 @@ use super::{ClusterState, GroupState, Member, Planned, Reply, Standing, apply::A
 use crate::model::routine::{Item, Routine};
 use crate::model::{
     Actor, ClusterDefinition, Discard, Epoch, Findings, GtidSet, Regime, Rejection, Rejoin,
-    ServerName, Stage, StepId, StepRecord,
+    ServerName, Stage, StepId, StepRecord, Traits,
 };
 
 impl ClusterState {
@@ -63,7 +63,9 @@ impl ClusterState {
                     && (&old.data_dir, &old.log_bin) == (&server.data_dir, &server.log_bin)
             });
             if !is_same_place {
-                (member.files, member.traits) = (None, Default::default());
+                let Traits { had_filters, was_inexact, .. } = member.traits;
+                (member.files, member.traits) =
+                    (None, Traits { had_filters, was_inexact, ..Traits::default() });
             }
         }
         self.chores.clear();

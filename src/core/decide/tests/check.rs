@@ -19,7 +19,7 @@ use crate::{
     model::{
         Assumption, Audit, Boot, Guarantee, ManagerId, Mode, Refusal, SemiSync, Supervision, Traits,
     },
-    state::{Command, GroupState, Standing},
+    state::{Command, GroupState, Reply, Standing},
 };
 
 fn page(path: &str) -> String {
@@ -241,6 +241,10 @@ fn removed_filter_is_a_risk_until_an_operator_vouches_for_the_rows() {
         let traits = Box::new(traits::to_record(Case::of(&view, &cluster).unwrap(), &server));
         group.apply(Command::LearnTraits { cluster: cluster.clone(), server: name(2), traits });
     }
+    let mut definition = Box::new(group.cluster().definition.clone());
+    definition.servers[1].data_dir = "/moved".into();
+    let moved = Command::ApplyDefinition { definition, replaces: Some(1), actor: ann() };
+    assert_eq!(group.apply(moved), Reply::Version { version: 2 });
     let found = |group: &Group| {
         let view = view(group, healthy());
         let case = Case::of(&view, &"app1".into()).unwrap();
