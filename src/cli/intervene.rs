@@ -40,6 +40,9 @@ pub struct EndIntervalArgs {
 ///
 /// The managers ignore a server whose server_uuid (on MariaDB: server_id) has changed. After this
 /// command they check it for errant transactions, and make it a replica of the primary.
+///
+/// For a server whose identity is unchanged, the command says that you have checked its rows. That ends
+/// the warning of a removed replication filter, or of an unfinished rebuild hook.
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub struct AcceptArgs {
@@ -84,8 +87,6 @@ pub(super) async fn end_interval(
 pub(super) async fn accept(reach: &Reach, AcceptArgs { cluster, server }: AcceptArgs) -> Done {
     let ask = request(&cluster, Intervention::AcceptIdentity, &server);
     ensure(&reach.managers()?, ask, AdminClient::intervene).await?;
-    println!(
-        "the identity of {server} is accepted; `conclave status {cluster}` shows when it has rejoined"
-    );
+    println!("{server} is accepted; `conclave status {cluster}` shows its state");
     Ok(0)
 }

@@ -161,6 +161,10 @@ fn switchover_that_is_asked_for_wrongly_is_refused_and_changes_nothing() {
     let none = "STOP REPLICA SQL_THREAD; CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (); \
                 START REPLICA SQL_THREAD";
     lab.host("db2").unwrap().sql(none).unwrap();
+    let is_at_risk = || group.cluster().unwrap()["risks"].to_string().contains("unfiltered_rows");
+    stand::wait("status to name the removed filter", is_at_risk);
+    group.expect("client", &["server", "accept", "app1", "db2"]).unwrap();
+    stand::wait("that risk to end", || !is_at_risk());
     // One that would not keep what it commits, or whose primary's other acker is not there.
     lab.host("db2").unwrap().sql("SET GLOBAL sync_binlog = 0").unwrap();
     shows("gate.requirement");

@@ -40,8 +40,16 @@ impl ClusterState {
 
     /// Takes another server under a replica's name. The server rejoins like a former primary, so it is checked for errant
     /// transactions first. Its name stays among the ackers, because the earlier server may have acknowledged commits.
+    /// With an unchanged identity, the operator vouches for the rows of the server.
     pub(super) fn accept_identity(&mut self, server: &ServerName, uuid: String) -> Applied {
         self.no_attempt("accepting a new identity")?;
+        if let Some(member) = self.members.get_mut(server)
+            && member.uuid.as_ref() == Some(&uuid)
+            && (member.is_half_rebuilt || member.traits.may_differ())
+        {
+            member.trust_rows();
+            return Ok(Reply::Ok);
+        }
         let refused = |why: String| Err(Rejection::NotNow { why });
         if self.is_primary(server) {
             let cluster = &self.definition.name;
@@ -66,6 +74,7 @@ impl ClusterState {
                 standing: Standing::Former { vips_dropped: false },
                 left_out: member.left_out.take(),
                 drain_ends_ms: member.drain_ends_ms,
+                is_half_rebuilt: member.is_half_rebuilt,
                 amendment: member.amendment.take(),
                 guards: std::mem::take(&mut member.guards),
                 traits: crate::model::Traits {

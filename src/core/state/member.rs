@@ -275,10 +275,6 @@ impl ClusterState {
             Some(member) => {
                 member.is_unflushed &= by.is_some();
                 member.is_torn &= by.is_some();
-                // The end of a drain, as in a rolling restart, says nothing about the rows.
-                if by.is_none() && member.left_out.is_none() {
-                    member.trust_rows();
-                }
                 (member.left_out, member.drain_ends_ms) = (by, None);
             }
             None => return refused(format!("server {server} is not defined")),

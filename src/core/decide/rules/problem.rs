@@ -352,7 +352,8 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     } else if cluster.members.get(name).is_some_and(|it| it.is_half_rebuilt && it.rejoin.is_none())
     {
         let why = format!(
-            "{}; run `conclave rejoin {} {name} --discard-all`",
+            "{0}; run `conclave rejoin {1} {name} --discard-all`, or `conclave server accept {1} {name}` \
+             if you have checked its rows",
             member::HALF_REBUILT,
             cluster.definition.name
         );

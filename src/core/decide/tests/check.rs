@@ -255,7 +255,7 @@ fn removed_filter_is_a_risk_until_an_operator_vouches_for_the_rows() {
         )
     };
     assert_eq!(found(&group), ("db2 unfiltered_rows".into(), true, Some(name(1))));
-    group.apply(Command::LeaveOut { cluster, server, by: None });
+    group.apply(Command::AcceptIdentity { cluster, server, uuid: uuid(2) });
     assert_eq!(found(&group), (String::new(), false, Some(name(2))));
 }
 

@@ -343,9 +343,8 @@ fn server_of_an_interrupted_hook_stays_out_until_it_is_rebuilt_or_vouched_for() 
     let again = asked(&restored(&group), Discard::All);
     assert!(again.rebuilds() && again.refusals.is_empty(), "{again:?}");
 
-    let drain = |by| Command::LeaveOut { cluster: cluster(), server: name(3), by };
-    assert_eq!([Some(ann()), None].map(|by| group.apply(drain(by))), [Reply::Ok, Reply::Ok]);
-    assert_eq!(moves(&restored(&group)), [""; 0], "the end of a drain vouches for no rows");
-    group.apply(drain(None));
+    group.apply(Command::LeaveOut { cluster: cluster(), server: name(3), by: None });
+    assert_eq!(moves(&restored(&group)), [""; 0], "an undrain vouches for no rows");
+    group.apply(Command::AcceptIdentity { cluster: cluster(), server: name(3), uuid: uuid(3) });
     assert_eq!(moves(&restored(&group)), ["plan follow db3"]);
 }

@@ -126,7 +126,7 @@ pub(super) fn unfiltered_rows(subject: Subject<'_>) -> Option<Need> {
     filter::were_removed(case.cluster, case.seen, name).then(|| {
         Need::by_hand(
             "the rows that its former replication filters have skipped",
-            format!("-- compare its rows with the primary's and repair them, then run: conclave undrain {cluster} {name}"),
+            format!("-- compare its rows with the primary's and repair them, then run: conclave server accept {cluster} {name}"),
         )
     })
 }
