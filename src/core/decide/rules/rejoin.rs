@@ -12,7 +12,7 @@ use crate::{
         Attempt, ClusterName, Copier, Discard, GtidSet, ServerDefinition, ServerFacts, ServerName,
         StepKind, UnfitDonor,
     },
-    state::{Planned, Standing},
+    state::{ClusterState, Planned, Standing},
 };
 
 /// What would be done, and every reason why not.
@@ -317,8 +317,14 @@ pub fn holders(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Vec<Stri
         )),
         Some(facts) => {
             let has = facts.received().common(&own);
-            (!has.is_empty())
-                .then(|| format!("{other} has some of the transactions to be discarded: {has}"))
+            let name = &cluster.definition.name;
+            let way = match member::is_member(cluster, other) {
+                true => String::new(),
+                false => format!("; first run `conclave rejoin {name} {other} --discard-all`"),
+            };
+            (!has.is_empty()).then(|| {
+                format!("{other} has some of the transactions to be discarded: {has}{way}")
+            })
         }
     });
     why.collect()
@@ -328,6 +334,15 @@ pub fn holders(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Vec<Stri
 /// and may wait for this very server to acknowledge before it is opened again.
 pub fn donor(case: Case<'_>, server: &ServerName) -> Option<ServerName> {
     donor_among(case, server, |_| true)
+}
+
+/// Whether a read-only primary may need a returning server's acknowledgements before it becomes writable. Either it has
+/// restarted, or a failover has left it read-only and the managers try to make it writable.
+pub(super) fn may_await_ackers(cluster: &ClusterState) -> bool {
+    let chore = cluster.primary().and_then(|primary| cluster.chores.get(primary));
+    cluster.regime().is_some_and(|regime| regime.is_open)
+        || cluster.regimes.len() == 1
+            && chore.is_some_and(|it| matches!(it.goal, StepKind::OpenForWrites { acks: 1.., .. }))
 }
 
 /// [`donor`], with a further condition. No other rule chooses a donor.
@@ -374,8 +389,10 @@ pub(super) fn donor_among(
         .find(|home| *home != server && is_whole(home) && is_allowed(home))
         .cloned();
     let waiting = || {
-        let regime =
-            case.cluster.regime().filter(|regime| regime.is_open && is_allowed(&regime.primary))?;
+        let regime = case
+            .cluster
+            .regime()
+            .filter(|regime| may_await_ackers(case.cluster) && is_allowed(&regime.primary))?;
         let facts = case.facts(&regime.primary)?;
         // Under writes, a replica's newer probe has transactions that the primary's probe lacks.
         let has_lost = if facts.is_writable() {

@@ -4,8 +4,9 @@ use super::{parts, seen, short};
 use crate::{
     decide::{
         View,
+        case::Case,
         rejoin::{Plan, plan},
-        upkeep,
+        rules, upkeep,
     },
     fixture::*,
     model::{
@@ -347,4 +348,21 @@ fn server_of_an_interrupted_hook_stays_out_until_it_is_rebuilt_or_vouched_for() 
     assert_eq!(moves(&restored(&group)), [""; 0], "an undrain vouches for no rows");
     group.apply(Command::AcceptIdentity { cluster: cluster(), server: name(3), uuid: uuid(3) });
     assert_eq!(moves(&restored(&group)), ["plan follow db3"]);
+}
+
+#[test]
+fn primary_that_awaits_its_first_acker_is_a_donor() {
+    let mut group = quarantined(0);
+    group.cluster_mut().regimes[0].is_open = false;
+    let donor = |group: &Group| {
+        let mut view = view_of(group, returned());
+        super::facts_of(&mut view, 1).read_only = true;
+        super::facts_of(&mut view, 2).replica = None;
+        rules::rejoin::donor(Case::of(&view, &"app1".into()).unwrap(), &name(3))
+    };
+    assert_eq!(donor(&group), None);
+    let goal = StepKind::OpenForWrites { acks: 1, ackers: [name(3)].into(), recruits: [].into() };
+    let (planned, epoch) = (Planned { target: name(1), goal }, group.cluster().epoch);
+    group.apply(Command::PlanChore { cluster: "app1".into(), epoch, planned });
+    assert_eq!(donor(&group), Some(name(1)));
 }

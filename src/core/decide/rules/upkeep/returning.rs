@@ -30,16 +30,8 @@ pub(super) fn former(
     if !vips_dropped && has_ssh && !cluster.vips().is_empty() && !was_tried {
         return Some(Wanted::Step(StepKind::DropVips { vips: cluster.vips() }));
     }
-    // A restarted primary may need this server's acknowledgements before it becomes writable again.
-    let is_open = cluster.regime().is_some_and(|regime| regime.is_open);
-    // So may a primary that a failover has left read-only, once the managers try to make it writable.
-    let awaits_ackers = cluster.regimes.len() == 1
-        && cluster
-            .chores
-            .get(primary)
-            .is_some_and(|chore| matches!(chore.goal, StepKind::OpenForWrites { acks: 1.., .. }));
     case.facts(primary).filter(|facts| {
-        facts.is_writable() || (is_open || awaits_ackers) && !member::has_lost(case, facts)
+        facts.is_writable() || rejoin::may_await_ackers(cluster) && !member::has_lost(case, facts)
     })?;
     let wanted = follow_or_quarantine(case, primary, (server, facts))?;
     let is_wanted = cluster.members.get(server).is_some_and(|member| member.rejoin.is_some());
