@@ -91,10 +91,16 @@ impl Play<'_> {
         remedy::in_order(tasks)
     }
 
-    /// Whether every replica has errant transactions on MariaDB, which only a rebuild by hand removes.
+    /// Whether every replica has errant transactions that only a rebuild by hand removes: on MariaDB, or with a table that no clone copies.
     fn has_unrepairable_replicas(&self, status: &Status) -> bool {
         let errant = status.reasons.iter().filter(|it| it.code == "problem.errant").count();
-        self.story.cluster.is_mariadb && errant + self.lost.len() + 1 >= self.story.cluster.servers
+        let has_other_engine = self
+            .story
+            .conditions
+            .iter()
+            .any(|(it, _)| matches!(it.name, "myisam_table" | "memory_table"));
+        (self.story.cluster.is_mariadb || has_other_engine)
+            && errant + self.lost.len() + 1 >= self.story.cluster.servers
     }
 
     /// Returns the refusal of a command.

@@ -378,3 +378,10 @@ fn quarantined_server_that_boots_writable_is_a_risk() {
     let story = "quorum+mariadb+witnesses seed 1005436; given boots_writable on db3; during restore on db3 after 2";
     assert!(!holds(story).was_protected);
 }
+
+#[test]
+fn new_primary_gets_writable_although_no_replica_can_be_cloned() {
+    holds(
+        "quorum seed 4497; given filter on db2; given memory_table on db1; then storm_ambush; then hang",
+    );
+}
