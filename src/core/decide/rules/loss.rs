@@ -84,8 +84,7 @@ pub(in crate::decide) fn may_lack_rows(case: Case<'_>, election: &Election) -> b
     let Case { view, cluster, seen } = case;
     let mut appliers = election.donor.iter().chain([&election.candidate]);
     let primaries = cluster.regimes.iter().map(|it| &it.primary);
-    let mut records =
-        primaries.chain([&election.candidate]).filter_map(|it| cluster.members.get(it));
+    let mut records = primaries.chain(appliers.clone()).filter_map(|it| cluster.members.get(it));
     let may_lack = filter::own(seen, &election.candidate).is_some()
         || records.any(|it| it.traits.may_differ())
         || filter::of_primary(cluster, seen).is_some()

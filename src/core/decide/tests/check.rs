@@ -269,3 +269,15 @@ fn running_former_primary_that_boots_writable_is_a_risk() {
     (facts.boot, facts.conditions.is_boot_persisted) = (Boot::Open, true);
     assert_eq!(named(&view), ["db3 read_only_boot"]);
 }
+
+#[test]
+fn candidate_may_lack_the_rows_that_a_removed_filter_has_kept_from_its_donor() {
+    let mut group = Group::adopted();
+    group.state.format = GroupState::RECORDS_ROUTINES;
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().traits.had_filters = true;
+    let view = view(&group, healthy());
+    let case = Case::of(&view, &"app1".into()).unwrap();
+    let may_lack =
+        |donor| loss::may_lack_rows(case, &crate::model::Election { donor, ..election() });
+    assert_eq!([None, Some(name(3))].map(may_lack), [false, true]);
+}
