@@ -151,8 +151,8 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
     out.refusals.extend(incomplete.map(|it| {
         format!(
             "{it} was promoted although a filter or a setting may have kept rows from it, and \
-                     {server} may hold their only copy. Back up {server}, then run \
-                     `conclave rejoin {name} {server} --discard-all`"
+             {server} may hold their only copy. Back up {server}, then run \
+             `conclave rejoin {name} {server} --discard-all`"
         )
     }));
     out
@@ -320,7 +320,7 @@ pub fn holders(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Vec<Stri
             let name = &cluster.definition.name;
             let way = match member::is_member(cluster, other) {
                 true => String::new(),
-                false => format!("; first run `conclave rejoin {name} {other} --discard-all`"),
+                false => format!("; first back up {other}, and run `conclave rejoin {name} {other} --discard-all`"),
             };
             (!has.is_empty()).then(|| {
                 format!("{other} has some of the transactions to be discarded: {has}{way}")
