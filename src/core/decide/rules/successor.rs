@@ -18,21 +18,45 @@ pub(in crate::decide) struct Successor<'a> {
     lacks: GtidSet,
     /// The servers that replicate from it.
     followers: Vec<&'a ServerName>,
+    /// It is neither a former primary nor quarantined.
+    is_member: bool,
 }
 
-/// The successor is writable and receives from no source, and the recorded primary takes no writes. A restart can leave a
-/// replica so too, but only a person removes its channel or gives it a replica.
+/// The promoted server, once current probes show that the recorded primary takes no writes.
 pub(in crate::decide) fn find(case: Case<'_>) -> Option<Successor<'_>> {
     let Case { cluster, seen, .. } = case;
-    let regime = cluster.regime().filter(|it| it.is_open && cluster.attempt.is_none())?;
-    let reached = || cluster.members.keys().filter_map(|it| Some((it, case.facts(it)?)));
     let is_current = seen.stage.is_none_or(|(stage, since)| {
         let mut answers = seen.observations.values().filter(|it| case.facts(&it.server).is_some());
         stage == (cluster.epoch, false) && answers.all(|it| it.at >= since)
     });
-    if !is_current {
-        return None;
+    let primary = cluster.primary().filter(|_| is_current)?;
+    promoted(case).filter(|new| match case.facts(primary) {
+        Some(old) => !old.is_writable() || new.followers.contains(&primary),
+        // A replaced primary that was never closed is a second writer.
+        None => new.is_member && votes(case).is_none_or(|it| it.up == 0 && it.heard_by.is_empty()),
+    })
+}
+
+/// Whether a missing or failed probe may hide a move by hand. No repair begins until the probes can tell.
+pub(super) fn may_be_hidden(case: Case<'_>, primary: &ServerName) -> bool {
+    let Case { cluster, seen, .. } = case;
+    let old = case.facts(primary);
+    if old.is_some_and(ServerFacts::is_writable) {
+        return false;
     }
+    let link = old.and_then(|it| it.replica.as_ref()).filter(|it| it.receiver == Receiver::On);
+    let source = link.and_then(|it| cluster.definition.server_at(&it.source_host, it.source_port));
+    cluster.members.keys().any(|it| !seen.observations.contains_key(it))
+        || source.is_some_and(|it| case.facts(&it.name).is_none())
+        || promoted(case).is_some_and(|it| it.is_member)
+}
+
+/// A promoted server is writable, and receives from no source. A restart can leave a replica so too, but only a person
+/// removes its channel or gives it a replica.
+fn promoted(case: Case<'_>) -> Option<Successor<'_>> {
+    let Case { cluster, seen, .. } = case;
+    let regime = cluster.regime().filter(|it| it.is_open && cluster.attempt.is_none())?;
+    let reached = || cluster.members.keys().filter_map(|it| Some((it, case.facts(it)?)));
     let mut heads = reached().filter(|(name, facts)| {
         **name != regime.primary
             && facts.is_writable()
@@ -50,26 +74,18 @@ pub(in crate::decide) fn find(case: Case<'_>) -> Option<Successor<'_>> {
         it.replica_is_running() && it.replica.as_ref().is_some_and(is_source)
     };
     let followers: Vec<_> = reached().filter(|(_, it)| follows(it)).map(|(it, _)| it).collect();
-    let old = case.facts(&regime.primary);
-    let has_resigned = match old {
-        Some(old) => !old.is_writable() || follows(old),
-        // A replaced primary that was never closed is a second writer.
-        None => {
-            member.standing == Standing::Member
-                && votes(case).is_none_or(|it| it.up == 0 && it.heard_by.is_empty())
-        }
-    };
     let lacks = lacks(case, facts);
     let is_loading =
         member.aside.max(aside::unrecorded(case, server)) == Some(Interference::HistoryReplaced);
+    let is_member = member.standing == Standing::Member;
     let is_promoted = !followers.is_empty()
         || facts.replica.is_none()
-            && member.standing == Standing::Member
+            && is_member
             && !member.is_half_linked
             && lacks.is_empty()
             && !is_loading
             && seen.stuck.is_none();
-    (has_resigned && is_promoted).then_some(Successor { server, facts, lacks, followers })
+    is_promoted.then_some(Successor { server, facts, lacks, followers, is_member })
 }
 
 fn votes(case: Case<'_>) -> Option<verdict::Verdict> {

@@ -315,6 +315,15 @@ fn no_repair_undoes_a_move_by_hand_before_each_server_has_been_probed() {
 }
 
 #[test]
+fn no_repair_undoes_a_move_by_hand_after_one_failed_probe() {
+    for silent in [1, 2] {
+        let mut view = moved(&group());
+        seen(&mut view).observations.get_mut(&name(silent)).unwrap().seen = Err("late".into());
+        assert_eq!(short(&repairs(&view)), [""; 0], "db{silent}");
+    }
+}
+
+#[test]
 fn probes_from_before_the_end_of_a_failover_show_no_move_by_hand() {
     let adopts = |stage| {
         let mut view = moved(&group());

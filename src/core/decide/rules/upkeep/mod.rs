@@ -25,7 +25,7 @@ use crate::{
         case::Case,
         rules::{
             ackers, aside, durability, errant, harden, heal, history, lease, mariadb, member,
-            order, owner, publish, rewind, verdict, witness,
+            order, owner, publish, rewind, successor, verdict, witness,
         },
         view::{ClusterView, Move},
     },
@@ -216,12 +216,6 @@ fn is_seen_as_it_is(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
     !is_ending && look.is_some_and(|look| seen.ended.values().all(|ended| look.at >= *ended))
 }
 
-/// A person may have moved the primary while this manager was stopped. Its first probes of all servers show that.
-fn may_miss_a_successor(case: Case<'_>, primary: &ServerName) -> bool {
-    case.cluster.members.keys().any(|it| !case.seen.observations.contains_key(it))
-        && !case.facts(primary).is_some_and(ServerFacts::is_writable)
-}
-
 fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<Wanted> {
     let Case { cluster, seen, .. } = case;
     let is_asked_back = cluster.members.get(server).is_some_and(|member| member.rejoin.is_some());
@@ -231,7 +225,7 @@ fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<W
     let Some(facts) = case.facts(server) else {
         return start(case, server).or_else(|| rewind::release(case, server).map(Wanted::Step));
     };
-    if !is_seen_as_it_is(cluster, seen, server) || may_miss_a_successor(case, primary) {
+    if !is_seen_as_it_is(cluster, seen, server) || successor::may_be_hidden(case, primary) {
         return None;
     }
     let member = cluster.members.get(server)?;
