@@ -104,8 +104,8 @@ fn between(
     }
     let is_same_process = after.uptime_seconds >= before.uptime_seconds
         && after.uptime_seconds > later.ended.since(earlier.began).0 / 1_000_000 + 1;
-    // A power loss takes GTIDs too, so only a load counts across a restart.
-    let has_new_history = match is_same_process {
+    // A power loss takes GTIDs too. So across a restart only a load counts, or a change that one connection has seen.
+    let has_new_history = match is_same_process || after.conditions.purged_in_first_binlog {
         true => is_replaced(before, after),
         false => is_loading(after) && after.purged != before.purged,
     };

@@ -71,3 +71,11 @@ fn load_that_begins_before_the_first_probe_after_a_restart_is_seen() {
     };
     assert_eq!(found(&mut Manager::new(), load), Some(Interference::HistoryReplaced));
 }
+
+#[test]
+fn load_that_ends_in_the_first_seconds_after_a_restart_is_seen() {
+    let load = |it: &mut ServerFacts| {
+        (it.purged, it.uptime_seconds, it.conditions.purged_in_first_binlog) = (run(1, 9), 1, true);
+    };
+    assert_eq!(found(&mut Manager::new(), load), Some(Interference::HistoryReplaced));
+}
