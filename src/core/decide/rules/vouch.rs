@@ -9,7 +9,10 @@
 //! agreed, of agreed servers alone, however long it takes. A primary that was seen to take writes
 //! otherwise leaves nobody to vouch for, until ackers are seen level with it after it was put right.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use super::check::{self, Acker};
 use crate::{
@@ -28,6 +31,9 @@ const SLACK: i64 = 2_500_000;
 /// then has had time to arrive.
 const HEAD_START: Micros = Micros(100_000);
 
+/// For this long after an acker has left the record, the primary may still count its old connection.
+const LEAVING: Micros = Micros(500_000);
+
 /// A server that has not been up for so many seconds is young.
 const YOUNG: u64 = 10;
 
@@ -45,6 +51,8 @@ pub struct Vouches {
     unarmed_at: Option<Mono>,
     /// For each recorded acker, when the newest probe of the primary began whose transactions it was seen to have.
     level_at: BTreeMap<ServerName, Option<Mono>>,
+    /// When each former acker was seen to leave the record.
+    left_at: BTreeMap<ServerName, Mono>,
     /// Servers seen to acknowledge its commits without being on record for it.
     strangers: BTreeSet<ServerName>,
     /// The identities of the replicas at the primary's newest probe, if all of them acknowledged.
@@ -126,6 +134,8 @@ impl Vouches {
         self.turn_to(primary);
         let replicas = regime.ackers.iter().filter(|name| !self.witnesses.contains_key(*name));
         if !self.level_at.keys().eq(replicas.clone()) {
+            let gone = self.level_at.keys().filter(|it| !regime.ackers.contains(*it));
+            self.left_at.extend(gone.map(|it| (it.clone(), now)));
             self.level_at = replicas.map(|name| (name.clone(), None)).collect();
         }
         let Ok(facts) = &look.seen else { return };
@@ -297,15 +307,19 @@ impl Vouches {
     fn record_primary(&mut self, regime: &Regime, at: Mono, facts: &ServerFacts) {
         self.uuid = Some(facts.uuid.clone());
         if facts.is_writable() {
+            self.left_at
+                .retain(|name, left| at < left.plus(LEAVING) && !regime.ackers.contains(name));
+            let mut counted = Cow::Borrowed(regime);
+            self.left_at.keys().for_each(|it| _ = counted.to_mut().ackers.insert(it.clone()));
             let acker = |name: &ServerName| {
                 let witness =
                     self.witnesses.get(name).map(|it| Acker::of_witness(it, facts.family()));
-                witness
-                    .or_else(|| self.runs.get(name).map(|it| it.acker.clone()))
-                    .unwrap_or_default()
+                let found = witness.or_else(|| self.runs.get(name).map(|it| it.acker.clone()));
+                let found = found.unwrap_or_default();
+                Acker { is_silent: found.is_silent && !self.left_at.contains_key(name), ..found }
             };
             let was_unarmed =
-                std::mem::replace(&mut self.unarmed, unarmed(regime, facts, acker)).is_some();
+                std::mem::replace(&mut self.unarmed, unarmed(&counted, facts, acker)).is_some();
             // A witness counts again at once, so the last guard must know the commits that did not wait for it.
             if was_unarmed && !self.witnesses.is_empty() && self.is_on_record(&facts.uuid) {
                 self.committed = self.committed.union(&facts.executed.of_origins(&[&facts.uuid]));
@@ -541,6 +555,18 @@ mod tests {
         };
         assert_eq!(unarmed(&["repl_db2", "repl_db3"]), None);
         assert!(unarmed(&["repl_db2", "repl_db3", "other"]).is_some());
+    }
+
+    #[test]
+    fn old_connection_of_a_drained_acker_is_no_unknown_client_for_a_moment() {
+        let (mut vouches, mut after, mut facts) = (Vouches::default(), regime(), primary(9));
+        facts.semi_sync.as_mut().unwrap().clients = 2;
+        vouches.record(&regime(), &at(9, 1, facts.clone()));
+        after.ackers.remove(&name(2));
+        vouches.record(&after, &at(10, 1, facts.clone()));
+        assert_eq!(vouches.unarmed(), None);
+        vouches.record(&after, &at(11, 1, facts));
+        assert!(vouches.unarmed().is_some());
     }
 
     #[test]
