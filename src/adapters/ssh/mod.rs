@@ -405,7 +405,11 @@ impl Remote for SshPort {
         command: &RemoteCommand,
         deadline: Mono,
     ) -> Result<String, PortError> {
-        let (about, body) = (command::describe(command), command::script(command));
+        let (about, mut body) = (command::describe(command), command::script(command));
+        if matches!(command, RemoteCommand::Fence { .. } | RemoteCommand::FenceServer { .. }) {
+            let memory = format!("/run/conclave/turnstile.{}.request", place.cluster);
+            body = format!("memory={}\nepoch={}\n{body}", command::quote(&memory), token.epoch);
+        }
         let RemoteCommand::TakeVip { vip, .. } = command else {
             return self.pass(place, token, (&about, &body), deadline).await;
         };

@@ -119,8 +119,18 @@ echo "start: $id is $state"
 ///
 /// * In a stop, systemd leaves the state `active` before mysqld ends. In a crash, mysqld ends first.
 /// * After a restart, the unit has just left the state `inactive`, and systemd has counted no automatic restart.
+///
+/// A later run of the fence finds the unit as the first run has left it. So `memory` keeps the first finding of each `epoch`.
 const TELL_REQUEST: &str = r#"
-tell_request() (
+tell_request() {
+  [ -n "${memory:-}" ] || return 0
+  if ! read -r of request 2>/dev/null <"$memory" || [ "$of" != "$epoch" ]; then
+    request=$(find_request)
+    { echo "$epoch $request" >"$memory"; } 2>/dev/null || return 0
+  fi
+  [ -z "$request" ] || echo "$request"
+}
+find_request() (
   eval "$(timeout 0.5 systemctl show -p ActiveState -p SubState -p Result -p NRestarts -p MainPID -p Id \
     -p ActiveExitTimestampMonotonic -p InactiveExitTimestampMonotonic -p ExecMainExitTimestampMonotonic -- "$unit" 2>/dev/null |
     grep -E '^[A-Za-z]+=[A-Za-z0-9@._-]+$')"

@@ -23,18 +23,18 @@ impl OrderlyStop {
 }
 
 impl Attempt {
-    /// Only the first run of the fence counts. A later run finds the unit as the first one has left it.
+    /// The host keeps the finding of the fence's first run, and each later run repeats it.
     #[doc(hidden)]
     pub fn orderly_stop(&self) -> Option<OrderlyStop> {
         let fence = self.fences().find(|step| step.target == self.old_primary)?;
-        let outcome = fence.runs.first()?.outcome.as_ref()?;
+        let outcomes = fence.runs.iter().filter_map(|run| run.outcome.as_ref());
         // A fence proves nothing while an operator moves the data directory, but its output still has the token.
-        let text = match outcome.evidence() {
-            Some(StepEvidence::Host { text }) => text.as_str(),
-            _ => outcome.why()?,
-        };
-        [OrderlyStop::Stop, OrderlyStop::Restart]
-            .into_iter()
-            .find(|it| text.lines().any(|line| line == it.token()))
+        let texts = outcomes.filter_map(|outcome| match outcome.evidence() {
+            Some(StepEvidence::Host { text }) => Some(text.as_str()),
+            _ => outcome.why(),
+        });
+        texts.flat_map(str::lines).find_map(|line| {
+            [OrderlyStop::Stop, OrderlyStop::Restart].into_iter().find(|it| it.token() == line)
+        })
     }
 }

@@ -78,7 +78,9 @@ fn operators_stop_of_the_unit_ends_the_interval_and_only_a_restart_starts_the_se
         for attempt in &mut group.cluster_mut().history {
             attempt.opening.cause = crate::model::Cause::Manual;
             let fence = attempt.steps.iter_mut().find(|it| it.goal.code() == "fence").unwrap();
-            fence.runs[0].outcome =
+            fence.runs[0].outcome = None;
+            fence.runs.push(fence.runs[0].clone());
+            fence.runs[1].outcome =
                 Some(StepOutcome::Done { evidence: StepEvidence::Host { text: line.into() } });
         }
         let view = view_of(&group);
