@@ -1,6 +1,6 @@
 //! The recorded reasons why a server may lack rows although it has their GTIDs.
 
-/// One such reason. A rebuild or `conclave server accept` clears all of them.
+/// One such reason. A rebuild, a clean pass of `conclave verify`, or `conclave server accept` clears all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum MissingRows {
@@ -18,11 +18,15 @@ pub enum MissingRows {
     HistoryReplaced,
     /// The server has skipped transactions that the primary has only in `gtid_purged`.
     Unlogged,
+    /// `conclave verify` has found other rows or other columns than on the primary.
+    OtherRows,
+    /// It has found only other definitions, or further objects.
+    OtherDefinition,
 }
 
 impl MissingRows {
     /// Every reason.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 9] = [
         Self::HalfStatement,
         Self::Unflushed,
         Self::HalfRebuilt,
@@ -30,11 +34,16 @@ impl MissingRows {
         Self::InexactApplier,
         Self::HistoryReplaced,
         Self::Unlogged,
+        Self::OtherRows,
+        Self::OtherDefinition,
     ];
 
     /// Whether `conclave rejoin --discard-all` copies a server for this reason alone.
     pub fn needs_copy(self) -> bool {
-        matches!(self, Self::HistoryReplaced | Self::Unlogged)
+        matches!(
+            self,
+            Self::HistoryReplaced | Self::Unlogged | Self::OtherRows | Self::OtherDefinition
+        )
     }
 
     /// The stable name in the status document.
@@ -47,6 +56,8 @@ impl MissingRows {
             Self::InexactApplier => "inexact_applier",
             Self::HistoryReplaced => "history_replaced",
             Self::Unlogged => "unlogged",
+            Self::OtherRows => "other_rows",
+            Self::OtherDefinition => "other_definition",
         }
     }
 
@@ -62,6 +73,8 @@ impl MissingRows {
                 "its GTID history was reset or replaced, so it may have GTIDs without their rows"
             }
             Self::Unlogged => "it lacks data that was loaded into a primary without the binary log",
+            Self::OtherRows => "conclave verify has found that its rows differ",
+            Self::OtherDefinition => "conclave verify has found that its definitions differ",
             Self::Filtered => "it has replicated with filters",
             Self::InexactApplier => {
                 "it has had a setting with which its rows can differ from the primary's"

@@ -7,6 +7,8 @@ pub mod audit;
 mod audit_kind;
 pub mod ballot;
 pub mod channel;
+#[doc(hidden)]
+pub mod comparison;
 mod copier;
 pub mod definition;
 mod durability;

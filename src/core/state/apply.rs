@@ -125,6 +125,9 @@ impl GroupState {
             Command::Readopt { cluster, epoch, primary, executed } => {
                 self.cluster_mut(&cluster)?.readopt(epoch, primary, executed)
             }
+            Command::Verify { cluster, change, wall_ms } => {
+                self.cluster_mut(&cluster)?.change_pass(change, wall_ms)
+            }
             Command::Access { change } => self.access.apply(change),
             Command::Upgrade { format } if format <= self.format => {
                 let why = format!("the group already uses format {}", self.format);

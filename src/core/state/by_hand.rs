@@ -27,6 +27,9 @@ impl ClusterState {
         member.aside = member.aside.max(seen);
         member.has_new_history |= seen == Some(Interference::HistoryReplaced);
         member.rejoin = None;
+        if seen == Some(Interference::HistoryReplaced) {
+            self.void_comparison(server);
+        }
         self.chores.remove(server);
         Ok(Reply::Ok)
     }

@@ -9,6 +9,7 @@ use crate::model::{
     Actor, Attempt, Cause, ClusterDefinition, Election, Epoch, Files, Findings, GtidSet, Guard,
     Joint, MissingRows, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind, StepRecord,
     Traits, Vip,
+    comparison::{Compared, Pass},
 };
 
 /// Where a server stands in its cluster.
@@ -118,6 +119,10 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     #[doc(hidden)]
     pub injected: GtidSet,
+    /// The results of `conclave verify`.
+    #[serde(default, skip_serializing_if = "Compared::is_empty")]
+    #[doc(hidden)]
+    pub compared: Compared,
 }
 
 /// Automatic failover is switched off by a person.
@@ -193,6 +198,10 @@ pub struct ClusterState {
     /// The running routine, or the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routine: Option<Shared<crate::model::routine::Routine>>,
+    /// The running pass of `conclave verify`, or the last one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub pass: Option<Shared<Pass>>,
     /// Number of the next step.
     pub next_seq: u64,
 }
@@ -226,6 +235,7 @@ impl ClusterState {
             accepted: GtidSet::empty(),
             ceded_to: None,
             routine: None,
+            pass: None,
             owed_calls: Vec::new(),
             next_seq: 1,
         };
@@ -370,6 +380,10 @@ impl Member {
             MissingRows::InexactApplier => self.traits.was_inexact,
             MissingRows::HistoryReplaced => self.has_new_history,
             MissingRows::Unlogged => self.has_skipped_unlogged,
+            MissingRows::OtherRows => self.compared.differs_in_rows(),
+            MissingRows::OtherDefinition => {
+                self.compared.differs() && !self.compared.differs_in_rows()
+            }
         })
     }
 
@@ -384,6 +398,10 @@ impl Member {
                 MissingRows::InexactApplier => &mut self.traits.was_inexact,
                 MissingRows::HistoryReplaced => &mut self.has_new_history,
                 MissingRows::Unlogged => &mut self.has_skipped_unlogged,
+                MissingRows::OtherRows | MissingRows::OtherDefinition => {
+                    self.compared.forget_differences();
+                    continue;
+                }
             } = false;
         }
     }
@@ -414,6 +432,7 @@ impl Member {
             has_new_history: false,
             has_skipped_unlogged: false,
             injected: GtidSet::empty(),
+            compared: Compared::default(),
         }
     }
 }

@@ -423,6 +423,16 @@ pub enum Command {
         /// Its transactions.
         executed: GtidSet,
     },
+    /// Changes the cluster's pass of `conclave verify`.
+    #[doc(hidden)]
+    Verify {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The change.
+        change: crate::model::comparison::PassChange,
+        /// The leader's time, in milliseconds since 1970.
+        wall_ms: u64,
+    },
 }
 
 /// What `apply` answers.
@@ -492,6 +502,7 @@ impl Command {
             | Command::Routine { cluster, .. }
             | Command::SetAside { cluster, .. }
             | Command::Readopt { cluster, .. }
+            | Command::Verify { cluster, .. }
             | Command::LeaveOut { cluster, .. } => Some(cluster),
             Command::Access { .. } | Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
         }
@@ -560,7 +571,9 @@ impl Command {
             | Command::Amend { .. }
             | Command::AdoptGtids { .. } => GroupState::HAS_ROUTINES,
             Command::Routine { .. } | Command::Cede { .. } => 20,
-            Command::SetAside { .. } | Command::Readopt { .. } => GroupState::HEALS_IN_PLACE,
+            Command::SetAside { .. } | Command::Readopt { .. } | Command::Verify { .. } => {
+                GroupState::HEALS_IN_PLACE
+            }
             // An upgrade itself says that all managers know its format.
             Command::Upgrade { .. }
             | Command::RemoveCluster { .. }
@@ -626,6 +639,7 @@ impl Command {
             Command::Cede { .. } => "cede",
             Command::SetAside { .. } => "set_aside",
             Command::Readopt { .. } => "readopt",
+            Command::Verify { .. } => "verify",
             Command::Routine { .. } => "routine",
             Command::Access { .. } => "access",
             Command::Upgrade { .. } => "upgrade",

@@ -464,3 +464,42 @@ fn commands_for_changes_by_hand_are_written_as_they_were_and_read_back() {
     assert!(commands.iter().all(|command| command.since() == 21));
     assert_eq!(compared(&path, &commands), commands);
 }
+
+#[test]
+fn commands_of_a_comparison_are_written_as_they_were_and_read_back() {
+    use crate::{
+        decide::verify,
+        model::comparison::{self as it, Absence, Found, PassChange, PassStep},
+    };
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_verify.json");
+    let view = view(&Group::adopted(), healthy());
+    let pass = verify::plan(&view, &"app1".into(), Default::default(), 5, ann()).unwrap();
+    let object =
+        it::Object { schema: "shop".into(), name: "orders".into(), kind: it::ObjectKind::Table };
+    let found =
+        [Found::Rows(vec!["id = 1".into()]), Found::Missing, Found::Omitted(it::Omission::NoKey)];
+    let findings =
+        found.map(|found| it::Finding { server: name(2), object: object.clone(), found }).into();
+    let cursor = Some(it::Cursor { object, after: vec!["7".into()], rows: 7, shape: 9 });
+    let steps = [
+        PassStep::Advance { cursor, tally: Default::default(), findings },
+        PassStep::Wait(Some(it::Wait::Lag(name(2)))),
+        PassStep::Leave(name(2), Absence::Behind),
+        PassStep::Rebase,
+    ];
+    let turns = steps.map(|step| PassChange::Turn {
+        id: 1,
+        turn: 2,
+        epoch: Epoch(1),
+        step: Box::new(step),
+    });
+    let others = [
+        PassChange::Begin(Box::new(pass)),
+        PassChange::Rate { id: 1, rate: 0 },
+        PassChange::Stop { id: 1, why: "a test".into() },
+    ];
+    let command = |change| Command::Verify { cluster: "app1".into(), change, wall_ms: 7 };
+    let commands: Vec<Command> = others.into_iter().chain(turns).map(command).collect();
+    assert!(commands.iter().all(|command| command.since() == 21));
+    assert_eq!(compared(&path, &commands), commands);
+}

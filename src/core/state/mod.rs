@@ -9,6 +9,7 @@ mod attempt;
 mod by_hand;
 mod cluster;
 mod command;
+mod comparison;
 #[cfg(test)]
 mod golden;
 mod intervention;

@@ -209,6 +209,9 @@ impl ClusterState {
             member.is_torn |= is_torn;
             member.trust_rows(|it| is_cloned && it.needs_copy());
         }
+        if is_cloned || is_met && matches!(goal, StepKind::Rebuild { .. }) {
+            self.void_comparison(&target);
+        }
         if let Some(evidence) = &evidence {
             self.note_way_back(&target, &goal, evidence);
         }

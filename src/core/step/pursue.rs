@@ -242,10 +242,13 @@ impl<P: Ports> Pursuit<'_, P> {
 
     async fn swap(&mut self) -> Round {
         self.check_tables().await?;
-        Break(StepOutcome::failed(match copy::swap(self.ports, self.order).await {
-            Ok(()) => "the copy is in place, and mysqld has to start on it".to_owned(),
-            Err(error) => error.to_string(),
-        }))
+        Break(match copy::swap(self.ports, self.order).await {
+            Ok(()) => StepOutcome::Failed {
+                why: "the copy is in place, and mysqld has to start on it".to_owned(),
+                obstacle: self.order.leeway.needs_copy.then_some(Obstacle::Restart),
+            },
+            Err(error) => StepOutcome::failed(error.to_string()),
+        })
     }
 
     /// Ends a rebuild that would lose a table or its rows.

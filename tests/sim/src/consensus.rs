@@ -546,6 +546,7 @@ fn told(command: &Command) -> String {
         | Command::AdoptGtids { .. }
         | Command::Cede { .. }
         | Command::Routine { .. }
+        | Command::Verify { .. }
         | Command::Access { .. }
         | Command::Upgrade { .. }
         | Command::AdvanceTime { .. } => String::new(),

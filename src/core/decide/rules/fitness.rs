@@ -61,6 +61,8 @@ impl Unfit {
             Self::RestartedUnflushed              => [Bars,      Allows, Bars, Bars],
             Self::Rows(HalfStatement)             => [Bars,      Allows, Bars, Allows],
             Self::Rows(Unflushed | Unlogged)      => [RanksLast, Allows, Bars, Bars],
+            Self::Rows(OtherRows)                 => [RanksLast, Allows, Bars, Bars],
+            Self::Rows(OtherDefinition)           => [RanksLast, Allows, Bars, Allows],
             Self::CloneUnknown                    => [RanksLast, Allows, Bars, Allows],
             Self::FilterRemoved                   => [RanksLast, Allows, Bars, Allows],
             Self::Rows(Filtered | InexactApplier) => [Allows,    Allows, Bars, Allows],
@@ -70,6 +72,15 @@ impl Unfit {
             Purpose::Acker => acker,
             Purpose::Donor => donor,
             Purpose::Reader => reader,
+        }
+    }
+
+    /// Orders the servers that rank last. Rows that are known to differ weigh most, and another definition weighs least.
+    pub(crate) fn weight(self) -> u64 {
+        match self {
+            Self::Rows(MissingRows::OtherRows) => 100,
+            Self::Rows(MissingRows::OtherDefinition) => 1,
+            _ => 10,
         }
     }
 
@@ -184,9 +195,21 @@ impl Fitness {
         self.has(Unfit::Emptied) || self.has(Unfit::Rows(MissingRows::HalfRebuilt))
     }
 
-    /// Whether a filter or a setting may have kept rows from the server.
+    /// Whether a comparison has found other rows, or a filter or a setting may have kept rows from the server.
     pub(crate) fn may_differ(&self) -> bool {
-        [MissingRows::Filtered, MissingRows::InexactApplier, MissingRows::Unlogged]
+        [
+            MissingRows::Filtered,
+            MissingRows::InexactApplier,
+            MissingRows::Unlogged,
+            MissingRows::OtherRows,
+        ]
+        .into_iter()
+        .any(|it| self.has(Unfit::Rows(it)))
+    }
+
+    /// Whether `conclave verify` has found a difference.
+    pub(crate) fn differs(&self) -> bool {
+        [MissingRows::OtherRows, MissingRows::OtherDefinition]
             .into_iter()
             .any(|it| self.has(Unfit::Rows(it)))
     }

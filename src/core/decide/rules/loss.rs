@@ -118,6 +118,13 @@ fn of_candidate(case: Case<'_>, election: &Election) -> Vec<String> {
         filter::own(case.seen, candidate)
             .map(|it| format!("{candidate}: no replication filters (it has {it})")),
     );
+    let differs = case.cluster.members.get(candidate).filter(|it| it.compared.differs());
+    out.extend(differs.map(|it| {
+        format!(
+            "{candidate}: no difference from the primary (conclave verify has found one in {})",
+            it.compared.summary()
+        )
+    }));
     // A server shows its filters only with a replication channel.
     let has_no_channel = case.seen.last_answer(candidate).is_some_and(|it| it.replica.is_none());
     out.extend((has_no_channel && election.donor.is_some()).then(|| {

@@ -76,6 +76,7 @@ mod tries;
 pub mod upkeep;
 mod variables;
 pub mod verdict;
+pub mod verify;
 mod vip;
 pub mod vouch;
 pub mod witness;

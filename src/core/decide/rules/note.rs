@@ -60,6 +60,8 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
             .collect()
     });
     out.extend(releases.map(|(product, servers)| Note::NewerRelease { servers, product }));
+    let servers = super::verify::never_compared(case);
+    out.extend((!servers.is_empty()).then_some(Note::NeverVerified { servers }));
     out
 }
 

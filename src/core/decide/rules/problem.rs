@@ -315,6 +315,13 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         }
         Some(Standing::Member) | None => {}
     }
+    let differs =
+        cluster.members.get(name).filter(|it| it.compared.differs() && it.rejoin.is_none());
+    out.extend(differs.map(|it| Problem::RowsDiffer {
+        server: name.clone(),
+        objects: it.compared.summary(),
+        doubted: cluster.doubted_primary().or(is_primary.then_some(name)).cloned(),
+    }));
     let is_drained = cluster.members.get(name).is_some_and(|it| it.left_out.is_some());
     let Some(facts) = case.facts(name) else {
         // An operator works on a drained server, and may stop it.
@@ -354,6 +361,7 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         out.push(Problem::SameServer { server, other, uuid });
     }
     let unmet = check::warnings(Subject::of(case, server, facts)).into_iter();
+    let unmet = unmet.filter(|it| it.check.code != check::EQUAL_ROWS);
     out.extend(unmet.map(|it| Problem::Requirement { server: it.server, what: it.need.what }));
     let is_repeated = cluster.members.get(name).is_some_and(|it| it.rejoin.is_some());
     if marks.has(Unfit::Emptied) {
@@ -366,8 +374,8 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         out.push(Problem::ReplicaBroken { server: name.clone(), why });
     } else if marks.has(Unfit::Rows(MissingRows::HalfRebuilt)) && !is_repeated {
         let why = format!(
-            "{0}; run `conclave rejoin {1} {name} --discard-all`, or `conclave server accept {1} {name}` \
-             if you have checked its rows",
+            "{0}; run `conclave rejoin {1} {name} --discard-all`. If its rows may be whole, run `conclave verify {1}`, \
+             or vouch for them with `conclave server accept {1} {name}`",
             MissingRows::HalfRebuilt.sentence(),
             cluster.definition.name
         );

@@ -114,10 +114,10 @@ const FIT: &[Criterion] = &[
     }),
     by("has no mark that puts its rows in doubt", |it, _| {
         let found = fitness::of(it.case, &it.server.name);
-        let marks = found.with(fitness::Effect::RanksLast, Purpose::Candidate);
-        let sentences: Vec<String> =
-            marks.map(|it| format!("ranked last because {}", it.sentence())).collect();
-        Mark { key: sentences.len() as u64, sentences }
+        let marks = || found.with(fitness::Effect::RanksLast, Purpose::Candidate);
+        let sentences =
+            marks().map(|it| format!("ranked last because {}", it.sentence())).collect();
+        Mark { key: marks().map(fitness::Unfit::weight).sum(), sentences }
     }),
     by("gives the managers' account its privileges", |it, _| {
         let missing =

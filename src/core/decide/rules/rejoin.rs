@@ -177,7 +177,7 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         promoted_without_rows(case, server).filter(|_| may_rebuild && discard != Discard::All);
     out.refusals.extend(incomplete.map(|it| {
         format!(
-            "{it} was promoted although a filter or a setting may have kept rows from it, and \
+            "{it} was promoted although it may have lacked rows, and \
              {server} may hold their only copy. Back up {server}, then run \
              `conclave rejoin {name} {server} --discard-all`"
         )
@@ -291,7 +291,9 @@ pub(super) fn awaits_consent(case: Case<'_>, server: &ServerName) -> bool {
 /// Whether the server may lack rows although it has their GTIDs, or cannot get rows that no binlog has.
 fn is_in_doubt(case: Case<'_>, server: &ServerName) -> bool {
     let marks = fitness::of(case, server);
-    marks.has(Unfit::Rows(MissingRows::HistoryReplaced)) || super::history::lacks_rows(case, server)
+    marks.has(Unfit::Rows(MissingRows::HistoryReplaced))
+        || marks.differs()
+        || super::history::lacks_rows(case, server)
 }
 
 /// Whether the applier has stopped with an error, for example on a row that differs or on a damaged table.

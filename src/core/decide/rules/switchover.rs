@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 
 use super::{
-    backlog, candidate, chain, coverage, errant, gate, member, places, prospect, ranking,
-    requirement, stage, verdict,
+    backlog, candidate, chain, coverage, errant,
+    fitness::{self, Unfit},
+    gate, member, places, prospect, ranking, requirement, stage, verdict,
 };
 use crate::{
     decide::{
@@ -13,8 +14,8 @@ use crate::{
         view::{ClusterView, FRESH, Move, View, Wish, place},
     },
     model::{
-        Applier, Busy, Family, GtidSet, Micros, Receiver, Refusal, ServerFacts, ServerName,
-        StepKind, Switchover, Work, majority,
+        Applier, Busy, Family, GtidSet, Micros, MissingRows, Receiver, Refusal, ServerFacts,
+        ServerName, StepKind, Switchover, Work, majority,
     },
     state::{ClusterState, Planned},
 };
@@ -116,6 +117,7 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
     };
     if let Some(candidate) = &candidate {
         out.extend(behind(case, primary, (candidate, &field), plan));
+        out.extend(differing(case, candidate));
     }
     out.extend(prospect::not_ready(case, &field));
     out.extend(filters(case));
@@ -128,6 +130,18 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
     }
     out.extend(unused_filters(case, primary).filter(|_| !plan.leaves_old));
     out
+}
+
+/// Only the loss of the primary is a reason to promote a replica with other rows.
+fn differing(case: Case<'_>, server: &ServerName) -> Option<Refusal> {
+    let (mark, cluster) = (Unfit::Rows(MissingRows::OtherRows), &case.cluster.definition.name);
+    fitness::of(case, server).has(mark).then(|| Refusal::CandidateRefused {
+        server: server.clone(),
+        why: format!(
+            "{}; if they are the right ones, run `conclave server accept {cluster} {server}`",
+            mark.sentence()
+        ),
+    })
 }
 
 /// A replication filter that only the primary has takes effect once that server is a replica.

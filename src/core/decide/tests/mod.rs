@@ -41,6 +41,7 @@ mod tick;
 mod untidy;
 mod upkeep;
 mod verdict;
+mod verify;
 mod witness;
 mod yielding;
 

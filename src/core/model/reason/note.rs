@@ -98,8 +98,20 @@ codes! {
         sentence: format!("{server} is no candidate and gets no readers, because its GTID history was reset or replaced"),
         cause: "A dump sets gtid_purged before it loads the rows. After an interrupted load, the server has GTIDs without \
             their rows.",
-        remedy: "If SERVER has all rows, run `conclave server accept CLUSTER SERVER`.",
+        remedy: "Run `conclave verify CLUSTER --server SERVER`. If you have checked its rows yourself, run `conclave server \
+            accept CLUSTER SERVER`.",
         examples: [Self::RowsInDoubt { server: "db2".into() }],
+        needs_operator: true,
+    }
+
+    /// No pass of `conclave verify` has compared these replicas.
+    NeverVerified { servers: Vec<ServerName> } => {
+        code: "note.never_verified",
+        server: None,
+        sentence: format!("the rows of {} have not been compared with the primary's", names(servers)),
+        cause: "Equal GTIDs do not prove equal rows. A replica may have skipped a transaction years ago.",
+        remedy: "Run `conclave verify CLUSTER`.",
+        examples: [Self::NeverVerified { servers: vec!["db2".into(), "db3".into()] }],
         needs_operator: true,
     }
 }

@@ -518,7 +518,8 @@ codes! {
         cause: "A candidate applies a large backlog with innodb_flush_log_at_trx_commit = 2. After a \
             power loss in that time, its binary log can hold transactions that InnoDB has lost.",
         remedy: "If the host of SERVER lost power, restore SERVER from a copy of the primary. Then, or \
-            if only mysqld died, run `conclave server accept CLUSTER SERVER`.",
+            if only mysqld died, run `conclave verify CLUSTER --server SERVER`. If you have checked its rows yourself, run \
+            `conclave server accept CLUSTER SERVER`.",
         examples: [Self::RowsMayBeLost { server: "db2".into() }],
     }
 
@@ -793,5 +794,27 @@ codes! {
             MySQL server.",
         examples: None::<Self>,
         is_critical: true,
+    }
+
+    /// A pass of `conclave verify` has found a difference on this server. `doubted` is a primary that was promoted with a difference.
+    RowsDiffer { server: ServerName, objects: String, doubted: Option<ServerName> } => {
+        code: "problem.rows_differ",
+        server: Some(server),
+        sentence: match doubted {
+            Some(it) if it == server => format!("{server} was promoted although it differed from the old primary in {objects}"),
+            Some(it) => format!("{server} has differed from {it} or from the old primary in {objects}"),
+            None => format!("{server} differs from the primary in {objects}"),
+        },
+        cause: "`conclave verify` has found other rows or other definitions. A skipped transaction or a change without the \
+            binlog does that. The comparison cannot tell which server is right. The replica is promoted last, and is no \
+            donor. With other rows it gets no readers.",
+        remedy: match doubted {
+            Some(it) if it == server => "Another server may have rows that SERVER lacks. Run `conclave verify CLUSTER`, and repair \
+                SERVER from that server or from a backup. If SERVER is right, run `conclave server accept CLUSTER SERVER`.",
+            Some(_) => "SERVER may hold the only copy of rows that the primary lacks. Back up SERVER, and repair the primary first.",
+            None => "`conclave verify CLUSTER --show` lists the differences. If the primary is right, run `conclave rejoin \
+                CLUSTER SERVER --discard-all`, which replaces the data of SERVER. After a repair by hand, run `conclave verify CLUSTER`.",
+        },
+        examples: [Self::RowsDiffer { server: "db2".into(), objects: "shop.orders".into(), doubted: None }],
     }
 }

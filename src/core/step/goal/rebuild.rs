@@ -31,8 +31,7 @@ pub(super) fn rebuild(
     // A hook that has failed may have set the GTIDs and loaded half of the rows.
     let is_whole = match order.leeway.copier {
         Copier::Hook(_) => run.has_copied,
-        Copier::Clone => !facts.conditions.is_emptied && !order.leeway.needs_copy,
-        Copier::Backup => !facts.conditions.is_emptied,
+        Copier::Clone | Copier::Backup => !facts.conditions.is_emptied && !order.leeway.needs_copy,
     } && !facts.has_nothing_of(primary)
         && !rejoin::has_drifted(facts)
         && primary.purged.is_subset(&facts.executed);

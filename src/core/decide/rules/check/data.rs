@@ -2,12 +2,15 @@
 
 use super::{Need, Remedy, Subject};
 use crate::{
-    decide::rules::{
-        errant,
-        fitness::{self, Unfit},
-        traits,
+    decide::{
+        case::Case,
+        rules::{
+            errant,
+            fitness::{self, Effect, Purpose, Unfit},
+            traits,
+        },
     },
-    model::{Family, MissingRows, PromotionRule, Setting},
+    model::{Family, MissingRows, PromotionRule, ServerDefinition, Setting},
 };
 
 /// The requirement of a setting whose value is `found`.
@@ -130,7 +133,42 @@ pub(super) fn unfiltered_rows(subject: Subject<'_>) -> Option<Need> {
     fitness::of(case, name).has(Unfit::FilterRemoved).then(|| {
         Need::by_hand(
             "the rows that its former replication filters have skipped",
-            format!("-- compare its rows with the primary's and repair them, then run: conclave server accept {cluster} {name}"),
+            format!("-- run: conclave verify {cluster} --server {name}\n-- or, if you have checked its rows: conclave server accept {cluster} {name}"),
+        )
+    })
+}
+
+/// A differing replica is no risk while a failover has a better candidate.
+pub(super) fn equal_rows(subject: Subject<'_>) -> Option<Need> {
+    let (case, name) =
+        (subject.member().filter(|it| it.may_be_primary())?.case?, &subject.server.name);
+    let Case { cluster, .. } = case;
+    let is_better = |other: &ServerDefinition| {
+        let (marks, facts) = (fitness::of(case, &other.name), case.seen.answer_if_up(&other.name));
+        other.promotion != PromotionRule::Never
+            && !cluster.is_primary(&other.name)
+            && marks.allows(Purpose::Candidate)
+            && marks.with(Effect::RanksLast, Purpose::Candidate).next().is_none()
+            && facts.is_some_and(|it| {
+                let link = it.replica.as_ref();
+                it.can_be_followed()
+                    && link.is_some_and(|it| it.delay_seconds == 0 && !it.applier.has_failed())
+            })
+    };
+    let marks = fitness::of(case, name);
+    let is_at_stake = || {
+        cluster.is_primary(name)
+            || marks.allows(Purpose::Candidate) && !cluster.definition.servers.iter().any(is_better)
+    };
+    (marks.differs() && is_at_stake()).then(|| {
+        let why = if cluster.is_primary(name) {
+            "it was promoted with a difference"
+        } else {
+            "a failover has no candidate without a difference"
+        };
+        Need::by_hand(
+            format!("the same data as the other servers ({why})"),
+            "-- see problem.rows_differ in conclave status",
         )
     })
 }
@@ -141,7 +179,8 @@ pub(super) fn whole_transactions(subject: Subject<'_>) -> Option<Need> {
         Need::by_hand(
             "all rows of its transactions (it has kept half of a statement on a table that cannot roll \
              back, such as MyISAM), so it is not promoted",
-            format!("-- restore it from a copy of the primary, then run: conclave server accept {cluster} {name}"),
+            format!("-- restore it from a copy of the primary, then run: conclave verify {cluster} --server {name}\n\
+                 -- or, if you have checked its rows: conclave server accept {cluster} {name}"),
         )
     })
 }

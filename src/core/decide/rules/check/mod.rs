@@ -22,8 +22,8 @@ pub use self::{
     semi_sync::{Acker, unknown_ackers},
     subject::Subject,
     table::{
-        NO_ERRANT_ROWS, PROVED_ROUTES, REPLICATION_ACCOUNTS, TABLE, UNPRIVILEGED_APPLICATIONS,
-        USUAL_SETTINGS,
+        EQUAL_ROWS, NO_ERRANT_ROWS, PROVED_ROUTES, REPLICATION_ACCOUNTS, TABLE,
+        UNPRIVILEGED_APPLICATIONS, USUAL_SETTINGS,
     },
 };
 pub use super::variables::variable_names;

@@ -38,6 +38,9 @@ pub(super) const QUORUM_SUPPORT: &str = "quorum_support";
 /// The code of the check on a candidate's errant transactions.
 pub const NO_ERRANT_ROWS: &str = "no_errant_rows";
 
+/// The code of the check on the results of `conclave verify`.
+pub const EQUAL_ROWS: &str = "equal_rows";
+
 /// The code of the check on the applications' accounts.
 pub const UNPRIVILEGED_APPLICATIONS: &str = "unprivileged_applications";
 
@@ -170,6 +173,8 @@ pub static TABLE: &[Check] = &[
         "no applier of a candidate or an acker skips errors or events, or changes rows").of(Setup),
     row("unfiltered_rows", ALL, Warns, WRITES, data::unfiltered_rows,
         "no candidate lacks rows because of a replication filter that was removed"),
+    row(EQUAL_ROWS, ALL, Warns, WRITES, data::equal_rows,
+        "the primary and one candidate have no difference that [`conclave verify`](../operating/verify.md) has found"),
     with("binlog_errors", QUORUM, Warns, BOTH, Variables(&[&IGNORED_BINLOG_ERRORS, &LONG_BINLOG_NAMES], |it| it.may_be_primary()),
         "`binlog_error_action = ABORT_SERVER`").of(Setup),
     with("persisted_settings", WITH_PROOF, Warns, BOTH, Variables(&[&IGNORED_PERSISTED], |_| true),

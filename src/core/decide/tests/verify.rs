@@ -1,0 +1,221 @@
+//! The record of `conclave verify`, and its effect on failovers and on status.
+
+use super::{bereft_view, facts_of, ranking, seen};
+use crate::{
+    decide::{
+        View, check, note, problem, rejoin,
+        rules::{
+            fitness,
+            verify::{self, Turn},
+        },
+    },
+    fixture::*,
+    model::{Applier, Discard, Epoch, Interference, Micros, Note, Problem, comparison::*},
+    state::{Command, GroupState, Reply},
+};
+
+fn orders() -> Object {
+    Object { schema: "shop".into(), name: "orders".into(), kind: ObjectKind::Table }
+}
+
+fn group() -> Group {
+    let mut group = Group::adopted();
+    group.state.format = GroupState::FORMAT;
+    group
+}
+
+fn change(group: &mut Group, change: PassChange) -> Reply {
+    group.apply(Command::Verify { cluster: "app1".into(), change, wall_ms: 7 })
+}
+
+fn begin(group: &mut Group, scope: Scope) {
+    let pass = verify::plan(&view(group, healthy()), &"app1".into(), scope, 5, ann()).unwrap();
+    assert_eq!(change(group, PassChange::Begin(Box::new(pass))), Reply::Ok);
+}
+
+fn turn_of(group: &Group, step: PassStep) -> PassChange {
+    let (pass, epoch) = (group.cluster().running_pass().unwrap(), group.cluster().epoch);
+    PassChange::Turn { id: pass.id, turn: pass.turn, epoch, step: Box::new(step) }
+}
+
+fn end(group: &mut Group, found: &[(u64, Found)]) {
+    let finding = |(server, found): &(u64, Found)| Finding {
+        server: name(*server),
+        object: orders(),
+        found: found.clone(),
+    };
+    let step = PassStep::Advance {
+        cursor: None,
+        tally: Tally::default(),
+        findings: found.iter().map(finding).collect(),
+    };
+    let turn = turn_of(group, step);
+    assert_eq!(change(group, turn), Reply::Ok);
+}
+
+fn passed(mut group: Group, found: &[(u64, Found)]) -> Group {
+    begin(&mut group, Scope::default());
+    end(&mut group, found);
+    group
+}
+
+fn rows() -> Found {
+    Found::Rows(vec!["id = 1".into()])
+}
+
+fn doubts(group: &Group) -> Vec<&'static str> {
+    group.cluster().members[&name(2)].missing_rows().map(|it| it.code()).collect()
+}
+
+fn is_at_risk(view: &View) -> bool {
+    check::findings(view, &"app1".into()).iter().any(|it| it.check.code == "equal_rows")
+}
+
+#[test]
+fn differing_replica_is_promoted_last_gets_no_readers_and_can_be_rebuilt() {
+    let group = passed(group(), &[(2, rows())]);
+    let (mut calm, app1) = (view(&group, healthy()), "app1".into());
+    assert_eq!(ranking(&bereft_view(&group), None)[0].server, name(3));
+    assert!(!fitness::recorded(group.cluster(), &name(2)).allows(fitness::Purpose::Reader));
+    assert_eq!(
+        problem::list(&calm, &app1).iter().map(Problem::code).collect::<Vec<_>>(),
+        ["problem.rows_differ"]
+    );
+    assert!(!is_at_risk(&calm));
+    let refusals = rejoin::plan(&calm, &app1, &name(2), Discard::All).refusals;
+    assert!(refusals.iter().all(|it| !it.contains("already part")), "{refusals:?}");
+    seen(&mut calm).observations.insert(name(3), no_look(3));
+    assert!(is_at_risk(&calm));
+}
+
+#[test]
+fn failover_goes_on_at_risk_if_all_replicas_differ() {
+    let group = passed(group(), &[(2, rows()), (3, Found::Missing)]);
+    assert!(is_at_risk(&view(&group, healthy())));
+    assert!(ranking(&bereft_view(&group), None)[0].against.is_empty());
+}
+
+#[test]
+fn clean_pass_clears_each_doubt_and_a_pass_with_a_gap_clears_none() {
+    let doubted = || {
+        let mut group = passed(group(), &[(2, rows())]);
+        let member = group.cluster_mut().members.get_mut(&name(2)).unwrap();
+        (member.is_torn, member.has_new_history, member.traits.had_filters) = (true, true, true);
+        group
+    };
+    assert_eq!(doubts(&passed(doubted(), &[])), [""; 0]);
+    assert_eq!(
+        doubts(&passed(doubted(), &[(2, Found::Omitted(Omission::Filtered))])),
+        ["filtered"]
+    );
+    assert_eq!(
+        doubts(&passed(doubted(), &[(2, Found::Omitted(Omission::NoKey))])),
+        doubts(&doubted())
+    );
+}
+
+#[test]
+fn pass_over_one_table_clears_only_the_difference_in_that_table() {
+    let after = |table: &str| {
+        let mut group = passed(group(), &[(2, rows())]);
+        group.cluster_mut().members.get_mut(&name(2)).unwrap().is_torn = true;
+        begin(
+            &mut group,
+            Scope { server: None, schema: Some("shop".into()), table: Some(table.into()) },
+        );
+        end(&mut group, &[]);
+        doubts(&group)
+    };
+    assert_eq!(after("orders"), ["half_statement"]);
+    assert_eq!(after("items"), ["half_statement", "other_rows"]);
+}
+
+#[test]
+fn reload_during_a_pass_stays_in_doubt() {
+    let mut group = group();
+    group.cluster_mut().members.get_mut(&name(2)).unwrap().has_new_history = true;
+    begin(&mut group, Scope::default());
+    let seen = Some(Interference::HistoryReplaced);
+    group.apply(Command::SetAside {
+        cluster: "app1".into(),
+        epoch: Epoch(0),
+        server: name(2),
+        seen,
+    });
+    end(&mut group, &[]);
+    assert_eq!(doubts(&group), ["history_replaced"]);
+}
+
+#[test]
+fn change_of_a_deposed_leader_is_rejected() {
+    let mut group = group();
+    begin(&mut group, Scope::default());
+    let turn = turn_of(&group, PassStep::Wait(None));
+    assert_eq!(change(&mut group, turn.clone()), Reply::Ok);
+    assert_ne!(change(&mut group, turn), Reply::Ok);
+}
+
+#[test]
+fn note_asks_for_a_first_pass() {
+    let has_note = |group: &Group| {
+        note::list(&view(group, healthy()), &"app1".into())
+            .iter()
+            .any(|it| matches!(it, Note::NeverVerified { .. }))
+    };
+    assert!(has_note(&group()) && !has_note(&passed(group(), &[])));
+}
+
+#[test]
+fn pass_waits_for_a_lagging_replica_and_not_for_a_delayed_one() {
+    let mut group = group();
+    begin(&mut group, Scope::default());
+    let next = |change: fn(&mut View)| {
+        let mut view = view(&group, healthy());
+        change(&mut view);
+        match verify::next(&view, &"app1".into()).unwrap() {
+            Turn::Wait(wait) => Some(wait),
+            Turn::Read(_) => None,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(next(|_| {}), None);
+    assert_eq!(next(|it| link(facts_of(it, 2)).lag_seconds = Some(60)), Some(Wait::Lag(name(2))));
+    let delay = |it: &mut View| {
+        let link = link(facts_of(it, 2));
+        (link.lag_seconds, link.delay_seconds) = (Some(60), 60);
+    };
+    assert_eq!(next(delay), None);
+    let stopped = Some(Wait::Server(name(2), Absence::NotReplicating));
+    assert_eq!(next(|it| link(facts_of(it, 2)).applier = Applier::Off), stopped);
+    assert_eq!(next(|it| seen(it).doubt = Some(Micros(1))), Some(Wait::Primary));
+}
+
+#[test]
+fn replica_with_another_index_is_promoted_before_one_that_lacks_rows() {
+    let group = passed(group(), &[(2, rows()), (3, Found::Definition(Vec::new()))]);
+    assert_eq!(ranking(&bereft_view(&group), None)[0].server, name(3));
+    assert!(!fitness::recorded(group.cluster(), &name(3)).may_differ());
+}
+
+#[test]
+fn repaired_rows_leave_only_the_difference_of_the_definition() {
+    let index = || (2, Found::Definition(Vec::new()));
+    assert_eq!(
+        doubts(&passed(passed(group(), &[index(), (2, rows())]), &[index()])),
+        ["other_definition"]
+    );
+}
+
+#[test]
+fn primary_with_a_difference_clears_no_replica_and_no_remedy_discards_the_other_rows() {
+    let mut group = passed(group(), &[(2, rows())]);
+    let mark = group.cluster().members[&name(2)].compared.clone();
+    group.cluster_mut().members.get_mut(&name(1)).unwrap().compared = mark;
+    let group = passed(group, &[(3, rows())]);
+    assert_eq!(doubts(&group), ["other_rows"]);
+    let problems = problem::list(&view(&group, healthy()), &"app1".into());
+    assert!(
+        problems.len() == 3 && problems.iter().all(|it| !it.remedy().contains("--discard-all"))
+    );
+    assert_eq!(doubts(&passed(group, &[])), [""; 0]);
+}

@@ -1,0 +1,435 @@
+//! The record of `conclave verify`: one pass that compares the replicas with the primary.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Actor, ServerName};
+
+/// The part of a cluster that a pass compares. The default is all of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Scope {
+    pub server: Option<ServerName>,
+    pub schema: Option<String>,
+    /// A table or a view of `schema`.
+    pub table: Option<String>,
+}
+
+/// The order of the variants is the order of a pass among objects of the same name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ObjectKind {
+    Accounts,
+    Schema,
+    /// With its triggers and its rows.
+    Table,
+    View,
+    Routine,
+    Event,
+}
+
+/// A unit of the comparison. A pass takes the objects in this type's order.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Object {
+    /// Empty for the accounts.
+    pub schema: String,
+    /// Empty for the accounts and for a schema.
+    pub name: String,
+    pub kind: ObjectKind,
+}
+
+/// The reason why an object was not compared on a replica.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Omission {
+    Filtered,
+    Delayed,
+    /// The table holds results of pt-table-checksum.
+    Checksums,
+    /// The table's engine keeps no rows of its own.
+    Engine,
+    /// An upgrade changes the privileges of accounts without the binlog.
+    OtherRelease,
+    /// The passwords of these accounts have different hashes, which different salts may explain.
+    Salted(Vec<String>),
+    NoKey,
+    KeepsChanging,
+    TooSlow,
+    /// A server has answered with this error.
+    Error(String),
+}
+
+/// The result for one object on one replica, unless the two are equal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Found {
+    /// Some of the keys of the differing rows. A table without a key has none.
+    Rows(Vec<String>),
+    /// The differing parts of a table whose rows can then not be compared.
+    Columns(Vec<String>),
+    /// The differing parts of the definition.
+    Definition(Vec<String>),
+    /// Only the primary has the object.
+    Missing,
+    /// Only the replica has it.
+    Extra,
+    Omitted(Omission),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    pub server: ServerName,
+    pub object: Object,
+    pub found: Found,
+}
+
+/// The reason why a replica takes no part in a pass, or no further part.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Absence {
+    NoMember,
+    Unreachable,
+    NotReplicating,
+    Behind,
+    /// Its data was reloaded, restored or copied during the pass.
+    Replaced,
+    Promoted,
+    Failed(String),
+}
+
+/// The reason why a running pass reads nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Wait {
+    /// A failover, a switchover, a repair or a routine.
+    OtherWork,
+    Primary,
+    Lag(ServerName),
+    Server(ServerName, Absence),
+}
+
+/// One replica's share of a pass.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part {
+    pub uuid: Option<String>,
+    pub absence: Option<Absence>,
+    /// The codes of its [`super::MissingRows`] when it entered the pass. A clean pass clears only these.
+    pub doubts: BTreeSet<String>,
+    /// The number of its findings that are differences, and of the others.
+    pub differences: u64,
+    pub omissions: u64,
+    /// An object with replicated rows was not compared.
+    pub has_gap: bool,
+    /// The same, although no setting of the operator explains it.
+    pub has_fault: bool,
+    pub has_filtered: bool,
+}
+
+/// The place from which a pass goes on. All earlier objects are done.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cursor {
+    pub object: Object,
+    /// The last key that was compared; empty at the object's beginning.
+    pub after: Vec<String>,
+    /// The number of rows up to that key.
+    pub rows: u64,
+    /// A hash of the table's definition. A changed table is compared from its beginning.
+    pub shape: u64,
+}
+
+/// The progress of a pass. The bytes are the servers' estimates of the tables' sizes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tally {
+    pub done_bytes: u64,
+    pub all_bytes: u64,
+    pub done_tables: u64,
+    pub all_tables: u64,
+    pub rows: u64,
+    /// The time of the pass without its waits.
+    pub worked_ms: u64,
+}
+
+/// The running pass, or the last one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pass {
+    /// The time of the request, in milliseconds since 1970.
+    pub id: u64,
+    pub actor: Actor,
+    pub scope: Scope,
+    /// The most megabytes per second that it reads on each server; zero: no limit.
+    pub rate: u32,
+    pub primary: ServerName,
+    pub replicas: BTreeMap<ServerName, Part>,
+    /// The number of changes that the leaders have made. Each change names it, so a deposed leader's change is rejected.
+    pub turn: u64,
+    pub cursor: Option<Cursor>,
+    pub tally: Tally,
+    /// At most [`Pass::FINDINGS`] differences, and as many omissions.
+    pub findings: Vec<Finding>,
+    pub wait: Option<Wait>,
+    pub ended_ms: Option<u64>,
+    /// The reason why it has ended early.
+    pub error: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    Equal,
+    Differs,
+    /// No difference was found, but some rows were not compared.
+    Incomplete,
+}
+
+/// The results of the passes for one server.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Compared {
+    /// The end of its last pass over all schemas, in milliseconds since 1970, and the verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last: Option<(u64, Verdict)>,
+    /// The objects that have differed, each with [`Finding::is_of_rows`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differing: Vec<(Object, bool)>,
+    /// More objects differ than the list holds. `true`: one of them in its rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub more: Option<bool>,
+}
+
+/// A change of a cluster's pass.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PassChange {
+    Begin(Box<Pass>),
+    Rate {
+        id: u64,
+        rate: u32,
+    },
+    Stop {
+        id: u64,
+        why: String,
+    },
+    /// A change by the leader that runs the pass.
+    Turn {
+        id: u64,
+        turn: u64,
+        epoch: super::Epoch,
+        step: Box<PassStep>,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PassStep {
+    /// Without a cursor the pass is complete.
+    Advance {
+        cursor: Option<Cursor>,
+        tally: Tally,
+        findings: Vec<Finding>,
+    },
+    Wait(Option<Wait>),
+    Leave(ServerName, Absence),
+    /// The pass goes on against the new primary, which has been equal to the old one so far.
+    Rebase,
+}
+
+impl Scope {
+    /// Whether it has every object.
+    pub fn is_whole(&self) -> bool {
+        self.schema.is_none()
+    }
+
+    pub fn has(&self, object: &Object) -> bool {
+        let is_table = matches!(object.kind, ObjectKind::Table | ObjectKind::View);
+        self.schema.as_ref().is_none_or(|it| *it == object.schema)
+            && self.table.as_ref().is_none_or(|it| is_table && *it == object.name)
+    }
+}
+
+impl ObjectKind {
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::Accounts => "accounts",
+            Self::Schema => "schema",
+            Self::Table => "table",
+            Self::View => "view",
+            Self::Routine => "routine",
+            Self::Event => "event",
+        }
+    }
+}
+
+impl fmt::Display for Object {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { schema, name, kind } = self;
+        match kind {
+            ObjectKind::Accounts => f.write_str("the accounts"),
+            ObjectKind::Schema => write!(f, "schema {schema}"),
+            ObjectKind::Table => write!(f, "{schema}.{name}"),
+            other => write!(f, "{} {schema}.{name}", other.code()),
+        }
+    }
+}
+
+impl Omission {
+    /// The stable code, and one clause about the object.
+    pub fn words(&self) -> (&'static str, &str) {
+        match self {
+            Self::Filtered => ("filtered", "a replication filter or a binlog filter leaves it out"),
+            Self::Delayed => {
+                ("delayed", "the delayed replica has yet to apply the primary's last transactions")
+            }
+            Self::Checksums => ("checksums", "pt-table-checksum writes other rows on each server"),
+            Self::Engine => ("engine", "its engine keeps no rows of its own"),
+            Self::OtherRelease => ("other_release", "the servers have different versions"),
+            Self::Salted(_) => (
+                "salted",
+                "these passwords were set on each server separately, and their hashes have different salts",
+            ),
+            Self::NoKey => {
+                ("no_key", "it has no usable unique key, and cannot be read whole within a second")
+            }
+            Self::KeepsChanging => ("keeps_changing", "it has changed during every comparison"),
+            Self::TooSlow => {
+                ("too_slow", "it is locked, or one row cannot be read within a second")
+            }
+            Self::Error(text) => ("error", text),
+        }
+    }
+
+    /// Whether the object may hide a difference in replicated rows.
+    pub fn is_gap(&self) -> bool {
+        !matches!(
+            self,
+            Self::Filtered | Self::Checksums | Self::Engine | Self::OtherRelease | Self::Salted(_)
+        )
+    }
+}
+
+impl Finding {
+    pub fn is_difference(&self) -> bool {
+        !matches!(self.found, Found::Omitted(_))
+    }
+
+    /// Whether a reader would get other data from the replica than from the primary.
+    pub fn is_of_rows(&self) -> bool {
+        match self.found {
+            Found::Rows(_) | Found::Columns(_) => true,
+            Found::Missing => self.object.kind == ObjectKind::Table,
+            Found::Definition(_) | Found::Extra | Found::Omitted(_) => false,
+        }
+    }
+}
+
+impl Absence {
+    /// One clause after the server's name.
+    pub fn words(&self) -> &str {
+        match self {
+            Self::NoMember => "has not rejoined the cluster",
+            Self::Unreachable => "does not answer",
+            Self::NotReplicating => "does not replicate from the primary",
+            Self::Behind => "does not apply the primary's transactions",
+            Self::Replaced => "has got other data during the pass",
+            Self::Promoted => "has become the primary during the pass",
+            Self::Failed(why) => why,
+        }
+    }
+}
+
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OtherWork => {
+                f.write_str("a failover, a switchover, a repair or a routine is running")
+            }
+            Self::Primary => f.write_str("the primary does not answer, or its commits wait"),
+            Self::Lag(server) => write!(f, "{server} lags"),
+            Self::Server(server, why) => write!(f, "{server} {}", why.words()),
+        }
+    }
+}
+
+impl Part {
+    pub fn verdict(&self) -> Verdict {
+        match self.differences {
+            0 if self.has_gap || self.absence.is_some() => Verdict::Incomplete,
+            0 => Verdict::Equal,
+            _ => Verdict::Differs,
+        }
+    }
+}
+
+impl Verdict {
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::Equal => "equal",
+            Self::Differs => "differs",
+            Self::Incomplete => "incomplete",
+        }
+    }
+}
+
+impl Tally {
+    /// The remaining time in seconds, at the speed so far.
+    pub fn left_s(&self) -> Option<u64> {
+        let left = u128::from(self.all_bytes.saturating_sub(self.done_bytes));
+        let ms = (left * u128::from(self.worked_ms)).checked_div(self.done_bytes.into())?;
+        u64::try_from(ms.div_ceil(1000)).ok()
+    }
+}
+
+impl Pass {
+    pub const FINDINGS: usize = 1000;
+    /// The most keys or parts in one finding.
+    pub const KEYS: usize = 10;
+    /// The default of [`Pass::rate`].
+    pub const RATE: u32 = 5;
+
+    /// The replicas that it still compares.
+    pub fn compared(&self) -> impl Iterator<Item = &ServerName> {
+        self.replicas.iter().filter(|(_, it)| it.absence.is_none()).map(|(name, _)| name)
+    }
+}
+
+impl Compared {
+    /// The most objects in [`Self::differing`].
+    pub const OBJECTS: usize = 50;
+
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub fn differs(&self) -> bool {
+        self.more.is_some() || !self.differing.is_empty()
+    }
+
+    pub fn differs_in_rows(&self) -> bool {
+        self.more == Some(true) || self.differing.iter().any(|it| it.1)
+    }
+
+    /// Names the first objects.
+    pub fn summary(&self) -> String {
+        let named: Vec<String> = self.differing.iter().take(3).map(|it| it.0.to_string()).collect();
+        match self.differing.len() - named.len() {
+            _ if self.more.is_some() => "many objects".into(),
+            0 => named.join(", "),
+            more => format!("{} and {more} more", named.join(", ")),
+        }
+    }
+
+    pub(crate) fn add(&mut self, finding: &Finding) {
+        let is_full = self.differing.len() >= Self::OBJECTS;
+        match self.differing.iter_mut().find(|it| it.0 == finding.object) {
+            Some((_, is_of_rows)) => *is_of_rows |= finding.is_of_rows(),
+            None if is_full => self.more = self.more.max(Some(finding.is_of_rows())),
+            None => self.differing.push((finding.object.clone(), finding.is_of_rows())),
+        }
+    }
+
+    pub(crate) fn forget_differences(&mut self) {
+        self.last.take_if(|it| it.1 == Verdict::Differs);
+        (self.differing, self.more) = Default::default();
+    }
+}

@@ -1,0 +1,196 @@
+//! The commands of `conclave verify`, and the effect of a pass on the doubts about each server's rows.
+
+use std::mem::discriminant;
+
+use super::{ClusterState, Member, Reply, Standing, apply::Applied};
+use crate::model::{
+    MissingRows, Rejection, ServerName,
+    comparison::{Absence, Finding, Found, Omission, Part, Pass, PassChange, PassStep, Verdict},
+};
+
+fn refused<T>(why: &str) -> Result<T, Rejection> {
+    Err(Rejection::NotNow { why: why.into() })
+}
+
+impl Member {
+    /// Its share of a pass that it enters now.
+    pub(crate) fn part(&self) -> Part {
+        let doubts = self.missing_rows().map(|it| it.code().into()).collect();
+        Part { uuid: self.uuid.clone(), doubts, ..Part::default() }
+    }
+
+    /// The findings of a complete pass replace the earlier differences of each object that it has compared.
+    fn take_result(&mut self, pass: &Pass, server: &ServerName, part: &Part) {
+        let own = || pass.findings.iter().filter(|it| it.server == *server);
+        if pass.scope.is_whole() && part.verdict() == Verdict::Equal {
+            self.compared.forget_differences();
+            self.trust_rows(|it| {
+                part.doubts.contains(it.code())
+                    && !(it == MissingRows::Filtered && part.has_filtered)
+            });
+        } else if own().count() as u64 == part.differences + part.omissions {
+            let is_open = |it: &Finding| matches!(&it.found, Found::Omitted(why) if why.is_gap());
+            self.compared.differing.retain(|(object, _)| {
+                !pass.scope.has(object) || own().any(|it| it.object == *object && is_open(it))
+            });
+            self.compared
+                .more
+                .take_if(|is_of_rows| pass.scope.is_whole() && !(*is_of_rows && part.has_gap));
+            own().filter(|it| it.is_difference()).for_each(|it| self.compared.add(it));
+        }
+    }
+}
+
+impl ClusterState {
+    #[doc(hidden)]
+    pub fn running_pass(&self) -> Option<&Pass> {
+        self.pass.as_deref().filter(|it| it.ended_ms.is_none())
+    }
+
+    /// The primary, if it was promoted although its rows differed.
+    #[doc(hidden)]
+    pub fn doubted_primary(&self) -> Option<&ServerName> {
+        self.primary()
+            .filter(|it| self.members.get(*it).is_some_and(|it| it.compared.differs_in_rows()))
+    }
+
+    fn pass_of(&self, id: u64) -> Result<Pass, Rejection> {
+        let found = self.running_pass().filter(|it| it.id == id).cloned();
+        found.map_or_else(|| refused("that pass of conclave verify has ended"), Ok)
+    }
+
+    pub(super) fn change_pass(&mut self, change: PassChange, wall_ms: u64) -> Applied {
+        let pass = match change {
+            PassChange::Begin(_) if self.running_pass().is_some() => {
+                return refused("another pass of conclave verify is running");
+            }
+            PassChange::Begin(pass) => *pass,
+            PassChange::Rate { id, rate } => Pass { rate, ..self.pass_of(id)? },
+            PassChange::Stop { id, why } => {
+                Pass { ended_ms: Some(wall_ms), error: Some(why), wait: None, ..self.pass_of(id)? }
+            }
+            PassChange::Turn { id, turn, epoch, step } => {
+                self.same_epoch(epoch)?;
+                let mut pass = self.pass_of(id)?;
+                if pass.turn != turn {
+                    return refused("the pass of conclave verify has moved on");
+                }
+                pass.turn += 1;
+                self.take_turn(&mut pass, *step, wall_ms);
+                pass
+            }
+        };
+        self.pass = Some(pass.into());
+        Ok(Reply::Ok)
+    }
+
+    fn take_turn(&mut self, pass: &mut Pass, step: PassStep, wall_ms: u64) {
+        match step {
+            PassStep::Wait(wait) => pass.wait = wait,
+            PassStep::Leave(server, why) => pass.leave(&server, why),
+            PassStep::Rebase => {
+                let Some(new) = self.primary().cloned() else { return };
+                let old = std::mem::replace(&mut pass.primary, new.clone());
+                let was_equal = pass.replicas.get(&new).cloned().unwrap_or_default();
+                pass.leave(&new, Absence::Promoted);
+                if let Some(member) = self.members.get(&old).filter(|_| pass.scope.server.is_none())
+                {
+                    let absence =
+                        (member.standing != Standing::Member).then_some(Absence::NoMember);
+                    // An equal copy of its rows is no proof for a server that has been in doubt as the primary.
+                    let part = Part {
+                        absence,
+                        uuid: member.uuid.clone(),
+                        doubts: Default::default(),
+                        ..was_equal
+                    };
+                    pass.replicas.insert(old, part);
+                }
+            }
+            PassStep::Advance { cursor, tally, findings } => {
+                findings.into_iter().for_each(|it| self.note_finding(pass, it));
+                (pass.cursor, pass.tally, pass.wait) = (cursor, tally, None);
+                if pass.cursor.is_none() {
+                    pass.ended_ms = Some(wall_ms);
+                    self.conclude(pass, wall_ms);
+                }
+            }
+        }
+    }
+
+    /// A difference counts at once, because a pass may take days.
+    fn note_finding(&mut self, pass: &mut Pass, finding: Finding) {
+        let part = pass.replicas.get_mut(&finding.server).filter(|it| it.absence.is_none());
+        let Some((part, member)) = part.zip(self.members.get_mut(&finding.server)) else { return };
+        match &finding.found {
+            Found::Omitted(why) => {
+                part.has_gap |= why.is_gap();
+                part.has_fault |= why.is_gap() && *why != Omission::Delayed;
+                part.has_filtered |= *why == Omission::Filtered;
+            }
+            _ => member.compared.add(&finding),
+        }
+        let is_same = |it: &&mut Finding| {
+            (&it.server, &it.object) == (&finding.server, &finding.object)
+                && discriminant(&it.found) == discriminant(&finding.found)
+        };
+        if let Some(earlier) = pass.findings.iter_mut().rev().find(is_same) {
+            *earlier = finding;
+            return;
+        }
+        *if finding.is_difference() { &mut part.differences } else { &mut part.omissions } += 1;
+        let alike = pass.findings.iter().filter(|it| it.is_difference() == finding.is_difference());
+        if alike.count() < Pass::FINDINGS {
+            pass.findings.push(finding);
+        }
+    }
+
+    fn conclude(&mut self, pass: &Pass, wall_ms: u64) {
+        let is_equal = |name: &ServerName| {
+            pass.replicas
+                .get(name)
+                .is_some_and(|it| it.verdict() == Verdict::Equal && !it.has_filtered)
+        };
+        let others: Vec<bool> =
+            self.members.keys().filter(|it| **it != pass.primary).map(is_equal).collect();
+        let Some(primary) = self.members.get_mut(&pass.primary) else { return };
+        if pass.scope.is_whole() && others.contains(&true) {
+            // No server is left that has other rows than a primary which was promoted with a difference.
+            if !others.contains(&false) {
+                primary.compared.forget_differences();
+            }
+            if !primary.compared.differs() {
+                primary.compared.last = Some((wall_ms, Verdict::Equal));
+            }
+        }
+        // A copy of a primary that may lack rows is no better than that primary.
+        let is_trusted = !primary.compared.differs_in_rows();
+        for (server, part) in pass.replicas.iter().filter(|(_, it)| it.absence.is_none()) {
+            let Some(member) = self.members.get_mut(server) else { continue };
+            if is_trusted {
+                member.take_result(pass, server, part);
+            }
+            if pass.scope.is_whole() {
+                member.compared.last = Some((wall_ms, part.verdict()));
+            }
+        }
+    }
+
+    /// The server has other data now, so no earlier comparison holds for it.
+    pub(super) fn void_comparison(&mut self, server: &ServerName) {
+        if let Some(member) = self.members.get_mut(server) {
+            member.compared.last = None;
+        }
+        if let Some(pass) = self.pass.as_mut().filter(|it| it.ended_ms.is_none()) {
+            pass.leave(server, Absence::Replaced);
+        }
+    }
+}
+
+impl Pass {
+    fn leave(&mut self, server: &ServerName, why: Absence) {
+        if let Some(part) = self.replicas.get_mut(server) {
+            part.absence.get_or_insert(why);
+        }
+    }
+}
