@@ -17,6 +17,7 @@ mod channels;
 mod claim;
 mod clients;
 mod close;
+pub(crate) mod compare;
 mod detect;
 mod dial;
 mod dialect;

@@ -41,6 +41,8 @@ pub enum Purpose {
     Clone,
     /// The positions of a server without GTIDs.
     Positions,
+    /// The reads of `conclave verify`.
+    Verify,
 }
 
 /// A privilege, and the object that it is granted on.
@@ -76,7 +78,7 @@ impl Purpose {
 
     /// The purposes of `conclave grants`, with or without `--all`.
     pub(crate) fn granted(has_optional: bool) -> Vec<Purpose> {
-        let optional = Self::OPTIONAL.into_iter().filter(|_| has_optional);
+        let optional = Self::OPTIONAL.into_iter().chain([Self::Verify]).filter(|_| has_optional);
         Self::REQUIRED.into_iter().chain([Self::Positions]).chain(optional).collect()
     }
 
@@ -96,6 +98,7 @@ impl Purpose {
             }
             Purpose::Clone => "rebuild a server in conclave rejoin",
             Purpose::Positions => "read the positions of a server without GTIDs",
+            Purpose::Verify => "compare rows and definitions in conclave verify",
         }
     }
 
@@ -123,6 +126,7 @@ impl Purpose {
                 &["CREATE USER", "GRANT OPTION", "REPLICATION SLAVE", "BINLOG ADMIN", "SUPER"]
             }
             (Purpose::Clone, MariaDb) => &["LOCK TABLES", "REFERENCES"],
+            (Purpose::Verify, _) => &["SELECT", "SHOW VIEW", "TRIGGER", "EVENT"],
             (Purpose::Marker | Purpose::Positions, _)
             | (Purpose::Persist, MariaDb)
             | (Purpose::Persist | Purpose::Accounts | Purpose::Clone, Mysql57) => &[],
@@ -182,6 +186,12 @@ pub fn statements(release: Release, purposes: &[Purpose], user: &str, host: &str
 /// The required privileges that the lines of `SHOW GRANTS` do not give.
 pub(super) fn lacking(release: Release, lines: &[String]) -> BTreeSet<String> {
     lacking_of(Purpose::REQUIRED.into_iter().flat_map(|purpose| purpose.grants(release)), lines)
+}
+
+/// Whether the lines of `SHOW GRANTS` let the account read every table and every definition. A partial revoke hides a schema.
+pub(super) fn sees_everything(release: Release, lines: &[String]) -> bool {
+    lacking_of(Purpose::Verify.grants(release).into_iter(), lines).is_empty()
+        && !lines.iter().any(|it| it.starts_with("REVOKE "))
 }
 
 /// MySQL 8's tables of dynamic privileges and of roles.
