@@ -39,6 +39,7 @@ mod serve;
 pub mod stock;
 pub mod takeover;
 mod task;
+mod verify;
 mod witness;
 mod witness_poll;
 
@@ -142,7 +143,8 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
         desk.with_cut_off(config.http.as_ref().filter(|it| it.is_cut_off_set).map(|it| it.cut_off));
     let caller = node.clone();
     let peers = Arc::new(api::grpc::GrpcPeers::new(move || caller.tls()));
-    let service = Service::new(Arc::new(desk.with_certificates(certificates.clone())), peers);
+    let desk = Arc::new(desk.with_certificates(certificates.clone()));
+    let service = Service::new(desk.clone(), peers);
     let world = world.with_performer(task::performer(service.clone()));
     let (stopper, stop) = watch::channel(false);
     let leader = leader::Loop::new(node.clone(), live.clone(), booths.clone(), world);
@@ -173,6 +175,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     background.spawn(certificates.clone().collect(node.clone(), booths.clone()));
     background.spawn(certificates::log_expiry(keyring.clone()));
     background.spawn(publish::Publishers { port, node: node.clone(), live: live.clone() }.run());
+    background.spawn(verify::run(node.clone(), desk));
     if let Some(hangups) = hangups {
         let (keyring, node, mysql) = (keyring.clone(), node.clone(), mysql.clone());
         background.spawn(

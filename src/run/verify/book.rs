@@ -1,0 +1,216 @@
+//! A pass's link to the group: the permission to read, the rate limit, and the record of its progress.
+
+use std::{sync::Arc, time::Duration};
+
+use conclave_core::{
+    decide::verify::{self, Replica, Turn},
+    model::{
+        ClusterName, Epoch, ServerName,
+        comparison::{Absence, Cursor, Finding, Pass, PassChange, PassStep, Tally, Wait},
+    },
+    state::{Command, Shared},
+};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::{
+    adapters::mysql::compare::Trouble, api::desk::Desk, clock::wall_ms, run::desk::Office,
+};
+
+/// The time for which a pass waits for a server that it cannot read.
+pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The same for a replica that lags.
+const LAGGING: Duration = Duration::from_secs(3600);
+
+/// The pause between two looks at the cluster, and between two records of the progress.
+const LOOK: Duration = Duration::from_millis(50);
+const CHECKPOINT: Duration = Duration::from_secs(2);
+
+/// A wait is recorded once it has lasted this long.
+const NOTABLE: Duration = Duration::from_secs(1);
+
+/// The reason why a pass must go on from its recorded place.
+#[derive(Debug)]
+pub(super) enum Halt {
+    /// The cluster or the record has changed.
+    Interrupted,
+    Behind(ServerName),
+    Trouble(Trouble),
+}
+
+impl From<Trouble> for Halt {
+    fn from(trouble: Trouble) -> Self {
+        Self::Trouble(trouble)
+    }
+}
+
+pub(super) struct Book {
+    pub desk: Arc<Office>,
+    pub cluster: ClusterName,
+    id: u64,
+    /// The record on which the present walk rests.
+    turn: u64,
+    epoch: Epoch,
+    replicas: Vec<Replica>,
+    /// The findings and the progress since the last record.
+    pub findings: Vec<Finding>,
+    pub tally: Tally,
+    /// The number of records of progress by this task.
+    pub advances: u64,
+    /// Each connection that has ended during a read, with the last place that had a ruling.
+    pub losses: Vec<(ServerName, Cursor)>,
+    looked_at: Instant,
+    recorded_at: Instant,
+    /// The start of the work that `tally` lacks.
+    works_since: Instant,
+    /// The rate limit allows the next read at this time.
+    due: Instant,
+}
+
+impl Book {
+    pub fn new(desk: Arc<Office>, cluster: ClusterName, id: u64) -> Self {
+        let now = Instant::now();
+        Self {
+            desk,
+            cluster,
+            id,
+            turn: 0,
+            epoch: Epoch(0),
+            replicas: Vec::new(),
+            findings: Vec::new(),
+            tally: Tally::default(),
+            advances: 0,
+            losses: Vec::new(),
+            looked_at: now,
+            recorded_at: now,
+            works_since: now,
+            due: now,
+        }
+    }
+
+    pub fn pass(&self) -> Option<Shared<Pass>> {
+        self.desk
+            .group()
+            .get(&self.cluster)?
+            .pass
+            .clone()
+            .filter(|it| it.id == self.id && it.ended_ms.is_none())
+    }
+
+    /// Starts from the record, and waits until the pass may read.
+    pub async fn open(&mut self) -> Result<(Shared<Pass>, Vec<Replica>), Halt> {
+        let epoch = self.desk.group().get(&self.cluster).map(|it| it.epoch);
+        let (pass, epoch) = self.pass().zip(epoch).ok_or(Halt::Interrupted)?;
+        (self.turn, self.epoch, self.tally, self.works_since) =
+            (pass.turn, epoch, pass.tally, Instant::now());
+        self.findings.clear();
+        self.replicas = self.permission().await?;
+        Ok((pass, self.replicas.clone()))
+    }
+
+    /// Pauses for the bytes that were read, and for as long as the cluster needs that.
+    pub async fn rest(&mut self, bytes: u64) -> Result<(), Halt> {
+        let rate = self.pass().ok_or(Halt::Interrupted)?.rate;
+        if let Some(micros) = bytes.checked_div(rate.into()) {
+            let earliest = Instant::now().checked_sub(LOOK * 2).unwrap_or(self.due);
+            self.due = self.due.max(earliest) + Duration::from_micros(micros);
+            sleep_until(self.due).await;
+        }
+        if self.looked_at.elapsed() >= LOOK && self.permission().await? != self.replicas {
+            return Err(Halt::Interrupted);
+        }
+        Ok(())
+    }
+
+    async fn permission(&mut self) -> Result<Vec<Replica>, Halt> {
+        let began = Instant::now();
+        let mut waiting: Option<(Wait, Instant)> = None;
+        loop {
+            let view = self.desk.snapshot_of(&self.cluster).view;
+            let cluster = view.group.get(&self.cluster).filter(|it| it.epoch == self.epoch);
+            let recorded =
+                cluster.and_then(|it| it.running_pass()).ok_or(Halt::Interrupted)?.wait.clone();
+            let turn = verify::next(&view, &self.cluster);
+            drop(view);
+            match turn.ok_or(Halt::Interrupted)? {
+                Turn::Read(replicas) => {
+                    if recorded.is_some() {
+                        self.record(PassStep::Wait(None)).await?;
+                    }
+                    (self.looked_at, self.works_since) =
+                        (Instant::now(), self.works_since + began.elapsed());
+                    return Ok(replicas);
+                }
+                Turn::Record(step) => return self.record(step).await.and(Err(Halt::Interrupted)),
+                Turn::Stop(why) => {
+                    self.stop(why).await;
+                    return Err(Halt::Interrupted);
+                }
+                Turn::Wait(wait) => {
+                    waiting.take_if(|it| it.0 != wait);
+                    let lasted =
+                        waiting.get_or_insert_with(|| (wait.clone(), Instant::now())).1.elapsed();
+                    match wait {
+                        Wait::Server(server, why) if lasted >= PATIENCE => {
+                            self.record(PassStep::Leave(server, why)).await?
+                        }
+                        Wait::Lag(server) if lasted >= LAGGING => {
+                            self.record(PassStep::Leave(server, Absence::Behind)).await?
+                        }
+                        wait if lasted >= NOTABLE && recorded.as_ref() != Some(&wait) => {
+                            self.record(PassStep::Wait(Some(wait))).await?
+                        }
+                        _ => {}
+                    }
+                    sleep(LOOK * 4).await;
+                }
+            }
+        }
+    }
+
+    /// The servers whose connections have ended twice at one place of this object.
+    pub fn lost_twice_at(&self, cursor: &Cursor) -> Vec<ServerName> {
+        let is_repeated =
+            |it: &&(ServerName, Cursor)| self.losses.iter().filter(|other| other == it).count() > 1;
+        self.losses
+            .iter()
+            .filter(|it| it.1.object == cursor.object)
+            .filter(is_repeated)
+            .map(|it| it.0.clone())
+            .collect()
+    }
+
+    pub fn is_checkpoint_due(&self) -> bool {
+        self.advances == 0 || self.recorded_at.elapsed() >= CHECKPOINT || self.findings.len() >= 100
+    }
+
+    /// Records the findings, and the place before which everything is compared. `None`: the pass is complete.
+    pub async fn advance(&mut self, cursor: Option<Cursor>) -> Result<(), Halt> {
+        let worked = std::mem::replace(&mut self.works_since, Instant::now()).elapsed();
+        self.tally.worked_ms += u64::try_from(worked.as_millis()).unwrap_or(0);
+        let findings = std::mem::take(&mut self.findings);
+        self.record(PassStep::Advance { cursor, tally: self.tally, findings }).await?;
+        (self.recorded_at, self.advances) = (Instant::now(), self.advances + 1);
+        Ok(())
+    }
+
+    pub async fn record(&mut self, step: PassStep) -> Result<(), Halt> {
+        let Self { id, turn, epoch, .. } = *self;
+        self.propose(PassChange::Turn { id, turn, epoch, step: Box::new(step) }).await?;
+        self.turn += 1;
+        Ok(())
+    }
+
+    /// After a failure the pass is still running, and its task comes to the same end again.
+    pub async fn stop(&self, why: String) {
+        drop(self.propose(PassChange::Stop { id: self.id, why }).await);
+    }
+
+    async fn propose(&self, change: PassChange) -> Result<(), Halt> {
+        let command = Command::Verify { cluster: self.cluster.clone(), change, wall_ms: wall_ms() };
+        self.desk.propose(command).await.map(drop).map_err(|error| {
+            tracing::debug!(cluster = %self.cluster, %error, "the progress of conclave verify was not recorded");
+            Halt::Interrupted
+        })
+    }
+}
