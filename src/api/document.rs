@@ -11,6 +11,7 @@ mod report;
 mod risk;
 mod routine;
 pub use routine::RoutineDocument;
+pub(crate) mod verify;
 mod witness;
 
 pub use self::access::{AccessDocument, AuditDocument, AuditLine, RevokedLine, TokenLine};
@@ -20,6 +21,7 @@ pub use self::report::{
     ElectionDocument, MailDocument, Moment, ReportDocument, WriteBlockDocument,
 };
 pub use self::risk::{CheckFinding, RiskDocument};
+pub use self::verify::{LastPassDocument, PassDocument};
 pub use self::witness::WitnessDocument;
 use conclave_core::model::GtidSet;
 use schemars::JsonSchema;
@@ -348,6 +350,9 @@ pub struct ClusterDocument {
     /// The running routine, or the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routine: Option<RoutineDocument>,
+    /// The running pass of `conclave verify`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verify: Option<PassDocument>,
     /// The failover or switchover in progress.
     pub attempt: Option<AttemptDocument>,
     /// The last finished failover or switchover.
@@ -416,10 +421,14 @@ pub struct ServerDocument {
     /// For a quarantined server: which errant transactions may have been acknowledged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra: Option<ExtraDocument>,
-    /// Why the server may lack rows although it has their GTIDs: `half_statement`, `unflushed`, `half_rebuilt`, `filtered`
-    /// and `inexact_applier`. `conclave server accept` clears them.
+    /// Why the server may lack rows although it has their GTIDs: `half_statement`, `unflushed`, `half_rebuilt`, `filtered`,
+    /// `inexact_applier`, `history_replaced`, `unlogged`, `other_rows` and `other_definition`. A clean pass of `conclave verify`
+    /// clears them, and so does `conclave server accept`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_rows: Vec<String>,
+    /// Its last pass of `conclave verify` over all schemas; missing: it has had none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_pass: Option<LastPassDocument>,
     /// Whether the server still receives from the primary, as the answering manager judges; missing: not judged.
     pub hearing: Option<String>,
 }

@@ -27,9 +27,12 @@ pub struct Args {
     /// The version of the servers
     #[arg(long, value_enum, default_value = "8.4")]
     server: Server,
-    /// Add the privileges for harden --apply, password rotation, rebuilds, removal, and dead_acker = "drop"
+    /// Add the privileges for harden --apply, password rotation, rebuilds, removal, verify, and dead_acker = "drop"
     #[arg(long)]
     all: bool,
+    /// Print only the privileges for conclave verify
+    #[arg(long, conflicts_with = "all")]
+    verify: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -54,7 +57,7 @@ pub(super) fn run(args: &Args) -> Done {
         Server::Mysql57 => Release::Mysql57,
         Server::Mariadb => Release::MariaDb,
     };
-    let purposes = Purpose::granted(args.all);
+    let purposes = if args.verify { vec![Purpose::Verify] } else { Purpose::granted(args.all) };
     print!("{}", privilege::statements(release, &purposes, &args.user, &args.host));
     Ok(0)
 }

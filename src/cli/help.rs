@@ -3,7 +3,7 @@
 use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Look", &["status", "explain", "report", "check", "errant", "audit"]),
+    ("Look", &["status", "explain", "report", "check", "verify", "errant", "audit"]),
     ("Change the primary", &["switchover", "failover", "abandon", "drill"]),
     ("Maintain", &["drain", "undrain", "pause", "resume", "rejoin", "server", "routine"]),
     ("Set up", &["init", "join", "cluster", "group", "grants", "tls", "token", "uninstall"]),

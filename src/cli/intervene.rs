@@ -55,6 +55,7 @@ pub struct AdoptArgs {
 ///
 /// For a server whose identity is unchanged, the command says that you have checked its rows. That ends
 /// every warning that it may lack rows, such as after a reload from a dump or a removed replication filter.
+/// conclave verify does that check for you.
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub struct AcceptArgs {

@@ -49,6 +49,7 @@ mod takeover;
 mod tls;
 mod token;
 mod turnstile;
+mod verify;
 mod waits;
 mod witness;
 
@@ -105,6 +106,7 @@ enum Command {
     /// Check in advance whether a failover would work
     #[command(subcommand)]
     Check(check::Command),
+    Verify(verify::Args),
     Rejoin(rejoin::Args),
     Errant(errant::Args),
     Drain(drain::DrainArgs),
@@ -248,6 +250,7 @@ fn run(cli: Cli, dry_run: Option<convention::DryRun>, start: Start) -> Done {
             Command::Routine(command) => routine::run(&reach, command).await,
             Command::Report(args) => report::run(&reach, args).await,
             Command::Check(command) => check::run(&reach, command).await,
+            Command::Verify(args) => verify::run(&reach, args).await,
             Command::Rejoin(args) => rejoin::run(&reach, args).await,
             Command::Errant(args) => errant::run(&reach, args).await,
             Command::Drain(args) => drain::drain(&reach, args).await,

@@ -99,6 +99,7 @@ pub(super) fn document(
         last_attempt: cluster.last_closed().map(last_attempt),
         interval_left_s: left_ms.div_ceil(1000),
         routine: cluster.routine.as_ref().map(|it| super::routine::summary(view, name, it)),
+        verify: cluster.running_pass().map(super::verify::progress),
         chores: cluster.chores.values().map(step).collect(),
         forecasts: findings
             .forecasts

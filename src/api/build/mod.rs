@@ -11,6 +11,7 @@ pub(super) mod proxy;
 mod publisher;
 pub(super) mod routine;
 mod server;
+pub(super) mod verify;
 pub(super) mod way_back;
 mod witness;
 

@@ -119,6 +119,11 @@ impl<'a> Found<'a> {
                 .flat_map(|it| it.missing_rows())
                 .map(|it| it.code().into())
                 .collect(),
+            last_pass: self
+                .cluster
+                .members
+                .get(name)
+                .and_then(|it| super::verify::last_pass(&it.compared)),
             hearing: self.seen.hearing.get(name).map(sentence::hearing),
         }
     }

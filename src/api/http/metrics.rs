@@ -13,7 +13,7 @@ use std::{
 
 use axum::{http::header, response::IntoResponse};
 use conclave_core::{
-    model::{Attempt, ClusterName, Epoch},
+    model::{Attempt, ClusterName, Epoch, MissingRows},
     state::GroupState,
 };
 use prometheus_client::{
@@ -238,6 +238,25 @@ impl Sheet {
                     "When a drill last verified the server as the primary",
                     &at,
                     (ms / 1000) as f64,
+                );
+            }
+            let differs = server.missing_rows.iter().any(|it| {
+                [MissingRows::OtherRows, MissingRows::OtherDefinition]
+                    .iter()
+                    .any(|mark| mark.code() == it)
+            });
+            self.set(
+                "server_differs",
+                "1 if conclave verify has found a difference on the server",
+                &at,
+                differs,
+            );
+            if let Some(pass) = &server.last_pass {
+                self.set(
+                    "server_verified_timestamp_seconds",
+                    "When the server's last pass of conclave verify ended",
+                    &[at[0], at[1], ("result", &pass.result)],
+                    (pass.ended_wall_ms / 1000) as f64,
                 );
             }
             if let Some(lag) = server.lag_s {

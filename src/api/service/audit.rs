@@ -103,6 +103,12 @@ impl Call {
             Self::Job(ask) if !ask.dry_run && ask.kind() == JobKind::Cancel => {
                 ("routine_cancel", ask.cluster.clone(), String::new())
             }
+            Self::Job(ask) if !ask.dry_run && ask.kind() == JobKind::Verify => {
+                ("verify", ask.cluster.clone(), ask.argument.clone())
+            }
+            Self::Job(ask) if !ask.dry_run && ask.kind() == JobKind::VerifyCancel => {
+                ("verify_cancel", ask.cluster.clone(), String::new())
+            }
             Self::Job(ask) if !ask.dry_run && ask.id == 0 => {
                 (super::job::kind_of(ask)?.code(), ask.cluster.clone(), String::new())
             }

@@ -76,7 +76,9 @@ impl Call {
                 JobKind::WorkDone | JobKind::WorkFailed | JobKind::Drain => {
                     server(&ask.cluster, &ask.argument)
                 }
-                JobKind::Try => cluster(&ask.cluster).and(check("command", &ask.argument, LIST)),
+                JobKind::Try | JobKind::Verify => {
+                    cluster(&ask.cluster).and(check("command", &ask.argument, LIST))
+                }
                 JobKind::Passwords | JobKind::Account => {
                     cluster(&ask.cluster).and(check("list of accounts", &ask.argument, LIST))
                 }
@@ -88,6 +90,8 @@ impl Call {
                 | JobKind::Routine
                 | JobKind::Show
                 | JobKind::Cancel
+                | JobKind::VerifyShow
+                | JobKind::VerifyCancel
                 | JobKind::Apply => cluster(&ask.cluster),
             },
             Self::GroupInit(ask) => check_members(&ask.members),

@@ -39,6 +39,10 @@ impl Call {
             Self::Job(ask) => match (ask.kind(), super::job::kind_of(ask)) {
                 (JobKind::Drain | JobKind::Try | JobKind::Show, _) => Role::Viewer,
                 (_, Some(Kind::Restart { .. })) if ask.dry_run => Role::Viewer,
+                // A report has keys of the applications' rows.
+                (JobKind::Verify | JobKind::VerifyShow | JobKind::VerifyCancel, _) => {
+                    Role::Operator
+                }
                 (JobKind::Cancel | JobKind::WorkDone | JobKind::WorkFailed, _)
                 | (_, Some(Kind::Restart { .. } | Kind::Rebuild { .. } | Kind::Drill { .. })) => {
                     Role::Operator

@@ -14,6 +14,7 @@ mod safe;
 mod status;
 mod step;
 mod tree;
+pub(crate) mod verify;
 mod witness;
 
 pub use check::check;

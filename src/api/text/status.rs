@@ -323,6 +323,7 @@ fn cluster(cluster: &ClusterDocument, paint: Paint, is_verbose: bool) -> String 
         out += &attempt(open, paint);
     }
     out += &super::routine::lines(cluster);
+    out += &super::verify::lines(cluster);
     for chore in &cluster.chores {
         out += &wrap("  repair: ", 10, &one_step(chore));
     }

@@ -2,6 +2,7 @@
 
 mod findings;
 mod preview;
+mod verify;
 
 use conclave_core::{
     decide::{routine, view::place},
@@ -46,7 +47,10 @@ pub(super) fn kind_of(ask: &JobRequest) -> Option<Kind> {
         | JobKind::Show
         | JobKind::Cancel
         | JobKind::WorkDone
-        | JobKind::WorkFailed => None,
+        | JobKind::WorkFailed
+        | JobKind::Verify
+        | JobKind::VerifyShow
+        | JobKind::VerifyCancel => None,
     }
 }
 
@@ -62,6 +66,9 @@ impl<D: Desk> Service<D> {
     pub(super) async fn job(&self, asker: &Asker, ask: JobRequest) -> Result<Document, ApiError> {
         let name = &ClusterName::from(ask.cluster.as_str());
         let answer = match ask.kind() {
+            JobKind::Verify | JobKind::VerifyShow | JobKind::VerifyCancel => {
+                return self.verify(asker, name, &ask).await;
+            }
             JobKind::Apply | JobKind::Drain | JobKind::Try => self.preview(asker, name, &ask)?,
             JobKind::Cancel | JobKind::WorkDone | JobKind::WorkFailed if !ask.dry_run => {
                 self.steer(asker, name, &ask).await?;

@@ -1,0 +1,124 @@
+//! The documents of a pass of `conclave verify`.
+
+use conclave_core::{
+    model::{
+        ServerName,
+        comparison::{Absence, Compared, Finding, Found, Omission, Part, Pass},
+    },
+    state::ClusterState,
+};
+
+use crate::api::{
+    document::{
+        FORMAT, LastPassDocument, PassDocument,
+        verify::{VerifiedServer, VerifyDocument, VerifyFinding, VerifyResult},
+    },
+    sentence,
+};
+
+pub(super) fn last_pass(compared: &Compared) -> Option<LastPassDocument> {
+    compared.last.map(|(ended_wall_ms, verdict)| LastPassDocument {
+        ended_wall_ms,
+        result: verdict.code().into(),
+    })
+}
+
+pub(super) fn progress(pass: &Pass) -> PassDocument {
+    let (tally, is_running) = (pass.tally, pass.ended_ms.is_none());
+    let percent = (u128::from(tally.done_bytes) * 100)
+        .checked_div(tally.all_bytes.into())
+        .map_or(0, |it| it.min(99) as u64);
+    PassDocument {
+        by: sentence::actor(&pass.actor).to_string(),
+        began_wall_ms: pass.id,
+        rate: pass.rate,
+        percent: if is_running || pass.error.is_some() { percent } else { 100 },
+        left_s: tally.left_s().filter(|_| is_running),
+        done_tables: tally.done_tables,
+        all_tables: tally.all_tables,
+        rows: tally.rows,
+        at: pass.cursor.as_ref().map(|it| it.object.to_string()),
+        waits_for: pass.wait.as_ref().map(ToString::to_string),
+    }
+}
+
+pub(in crate::api) fn report(cluster: &ClusterState, pass: &Pass) -> VerifyDocument {
+    // A promoted replica is the other side of the rest of the pass.
+    let replicas = || pass.replicas.iter().filter(|(_, it)| it.absence != Some(Absence::Promoted));
+    let servers: Vec<_> = replicas().map(|(name, part)| server(pass, name, part)).collect();
+    let has = |result| servers.iter().any(|it| it.result == result);
+    let (result, exit_code) = match pass.ended_ms {
+        None => (VerifyResult::Running, 0),
+        _ if has(VerifyResult::Differs) => (VerifyResult::Differs, 4),
+        _ if pass.error.is_some() => (VerifyResult::Stopped, 1),
+        _ if replicas().any(|(_, it)| it.has_fault || it.absence.is_some()) => {
+            (VerifyResult::Incomplete, 5)
+        }
+        // A delay is the operator's choice, and must not alarm cron.
+        _ if has(VerifyResult::Incomplete) => (VerifyResult::Incomplete, 0),
+        _ => (VerifyResult::Equal, 0),
+    };
+    VerifyDocument {
+        format: FORMAT,
+        cluster: cluster.definition.name.to_string(),
+        primary: pass.primary.to_string(),
+        schema: pass.scope.schema.clone(),
+        table: pass.scope.table.clone(),
+        result,
+        exit_code,
+        is_primary_in_doubt: cluster.doubted_primary().is_some(),
+        progress: progress(pass),
+        ended_wall_ms: pass.ended_ms,
+        error: pass.error.clone(),
+        servers,
+    }
+}
+
+fn server(pass: &Pass, name: &ServerName, part: &Part) -> VerifiedServer {
+    let (differences, omissions): (Vec<_>, Vec<_>) =
+        pass.findings.iter().filter(|it| it.server == *name).partition(|it| it.is_difference());
+    VerifiedServer {
+        name: name.to_string(),
+        result: match part.differences {
+            1.. => VerifyResult::Differs,
+            0 if part.absence.is_some() => VerifyResult::Incomplete,
+            0 if pass.ended_ms.is_none() => VerifyResult::Running,
+            0 if pass.error.is_some() => VerifyResult::Stopped,
+            0 if part.has_gap => VerifyResult::Incomplete,
+            0 => VerifyResult::Equal,
+        },
+        absence: part.absence.as_ref().map(|it| format!("{name} {}", it.words())),
+        unlisted: (part.differences + part.omissions)
+            .saturating_sub((differences.len() + omissions.len()) as u64),
+        differences: differences.into_iter().map(finding).collect(),
+        not_compared: omissions.into_iter().map(finding).collect(),
+    }
+}
+
+fn finding(Finding { server, object, found }: &Finding) -> VerifyFinding {
+    let (code, sentence, keys) = match found {
+        Found::Rows(keys) if keys.is_empty() => {
+            ("rows", "rows differ; the table has no key".into(), &[][..])
+        }
+        Found::Rows(keys) => ("rows", "rows differ".into(), &keys[..]),
+        Found::Columns(parts) => {
+            ("columns", "the definition differs, so the rows were not compared".into(), &parts[..])
+        }
+        Found::Definition(parts) => ("definition", "the definition differs".into(), &parts[..]),
+        Found::Missing => ("missing", format!("{server} lacks it"), &[][..]),
+        Found::Extra => ("extra", "the primary lacks it".into(), &[][..]),
+        Found::Omitted(why @ Omission::Salted(accounts)) => {
+            (why.words().0, why.words().1.into(), &accounts[..])
+        }
+        Found::Omitted(why) => (why.words().0, why.words().1.into(), &[][..]),
+    };
+    VerifyFinding {
+        object: object.to_string(),
+        kind: object.kind.code().into(),
+        schema: object.schema.clone(),
+        name: object.name.clone(),
+        code: code.into(),
+        sentence,
+        keys: keys.to_vec(),
+    }
+}
