@@ -72,6 +72,7 @@ mod cases {
     mod turnstile;
     mod tutorial;
     mod upgrade;
+    mod verify;
     mod watching;
     mod way_out;
     mod witness;

@@ -130,7 +130,7 @@ fn procedures_on_a_replica_lose_no_write_and_need_at_most_the_printed_command() 
     play(|dba| {
         let [primary, replica, other] = dba.servers();
         dba.reload(&primary, &replica, "sed '/^DROP TABLE IF EXISTS .z.;/i DO SLEEP(4);'");
-        assert_eq!(dba.remedy("note.rows_in_doubt")[..2], ["server", "accept"]);
+        assert_eq!(dba.remedy("note.rows_in_doubt")[0], "verify");
         dba.follow("note.rows_in_doubt");
         dba.ends_protected("a reload from a dump");
 
@@ -138,6 +138,7 @@ fn procedures_on_a_replica_lose_no_write_and_need_at_most_the_printed_command() 
         dba.remedy("note.rows_in_doubt");
         let forecast = healing::wait_protected(dba.group).unwrap()["forecasts"][0]["to"].clone();
         assert_eq!((rows(&replica).unwrap(), forecast), ("0".into(), other.name().into()));
+        assert_eq!(dba.group.cli("m1", &["verify", "app1"]).unwrap().status.code(), Some(4));
         dba.group
             .expect("m1", &["rejoin", "app1", &replica.name(), "--discard-all", "--yes"])
             .unwrap();

@@ -1,0 +1,90 @@
+//! A pass beside a lost leader, a lagging replica, DDL statements, a switchover and a failover.
+
+use conclave_lab::Group;
+use serde_json::Value;
+
+use super::{SOON, drift, level, listed, numbers, sql, stand, verify};
+
+const ROWS: u32 = 60_000;
+
+fn wait_pass(group: &Group<'_>, what: &str, is_so: impl Fn(&Value) -> bool) -> Value {
+    group.wait_cluster(what, SOON, |it| is_so(&it["verify"])).unwrap()["verify"].clone()
+}
+
+fn rows(pass: &Value) -> u64 {
+    pass["rows"].as_u64().unwrap_or(0)
+}
+
+/// Begins a slow pass. The end of the command does not end it.
+fn begin(group: &Group<'_>) -> Value {
+    let _command =
+        group.start_cli("m1", &["verify", "app1", "--schema", "shop", "--rate", "1"]).unwrap();
+    wait_pass(group, "the first rows", |it| rows(it) > 0)
+}
+
+#[test]
+fn pass_goes_on_under_a_new_leader_and_a_new_primary_and_gives_way_to_lag_and_ddl_and_a_failover() {
+    let lab = stand::lab();
+    let mut group = stand::group(&lab, &[]);
+    let [db1, db2, db3] = ["db1", "db2", "db3"].map(|it| lab.host(it).unwrap());
+    sql(&db1, &format!(
+        "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, item VARCHAR(999));
+         INSERT INTO shop.orders SELECT n, REPEAT('x', 900) FROM {}; CREATE TABLE shop.stock (id INT PRIMARY KEY)",
+        numbers(ROWS)
+    ));
+    level(&lab);
+    drift(&db3, &format!("UPDATE shop.orders SET item = '' WHERE id IN (1, {ROWS})"));
+    let mut writer = stand::slow_writer(&lab);
+    let first = begin(&group);
+    assert!(first["left_s"].as_u64() > Some(10), "{first}");
+
+    let leader = group.leader().unwrap().unwrap();
+    group.kill(&leader).unwrap();
+    let next = wait_pass(&group, "the next leader's progress", |it| rows(it) > rows(&first));
+    assert_eq!(next["began_wall_ms"], first["began_wall_ms"]);
+    group.start(&leader).unwrap();
+
+    let held = stand::hold(&db2, "app.w");
+    let paused = wait_pass(&group, "the wait for db2", |it| it["waits_for"] == "db2 lags");
+    drop(held);
+    wait_pass(&group, "the end of the wait", |it| rows(it) > rows(&paused));
+
+    stand::wait_fit(&group, "db2");
+    group.expect("client", &["switchover", "app1", "--to", "db2", "--yes"]).unwrap();
+    let (code, report) = verify(&group, &["--schema", "shop", "--rate", "0"]);
+    assert_eq!(
+        (code, &report["primary"], &report["progress"]["began_wall_ms"]),
+        (4, &"db2".into(), &first["began_wall_ms"]),
+        "{report:#}"
+    );
+    assert_eq!(listed(&report, "differences"), ["db3 shop.orders rows".to_owned()].into());
+    assert_eq!(
+        report["servers"][1]["differences"][0]["keys"],
+        serde_json::json!(["id = 1", format!("id = {ROWS}")])
+    );
+    drift(&db3, &format!("UPDATE shop.orders SET item = REPEAT('x', 900) WHERE id IN (1, {ROWS})"));
+
+    // Each statement fails if it waits for more than a second.
+    begin(&group);
+    for statement in [
+        "ALTER TABLE shop.orders ADD note INT",
+        "ALTER TABLE shop.orders RENAME COLUMN item TO article",
+        "RENAME TABLE shop.stock TO shop.archive",
+        "CREATE TABLE shop.returns (id INT PRIMARY KEY)",
+    ] {
+        sql(&db2, &format!("SET lock_wait_timeout = 1; {statement}"));
+    }
+    let (code, report) = verify(&group, &["--schema", "shop", "--rate", "0"]);
+    assert_eq!((code, &report["progress"]["done_tables"]), (0, &3.into()), "{report:#}");
+    group.wait_healthy(SOON).unwrap();
+
+    begin(&group);
+    assert_eq!(verify(&group, &["--cancel"]).1["result"], "stopped");
+    begin(&group);
+    db2.kill_mysqld().unwrap();
+    let primary = stand::new_primary(&group, "db2");
+    stand::writes_again(&mut writer, stand::now());
+    let (code, report) = verify(&group, &["--schema", "shop", "--rate", "0"]);
+    assert_eq!((code, listed(&report, "differences").len()), (5, 0), "{report:#}");
+    stand::nothing_lost(&lab, writer, &primary);
+}
