@@ -51,7 +51,7 @@ pub(super) fn lines(cluster: &ClusterDocument) -> String {
         + &if results.is_empty() {
             String::new()
         } else {
-            wrap("  last verify: ", 6, &results.join("; "))
+            wrap("  last full verify: ", 6, &results.join("; "))
         }
 }
 

@@ -73,6 +73,7 @@ fn path_leads_from_a_look_through_a_drill_behind_the_proxy_and_back_out() {
     play(&site, "adopt", "conclave init db1");
     assert!(!play(&site, "adopt", "conclave join").contains("CRITICAL"));
     assert!(play(&site, "adopt", "harden app1 --apply").contains("app1 is protected"));
+    assert!(play(&site, "adopt", "conclave verify").contains("app1 EQUAL"));
     play(&site, "routing", "proxy.bundle");
     stand::wait("status to list the proxy", || site.status().contains("proxy db1:4306"));
     assert!(site.status().lines().count() <= 9, "{}", site.status());
