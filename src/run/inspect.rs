@@ -197,7 +197,7 @@ impl Inspector<'_> {
             let harmless = self.mysql.harmless(&at, &errant, deadline).await;
             read.has_failed = harmless.is_err();
             if let Ok((harmless, inert)) = harmless {
-                (read.found, read.inert) = (Some((errant, harmless)), inert);
+                (read.found, read.inert) = (Some((errant.clone(), harmless)), inert);
             }
         }
         let (harmless, inert) = (read.found.clone().map(|it| it.1), read.inert.clone());
@@ -206,13 +206,13 @@ impl Inspector<'_> {
         self.live.audited(name, server, |audit| match (tables, &mut audit.data) {
             (_, Some((other, _))) if *other > began => {}
             (Ok(tables), data) => {
-                *data = Some((began, DataReport { tables, harmless, inert }));
+                *data = Some((began, DataReport { tables, harmless, inert, examined: errant }));
                 audit.succeed(AuditKind::Data);
             }
             // The host's audit then looks for the tables, and the record stands in until it has.
             (Err(()), data) => {
                 let at = data.as_ref().map_or(began, |it| it.0);
-                *data = Some((at, DataReport { tables: None, harmless, inert }));
+                *data = Some((at, DataReport { tables: None, harmless, inert, examined: errant }));
                 is_urgent =
                     audit.failure(AuditKind::Data).is_some_and(|(_, has_expired)| !has_expired);
             }

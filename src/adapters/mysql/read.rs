@@ -175,7 +175,7 @@ impl Eye {
             }
             facts.conditions.started_at = wire.started_at;
         }
-        self.note_purge(wire, &mut facts, deadline).await?;
+        self.note_purge(wire, (&mut facts, sight), deadline).await?;
         if sight == Sight::Whole {
             neighbours::note_connected(wire, &mut facts, deadline).await?;
         }
@@ -195,26 +195,28 @@ impl Eye {
     }
 
     /// Tells a purge from a reset, by the number of the binary log file. The question needs the log's lock, so it is asked only
-    /// after a change of `gtid_purged`, and never of a semi-sync primary.
+    /// after a change of `gtid_purged` and on a new connection to a replica, and never of a semi-sync primary.
     async fn note_purge(
         &mut self,
         wire: &mut Wire,
-        facts: &mut ServerFacts,
+        (facts, sight): (&mut ServerFacts, Sight),
         deadline: Mono,
     ) -> Result<(), Fault> {
         let is_asked = facts.family() == Family::Mysql
             && facts.gtid_mode
             && facts.not_logging().is_none()
             && facts.semi_sync.as_ref().is_none_or(|it| !it.source_enabled);
+        let may_be_reloaded =
+            is_asked && sight == Sight::Whole && facts.read_only && !facts.purged.is_empty();
         let is_first = match self.purged.take().filter(|it| it.0 == wire.id() && is_asked) {
             Some((_, purged, is_first)) if purged == facts.purged => is_first,
-            Some(_) => {
+            None if !may_be_reloaded => false,
+            Some(_) | None => {
                 let dialect = Dialect::of(wire.version()).map_err(Fault::Local)?;
                 let sets = wire.run(dialect.ask_log_status(), deadline).await?;
                 let file = sets.iter().flatten().next().and_then(|it| Named(it).text("File").ok());
                 file.is_some_and(|it| it.ends_with(".000001"))
             }
-            None => false,
         };
         self.purged = is_asked.then(|| (wire.id(), facts.purged.clone(), is_first));
         facts.conditions.purged_in_first_binlog = is_first;

@@ -313,6 +313,8 @@ pub struct DataReport {
     pub harmless: Option<GtidSet>,
     /// The part of `harmless` that leaves the server as it was, such as a `FLUSH`.
     pub inert: GtidSet,
+    /// The errant transactions that the audit has read, or has failed to read.
+    pub examined: GtidSet,
 }
 
 /// One manager's audits of one server.

@@ -104,7 +104,7 @@ fn between(
     }
     let is_same_process = after.uptime_seconds >= before.uptime_seconds
         && after.uptime_seconds > later.ended.since(earlier.began).0 / 1_000_000 + 1;
-    // A power loss takes GTIDs too. So across a restart only a load counts, or a change that one connection has seen.
+    // A power loss takes GTIDs too. So across a restart only a load counts, or a reset: a restart never begins the first binlog.
     let has_new_history = match is_same_process || after.conditions.purged_in_first_binlog {
         true => is_replaced(before, after),
         false => is_loading(after) && after.purged != before.purged,

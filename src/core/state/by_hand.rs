@@ -86,7 +86,7 @@ impl Member {
     /// Whether the record already allows for this change.
     pub(crate) fn allows_for(&self, change: Interference) -> bool {
         match change {
-            Interference::HistoryReplaced => self.aside == Some(change),
+            Interference::HistoryReplaced => self.aside == Some(change) && self.has_new_history,
             Interference::ChannelRemoved | Interference::Redirected => self.left_out.is_some(),
         }
     }

@@ -3,9 +3,12 @@
 use super::{ackers, chain, errant, member};
 use crate::{
     decide::case::Case,
-    model::{Applier, Interference, Receiver, ServerFacts, ServerName},
+    model::{Applier, GtidSet, Interference, Receiver, ServerFacts, ServerName},
     state::{ClusterState, Command, GroupState, Standing},
 };
+
+/// A server with more unread errant transactions than this counts as a second writer at once.
+const UNREAD: u64 = 10;
 
 /// Whether the server's channel names the primary, or one of the server's declared relays.
 pub(crate) fn has_own_source(
@@ -96,17 +99,24 @@ pub(super) fn is_recallable(case: Case<'_>, server: &ServerName) -> bool {
         && member::is_itself(cluster, server, facts)
         && !facts.has_nothing_of(primary)
         && !member::has_lost_its_own(case, facts)
-        && !writes_rows(case, server, facts)
+        && !errant::may_change_rows(case, server, &own_errant(case, server, facts))
         && sources.all(|it| case.facts(it).is_none_or(|it| it.purged.is_subset(&facts.received())))
 }
 
-/// Whether the server has logged errant transactions that may change rows.
-fn writes_rows(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> bool {
+/// The errant transactions that the server has logged itself, and that the managers do not tolerate.
+fn own_errant(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> GtidSet {
     let primary = case.cluster.primary().and_then(|it| case.seen.last_answer(it));
-    primary.is_some_and(|primary| {
-        let own = member::errant(primary, facts).of_origins(&[&facts.uuid]);
-        errant::may_change_rows(case, server, &own.minus(&errant::allowed(case.cluster, server)))
-    })
+    let own = primary.map(|it| member::errant(it, facts).of_origins(&[&facts.uuid]));
+    own.unwrap_or_default().minus(&errant::allowed(case.cluster, server))
+}
+
+/// Whether the server has logged row changes. A few new transactions may be a log rotation's `FLUSH`, so they count only once
+/// the audit has tried to read them.
+fn writes_rows(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> bool {
+    let own = own_errant(case, server, facts);
+    let report = case.seen.audits.get(server).and_then(|it| it.data.as_ref());
+    let unread = report.map(|(_, it)| own.minus(&it.examined)).filter(|it| it.about() <= UNREAD);
+    errant::may_change_rows(case, server, &own.minus(&unread.unwrap_or_default()))
 }
 
 /// Whether a writable replica stays writable, because a person changes its schema or loads a dump. It is a second writer

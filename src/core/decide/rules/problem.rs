@@ -141,11 +141,16 @@ fn of_primary(case: Case<'_>, regime: &Regime) -> Vec<Problem> {
     let mut out = Vec::new();
     let primary = regime.primary.clone();
     let Some(facts) = case.facts(&primary) else { return out };
-    if let Some(why) = unfinished_promotion(cluster, regime).filter(|_| !facts.is_writable()) {
+    let is_closed = !facts.is_writable() && cluster.attempt.is_none();
+    if let Some(problem) = is_closed.then(|| successor::unreached_source(case, &primary)).flatten()
+    {
+        out.push(problem);
+    } else if let Some(why) = unfinished_promotion(cluster, regime).filter(|_| !facts.is_writable())
+    {
         out.push(Problem::PromotionUnfinished { primary: primary.clone(), why: why.clone() });
     } else if member::is_closed_by_restart((cluster, case.seen), facts, case.view.now) {
         out.push(Problem::PrimaryRestarted { primary: primary.clone() });
-    } else if !facts.is_writable() && cluster.attempt.is_none() {
+    } else if is_closed {
         let primary = primary.clone();
         out.push(match lease::is_missed(case, &primary) {
             true => Problem::GuardCutOff { primary },

@@ -40,15 +40,24 @@ pub(in crate::decide) fn find(case: Case<'_>) -> Option<Successor<'_>> {
 /// Whether a missing or failed probe may hide a move by hand. No repair begins until the probes can tell.
 pub(super) fn may_be_hidden(case: Case<'_>, primary: &ServerName) -> bool {
     let Case { cluster, seen, .. } = case;
-    let old = case.facts(primary);
-    if old.is_some_and(ServerFacts::is_writable) {
-        return false;
-    }
-    let link = old.and_then(|it| it.replica.as_ref()).filter(|it| it.receiver == Receiver::On);
-    let source = link.and_then(|it| cluster.definition.server_at(&it.source_host, it.source_port));
-    cluster.members.keys().any(|it| !seen.observations.contains_key(it))
-        || source.is_some_and(|it| case.facts(&it.name).is_none())
-        || promoted(case).is_some_and(|it| it.is_member)
+    !case.facts(primary).is_some_and(ServerFacts::is_writable)
+        && (cluster.members.keys().any(|it| !seen.observations.contains_key(it))
+            || unreached_source(case, primary).is_some()
+            || promoted(case).is_some_and(|it| it.is_member))
+}
+
+/// A server that the managers do not reach, and from which the primary or one of its replicas receives against the record.
+pub(super) fn unreached_source(case: Case<'_>, primary: &ServerName) -> Option<Problem> {
+    let Case { cluster, .. } = case;
+    cluster.members.iter().filter(|(_, it)| it.left_out.is_none()).find_map(|(name, _)| {
+        let facts = case.facts(name).filter(|it| !aside::has_own_source(cluster, name, it))?;
+        let link = facts.replica.as_ref().filter(|it| it.receiver == Receiver::On)?;
+        let source = &cluster.definition.server_at(&link.source_host, link.source_port)?.name;
+        // A replica that has missed a failover still receives from the former primary.
+        let may_lead = name == primary || member::is_member(cluster, source);
+        (may_lead && case.facts(source).is_none())
+            .then(|| Problem::SourceUnreached { server: source.clone(), replica: name.clone() })
+    })
 }
 
 /// A promoted server is writable, and receives from no source. A restart can leave a replica so too, but only a person

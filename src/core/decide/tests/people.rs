@@ -188,8 +188,10 @@ fn replica_with_a_flush_is_not_quarantined_and_healing_resolves_the_flush() {
     link(facts).receiver = Receiver::Off;
     assert!(short(&repairs(&view)).iter().any(|it| it.starts_with("quarantine db2")));
     let mut audit = Audit::default();
-    audit.data =
-        Some((NOW, DataReport { tables: None, harmless: Some(run(2, 1)), inert: run(2, 1) }));
+    audit.data = Some((
+        NOW,
+        DataReport { harmless: Some(run(2, 1)), inert: run(2, 1), ..DataReport::default() },
+    ));
     seen(&mut view).audits.insert(name(2), audit);
     assert_eq!(short(&repairs(&view)), ["plan commit_empty db1", "propose tolerate"]);
 }
@@ -349,4 +351,38 @@ fn promoted_replica_is_closed_only_after_a_newer_probe_of_the_primary() {
     };
     assert_eq!(repairs_after(Mono(NOW.0 + 1)), (0, false));
     assert!(repairs_after(Mono(0)).1);
+}
+
+#[test]
+fn replica_of_an_unreached_server_keeps_its_source_while_the_primary_is_read_only() {
+    let mut view = moved(&group());
+    facts_of(&mut view, 1).replica = None;
+    seen(&mut view).observations.insert(name(2), no_look(2));
+    assert_eq!(short(&repairs(&view)), [""; 0]);
+    let problems = problems(&view);
+    assert!(problems.contains(&"problem.source_unreached"), "{problems:?}");
+    assert!(!problems.contains(&"problem.primary_read_only"));
+}
+
+#[test]
+fn loading_server_stays_writable_until_the_audit_has_read_its_few_new_transactions() {
+    let is_closed = |logged, examined| {
+        let mut view = view(&set_aside(Interference::HistoryReplaced), healthy());
+        open(facts_of(&mut view, 2));
+        facts_of(&mut view, 2).replica = None;
+        facts_of(&mut view, 2).executed = run(1, 9).union(&run(2, logged));
+        let mut audit = Audit::default();
+        audit.data = Some((NOW, DataReport { examined, ..DataReport::default() }));
+        seen(&mut view).audits.insert(name(2), audit);
+        on(&view, "db2") == ["plan make_read_only db2"]
+    };
+    assert!(!is_closed(1, GtidSet::empty()));
+    assert!(is_closed(1, run(2, 1)) && is_closed(11, GtidSet::empty()));
+}
+
+#[test]
+fn second_reload_after_an_accept_is_recorded_too() {
+    let mut group = set_aside(Interference::HistoryReplaced);
+    group.apply(Command::AcceptIdentity { cluster: "app1".into(), server: name(2), uuid: uuid(2) });
+    assert!(!group.cluster().members[&name(2)].allows_for(Interference::HistoryReplaced));
 }

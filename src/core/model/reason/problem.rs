@@ -811,10 +811,23 @@ codes! {
         remedy: match doubted {
             Some(it) if it == server => "Another server may have rows that SERVER lacks. Run `conclave verify CLUSTER`, and repair \
                 SERVER from that server or from a backup. If SERVER is right, run `conclave server accept CLUSTER SERVER`.",
-            Some(_) => "SERVER may hold the only copy of rows that the primary lacks. Back up SERVER, and repair the primary first.",
+            Some(_) => "SERVER may hold the only copy of rows that the primary lacks. Back up SERVER, and repair the primary first. \
+                Once the primary is right, `conclave server accept` ends the doubt about it.",
             None => "`conclave verify CLUSTER --show` lists the differences. If the primary is right, run `conclave rejoin \
                 CLUSTER SERVER --discard-all`, which replaces the data of SERVER. After a repair by hand, run `conclave verify CLUSTER`.",
         },
         examples: [Self::RowsDiffer { server: "db2".into(), objects: "shop.orders".into(), doubted: None }],
+    }
+
+    /// The primary is read-only, and a server replicates from another one that the managers do not reach.
+    SourceUnreached { server: ServerName, replica: ServerName } => {
+        code: "problem.source_unreached",
+        server: Some(server),
+        sentence: format!("the primary is read-only, and {replica} replicates from {server}, which does not answer the managers"),
+        cause: "A person may have promoted that server. The managers change no server until they can tell.",
+        remedy: "Restore the managers' connection to SERVER. If SERVER takes no writes, you can instead run `STOP REPLICA` on \
+            each server that replicates from it.",
+        examples: [Self::SourceUnreached { server: "db2".into(), replica: "db3".into() }],
+        is_critical: true,
     }
 }

@@ -225,6 +225,7 @@ impl World {
         DataReport {
             tables: Some(self.nontransactional_tables()),
             harmless,
+            examined: self.servers[ix].executed.set(&self.servers[ix].uuids),
             ..DataReport::default()
         }
     }
