@@ -31,7 +31,12 @@ pub(super) async fn report(managers: &Managers, what: &str) -> Result<ReportDocu
 /// Exit code of a failover or switch: 0 all is well, 10 the new master is up and a slave is not behind
 /// it or its address does not lead there, 1 there is none.
 pub(super) fn exit_code(report: &ReportDocument) -> u8 {
-    match (report.ending(), report.left_behind.is_empty() && address_trouble(report).is_none()) {
+    // MHA also exits with 0 if it cannot read the dead master's binlog.
+    let obstacle = failed_recovery(report).and_then(|it| it.runs.last()?.obstacle);
+    let is_whole = report.left_behind.is_empty()
+        && address_trouble(report).is_none()
+        && !obstacle.is_some_and(|it| it.is_its_own());
+    match (report.ending(), is_whole) {
         (Some(Ending::Promoted), true) => 0,
         (Some(Ending::Promoted), false) => 10,
         _ => 1,
@@ -46,11 +51,11 @@ fn address_trouble(report: &ReportDocument) -> Option<&StepDocument> {
         .find(|step| step.required_on == Some(HookEvent::Promoting) && has_failed(step))
 }
 
-/// Whether the new master could not execute the dead master's last transactions.
-fn has_failed_recovery(report: &ReportDocument) -> bool {
+/// The step in which the new master could not execute the dead master's last transactions.
+fn failed_recovery(report: &ReportDocument) -> Option<&StepDocument> {
     let mut steps =
         report.steps.iter().filter(|it| Some(&it.target) == report.new_primary.as_ref());
-    steps.any(|step| step.is(Goal::Rescue) && has_failed(step))
+    steps.find(|step| step.is(Goal::Rescue) && has_failed(step))
 }
 
 fn has_failed(step: &StepDocument) -> bool {
@@ -132,7 +137,7 @@ pub(super) fn failover(report: &ReportDocument, faces: &Faces<'_>, journal: &Jou
                 false => "it is left read_only, as asked for",
             };
             journal.info(format!("{}: OK: {access}.", faces.full(new)));
-            if !has_failed_recovery(report) {
+            if failed_recovery(report).is_none() {
                 journal.info("** Finished master recovery successfully.");
             }
         }
@@ -159,10 +164,14 @@ fn ending(report: &ReportDocument, faces: &Faces<'_>, journal: &Journal) {
         journal.error(format!("Failed to activate master IP address for {new}: {why}"));
     }
     match (&report.new_primary, exit_code(report)) {
-        (Some(new), 0) if has_failed_recovery(report) => journal.error(format!(
-            "Master failover to {} done, but applying logs failed.",
-            faces.full(new)
-        )),
+        (Some(new), 0 | 10)
+            if failed_recovery(report).is_some() && report.left_behind.is_empty() =>
+        {
+            journal.error(format!(
+                "Master failover to {} done, but applying logs failed.",
+                faces.full(new)
+            ))
+        }
         (Some(new), 0) => {
             journal.info(format!("Master failover to {} completed successfully.", faces.full(new)))
         }
@@ -262,5 +271,10 @@ mod tests {
         failover(&lost, &Faces { application: &application, cluster: &cluster }, &journal);
         let text = std::fs::read_to_string(log).unwrap();
         assert!(text.contains("applying logs failed") && !text.contains("successfully"), "{text}");
+        use conclave_core::model::Obstacle;
+        for (obstacle, code) in [(Obstacle::Origin, 0), (Obstacle::Applier, 10)] {
+            lost.steps.last_mut().unwrap().runs.last_mut().unwrap().obstacle = Some(obstacle);
+            assert_eq!(exit_code(&lost), code);
+        }
     }
 }
