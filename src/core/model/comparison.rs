@@ -167,7 +167,7 @@ pub struct Pass {
     pub turn: u64,
     pub cursor: Option<Cursor>,
     pub tally: Tally,
-    /// At most [`Pass::FINDINGS`] differences, and as many omissions.
+    /// At most [`Pass::FINDINGS`] differences, as many gaps, and as many intended omissions.
     pub findings: Vec<Finding>,
     pub wait: Option<Wait>,
     pub ended_ms: Option<u64>,
@@ -286,7 +286,7 @@ impl Omission {
             Self::OtherRelease => ("other_release", "the servers have different versions"),
             Self::Salted(_) => (
                 "salted",
-                "these passwords were set on each server separately, and their hashes have different salts",
+                "these passwords have different salted hashes, and may differ; ALTER USER on the primary sets them alike",
             ),
             Self::NoKey => {
                 ("no_key", "it has no usable unique key, and cannot be read whole within a second")

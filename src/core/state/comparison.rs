@@ -5,7 +5,9 @@ use std::mem::discriminant;
 use super::{ClusterState, Member, Reply, Standing, apply::Applied};
 use crate::model::{
     MissingRows, Rejection, ServerName,
-    comparison::{Absence, Finding, Found, Omission, Part, Pass, PassChange, PassStep, Verdict},
+    comparison::{
+        Absence, Finding, Found, Object, Omission, Part, Pass, PassChange, PassStep, Verdict,
+    },
 };
 
 fn refused<T>(why: &str) -> Result<T, Rejection> {
@@ -22,17 +24,19 @@ impl Member {
     /// The findings of a complete pass replace the earlier differences of each object that it has compared.
     fn take_result(&mut self, pass: &Pass, server: &ServerName, part: &Part) {
         let own = || pass.findings.iter().filter(|it| it.server == *server);
+        let is_open = |object: &Object| {
+            own().any(|it| it.object == *object && matches!(&it.found, Found::Omitted(why) if why.is_gap() || *why == Omission::OtherRelease))
+        };
         if pass.scope.is_whole() && part.verdict() == Verdict::Equal {
+            let kept = self.compared.differing.extract_if(.., |it| is_open(&it.0)).collect();
             self.compared.forget_differences();
             self.trust_rows(|it| {
                 part.doubts.contains(it.code())
                     && !(it == MissingRows::Filtered && part.has_filtered)
             });
+            self.compared.differing = kept;
         } else if own().count() as u64 == part.differences + part.omissions {
-            let is_open = |it: &Finding| matches!(&it.found, Found::Omitted(why) if why.is_gap());
-            self.compared.differing.retain(|(object, _)| {
-                !pass.scope.has(object) || own().any(|it| it.object == *object && is_open(it))
-            });
+            self.compared.differing.retain(|(it, _)| !pass.scope.has(it) || is_open(it));
             self.compared
                 .more
                 .take_if(|is_of_rows| pass.scope.is_whole() && !(*is_of_rows && part.has_gap));
@@ -47,11 +51,16 @@ impl ClusterState {
         self.pass.as_deref().filter(|it| it.ended_ms.is_none())
     }
 
-    /// The primary, if it was promoted although its rows differed.
+    /// The primary, if it was promoted although it may have lacked rows, and that doubt has not ended.
     #[doc(hidden)]
     pub fn doubted_primary(&self) -> Option<&ServerName> {
-        self.primary()
-            .filter(|it| self.members.get(*it).is_some_and(|it| it.compared.differs_in_rows()))
+        let primary = self.primary()?;
+        let member = self.members.get(primary)?;
+        let last = self.closed().rev().find_map(|it| it.stage.point_of_no_return());
+        let may_lack =
+            last.is_some_and(|it| it.election.candidate == *primary && it.election.may_lack_rows);
+        (member.compared.differs_in_rows() || may_lack && member.missing_rows().next().is_some())
+            .then_some(primary)
     }
 
     fn pass_of(&self, id: u64) -> Result<Pass, Rejection> {
@@ -139,7 +148,11 @@ impl ClusterState {
             return;
         }
         *if finding.is_difference() { &mut part.differences } else { &mut part.omissions } += 1;
-        let alike = pass.findings.iter().filter(|it| it.is_difference() == finding.is_difference());
+        // Many filtered tables must not crowd out a table that could not be read.
+        let class = |it: &Finding| {
+            (it.is_difference(), matches!(&it.found, Found::Omitted(why) if why.is_gap()))
+        };
+        let alike = pass.findings.iter().filter(|it| class(it) == class(&finding));
         if alike.count() < Pass::FINDINGS {
             pass.findings.push(finding);
         }

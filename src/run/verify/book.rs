@@ -147,7 +147,8 @@ impl Book {
                     return Err(Halt::Interrupted);
                 }
                 Turn::Wait(wait) => {
-                    waiting.take_if(|it| it.0 != wait);
+                    // The repairs of a broken replica must not restart the time after which it leaves the pass.
+                    waiting.take_if(|it| it.0 != wait && wait != Wait::OtherWork);
                     let lasted =
                         waiting.get_or_insert_with(|| (wait.clone(), Instant::now())).1.elapsed();
                     match wait {

@@ -6,15 +6,11 @@ mod rows;
 mod settle;
 mod walk;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use conclave_core::model::{
     ClusterName, ServerName,
-    comparison::{Absence, Object, PassStep},
+    comparison::{Absence, PassStep},
 };
 use tokio::{
     task::{AbortHandle, JoinSet},
@@ -65,7 +61,7 @@ pub(super) async fn run(node: Node, desk: Arc<Office>) {
 
 /// Goes on from the recorded place after each interruption. A server that keeps failing leaves the pass.
 async fn pursue(mut book: Book) {
-    let mut done: Option<BTreeSet<Object>> = None;
+    let mut done: Option<walk::Done> = None;
     let mut failing: Option<(ServerName, Instant)> = None;
     loop {
         let place = book.pass().and_then(|it| it.cursor.clone());

@@ -56,7 +56,12 @@ pub(super) struct Job {
 }
 
 impl Job {
-    pub fn new(pass: &Pass, object: &Object, (begins_at, bytes): (u64, u64)) -> Self {
+    /// `resumes`: the recorded place holds for this object.
+    pub fn new(
+        (pass, resumes): (&Pass, bool),
+        object: &Object,
+        (begins_at, bytes): (u64, u64),
+    ) -> Self {
         let start = Cursor { object: object.clone(), after: Vec::new(), rows: 0, shape: 0 };
         let known =
             pass.findings.iter().filter(|it| it.object == *object).filter_map(|it| {
@@ -65,7 +70,8 @@ impl Job {
                     _ => None,
                 }
             });
-        let cursor = pass.cursor.clone().filter(|it| it.object == *object).unwrap_or(start);
+        let cursor =
+            pass.cursor.clone().filter(|it| resumes && it.object == *object).unwrap_or(start);
         Self { cursor, begins_at, bytes, closed: BTreeSet::new(), keys: known.collect(), chunk: 0 }
     }
 }

@@ -1,6 +1,9 @@
 //! Takes a pass through its objects, and compares their definitions.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use conclave_core::{
     decide::view::place,
@@ -18,7 +21,7 @@ use super::{
     settle::{Side, settle, suspects},
 };
 use crate::{
-    adapters::mysql::compare::{Listed, Part, Table, Trouble, TroubleKind},
+    adapters::mysql::compare::{Listed, Part, Storage, Table, Trouble, TroubleKind},
     api::desk::Desk,
 };
 
@@ -31,13 +34,16 @@ const TRIES: u32 = 5;
 /// The time for which the pass waits for a locked table.
 const LOCKED: Duration = Duration::from_secs(30);
 
+/// The compared objects, each with the primary of that time and its [`Storage::identity`] there.
+pub(super) type Done = BTreeMap<Object, (ServerName, String)>;
+
 struct Walk<'a> {
     servers: Servers<'a>,
     replication_accounts: Vec<String>,
 }
 
 /// Runs the pass from its recorded place to its end. `done` has the objects that this leader need not compare.
-pub(super) async fn run(book: &mut Book, done: &mut Option<BTreeSet<Object>>) -> Result<(), Halt> {
+pub(super) async fn run(book: &mut Book, done: &mut Option<Done>) -> Result<(), Halt> {
     let (pass, replicas) = book.open().await?;
     let group = book.desk.group();
     let (cluster, mysql) =
@@ -66,12 +72,8 @@ pub(super) async fn run(book: &mut Book, done: &mut Option<BTreeSet<Object>>) ->
 
 impl Walk<'_> {
     /// The second sweep takes the objects that have got their names during the first one.
-    async fn sweeps(
-        &mut self,
-        pass: &Pass,
-        done: &mut Option<BTreeSet<Object>>,
-    ) -> Result<(), Halt> {
-        let mut unrecorded = BTreeSet::new();
+    async fn sweeps(&mut self, pass: &Pass, done: &mut Option<Done>) -> Result<(), Halt> {
+        let mut unrecorded = Done::new();
         for sweep in 0..2 {
             let listed = self.list(&pass.scope).await?;
             if let Some(schema) =
@@ -88,16 +90,28 @@ impl Walk<'_> {
                     .await;
                 return Ok(());
             }
-            let is_earlier =
-                |it: &&Object| pass.cursor.as_ref().is_some_and(|cursor| **it < cursor.object);
-            let done =
-                done.get_or_insert_with(|| listed.keys().filter(is_earlier).cloned().collect());
+            let done = done.get_or_insert_with(|| {
+                let earlier = listed.iter().filter(|(it, _)| {
+                    pass.cursor.as_ref().is_some_and(|cursor| **it < cursor.object)
+                });
+                earlier
+                    .map(|(object, it)| {
+                        (object.clone(), (pass.primary.clone(), it.identity.clone()))
+                    })
+                    .collect()
+            });
+            for compared in [&mut *done, &mut unrecorded] {
+                compared.retain(|object, (primary, identity)| {
+                    *primary != pass.primary
+                        || listed.get(object).is_some_and(|it| it.identity == *identity)
+                });
+            }
             let tally = &mut self.servers.book.tally;
             (tally.done_bytes, tally.all_bytes, tally.done_tables, tally.all_tables) =
                 Default::default();
-            for (object, bytes) in &listed {
+            for (object, Storage { bytes, .. }) in &listed {
                 let (is_done, tables) = (
-                    done.contains(object) || unrecorded.contains(object),
+                    done.contains_key(object) || unrecorded.contains_key(object),
                     u64::from(object.kind == ObjectKind::Table),
                 );
                 (tally.all_bytes, tally.all_tables) =
@@ -106,11 +120,15 @@ impl Walk<'_> {
                 tally.done_tables += u64::from(is_done) * tables;
             }
             let mut advances = self.servers.book.advances;
-            for (object, bytes) in listed {
-                if done.contains(&object) || unrecorded.contains(&object) {
+            for (object, Storage { bytes, identity }) in listed {
+                if done.contains_key(&object) || unrecorded.contains_key(&object) {
                     continue;
                 }
-                let mut job = Job::new(pass, &object, (self.servers.book.tally.done_bytes, bytes));
+                let mut job = Job::new(
+                    (pass, sweep == 0),
+                    &object,
+                    (self.servers.book.tally.done_bytes, bytes),
+                );
                 let compared = async {
                     if self.servers.book.is_checkpoint_due() {
                         self.servers.checkpoint(&job.cursor).await?;
@@ -131,7 +149,7 @@ impl Walk<'_> {
                 let tally = &mut self.servers.book.tally;
                 tally.done_bytes = job.begins_at + bytes + DEFINITION;
                 tally.done_tables += u64::from(object.kind == ObjectKind::Table);
-                unrecorded.insert(object);
+                unrecorded.insert(object, (pass.primary.clone(), identity));
             }
         }
         self.servers.book.advance(None).await

@@ -78,6 +78,21 @@ fn pass_goes_on_under_a_new_leader_and_a_new_primary_and_gives_way_to_lag_and_dd
     assert_eq!((code, &report["progress"]["done_tables"]), (0, &3.into()), "{report:#}");
     group.wait_healthy(SOON).unwrap();
 
+    // A differing table takes the name of one that the pass has done.
+    drift(&db3, "INSERT INTO shop.returns VALUES (1)");
+    begin(&group);
+    sql(&db2, "USE shop; RENAME TABLE archive TO spare, returns TO archive, spare TO returns");
+    let (_, report) = verify(&group, &["--schema", "shop", "--rate", "0"]);
+    assert_eq!(listed(&report, "differences"), ["db3 shop.archive rows".to_owned()].into());
+    drift(&db3, "DELETE FROM shop.archive");
+
+    // The pass neither waits for a locked row nor sees its uncommitted change.
+    let mut open = db2.session().unwrap();
+    open.sql(SOON, "BEGIN; INSERT INTO shop.archive VALUES (7)").unwrap();
+    assert_eq!(verify(&group, &["--table", "shop.archive"]).0, 0);
+    drop(open);
+    group.wait_healthy(SOON).unwrap();
+
     begin(&group);
     assert_eq!(verify(&group, &["--cancel"]).1["result"], "stopped");
     begin(&group);

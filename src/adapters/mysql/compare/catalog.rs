@@ -8,8 +8,15 @@ use conclave_core::model::comparison::{Object, ObjectKind, Scope};
 use super::{Key, Probe, Reader, Trouble, number, text};
 use crate::adapters::mysql::dialect::quote;
 
-/// The size of each object's rows, in bytes.
-pub(crate) type Listed = BTreeMap<Object, u64>;
+pub(crate) type Listed = BTreeMap<Object, Storage>;
+
+/// The rows of an object on one server.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Storage {
+    pub bytes: u64,
+    /// InnoDB's id of the table, or else its time of creation. It changes when another table takes the name.
+    pub identity: String,
+}
 
 /// A server with very many tables opens each one for its size.
 const LISTING: Duration = Duration::from_secs(600);
@@ -75,9 +82,15 @@ impl Reader {
             .as_ref()
             .map(|it| format!(" AND table_name = {}", quote(it)))
             .unwrap_or_default();
+        let innodb = if self.is_mariadb() { "innodb_sys_tables" } else { "innodb_tables" };
+        let ids = self
+            .run_within(&format!("SELECT name, table_id FROM information_schema.{innodb}"), LISTING)
+            .await?;
+        let mut ids: BTreeMap<String, String> =
+            ids.iter().flatten().map(|it| (text(it, 0), text(it, 1))).collect();
         let sql = format!(
             "SELECT schema_name, '' FROM information_schema.schemata WHERE {}; \
-             SELECT table_schema, table_name, data_length FROM information_schema.tables \
+             SELECT table_schema, table_name, data_length, create_time FROM information_schema.tables \
                 WHERE {1}{table} AND table_type NOT IN ('VIEW', 'TEMPORARY'); \
              SELECT table_schema, table_name FROM information_schema.views WHERE {1}{table}; \
              SELECT routine_schema, routine_name FROM information_schema.routines WHERE {2}; \
@@ -96,11 +109,14 @@ impl Reader {
         ];
         let mut all = Listed::from([(
             Object { schema: String::new(), name: String::new(), kind: ObjectKind::Accounts },
-            0,
+            Storage::default(),
         )]);
         for (kind, rows) in kinds.into_iter().zip(self.run_within(&sql, LISTING).await?) {
             all.extend(rows.iter().map(|it| {
-                (Object { schema: text(it, 0), name: text(it, 1), kind }, number(it, 2))
+                let (schema, name) = (text(it, 0), text(it, 1));
+                let identity =
+                    ids.remove(&format!("{schema}/{name}")).unwrap_or_else(|| text(it, 3));
+                (Object { schema, name, kind }, Storage { bytes: number(it, 2), identity })
             }));
         }
         all.retain(|it, _| scope.has(it));

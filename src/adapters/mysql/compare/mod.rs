@@ -14,7 +14,7 @@ use conclave_core::{model::ServerName, ports::Place};
 use mysql_async::{Row, Value};
 
 pub(crate) use self::{
-    catalog::{Listed, Part},
+    catalog::{Listed, Part, Storage},
     position::Position,
     table::{Range, Table},
 };

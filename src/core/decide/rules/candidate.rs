@@ -279,8 +279,11 @@ fn prefer_clean(
     rows: &mut [(Score, Ranked)],
 ) {
     let keeps_every_write = case.cluster.definition.mode.keeps_every_write();
-    let has_clean =
-        rows.iter().any(|(_, it)| it.against.is_empty() && !sets.errant.contains_key(&it.server));
+    let has_clean = rows.iter().any(|(_, it)| {
+        it.against.is_empty()
+            && !sets.errant.contains_key(&it.server)
+            && !fitness::of(case, &it.server).has_other_rows()
+    });
     for (_, ranked) in rows.iter_mut().filter(|(_, it)| it.against.is_empty()) {
         let Some(own) = sets.tolerated.get(&ranked.server) else { continue };
         let sentence = format!("errant transactions {own}");

@@ -75,10 +75,9 @@ impl Unfit {
         }
     }
 
-    /// Orders the servers that rank last. Rows that are known to differ weigh most, and another definition weighs least.
+    /// Orders the servers that rank last. Another definition weighs least.
     pub(crate) fn weight(self) -> u64 {
         match self {
-            Self::Rows(MissingRows::OtherRows) => 100,
             Self::Rows(MissingRows::OtherDefinition) => 1,
             _ => 10,
         }
@@ -205,6 +204,11 @@ impl Fitness {
         ]
         .into_iter()
         .any(|it| self.has(Unfit::Rows(it)))
+    }
+
+    /// Whether `conclave verify` has found other rows. The server's promotion is then known to change data.
+    pub(crate) fn has_other_rows(&self) -> bool {
+        self.has(Unfit::Rows(MissingRows::OtherRows))
     }
 
     /// Whether `conclave verify` has found a difference.

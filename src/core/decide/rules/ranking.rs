@@ -77,6 +77,9 @@ const FIT: &[Criterion] = &[
     by("is no former primary that has yet to rejoin", |it, _| {
         against(it.is_former, "ranked last because it has not rejoined")
     }),
+    by("has no rows that are known to differ", |it, _| {
+        mark(fitness::of(it.case, &it.server.name).has_other_rows().into(), None)
+    }),
     by("cannot be left with half of a statement", |it, _| {
         let may_tear = it.case.cluster.attempt.is_some()
             && it.facts.is_some_and(|facts| facts.conditions.has_partial_transaction)

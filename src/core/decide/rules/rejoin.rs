@@ -173,12 +173,10 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
     out.steps = goals.into_iter().map(|goal| Planned { target: server.clone(), goal }).collect();
     // A server that is down shows only after its start that it needs a copy.
     let may_rebuild = out.rebuilds() || discard == Discard::Proved && case.facts(server).is_none();
-    let incomplete =
-        promoted_without_rows(case, server).filter(|_| may_rebuild && discard != Discard::All);
-    out.refusals.extend(incomplete.map(|it| {
+    let doubt = only_copy(case, server).filter(|_| may_rebuild && discard != Discard::All);
+    out.refusals.extend(doubt.map(|why| {
         format!(
-            "{it} was promoted although it may have lacked rows, and \
-             {server} may hold their only copy. Back up {server}, then run \
+            "{why}, and {server} may hold their only copy. Back up {server}, then run \
              `conclave rejoin {name} {server} --discard-all`"
         )
     }));
@@ -468,6 +466,14 @@ pub(super) fn may_hold_replaced_rows(case: Case<'_>, server: &ServerName) -> boo
             super::errant::may_change_rows(case, &it.candidate, &errant)
         })
     })
+}
+
+/// The reason why the server may have rows that its donor lacks, although their GTIDs do not show that.
+fn only_copy(case: Case<'_>, server: &ServerName) -> Option<String> {
+    let differs = fitness::of(case, server).differs();
+    promoted_without_rows(case, server)
+        .map(|it| format!("{it} was promoted although it may have lacked rows"))
+        .or(differs.then(|| "conclave verify has found differing rows or definitions".into()))
 }
 
 /// Another server that was promoted while it may have lacked rows. The GTIDs of a donor do not show that gap.

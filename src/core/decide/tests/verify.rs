@@ -219,3 +219,39 @@ fn primary_with_a_difference_clears_no_replica_and_no_remedy_discards_the_other_
     );
     assert_eq!(doubts(&passed(group, &[])), [""; 0]);
 }
+
+#[test]
+fn differing_replica_is_copied_only_on_an_operators_word() {
+    let mut group = passed(group(), &[(2, rows())]);
+    group.cluster_mut().members.get_mut(&name(2)).unwrap().standing =
+        crate::state::Standing::Former { vips_dropped: true };
+    let mut view = view(&group, healthy());
+    seen(&mut view).observations.insert(name(2), no_look(2));
+    let is_refused = |discard| {
+        rejoin::plan(&view, &"app1".into(), &name(2), discard)
+            .refusals
+            .concat()
+            .contains("only copy")
+    };
+    assert!(is_refused(Discard::Proved) && !is_refused(Discard::All));
+}
+
+#[test]
+fn replica_with_a_harmless_errant_transaction_is_promoted_before_one_that_lacks_rows() {
+    let mut group = passed(group(), &[(2, rows())]);
+    let errant = |mut view: View| {
+        let facts = facts_of(&mut view, 3);
+        facts.executed = facts.executed.union(&run(3, 1));
+        view
+    };
+    assert!(is_at_risk(&errant(view(&group, healthy()))));
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().traits.harmless = Some(run(3, 1));
+    assert_eq!(ranking(&errant(bereft_view(&group)), None)[0].server, name(3));
+}
+
+#[test]
+fn difference_stays_if_another_release_keeps_its_object_out_of_the_pass() {
+    let group = passed(group(), &[(2, Found::Definition(Vec::new()))]);
+    let group = passed(group, &[(2, Found::Omitted(Omission::OtherRelease))]);
+    assert_eq!(doubts(&group), ["other_definition"]);
+}

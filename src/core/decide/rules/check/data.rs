@@ -5,7 +5,7 @@ use crate::{
     decide::{
         case::Case,
         rules::{
-            errant,
+            errant, filter,
             fitness::{self, Effect, Purpose, Unfit},
             traits,
         },
@@ -143,6 +143,7 @@ pub(super) fn equal_rows(subject: Subject<'_>) -> Option<Need> {
     let (case, name) =
         (subject.member().filter(|it| it.may_be_primary())?.case?, &subject.server.name);
     let Case { cluster, .. } = case;
+    let primary = cluster.primary().and_then(|it| case.seen.last_answer(it));
     let is_better = |other: &ServerDefinition| {
         let (marks, facts) = (fitness::of(case, &other.name), case.seen.answer_if_up(&other.name));
         other.promotion != PromotionRule::Never
@@ -151,7 +152,10 @@ pub(super) fn equal_rows(subject: Subject<'_>) -> Option<Need> {
             && marks.with(Effect::RanksLast, Purpose::Candidate).next().is_none()
             && facts.is_some_and(|it| {
                 let link = it.replica.as_ref();
+                let own = primary.map(|primary| errant::of(primary, it)).unwrap_or_default();
                 it.can_be_followed()
+                    && !errant::may_change_rows(case, &other.name, &own)
+                    && !filter::is_partial(cluster, case.seen, &other.name)
                     && link.is_some_and(|it| it.delay_seconds == 0 && !it.applier.has_failed())
             })
     };

@@ -17,7 +17,7 @@ const ROUNDS: u32 = 60;
 pub enum Ruling {
     Equal,
     Differs,
-    /// The row has kept changing, and the two servers have never shown the same value.
+    /// The row has kept changing, and the two servers have never shown the same value in one round.
     Undecided,
 }
 
@@ -38,7 +38,7 @@ impl Dispute {
         self.primary.extend(primary);
         self.replica.extend(replica);
         self.rounds += 1;
-        if !self.primary.is_disjoint(&self.replica) {
+        if primary.iter().any(|it| replica.contains(it)) {
             return Some(Ruling::Equal);
         }
         let only =
@@ -49,7 +49,8 @@ impl Dispute {
             (pair, earlier + if is_idle { IDLE } else { 1 })
         });
         match self.streak {
-            Some((_, PROOF..)) => Some(Ruling::Differs),
+            // A value from another round proves nothing: the row may flip, or the replica's counter may run behind.
+            Some((_, PROOF..)) if self.primary.is_disjoint(&self.replica) => Some(Ruling::Differs),
             _ => (self.rounds >= ROUNDS).then_some(Ruling::Undecided),
         }
     }
@@ -76,10 +77,12 @@ mod tests {
     }
 
     #[test]
-    fn row_that_flips_between_the_reads_is_equal_once_both_servers_have_shown_one_value() {
+    fn value_from_another_round_proves_neither_equality_nor_a_difference() {
         let flips =
             |round| if round < 11 { [Some(1), None, Some(1)] } else { [None, Some(1), None] };
-        assert_eq!(ruled(false, flips), (Ruling::Equal, 11));
+        assert_eq!(ruled(false, flips), (Ruling::Undecided, 60));
+        assert_eq!(ruled(false, |it| [it + 15, it, it + 16].map(Some)), (Ruling::Undecided, 60));
+        assert_eq!(ruled(false, |it| [it, 3, it + 1].map(Some)), (Ruling::Equal, 2));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::{
     decide::{case::Case, view::View},
     model::{
         Actor, Applier, ClusterName, Family, Receiver, ServerFacts, ServerName,
-        comparison::{Absence, Part, Pass, PassStep, Scope, Wait},
+        comparison::{Absence, Part, Pass, PassStep, Scope, Verdict, Wait},
     },
     state::{GroupState, Standing},
 };
@@ -154,7 +154,7 @@ pub fn next(view: &View, name: &ClusterName) -> Option<Turn> {
         let was_equal = pass
             .replicas
             .get(primary)
-            .is_some_and(|it| it.absence.is_none() && it.differences == 0 && !it.has_filtered);
+            .is_some_and(|it| it.verdict() == Verdict::Equal && !it.has_filtered);
         return Some(match was_equal {
             true => Turn::Record(PassStep::Rebase),
             false => Turn::Stop(format!(
