@@ -52,7 +52,7 @@ fn short_run_of_mixed_faults_is_valid() {
     assert_eq!(acknowledged as u64, results.counts.inserts["acknowledged"]);
 }
 
-/// Somebody opens the old primary by hand, out of the managers' sight: docs/concepts/guarantees.md.
+/// Somebody opens the old primary by hand, out of the managers' sight: docs/reference/limits.md.
 #[test]
 fn two_primaries_that_a_person_made_are_found() {
     let plan = plan(Nemesis::Kill, "planted");

@@ -4,7 +4,7 @@
 //! A replaced primary may serve stale reads while it still has the VIP or a connection. That is allowed for a few
 //! seconds, and for as long as a fault may keep the managers from its host. Such reads are counted.
 //!
-//! **Source:** docs/concepts/internals/edge-cases.md, "Reads and VIPs".
+//! **Source:** docs/reference/limits.md, "Reads and VIPs".
 
 use std::collections::{BTreeMap, BTreeSet};
 
