@@ -1,4 +1,4 @@
-//! The faults of a chaos run. Each nemesis is a row of `docs/internals/scenarios.md`, or a mix
+//! The faults of a chaos run. Each nemesis is a row of `tests/scenarios.md`, or a mix
 //! of random faults.
 //!
 //! A nemesis plays round after round until its time is over. A round breaks something, lets it
@@ -287,7 +287,7 @@ mod tests {
     use super::*;
 
     const README: &str = include_str!("../../README.md");
-    const SCENARIOS: &str = include_str!("../../../docs/internals/scenarios.md");
+    const SCENARIOS: &str = include_str!("../../../tests/scenarios.md");
 
     fn names() -> BTreeSet<String> {
         let values = Nemesis::value_variants().iter().filter_map(ValueEnum::to_possible_value);

@@ -1,4 +1,4 @@
-//! `invariants.md` and `scenarios.md` in `docs/internals` name the tests of each invariant and each
+//! `invariants.md` and `scenarios.md` in `tests` name the tests of each invariant and each
 //! scenario. Those tests must exist.
 
 use std::{collections::BTreeSet, fs, path::Path};
@@ -32,7 +32,7 @@ fn expanded(name: &str) -> Vec<String> {
 }
 
 fn page(name: &str) -> String {
-    fs::read_to_string(root().join("docs/internals").join(name)).unwrap()
+    fs::read_to_string(root().join("tests").join(name)).unwrap()
 }
 
 /// The text after **Tests:** in the section of one invariant.
