@@ -6,7 +6,11 @@ mod rows;
 mod settle;
 mod walk;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use conclave_core::model::{
     ClusterName, ServerName,

@@ -31,8 +31,8 @@ const SLACK: i64 = 2_500_000;
 /// then has had time to arrive.
 const HEAD_START: Micros = Micros(100_000);
 
-/// For this long after an acker has left the record, the primary may still count its old connection.
-const LEAVING: Micros = Micros(500_000);
+/// For this long after an acker has stopped acknowledging, the primary may still count its old connection: three heartbeats.
+const LEAVING: Micros = Micros(1_500_000);
 
 /// A server that has not been up for so many seconds is young.
 const YOUNG: u64 = 10;
@@ -51,7 +51,9 @@ pub struct Vouches {
     unarmed_at: Option<Mono>,
     /// For each recorded acker, when the newest probe of the primary began whose transactions it was seen to have.
     level_at: BTreeMap<ServerName, Option<Mono>>,
-    /// When each former acker was seen to leave the record.
+    /// The recorded ackers at the last probe.
+    ackers: BTreeSet<ServerName>,
+    /// When each acker was seen to leave the record, or to connect again without semi-sync.
     left_at: BTreeMap<ServerName, Mono>,
     /// Servers seen to acknowledge its commits without being on record for it.
     strangers: BTreeSet<ServerName>,
@@ -133,9 +135,11 @@ impl Vouches {
         let primary = &regime.primary;
         self.turn_to(primary);
         let replicas = regime.ackers.iter().filter(|name| !self.witnesses.contains_key(*name));
+        if !self.ackers.iter().eq(replicas.clone()) {
+            self.left_at.extend(self.ackers.difference(&regime.ackers).map(|it| (it.clone(), now)));
+            self.ackers = replicas.clone().cloned().collect();
+        }
         if !self.level_at.keys().eq(replicas.clone()) {
-            let gone = self.level_at.keys().filter(|it| !regime.ackers.contains(*it));
-            self.left_at.extend(gone.map(|it| (it.clone(), now)));
             self.level_at = replicas.map(|name| (name.clone(), None)).collect();
         }
         let Ok(facts) = &look.seen else { return };
@@ -211,6 +215,10 @@ impl Vouches {
         };
         let run =
             Run { since, stopped, booted, received: received.clone(), acker: Acker::of(facts) };
+        if run.acker.is_silent && self.runs.get(&look.server).is_some_and(|it| !it.acker.is_silent)
+        {
+            self.left_at.insert(look.server.clone(), now);
+        }
         self.runs.insert(look.server.clone(), run);
         since
     }
@@ -307,8 +315,7 @@ impl Vouches {
     fn record_primary(&mut self, regime: &Regime, at: Mono, facts: &ServerFacts) {
         self.uuid = Some(facts.uuid.clone());
         if facts.is_writable() {
-            self.left_at
-                .retain(|name, left| at < left.plus(LEAVING) && !regime.ackers.contains(name));
+            self.left_at.retain(|_, left| at < left.plus(LEAVING));
             let mut counted = Cow::Borrowed(regime);
             self.left_at.keys().for_each(|it| _ = counted.to_mut().ackers.insert(it.clone()));
             let acker = |name: &ServerName| {
@@ -562,10 +569,19 @@ mod tests {
         let (mut vouches, mut after, mut facts) = (Vouches::default(), regime(), primary(9));
         facts.semi_sync.as_mut().unwrap().clients = 2;
         vouches.record(&regime(), &at(9, 1, facts.clone()));
+        // The drain's step has connected the replica again, and is not recorded yet.
+        let mut replica = replica_facts(2, 1, run(1, 9));
+        vouches.record(&regime(), &at(9, 2, replica.clone()));
+        replica.semi_sync.as_mut().unwrap().replica_active = false;
+        vouches.record(&regime(), &at(9, 2, replica));
+        facts.inbound = None;
+        facts.semi_sync.as_mut().unwrap().connected = Some([uuid(2), uuid(3)].into());
+        vouches.record(&regime(), &at(9, 1, facts.clone()));
+        assert_eq!(vouches.unarmed(), None);
         after.ackers.remove(&name(2));
         vouches.record(&after, &at(10, 1, facts.clone()));
         assert_eq!(vouches.unarmed(), None);
-        vouches.record(&after, &at(11, 1, facts));
+        vouches.record(&after, &at(12, 1, facts));
         assert!(vouches.unarmed().is_some());
     }
 
