@@ -210,7 +210,10 @@ pub fn main(start: Start) -> ExitCode {
     if let Some(ended) = crate::adapters::hook::run_as_ipmitool().or_else(|| compat::main(start)) {
         return ended;
     }
-    let matches = command().get_matches();
+    let matches = command().try_get_matches().unwrap_or_else(|error| {
+        conclave_proxy::close_kept_ports();
+        error.exit()
+    });
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match run(cli, convention::DryRun::of(&command(), &matches), start) {
         Ok(code) => ExitCode::from(code),
@@ -271,7 +274,9 @@ fn run(cli: Cli, dry_run: Option<convention::DryRun>, start: Start) -> Done {
             Command::Audit(args) => token::audit(&reach, args).await,
             Command::Manager(args) => manager::run(args, start).await,
             Command::Guard(args) => guard::run(&reach, args).await,
-            Command::Proxy(args) => proxy::run(&reach, args).await,
+            Command::Proxy(args) => {
+                proxy::run(&reach, args).await.inspect_err(|_| conclave_proxy::close_kept_ports())
+            }
             Command::Beacon(args) => beacon::run(&reach, args).await,
             Command::Witness(args) => witness::run(args).await,
             Command::Node(command) => node::run(command).await,

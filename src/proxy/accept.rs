@@ -12,17 +12,18 @@ use tokio::{
 use crate::{
     backend::tune,
     fault::{Refusal, Side},
+    registry::Client,
     relay,
     route::Port,
     session,
-    shared::Shared,
+    shared::{Settings, Shared},
     wire::{Stream, Wire},
 };
 
 /// The pause after a failed `accept`.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The time in which a load balancer must send its header.
-const HEADER: Duration = Duration::from_secs(5);
+pub(crate) const HEADER: Duration = Duration::from_secs(5);
 
 pub(crate) enum Listener {
     Tcp(TcpListener),
@@ -45,6 +46,26 @@ impl fmt::Display for Peer {
     }
 }
 
+impl Peer {
+    pub(crate) fn is_balancer(self, settings: &Settings) -> bool {
+        matches!(self, Self::Tcp(own) if settings.balancers.iter().any(|it| it.contains(&own.ip().to_canonical())))
+    }
+
+    /// Takes the client's address from a load balancer's header. Some load balancers send it only with the client's first
+    /// bytes, so the client must have its greeting.
+    pub(crate) async fn read_header(
+        &mut self,
+        settings: &Settings,
+        stream: &mut impl Stream,
+    ) -> Result<(), Refusal> {
+        if let (Self::Tcp(own), true) = (*self, self.is_balancer(settings)) {
+            let address = timeout(HEADER, announced(stream, own)).await;
+            *self = Self::Tcp(address.ok().flatten().ok_or(Refusal::NoHeader)?);
+        }
+        Ok(())
+    }
+}
+
 impl Listener {
     async fn next(&self) -> io::Result<(Box<dyn Stream>, Peer)> {
         Ok(match self {
@@ -60,7 +81,7 @@ impl Listener {
     pub(crate) async fn serve(self, shared: Arc<Shared>, port: Port) {
         let mut has_failed = false;
         loop {
-            let (mut stream, mut peer) = match self.next().await {
+            let (stream, peer) = match self.next().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     if !std::mem::replace(&mut has_failed, true) {
@@ -82,26 +103,9 @@ impl Listener {
             };
             shared.counters.connections.inc();
             tokio::spawn(async move {
-                if let Peer::Tcp(own) = peer
-                    && shared
-                        .settings
-                        .balancers
-                        .iter()
-                        .any(|it| it.contains(&own.ip().to_canonical()))
-                {
-                    match Box::pin(timeout(HEADER, announced(&mut stream, own))).await {
-                        Ok(Some(address)) => peer = Peer::Tcp(address),
-                        Ok(None) | Err(_) => {
-                            return Box::pin(
-                                Wire::new(stream, Side::Client).refuse(Refusal::NoHeader.into()),
-                            )
-                            .await;
-                        }
-                    }
-                }
-                entry.introduce(b"", peer);
+                entry.introduce(Client { peer: Some(peer), ..Client::default() });
                 match shared.settings.relays {
-                    true => Box::pin(relay::serve(&shared, (port, entry), stream)).await,
+                    true => Box::pin(relay::serve(&shared, (port, entry), stream, peer)).await,
                     false => session::serve(&shared, (port, entry), stream, peer).await,
                 }
             });
@@ -117,13 +121,15 @@ async fn announced(stream: &mut impl Stream, own: SocketAddr) -> Option<SocketAd
         let length = stream.read_u16().await.ok()?;
         header.extend(length.to_be_bytes());
         stream.take(length.into()).read_to_end(&mut header).await.ok()?;
-        return Some(match v2::Header::try_from(&header[..]).ok()?.addresses {
+        let header = v2::Header::try_from(&header[..]).ok()?;
+        return Some(match header.addresses {
+            _ if header.command == v2::Command::Local => own,
             v2::Addresses::IPv4(it) => (it.source_address, it.source_port).into(),
             v2::Addresses::IPv6(it) => (it.source_address, it.source_port).into(),
             v2::Addresses::Unix(_) | v2::Addresses::Unspecified => own,
         });
     }
-    while !header.ends_with(b"\n") && header.len() < 107 {
+    while header.starts_with(b"PROXY ") && !header.ends_with(b"\n") && header.len() < 107 {
         header.push(stream.read_u8().await.ok()?);
     }
     Some(match v1::Header::try_from(&header[..]).ok()?.addresses {
@@ -146,7 +152,8 @@ mod tests {
             (&b"PROXY TCP4 192.0.2.7 192.0.2.1 9 1\r\n"[..], "192.0.2.7:9"),
             (&binary, "192.0.2.7:9"),
             (b"PROXY UNKNOWN\r\n", "127.0.0.1:1"),
-            (b"GET /health HTTP/1.0\r\n", ""),
+            (&[&binary[..12], &[0x20], &binary[13..]].concat(), "127.0.0.1:1"),
+            (b"GET /health HT", ""),
         ] {
             let mut stream = io::Cursor::new([header, b"more"].concat());
             assert_eq!(

@@ -53,6 +53,8 @@ pub(crate) struct Backend {
     pub(crate) is_mariadb: bool,
     /// The server knows `transaction_isolation` only as `tx_isolation`.
     pub(crate) has_old_names: bool,
+    /// The account has `caching_sha2_password`, and a password.
+    pub(crate) has_login_cache: bool,
     capabilities: u32,
     /// The server's last packet of the login: a challenge, or its OK.
     pub(crate) welcome: Vec<u8>,
@@ -239,6 +241,7 @@ impl Backend {
             id: greeting.id,
             is_mariadb,
             has_old_names,
+            has_login_cache: false,
             capabilities,
             welcome: Vec::new(),
         };
@@ -255,6 +258,7 @@ impl Backend {
             self.wire.send(message).await?;
         }
         self.welcome = self.wire.read(LOGIN_PACKET).await?;
+        self.has_login_cache |= matches!(self.welcome[..], [1, 3 | 4]);
         if self.welcome.first() == Some(&ERROR) {
             Err(Fault::Answered(self.welcome.clone()))
         } else {
@@ -302,7 +306,7 @@ impl Backend {
         ]
         .concat();
         crate::protocol::put_text(&mut packet, &login.attributes);
-        self.wire.sequence = 0;
+        (self.wire.sequence, self.has_login_cache) = (0, false);
         self.step(Some(&packet)).await
     }
 

@@ -17,7 +17,7 @@ use crate::{
     protocol::handshake::Greeting,
     registry::lock,
     route::{Answers, Route},
-    shared::Shared,
+    shared::{Progress, Shared},
     stored::{self, Stored},
     tls::ToServers,
 };
@@ -73,6 +73,7 @@ impl<M: Managers> Follower<M> {
         for greeting in &shared.greetings {
             *lock(greeting) = stored.greeting.as_ref().and_then(|it| Greeting::parse(it).ok());
         }
+        shared.drivers.restore(stored.senders);
         let answers = Answers::stored(stored.answer, now).into();
         let (follower, mut tasks) = (
             Arc::new(Self { shared, managers, answers, awake: (now, now).into() }),
@@ -88,13 +89,14 @@ impl<M: Managers> Follower<M> {
         }
         tasks.spawn(follower.clone().age());
         tasks.spawn(confirm_holds(follower.shared.clone()));
+        tasks.spawn(confirm_preparations(follower.shared.clone()));
         (follower, tasks)
     }
 
     fn report(&self) -> ProxyReport {
         let settings = &self.shared.settings;
         let route = self.shared.routes.borrow().clone();
-        let holds = *self.shared.holds.borrow();
+        let Progress { prepared, holds } = *self.shared.progress.borrow();
         ProxyReport {
             // A switchover must wait for this proxy and for its successor.
             name: settings.name.clone()
@@ -102,6 +104,8 @@ impl<M: Managers> Follower<M> {
             version: env!("CARGO_PKG_VERSION").into(),
             primary: route.routing.as_ref().and_then(|it| Some(it.primary.as_ref()?.name.clone())),
             holds,
+            prepared: prepared.or(Some(Epoch(0))),
+            cached_logins: self.shared.drivers.cached_logins(),
             ..self.shared.registry.report()
         }
     }
@@ -111,8 +115,8 @@ impl<M: Managers> Follower<M> {
             lock(&self.answers).note(manager, sent, answer);
             self.publish();
         };
-        let holds = self.shared.holds.subscribe();
-        keep_asking((&self.managers, manager), holds, || self.report(), note).await;
+        let progress = self.shared.progress.subscribe();
+        keep_asking((&self.managers, manager), progress, || self.report(), note).await;
     }
 
     async fn age(self: Arc<Self>) {
@@ -158,6 +162,7 @@ impl<M: Managers> Follower<M> {
         let greeting = self.shared.greetings.iter().find_map(|it| lock(it).clone());
         Stored {
             answer,
+            senders: self.shared.drivers.senders(),
             greeting: greeting.map(|it| Greeting { id: 0, nonce: vec![b'-'; 20], ..it }.packet()),
         }
     }
@@ -215,20 +220,20 @@ impl<M: Managers> Follower<M> {
 }
 
 /// Asks one manager again and again. `note` gets each answer, with the time at which its call was sent. A change of
-/// `holds` ends the running call, so that the manager gets the new report at once.
+/// `progress` ends the running call, so that the manager gets the new report at once.
 pub(crate) async fn keep_asking(
     (managers, manager): (&impl Managers, usize),
-    mut holds: watch::Receiver<Option<Epoch>>,
+    mut progress: watch::Receiver<Progress>,
     report: impl Fn() -> ProxyReport,
     note: impl Fn(Instant, ProxyAnswer),
 ) {
     let (mut known, mut trouble) = (None, None);
     loop {
-        holds.mark_unchanged();
+        progress.mark_unchanged();
         let (report, sent) = (report(), Instant::now());
         let answer = tokio::select! {
             answer = timeout(PATIENCE, managers.ask(manager, &report, known.as_ref())) => answer,
-            _ = holds.changed() => continue,
+            _ = progress.changed() => continue,
         };
         let silence = |_| Err(format!("manager {} of the list does not answer", manager + 1));
         match answer.unwrap_or_else(silence) {
@@ -270,13 +275,28 @@ async fn confirm_holds(shared: Arc<Shared>) {
     loop {
         let settled = shared.registry.settled.notified();
         let hold = routes.borrow_and_update().hold();
-        let is_due = hold.is_some() && hold != *shared.holds.borrow();
+        let is_due = hold.is_some() && hold != shared.progress.borrow().holds;
         if is_due && shared.registry.is_settled() {
-            shared.holds.send_replace(hold);
+            shared.progress.send_modify(|it| it.holds = hold);
         }
         tokio::select! {
             () = settled, if is_due => {}
             _ = routes.changed() => {}
+        }
+    }
+}
+
+/// Notes the moment at which the idle writers have left the primary.
+async fn confirm_preparations(shared: Arc<Shared>) {
+    let mut routes = shared.routes.subscribe();
+    loop {
+        let asked = routes.borrow_and_update().preparation();
+        match asked.filter(|_| asked != shared.progress.borrow().prepared) {
+            None => drop(routes.changed().await),
+            Some(epoch) if shared.registry.is_prepared(epoch) => {
+                shared.progress.send_modify(|it| it.prepared = asked)
+            }
+            Some(_) => sleep(PAUSE / 20).await,
         }
     }
 }

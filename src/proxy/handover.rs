@@ -89,6 +89,14 @@ fn keep_in_systemd(sockets: &[Socket]) -> io::Result<()> {
     send(&systemd, "FDSTORE=1\nFDNAME=port", sockets)
 }
 
+/// Makes systemd close the ports that it has kept for a proxy that fails to start. Clients would wait on them for ever, and they
+/// may be in the way of the next start.
+pub fn close_kept_ports() {
+    if std::env::var("LISTEN_FDNAMES").is_ok_and(|names| names.split(':').any(|it| it == "port")) {
+        drop(keep_in_systemd(&[]));
+    }
+}
+
 impl Sockets {
     pub(crate) fn inherit(settings: &Settings) -> Self {
         let (predecessor, inherited) = from_predecessor(settings).ok().unzip();
@@ -107,8 +115,7 @@ impl Sockets {
             .position(|it| it.local_addr().is_ok_and(|own| own == *address))
         {
             Some(at) => self.inherited.swap_remove(at),
-            // A socket of the former options may be in the way of the next start too.
-            None => Socket::from(bind().inspect_err(|_| drop(keep_in_systemd(&[])))?.into()),
+            None => Socket::from(bind()?.into()),
         };
         socket.set_nonblocking(true)?;
         self.used.push(socket.try_clone()?);

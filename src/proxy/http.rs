@@ -1,6 +1,10 @@
 //! The proxy's health check, metrics and list of sessions.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    io,
+    net::SocketAddr,
+    sync::{Arc, atomic::Ordering},
+};
 
 use axum::{
     Router,
@@ -8,6 +12,7 @@ use axum::{
     http::{StatusCode, header::CONTENT_TYPE},
     response::IntoResponse,
     routing::get,
+    serve::Listener,
 };
 use prometheus_client::{
     encoding::text::encode,
@@ -18,9 +23,64 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use crate::{route::Port, shared::Shared};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    task::JoinSet,
+    time::timeout,
+};
 
-pub(crate) fn router(shared: Arc<Shared>) -> Router {
+use crate::{
+    accept::{HEADER, Peer},
+    route::Port,
+    shared::Shared,
+};
+
+pub(crate) async fn serve(listener: TcpListener, shared: Arc<Shared>) {
+    let router = router(shared.clone());
+    drop(axum::serve(Checks { listener, shared, opening: JoinSet::new() }, router).await);
+}
+
+/// Accepts a load balancer's health checks with and without a header of the PROXY protocol.
+struct Checks {
+    listener: TcpListener,
+    shared: Arc<Shared>,
+    opening: JoinSet<Option<(TcpStream, SocketAddr)>>,
+}
+
+impl Listener for Checks {
+    type Io = TcpStream;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (TcpStream, SocketAddr) {
+        loop {
+            tokio::select! {
+                accepted = Listener::accept(&mut self.listener) => drop(self.opening.spawn(skip_header(self.shared.clone(), accepted))),
+                Some(opened) = self.opening.join_next() => if let Ok(Some(opened)) = opened { return opened },
+            }
+        }
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.listener.local_addr()
+    }
+}
+
+async fn skip_header(
+    shared: Arc<Shared>,
+    (mut stream, address): (TcpStream, SocketAddr),
+) -> Option<(TcpStream, SocketAddr)> {
+    let (mut peer, mut first) = (Peer::Tcp(address), [0]);
+    if peer.is_balancer(&shared.settings) {
+        timeout(HEADER, stream.peek(&mut first)).await.ok()?.ok()?;
+    }
+    // These are the first bytes of the two versions. The routes take only GET and HEAD.
+    if matches!(first, [b'P' | b'\r']) {
+        peer.read_header(&shared.settings, &mut stream).await.ok()?;
+    }
+    Some((stream, address))
+}
+
+fn router(shared: Arc<Shared>) -> Router {
     Router::new()
         .route("/health", get(health))
         .route("/metrics", get(metrics))

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use conclave_core::model::{ServerName, UserVariables};
 use tokio::{
     sync::{mpsc, oneshot},
-    time::timeout,
+    time::{Instant, timeout},
 };
 
 use crate::follow::Managers;
@@ -15,7 +15,8 @@ const PATIENCE: Duration = Duration::from_millis(400);
 
 pub(crate) struct Inquiry {
     pub(crate) server: ServerName,
-
+    /// The answer to any call after this moment will do.
+    pub(crate) since: Instant,
     pub(crate) reply: oneshot::Sender<Arc<UserVariables>>,
 }
 
@@ -25,21 +26,29 @@ pub(crate) async fn answer(
     latest: impl Fn() -> Vec<usize>,
     mut inquiries: mpsc::UnboundedReceiver<Inquiry>,
 ) {
-    let mut waiting = Vec::new();
+    let (mut waiting, mut last) = (Vec::new(), None::<(ServerName, Instant, Arc<UserVariables>)>);
     while inquiries.recv_many(&mut waiting, usize::MAX).await > 0 {
-        while let Some(server) = waiting.first().map(|it| it.server.clone()) {
-            let mut found = Arc::new(UserVariables::Unknown);
+        loop {
+            if let Some((server, sent, found)) = &last {
+                for inquiry in
+                    waiting.extract_if(.., |it| it.server == *server && it.since <= *sent)
+                {
+                    drop(inquiry.reply.send(found.clone()));
+                }
+            }
+            let Some(server) = waiting.first().map(|it| it.server.clone()) else { break };
+            let (sent, mut found) = (Instant::now(), None);
             for manager in latest().into_iter().take(2) {
                 if let Ok(Ok(all)) =
                     timeout(PATIENCE, managers.user_variables(manager, &server)).await
                 {
-                    found = all.into();
+                    found = Some(all);
                     break;
                 }
             }
-            for inquiry in waiting.extract_if(.., |it| it.server == server) {
-                drop(inquiry.reply.send(found.clone()));
-            }
+            last = Some((server, sent, found.unwrap_or(UserVariables::Unknown).into()));
         }
+        // The next call may succeed.
+        last.take_if(|it| *it.2 == UserVariables::Unknown);
     }
 }

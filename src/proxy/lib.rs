@@ -13,6 +13,7 @@ mod accept;
 mod backend;
 pub mod beacon;
 mod compression;
+mod drivers;
 mod exercise;
 mod fault;
 mod follow;
@@ -40,6 +41,7 @@ pub use ipnet::IpNet;
 pub use self::{
     exercise::exercise,
     follow::Managers,
+    handover::close_kept_ports,
     listen::{Proxy, StartError},
     shared::Settings,
 };

@@ -102,8 +102,7 @@ impl<M: Managers> Proxy<M> {
             listeners.spawn(listener.serve(shared.clone(), port));
         }
         if let Some(listener) = http {
-            let router = http::router(shared.clone());
-            listeners.spawn(async move { drop(axum::serve(listener, router).await) });
+            listeners.spawn(http::serve(listener, shared.clone()));
         }
         if !shared.settings.relays && !shared.settings.requires_tls {
             let shared = shared.clone();

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use crate::{
     accept::Peer,
     backend::{Backend, CLEAR, ED25519, NATIVE, ROUNDS, SHA256},
+    drivers::fetches_keys,
     fault::{Fault, Refusal},
     passwords::{Secret, of_clear_text},
     protocol::{
@@ -18,18 +19,13 @@ use crate::{
         handshake::{CACHING_SHA2, Greeting, LOGIN_PACKET, Login, PLUGIN_AUTH, RELAYED, SSL},
         hex,
     },
+    route::{Port, Route, Standing},
     shared::Shared,
     wire::Wire,
 };
 
 /// The time that a client has for a part of its login. It is below the server's default `connect_timeout`.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(9);
-
-/// These drivers fetch an RSA key with their default settings.
-const FETCH_KEYS: [&[u8]; 4] = [b"pymysql", b"Go-MySQL-Driver", b"mysqlnd", b"rust-mysql-async"];
-
-/// Parts of the names of drivers that fetch it only with an option.
-const FETCH_NO_KEYS: [&str; 3] = ["libmysql", "Connector", "Node"];
 
 /// MariaDB shows an account its own hash, and MySQL does not.
 const OWN_ACCOUNT: &str = "SHOW CREATE USER CURRENT_USER()";
@@ -45,6 +41,7 @@ pub(crate) struct Credentials {
     peer: Peer,
     /// The client waits to be told that its proof for `caching_sha2_password` is enough.
     pub(crate) awaits_fast_ok: bool,
+    has_fetched_key: bool,
 }
 
 /// The proxy's own greeting, in the likeness of a server's.
@@ -66,11 +63,23 @@ impl Credentials {
         let secret = shared.passwords.behind(&login.user, &nonce, &login.proof);
         Self {
             has_left: false.into(),
+            has_fetched_key: false,
             awaits_fast_ok: secret.is_some() && login.plugin == CACHING_SHA2,
             login,
             secret,
             nonce,
             peer,
+        }
+    }
+
+    /// Keeps the lessons of a login that this server has accepted.
+    pub(crate) fn remember(&self, shared: &Shared, client: &Wire, backend: &Backend) {
+        self.secret.iter().for_each(|it| shared.passwords.remember(&self.login.user, it));
+        let is_plain = !client.has_tls && self.peer != Peer::Socket;
+        if self.has_fetched_key {
+            shared.drivers.note_answer(&self.login, true);
+        } else if is_plain && backend.has_login_cache && !shared.settings.asks_passwords {
+            shared.drivers.note_login(&self.login);
         }
     }
 
@@ -93,17 +102,19 @@ pub(crate) struct Dialogue<'a> {
 }
 
 impl Dialogue<'_> {
-    /// Gets the client's answers to the server's challenge.
-    pub(crate) async fn authenticate(&mut self) -> Result<(), Fault> {
+    /// Gets the client's answers to the server's challenge. It ends at once if the managers replace the server.
+    pub(crate) async fn authenticate(&mut self, port: Port) -> Result<(), Fault> {
         let [0xfe, rest @ ..] = &self.backend.welcome[..] else {
             return if self.backend.awaits_proof() { Err(Fault::Malformed) } else { Ok(()) };
         };
         let mut rest = Reader(rest);
         let plugin = rest.until_zero().to_vec();
         self.credentials.nonce = rest.0.iter().take(20).copied().collect();
-        let result =
-            timeout(PATIENCE, self.converse(&plugin)).await.unwrap_or(Err(Refusal::Stalled.into()));
-        match result {
+        let (shared, server) = (self.shared, self.backend.server.clone());
+        let is_gone = |route: &Route| route.standing(port, &server) == Standing::Gone;
+        let result = shared.unless(is_gone, timeout(PATIENCE, self.converse(&plugin))).await;
+        let result = result.ok_or_else(|| Refusal::Lost(Fault::Replaced.to_string()))?;
+        match result.unwrap_or(Err(Refusal::Stalled.into())) {
             // The client cannot begin again with another server.
             Err(fault) if fault.is_outage() && self.credentials.secret.is_none() => {
                 Err(Refusal::Lost(fault.to_string()).into())
@@ -129,15 +140,9 @@ impl Dialogue<'_> {
 
     async fn converse(&mut self, plugin: &[u8]) -> Result<(), Fault> {
         let login = &self.credentials.login;
-        let (insists, is_willing) =
-            (self.shared.settings.asks_passwords, !self.shared.passwords.has_refused(login));
-        let can_send = FETCH_KEYS.contains(&login.driver())
-            || self.client.has_tls && login.plugin == CACHING_SHA2;
-        let is_willing = is_willing
-            && (can_send
-                || !FETCH_NO_KEYS
-                    .iter()
-                    .any(|it| String::from_utf8_lossy(login.driver()).contains(it)));
+        let insists = self.shared.settings.asks_passwords;
+        let can_send = fetches_keys(login) || self.client.has_tls && login.plugin == CACHING_SHA2;
+        let is_willing = self.shared.drivers.is_willing(login, can_send);
         let is_asked = match plugin {
             CACHING_SHA2 | SHA256 | CLEAR => true,
             NATIVE if self.backend.is_mariadb => false,
@@ -170,7 +175,7 @@ impl Dialogue<'_> {
                 {
                     let sent = self.password().await;
                     if sent.is_err() && (!is_needed || plugin != CACHING_SHA2) {
-                        self.shared.passwords.note_refusal(&self.credentials.login);
+                        self.shared.drivers.note_answer(&self.credentials.login, false);
                     }
                     Some(sent?).filter(|it| is_needed || it.gives(&nonce, &proof))
                 }
@@ -198,6 +203,7 @@ impl Dialogue<'_> {
             return Ok(Secret::Password(of_clear_text(message)));
         }
         if message == [2] {
+            self.credentials.has_fetched_key = true;
             message =
                 self.ask(&[&[1], self.shared.passwords.key().await.1.as_bytes()].concat()).await?;
         }

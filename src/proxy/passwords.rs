@@ -2,7 +2,7 @@
 //! Both exist only in memory.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::HashMap,
     sync::{Arc, Mutex},
 };
 
@@ -18,7 +18,7 @@ use tokio::{sync::OnceCell, task::spawn_blocking};
 
 use crate::{
     fault::Fault,
-    protocol::{Malformed, error_code, handshake::Login},
+    protocol::{Malformed, error_code},
     registry::lock,
 };
 
@@ -82,15 +82,9 @@ impl Secret {
 #[derive(Default)]
 pub(crate) struct Passwords {
     accepted: Mutex<HashMap<Vec<u8>, Secret>>,
-    /// The pairs of a user and a driver that have refused to send their password.
-    withheld: Mutex<HashSet<[u8; 20]>>,
     /// The first repeated login of each secret at each place, with its denial.
     repeated: Mutex<HashMap<[u8; 20], Arc<FirstTry>>>,
     key: OnceCell<(Arc<RsaPrivateKey>, String)>,
-}
-
-fn pair(login: &Login) -> [u8; 20] {
-    Sha1::digest([&login.user, &[0][..], login.driver()].concat()).into()
 }
 
 impl Passwords {
@@ -139,18 +133,6 @@ impl Passwords {
             (None, Some(own)) => Ok(own),
             (None, None) => log_in().await,
         }
-    }
-
-    pub(crate) fn note_refusal(&self, login: &Login) {
-        let mut withheld = lock(&self.withheld);
-        if withheld.len() >= MOST_ACCOUNTS {
-            withheld.clear();
-        }
-        withheld.insert(pair(login));
-    }
-
-    pub(crate) fn has_refused(&self, login: &Login) -> bool {
-        lock(&self.withheld).contains(&pair(login))
     }
 
     /// The key, and its public part in PEM form. The first call makes it.

@@ -1,14 +1,17 @@
 //! The open sessions: their ids, their server connections, and whether a switchover must wait for them.
 
+mod locks;
+
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use conclave_core::model::{Listed, ProxyReport, ServerName};
+use conclave_core::model::{Epoch, Listed, ProxyReport, ServerName};
 use tokio::{sync::Notify, time::Instant};
 
-use crate::{accept::Peer, route::Port, sql::Unmovable};
+pub(crate) use self::locks::Client;
+use crate::{route::Port, sql::Unmovable};
 
 /// The proxy's connection ids lie far above a server's, so a `KILL` shows which kind it names. Some drivers read them as
 /// signed numbers.
@@ -31,8 +34,13 @@ struct Status {
     connection: Option<(Listed, u32)>,
     /// The results of `CONNECTION_ID()` that the client has seen.
     told: Vec<(ServerName, u32)>,
-    user: Vec<u8>,
-    peer: Option<Peer>,
+    client: Client,
+    /// When another session of the client has ended with a lock.
+    lock_lost_at: Option<Instant>,
+    /// See [`Entry::end_client`].
+    is_ended: bool,
+    /// The last switchover for which the session has prepared.
+    prepared: Option<Epoch>,
     /// Ends a session that has no server connection.
     killed: Arc<Notify>,
     /// The start of the running command, or of the open transaction.
@@ -68,26 +76,29 @@ pub(crate) enum Victim {
 }
 
 impl Status {
-    fn row(&self, id: u32, port: Port) -> Row {
+    fn row(&self, id: u32, port: Port, holders: &[Client]) -> Row {
         let (server, connection_id) =
             self.connection.as_ref().map(|(server, id)| (server.name.clone(), *id)).unzip();
-        let (state, cannot_move) = match self.activity {
-            Activity::Waiting => ("waiting", None),
-            Activity::Active => ("open", None),
-            Activity::Transaction => ("transaction", None),
-            Activity::Unmovable(why) => ("unmovable", Some(why.words())),
+        let cannot_move =
+            self.obstacle(if port == Port::Writer { holders } else { &[] }).map(Unmovable::words);
+        let state = match self.activity {
+            Activity::Waiting => "waiting",
+            Activity::Active => "open",
+            Activity::Transaction => "transaction",
+            Activity::Unmovable(_) => "unmovable",
         };
-        let user = String::from_utf8_lossy(&self.user)
-            .chars()
-            .filter(|it| !it.is_control())
-            .take(32)
-            .collect();
+        let user = printable(&self.client.user);
         let (port, client) = (
             if port == Port::Writer { "writer" } else { "reader" },
-            self.peer.map(|it| it.to_string()).unwrap_or_default(),
+            self.client.peer.map(|it| it.to_string()).unwrap_or_default(),
         );
         Row { id, port, user, client, server, connection_id, state, cannot_move }
     }
+}
+
+/// A client's own text, fit for status.
+pub(crate) fn printable(text: &[u8]) -> String {
+    String::from_utf8_lossy(text).chars().filter(|it| !it.is_control()).take(32).collect()
 }
 
 type Sessions = HashMap<u32, (Port, Arc<Mutex<Status>>)>;
@@ -95,6 +106,8 @@ type Sessions = HashMap<u32, (Port, Arc<Mutex<Status>>)>;
 #[derive(Default)]
 pub(crate) struct Registry {
     sessions: Mutex<Sessions>,
+    /// The writers that hold a lock, each with its server.
+    holders: Mutex<HashMap<u32, (Client, Listed)>>,
     /// A switchover no longer waits for some session, or a session has ended.
     pub(crate) settled: Notify,
 }
@@ -102,6 +115,8 @@ pub(crate) struct Registry {
 /// A session's entry. Dropping it removes the entry.
 pub(crate) struct Entry {
     pub(crate) id: u32,
+    port: Port,
+    has_lock: bool,
     status: Arc<Mutex<Status>>,
     registry: Arc<Registry>,
 }
@@ -122,7 +137,7 @@ impl Registry {
             .find(|id| !sessions.contains_key(id))?;
         let status = Arc::<Mutex<Status>>::default();
         sessions.insert(id, (port, status.clone()));
-        Some(Entry { id, status, registry: self.clone() })
+        Some(Entry { id, port, has_lock: false, status, registry: self.clone() })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -137,8 +152,10 @@ impl Registry {
     }
 
     pub(crate) fn list(&self) -> Vec<Row> {
+        let sessions = lock(&self.sessions);
+        let holders = self.lasting_holders(&sessions);
         let mut rows: Vec<Row> =
-            lock(&self.sessions).iter().map(|(id, (port, it))| lock(it).row(*id, *port)).collect();
+            sessions.iter().map(|(id, (port, it))| lock(it).row(*id, *port, &holders)).collect();
         rows.sort_by_key(|it| (it.cannot_move.is_none(), it.id));
         rows
     }
@@ -147,7 +164,7 @@ impl Registry {
     pub(crate) fn cancel(&self, id: u32, user: &[u8]) {
         if let Some((_, status)) = lock(&self.sessions).get(&id) {
             let mut status = lock(status);
-            status.is_cancelled |= status.user == user;
+            status.is_cancelled |= status.client.user == user;
         }
     }
 
@@ -168,7 +185,7 @@ impl Registry {
         let status = lock(status);
         match status.connection.clone() {
             Some((server, id)) => Some(Victim::Connected(server, id)),
-            None => (status.user == user).then(|| Victim::Detached(status.killed.clone())),
+            None => (status.client.user == user).then(|| Victim::Detached(status.killed.clone())),
         }
     }
 
@@ -181,31 +198,41 @@ impl Registry {
         })
     }
 
+    /// Whether no idle writer has yet to leave the primary for this switchover.
+    pub(crate) fn is_prepared(&self, epoch: Epoch) -> bool {
+        let is_due = |it: &Status| {
+            it.activity == Activity::Active
+                && it.connection.is_some()
+                && it.busy_since.is_none()
+                && it.prepared != Some(epoch)
+        };
+        !lock(&self.sessions).values().any(|(port, it)| *port == Port::Writer && is_due(&lock(it)))
+    }
+
     /// A report with the counts of the sessions.
     pub(crate) fn report(&self) -> ProxyReport {
-        let mut report = ProxyReport::default();
-        for (id, (port, status)) in lock(&self.sessions).iter() {
+        let (mut report, sessions) = (ProxyReport::default(), lock(&self.sessions));
+        let holders = self.lasting_holders(&sessions);
+        for (id, (port, status)) in sessions.iter() {
             if *port == Port::Reader {
                 report.readers += 1;
                 continue;
             }
             report.writers += 1;
             let status = lock(status);
-            match status.activity {
-                Activity::Transaction => report.transactions += 1,
-                Activity::Unmovable(why) => {
-                    *report.unmovable.entry(why.words().into()).or_default() += 1;
-                    if report.unmovable_sessions.len() < NAMED {
-                        let Row { user, client, connection_id, .. } = status.row(*id, *port);
-                        let user = if user.is_empty() { user } else { format!(" of {user}") };
-                        report.unmovable_sessions.push(format!(
-                            "connection {}{user} from {client} has {}",
-                            connection_id.unwrap_or(*id),
-                            why.words()
-                        ));
-                    }
-                }
-                Activity::Waiting | Activity::Active => {}
+            report.transactions += u64::from(status.activity == Activity::Transaction);
+            let Some(why) = status.obstacle(&holders) else { continue };
+            *report.unmovable.entry(why.words().into()).or_default() += 1;
+            // A whole pool must not crowd out the session that holds its lock.
+            if report.unmovable_sessions.len() < NAMED
+                && matches!(status.activity, Activity::Unmovable(_))
+            {
+                let Row { user, client, connection_id, .. } = status.row(*id, *port, &[]);
+                let user = if user.is_empty() { user } else { format!(" of {user}") };
+                let id = connection_id.unwrap_or(*id);
+                report
+                    .unmovable_sessions
+                    .push(format!("connection {id}{user} from {client} has {}", why.words()));
             }
         }
         report
@@ -222,9 +249,19 @@ impl Entry {
         before
     }
 
-    pub(crate) fn introduce(&self, user: &[u8], peer: Peer) {
+    pub(crate) fn introduce(&self, client: Client) {
         let mut status = lock(&self.status);
-        (status.user, status.peer, status.told) = (user.to_vec(), Some(peer), Vec::new());
+        (status.client, status.told) = (client, Vec::new());
+    }
+
+    /// Notes that the server has answered the session's command.
+    pub(crate) fn answered(&self, activity: Activity) {
+        lock(&self.status).outlive_lock();
+        self.set(activity);
+    }
+
+    pub(crate) fn set_prepared(&self, epoch: Epoch) {
+        lock(&self.status).prepared = Some(epoch);
     }
 
     /// Notes that the client has read the id of its server connection.
@@ -269,6 +306,7 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
+        self.lose_lock();
         lock(&self.registry.sessions).remove(&self.id);
         self.registry.settled.notify_waiters();
     }

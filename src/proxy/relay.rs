@@ -1,12 +1,13 @@
 //! The mode that only relays bytes. The proxy sees no password, and cannot move a session.
 
 use conclave_core::model::Listed;
-use tokio::io::copy_bidirectional;
+use tokio::io::{self, AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 
 use crate::{
+    accept::Peer,
     backend::dial,
     fault::{Fault, Side},
-    registry::{Activity, Entry},
+    registry::{Activity, Client, Entry},
     route::{Port, Route, Standing},
     session::first_server,
     shared::Shared,
@@ -18,6 +19,7 @@ pub(crate) async fn serve(
     shared: &Shared,
     (port, entry): (Port, Entry),
     mut client: Box<dyn Stream>,
+    mut peer: Peer,
 ) {
     let connect = |server: Listed| async move {
         Ok::<_, Fault>((dial(&server, shared.settings.wait).await?, server))
@@ -33,7 +35,16 @@ pub(crate) async fn serve(
         shared.is_cut_off()
             || matches!(route.standing(port, &server), Standing::Gone | Standing::Unknown)
     };
-    let copy = copy_bidirectional(&mut client, &mut stream);
+    let copy = async {
+        if peer.is_balancer(&shared.settings) {
+            let mut greeting = Vec::with_capacity(1024);
+            stream.read_buf(&mut greeting).await?;
+            client.write_all(&greeting).await?;
+            peer.read_header(&shared.settings, &mut client).await.map_err(io::Error::other)?;
+            entry.introduce(Client { peer: Some(peer), ..Client::default() });
+        }
+        copy_bidirectional(&mut client, &mut stream).await
+    };
     tokio::pin!(copy);
     // The route is checked before each batch of bytes.
     let mut routes = shared.routes.subscribe();

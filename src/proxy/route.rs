@@ -82,6 +82,11 @@ impl Route {
         self.routing.as_ref().filter(|it| it.writes == Writes::Held).map(|it| it.version.epoch)
     }
 
+    /// The switchover that is about to ask for a hold.
+    pub(crate) fn preparation(&self) -> Option<Epoch> {
+        self.routing.as_ref().filter(|it| it.prepares).map(|it| it.version.epoch)
+    }
+
     /// Why no server takes new sessions.
     pub(crate) fn obstacle(&self) -> &'static str {
         match &self.routing {
@@ -213,6 +218,8 @@ impl Answers {
             .filter(|(at, it)| now - *at < FRESH && it.routing.version == routing.version);
         for other in fresh.map(|(_, it)| &it.routing).collect::<Vec<_>>() {
             routing.readers.extend(other.readers.iter().cloned());
+            // An older manager announces no hold.
+            routing.prepares |= other.prepares;
             routing.lost.retain(|name| other.lost.contains(name));
         }
         routing.readers.sort_by(|one, other| one.name.cmp(&other.name));
@@ -254,6 +261,7 @@ pub(crate) mod tests {
             lost: Vec::new(),
             last_loss: None,
             hold_ms: 1000,
+            prepares: false,
         };
         ProxyAnswer {
             routing,

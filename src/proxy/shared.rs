@@ -19,6 +19,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
+    drivers::Drivers,
     inquiry::Inquiry,
     passwords::Passwords,
     protocol::handshake::Greeting,
@@ -67,14 +68,27 @@ pub(crate) struct Counters {
     pub(crate) lost: Counter,
 }
 
+/// So many idle sessions are read at a time, which leaves the primary to the working ones.
+const PREPARING: usize = 8;
+
+/// The proxy's part in the last switchover.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// The switchover for which the idle writers have left the primary.
+    pub(crate) prepared: Option<Epoch>,
+    /// The switchover for which all writers wait.
+    pub(crate) holds: Option<Epoch>,
+}
+
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) started: Instant,
     pub(crate) routes: watch::Sender<Arc<Route>>,
     /// The microseconds after `started` until which the route is confirmed.
     valid_us: AtomicU64,
-    /// The switchover for which all writers wait.
-    pub(crate) holds: watch::Sender<Option<Epoch>>,
+    pub(crate) progress: watch::Sender<Progress>,
+    /// One permit for each session that may prepare for a switchover now.
+    pub(crate) preparing: Semaphore,
     pub(crate) held_since: Mutex<Instant>,
     /// A successor has taken the ports.
     pub(crate) is_replaced: watch::Sender<bool>,
@@ -91,6 +105,7 @@ pub(crate) struct Shared {
     pub(crate) parked: Mutex<Option<(Listed, Instant, Wire, Greeting)>>,
     pub(crate) registry: Arc<Registry>,
     pub(crate) passwords: Passwords,
+    pub(crate) drivers: Drivers,
     pub(crate) to_clients: Mutex<TlsAcceptor>,
     pub(crate) to_servers: Mutex<Option<Arc<ToServers>>>,
     /// The last greeting of a server behind each port.
@@ -120,9 +135,11 @@ impl Shared {
             started: Instant::now(),
             routes: watch::Sender::default(),
             valid_us: AtomicU64::default(),
-            holds: watch::Sender::default(),
+            progress: watch::Sender::default(),
+            preparing: Semaphore::new(PREPARING),
             registry: Arc::default(),
             passwords: Passwords::default(),
+            drivers: Drivers::default(),
             to_clients: Mutex::new(to_clients),
             to_servers: Mutex::default(),
             greetings: Default::default(),

@@ -1,11 +1,17 @@
 //! Scans SQL for effects on the session that the server does not report. In doubt it finds too much.
 
+mod commits;
+
 use std::{borrow::Cow, ops::Range};
+
+pub(crate) use self::commits::may_commit;
 
 /// State that the proxy cannot restore on another server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unmovable {
     Lock,
+    OtherLock,
+    LostLock,
     TemporaryTable,
     SqlPrepare,
     Handler,
@@ -22,6 +28,8 @@ impl Unmovable {
     pub(crate) fn words(self) -> &'static str {
         match self {
             Self::Lock => "a lock",
+            Self::OtherLock => "a lock on another connection of its client",
+            Self::LostLock => "a client that has lost a lock",
             Self::TemporaryTable => "a temporary table",
             Self::SqlPrepare => "a statement from PREPARE",
             Self::Handler => "a HANDLER",
@@ -42,6 +50,8 @@ pub(crate) struct Effects {
     pub(crate) locks: i32,
     pub(crate) takes_lock: bool,
     pub(crate) releases_all_locks: bool,
+    /// A `SELECT` locks rows until the end of its transaction.
+    pub(crate) locks_rows: bool,
     /// A stored procedure runs, whose statements the proxy does not see.
     pub(crate) calls: bool,
     /// A statement other than `SET`, `USE` and `DROP` runs.
@@ -424,6 +434,7 @@ impl Effects {
             (b"insert" | b"update" | b"delete" | b"replace", 0, _) | (b"select", _, b"from") => {
                 self.uses_table = true
             }
+            (b"select" | b"with", _, b"update" | b"share") => self.locks_rows = true,
             (b"begin" | b"start" | b"xa", 0, _) => self.begins_transaction = true,
             (b"use", 0, _) => self.uses_database = true,
             (

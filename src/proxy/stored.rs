@@ -16,6 +16,9 @@ pub(crate) struct Stored {
     pub(crate) answer: Option<ProxyAnswer>,
     /// A server's greeting, without its id and its challenge.
     pub(crate) greeting: Option<Vec<u8>>,
+    /// See [`crate::drivers::Drivers::senders`].
+    #[serde(default)]
+    pub(crate) senders: Vec<String>,
 }
 
 pub(crate) fn path(settings: &Settings) -> Option<PathBuf> {
@@ -62,6 +65,7 @@ mod tests {
         let stored = Stored {
             answer: Some(crate::route::tests::answer(1, "db1", Writes::Open, None)),
             greeting: None,
+            senders: vec!["app with Node-MySQL-2".into()],
         };
         stored.write(&path).unwrap();
         assert_eq!(Stored::read(&path), stored);

@@ -71,6 +71,11 @@ impl Wire {
         Ok(Self { sequence: self.sequence, has_tls: true, ..Self::new(stream, self.side) })
     }
 
+    /// The connection itself, for bytes that precede the first packet.
+    pub(crate) fn stream(&mut self) -> &mut Box<dyn Stream> {
+        &mut self.stream
+    }
+
     fn broken(&self, error: io::Error) -> Fault {
         // The text of rustls for this error links to its own manual.
         let is_closed = error.kind() == io::ErrorKind::UnexpectedEof;

@@ -26,6 +26,9 @@ pub struct ProxyDocument {
     /// The first few of those writers. The proxy's own route `/sessions` lists all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unmovable_sessions: Vec<String>,
+    /// The first few accounts, each with a driver, that use no TLS and have not sent their password. A new primary may refuse them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cached_logins: Vec<String>,
     /// How long it has not reported; missing: it reports. A switchover does not wait for a silent proxy.
     pub silent_s: Option<u64>,
 }

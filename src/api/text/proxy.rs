@@ -15,7 +15,16 @@ pub(super) fn line(proxy: &ProxyDocument) -> String {
             if closed.is_empty() { "none".into() } else { closed.join(", ") }
         ),
     };
-    wrap(&format!("  proxy {}: ", proxy.name), 6, &state)
+    let mut out = wrap(&format!("  proxy {}: ", proxy.name), 6, &state);
+    if !proxy.cached_logins.is_empty() {
+        let warning = format!(
+            "{} may be unable to log in on a new primary, because such logins rest on a cached password. Give the client TLS. \
+             Or let it fetch the RSA key, and start the proxy with --ask-passwords.",
+            proxy.cached_logins.join(", ")
+        );
+        out += &wrap("    warning: ", 6, &warning);
+    }
+    out
 }
 
 /// [`line()`], and the sessions that a switchover would close.

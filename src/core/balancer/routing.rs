@@ -43,6 +43,8 @@ impl Knowledge<'_> {
                 .map(Attempt::epoch)
                 .max(),
             hold_ms: cluster.definition.policy.proxy_hold_ms.0,
+            prepares: writes == Writes::Open
+                && cluster.attempt.as_ref().is_some_and(|it| it.stage == Stage::Freeze),
         }
     }
 

@@ -26,6 +26,10 @@ pub struct ProxyReport {
     pub unmovable_sessions: Vec<String>,
     /// The switchover for which all its movable writers wait between two transactions.
     pub holds: Option<Epoch>,
+    /// The last switchover for which its idle writers have left the primary. `None`: its version does not prepare.
+    pub prepared: Option<Epoch>,
+    /// The first few accounts, each with a driver, whose logins may work only while their password is cached.
+    pub cached_logins: Vec<String>,
     /// The manager must not list the sender, or wait for it: it is a proxy that has stopped, or a beacon.
     pub has_stopped: bool,
 }
@@ -65,6 +69,11 @@ impl Proxies {
         let aged = self.0.values().map(move |(at, report)| (report, now.since(*at)));
         aged.filter(|(_, age)| *age < Self::LISTED)
             .map(|(report, age)| (report, (age >= Self::SILENT).then_some(age)))
+    }
+
+    /// Whether a proxy is still taking its idle sessions off the primary for this switchover.
+    pub(crate) fn are_preparing(&self, epoch: Epoch, now: Mono) -> bool {
+        self.live(now).any(|it| it.prepared.is_some_and(|last| last != epoch))
     }
 
     /// The proxies for which a switchover waits.
@@ -111,6 +120,9 @@ pub struct Routing {
     /// The policy's `proxy_hold_ms`.
     #[serde(default)]
     pub hold_ms: u64,
+    /// A switchover is about to ask for a hold.
+    #[serde(default)]
+    pub prepares: bool,
 }
 
 /// The modes of MySQL's `--ssl-mode`, the weakest first.

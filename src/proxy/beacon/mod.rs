@@ -89,6 +89,6 @@ async fn follow(shared: Arc<Shared>, managers: Arc<impl Managers>, manager: usiz
         ..ProxyReport::default()
     };
     let note = |sent, answer| lock(&shared.known).answers.note(manager, sent, answer);
-    let (_no_hold, holds) = watch::channel(None);
-    keep_asking((&*managers, manager), holds, report, note).await;
+    let (_no_switchover, progress) = watch::channel(Default::default());
+    keep_asking((&*managers, manager), progress, report, note).await;
 }

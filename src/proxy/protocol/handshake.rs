@@ -147,7 +147,12 @@ impl Login {
 
     /// The name of the client's driver.
     pub(crate) fn driver(&self) -> &[u8] {
-        self.pairs().find(|(name, _)| *name == b"_client_name").map_or(&[], |(_, value)| value)
+        self.attribute(b"_client_name")
+    }
+
+    /// Empty: the client has sent no such attribute.
+    pub(crate) fn attribute(&self, wanted: &[u8]) -> &[u8] {
+        self.pairs().find(|(name, _)| *name == wanted).map_or(&[], |(_, value)| value)
     }
 
     /// Replaces an attribute. It comes first, because the server cuts a long list off.

@@ -85,6 +85,7 @@ impl Session<'_> {
         let found = self.ask(&sql).await?;
         if found.value() != b"0" {
             // The client must not go on in the belief that it holds the lock.
+            self.entry.end_client();
             self.shared.counters.lost.inc();
             return Err(Refusal::Unmovable(Unmovable::Lock.words()).into());
         }
@@ -121,7 +122,7 @@ impl Session<'_> {
             let (reply, names) = oneshot::channel();
             drop(self.shared.inquiries.send(Inquiry {
                 server: backend.server.name.clone(),
-
+                since: self.idle_since,
                 reply,
             }));
             match names.await.as_deref() {

@@ -54,7 +54,7 @@ impl Session<'_> {
                 .contains(&kind);
         let id = names_statement.then(|| self.statements.id_in(&packet)).flatten();
         let effects = match kind {
-            command::QUIT => return Err(End::Quietly),
+            command::QUIT => return Err(End::Left),
             command::CHANGE_USER => return Box::pin(self.change_user(&packet[1..])).await,
             command::CLOSE => return self.close_statement(id).await,
             command::QUERY => Arc::new(self.state.scan(&packet[1..])),
@@ -70,19 +70,43 @@ impl Session<'_> {
             self.shared.registry.cancel(victim, &self.credentials.login.user);
         }
         if !self.is_served() {
-            Box::pin(self.acquire(&effects, None)).await?;
+            Box::pin(self.acquire(&effects, None)).await.map_err(End::without_packet)?;
             if self.entry.is_cancelled() {
                 return Err(Refusal::Cancelled.into());
             }
+        }
+        if self.entry.is_ended() {
+            self.shared.counters.lost.inc();
+            return Err(End::Lost(Refusal::Unmovable(Unmovable::LostLock.words()).into()));
         }
         if effects.reads_connection_id {
             self.entry.tell_id();
         }
         let relayed = self.relay(&mut packet, (names_statement, id), &effects).await;
-        self.shared.counters.lost.inc_by(relayed.as_ref().is_err_and(Fault::is_outage).into());
-        relayed?;
-        self.entry.set(self.activity());
-        Ok(())
+        self.note_lock();
+        let Err(fault) = relayed else {
+            self.entry.answered(self.activity());
+            return Ok(());
+        };
+        let is_in_doubt = matches!(fault, Fault::Refused(Refusal::Lost(_)));
+        self.shared.counters.lost.inc_by((fault.is_outage() || is_in_doubt).into());
+        let is_lost = fault.is_outage() || matches!(fault, Fault::Refused(Refusal::Forgotten(_)));
+        Err(if is_lost { End::Lost(fault) } else { End::Failed(fault) })
+    }
+
+    /// Whether a client that repeats this command on a new connection could write twice.
+    fn may_have_committed(
+        &mut self,
+        packet: &[u8],
+        id: Option<u32>,
+        is_in_transaction: bool,
+    ) -> bool {
+        let sql = match packet[0] {
+            command::QUERY => Some(&packet[1..]),
+            command::EXECUTE => self.statements.get(id).and_then(|it| it.sql.as_deref()),
+            _ => return false,
+        };
+        sql.is_none_or(|it| self.state.may_commit(it, is_in_transaction))
     }
 
     async fn relay(
@@ -130,15 +154,26 @@ impl Session<'_> {
             kind,
             command::PING | command::PREPARE | command::RESET | command::STATISTICS
         );
+        let is_in_transaction = self.state.defers_commits();
         if runs_statements {
             self.state.begin(effects);
         }
         // A ping may bring the changes of the statement before it.
         let unknown = Effects { works: true, ..Effects::default() };
-        let outcome =
-            self.exchange(packet, own_id, if runs_statements { effects } else { &unknown }).await?;
+        let outcome = match self
+            .exchange(packet, own_id, if runs_statements { effects } else { &unknown })
+            .await
+        {
+            Err(fault)
+                if fault.is_outage() && self.may_have_committed(packet, id, is_in_transaction) =>
+            {
+                return Err(Refusal::Lost(fault.to_string()).into());
+            }
+            other => other?,
+        };
         if runs_statements {
             self.state.end(effects, outcome.has_failed);
+            self.note_lock();
         }
         // The client gets its reply before the proxy sends commands of its own.
         self.client.flush().await?;

@@ -3,6 +3,7 @@
 mod capture;
 mod command;
 mod moving;
+mod preparing;
 mod restore;
 mod snapshot;
 mod state;
@@ -30,7 +31,7 @@ use crate::{
         handshake::{COMPRESS, LOGIN_PACKET, Login, asks_for_tls},
         ok::OkPacket,
     },
-    registry::{Entry, lock},
+    registry::{Client, Entry, lock},
     route::{Port, Route},
     shared::Shared,
     sql::Effects,
@@ -57,6 +58,10 @@ struct Session<'a> {
     /// The client has logged in.
     is_established: bool,
     began: Instant,
+    /// The end of the last command.
+    idle_since: Instant,
+    /// The last switchover for which the session has prepared.
+    prepared: Option<Epoch>,
     /// The last failover with a possible loss before the present server connection.
     last_loss: Option<Epoch>,
     /// The last hold that has found a transaction in this session, and the last one that the session has passed.
@@ -70,7 +75,19 @@ struct Session<'a> {
 enum End {
     /// The proxy closes the connection without a word, as a server does with an idle one.
     Quietly,
+    /// The client has ended the session.
+    Left,
+    /// The proxy closes the connection as a lost server does, because drivers and frameworks recover from that. The client's
+    /// command has committed nothing.
+    Lost(Fault),
+    /// The client gets an error packet.
     Failed(Fault),
+}
+
+impl End {
+    fn without_packet(self) -> Self {
+        if let Self::Failed(fault) = self { Self::Lost(fault) } else { self }
+    }
 }
 
 impl<F: Into<Fault>> From<F> for End {
@@ -83,10 +100,11 @@ pub(crate) async fn serve(
     shared: &Shared,
     (port, entry): (Port, Entry),
     stream: Box<dyn Stream>,
-    peer: Peer,
+    mut peer: Peer,
 ) {
     // Rare and large futures are boxed, so that an idle session takes little memory.
-    let Some((client, credentials)) = Box::pin(greet(shared, (port, entry.id), stream, peer)).await
+    let Some((client, credentials)) =
+        Box::pin(greet(shared, (port, entry.id), stream, &mut peer)).await
     else {
         return;
     };
@@ -104,15 +122,25 @@ pub(crate) async fn serve(
         failed: None,
         is_established: false,
         began: Instant::now(),
+        idle_since: Instant::now(),
+        prepared: None,
         last_loss: None,
         transaction_in: None,
         passed: None,
         memory: None,
     };
     let Err(end) = session.run().await;
-    let Session { client, backend, entry, .. } = session;
+    let Session { client, backend, mut entry, .. } = session;
+    if matches!(end, End::Left | End::Failed(Fault::Broken(Side::Client, _))) {
+        entry.set_lock(None);
+    }
     let last = match end {
-        End::Quietly => {
+        End::Lost(fault) => {
+            tracing::info!(%peer, "a session was closed: {fault}");
+            drop(backend);
+            None
+        }
+        End::Quietly | End::Left => {
             backend.into_iter().for_each(Backend::quit);
             None
         }
@@ -132,7 +160,7 @@ async fn greet(
     shared: &Shared,
     (port, id): (Port, u32),
     stream: Box<dyn Stream>,
-    peer: Peer,
+    peer: &mut Peer,
 ) -> Option<(Wire, Credentials)> {
     let mut client = Wire::new(stream, Side::Client);
     let known = || {
@@ -163,6 +191,12 @@ async fn greet(
     };
     let log_in = async {
         client.send(&greeting.packet()).await.ok()?;
+        if let Err(refusal) = peer.read_header(&shared.settings, client.stream()).await {
+            // The client's login was the packet before this one.
+            client.sequence += 1;
+            client.close(Some(&refusal.packet())).await;
+            return None;
+        }
         let mut packet = client.read_exactly(LOGIN_PACKET).await;
         if packet.as_ref().is_ok_and(|it| asks_for_tls(it)) {
             let acceptor = lock(&shared.to_clients).clone();
@@ -171,10 +205,10 @@ async fn greet(
         }
         let credentials = match packet.and_then(|it| Ok(Login::parse(&it, greeting.capabilities)?))
         {
-            Ok(_) if shared.settings.requires_tls && !client.has_tls && peer != Peer::Socket => {
+            Ok(_) if shared.settings.requires_tls && !client.has_tls && *peer != Peer::Socket => {
                 Err(Refusal::NeedsTls.into())
             }
-            Ok(login) => Ok(Credentials::new(shared, login, greeting.nonce, peer)),
+            Ok(login) => Ok(Credentials::new(shared, login, greeting.nonce, *peer)),
             Err(fault) => Err(fault),
         };
         match credentials {
@@ -200,7 +234,7 @@ impl Session<'_> {
             };
             self.entry.set_busy(true);
             Box::pin(self.command(packet)).await?;
-            self.entry.set_busy(self.is_busy());
+            self.entry.set_busy(self.is_at_work());
             self.memory = None;
         }
     }
@@ -238,15 +272,17 @@ impl Session<'_> {
     async fn establish(&mut self, begun: Option<Backend>) -> Result<(), End> {
         (self.state, self.is_established) =
             (State::new(self.credentials.login.database.clone()), false);
+        self.note_lock();
         self.acquire(&Effects::default(), begun).await?;
         (self.is_established, self.began) = (true, Instant::now());
-        let Credentials { login, secret, awaits_fast_ok, .. } = &self.credentials;
-        self.entry.introduce(&login.user, self.peer);
-        secret.iter().for_each(|it| self.shared.passwords.remember(&login.user, it));
+        let Credentials { login, awaits_fast_ok, .. } = &self.credentials;
+        let (user, process) = (login.user.clone(), login.attribute(b"_pid").to_vec());
+        self.entry.introduce(Client { peer: Some(self.peer), user, process });
         if *awaits_fast_ok {
             self.client.queue(&[1, 3]);
         }
         let backend = self.backend.as_ref().ok_or(Fault::Replaced)?;
+        self.credentials.remember(self.shared, &self.client, backend);
         let is_signed =
             backend.is_mariadb && self.client.has_tls && self.shared.settings.certificate.is_none();
         let signature = self

@@ -109,18 +109,33 @@ impl Session<'_> {
         self.state.is_in_transaction() || self.statements.is_any_in_use()
     }
 
+    /// Whether a stopping proxy waits for the session. The end of a lock would not stop the client's other sessions.
+    pub(super) fn is_at_work(&self) -> bool {
+        self.is_busy() || self.state.holds_lock()
+    }
+
+    pub(super) fn note_lock(&mut self) {
+        let server = self.backend.as_ref().map(|it| &it.server);
+        self.entry.set_lock(server.filter(|_| self.state.holds_lock()));
+    }
+
     /// Waits for the client's next command, and follows the route meanwhile.
     pub(super) async fn idle(&mut self) -> Result<(), End> {
         self.client.trim();
         self.backend.iter_mut().for_each(|it| it.wire.trim());
         let since = Instant::now();
+        self.idle_since = since;
         let mut grace = self.state.expects_reader.then(|| since + GRACE);
         while self.client.buffered().is_empty() {
             let route = self.shared.route(&mut self.routes);
+            if let Some(epoch) = route.preparation().filter(|it| Some(*it) != self.prepared) {
+                Box::pin(self.prepare(&route, epoch)).await?;
+                continue;
+            }
             let standing = self.standing(&route);
             let is_leaving = standing == Some(Standing::Leaving);
             if standing == Some(Standing::Gone) || is_leaving && grace.is_none() {
-                Box::pin(self.leave(&route)).await.map_err(|_| End::Quietly)?;
+                Box::pin(self.leave(&route)).await.map_err(End::without_packet)?;
             }
             let end = self.end_of_idling(&route, since);
             if end.is_some_and(|it| it <= Instant::now()) {
@@ -132,7 +147,7 @@ impl Session<'_> {
                 biased;
                 () = interrupted(&mut self.backend) => Box::pin(self.lose_idle()).await?,
                 () = self.entry.killed(), if is_detached => return Err(End::Quietly),
-                read = self.client.fill() => read.map_err(|_| End::Quietly)?,
+                read = self.client.fill() => read.map_err(|_| End::Left)?,
                 _ = self.routes.changed() => {}
                 () = async { sleep_until(alarm.unwrap_or(since)).await }, if alarm.is_some() => grace = None,
             }
@@ -142,7 +157,7 @@ impl Session<'_> {
 
     /// When the proxy itself closes an idle session. Between two servers, no server applies `wait_timeout`.
     fn end_of_idling(&self, route: &Route, since: Instant) -> Option<Instant> {
-        if route.is_stopping && !self.is_busy() {
+        if route.is_stopping && !self.is_at_work() {
             return Some(self.began + YOUNG);
         }
         let seconds = self.backend.is_none().then(|| self.state.known.get("wait_timeout"))?;
@@ -241,7 +256,7 @@ impl Session<'_> {
             tokio::select! {
                 biased;
                 () = interrupted(&mut self.backend) => Box::pin(self.lose_idle()).await?,
-                () = self.client.left() => return Err(End::Quietly),
+                () = self.client.left() => return Err(End::Left),
                 () = sleep_until(end) => return Err(Refusal::NoServer(self.shared.settings.wait, why).into()),
                 _ = self.routes.changed() => {}
                 () = sleep(RETRY) => {}
@@ -352,7 +367,7 @@ impl Session<'_> {
             // A hold waits for the client's answer, and the client's time does not count as a wait for a server.
             self.entry.set(Activity::Active);
             let began = Instant::now();
-            dialogue.authenticate().await?;
+            dialogue.authenticate(*port).await?;
             end += began.elapsed();
         }
         let checks = async {
@@ -371,6 +386,12 @@ impl Session<'_> {
             }
             other => other?,
         }
+        if self.is_established && self.entry.would_outlive_lock(server) {
+            backend.quit();
+            self.shared.counters.lost.inc();
+            return Err(Refusal::Unmovable(Unmovable::LostLock.words()).into());
+        }
+        self.idle_since = Instant::now();
         self.state.unmovable =
             self.state.unmovable.or(self.credentials.secret.is_none().then_some(Unmovable::Login));
         self.shared.counters.moved.inc_by(self.is_established.into());
@@ -426,7 +447,7 @@ impl Session<'_> {
     }
 
     /// Takes the connection from a session that can go on without it.
-    fn detach(&mut self) -> Result<Option<Backend>, Refusal> {
+    pub(super) fn detach(&mut self) -> Result<Option<Backend>, Refusal> {
         let is_in_use = self.statements.is_any_in_use();
         let lacks =
             self.state.detach().err().or(is_in_use.then_some("an open cursor or long data"));
@@ -467,7 +488,11 @@ impl Session<'_> {
         let is_up = async {
             let (reply, answer) = tokio::sync::oneshot::channel();
             if was_serving {
-                drop(self.shared.inquiries.send(Inquiry { server: server.name.clone(), reply }));
+                drop(self.shared.inquiries.send(Inquiry {
+                    server: server.name.clone(),
+                    since: Instant::now(),
+                    reply,
+                }));
             }
             if !answer.await.is_ok_and(|it| *it != UserVariables::Unknown) {
                 std::future::pending::<()>().await;

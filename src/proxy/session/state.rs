@@ -54,6 +54,9 @@ pub(super) struct State {
     pub(super) unmovable: Option<Unmovable>,
     named_locks: i32,
     has_table_locks: bool,
+    /// The session has taken a lock whose end the proxy does not see, such as that of a backup.
+    has_other_lock: bool,
+    has_row_locks: bool,
     has_characteristics: bool,
     /// A savepoint that is set before the first statement of a transaction does not show in the status.
     has_savepoint: bool,
@@ -148,6 +151,23 @@ impl State {
         self.unmovable
             .or((self.named_locks > 0 || self.has_table_locks).then_some(Unmovable::Lock))
             .or(self.is_unlogged.then_some(Unmovable::Unlogged))
+    }
+
+    /// Whether the client has asked for a lock that may guard its work on other connections.
+    pub(super) fn holds_lock(&self) -> bool {
+        self.named_locks > 0 || self.has_table_locks || self.has_other_lock || self.has_row_locks
+    }
+
+    /// Whether the server is known to keep the next write for a later commit.
+    pub(super) fn defers_commits(&self) -> bool {
+        self.status & (AUTOCOMMIT | IN_TRANSACTION) != AUTOCOMMIT
+            && !self.has_failed
+            && self.has_worked
+    }
+
+    pub(super) fn may_commit(&self, text: &[u8], is_in_transaction: bool) -> bool {
+        let text = sql::without_trail_bytes(text, self.known.get("character_set_client"));
+        sql::may_commit(&text, self.status & NO_BACKSLASH_ESCAPES == 0, is_in_transaction)
     }
 
     pub(super) fn would_begin_transaction(&self, effects: &Effects) -> bool {
@@ -251,6 +271,7 @@ impl State {
             || effects.calls
             || effects.changes_tracking && (effects.works || effects.uses_database);
         self.has_run_unseen |= effects.calls;
+        self.has_other_lock |= effects.unmovable == Some(Unmovable::Lock);
         self.has_role |= effects.unmovable == Some(Unmovable::Role);
         self.has_savepoint |= effects.has_savepoint == Some(true);
 
@@ -265,6 +286,7 @@ impl State {
     pub(super) fn end(&mut self, effects: &Effects, has_failed: bool) {
         self.has_failed = has_failed;
         self.has_warnings |= has_failed;
+        self.has_row_locks = (self.has_row_locks || effects.locks_rows) && self.is_in_transaction();
         self.forgotten.warnings &= !self.has_warnings;
         if !has_failed {
             self.passing = self.passing.saturating_sub((!self.may_have_unreported).into());

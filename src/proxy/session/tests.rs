@@ -53,6 +53,7 @@ async fn play(mut wire: Wire, value: &str, log: Log) -> Result<(), Fault> {
                     &crate::passwords::Secret::Password(b"right".to_vec().into()).native_hash()
                 )
             )],
+            _ if sql.ends_with("-- crash") => return Ok(()),
             count if sql.starts_with("SELECT CAST") => ["0", "", "app", "0"]
                 .into_iter()
                 .chain([value].repeat(count))
@@ -159,16 +160,19 @@ impl Rig {
     }
 }
 
+/// A driver's own error for a connection that ends without a packet.
+const CLOSED: u16 = 2013;
+
 /// The number of the statement's error, or zero.
 async fn run(client: &mut Wire, sql: &str) -> u16 {
     client.command(&[&[3], sql.as_bytes()].concat()).await.unwrap();
-    error_code(&client.read(999).await.unwrap())
+    client.read(999).await.map_or(CLOSED, |it| error_code(&it))
 }
 
 #[tokio::test]
 async fn session_moves_only_to_a_server_with_its_values_and_its_rows() {
     for (value, last_loss, error) in
-        [("1", None, 0), ("2", None, 1158), ("1", Some(Epoch(1)), 1158)]
+        [("1", None, 0), ("2", None, CLOSED), ("1", Some(Epoch(1)), CLOSED)]
     {
         let rig = Rig::new();
         rig.promote("1").await;
@@ -200,7 +204,7 @@ async fn hold_lets_a_command_pass_only_while_a_transaction_is_open() {
     rig.route(|it| (it.writes, it.hold_ms) = (Writes::Held, 999_000));
     assert_eq!(run(&mut second, "DO 1").await, 0);
     assert_eq!(run(&mut first, "COMMIT").await, 0);
-    assert_eq!(run(&mut second, "DO 2").await, 1053);
+    assert_eq!(run(&mut second, "DO 2").await, CLOSED);
 }
 
 #[tokio::test]
@@ -253,4 +257,57 @@ async fn held_command_of_a_client_that_has_quit_is_not_sent() {
     }
     assert!(rig.0.registry.is_empty());
     assert!(!lock(&log).contains(&"DO 1".into()));
+}
+
+#[tokio::test]
+async fn lost_server_ends_the_connection_without_a_packet_unless_a_write_is_in_doubt() {
+    let rig = Rig::new();
+    rig.promote("1").await;
+    for (first, sql, error) in [
+        ("DO 1", "SELECT 1", CLOSED),
+        ("DO 1", "DELETE FROM t", 1158),
+        ("BEGIN", "DELETE FROM t", CLOSED),
+        ("BEGIN", "COMMIT", 1158),
+    ] {
+        let mut client = rig.client().await;
+        run(&mut client, first).await;
+        assert_eq!(run(&mut client, &format!("{sql} -- crash")).await, error, "{first}; {sql}");
+    }
+}
+
+#[tokio::test]
+async fn session_does_not_outlive_a_lock_that_its_client_still_counts_on() {
+    for (last, error) in [("DO 1", CLOSED), ("DO RELEASE_LOCK('a')", 0)] {
+        let rig = Rig::new();
+        rig.promote("1").await;
+        let (mut holder, mut worker) = (rig.client().await, rig.client().await);
+        run(&mut holder, "DO GET_LOCK('a', 0)").await;
+        run(&mut holder, last).await;
+        rig.promote("1").await;
+        assert_eq!(run(&mut worker, "DO 2").await, error);
+    }
+}
+
+#[tokio::test]
+async fn idle_session_leaves_the_primary_before_the_hold_and_returns_for_a_command() {
+    let rig = Rig::new();
+    let log = rig.promote("1").await;
+    let mut client = rig.client().await;
+    tokio::time::sleep(2 * preparing::RESTING).await;
+    let left = rig.0.registry.settled.notified();
+    rig.route(|it| it.prepares = true);
+    assert!(!rig.0.registry.is_prepared(Epoch(0)));
+    timeout(READ, left).await.unwrap();
+    assert!(rig.0.registry.is_prepared(Epoch(0)) && rig.0.registry.is_settled());
+    assert_eq!(run(&mut client, "DO 1").await, 0);
+    assert_eq!(*lock(&log), ["connect", "connect", "DO 1"]);
+}
+
+#[tokio::test]
+async fn first_login_ends_when_the_managers_replace_its_server() {
+    let rig = Rig::new();
+    rig.promote("1").await;
+    let (mut client, _) = rig.challenged().await;
+    rig.promote("1").await;
+    assert_eq!(error_code(&client.read(999).await.unwrap()), 1158);
 }

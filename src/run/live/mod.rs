@@ -283,7 +283,14 @@ impl Live {
         report: conclave_core::model::ProxyReport,
         now: Mono,
     ) -> bool {
-        self.held().observer.notes(cluster, now).proxies.note(report, now)
+        let mut inner = self.held();
+        let seen = inner.observer.notes(cluster, now);
+        let is_taken = seen.proxies.note(report, now);
+        // A switchover waits for the proxies' preparation.
+        if seen.opened_at.is_some() {
+            inner.touch(cluster);
+        }
+        is_taken
     }
 
     /// A server's uptime in seconds, if it answered the last probe.

@@ -126,7 +126,9 @@ function proxies(cluster) {
   const row = (it) => el("tr", {}, el("th", { scope: "row" }, it.name),
     [state(it), it.primary ?? "", `${it.writers}`, `${it.readers}`, closed(it)].map((cell) => el("td", {}, cell)));
   const head = ["State", "Primary", "Writers", "Readers", "A switchover closes"].map((it) => el("th", {}, it));
-  return el("div", { class: "scroll" }, el("table", {}, el("thead", {}, el("tr", {}, el("td"), head)), el("tbody", {}, cluster.proxies.map(row))));
+  const cached = [...new Set(cluster.proxies.flatMap((it) => it.cached_logins ?? []))];
+  return el("div", { class: "scroll" }, el("table", {}, el("thead", {}, el("tr", {}, el("td"), head)), el("tbody", {}, cluster.proxies.map(row))),
+    cached.map((it) => note("warning", `${it} may be unable to log in on a new primary, because its logins rest on a cached password. Give the client TLS.`)));
 }
 
 const downtime = (seconds) => (seconds < 120 ? `${seconds} s` : seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`);

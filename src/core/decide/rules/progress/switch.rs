@@ -7,7 +7,7 @@ use crate::{
         view::Move,
     },
     model::{
-        Election, HookEvent, Micros, Publication, Route, StepKind, StepOutcome, StepRecord,
+        Election, HookEvent, Micros, Millis, Publication, Route, StepKind, StepOutcome, StepRecord,
         Switchover,
     },
 };
@@ -49,7 +49,9 @@ impl Driver<'_> {
         let open = |phase: &&fn(&StepKind) -> bool| self.steps(**phase).any(|step| !is_over(step));
         if let Some(phase) = phases.iter().find(open) {
             let steps = self.steps(*phase).filter(|step| step.goal.hook().is_none());
-            let steps = steps.filter(|step| !step.goal.pauses_clients() || !is_over(step));
+            let steps = steps.filter(|step| {
+                !step.goal.pauses_clients() || !is_over(step) && !self.awaits_proxies(plan)
+            });
             moves.extend(steps.filter_map(|step| self.run(step)));
             let is_call = self.steps(*phase).any(|step| step.goal.hook().is_some());
             moves.extend(self.call(HookEvent::Closing).filter(|_| is_call));
@@ -67,6 +69,16 @@ impl Driver<'_> {
             Some(election) => vec![self.elect_and_pass(election)],
             None => vec![self.give_up(self.why_not_elected())],
         }
+    }
+
+    /// Whether the proxies still read their idle sessions, which would lengthen the clients' pause. They get half of the time
+    /// that the hold leaves of the deadline.
+    fn awaits_proxies(&self, plan: &Switchover) -> bool {
+        let hold = self.cluster.definition.policy.proxy_hold_ms;
+        let limit = Millis(plan.deadline_ms.0.saturating_sub(hold.0) / 2);
+        self.seen.opened_at.is_some_and(|at| self.view.now < at.plus(limit))
+            && self.steps(StepKind::pauses_clients).all(|it| it.runs.is_empty())
+            && self.seen.proxies.are_preparing(self.attempt.epoch(), self.view.now)
     }
 
     /// The reason to undo the switchover now, before the point of no return.

@@ -1,0 +1,152 @@
+//! A client can hold a lock on one connection, and work on another one. A lost server ends both connections of a direct client,
+//! so the working session must not outlive the lock by a move.
+
+use std::{net::IpAddr, time::Duration};
+
+use conclave_core::model::Listed;
+use tokio::time::Instant;
+
+use super::{Activity, Entry, Registry, Sessions, Status, lock};
+use crate::{accept::Peer, route::Port, sql::Unmovable};
+
+/// If the server still answers this long after the loss of a lock, a `KILL` or `wait_timeout` has ended that lock. A direct
+/// connection would have gone on too.
+const OUTLIVED: Duration = Duration::from_secs(10);
+
+/// The origin of a session.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Client {
+    pub(crate) peer: Option<Peer>,
+    pub(crate) user: Vec<u8>,
+    /// The connection attribute `_pid`, which some drivers do not send.
+    pub(crate) process: Vec<u8>,
+}
+
+impl Client {
+    /// `None` is the proxy's own host.
+    fn host(&self) -> Option<IpAddr> {
+        let Some(Peer::Tcp(address)) = self.peer else { return None };
+        Some(address.ip().to_canonical()).filter(|it| !it.is_loopback())
+    }
+
+    /// A lock may also guard the work of a child process, so the account alone is enough.
+    fn may_be(&self, other: &Self) -> bool {
+        self.host() == other.host()
+            && (self.user == other.user
+                || !self.process.is_empty() && self.process == other.process)
+    }
+}
+
+impl Status {
+    /// The reason why a switchover would close this writer. `holders` are [`Registry::lasting_holders`].
+    pub(super) fn obstacle(&self, holders: &[Client]) -> Option<Unmovable> {
+        match self.activity {
+            Activity::Unmovable(why) => Some(why),
+            _ if self.lock_lost_at.is_some() => Some(Unmovable::LostLock),
+            _ => holders.iter().any(|it| it.may_be(&self.client)).then_some(Unmovable::OtherLock),
+        }
+    }
+
+    /// Notes that the server has answered a command.
+    pub(super) fn outlive_lock(&mut self) {
+        self.lock_lost_at.take_if(|at| at.elapsed() >= OUTLIVED);
+    }
+}
+
+impl Registry {
+    /// The clients with a lock for whose end a switchover does not wait.
+    pub(super) fn lasting_holders(&self, sessions: &Sessions) -> Vec<Client> {
+        let is_unmovable = |id: &u32| {
+            sessions
+                .get(id)
+                .is_some_and(|(_, it)| matches!(lock(it).activity, Activity::Unmovable(_)))
+        };
+        lock(&self.holders)
+            .iter()
+            .filter(|it| is_unmovable(it.0))
+            .map(|(_, it)| it.0.clone())
+            .collect()
+    }
+}
+
+impl Entry {
+    /// Notes the primary on which this session holds a lock.
+    pub(crate) fn set_lock(&mut self, server: Option<&Listed>) {
+        let server = server.filter(|_| self.port == Port::Writer);
+        if std::mem::replace(&mut self.has_lock, server.is_some()) == self.has_lock {
+            return;
+        }
+        let client = lock(&self.status).client.clone();
+        match server {
+            Some(server) => lock(&self.registry.holders).insert(self.id, (client, server.clone())),
+            None => lock(&self.registry.holders).remove(&self.id),
+        };
+    }
+
+    /// Notes that the session ends although its client may still count on its lock.
+    pub(super) fn lose_lock(&mut self) {
+        if self.has_lock {
+            let now = Instant::now();
+            self.mark_client(|it| it.lock_lost_at = Some(now));
+            self.set_lock(None);
+        }
+    }
+
+    /// Lets the client's writers send no further command, because the proxy itself has released a lock.
+    pub(crate) fn end_client(&self) {
+        if self.port == Port::Writer {
+            self.mark_client(|it| it.is_ended = true);
+        }
+    }
+
+    pub(crate) fn is_ended(&self) -> bool {
+        lock(&self.status).is_ended
+    }
+
+    fn mark_client(&self, mark: impl Fn(&mut Status)) {
+        let own = lock(&self.status).client.clone();
+        for (port, status) in lock(&self.registry.sessions).values() {
+            let mut status = lock(status);
+            if *port == Port::Writer && status.client.may_be(&own) {
+                mark(&mut status);
+            }
+        }
+    }
+
+    /// Whether a move to this server would leave a lock of the client behind.
+    pub(crate) fn would_outlive_lock(&self, server: &Listed) -> bool {
+        let own = lock(&self.status).client.clone();
+        // A holder marks its client before it leaves the list, so this order misses no lock.
+        let is_held =
+            lock(&self.registry.holders).values().any(|(it, on)| on != server && it.may_be(&own));
+        self.port == Port::Writer && (is_held || lock(&self.status).lock_lost_at.is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::route::tests::server;
+
+    #[test]
+    fn lock_binds_the_sessions_of_its_host_that_share_its_account_or_its_process() {
+        let registry = Arc::new(Registry::default());
+        let enter = |(host, user, process): (u8, &str, &str)| {
+            let entry = registry.enter(Port::Writer, 9).unwrap();
+            let peer = Some(Peer::Tcp(([192, 0, 2, host], 1).into()));
+            entry.introduce(Client { peer, user: user.into(), process: process.into() });
+            entry
+        };
+        let mut holder = enter((1, "app", "7"));
+        let others =
+            [(1, "app", "8"), (1, "admin", "7"), (1, "admin", "8"), (2, "app", "7")].map(enter);
+        let bound = |to| others.each_ref().map(|it| it.would_outlive_lock(&server(to)));
+        holder.set_lock(Some(&server("db1")));
+        assert_eq!([bound("db1"), bound("db2")], [[false; 4], [true, true, false, false]]);
+        drop(holder);
+        assert_eq!(bound("db1"), [true, true, false, false]);
+        assert!(!enter((1, "app", "7")).would_outlive_lock(&server("db2")));
+    }
+}
