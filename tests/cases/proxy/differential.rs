@@ -69,7 +69,8 @@ const KINDS: &[(&str, &str, &str)] = &[
     ),
     ("change_db", "USE other", "SELECT DATABASE()"),
     ("do", "DO app.sets()", "CALL app.shows()"),
-    ("do", "DO GET_LOCK('#', 0)", "SELECT RELEASE_LOCK('#')"),
+    // A lock that is still held would close all programs, because they are one client.
+    ("do", "DO GET_LOCK('#', 0), RELEASE_LOCK('#')", "SELECT RELEASE_LOCK('#')"),
     ("call_procedure", "CALL app.keeps()", "CALL app.shows()"),
     (
         "call_procedure",

@@ -4,7 +4,7 @@ use std::thread;
 
 use conclave_lab::{Group, Host, Lab, Signal, haproxy};
 
-use super::{await_metric, await_sleepers, error, get, server, session, value};
+use super::{assert_closed, await_metric, await_sleepers, error, get, server, session, value};
 use crate::cases::{
     stand::{self, SOON},
     switchover::switched,
@@ -35,7 +35,7 @@ fn fail_over(lab: &Lab, group: &Group<'_>, old: &str, fault: impl Fn(&Host)) -> 
         (new.clone(), "+02:00".into())
     );
     unknown.iter_mut().for_each(|it| drop(error(it, "DO 1")));
-    assert!(error(&mut inserted, "SELECT LAST_INSERT_ID()").contains("its LAST_INSERT_ID()"));
+    assert_closed(group, &mut inserted, "SELECT LAST_INSERT_ID()", "its LAST_INSERT_ID()");
     inserts_again.sql(SOON, "INSERT INTO serial VALUES ()").unwrap();
     assert_eq!(value(&mut inserts_again, "SELECT LAST_INSERT_ID() = MAX(id) FROM serial"), "1");
     await_sleepers(lab, &new, 0);
@@ -84,7 +84,7 @@ fn proxy_without_managers_follows_cut_off_and_a_paused_one_delays_a_switchover_o
     cut(&group);
     await_metric(&lab, "healthy 0");
     assert_eq!(get(&lab, "health"), "the proxy reaches no majority of the managers\n");
-    assert!(error(&mut refused, "INSERT INTO t (id) VALUES (1)").contains("nothing was sent"));
+    assert_closed(&group, &mut refused, "INSERT INTO t (id) VALUES (1)", "nothing was sent");
     lab.heal().unwrap();
     await_metric(&lab, "healthy 1");
     assert_eq!(value(&mut patient, "SELECT COUNT(*) FROM t"), "0");

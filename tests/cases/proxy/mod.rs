@@ -4,14 +4,17 @@ mod access;
 mod differential;
 mod drivers;
 mod faults;
+mod frameworks;
 mod limits;
+mod locks;
+mod logins;
 mod moves;
 mod restarts;
 mod vip;
 
 use std::net::Ipv4Addr;
 
-use conclave_lab::{Application, Lab, proxy};
+use conclave_lab::{Application, Group, Lab, proxy};
 
 use super::stand::{self, SOON};
 
@@ -38,6 +41,13 @@ fn server(session: &mut Application) -> String {
 
 fn error(session: &mut Application, sql: &str) -> String {
     session.sql(SOON, sql).unwrap_err().to_string()
+}
+
+/// The proxy ends the connection as a lost server does, and logs this reason.
+fn assert_closed(group: &Group<'_>, session: &mut Application, sql: &str, reason: &str) {
+    let said = error(session, sql);
+    assert!(!said.contains("conclave proxy:"), "{said}");
+    stand::wait(reason, || std::fs::read_to_string(group.log("proxy")).unwrap().contains(reason));
 }
 
 fn get(lab: &Lab, path: &str) -> String {

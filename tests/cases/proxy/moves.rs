@@ -23,7 +23,7 @@ fn switchover_moves_sessions(lab: &Lab) {
     let group = stand::group(lab, &["proxy_hold_ms = 60000"]);
     let _proxy = group.proxy(&["--wait", "60"]).unwrap();
     let db1 = lab.host("db1").unwrap();
-    db1.sql("CREATE TABLE app.serial (id SERIAL) AUTO_INCREMENT = 41; CREATE FUNCTION app.locker() RETURNS INT NO SQL RETURN GET_LOCK('b', 0)").unwrap();
+    db1.sql("CREATE TABLE app.serial (id SERIAL) AUTO_INCREMENT = 41").unwrap();
     let mut rich = session(
         lab,
         &[
@@ -43,7 +43,7 @@ fn switchover_moves_sessions(lab: &Lab) {
         lab,
         &["DO GET_LOCK('c', 0)", "DO RELEASE_LOCK('c')", "LOCK TABLES w READ", "UNLOCK TABLES"],
     );
-    let mut unmovable = ["CREATE TEMPORARY TABLE mine (a INT)", "DO GET_LOCK('a', 0)"]
+    let mut unmovable = ["CREATE TEMPORARY TABLE mine (a INT)", "PREPARE mine FROM 'DO 1'"]
         .map(|sql| session(lab, &[sql]));
     db1.sql("CREATE PROCEDURE app.fails() BEGIN CREATE TEMPORARY TABLE app.hidden (a INT); SIGNAL SQLSTATE '45000'; END").unwrap();
     let mut called = session(lab, &[]);
@@ -59,7 +59,7 @@ fn switchover_moves_sessions(lab: &Lab) {
             group.cli("client", &["switchover", "app1", "--dry-run", "--cut"]).unwrap().stdout;
         let said =
             String::from_utf8(said).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
-        said.contains("(2 in a transaction), 1 reading; a switchover closes 1 with a lock, 1 with a temporary table, 1 with state that")
+        said.contains("(2 in a transaction), 1 reading; a switchover closes 1 with a statement from PREPARE, 1 with a temporary table, 1 with state that")
     });
 
     // The open transaction outlasts the deadline, so the switchover is undone.
@@ -79,7 +79,6 @@ fn switchover_moves_sessions(lab: &Lab) {
     assert_eq!(unmovable.each_mut().map(server), ["db1"; 2]);
     assert_eq!(server(&mut large), "db1");
 
-    let mut hidden_lock = session(lab, &["DO locker()"]);
     stand::wait_fit_with(&group, &next, &["--cut"]);
     thread::scope(|scope| {
         let done = scope.spawn(|| switch("60s"));
@@ -97,7 +96,7 @@ fn switchover_moves_sessions(lab: &Lab) {
     assert_eq!((rich.sql(SOON, STATE).unwrap(), prepared(&mut rich)), before);
     assert_eq!([&mut rich, &mut reset, &mut open].map(server), [&*next; 3]);
     assert_eq!(value(&mut open, "SELECT COUNT(*) FROM t"), "2");
-    for closed in unmovable.iter_mut().chain([&mut hidden_lock, &mut called, &mut large]) {
+    for closed in unmovable.iter_mut().chain([&mut called, &mut large]) {
         println!("{}", error(closed, "DO 1"));
     }
     stand::wait("the reader to leave the new primary", || server(&mut reader) != next);

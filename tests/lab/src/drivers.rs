@@ -20,12 +20,38 @@ use crate::lab::Lab;
 /// # Errors
 /// A registry cannot be reached.
 pub fn install() -> Result<PathBuf> {
-    let folder = Install::default_cache().join("drivers");
-    run(
-        "install the drivers",
-        Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/drivers/install.sh")).arg(&folder),
-    )?;
+    install_by("install.sh", "drivers")
+}
+
+fn install_by(script: &str, name: &str) -> Result<PathBuf> {
+    let (folder, script) = (
+        Install::default_cache().join(name),
+        format!("{}/drivers/{script}", env!("CARGO_MANIFEST_DIR")),
+    );
+    run(&format!("install the {name}"), Command::new(script).arg(&folder))?;
     Ok(folder)
+}
+
+/// The command for a class in this folder that uses HikariCP.
+fn java(folder: &str, class: &str) -> String {
+    let jars = ["HikariCP", "mariadb-java-client", "slf4j-api", "slf4j-nop"]
+        .map(|it| format!(":/usr/share/java/{it}.jar"))
+        .concat();
+    format!("java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp {folder}{jars} {class}")
+}
+
+/// Installs four frameworks if they are missing, and returns their names and commands. `frameworks.sh` describes those.
+///
+/// # Errors
+/// Debian's packages cannot be installed.
+pub fn frameworks() -> Result<[(&'static str, String); 4]> {
+    let folder = install_by("frameworks.sh", "frameworks")?.display().to_string();
+    Ok([
+        ("WordPress", format!("php {folder}/requests.php")),
+        ("Django", format!("/usr/bin/python3 {folder}/requests.py")),
+        ("Rails", format!("ruby -W0 {folder}/requests.rb")),
+        ("HikariCP", java(&folder, "Requests")),
+    ])
 }
 
 /// The clock of the drivers' output.
@@ -59,17 +85,11 @@ impl Drivers {
     /// The drivers cannot be installed or started.
     pub fn start(lab: &Lab, address: Ipv4Addr, pause_ms: u64, sleeps: &[&str]) -> Result<Self> {
         let folder = install()?.display().to_string();
-        let jars = ["HikariCP", "mariadb-java-client", "slf4j-api", "slf4j-nop"]
-            .map(|it| format!(":/usr/share/java/{it}.jar"))
-            .concat();
         let programs = [
             ("PyMySQL", format!("{folder}/python/bin/python {folder}/client.py")),
             ("mysql2", format!("node {folder}/client.js")),
             ("Go", format!("{folder}/client-go")),
-            (
-                "HikariCP",
-                format!("java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp {folder}{jars} Client"),
-            ),
+            ("HikariCP", java(&folder, "Client")),
         ];
         let start = |(name, program): (&'static str, String)| {
             let log = lab.root().join(format!("{name}-{address}-{}.log", now_ms()));

@@ -48,11 +48,16 @@ impl<'a> Sysbench<'a> {
         threads: u32,
         length: Duration,
     ) -> Result<f64> {
+        self.through(address, "read_write").measure(threads, length)
+    }
+
+    /// The same tables through another address, with the load `oltp_LOAD`.
+    pub fn through(&self, address: std::net::Ipv4Addr, load: &str) -> Self {
         let command = self
             .command
-            .replace("write_only", "read_write")
+            .replace("write_only", load)
             .replace(&WRITER_VIP.to_string(), &address.to_string());
-        Self { lab: self.lab, command }.measure(threads, length)
+        Self { lab: self.lab, command }
     }
 
     fn rate(&self, args: &str, length: Duration) -> Result<f64> {

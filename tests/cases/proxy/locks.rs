@@ -1,0 +1,41 @@
+//! A client holds a lock on one connection, and works on another one, as a Rails migration does.
+
+use super::{assert_closed, error, server, session};
+use crate::cases::{stand, switchover::switched};
+
+#[test]
+fn no_session_works_on_after_a_change_of_the_primary_has_ended_its_clients_lock() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &["last_failover_minutes = 0"]);
+    let _proxy = group.proxy(&["--wait", "60"]).unwrap();
+    let function = "CREATE FUNCTION app.locker() RETURNS INT NO SQL RETURN GET_LOCK('b', 0)";
+    lab.host("db1").unwrap().sql(function).unwrap();
+    let play = |lock: &[&str], change: &dyn Fn()| {
+        let (mut holder, mut worker) = (session(&lab, lock), session(&lab, &[]));
+        change();
+        assert_closed(&group, &mut worker, "INSERT INTO t (id) VALUES (1)", "has lost a lock");
+        error(&mut holder, "DO 1");
+        assert_eq!(super::value(&mut session(&lab, &[]), "SELECT COUNT(*) FROM t"), "0");
+    };
+    play(&["DO GET_LOCK('a', 0)"], &|| {
+        stand::wait("status to count the working session", || {
+            group.cluster().unwrap()["proxies"][0]["unmovable"]["a lock on another connection of its client"]
+                == 1
+        });
+        switched(&group, &["--to", "db2"]);
+    });
+    play(&["DO locker()"], &|| drop(switched(&group, &["--to", "db3"])));
+
+    // A client that has closed its own connection knows that the lock has ended.
+    let mut worker = session(&lab, &[]);
+    drop(session(&lab, &["DO GET_LOCK('a', 0)"]));
+    super::await_metric(&lab, "unmovable_sessions 0");
+    switched(&group, &["--to", "db1"]);
+    assert_eq!(server(&mut worker), "db1");
+
+    group.wait_healthy(stand::SOON).unwrap();
+    play(&["BEGIN", "SELECT * FROM w FOR UPDATE"], &|| {
+        lab.host("db1").unwrap().kill_mysqld().unwrap();
+        stand::new_primary(&group, "db1");
+    });
+}
