@@ -1,12 +1,13 @@
 //! Measures failovers and switchovers with PyMySQL, mysql2, Go's driver and HikariCP, and the cost of `conclave proxy`. Prints
 //! one line of JSON for each part.
 //!
-//! `cargo bench --bench drivers -- faults switchovers cost`. It installs the drivers, and needs sysbench and HAProxy.
+//! `cargo bench --bench drivers -- faults switchovers cost memory short pool`. It installs the drivers, and needs sysbench and HAProxy.
 
 #![allow(clippy::disallowed_methods)]
 
 mod cost;
 mod faults;
+mod sessions;
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -24,7 +25,7 @@ const SOON: Duration = Duration::from_secs(120);
 #[derive(Parser)]
 struct Args {
     /// The parts to measure.
-    #[arg(value_enum, default_values = ["faults", "switchovers", "cost"])]
+    #[arg(value_enum, default_values = ["faults", "switchovers", "cost", "memory", "short", "pool"])]
     parts: Vec<Part>,
     /// The runs of each fault, and of each throughput measurement.
     #[arg(long, default_value_t = 3)]
@@ -48,12 +49,15 @@ enum Part {
     Faults,
     Switchovers,
     Cost,
+    Memory,
+    Short,
+    Pool,
 }
 
 fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     for part in &args.parts {
-        let spec = LabSpec::with_default_sizes();
+        let spec = LabSpec { performance_schema: true, ..LabSpec::with_default_sizes() };
         let lab =
             if args.mariadb { mariadb::up_semi_sync(spec)? } else { Lab::up_replicated(spec)? };
         let policy = vec!["last_failover_minutes = 0".to_owned()];
@@ -63,7 +67,10 @@ fn main() -> anyhow::Result<()> {
         let report = match part {
             Part::Faults => faults::measure(&lab, &group, args.runs)?,
             Part::Switchovers => switchovers(&lab, &group, args.switchovers)?,
-            Part::Cost => cost::measure(&lab, &mut group, proxy.pid(), args.runs)?,
+            Part::Cost => cost::measure(&lab, &mut group, args.runs)?,
+            Part::Memory => sessions::memory(&lab, &group, proxy.pid())?,
+            Part::Short => sessions::short(&lab, &mut group, proxy.pid(), args.runs)?,
+            Part::Pool => sessions::pool(&lab, &group, args.runs)?,
         };
         println!("{report}");
     }

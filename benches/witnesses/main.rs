@@ -35,6 +35,9 @@ struct Args {
     /// Length of a run.
     #[arg(long, global = true, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
+    /// Leaves Group Replication out of the throughput.
+    #[arg(long, global = true)]
+    no_group_replication: bool,
     /// Given by `cargo bench`.
     #[arg(long, global = true, hide = true)]
     bench: bool,

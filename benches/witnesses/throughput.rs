@@ -29,6 +29,9 @@ pub(super) fn compare(args: &Args) -> anyhow::Result<Value> {
     let mut rates: BTreeMap<Variant, Vec<f64>> = BTreeMap::new();
     for _ in 0..args.runs {
         for variant in [Variant::PlainSemiSync, Variant::Witnesses, Variant::GroupReplication] {
+            if variant == Variant::GroupReplication && args.no_group_replication {
+                continue;
+            }
             let rate = measure(args, variant)?;
             eprintln!("{rate:7.0} transactions/s  {variant:?}");
             rates.entry(variant).or_default().push(rate);
