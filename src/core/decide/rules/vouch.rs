@@ -136,8 +136,8 @@ impl Vouches {
         self.turn_to(primary);
         let replicas = regime.ackers.iter().filter(|name| !self.witnesses.contains_key(*name));
         if !self.ackers.iter().eq(replicas.clone()) {
-            self.left_at.extend(self.ackers.difference(&regime.ackers).map(|it| (it.clone(), now)));
-            self.ackers = replicas.clone().cloned().collect();
+            let before = std::mem::replace(&mut self.ackers, replicas.clone().cloned().collect());
+            before.difference(&regime.ackers).for_each(|it| self.note_leaving(it, now));
         }
         if !self.level_at.keys().eq(replicas.clone()) {
             self.level_at = replicas.map(|name| (name.clone(), None)).collect();
@@ -217,10 +217,17 @@ impl Vouches {
             Run { since, stopped, booted, received: received.clone(), acker: Acker::of(facts) };
         if run.acker.is_silent && self.runs.get(&look.server).is_some_and(|it| !it.acker.is_silent)
         {
-            self.left_at.insert(look.server.clone(), now);
+            self.note_leaving(&look.server, now);
         }
         self.runs.insert(look.server.clone(), run);
         since
+    }
+
+    /// The place of the acker's old connection must not excuse an unknown client that is connected already.
+    fn note_leaving(&mut self, acker: &ServerName, now: Mono) {
+        if self.unarmed.is_none() {
+            self.left_at.entry(acker.clone()).or_insert(now);
+        }
     }
 
     /// The transactions that were seen committed on `primary`.
@@ -582,6 +589,17 @@ mod tests {
         vouches.record(&after, &at(10, 1, facts.clone()));
         assert_eq!(vouches.unarmed(), None);
         vouches.record(&after, &at(12, 1, facts));
+        assert!(vouches.unarmed().is_some());
+    }
+
+    #[test]
+    fn drain_excuses_no_unknown_client_that_was_connected_before_it() {
+        let (mut vouches, mut after, mut facts) = (Vouches::default(), regime(), primary(9));
+        facts.semi_sync.as_mut().unwrap().clients = 3;
+        vouches.record(&regime(), &at(9, 1, facts.clone()));
+        after.ackers.remove(&name(2));
+        facts.semi_sync.as_mut().unwrap().clients = 2;
+        vouches.record(&after, &at(10, 1, facts));
         assert!(vouches.unarmed().is_some());
     }
 
