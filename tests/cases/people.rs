@@ -259,7 +259,9 @@ fn procedures_on_the_primary_lose_no_write_and_need_at_most_the_printed_command(
             let is_idle = cluster["chores"] == Value::Array(Vec::new());
             if is_idle
                 && stand::problems(&cluster).iter().all(|it| it == "problem.unlogged_import")
-                && cluster["health"] != "ok"
+                && cluster["problems"][0]["remedy"]
+                    .as_str()
+                    .is_some_and(|it| it.contains("`conclave "))
             {
                 dba.follow("problem.unlogged_import");
             }

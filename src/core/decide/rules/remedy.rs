@@ -1,6 +1,6 @@
 //! Chooses the mildest action that works in a cluster's present state. The texts keep their placeholders `CLUSTER` and `SERVER`.
 
-use super::{errant, gate, heal, order, upkeep, verdict};
+use super::{ackers, errant, gate, heal, order, upkeep, verdict};
 use crate::{
     decide::{case::Case, view::View},
     model::{ClusterName, Problem, Refusal, ServerName},
@@ -82,7 +82,7 @@ fn helpful_undrain<'a>(case: Case<'a>, refusal: &Refusal) -> Option<&'a ServerNa
     alone.or_else(|| drained.first().filter(|_| helps(&drained))).copied()
 }
 
-/// The text in place of a problem's own remedy, while the managers do that work.
+/// The text in place of a problem's own remedy, while the managers do that work or would refuse it.
 pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Option<&'static str> {
     let case = Case::of(view, name)?;
     let Case { cluster, .. } = case;
@@ -122,6 +122,14 @@ pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Option<
                 }
                 Some(Ok(())) | None => "The managers are taking SERVER back. No command is needed.",
             })
+        }
+        Problem::UnloggedImport { .. } | Problem::RowsDiffer { doubted: None, .. } => {
+            let is_needed =
+                case.facts(server)?.replica_is_running() && ackers::is_indispensable(case, server);
+            is_needed.then_some(
+                "The primary's commits need the acknowledgements of SERVER, so no copy can replace its data now. Status names \
+                 the command once another replica acknowledges.",
+            )
         }
         _ => None,
     }

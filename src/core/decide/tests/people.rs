@@ -386,3 +386,16 @@ fn second_reload_after_an_accept_is_recorded_too() {
     group.apply(Command::AcceptIdentity { cluster: "app1".into(), server: name(2), uuid: uuid(2) });
     assert!(!group.cluster().members[&name(2)].allows_for(Interference::HistoryReplaced));
 }
+
+#[test]
+fn status_offers_no_copy_of_the_last_acker() {
+    let problem =
+        Problem::UnloggedImport { server: name(2), primary: name(1), is_last_copy: false };
+    let mut view = view(&group(), healthy());
+    assert_eq!(remedy::of_problem(&view, &"app1".into(), &problem), None);
+    facts_of(&mut view, 3).replica = None;
+    assert!(
+        remedy::of_problem(&view, &"app1".into(), &problem)
+            .is_some_and(|it| !it.contains("rejoin"))
+    );
+}
