@@ -254,12 +254,6 @@ impl Entry {
         (status.client, status.told) = (client, Vec::new());
     }
 
-    /// Notes that the server has answered the session's command.
-    pub(crate) fn answered(&self, activity: Activity) {
-        lock(&self.status).outlive_lock();
-        self.set(activity);
-    }
-
     pub(crate) fn set_prepared(&self, epoch: Epoch) {
         lock(&self.status).prepared = Some(epoch);
     }
@@ -300,7 +294,8 @@ impl Entry {
     }
 
     pub(crate) fn connect(&self, connection: Option<(Listed, u32)>) {
-        lock(&self.status).connection = connection;
+        let mut status = lock(&self.status);
+        (status.lock_lost_at, status.connection) = (status.lost_lock(), connection);
     }
 }
 

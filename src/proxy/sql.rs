@@ -49,6 +49,8 @@ pub(crate) struct Effects {
     /// The calls of `GET_LOCK`, less those of `RELEASE_LOCK`.
     pub(crate) locks: i32,
     pub(crate) takes_lock: bool,
+    /// The only result is that of one `GET_LOCK`.
+    pub(crate) returns_lock: bool,
     pub(crate) releases_all_locks: bool,
     /// A `SELECT` locks rows until the end of its transaction.
     pub(crate) locks_rows: bool,
@@ -338,10 +340,29 @@ pub(crate) fn scan(sql: &[u8], has_escapes: bool) -> Effects {
         previous = if let Token::Word(word) = token { word } else { &[] };
     }
     out.is_passing |= tokens.has_hint;
+    out.returns_lock = out.locks == 1 && is_lone_lock(Tokens { at: 0, ..tokens });
     if out.changes_tracking {
         out.unreported.clone_from(&out.assigned);
     }
     out
+}
+
+/// Whether the command is `SELECT GET_LOCK(...)` with plain arguments, and at most an alias.
+fn is_lone_lock(mut tokens: Tokens<'_>) -> bool {
+    let words = |text: &[u8]| -> Vec<String> {
+        String::from_utf8_lossy(text)
+            .split([' ', '\n', '\t', ';'])
+            .filter(|it| !it.is_empty())
+            .map(str::to_lowercase)
+            .collect()
+    };
+    tokens.any(|it| it == Token::Sign(b'('))
+        && words(&tokens.sql[..tokens.at - 1]) == ["select", "get_lock"]
+        && tokens.any(|it| it == Token::Sign(b')'))
+        && match &words(&tokens.sql[tokens.at..])[..] {
+            [word, _] => word == "as",
+            other => other.is_empty(),
+        }
 }
 
 /// Whether a variable's name needs no quotes.
@@ -569,6 +590,21 @@ mod tests {
                 && of("INSERT INTO t () VALUES () RETURNING id").sets_insert_id
         );
         assert!(of("SELECT LAST_INSERT_ID( )").uses_insert_id);
+    }
+
+    #[test]
+    fn result_shows_a_refused_lock_only_if_no_operator_changes_it() {
+        assert!(
+            of("SELECT GET_LOCK('a)', 0);").returns_lock
+                && of("select get_lock(?, ?) AS t0").returns_lock
+        );
+        for sql in [
+            "SELECT !GET_LOCK('a', 0)",
+            "SELECT GET_LOCK('a', 0) - 1",
+            "SELECT GET_LOCK('a', 0); SELECT 0",
+        ] {
+            assert!(!of(sql).returns_lock, "{sql}");
+        }
     }
 
     #[test]

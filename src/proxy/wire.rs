@@ -171,6 +171,13 @@ impl Wire {
         }
     }
 
+    /// The next packet, if it is small and has arrived whole.
+    pub(crate) fn arrived(&self) -> Option<&[u8]> {
+        let (length, _) =
+            self.peek().filter(|(length, _)| *length <= CHUNK && self.compression.is_none())?;
+        self.buffered().get(HEADER..HEADER + length)
+    }
+
     /// Consumes the header of the next frame, and returns the frame's length.
     async fn header(&mut self) -> Result<usize, Fault> {
         loop {
@@ -198,14 +205,11 @@ impl Wire {
         self.read_into(Vec::new(), limit).await
     }
 
-    /// Consumes the next packet if it is small, and has arrived whole.
-    pub(crate) fn take_small(&mut self) -> Option<Vec<u8>> {
-        let (length, _) =
-            self.peek().filter(|(length, _)| *length <= CHUNK && self.compression.is_none())?;
-        let packet = self.buffered().get(HEADER..HEADER + length)?.to_vec();
-        self.sequence = self.buffered()[HEADER - 1].wrapping_add(1);
-        self.consumed += HEADER + length;
-        Some(packet)
+    /// Consumes the packet that has [arrived](Wire::arrived).
+    pub(crate) fn take_small(&mut self) -> Option<&[u8]> {
+        let (length, start) = (self.arrived()?.len(), self.consumed + HEADER);
+        (self.sequence, self.consumed) = (self.input[start - 1].wrapping_add(1), start + length);
+        Some(&self.input[start..self.consumed])
     }
 
     /// [`Wire::read`], into an empty buffer.

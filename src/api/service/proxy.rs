@@ -56,6 +56,8 @@ impl<D: Desk> Service<D> {
         let report = report.ok_or_else(|| {
             ApiError::invalid_argument("this manager cannot read the proxy's report; check --name")
         })?;
+        // An older proxy cannot repeat that field, and would be answered again and again.
+        let prepares = report.prepared.is_some();
         let Some(mut port) = self.desk.proxy_port(&name, report) else {
             return Err(ApiError::failed_precondition(format!(
                 "a cluster can have {} proxies at most",
@@ -71,11 +73,12 @@ impl<D: Desk> Service<D> {
             let cluster =
                 group.get(&name).ok_or_else(|| ApiError::not_found("the cluster was removed"))?;
             let (cut_off, is_taken_over) = (port.cut_off, self.desk.is_taken_over(&name));
-            let (routing, servers) = self.desk.with_probes(&name, |seen| {
+            let (mut routing, servers) = self.desk.with_probes(&name, |seen| {
                 let now = SystemClock.now();
                 let known = Knowledge { cluster, seen, confirmed_at, cut_off, is_taken_over, now };
                 (known.routing(), known.servers())
             });
+            routing.prepares &= prepares;
             if known.as_ref() == Some(&routing) && Instant::now() < end {
                 if let Ok(Err(_)) = timeout_at(end, port.state.changed()).await {
                     return Err(ApiError::unavailable("the manager is stopping"));

@@ -44,7 +44,7 @@ impl Knowledge<'_> {
                 .max(),
             hold_ms: cluster.definition.policy.proxy_hold_ms.0,
             prepares: writes == Writes::Open
-                && cluster.attempt.as_ref().is_some_and(|it| it.stage == Stage::Freeze),
+                && cluster.attempt.as_ref().is_some_and(is_about_to_hold),
         }
     }
 
@@ -82,6 +82,15 @@ impl Knowledge<'_> {
             Stage::Promote { .. } | Stage::Repoint { .. } | Stage::Undo { .. } => (3, Writes::Open),
         }
     }
+}
+
+/// A switchover that is undone in an earlier step touches no session.
+fn is_about_to_hold(attempt: &Attempt) -> bool {
+    let mut earlier = attempt
+        .steps
+        .iter()
+        .filter(|it| matches!(it.goal, StepKind::Level { .. } | StepKind::Follow { .. }));
+    attempt.stage == Stage::Freeze && earlier.all(|it| it.met().is_some())
 }
 
 fn asks_for_hold(attempt: &Attempt) -> bool {

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::{Activity, Entry, Registry, Sessions, Status, lock};
 use crate::{accept::Peer, route::Port, sql::Unmovable};
 
-/// If the server still answers this long after the loss of a lock, a `KILL` or `wait_timeout` has ended that lock. A direct
+/// If a session is still connected this long after the loss of a lock, a `KILL` or `wait_timeout` has ended that lock. A direct
 /// connection would have gone on too.
 const OUTLIVED: Duration = Duration::from_secs(10);
 
@@ -42,14 +42,14 @@ impl Status {
     pub(super) fn obstacle(&self, holders: &[Client]) -> Option<Unmovable> {
         match self.activity {
             Activity::Unmovable(why) => Some(why),
-            _ if self.lock_lost_at.is_some() => Some(Unmovable::LostLock),
+            _ if self.lost_lock().is_some() => Some(Unmovable::LostLock),
             _ => holders.iter().any(|it| it.may_be(&self.client)).then_some(Unmovable::OtherLock),
         }
     }
 
-    /// Notes that the server has answered a command.
-    pub(super) fn outlive_lock(&mut self) {
-        self.lock_lost_at.take_if(|at| at.elapsed() >= OUTLIVED);
+    /// The time of a loss that counts against a move.
+    pub(super) fn lost_lock(&self) -> Option<Instant> {
+        self.lock_lost_at.filter(|at| self.connection.is_none() || at.elapsed() < OUTLIVED)
     }
 }
 
@@ -111,6 +111,12 @@ impl Entry {
                 mark(&mut status);
             }
         }
+    }
+
+    /// Whether another session of the client has a lock that outlasts transactions.
+    pub(crate) fn shares_lock(&self) -> bool {
+        let holders = self.registry.lasting_holders(&lock(&self.registry.sessions));
+        lock(&self.status).obstacle(&holders) == Some(Unmovable::OtherLock)
     }
 
     /// Whether a move to this server would leave a lock of the client behind.

@@ -45,6 +45,7 @@ impl Session<'_> {
             }
             found => self.state.unmovable = self.state.unmovable.or(found?),
         }
+        self.note_lock();
         Ok(())
     }
 

@@ -37,11 +37,16 @@ pub(super) fn wanted(login: &Login, state: &State) -> impl Fn(&Change<'_>) -> bo
     }
 }
 
+/// A row with the single value 0: as text, and as the two sizes of a binary number.
+const ZEROS: [&[u8]; 3] = [b"\x010", &[0; 6], &[0; 10]];
+
 /// The end of a reply.
 #[derive(Default)]
 struct Outcome {
     has_failed: bool,
     status: u16,
+    /// A row has had the single value 0.
+    has_zero: bool,
     /// The server's id of a prepared statement, and the number of its parameters.
     prepared: Option<(u32, u16)>,
 }
@@ -85,7 +90,7 @@ impl Session<'_> {
         let relayed = self.relay(&mut packet, (names_statement, id), &effects).await;
         self.note_lock();
         let Err(fault) = relayed else {
-            self.entry.answered(self.activity());
+            self.entry.set(self.activity());
             return Ok(());
         };
         let is_in_doubt = matches!(fault, Fault::Refused(Refusal::Lost(_)));
@@ -154,7 +159,7 @@ impl Session<'_> {
             kind,
             command::PING | command::PREPARE | command::RESET | command::STATISTICS
         );
-        let is_in_transaction = self.state.defers_commits();
+        let is_in_transaction = self.state.is_in_transaction();
         if runs_statements {
             self.state.begin(effects);
         }
@@ -173,6 +178,9 @@ impl Session<'_> {
         };
         if runs_statements {
             self.state.end(effects, outcome.has_failed);
+            if effects.returns_lock && outcome.has_zero {
+                self.state.miss_lock();
+            }
             self.note_lock();
         }
         // The client gets its reply before the proxy sends commands of its own.
@@ -423,12 +431,14 @@ async fn forward(
             }
             continue;
         };
+        outcome.has_zero |=
+            reply.awaits_row() && server.arrived().is_some_and(|it| ZEROS.contains(&it));
         if reply.skips(frame) {
             server.pass(client).await?;
             continue;
         }
         let mut packet = match server.take_small() {
-            Some(packet) => packet,
+            Some(packet) => packet.to_vec(),
             None => server.read(FULL_FRAME).await?,
         };
         match reply.take(&packet)? {

@@ -229,7 +229,7 @@ impl Session<'_> {
         loop {
             self.idle().await?;
             let packet = match self.client.take_small() {
-                Some(packet) => packet,
+                Some(packet) => packet.to_vec(),
                 None => Box::pin(self.read_command()).await?,
             };
             self.entry.set_busy(true);

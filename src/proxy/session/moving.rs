@@ -116,7 +116,8 @@ impl Session<'_> {
 
     pub(super) fn note_lock(&mut self) {
         let server = self.backend.as_ref().map(|it| &it.server);
-        self.entry.set_lock(server.filter(|_| self.state.holds_lock()));
+        self.entry
+            .set_lock(server.filter(|_| self.state.holds_lock() || self.state.may_hide_lock()));
     }
 
     /// Waits for the client's next command, and follows the route meanwhile.
@@ -157,7 +158,7 @@ impl Session<'_> {
 
     /// When the proxy itself closes an idle session. Between two servers, no server applies `wait_timeout`.
     fn end_of_idling(&self, route: &Route, since: Instant) -> Option<Instant> {
-        if route.is_stopping && !self.is_at_work() {
+        if route.is_stopping && !self.is_at_work() && !self.entry.shares_lock() {
             return Some(self.began + YOUNG);
         }
         let seconds = self.backend.is_none().then(|| self.state.known.get("wait_timeout"))?;

@@ -21,6 +21,7 @@ impl Session<'_> {
             && self.standing(route) == Some(Standing::Serving)
             && self.idle_since.elapsed() >= RESTING
             && !self.is_busy()
+            && !self.state.may_hide_lock()
             && self.state.unmovable().is_none();
         if is_resting {
             let _turn = tokio::select! {

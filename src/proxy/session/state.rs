@@ -57,6 +57,8 @@ pub(super) struct State {
     /// The session has taken a lock whose end the proxy does not see, such as that of a backup.
     has_other_lock: bool,
     has_row_locks: bool,
+    /// A stored procedure has run since the last capture.
+    has_called: bool,
     has_characteristics: bool,
     /// A savepoint that is set before the first statement of a transaction does not show in the status.
     has_savepoint: bool,
@@ -158,11 +160,14 @@ impl State {
         self.named_locks > 0 || self.has_table_locks || self.has_other_lock || self.has_row_locks
     }
 
-    /// Whether the server is known to keep the next write for a later commit.
-    pub(super) fn defers_commits(&self) -> bool {
-        self.status & (AUTOCOMMIT | IN_TRANSACTION) != AUTOCOMMIT
-            && !self.has_failed
-            && self.has_worked
+    /// Whether only a capture can show that the session holds no lock. That capture would release it.
+    pub(super) fn may_hide_lock(&self) -> bool {
+        self.has_called && self.unmovable().is_none()
+    }
+
+    /// Notes that a `GET_LOCK` has returned 0.
+    pub(super) fn miss_lock(&mut self) {
+        self.named_locks = (self.named_locks - 1).max(0);
     }
 
     pub(super) fn may_commit(&self, text: &[u8], is_in_transaction: bool) -> bool {
@@ -271,6 +276,7 @@ impl State {
             || effects.calls
             || effects.changes_tracking && (effects.works || effects.uses_database);
         self.has_run_unseen |= effects.calls;
+        self.has_called |= effects.calls;
         self.has_other_lock |= effects.unmovable == Some(Unmovable::Lock);
         self.has_role |= effects.unmovable == Some(Unmovable::Role);
         self.has_savepoint |= effects.has_savepoint == Some(true);
@@ -365,7 +371,7 @@ impl State {
     /// Takes the values that were read for a move.
     pub(super) fn capture(&mut self, known: Snapshot) {
         self.has_insert_id |= known.insert_id != 0;
-        self.has_unexplained = false;
+        (self.has_unexplained, self.has_called) = (false, false);
         self.start(known, self.status);
         self.known.user.retain(|_, literal| literal != "NULL");
         (self.is_captured, self.may_hide_state, self.has_run_unseen) =

@@ -266,7 +266,7 @@ async fn lost_server_ends_the_connection_without_a_packet_unless_a_write_is_in_d
     for (first, sql, error) in [
         ("DO 1", "SELECT 1", CLOSED),
         ("DO 1", "DELETE FROM t", 1158),
-        ("BEGIN", "DELETE FROM t", CLOSED),
+        ("BEGIN", "SELECT 1", CLOSED),
         ("BEGIN", "COMMIT", 1158),
     ] {
         let mut client = rig.client().await;
@@ -277,7 +277,9 @@ async fn lost_server_ends_the_connection_without_a_packet_unless_a_write_is_in_d
 
 #[tokio::test]
 async fn session_does_not_outlive_a_lock_that_its_client_still_counts_on() {
-    for (last, error) in [("DO 1", CLOSED), ("DO RELEASE_LOCK('a')", 0)] {
+    for (last, error) in
+        [("DO 1", CLOSED), ("DO RELEASE_LOCK('a')", 0), ("DO RELEASE_LOCK('a'); CALL p()", CLOSED)]
+    {
         let rig = Rig::new();
         rig.promote("1").await;
         let (mut holder, mut worker) = (rig.client().await, rig.client().await);

@@ -22,15 +22,15 @@ const BUILT_IN: &str = "abs adddate addtime aes_decrypt aes_encrypt against all 
     union unix_timestamp upper user using utc_date utc_time utc_timestamp uuid uuid_short uuid_to_bin variance version week \
     weekday weekofyear when where xor year yearweek";
 
-/// `is_in_transaction`: a write would wait for a later commit. A stored function cannot commit.
-pub(crate) fn may_commit(sql: &[u8], has_escapes: bool, mut is_in_transaction: bool) -> bool {
+/// A write counts inside a transaction too, because its table may not roll back.
+pub(crate) fn may_commit(sql: &[u8], has_escapes: bool, is_in_transaction: bool) -> bool {
     let mut tokens = Tokens { sql, at: 0, has_escapes, has_hint: false };
     // The last word, its end, and whether a schema precedes it.
     let (mut verb, mut last) = (None::<Keyword>, (Keyword::default(), 0, false));
     while let Some(token) = tokens.next() {
         let commits = match token {
             Token::Sign(b';') => {
-                is_in_transaction &= verb.take().is_none_or(|it| it.bytes() != b"rollback");
+                verb = None;
                 false
             }
             Token::Sign(b'(') => {
@@ -39,24 +39,24 @@ pub(crate) fn may_commit(sql: &[u8], has_escapes: bool, mut is_in_transaction: b
                 let is_call = verb.is_some() && (gap.is_empty() || gap.starts_with(b"/*"));
                 let is_built_in =
                     || !has_schema && BUILT_IN.split(' ').any(|it| it.as_bytes() == name.bytes());
-                is_call && !is_in_transaction && !is_built_in()
+                is_call && !is_built_in()
             }
             Token::Word(word) => {
-                let (keyword, is_verb) = (Keyword::of(word), verb.is_none());
+                let keyword = Keyword::of(word);
                 let follows_for = last.0.bytes() == b"for";
                 last = (keyword, tokens.at, sql[last.1..].trim_ascii_start().starts_with(b"."));
                 match (verb.get_or_insert(keyword).bytes(), keyword.bytes()) {
                     (b"set", b"password" | b"role" | b"statement") | (b"begin", b"atomic") => true,
                     (b"set", b"autocommit") | (b"begin" | b"start", _) => is_in_transaction,
-                    (b"with", b"update" | b"delete") => !is_in_transaction && !follows_for,
-                    (b"insert" | b"update" | b"delete" | b"replace", _) => !is_in_transaction,
+                    (b"with", b"update" | b"delete") => !follows_for,
+
                     (
                         b"select" | b"with" | b"table" | b"show" | b"describe" | b"desc"
                         | b"explain",
                         _,
                     ) => false,
                     (b"do" | b"set" | b"use" | b"savepoint" | b"release" | b"rollback", _) => false,
-                    _ => is_verb,
+                    _ => true,
                 }
             }
             Token::Sign(_) | Token::UserVariable(_) => false,
@@ -73,15 +73,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_reads_and_the_writes_of_an_open_transaction_cannot_have_committed() {
+    fn only_reads_and_changes_of_the_session_cannot_have_committed() {
         for (sql, alone, in_transaction) in [
             ("SELECT COUNT(*), t.a * (1 + b) FROM t WHERE a IN (1) AND (b = 'f(')", false, false),
             ("(SELECT 1) UNION (SELECT 2); SET NAMES utf8mb4", false, false),
             ("WITH c AS (SELECT 1) SELECT * FROM c FOR UPDATE", false, false),
-            ("WITH c AS (SELECT 1) DELETE FROM t", true, false),
-            ("SELECT next_number ()", true, false),
-            ("SELECT shop.`max`(1)", true, false),
-            ("SELECT 1; UPDATE t SET a = 1", true, false),
+            ("WITH c AS (SELECT 1) DELETE FROM t", true, true),
+            ("SELECT next_number ()", true, true),
+            ("SELECT shop.`max`(1)", true, true),
+            ("SELECT 1; UPDATE t SET a = 1", true, true),
             ("ROLLBACK; DELETE FROM t", true, true),
             ("BEGIN", false, true),
             ("SET autocommit = 1", false, true),

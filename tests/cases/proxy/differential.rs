@@ -69,8 +69,7 @@ const KINDS: &[(&str, &str, &str)] = &[
     ),
     ("change_db", "USE other", "SELECT DATABASE()"),
     ("do", "DO app.sets()", "CALL app.shows()"),
-    // A lock that is still held would close all programs, because they are one client.
-    ("do", "DO GET_LOCK('#', 0), RELEASE_LOCK('#')", "SELECT RELEASE_LOCK('#')"),
+    ("do", "DO GET_LOCK('#', 0)", "SELECT RELEASE_LOCK('#')"),
     ("call_procedure", "CALL app.keeps()", "CALL app.shows()"),
     (
         "call_procedure",
@@ -157,6 +156,21 @@ fn run(link: &mut Application, owner: usize, statements: &[String]) -> Vec<Strin
     statements.iter().map_while(one).collect()
 }
 
+/// Each program has an account of its own, because a lost lock closes the other sessions of its account.
+fn own_session(lab: &Lab, primary: &str, owner: usize) -> Application {
+    let name = format!("program{owner}");
+    let create = format!(
+        "CREATE USER {name} IDENTIFIED BY 'pw'; GRANT ALL ON app.* TO {name}; GRANT ALL ON other.* TO {name}"
+    );
+    lab.host(primary).unwrap().sql(&create).unwrap();
+    let account =
+        mysql_async::ChangeUserOpts::default().with_user(Some(name)).with_pass(Some("pw".into()));
+    let mut link = session(lab, &[]);
+    link.with(SOON, async |it| it.change_user(account.with_db_name(Some("app".into()))).await)
+        .unwrap();
+    link
+}
+
 fn play(lab: &Lab) {
     let group = stand::group(lab, &["proxy_hold_ms = 8000"]);
     let _proxy = group.proxy(&["--wait", "60"]).unwrap();
@@ -189,7 +203,7 @@ fn play(lab: &Lab) {
             assert_eq!(wanted.len(), program.len(), "{wanted:#?}");
             let (rest, mut link) = (
                 program.split_off(1 + random.next_u32() as usize % (program.len() - 2)),
-                session(lab, &[]),
+                own_session(lab, primary, owner),
             );
             let seen = run(&mut link, owner, &program);
             assert_eq!(seen, wanted[..program.len()]);

@@ -29,6 +29,9 @@ fn no_session_works_on_after_a_change_of_the_primary_has_ended_its_clients_lock(
     // A client that has closed its own connection knows that the lock has ended.
     let mut worker = session(&lab, &[]);
     drop(session(&lab, &["DO GET_LOCK('a', 0)"]));
+    let mut rival = lab.host("db3").unwrap().session().unwrap();
+    rival.sql(stand::SOON, "DO GET_LOCK('taken', 0)").unwrap();
+    assert_eq!(super::value(&mut worker, "SELECT GET_LOCK('taken', 0)"), "0");
     super::await_metric(&lab, "unmovable_sessions 0");
     switched(&group, &["--to", "db1"]);
     assert_eq!(server(&mut worker), "db1");

@@ -40,4 +40,19 @@ fn proxy_runs_under_systemd_and_keeps_a_session_of_the_mysql_client() {
     on(db1, SET_UP);
     stand::wait("status to list the proxy", || site.status().contains("proxy db1:4306"));
     assert_eq!(on(db1, SESSION), "1\n2\t7\n");
+
+    // A port without a proxy behind it would pass a load balancer's check.
+    for options in ["--no-such-option", "--tls-cert /missing --tls-key /missing"] {
+        let restart = |more: &str| {
+            let env = format!(
+                "echo 'OPTIONS=\"--writer 127.0.0.1:4306 {more}\"' >/etc/conclave/proxy/app1.env"
+            );
+            super::try_on(db1, &format!("{env}; systemctl restart conclave-proxy@app1"));
+        };
+        let listens = || !on(db1, "ss -Hltn 'sport = 4306'").is_empty();
+        restart("");
+        stand::wait("the port to open", listens);
+        restart(options);
+        stand::wait("the port to close", || !listens());
+    }
 }
