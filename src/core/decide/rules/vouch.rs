@@ -136,11 +136,11 @@ impl Vouches {
         self.turn_to(primary);
         let replicas = regime.ackers.iter().filter(|name| !self.witnesses.contains_key(*name));
         if !self.ackers.iter().eq(replicas.clone()) {
-            let before = std::mem::replace(&mut self.ackers, replicas.clone().cloned().collect());
+            let before = std::mem::replace(&mut self.ackers, replicas.cloned().collect());
             before.difference(&regime.ackers).for_each(|it| self.note_leaving(it, now));
         }
-        if !self.level_at.keys().eq(replicas.clone()) {
-            self.level_at = replicas.map(|name| (name.clone(), None)).collect();
+        if !self.level_at.keys().eq(&self.ackers) {
+            self.level_at = self.ackers.iter().map(|name| (name.clone(), None)).collect();
         }
         let Ok(facts) = &look.seen else { return };
         if look.server == *primary {
