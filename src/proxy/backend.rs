@@ -324,12 +324,38 @@ impl Backend {
         &mut self,
         kind: u8,
         text: &[u8],
+        note: impl FnMut(&OkPacket<'_>),
+    ) -> Result<Found, Fault> {
+        self.wire.command(&[&[kind], text].concat()).await?;
+        self.reply(kind, note).await
+    }
+
+    /// Runs two short queries in one round trip. The inner errors are the server's own.
+    pub(crate) async fn both(
+        &mut self,
+        queries: [&[u8]; 2],
+        mut note: impl FnMut(&OkPacket<'_>),
+    ) -> Result<[Result<Found, Fault>; 2], Fault> {
+        for sql in queries {
+            self.wire.sequence = 0;
+            self.wire.queue(&[&[command::QUERY], sql].concat());
+        }
+        self.wire.flush().await?;
+        let answered = |reply| match reply {
+            Ok(_) | Err(Fault::Answered(_)) => Ok(reply),
+            Err(fault) => Err(fault),
+        };
+        let first = answered(self.reply(command::QUERY, &mut note).await)?;
+        Ok([first, answered(self.reply(command::QUERY, &mut note).await)?])
+    }
+
+    async fn reply(
+        &mut self,
+        kind: u8,
         mut note: impl FnMut(&OkPacket<'_>),
     ) -> Result<Found, Fault> {
-        let packet = [&[kind], text].concat();
         let (mut reply, mut found) =
-            (Reply::to(&packet, self.has_eof()).ok_or(Fault::Malformed)?, Found::default());
-        self.wire.command(&packet).await?;
+            (Reply::to(&[kind], self.has_eof()).ok_or(Fault::Malformed)?, Found::default());
         while !reply.is_over() {
             let (packet, is_row) = (self.wire.read(OWN_PACKET).await?, reply.awaits_row());
             match (reply.skips((packet.len(), packet.first().copied())), is_row) {

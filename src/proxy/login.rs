@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::{
     accept::Peer,
-    backend::{Backend, CLEAR, ED25519, NATIVE, ROUNDS, SHA256},
+    backend::{Backend, CLEAR, ED25519, Found, NATIVE, ROUNDS, SHA256},
     drivers::fetches_keys,
     fault::{Fault, Refusal},
     passwords::{Secret, of_clear_text},
@@ -259,12 +259,13 @@ impl Dialogue<'_> {
         if self.client.has_tls || !self.backend.wire.has_tls {
             return Ok(());
         }
-        if self.credentials.peer != Peer::Socket
-            && self.rule("SELECT @@require_secure_transport LIMIT 1").await? == "1"
-        {
+        let queries = ["SELECT @@require_secure_transport LIMIT 1", OWN_ACCOUNT];
+        let [server, account] =
+            self.backend.both(queries.map(str::as_bytes), |_| ()).await?.map(Self::rule);
+        if self.credentials.peer != Peer::Socket && server? == "1" {
             return Err(Refusal::InsecureTransport.into());
         }
-        let account = self.rule(OWN_ACCOUNT).await?;
+        let account = account?;
         if [" REQUIRE SSL", " REQUIRE CIPHER"].iter().any(|it| account.contains(it)) {
             Err(Refusal::InsecureAccount.into())
         } else {
@@ -273,8 +274,8 @@ impl Dialogue<'_> {
     }
 
     /// An old server knows neither the variable (error 1193) nor the statement (error 1064).
-    async fn rule(&mut self, sql: &str) -> Result<String, Fault> {
-        match self.backend.query(sql).await {
+    fn rule(reply: Result<Found, Fault>) -> Result<String, Fault> {
+        match reply {
             Err(Fault::Answered(error)) if [1193, 1064].contains(&error_code(&error)) => {
                 Ok(String::new())
             }

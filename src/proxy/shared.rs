@@ -160,8 +160,13 @@ impl Shared {
 
     /// The present route. It reads the clock itself, because the task that publishes routes may be late after a pause.
     pub(crate) fn route(&self, routes: &mut watch::Receiver<Arc<Route>>) -> Arc<Route> {
+        self.checked(|| routes.borrow_and_update().clone())
+    }
+
+    /// [`Shared::route`], from another copy of the route.
+    pub(crate) fn checked(&self, read: impl FnOnce() -> Arc<Route>) -> Arc<Route> {
         let is_cut_off = self.is_cut_off();
-        let route = routes.borrow_and_update().clone();
+        let route = read();
         if is_cut_off && !route.is_cut_off {
             Arc::new(Route { is_cut_off, ..(*route).clone() })
         } else {

@@ -241,7 +241,7 @@ impl Session<'_> {
             _ if effects.changes_tracking
                 || !effects.unreported.is_empty() && !outcome.has_failed =>
             {
-                Box::pin(self.track(&effects.unreported)).await
+                Box::pin(self.track(effects)).await
             }
             _ => Ok(()),
         }
@@ -267,11 +267,16 @@ impl Session<'_> {
             forward((wire, &mut self.client), reply, own_id, note).await
         };
         let is_gone = |route: &Route| route.standing(port, server) == Standing::Gone;
-        self.shared.unless(is_gone, work).await.unwrap_or(Err(Fault::Replaced))
+        tokio::select! {
+            biased;
+            done = work => done,
+            () = self.routes.until(is_gone) => Err(Fault::Replaced),
+        }
     }
 
-    /// Switches the session's tracking on again, and makes the server report these variables.
-    async fn track(&mut self, names: &[String]) -> Result<(), Fault> {
+    /// Switches the session's tracking on again after these statements, and makes the server report their variables.
+    async fn track(&mut self, last: &Effects) -> Result<(), Fault> {
+        let names = &last.unreported;
         let effects =
             Effects { assigned: names.to_vec(), changes_tracking: true, ..Effects::default() };
         let has_old_names = self.backend.as_ref().is_some_and(|it| it.has_old_names);
@@ -283,7 +288,12 @@ impl Session<'_> {
             names.map(|name| format!("@@session.{name} = @@session.{name}")).collect();
         // A variable is reported only if tracking was on before the statement.
         let again = (!assignments.is_empty()).then(|| format!("SET {}", assignments.join(", ")));
-        for sql in [TRACK].into_iter().chain(again.as_ref().map(String::as_bytes)) {
+        for sql in last
+            .changes_tracking
+            .then_some(TRACK)
+            .into_iter()
+            .chain(again.as_ref().map(String::as_bytes))
+        {
             match self.run_own(command::QUERY, sql, &effects).await {
                 Err(Fault::Answered(_)) => self.state.unmovable = Some(Unmovable::UnknownState),
                 other => drop(other?),
@@ -295,7 +305,7 @@ impl Session<'_> {
     /// Runs a command of the proxy's own before a client's command. It may take long, so the route is checked again after it.
     async fn prepare_way(&mut self, kind: u8, text: &[u8]) -> Result<Found, Fault> {
         let found = self.run_own(kind, text, &Effects::default()).await?;
-        let route = self.shared.route(&mut self.routes);
+        let route = self.routes.now(self.shared);
         matches!(self.standing(&route), Some(Standing::Serving | Standing::Leaving))
             .then_some(found)
             .ok_or(Fault::Replaced)
@@ -434,7 +444,10 @@ async fn forward(
         outcome.has_zero |=
             reply.awaits_row() && server.arrived().is_some_and(|it| ZEROS.contains(&it));
         if reply.skips(frame) {
-            server.pass(client).await?;
+            match server.take_small() {
+                Some(packet) => client.queue(packet),
+                None => _ = server.pass(client).await?,
+            }
             continue;
         }
         let mut packet = match server.take_small() {

@@ -5,22 +5,23 @@ mod command;
 mod moving;
 mod preparing;
 mod restore;
+mod routes;
 mod snapshot;
 mod state;
 pub(crate) mod statements;
 #[cfg(test)]
 mod tests;
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use conclave_core::model::{Epoch, Listed, ServerName};
 use tokio::{
-    sync::{OwnedSemaphorePermit, watch},
+    sync::OwnedSemaphorePermit,
     time::{Instant, timeout},
 };
 
 pub(crate) use self::moving::first_server;
-use self::{state::State, statements::Statements};
+use self::{routes::Routes, state::State, statements::Statements};
 use crate::{
     accept::Peer,
     backend::{Backend, greeted},
@@ -32,7 +33,7 @@ use crate::{
         ok::OkPacket,
     },
     registry::{Client, Entry, lock},
-    route::{Port, Route},
+    route::Port,
     shared::Shared,
     sql::Effects,
     wire::{CHUNK, Stream, Wire},
@@ -45,7 +46,7 @@ struct Session<'a> {
     shared: &'a Shared,
     port: Port,
     entry: Entry,
-    routes: watch::Receiver<Arc<Route>>,
+    routes: Routes,
     client: Wire,
     peer: Peer,
     credentials: Credentials,
@@ -112,7 +113,7 @@ pub(crate) async fn serve(
         shared,
         port,
         entry,
-        routes: shared.routes.subscribe(),
+        routes: Routes::new(shared),
         client,
         peer,
         credentials,
@@ -233,7 +234,7 @@ impl Session<'_> {
                 None => Box::pin(self.read_command()).await?,
             };
             self.entry.set_busy(true);
-            Box::pin(self.command(packet)).await?;
+            self.command(packet).await?;
             self.entry.set_busy(self.is_at_work());
             self.memory = None;
         }

@@ -128,7 +128,7 @@ impl Session<'_> {
         self.idle_since = since;
         let mut grace = self.state.expects_reader.then(|| since + GRACE);
         while self.client.buffered().is_empty() {
-            let route = self.shared.route(&mut self.routes);
+            let route = self.routes.now(self.shared);
             if let Some(epoch) = route.preparation().filter(|it| Some(*it) != self.prepared) {
                 Box::pin(self.prepare(&route, epoch)).await?;
                 continue;
@@ -189,7 +189,7 @@ impl Session<'_> {
         // Only a session that is marked as active may send. A hold that begins after this mark waits for it.
         let is_marked =
             self.backend.is_some() && self.entry.set(self.activity()) != Activity::Waiting;
-        let route = self.shared.route(&mut self.routes);
+        let route = self.routes.now(self.shared);
         is_marked && self.standing(&route) == Some(Standing::Serving)
     }
 
@@ -203,7 +203,7 @@ impl Session<'_> {
         let (since, mut has_tried_next) = (Instant::now(), !self.is_established);
         let end = since + self.shared.settings.wait;
         while !self.is_served() {
-            let route = self.shared.route(&mut self.routes);
+            let route = self.routes.now(self.shared);
             match self.standing(&route) {
                 Some(Standing::Serving) => continue,
                 Some(Standing::Leaving)
@@ -216,7 +216,7 @@ impl Session<'_> {
                     Box::pin(self.leave(&route)).await?;
                     if self.backend.is_some() && !self.state.is_captured() {
                         // The session is in a transaction, or cannot move. The route may have changed meanwhile.
-                        let route = self.shared.route(&mut self.routes);
+                        let route = self.routes.now(self.shared);
                         match self.standing(&route) {
                             Some(Standing::Leaving) => break,
                             _ => continue,
@@ -474,7 +474,7 @@ impl Session<'_> {
                 return Err(fault.into());
             }
         }
-        let route = self.shared.route(&mut self.routes);
+        let route = self.routes.now(self.shared);
         let was_serving = self.standing(&route) == Some(Standing::Serving);
         let Some(Backend { server, .. }) = self.detach().map_err(|_| End::Quietly)? else {
             return Ok(());

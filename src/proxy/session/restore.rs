@@ -25,16 +25,15 @@ pub(super) async fn start(backend: &mut Backend, state: &mut State) -> Result<()
         &["block_encryption_mode", "max_execution_time"]
     };
     own.iter().for_each(|name| state.set(name, Value::Unknown));
-    let found = async {
-        backend.run(command::QUERY, TRACK, |ok| status = ok.status).await?;
-        read(backend, &state.known).await
-    };
-    match found.await {
+    let values = state.known.query("0", backend.has_old_names);
+    let [tracked, found] =
+        backend.both([TRACK, values.as_bytes()], |ok| status = ok.status).await?;
+    match tracked.and(found) {
         // The server has no session tracking, or the password has expired.
         Err(fault @ Fault::Answered(_)) if !fault.is_outage() => {
             state.unmovable = Some(Unmovable::UnknownState)
         }
-        known => state.start(known?, status),
+        found => state.start(state.known.read(&found?)?, status),
     }
     Ok(())
 }

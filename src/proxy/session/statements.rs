@@ -1,6 +1,6 @@
 //! A session's prepared statements. The client knows them by the proxy's ids, which outlive a move.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{protocol::Reader, sql::Effects};
 
@@ -50,7 +50,7 @@ impl Statement {
 
 #[derive(Default)]
 pub(super) struct Statements {
-    all: HashMap<u32, Statement>,
+    all: BTreeMap<u32, Statement>,
     last: u32,
     /// The last preparation has succeeded.
     has_last: bool,

@@ -1,6 +1,6 @@
 //! Drives whole sessions against scripted servers on loopback.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use conclave_core::model::{Routing, Writes};
 use mysql_common::scramble::scramble_native;
@@ -10,7 +10,7 @@ use super::*;
 use crate::{
     backend::NATIVE,
     protocol::{error_code, handshake::*, put_text},
-    route::tests::answer,
+    route::{Route, tests::answer},
     shared::Settings,
     tls::{self, ToServers},
 };
