@@ -21,6 +21,7 @@ mod serve;
 mod session;
 mod store;
 mod stream;
+mod tail;
 #[cfg(test)]
 mod tests;
 

@@ -5,7 +5,7 @@
 //!                    `envelope` adds a version and a checksum
 //!   seal             the token of the last seal; it is overwritten in place, so a full disk can still store it
 //!   synced           a recent durable length of the newest file; damage before it is not a torn end
-//!   binlog.NNNNNN    a format description, and complete transactions
+//!   binlog.NNNNNN    a format description, and complete transactions; the newest file may end in zeros
 //! ```
 
 use std::{
@@ -28,6 +28,7 @@ use crate::{
     envelope,
     events::{self, Events, Role},
     stream::Sink,
+    tail::{BUFFER, Tail},
 };
 
 const SYNCED: &str = "synced";
@@ -35,8 +36,6 @@ const SEAL_BYTES: usize = 28;
 const NOTE_BYTES: usize = 20;
 const MAGIC: u64 = 4;
 const LARGEST_FILE: u64 = 64 << 20;
-/// The most bytes that wait in memory for their write.
-const BUFFER: usize = 256 << 10;
 /// The distance between two [`Segment::marks`].
 const MARK: u64 = 1 << 20;
 /// A replica may lose its last commits in a power cut, so a file stays for this long after every replica has executed it.
@@ -84,18 +83,6 @@ impl Segment {
     pub(crate) fn path(&self, dir: &Path) -> PathBuf {
         dir.join(format!("binlog.{:06}", self.number))
     }
-}
-
-/// The newest file.
-struct Tail {
-    file: File,
-    format: Format,
-    written: u64,
-    buffer: Vec<u8>,
-    /// The end of the last complete transaction.
-    committed: u64,
-    /// The complete transactions that are not synced yet.
-    unsynced: Vec<Gtid>,
 }
 
 pub(crate) struct Store {
@@ -261,14 +248,7 @@ impl Store {
             let file = File::options().read(true).write(true).open(last.path(dir))?;
             file.set_len(last.bytes)?;
             file.sync_all()?;
-            tail = Some(Tail {
-                file,
-                format,
-                written: last.bytes,
-                buffer: Vec::new(),
-                committed: last.bytes,
-                unsynced: Vec::new(),
-            });
+            tail = Some(Tail::new(file, format, last.bytes));
         }
         let stranded: Vec<PathBuf> =
             before_gap.iter().filter(|it| it.bytes > 0).map(|it| it.path(dir)).collect();
@@ -337,14 +317,11 @@ impl Store {
         let (Some(tail), Some(segment)) = (&mut self.tail, self.record.segments.last_mut()) else {
             return Ok(());
         };
-        if tail.unsynced.is_empty() {
+        let synced = tail.sync()?;
+        if synced.is_empty() {
             return Ok(());
         }
-        // A second sync after a failed one could succeed without the data.
-        let unsynced = std::mem::take(&mut tail.unsynced);
-        tail.write()?;
-        tail.file.sync_data()?;
-        unsynced.iter().for_each(|gtid| events::add(&mut self.received, gtid));
+        synced.iter().for_each(|gtid| events::add(&mut self.received, gtid));
         segment.bytes = tail.committed;
         if segment.bytes >= segment.marks.last().map_or(0, |(at, _)| *at) + MARK {
             segment.marks.push((segment.bytes, self.received.clone()));
@@ -387,13 +364,7 @@ impl Store {
         let (Some(tail), Some(segment)) = (&mut self.tail, self.record.segments.last()) else {
             return Ok(());
         };
-        (tail.buffer, tail.unsynced) = (Vec::new(), Vec::new());
-        (tail.written, tail.committed) = (segment.bytes, segment.bytes);
-        if tail.file.metadata()?.len() != segment.bytes {
-            tail.file.set_len(segment.bytes)?;
-            tail.file.sync_data()?;
-        }
-        Ok(())
+        tail.cut(segment.bytes)
     }
 
     /// Fails if the witness must leave the rest of the disk to other programs.
@@ -473,14 +444,7 @@ impl Store {
             }
             record.segments.push(segment);
         })?;
-        self.tail = Some(Tail {
-            file,
-            format,
-            written: bytes,
-            buffer: Vec::new(),
-            committed: bytes,
-            unsynced: Vec::new(),
-        });
+        self.tail = Some(Tail::new(file, format, bytes));
         Ok(())
     }
 
@@ -489,15 +453,6 @@ impl Store {
         self.rewind()?;
         self.check_space()?;
         self.change(|_| {})
-    }
-}
-
-impl Tail {
-    fn write(&mut self) -> io::Result<()> {
-        self.file.write_all_at(&self.buffer, self.written)?;
-        self.written += self.buffer.len() as u64;
-        self.buffer.clear();
-        Ok(())
     }
 }
 
@@ -510,20 +465,11 @@ impl Sink for Store {
             self.check_space()?;
         }
         // The events before the first format description belong to no transaction.
-        let Some(tail) = &mut self.tail else { return Ok(()) };
-        tail.buffer.extend_from_slice(bytes);
-        if tail.buffer.len() >= BUFFER { tail.write() } else { Ok(()) }
+        self.tail.as_mut().map_or(Ok(()), |it| it.append(bytes))
     }
 
     fn take_back(&mut self, bytes: u64) -> io::Result<()> {
-        let Some(tail) = &mut self.tail else { return Ok(()) };
-        let end = tail.written + tail.buffer.len() as u64 - bytes;
-        tail.buffer.truncate(end.saturating_sub(tail.written) as usize);
-        if end < tail.written {
-            tail.written = end;
-            tail.file.set_len(end)?;
-        }
-        Ok(())
+        self.tail.as_mut().map_or(Ok(()), |it| it.take_back(bytes))
     }
 
     fn commit(&mut self, gtid: Gtid) -> io::Result<()> {
@@ -531,8 +477,7 @@ impl Sink for Store {
             .tail
             .as_mut()
             .ok_or_else(|| damaged("a transaction before the format description"))?;
-        tail.committed = tail.written + tail.buffer.len() as u64;
-        tail.unsynced.push(gtid);
+        tail.commit(gtid);
         let is_full = tail.committed >= (self.record.source.limit_bytes / 4).min(self.largest_file);
         is_full.then(|| tail.format.clone()).map_or(Ok(()), |format| self.rotate(format))
     }

@@ -147,18 +147,36 @@ fn torn_end_is_cut_off_at_the_last_complete_transaction() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = begin(dir.path(), 1 << 30);
     receive(&mut store, &Primary::with(3, 40).sent);
+    store.rewind().unwrap();
     let path = store.record.segments[0].path(&store.dir);
     let whole = fs::read(&path).unwrap();
     let each = 65 + 42 + 63 + 31;
     for missing in (1..each * 2).step_by(7) {
-        for filler in [0, missing] {
-            fs::write(&path, [&whole[..whole.len() - missing], &vec![0xaa; filler]].concat())
-                .unwrap();
+        for filler in [vec![], vec![0xaa; missing], vec![0; 4096]] {
+            fs::write(&path, [&whole[..whole.len() - missing], &filler].concat()).unwrap();
             let count = 3 - missing.div_ceil(each);
             assert_eq!(Store::open(&store.dir).unwrap().received, up_to(count as u64));
             assert_eq!(fs::read(&path).unwrap(), whole[..whole.len() - (3 - count) * each]);
         }
     }
+}
+
+#[test]
+fn sync_keeps_the_files_length_and_zeros_inside_an_unsynced_event_end_the_copy() {
+    let (dir, primary) = (tempfile::tempdir().unwrap(), Primary::with(3, 4000));
+    let mut store = begin(dir.path(), 1 << 30);
+    let (first, rest) = primary.sent.split_at(primary.ends[0].0);
+    let mut stream = receive(&mut store, first);
+    let (path, synced) = (store.record.segments[0].path(&store.dir), store.bytes() as usize);
+    let length = fs::read(&path).unwrap().len();
+    stream.push(rest, &mut store).unwrap();
+    store.sync().unwrap();
+    let mut bytes = fs::read(&path).unwrap();
+    assert_eq!(bytes.len(), length);
+    bytes[synced + 1024..][..512].fill(0);
+    fs::write(&path, bytes).unwrap();
+    assert_eq!(Store::open(&store.dir).unwrap().received, up_to(1));
+    assert_eq!(fs::read(&path).unwrap().len(), synced);
 }
 
 #[test]

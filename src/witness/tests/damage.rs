@@ -100,6 +100,7 @@ fn rotated(dir: &Path) -> Store {
     let mut store = begin(dir, 40_000);
     receive(&mut store, &Primary::with(5, 5_000).sent);
     store.note_synced().unwrap();
+    store.rewind().unwrap();
     store
 }
 
