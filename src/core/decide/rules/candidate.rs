@@ -1,6 +1,9 @@
 //! Chooses the new primary. This file excludes servers and keeps the reasons. [`super::ranking`] orders the others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
 
 use super::{
     aside, chain,
@@ -205,6 +208,25 @@ struct Sets<'a> {
     /// The transactions that a server can pass on.
     to_be_had: &'a GtidSet,
     flags: Override,
+}
+
+/// Ranks the servers of one case. The forecasts for several faults mostly reach the same servers, and then share one ranking.
+pub(super) struct Ranker<'a> {
+    pub(super) case: Case<'a>,
+    choice: Choice<'a>,
+    last: Option<(BTreeMap<ServerName, GtidSet>, Rc<Field>)>,
+}
+
+impl<'a> Ranker<'a> {
+    pub(super) fn new(case: Case<'a>, choice: Choice<'a>) -> Self {
+        Self { case, choice, last: None }
+    }
+
+    pub(super) fn rank(&mut self, received: &BTreeMap<ServerName, GtidSet>) -> Rc<Field> {
+        self.last.take_if(|it| it.0 != *received);
+        let rank = || (received.clone(), rank_for(self.case, received, self.choice).into());
+        self.last.get_or_insert_with(rank).1.clone()
+    }
 }
 
 /// The reasons against a server's promotion.

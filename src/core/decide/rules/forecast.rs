@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    awaited, candidate, errant, filter,
+    awaited, candidate,
+    candidate::Ranker,
+    errant, filter,
     gate::{self, Fault},
     hosts, loss, prospect, request, stage, switchover,
 };
@@ -106,11 +108,12 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
     }
     let without_process = after(case, BTreeSet::from([primary]));
     let process = Case { seen: &without_process, ..case };
-    let field = prospect::field(process, Default::default());
-    let against = gate::feasible(process, Fault::Process, None);
+    let mut ranker = Ranker::new(process, Default::default());
+    let field = ranker.rank(&prospect::received(process));
+    let against = gate::feasible_by(&mut ranker, Fault::Process, None);
     // What stands against the lesser fault is not said twice.
     let leader = match against.is_empty() {
-        true => gate::feasible(process, Fault::ProcessAndLeader, None)
+        true => gate::feasible_by(&mut ranker, Fault::ProcessAndLeader, None)
             .into_iter()
             .chain(gate::leaderless(view, seen))
             .collect(),
@@ -120,7 +123,10 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
         cluster.members.keys().filter(|it| hosts::is_lost_with(case, primary, it)).collect();
     let without_host = (!neighbours.is_empty()).then(|| after(process, neighbours));
     let host = without_host.as_ref().map(|seen| Case { seen, ..case });
-    let survivors = host.map(|host| prospect::field(host, Default::default()));
+    let survivors = host.map(|host| {
+        ranker = Ranker::new(host, Default::default());
+        ranker.rank(&prospect::received(host))
+    });
     let has_risks = loss::premises(process).next().is_some();
     let usual = Prospect::of(case, &field, Fault::Process, has_risks);
     vec![
@@ -139,7 +145,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
         .forecast(
             "host",
             format!("the host of {primary} is lost"),
-            gate::feasible(host.unwrap_or(process), Fault::Host, None),
+            gate::feasible_by(&mut ranker, Fault::Host, None),
         ),
     ]
 }

@@ -5,7 +5,9 @@ pub use super::fault::Fault;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    ackers, candidate, coverage, fence,
+    ackers, candidate,
+    candidate::Ranker,
+    coverage, fence,
     fitness::{self, Purpose},
     hosts, lease, mariadb, member, places, rescue,
     verdict::{self, Verdict},
@@ -181,6 +183,16 @@ pub(super) fn agreed(case: Case<'_>, wish: Option<&Wish>) -> Vec<Refusal> {
 
 /// Whether an attempt could succeed with what is reached now.
 pub fn feasible(case: Case<'_>, fault: Fault, wish: Option<&Wish>) -> Vec<Refusal> {
+    feasible_by(&mut Ranker::new(case, wish.map(Into::into).unwrap_or_default()), fault, wish)
+}
+
+/// [`feasible`], with a ranker for that request.
+pub(super) fn feasible_by(
+    ranker: &mut Ranker<'_>,
+    fault: Fault,
+    wish: Option<&Wish>,
+) -> Vec<Refusal> {
+    let case = ranker.case;
     let Case { cluster, seen, .. } = case;
     if cluster.regime().is_none() {
         return vec![Refusal::NoPrimary {
@@ -238,7 +250,7 @@ pub fn feasible(case: Case<'_>, fault: Fault, wish: Option<&Wish>) -> Vec<Refusa
         Mode::BestEffort => {}
     }
     let wanted = wish.and_then(|wish| wish.wanted.as_ref());
-    let field = candidate::rank_for(case, &received, wish.map(Into::into).unwrap_or_default());
+    let field = ranker.rank(&received);
     let ackers = |left| if accepts_loss { usize::MAX } else { left };
     reached.retain(|name| !witness::has_disk_fault(case, name));
     out.extend(choice(cluster, &reached, &field, wanted, ackers));

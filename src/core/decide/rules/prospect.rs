@@ -1,5 +1,7 @@
 //! The candidates as they stand before any receiver is stopped.
 
+use std::collections::BTreeMap;
+
 use super::{
     backlog,
     candidate::{self, Choice},
@@ -20,13 +22,16 @@ const SHORT_BACKLOG: Millis = Millis(2_000);
 const EXPIRED: u32 = 1862;
 
 pub(super) fn field(case: Case<'_>, choice: Choice<'_>) -> candidate::Field {
+    candidate::rank_for(case, &received(case), choice)
+}
+
+/// The transactions of each server that [`field`] ranks.
+pub(super) fn received(case: Case<'_>) -> BTreeMap<ServerName, GtidSet> {
     let Case { cluster, .. } = case;
     let mut reached = case.reached();
     reached.retain(|server| !cluster.is_primary(server) || cluster.was_replaced(server));
     reached.retain(|name| case.facts(name).is_some_and(|it| member::is_itself(cluster, name, it)));
-    let received =
-        reached.into_iter().filter_map(|s| Some((s.clone(), case.facts(&s)?.received()))).collect();
-    candidate::rank_for(case, &received, choice)
+    reached.into_iter().filter_map(|s| Some((s.clone(), case.facts(&s)?.received()))).collect()
 }
 
 /// The refusal if the best candidate could not take writes after its promotion.
