@@ -23,6 +23,7 @@ pub use place::{Joint, Logs};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+mod origins;
 mod place;
 
 /// Who numbered the transactions.
@@ -111,7 +112,7 @@ pub struct Interval {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct GtidSet {
-    origins: BTreeMap<Origin, Vec<Interval>>,
+    origins: origins::Origins,
 }
 
 /// Why a text is no GTID set.
@@ -230,7 +231,13 @@ impl GtidSet {
     }
 
     fn add(&mut self, other: &Self) {
-        for (origin, runs) in &other.origins {
+        if other.is_subset(self) {
+            return;
+        }
+        if self.is_subset(other) {
+            return self.clone_from(other);
+        }
+        for (origin, runs) in other.origins.iter() {
             match self.origins.get_mut(origin) {
                 Some(mine) if mine == runs => {}
                 Some(mine) => {
@@ -245,8 +252,11 @@ impl GtidSet {
     /// The transactions of `self` that `other` lacks.
     #[must_use]
     pub fn minus(&self, other: &Self) -> Self {
+        if other.is_empty() {
+            return self.clone();
+        }
         let mut out = Self::empty();
-        for (origin, runs) in &self.origins {
+        for (origin, runs) in self.origins.iter() {
             let left = match other.origins.get(origin) {
                 Some(theirs) if theirs == runs => continue,
                 Some(theirs) => runs.iter().flat_map(|run| cut(*run, theirs)).collect(),
@@ -269,7 +279,10 @@ impl GtidSet {
     pub fn is_subset(&self, other: &Self) -> bool {
         self.origins.iter().all(|(origin, runs)| {
             let theirs = other.origins.get(origin).map_or(&[][..], Vec::as_slice);
-            runs.iter().all(|run| theirs.iter().any(|t| t.first <= run.first && run.last <= t.last))
+            runs.iter().all(|run| {
+                let around = theirs.get(theirs.partition_point(|it| it.last < run.last));
+                around.is_some_and(|it| it.first <= run.first)
+            })
         })
     }
 
@@ -350,10 +363,14 @@ impl GtidSet {
     /// domain.
     #[must_use]
     pub fn of_origins(&self, identities: &[&str]) -> Self {
+        let is_wanted = |origin: &Origin| identities.iter().any(|identity| origin.is_of(identity));
+        if self.origins.keys().all(is_wanted) {
+            return self.clone();
+        }
         let origins = self
             .origins
             .iter()
-            .filter(|(origin, _)| identities.iter().any(|identity| origin.is_of(identity)))
+            .filter(|(origin, _)| is_wanted(origin))
             .map(|(origin, runs)| (origin.clone(), runs.clone()))
             .collect();
         Self { origins }
@@ -394,7 +411,7 @@ fn cut(run: Interval, holes: &[Interval]) -> Vec<Interval> {
 impl fmt::Display for GtidSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut before: Option<&Origin> = None;
-        for (origin, runs) in &self.origins {
+        for (origin, runs) in self.origins.iter() {
             let comma = if before.is_some() { "," } else { "" };
             match (origin, before) {
                 (Origin::Uuid { uuid, tag }, Some(Origin::Uuid { uuid: same, .. }))
@@ -712,7 +729,7 @@ mod tests {
             for (origin, number) in pa.iter().rev().chain(&pa) {
                 one_by_one.insert_one(origin.clone(), *number);
             }
-            for (origin, runs) in &a.origins {
+            for (origin, runs) in a.origins.iter() {
                 at_once.insert_all(origin.clone(), runs.iter().copied());
             }
             prop_assert_eq!((&one_by_one, &at_once), (&a, &a));
