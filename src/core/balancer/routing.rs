@@ -86,10 +86,7 @@ impl Knowledge<'_> {
 
 /// A switchover that is undone in an earlier step touches no session.
 fn is_about_to_hold(attempt: &Attempt) -> bool {
-    let mut earlier = attempt
-        .steps
-        .iter()
-        .filter(|it| matches!(it.goal, StepKind::Level { .. } | StepKind::Follow { .. }));
+    let mut earlier = attempt.steps.iter().filter(|it| it.goal.precedes_hold());
     attempt.stage == Stage::Freeze && earlier.all(|it| it.met().is_some())
 }
 

@@ -445,6 +445,11 @@ Self::ResumeReceiver =>        ("resume_receiver",  Server, 1,  &[Undo]),
         Some(destination)
     }
 
+    /// Whether a switchover must have met the step before any client waits.
+    pub(crate) fn precedes_hold(&self) -> bool {
+        matches!(self, StepKind::Level { .. } | StepKind::Follow { .. })
+    }
+
     /// Whether the step makes the clients of a proxy wait. It runs once, and a switchover goes on if it fails.
     pub(crate) fn pauses_clients(&self) -> bool {
         matches!(self, StepKind::Drain { .. } | StepKind::Hold { .. })

@@ -7,8 +7,8 @@ use crate::{
     model::{
         Answer, Applier, Blockage, Busy, Cause, Closing, ClusterDefinition, Epoch, GtidSet,
         HookDefinition, Lock, LockKind, MhaHook, MhaScript, Micros, Millis, Mode, Mono, Policy,
-        PromotionRule, Refusal, Route, ServerFacts, StepEvidence, StepKind, StepOutcome, Survey,
-        Switchover, Term, Work,
+        PromotionRule, ProxyReport, Refusal, Route, ServerFacts, StepEvidence, StepKind,
+        StepOutcome, Survey, Switchover, Term, Work,
     },
     state::{Command, LastFailover, Planned, Reply},
 };
@@ -384,6 +384,31 @@ fn close(group: &mut Group, executed: &GtidSet) {
         applied: None,
     };
     assert_eq!(group.end(step, StepOutcome::Done { evidence }), Reply::Ok);
+}
+
+#[test]
+fn proxies_get_their_time_to_prepare_after_a_slow_first_step() {
+    let with_proxy = |mut view: View| {
+        let report = ProxyReport { prepared: Some(Epoch(0)), ..Default::default() };
+        seen(&mut view).proxies.note(report, NOW);
+        view
+    };
+    let mut group = Group::adopted();
+    group.state.format = crate::state::GroupState::FORMAT;
+    let opening = tick(&with_proxy(well(&group)));
+    let [Move::Propose { command }] = &opening[..] else { panic!("{:?}", short(&opening)) };
+    group.apply((**command).clone());
+    group.meet("level", &run(1, 9));
+    group.meet("follow", &run(1, 9));
+    // The first steps have taken 2 s of the 4 s that the hold leaves.
+    for (waited, expected) in [(999, &[][..]), (1000, &["run hold db1"])] {
+        let mut view = with_proxy(at_work(&group));
+        seen(&mut view).opened_at = Some(NOW.minus(Millis(2000 + waited)));
+        for step in ["level", "follow"] {
+            seen(&mut view).ended.insert(group.steps(step)[0], NOW.minus(Millis(waited)));
+        }
+        assert_eq!(short(&next(&view)), expected);
+    }
 }
 
 #[test]

@@ -72,11 +72,14 @@ impl Driver<'_> {
     }
 
     /// Whether the proxies still read their idle sessions, which would lengthen the clients' pause. They get half of the time
-    /// that the hold leaves of the deadline.
+    /// that the earlier steps and the hold leave of the deadline.
     fn awaits_proxies(&self, plan: &Switchover) -> bool {
-        let hold = self.cluster.definition.policy.proxy_hold_ms;
-        let limit = Millis(plan.deadline_ms.0.saturating_sub(hold.0) / 2);
-        self.seen.opened_at.is_some_and(|at| self.view.now < at.plus(limit))
+        let (now, hold) = (self.view.now, self.cluster.definition.policy.proxy_hold_ms);
+        let Some(opened) = self.seen.opened_at else { return false };
+        let due = opened.plus(Millis(plan.deadline_ms.0.saturating_sub(hold.0)));
+        let earlier = self.steps(StepKind::precedes_hold);
+        let ends = earlier.map(|it| self.seen.ended.get(&it.id).copied().unwrap_or(now));
+        now.since(ends.max().unwrap_or(opened)) < due.since(now)
             && self.steps(StepKind::pauses_clients).all(|it| it.runs.is_empty())
             && self.seen.proxies.are_preparing(self.attempt.epoch(), self.view.now)
     }
