@@ -140,6 +140,10 @@ impl Session<'_> {
             }
             let end = self.end_of_idling(&route, since);
             if end.is_some_and(|it| it <= Instant::now()) {
+                if self.backend.is_some() && self.state.may_hide_lock() {
+                    // If the capture finds a lock, it ends the client's other sessions.
+                    drop(Box::pin(self.capture()).await);
+                }
                 return Err(End::Quietly);
             }
             let (alarm, is_detached) =

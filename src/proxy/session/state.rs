@@ -57,8 +57,8 @@ pub(super) struct State {
     /// The session has taken a lock whose end the proxy does not see, such as that of a backup.
     has_other_lock: bool,
     has_row_locks: bool,
-    /// A stored procedure has run since the last capture.
-    has_called: bool,
+    /// A stored procedure or a `GET_LOCK` has run since the last capture. A later `RELEASE_LOCK` may name another lock.
+    may_have_locked: bool,
     has_characteristics: bool,
     /// A savepoint that is set before the first statement of a transaction does not show in the status.
     has_savepoint: bool,
@@ -162,7 +162,7 @@ impl State {
 
     /// Whether only a capture can show that the session holds no lock. That capture would release it.
     pub(super) fn may_hide_lock(&self) -> bool {
-        self.has_called && self.unmovable().is_none()
+        self.may_have_locked && self.unmovable().is_none()
     }
 
     /// Notes that a `GET_LOCK` has returned 0.
@@ -276,7 +276,7 @@ impl State {
             || effects.calls
             || effects.changes_tracking && (effects.works || effects.uses_database);
         self.has_run_unseen |= effects.calls;
-        self.has_called |= effects.calls;
+        self.may_have_locked |= effects.calls || effects.takes_lock;
         self.has_other_lock |= effects.unmovable == Some(Unmovable::Lock);
         self.has_role |= effects.unmovable == Some(Unmovable::Role);
         self.has_savepoint |= effects.has_savepoint == Some(true);
@@ -371,7 +371,7 @@ impl State {
     /// Takes the values that were read for a move.
     pub(super) fn capture(&mut self, known: Snapshot) {
         self.has_insert_id |= known.insert_id != 0;
-        (self.has_unexplained, self.has_called) = (false, false);
+        (self.has_unexplained, self.may_have_locked) = (false, false);
         self.start(known, self.status);
         self.known.user.retain(|_, literal| literal != "NULL");
         (self.is_captured, self.may_hide_state, self.has_run_unseen) =
@@ -437,6 +437,7 @@ mod tests {
         }
         let mut released = after(&[("DO GET_LOCK('a', 0)", OK), ("DO RELEASE_LOCK('b')", OK)]);
         assert!(released.unmovable().is_none() && released.detach().is_err());
+        assert!(released.may_hide_lock());
     }
 
     #[test]

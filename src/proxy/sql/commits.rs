@@ -44,7 +44,9 @@ pub(crate) fn may_commit(sql: &[u8], has_escapes: bool, is_in_transaction: bool)
             Token::Word(word) => {
                 let keyword = Keyword::of(word);
                 let follows_for = last.0.bytes() == b"for";
-                last = (keyword, tokens.at, sql[last.1..].trim_ascii_start().starts_with(b"."));
+                let before = sql[last.1..].trim_ascii_start().strip_prefix(b".");
+                let has_schema = before.is_some_and(|it| !it.trim_ascii_start().starts_with(b"*"));
+                last = (keyword, tokens.at, has_schema);
                 match (verb.get_or_insert(keyword).bytes(), keyword.bytes()) {
                     (b"set", b"password" | b"role" | b"statement") | (b"begin", b"atomic") => true,
                     (b"set", b"autocommit") | (b"begin" | b"start", _) => is_in_transaction,
@@ -79,6 +81,7 @@ mod tests {
             ("(SELECT 1) UNION (SELECT 2); SET NAMES utf8mb4", false, false),
             ("WITH c AS (SELECT 1) SELECT * FROM c FOR UPDATE", false, false),
             ("WITH c AS (SELECT 1) DELETE FROM t", true, true),
+            ("SELECT t.* FROM (SELECT 1) t", false, false),
             ("SELECT next_number ()", true, true),
             ("SELECT shop.`max`(1)", true, true),
             ("SELECT 1; UPDATE t SET a = 1", true, true),

@@ -42,3 +42,20 @@ fn no_session_works_on_after_a_change_of_the_primary_has_ended_its_clients_lock(
         stand::new_primary(&group, "db1");
     });
 }
+
+#[test]
+fn replaced_proxy_ends_the_transaction_of_a_client_whose_procedure_has_taken_a_lock() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    let _old = group.proxy(&["--wait", "60"]).unwrap();
+    let primary = lab.host("db1").unwrap();
+    primary.sql("CREATE PROCEDURE app.take() DO GET_LOCK('a', 0)").unwrap();
+    let _holder = session(&lab, &["CALL take()"]);
+    let mut worker = session(&lab, &["BEGIN", "INSERT INTO t (id) VALUES (1)"]);
+    let _new = group.start_proxy(&[]).unwrap();
+    stand::wait("the end of the lock", || {
+        primary.sql_value("SELECT IS_FREE_LOCK('a')").unwrap() == "1"
+    });
+    error(&mut worker, "COMMIT");
+    assert_eq!(primary.sql_value("SELECT COUNT(*) FROM app.t").unwrap(), "0");
+}
