@@ -49,7 +49,7 @@ pub enum Omission {
     Delayed,
     /// The table holds results of pt-table-checksum.
     Checksums,
-    /// The table's engine keeps no rows of its own.
+    /// The table's engine keeps no lasting rows.
     Engine,
     /// An upgrade changes the privileges of accounts without the binlog.
     OtherRelease,
@@ -196,6 +196,13 @@ pub struct Compared {
     /// More objects differ than the list holds. `true`: one of them in its rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub more: Option<bool>,
+    /// The tables whose rows differ from the primary's, although this server is not in doubt: an operator has accepted it, or
+    /// the primary was promoted with that difference.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub excused: BTreeSet<Object>,
+    /// The epoch of the last whole pass in which it has been equal to another server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub equal_in: Option<super::Epoch>,
 }
 
 /// A change of a cluster's pass.
@@ -282,7 +289,7 @@ impl Omission {
                 ("delayed", "the delayed replica has yet to apply the primary's last transactions")
             }
             Self::Checksums => ("checksums", "pt-table-checksum writes other rows on each server"),
-            Self::Engine => ("engine", "its engine keeps no rows of its own"),
+            Self::Engine => ("engine", "its engine keeps no lasting rows"),
             Self::OtherRelease => ("other_release", "the servers have different versions"),
             Self::Salted(_) => (
                 "salted",
@@ -419,17 +426,23 @@ impl Compared {
         }
     }
 
-    pub(crate) fn add(&mut self, finding: &Finding) {
+    pub(crate) fn add(&mut self, object: &Object, is_of_rows: bool) {
         let is_full = self.differing.len() >= Self::OBJECTS;
-        match self.differing.iter_mut().find(|it| it.0 == finding.object) {
-            Some((_, is_of_rows)) => *is_of_rows |= finding.is_of_rows(),
-            None if is_full => self.more = self.more.max(Some(finding.is_of_rows())),
-            None => self.differing.push((finding.object.clone(), finding.is_of_rows())),
+        self.excused.remove(object);
+        match self.differing.iter_mut().find(|it| it.0 == *object) {
+            Some((_, was_of_rows)) => *was_of_rows |= is_of_rows,
+            None if is_full => self.more = self.more.max(Some(is_of_rows)),
+            None => self.differing.push((object.clone(), is_of_rows)),
         }
+    }
+
+    /// The listed tables whose rows differ.
+    pub(crate) fn tables(&self) -> BTreeSet<Object> {
+        self.differing.iter().filter(|it| it.1).map(|it| it.0.clone()).collect()
     }
 
     pub(crate) fn forget_differences(&mut self) {
         self.last.take_if(|it| it.1 == Verdict::Differs);
-        (self.differing, self.more) = Default::default();
+        (self.differing, self.more, self.excused) = Default::default();
     }
 }

@@ -296,6 +296,7 @@ impl ClusterState {
     pub(super) fn establish(&mut self, left_behind: &BTreeSet<ServerName>) {
         let Some(new) = self.regimes.pop() else { return };
         self.owed_calls.clear();
+        self.compare_with_new_primary(&new.primary);
         let replaced = self.regimes.drain(..).map(|regime| regime.primary);
         let replaced: BTreeSet<_> = replaced.filter(|name| *name != new.primary).collect();
         let followed = self.attempt.iter().flat_map(|attempt| &attempt.steps);

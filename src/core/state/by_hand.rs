@@ -69,6 +69,7 @@ impl ClusterState {
             closed_with: None,
         };
         self.adopt_witnesses(&mut regime);
+        self.compare_with_new_primary(&regime.primary);
         (self.epoch, self.regimes) = (epoch, vec![regime]);
         self.chores.clear();
         self.owed_calls.clear();

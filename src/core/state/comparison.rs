@@ -1,6 +1,6 @@
 //! The commands of `conclave verify`, and the effect of a pass on the doubts about each server's rows.
 
-use std::mem::discriminant;
+use std::{collections::BTreeSet, mem::discriminant};
 
 use super::{ClusterState, Member, Reply, Standing, apply::Applied};
 use crate::model::{
@@ -40,7 +40,10 @@ impl Member {
             self.compared
                 .more
                 .take_if(|is_of_rows| pass.scope.is_whole() && !(*is_of_rows && part.has_gap));
-            own().filter(|it| it.is_difference()).for_each(|it| self.compared.add(it));
+            self.compared.excused.retain(|it| !pass.scope.has(it) || is_open(it));
+            for finding in own().filter(|it| it.is_difference()) {
+                self.compared.add(&finding.object, finding.is_of_rows());
+            }
         }
     }
 }
@@ -137,7 +140,7 @@ impl ClusterState {
                 part.has_fault |= why.is_gap() && *why != Omission::Delayed;
                 part.has_filtered |= *why == Omission::Filtered;
             }
-            _ => member.compared.add(&finding),
+            _ => member.compared.add(&finding.object, finding.is_of_rows()),
         }
         let is_same = |it: &&mut Finding| {
             (&it.server, &it.object) == (&finding.server, &finding.object)
@@ -171,9 +174,14 @@ impl ClusterState {
             // No server is left that has other rows than a primary which was promoted with a difference.
             if !others.contains(&false) {
                 primary.compared.forget_differences();
+                primary.trust_rows(|it| {
+                    use MissingRows::{Filtered, InexactApplier, Unlogged};
+                    matches!(it, Filtered | InexactApplier | Unlogged)
+                });
             }
             if !primary.compared.differs() {
                 primary.compared.last = Some((wall_ms, Verdict::Equal));
+                primary.compared.equal_in = Some(self.epoch);
             }
         }
         // A copy of a primary that may lack rows is no better than that primary.
@@ -185,14 +193,40 @@ impl ClusterState {
             }
             if pass.scope.is_whole() {
                 member.compared.last = Some((wall_ms, part.verdict()));
+                if is_trusted && is_equal(server) {
+                    member.compared.equal_in = Some(self.epoch);
+                }
             }
+        }
+    }
+
+    /// An operator has vouched for these differing tables of a server. If that is the primary, the other side is in doubt now.
+    pub(super) fn excuse(&mut self, server: &ServerName, tables: BTreeSet<Object>) {
+        let is_primary = self.is_primary(server);
+        for (name, Member { compared, .. }) in &mut self.members {
+            if is_primary {
+                (&compared.excused & &tables).iter().for_each(|it| compared.add(it, true));
+            } else if name == server {
+                compared.excused.extend(tables.iter().cloned());
+            }
+        }
+    }
+
+    /// The servers that have been equal to the old primary differ from a new one that has differed from it.
+    pub(super) fn compare_with_new_primary(&mut self, primary: &ServerName) {
+        let Some(Member { compared, .. }) = self.members.get_mut(primary) else { return };
+        let (doubted, excused) = (compared.tables(), std::mem::take(&mut compared.excused));
+        for (_, Member { compared, .. }) in self.members.iter_mut().filter(|it| it.0 != primary) {
+            let known = &compared.tables() | &compared.excused;
+            (&excused - &known).iter().for_each(|it| compared.add(it, true));
+            compared.excused.extend(&doubted - &known);
         }
     }
 
     /// The server has other data now, so no earlier comparison holds for it.
     pub(super) fn void_comparison(&mut self, server: &ServerName) {
         if let Some(member) = self.members.get_mut(server) {
-            member.compared.last = None;
+            (member.compared.last, member.compared.excused) = Default::default();
         }
         if let Some(pass) = self.pass.as_mut().filter(|it| it.ended_ms.is_none()) {
             pass.leave(server, Absence::Replaced);

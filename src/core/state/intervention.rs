@@ -60,7 +60,9 @@ impl ClusterState {
             && member.uuid.as_ref() == Some(&uuid)
             && member.missing_rows().any(is_cleared)
         {
+            let tables = &member.compared.tables() | &member.compared.excused;
             member.trust_rows(is_cleared);
+            self.excuse(server, tables);
             return Ok(Reply::Ok);
         }
         let refused = |why: String| Err(Rejection::NotNow { why });

@@ -470,7 +470,8 @@ pub(super) fn may_hold_replaced_rows(case: Case<'_>, server: &ServerName) -> boo
 
 /// The reason why the server may have rows that its donor lacks, although their GTIDs do not show that.
 fn only_copy(case: Case<'_>, server: &ServerName) -> Option<String> {
-    let differs = fitness::of(case, server).differs();
+    let mut sides = case.cluster.primary().into_iter().chain([server]);
+    let differs = sides.any(|it| fitness::of(case, it).differs());
     promoted_without_rows(case, server)
         .map(|it| format!("{it} was promoted although it may have lacked rows"))
         .or(differs.then(|| "conclave verify has found differing rows or definitions".into()))
@@ -478,8 +479,10 @@ fn only_copy(case: Case<'_>, server: &ServerName) -> Option<String> {
 
 /// Another server that was promoted while it may have lacked rows. The GTIDs of a donor do not show that gap.
 fn promoted_without_rows<'a>(case: Case<'a>, server: &ServerName) -> Option<&'a ServerName> {
-    let entries = case.cluster.closed().filter_map(|it| it.stage.point_of_no_return());
-    entries
+    let equal_in = case.cluster.members.get(server).and_then(|it| it.compared.equal_in);
+    let since = case.cluster.closed().filter(|it| Some(it.epoch()) > equal_in);
+    since
+        .filter_map(|it| it.stage.point_of_no_return())
         .map(|it| &it.election)
         .filter(|it| it.may_lack_rows)
         .map(|it| &it.candidate)

@@ -10,7 +10,9 @@ use crate::{
         },
     },
     fixture::*,
-    model::{Applier, Discard, Epoch, Interference, Micros, Note, Problem, comparison::*},
+    model::{
+        Applier, Discard, Epoch, Interference, Micros, Note, Outcome, Problem, Stage, comparison::*,
+    },
     state::{Command, GroupState, Reply},
 };
 
@@ -254,4 +256,82 @@ fn difference_stays_if_another_release_keeps_its_object_out_of_the_pass() {
     let group = passed(group(), &[(2, Found::Definition(Vec::new()))]);
     let group = passed(group, &[(2, Found::Omitted(Omission::OtherRelease))]);
     assert_eq!(doubts(&group), ["other_definition"]);
+}
+
+fn accept(group: &mut Group, server: u64) {
+    let cluster = "app1".into();
+    let command = Command::AcceptIdentity { cluster, server: name(server), uuid: uuid(server) };
+    assert_eq!(group.apply(command), Reply::Ok);
+}
+
+/// db2 replaces db1 after this pass.
+fn promoted(found: &[(u64, Found)], before: fn(&mut Group)) -> Group {
+    let (mut earlier, mut group) = (passed(group(), found), Group::repointing());
+    before(&mut earlier);
+    group.state.format = GroupState::FORMAT;
+    for (name, member) in &mut group.cluster_mut().members {
+        member.compared = earlier.cluster().members[name].compared.clone();
+    }
+    let outcome = Outcome::Promoted { left_behind: Default::default() };
+    let (cluster, epoch) = ("app1".into(), Epoch(1));
+    group.apply(Command::CloseAttempt { cluster, epoch, outcome, at_us: None });
+    assert!(group.cluster().attempt.is_none());
+    group
+}
+
+fn differing(group: &Group) -> [bool; 3] {
+    [1, 2, 3].map(|it| group.cluster().members[&name(it)].compared.differs())
+}
+
+#[test]
+fn servers_with_the_old_primarys_rows_differ_once_the_accepted_replica_is_the_primary() {
+    assert_eq!(differing(&promoted(&[(2, rows())], |it| accept(it, 2))), [true, false, true]);
+    let mut group = promoted(&[(2, rows())], |_| {});
+    assert_eq!(differing(&group), [false, true, false]);
+    accept(&mut group, 2);
+    assert_eq!(differing(&group), [true, false, true]);
+}
+
+#[test]
+fn accepted_index_puts_no_server_in_doubt_after_its_promotion() {
+    let group = promoted(&[(2, Found::Definition(Vec::new()))], |it| accept(it, 2));
+    assert_eq!(differing(&group), [false; 3]);
+}
+
+fn needs_an_operator(group: &Group, server: u64) -> bool {
+    let view = view(group, [no_look(server)]);
+    let plan = rejoin::plan(&view, &"app1".into(), &name(server), Discard::Proved);
+    plan.refusals.concat().contains("only copy")
+}
+
+#[test]
+fn old_primary_is_copied_only_on_an_operators_word_if_the_new_one_lacks_a_routine() {
+    assert!(!needs_an_operator(&promoted(&[], |_| {}), 1));
+    assert!(needs_an_operator(&promoted(&[(2, Found::Definition(Vec::new()))], |_| {}), 1));
+}
+
+#[test]
+fn clean_pass_ends_the_doubt_about_an_earlier_promotion_and_about_the_primary() {
+    let mut group = promoted(&[], |_| {});
+    let cluster = group.cluster_mut();
+    cluster.members.get_mut(&name(2)).unwrap().has_skipped_unlogged = true;
+    let attempt = cluster.history.iter_mut().next().unwrap();
+    let Stage::Repoint { entry } = &mut attempt.stage else { panic!("{:?}", attempt.stage) };
+    entry.election.may_lack_rows = true;
+    assert!(needs_an_operator(&group, 1));
+    let standing = |group: &mut Group, new| {
+        std::mem::replace(&mut group.cluster_mut().members.get_mut(&name(1)).unwrap().standing, new)
+    };
+    let former = standing(&mut group, crate::state::Standing::Member);
+    let looks = [
+        (1, replica_facts(1, 2, run(1, 9))),
+        (2, primary_facts(2, run(1, 9))),
+        (3, replica_facts(3, 2, run(1, 9))),
+    ];
+    let view = view(&group, looks.map(|(server, facts)| look(server, facts)));
+    let pass = verify::plan(&view, &"app1".into(), Scope::default(), 5, ann()).unwrap();
+    change(&mut group, PassChange::Begin(Box::new(pass)));
+    end(&mut group, &[]);
+    standing(&mut group, former);
+    assert!(!needs_an_operator(&group, 1) && doubts(&group).is_empty());
 }

@@ -53,7 +53,8 @@ pub(super) fn never_compared(case: Case<'_>) -> Vec<ServerName> {
         is_due
             && !cluster.is_primary(name)
             && member::is_member(cluster, name)
-            && it.compared.is_empty()
+            && it.compared.last.is_none()
+            && !it.compared.differs()
     });
     replicas.map(|(name, _)| name.clone()).collect()
 }
