@@ -19,6 +19,7 @@ mod newcomer;
 mod orchestrator;
 mod output;
 mod protect;
+mod proved;
 mod proxy;
 mod show;
 #[cfg(test)]
@@ -339,14 +340,15 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
             imported: &imported,
             proxy: args.proxy,
         };
-        findings.mode = Some(definition.mode);
+        let set_up = proved::SetUp::of(&definition, &facts, args.proxy.is_some());
+        (findings.mode, findings.set_up) = (Some(definition.mode), Some(set_up));
         findings.proxy_bundle = args.proxy.map(|_| dir.join(proxy::NAME));
         match &group {
             None => findings.bundles = plan.write(&dir)?,
             Some(group) => further::add(group, &plan, &dir).await?,
         }
         if is_text {
-            print!("{}", findings.next_steps(&dir, &plan));
+            print!("{}{}", set_up.text(), findings.next_steps(&dir, &plan));
         }
     }
     if !is_text {

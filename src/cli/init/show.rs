@@ -38,6 +38,8 @@ pub(super) struct Findings {
     pub ignored_keys: Vec<String>,
     /// The chosen mode; `None` with `--check`.
     pub mode: Option<Mode>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub set_up: Option<super::proved::SetUp>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub witnesses: Vec<WitnessDefinition>,
     pub bundles: Vec<PathBuf>,
@@ -96,6 +98,7 @@ impl Findings {
             notes: topology.left_out.iter().map(ToString::to_string).collect(),
             ignored_keys: Vec::new(),
             mode: None,
+            set_up: None,
             witnesses: Vec::new(),
             bundles: Vec::new(),
         }

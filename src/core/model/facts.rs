@@ -612,7 +612,8 @@ impl ServerFacts {
     }
 
     /// Major, minor and patch version.
-    pub(crate) fn numbers(&self) -> (u32, u32, u32) {
+    #[doc(hidden)]
+    pub fn numbers(&self) -> (u32, u32, u32) {
         let mut parts = self.version.split(['.', '-']).map(|part| part.parse().unwrap_or(0));
         let mut next = || parts.next().unwrap_or(0);
         (next(), next(), next())
