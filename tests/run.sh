@@ -7,6 +7,7 @@
 #   tests/run.sh api      the public Rust API against the released commits
 #   tests/run.sh full     every case with the release program, spread over the servers' releases; and `api`
 #   tests/run.sh soak     long cases, mutants, fresh seeds and chaos
+#   tests/run.sh year     52 ordinary events on one cluster, with the release program; options: --seed N, --witnesses
 #   tests/run.sh TEXT     the cases on real servers whose names contain TEXT
 #
 # An interrupted `full` goes on where it stopped, unless the sources have changed. Its options:
@@ -42,21 +43,25 @@ refuse() {
 }
 
 tier=${1:-default}
-shard=1/1 lanes=1 keeps_passed=
+shard=1/1 lanes=1 seed=$((SRANDOM % 1000000)) shape=three_servers keeps_passed=
 case $tier in
--h | --help) exec sed -n '2,18s/^# \?//p' tests/run.sh ;;
+-h | --help) exec sed -n '2,19s/^# \?//p' tests/run.sh ;;
 -*) refuse "unknown option $1; see tests/run.sh --help" ;;
 full) lanes=2 ;;
+year) ;;
 *) [ $# -le 1 ] || refuse "too many arguments; see tests/run.sh --help" ;;
 esac
 while shift && [ $# -gt 0 ]; do
-    case $1 in
-    --keep-passed) keeps_passed=yes ;;
-    --lanes) lanes=${2:-} && shift ;;
-    --shard) shard=${2:-} && shift ;;
+    case $tier$1 in
+    full--keep-passed) keeps_passed=yes ;;
+    full--lanes) lanes=${2:-} && shift ;;
+    full--shard) shard=${2:-} && shift ;;
+    year--seed) seed=${2:-} && shift ;;
+    year--witnesses) shape=two_servers_with_witnesses ;;
     *) refuse "unknown option $1; see tests/run.sh --help" ;;
     esac
 done
+[[ $seed =~ ^[0-9]{1,18}$ ]] || refuse "--seed $seed: write a number of up to 18 digits"
 [[ $lanes =~ ^[1-9][0-9]?$ ]] || refuse "--lanes $lanes: write a number from 1 to 99"
 if ! [[ $shard =~ ^([1-9][0-9]*)/([1-9][0-9]*)$ ]] || ((BASH_REMATCH[1] > BASH_REMATCH[2])); then
     refuse "--shard $shard: write I/N with I from 1 to N, for example 2/8"
@@ -72,7 +77,7 @@ work=$(mktemp -d)
 trap 'stop_tests; let_installer_end; rm -rf "$work"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
-# Only `soak` draws seeds.
+# Only `soak` and `year` draw seeds.
 export PROPTEST_RNG_SEED=1
 unset SEED ROUNDS
 
@@ -128,6 +133,11 @@ full)
     check_formatting
     build --all-targets "${without_unsafe_checks[@]}"
     play_full "${shard%/*}" "${shard#*/}"
+    ;;
+year)
+    build --bin=conclave --bin=conclave-lab --test=main "${without_unsafe_checks[@]}"
+    play_year "$shape" "$seed"
+    exit
     ;;
 soak)
     build --bins --tests

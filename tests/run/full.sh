@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154
-# The tiers `full` and `soak`. Sourced by tests/run.sh, which sets $work and $target.
+# The tiers `full`, `soak` and `year`. Sourced by tests/run.sh, which sets $work and $target.
 
 play_openapi() {
     python3 -m venv "$target/schemathesis"
@@ -81,4 +81,13 @@ play_soak() {
     case_limit=3600 play_runs
     record "chaos from seed $seed" as_root "$target/debug/conclave-jepsen" soak --length 1800 \
         --seed "$seed" --conclave "$target/debug/conclave"
+}
+
+# play_year SHAPE SEED: prints each week as it begins.
+play_year() {
+    [ -n "${CONCLAVE_PROGRAM:-}" ] || build_release
+    install_servers
+    mkdir -p "$target/year"
+    case_limit=7200 one_case tests/main "cases::tutorial::year::$1_get_through_a_year" RUST_TEST_NOCAPTURE=1 \
+        "CONCLAVE_PROGRAM=$CONCLAVE_PROGRAM" "SEED=$2" "REPORT=$target/year/$1-$2.svg"
 }

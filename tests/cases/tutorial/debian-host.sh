@@ -29,6 +29,8 @@ done
 ip -o -4 address show to 10.77.200.100 | while read -r _ link _ address _; do ip address del "$address" dev "$link"; done
 
 mount --bind /srv $root/srv
+# The other releases of MySQL lie beside the root.
+mount --mkdir --bind -o ro "${lower%/*}" "$root${lower%/*}"
 mount -t proc proc $root/proc
 mount -t sysfs -o ro sysfs $root/sys
 mount -t tmpfs -o mode=755 tmpfs $root/dev

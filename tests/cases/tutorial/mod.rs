@@ -28,6 +28,7 @@ mod site;
 mod stored;
 mod trial;
 mod witness;
+mod year;
 
 const CHECKOUT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -48,7 +49,7 @@ fn boot_debian(lab: &Lab, host: &Host) -> Process {
     let made = make.args(["-c", include_str!("debian-root.sh"), "-"]).arg(&root).output().unwrap();
     assert!(made.status.success(), "{made:?}");
     stop_sshd(host);
-    let boots = "for _ in 1 2 3; do unshare --pid --mount --cgroup --fork --kill-child --mount-proc bash -c \"$0\" - \"$@\"; done";
+    let boots = "for _ in $(seq 9); do unshare --pid --mount --cgroup --fork --kill-child --mount-proc bash -c \"$0\" - \"$@\"; done";
     let folders = [lab.root().to_str().unwrap(), root.to_str().unwrap()];
     let args = ["-c", boots, include_str!("debian-host.sh"), folders[0], folders[1]];
     host.spawn("sh", &args, &[], &host.srv().join("units.log")).unwrap()

@@ -1,0 +1,71 @@
+//! Faults under load. Each one ends by itself, and no command is given to Conclave.
+
+use std::{thread::sleep, time::Duration};
+
+use conclave_lab::Host;
+
+use super::{
+    calendar::Event,
+    hosts::{Hosts, on},
+};
+
+/// The length of a fault that needs no failover. It is well above each of the managers' timeouts.
+const LENGTH: Duration = Duration::from_secs(10);
+
+pub const ALL: &[Event] = &[
+    ("crash of the primary", |hosts| signal(&hosts.primary(), "KILL mysql")),
+    ("crash of a replica", |hosts| signal(&hosts.replica(), "KILL mysql")),
+    ("crash of the leader", |hosts| signal(&hosts.leader(), "KILL conclave")),
+    ("power cut of the primary", |hosts| power_cut(hosts, &hosts.primary())),
+    ("power cut of a replica", |hosts| power_cut(hosts, &hosts.replica())),
+    ("pause of the primary", |hosts| pause(&hosts.primary())),
+    ("pause of a replica", |hosts| pause(&hosts.replica())),
+    ("partition of the primary", |hosts| partition(hosts, &hosts.primary())),
+    ("partition of a replica", |hosts| partition(hosts, &hosts.replica())),
+    ("full disk of the primary", |hosts| full_disk(&hosts.primary())),
+    ("full disk of a replica", |hosts| full_disk(&hosts.replica())),
+    ("power cut during healing", |hosts| during_healing(hosts, |old| power_cut(hosts, old))),
+    ("crash of the leader during healing", |hosts| {
+        during_healing(hosts, |_| signal(&hosts.leader(), "KILL conclave"))
+    }),
+];
+
+fn signal(host: &Host, signal_and_unit: &str) {
+    on(host, &format!("systemctl kill --kill-whom=main --signal={signal_and_unit}"));
+}
+
+fn power_cut(hosts: &Hosts, host: &Host) {
+    hosts.power_off(host);
+    sleep(LENGTH);
+    hosts.power_on(host);
+}
+
+/// The whole host stands still, as in the migration of a virtual machine.
+fn pause(host: &Host) {
+    on(
+        host,
+        &format!(
+            "cd /sys/fs/cgroup/system.slice; echo 1 >cgroup.freeze; sleep {}; echo 0 >cgroup.freeze",
+            LENGTH.as_secs()
+        ),
+    );
+}
+
+fn partition(hosts: &Hosts, host: &Host) {
+    hosts.lab.isolate(&host.name()).unwrap();
+    sleep(LENGTH);
+    hosts.lab.heal().unwrap();
+}
+
+fn full_disk(host: &Host) {
+    host.fill_disk().unwrap();
+    sleep(LENGTH);
+    host.free_disk().unwrap();
+}
+
+fn during_healing(hosts: &Hosts, second: impl Fn(&Host)) {
+    let old = hosts.primary();
+    signal(&old, "KILL mysql");
+    hosts.await_failover(&old);
+    second(&old);
+}

@@ -1,0 +1,59 @@
+//! The acts of a DBA who has forgotten Conclave. No server is drained.
+
+use conclave_lab::now_us;
+
+use super::{
+    calendar::Event,
+    hosts::{Hosts, follow, on, wait},
+};
+
+pub const ALL: &[Event] = &[
+    ("FLUSH on a replica", |hosts| {
+        drop(hosts.sql(&hosts.replica(), "FLUSH PRIVILEGES; FLUSH SLOW LOGS"))
+    }),
+    ("stopped replica", |hosts| {
+        drop(hosts.sql(&hosts.replica(), "STOP REPLICA; DO SLEEP(5); START REPLICA"))
+    }),
+    ("removed channel", |hosts| {
+        drop(hosts.sql(&hosts.replica(), "STOP REPLICA; RESET REPLICA ALL"))
+    }),
+    ("restarted primary", |hosts| drop(on(&hosts.primary(), "systemctl restart mysql || true"))),
+    ("stopped primary", |hosts| drop(on(&hosts.primary(), "systemctl stop mysql"))),
+    ("reload from a dump", reload),
+    ("skipped transaction", skipped_transaction),
+    ("move by hand", move_by_hand),
+];
+
+fn reload(hosts: &Hosts) {
+    let (primary, replica) = (hosts.primary().name(), hosts.replica());
+    let is_old = hosts.sql(&replica, "SELECT @@version").starts_with("8.0");
+    let reset = if is_old { "RESET MASTER" } else { "RESET BINARY LOGS AND GTIDS" };
+    on(&replica, &format!(
+        "mysql -e 'STOP REPLICA'; ssh {primary} mysqldump --single-transaction --databases app >dump.sql
+        mysql -e '{reset}; SET GLOBAL super_read_only = OFF'; mysql <dump.sql
+        mysql -e 'SET GLOBAL super_read_only = ON; START REPLICA'"
+    ));
+}
+
+/// The replica has the row already, so the rows stay equal.
+fn skipped_transaction(hosts: &Hosts) {
+    let (replica, row) = (hosts.replica(), format!("INSERT INTO app.notes VALUES ({})", now_us()));
+    hosts.sql(&replica, &format!("SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; {row}; SET GLOBAL super_read_only = ON"));
+    hosts.sql(&hosts.primary(), &row);
+    let ask = "SELECT APPLYING_TRANSACTION FROM performance_schema.replication_applier_status_by_worker WHERE LAST_ERROR_NUMBER = 1062";
+    wait("the applier to fail", || !hosts.sql(&replica, ask).is_empty());
+    let gtid = hosts.sql(&replica, ask);
+    hosts.sql(&replica, &format!("STOP REPLICA; SET gtid_next = '{gtid}'; BEGIN; COMMIT; SET gtid_next = AUTOMATIC; START REPLICA"));
+}
+
+fn move_by_hand(hosts: &Hosts) {
+    let (old, new) = (hosts.primary(), hosts.replica());
+    hosts.sql(&old, "SET GLOBAL super_read_only = ON");
+    hosts.level(&old);
+    hosts.sql(&new, "STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF");
+    // The old primary comes first, because the managers begin their own repairs after the last replica.
+    let others = hosts.servers.iter().filter(|it| ![old.name(), new.name()].contains(&it.name()));
+    for server in [&old].into_iter().chain(others) {
+        hosts.sql(server, &format!("STOP REPLICA; {}", follow(&new)));
+    }
+}

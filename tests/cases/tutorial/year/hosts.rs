@@ -1,0 +1,253 @@
+//! Three hosts with Debian's packages and a manager each, and an operator's host. Each host has a disk of its own in memory.
+
+use std::{
+    sync::{
+        Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
+    thread,
+    time::Duration,
+};
+
+use conclave_lab::{APP_PASSWORD, APP_USER, Host, Lab, LabSpec, Process, WRITER_VIP};
+use serde_json::Value;
+
+use super::{
+    super::{boot_debian, on_within, package, try_on, try_within},
+    LIMIT,
+};
+
+const DISK_MB: u32 = 4500;
+
+/// The table `archive.documents` has this many parts of 52 MB.
+const PARTS: u32 = 21;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Shape {
+    ThreeServers,
+    Witnesses,
+}
+
+impl Shape {
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::ThreeServers => "three servers",
+            Self::Witnesses => "two servers with witnesses",
+        }
+    }
+}
+
+pub struct Hosts {
+    pub managers: Vec<Host>,
+    pub servers: Vec<Host>,
+    pub desk: Host,
+    /// The folder of the servers' release, unless that is Debian's own.
+    pub prefix: Option<String>,
+    /// Each replica gets its share of the events.
+    turn: AtomicUsize,
+    systemds: Mutex<Vec<(String, Process)>>,
+    pub lab: Lab,
+}
+
+pub fn wait(what: &str, is_so: impl FnMut() -> bool) {
+    conclave_lab::wait(what, LIMIT, Duration::from_millis(250), is_so);
+}
+
+pub fn on(host: &Host, script: &str) -> String {
+    on_within(LIMIT * 2, host, script)
+}
+
+fn on_each(hosts: &[Host], work: impl Fn(&Host) + Sync) {
+    thread::scope(|scope| hosts.iter().for_each(|host| drop(scope.spawn(|| work(host)))));
+}
+
+impl Hosts {
+    /// Stock servers that replicate asynchronously, and then get Conclave as the manual says.
+    pub fn adopted(shape: Shape) -> Self {
+        let spec = LabSpec {
+            servers: 4,
+            managers: 0,
+            start_mysqld: false,
+            srv_mb: Some(DISK_MB),
+            ..LabSpec::default()
+        };
+        let lab = Lab::up(spec).unwrap();
+        let (all, count) = (lab.servers(), if shape == Shape::Witnesses { 2 } else { 3 });
+        let is_packaged = !std::env::var("CONCLAVE_LAB_MYSQL").is_ok_and(|it| it.starts_with('8'));
+        let hosts = Self {
+            managers: all[..3].to_vec(),
+            servers: all[..count].to_vec(),
+            desk: all[3].clone(),
+            prefix: (!is_packaged).then(|| lab.install().prefix().display().to_string()),
+            turn: AtomicUsize::default(),
+            systemds: Mutex::default(),
+            lab,
+        };
+        package(hosts.lab.root());
+        all.iter().for_each(|host| hosts.boot(host));
+        on_each(&all, |host| hosts.install(host));
+        on_each(&hosts.servers, |host| hosts.fill(host));
+        hosts.replicate();
+        let flag = if shape == Shape::Witnesses { "--witnesses" } else { "--mode quorum" };
+        on(&hosts.desk, &format!(
+            "echo old-secret >repl.password
+            conclave init db1 --name app1 --managers db1,db2,db3 {flag} --heal --vip {WRITER_VIP}/24 --new-ssh-key \
+                --create-account --replication-password-file repl.password
+            for n in 1 2 3; do ssh db$n conclave join - <conclave-app1/m$n.bundle; done
+            mkdir -p /etc/conclave; sed 's|\"tls/|\"/root/conclave-app1/tls/|' conclave-app1/client.toml >/etc/conclave/client.toml
+            conclave cluster harden app1 --apply"
+        ));
+        hosts
+    }
+
+    pub fn boot(&self, host: &Host) {
+        self.systemds.lock().unwrap().push((host.name(), boot_debian(&self.lab, host)));
+        wait("systemd to boot", || try_on(host, "systemctl is-active ssh").status.success());
+    }
+
+    pub fn install(&self, host: &Host) {
+        let copy = format!("cp {}/conclave_*.deb /srv/conclave.deb", self.lab.root().display());
+        assert!(host.run("sh", &["-c", &copy], b"").unwrap().status.success());
+        on(host, "dpkg -i /srv/conclave.deb; rm /srv/conclave.deb");
+        if self.servers.iter().any(|it| it.name() == host.name()) {
+            on(
+                host,
+                &format!(
+                    "set -- {}\n{}",
+                    self.prefix.as_deref().unwrap_or_default(),
+                    include_str!("install.sh")
+                ),
+            );
+        }
+    }
+
+    /// The rows are older than the binlogs.
+    fn fill(&self, server: &Host) {
+        let part = |part| {
+            format!(
+                "INSERT INTO documents WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200) \
+             SELECT {part} * 200 + i, REPEAT(LPAD(i, 32, 0), 8192) FROM n;"
+            )
+        };
+        self.sql(server, &format!(
+            "SET sql_log_bin = 0; CREATE DATABASE archive; USE archive; CREATE TABLE documents (id INT PRIMARY KEY, body MEDIUMBLOB);
+            ALTER INSTANCE DISABLE INNODB REDO_LOG; {} ALTER INSTANCE ENABLE INNODB REDO_LOG",
+            (0..PARTS).map(part).collect::<String>()
+        ));
+    }
+
+    fn replicate(&self) {
+        self.sql(&self.servers[0], &format!(
+            "CREATE USER repl IDENTIFIED BY 'old-secret'; GRANT REPLICATION SLAVE ON *.* TO repl; CREATE DATABASE app;
+            CREATE TABLE app.t (id BIGINT UNSIGNED PRIMARY KEY, v VARCHAR(64), at TIMESTAMP(6)); CREATE TABLE app.notes (id SERIAL);
+            CREATE USER {APP_USER} IDENTIFIED BY '{APP_PASSWORD}'; GRANT ALL ON app.* TO {APP_USER}"
+        ));
+        for replica in &self.servers[1..] {
+            self.sql(replica, &format!("SET GLOBAL read_only = ON; {}", follow(&self.servers[0])));
+        }
+        self.level(&self.servers[0]);
+        on(&self.servers[0], &format!("ip address add {WRITER_VIP}/24 dev eth1"));
+    }
+
+    pub fn sql(&self, server: &Host, statements: &str) -> String {
+        on(server, &format!("mysql -NBr <<'END'\n{statements}\nEND")).trim().to_owned()
+    }
+
+    /// Waits until each server has the present transactions of this one.
+    pub fn level(&self, source: &Host) {
+        let all = self.sql(source, "SELECT @@gtid_executed");
+        for server in &self.servers {
+            let waited =
+                self.sql(server, &format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{all}', 120)"));
+            assert_eq!(waited, "0", "{} does not catch up", server.name());
+        }
+    }
+
+    pub fn conclave(&self, arguments: &str) -> String {
+        on(&self.desk, &format!("conclave {arguments} 2>&1"))
+    }
+
+    /// Null while no manager answers.
+    pub fn status(&self) -> Value {
+        serde_json::from_slice(&try_on(&self.desk, "conclave status app1 -o json").stdout)
+            .unwrap_or_default()
+    }
+
+    pub fn cluster(&self) -> Value {
+        self.status()["clusters"][0].take()
+    }
+
+    pub fn primary(&self) -> Host {
+        self.lab.host(self.cluster()["primary"].as_str().unwrap()).unwrap()
+    }
+
+    pub fn replica(&self) -> Host {
+        let primary = self.primary().name();
+        let mut replicas = self.servers.iter().filter(|it| it.name() != primary).cycle();
+        replicas.nth(self.turn.fetch_add(1, Ordering::Relaxed)).unwrap().clone()
+    }
+
+    /// The id of the manager on this host.
+    pub fn manager_id(&self, host: &Host) -> u64 {
+        on(host, "sed -n 's/^id = //p' /etc/conclave/manager.toml").trim().parse().unwrap()
+    }
+
+    pub fn leader(&self) -> Host {
+        let id = self.status()["group"]["leader"].take();
+        self.managers.iter().find(|it| id == self.manager_id(it)).unwrap().clone()
+    }
+
+    pub fn await_failover(&self, old: &Host) {
+        wait("the failover", || {
+            let cluster = self.cluster();
+            cluster["attempt"].is_null()
+                && cluster["primary"].as_str().is_some_and(|it| it != old.name())
+        });
+    }
+
+    pub fn power_off(&self, host: &Host) {
+        // The host is gone only once its first process has been collected.
+        let mut systemds = self.systemds.lock().unwrap();
+        let own: Vec<_> = systemds.extract_if(.., |it| it.0 == host.name()).collect();
+        thread::scope(|scope| {
+            scope.spawn(|| own.into_iter().for_each(|mut it| drop(it.1.wait(LIMIT))));
+            host.power_off().unwrap();
+        });
+    }
+
+    pub fn power_on(&self, host: &Host) {
+        host.power_on(false).unwrap();
+        self.boot(host);
+    }
+}
+
+/// The statements with which the DBA has always started a replica.
+pub fn follow(source: &Host) -> String {
+    format!(
+        "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '{}', SOURCE_USER = 'repl', SOURCE_PASSWORD = 'old-secret', SOURCE_SSL = 1, \
+         SOURCE_AUTO_POSITION = 1; START REPLICA",
+        source.name()
+    )
+}
+
+impl Drop for Hosts {
+    fn drop(&mut self) {
+        if !thread::panicking() {
+            return;
+        }
+        let print = |host: &Host, script| {
+            println!(
+                "--- {}\n{}",
+                host.name(),
+                String::from_utf8_lossy(&try_within(LIMIT, host, script).stdout)
+            );
+        };
+        for host in self.managers.iter().filter(|it| it.is_on()) {
+            print(
+                host,
+                "journalctl -n 90 -o cat -u 'conclave*' -u mysql | grep -v pids.max; tail -n 20 /var/log/mysql/error.log",
+            );
+        }
+        print(&self.desk, "conclave status app1");
+    }
+}

@@ -1,0 +1,18 @@
+#!/bin/bash
+# Installs MySQL on a host of the year, from Debian's package. With PREFIX, the unit runs the release in that folder.
+#
+#   install.sh [PREFIX]
+set -euo pipefail
+DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq install mysql-server
+systemctl stop mysql
+site=/etc/mysql/mysql.conf.d/site.cnf
+printf '%s\n' '[mysqld]' "server_id = ${HOSTNAME#db}" 'bind_address = 0.0.0.0' 'gtid_mode = ON' 'enforce_gtid_consistency = ON' >$site
+if [ $# = 1 ]; then
+    echo "basedir = $1" >>$site
+    ln -sf "$1/bin/mysqld" /usr/sbin/mysqld
+    ln -sf "$1/bin/mysqldump" /usr/bin/mysqldump
+    find /var/lib/mysql -mindepth 1 -delete
+    mysqld --initialize-insecure
+    printf '[client]\nuser = root\n' >/etc/mysql/debian.cnf
+fi
+systemctl start mysql
