@@ -49,7 +49,7 @@ pub enum Omission {
     Delayed,
     /// The table holds results of pt-table-checksum.
     Checksums,
-    /// The table's engine keeps no lasting rows.
+    /// The table's engine keeps no rows of its own.
     Engine,
     /// An upgrade changes the privileges of accounts without the binlog.
     OtherRelease,
@@ -289,7 +289,7 @@ impl Omission {
                 ("delayed", "the delayed replica has yet to apply the primary's last transactions")
             }
             Self::Checksums => ("checksums", "pt-table-checksum writes other rows on each server"),
-            Self::Engine => ("engine", "its engine keeps no lasting rows"),
+            Self::Engine => ("engine", "its engine keeps no rows of its own"),
             Self::OtherRelease => ("other_release", "the servers have different versions"),
             Self::Salted(_) => (
                 "salted",

@@ -175,7 +175,7 @@ fn filters_and_delays_are_no_differences_and_an_unread_table_is_never_equal() {
 }
 
 #[test]
-fn pass_opens_no_memory_table_because_a_restarted_replica_would_log_its_truncation() {
+fn pass_over_a_memory_table_of_a_restarted_replica_writes_no_binlog() {
     let lab = stand::lab();
     let [db1, db2] = ["db1", "db2"].map(|it| lab.host(it).unwrap());
     sql(&db1, "CREATE TABLE app.scratch (id INT PRIMARY KEY) ENGINE = MEMORY");
@@ -183,8 +183,6 @@ fn pass_opens_no_memory_table_because_a_restarted_replica_would_log_its_truncati
     db2.kill_mysqld().unwrap();
     db2.start_mysqld().unwrap();
     let group = stand::group(&lab, &[]);
-    let (code, report) = verify(&group, &["--server", "db2"]);
-    let omitted = ["db2 app.scratch engine".to_owned()].into();
-    assert_eq!((code, listed(&report, "not_compared")), (0, omitted), "{report:#}");
+    clean(&group);
     assert_eq!(db2.sql_value("SELECT LOCATE(@@server_uuid, @@gtid_executed)").unwrap(), "0");
 }

@@ -88,10 +88,9 @@ impl Reader {
             .await?;
         let mut ids: BTreeMap<String, String> =
             ids.iter().flatten().map(|it| (text(it, 0), text(it, 1))).collect();
-        let bytes = super::table::statistic("data_length");
         let sql = format!(
             "SELECT schema_name, '' FROM information_schema.schemata WHERE {}; \
-             SELECT table_schema, table_name, {bytes}, create_time FROM information_schema.tables \
+             SELECT table_schema, table_name, data_length, create_time FROM information_schema.tables \
                 WHERE {1}{table} AND table_type NOT IN ('VIEW', 'TEMPORARY'); \
              SELECT table_schema, table_name FROM information_schema.views WHERE {1}{table}; \
              SELECT routine_schema, routine_name FROM information_schema.routines WHERE {2}; \

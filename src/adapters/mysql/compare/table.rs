@@ -11,9 +11,8 @@ use mysql_async::Row;
 use super::{Key, Probe, Reader, Trouble, first, number, text};
 use crate::adapters::mysql::dialect::quote;
 
-/// The engines that keep their rows elsewhere, or keep none across a restart.
-const HOLLOW: [&str; 7] =
-    ["MEMORY", "BLACKHOLE", "FEDERATED", "MRG_MYISAM", "CONNECT", "SPIDER", "SPHINX"];
+/// The engines that keep their rows elsewhere, or keep none.
+const HOLLOW: [&str; 6] = ["BLACKHOLE", "FEDERATED", "MRG_MYISAM", "CONNECT", "SPIDER", "SPHINX"];
 
 /// The keys after the first one, up to and with the second one. An empty key leaves that end open.
 pub(crate) type Range<'a> = (&'a Key, &'a Key);
@@ -67,11 +66,6 @@ pub(crate) struct Digest {
     pub bytes: u64,
     /// `None`: the server has warned, for example because it has cut the text.
     pub hash: Option<String>,
-}
-
-/// A statistic opens its table, and mysqld logs a `TRUNCATE` when it first opens a `MEMORY` table.
-pub(super) fn statistic(column: &str) -> String {
-    format!("IF(engine = 'MEMORY', 0, {column})")
 }
 
 fn identifier(name: &str) -> String {
@@ -197,9 +191,8 @@ impl Reader {
             true => ("ignored = 'NO'", "SET STATEMENT max_statement_time = 0.8 FOR SELECT"),
             false => ("is_visible = 'YES'", "SELECT /*+ MAX_EXECUTION_TIME(800) */"),
         };
-        let [rows, row_bytes] = ["table_rows", "avg_row_length"].map(statistic);
         let sql = format!(
-            "SELECT engine, table_type, {rows}, {row_bytes}, create_time FROM information_schema.tables \
+            "SELECT engine, table_type, table_rows, avg_row_length, create_time FROM information_schema.tables \
                 WHERE {of_table} AND table_type <> 'VIEW'; \
              SELECT column_name, data_type, column_type, character_set_name, is_nullable, extra, generation_expression \
                 FROM information_schema.columns WHERE {of_table} ORDER BY ordinal_position; \
