@@ -49,6 +49,8 @@ pub(super) fn may_be_hidden(case: Case<'_>, primary: &ServerName) -> bool {
 /// A server that the managers do not reach, and from which the primary or one of its replicas receives against the record.
 pub(super) fn unreached_source(case: Case<'_>, primary: &ServerName) -> Option<Problem> {
     let Case { cluster, .. } = case;
+    // The managers' own unfinished promotion leaves such links too.
+    cluster.regime().filter(|it| it.is_open)?;
     cluster.members.iter().filter(|(_, it)| it.left_out.is_none()).find_map(|(name, _)| {
         let facts = case.facts(name).filter(|it| !aside::has_own_source(cluster, name, it))?;
         let link = facts.replica.as_ref().filter(|it| it.receiver == Receiver::On)?;
