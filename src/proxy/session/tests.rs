@@ -277,14 +277,16 @@ async fn lost_server_ends_the_connection_without_a_packet_unless_a_write_is_in_d
 
 #[tokio::test]
 async fn session_does_not_outlive_a_lock_that_its_client_still_counts_on() {
-    for (last, error) in
-        [("DO 1", CLOSED), ("DO RELEASE_LOCK('a')", 0), ("DO RELEASE_LOCK('a'); CALL p()", CLOSED)]
-    {
+    for (sql, error) in [
+        ("DO 1", 0),
+        ("DO GET_LOCK('a', 0)", CLOSED),
+        ("DO GET_LOCK('a', 0), RELEASE_LOCK('b')", CLOSED),
+        ("CALL p()", CLOSED),
+    ] {
         let rig = Rig::new();
         rig.promote("1").await;
         let (mut holder, mut worker) = (rig.client().await, rig.client().await);
-        run(&mut holder, "DO GET_LOCK('a', 0)").await;
-        run(&mut holder, last).await;
+        run(&mut holder, sql).await;
         rig.promote("1").await;
         assert_eq!(run(&mut worker, "DO 2").await, error);
     }

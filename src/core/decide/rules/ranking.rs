@@ -314,7 +314,7 @@ mod tests {
         let score = |at: &[usize]| {
             Score((0..criteria().count()).map(|it| at.contains(&it).into()).collect())
         };
-        let decided = score(&[19]).advantage_over(&score(&[13]));
+        let decided = score(&[20]).advantage_over(&score(&[14]));
         assert_eq!(decided.unwrap(), "it has the better promotion setting (preferred)");
     }
 }
