@@ -113,7 +113,7 @@ pub(crate) async fn serve(
         shared,
         port,
         entry,
-        routes: Routes::new(shared),
+        routes: Routes::new(shared.routes.subscribe()),
         client,
         peer,
         credentials,

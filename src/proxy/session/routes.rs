@@ -1,12 +1,11 @@
-//! One session's copy of the route. A command takes no lock that all sessions share.
+//! One session's copy of the route. A command neither subscribes to the route, nor takes its lock.
 
-use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
+use std::{pin::Pin, sync::Arc};
 
-use tokio::{sync::watch, task::unconstrained};
+use tokio::sync::watch;
 
 use crate::{route::Route, shared::Shared};
 
-/// Only one task may use it, because the task is registered once for each route.
 pub(super) struct Routes {
     receiver: watch::Receiver<Arc<Route>>,
     present: Arc<Route>,
@@ -15,19 +14,15 @@ pub(super) struct Routes {
 }
 
 impl Routes {
-    pub(super) fn new(shared: &Shared) -> Self {
-        let mut receiver = shared.routes.subscribe();
+    pub(super) fn new(mut receiver: watch::Receiver<Arc<Route>>) -> Self {
         let present = receiver.borrow_and_update().clone();
         Self { receiver, present, alarm: None }
     }
 
-    /// Returns whether the route has changed.
-    fn refresh(&mut self) -> bool {
-        let has_changed = self.receiver.has_changed().unwrap_or(false);
-        if has_changed {
+    fn refresh(&mut self) {
+        if self.receiver.has_changed().unwrap_or(false) {
             (self.present, self.alarm) = (self.receiver.borrow_and_update().clone(), None);
         }
-        has_changed
     }
 
     /// See [`Shared::route`].
@@ -39,22 +34,45 @@ impl Routes {
     }
 
     pub(super) async fn changed(&mut self) {
-        poll_fn(|context| {
-            if self.alarm.is_none() {
-                let mut receiver = self.receiver.clone();
-                let alarm = self
-                    .alarm
-                    .insert(Box::pin(unconstrained(async move { drop(receiver.changed().await) })));
-                _ = alarm.as_mut().poll(context);
-            }
-            if self.refresh() { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await
+        let alarm = self.alarm.get_or_insert_with(|| {
+            let mut receiver = self.receiver.clone();
+            Box::pin(async move { drop(receiver.changed().await) })
+        });
+        // The alarm must be polled after each wake-up, because the notice of an earlier change may reach it.
+        alarm.await;
+        self.alarm = None;
+        self.refresh();
     }
 
     pub(super) async fn until(&mut self, is_over: impl Fn(&Route) -> bool) {
         while !is_over(&self.present) {
             self.changed().await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::{sync::mpsc, time::timeout};
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn session_that_waits_again_at_once_misses_no_change() {
+        let (sender, receiver) = watch::channel(Arc::<Route>::default());
+        let (mut routes, (seen, mut answers)) = (Routes::new(receiver), mpsc::unbounded_channel());
+        let session = tokio::spawn(async move {
+            loop {
+                routes.changed().await;
+                seen.send(()).unwrap();
+            }
+        });
+        for _ in 0..5000 {
+            sender.send_modify(|_| {});
+            timeout(Duration::from_secs(60), answers.recv()).await.unwrap();
+        }
+        session.abort();
     }
 }
