@@ -44,7 +44,7 @@ fn pass_goes_on_under_a_new_leader_and_a_new_primary_and_gives_way_to_lag_and_dd
     assert_eq!(next["began_wall_ms"], first["began_wall_ms"]);
     group.start(&leader).unwrap();
 
-    let held = stand::hold(&db2, "app.w");
+    let held = stand::hold(&db2, "app.t");
     let paused = wait_pass(&group, "the wait for db2", |it| it["waits_for"] == "db2 lags");
     drop(held);
     wait_pass(&group, "the end of the wait", |it| rows(it) > rows(&paused));

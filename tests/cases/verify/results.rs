@@ -172,6 +172,11 @@ fn filters_and_delays_are_no_differences_and_an_unread_table_is_never_equal() {
         "{report:#}"
     );
     assert_eq!(listed(&verify(&group, &["--table", "app.log"]).1, "differences").len(), 2);
+
+    sql(&db1, "CREATE TABLE app.hollow (id INT PRIMARY KEY) ENGINE = BLACKHOLE");
+    let (code, report) = verify(&group, &["--server", "db3", "--table", "app.hollow"]);
+    let omitted = ["db3 app.hollow engine".to_owned()].into();
+    assert_eq!((code, listed(&report, "not_compared")), (0, omitted), "{report:#}");
 }
 
 #[test]
