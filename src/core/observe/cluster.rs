@@ -382,6 +382,10 @@ impl Watch {
         self.forget_witnesses(cluster);
         self.forget_fence_agents(&cluster.definition);
         self.follow_accounts(cluster, now);
+        // An undrain may come before the server's next probe, and the change must not be recorded again then.
+        self.view.interferences.retain(|server, (change, _)| {
+            cluster.members.get(server).is_some_and(|it| !it.allows_for(*change))
+        });
         let home = cluster.primary().and_then(|it| member::known_uuid(cluster, it));
         self.writer = cluster
             .definition

@@ -79,3 +79,13 @@ fn load_that_ends_in_the_first_seconds_after_a_restart_is_seen() {
     };
     assert_eq!(found(&mut Manager::new(), load), Some(Interference::HistoryReplaced));
 }
+
+#[test]
+fn recorded_change_is_forgotten_before_the_next_probe_because_an_undrain_may_come_first() {
+    let mut manager = Manager::new();
+    let change = found(&mut manager, |it| *it = replica_facts(2, 3, run(1, 9))).unwrap();
+    let member = manager.group.cluster_mut().members.get_mut(&name(2)).unwrap();
+    (member.left_out, member.aside) = (Some(crate::model::Actor::Group), Some(change));
+    manager.observer.agreed(&manager.group.state, manager.now);
+    assert_eq!(finding(&manager), None);
+}
