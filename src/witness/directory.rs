@@ -62,6 +62,8 @@ pub(crate) fn set_aside(dir: &Path, files: &[PathBuf], label: &str) -> io::Resul
     }
     let folder = make_saved(dir)?;
     for file in files {
+        // A file that keeps its zeros still has every transaction.
+        drop(crate::tail::cut_zeros(file));
         let name = file.file_name().unwrap_or_default().display();
         fs::rename(file, folder.join(format!("damaged-{label}.{name}")))?;
     }

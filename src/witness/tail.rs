@@ -1,6 +1,6 @@
 //! The newest binlog file of a copy. Zeros follow its transactions, so most syncs change neither its length nor its extents.
 
-use std::{fs::File, io, os::unix::fs::FileExt};
+use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
 
 use conclave_binlog::{Checksum, Format, Gtid};
 
@@ -9,6 +9,23 @@ pub(crate) const BUFFER: usize = 256 << 10;
 
 /// The file grows by this many zeros at a time.
 const ROOM: usize = 512 << 10;
+
+/// Removes the zeros behind the last event of a file that is saved for an operator, because `mysqlbinlog` reports an error there.
+pub(crate) fn cut_zeros(path: &Path) -> io::Result<()> {
+    let file = File::options().read(true).write(true).open(path)?;
+    let (length, mut at, mut header) = (file.metadata()?.len(), 4, [0; 13]);
+    while file.read_exact_at(&mut header, at).is_ok() {
+        let [.., a, b, c, d] = header;
+        match u32::from_le_bytes([a, b, c, d]) {
+            0 => break,
+            size => at += u64::from(size),
+        }
+    }
+    let Some(rest) = length.checked_sub(at).filter(|it| *it <= ROOM as u64) else { return Ok(()) };
+    let mut rest = vec![0; rest as usize];
+    file.read_exact_at(&mut rest, at)?;
+    if rest.iter().all(|it| *it == 0) { file.set_len(at) } else { Ok(()) }
+}
 
 pub(crate) struct Tail {
     file: File,

@@ -78,7 +78,9 @@ async fn binlog_files_of_a_damaged_copy_outlive_a_new_copy_and_a_removal() {
     for is_removed in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let store = sealed(dir.path());
-        let binlog = fs::read(store.dir.join("binlog.000001")).unwrap();
+        let path = store.dir.join("binlog.000001");
+        let binlog = fs::read(&path).unwrap()[..store.bytes() as usize].to_vec();
+        fs::write(path, [&binlog[..], &[0; 4096]].concat()).unwrap();
         fs::remove_file(store.dir.join("copy.json")).unwrap();
         let (witness, WitnessFacts { directory, .. }) = start(dir.path()).await;
         let mut source = store.record.source;
