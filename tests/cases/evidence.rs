@@ -64,6 +64,9 @@ fn first_look_and_first_status_name_the_same_checks() {
     db1.sql("SET GLOBAL rpl_semi_sync_source_timeout = 10000, sync_binlog = 0; CREATE TABLE app.old (id INT) ENGINE = MyISAM").unwrap();
     stand::restart_with(&db2, "replica_skip_errors = 1062");
     db2.sql("START REPLICA").unwrap();
+    stand::wait("db1 to drop the old connection of db2", || {
+        db1.sql("SHOW STATUS LIKE 'Rpl_semi_sync_source_clients'").unwrap()[0][1] == "1"
+    });
     fs::write(client.srv().join("admin"), ADMIN_PASSWORD).unwrap();
     let args = ["init", "db1", "--check", "--password-file", "/srv/admin", "-o", "json"];
     let output = client.run(crate::program(), &args, b"").unwrap();

@@ -29,7 +29,7 @@ fn pass_goes_on_under_a_new_leader_and_a_new_primary_and_gives_way_to_lag_and_dd
     let [db1, db2, db3] = ["db1", "db2", "db3"].map(|it| lab.host(it).unwrap());
     sql(&db1, &format!(
         "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, item VARCHAR(999));
-         INSERT INTO shop.orders SELECT n, REPEAT('x', 900) FROM {}; CREATE TABLE shop.stock (id INT PRIMARY KEY)",
+         INSERT INTO shop.orders SELECT n, REPEAT('x', 900) FROM {}; ANALYZE TABLE shop.orders; CREATE TABLE shop.stock (id INT PRIMARY KEY)",
         numbers(ROWS)
     ));
     level(&lab);

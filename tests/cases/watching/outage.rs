@@ -58,6 +58,7 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
     group.expect("m1", &["pause", "app1"]).unwrap();
     lab.host("db1").unwrap().kill_mysqld().unwrap();
     browser.wait_text("db1 is down, and no failover starts");
+    browser.wait_text("db1 has been down for ");
     stand::wait("one alarm alone", || alarms() == 1);
     look(&browser, "outage");
     let lines = first_lines();
