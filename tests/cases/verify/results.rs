@@ -182,12 +182,15 @@ fn filters_and_delays_are_no_differences_and_an_unread_table_is_never_equal() {
 #[test]
 fn pass_over_a_memory_table_of_a_restarted_replica_writes_no_binlog() {
     let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
     let [db1, db2] = ["db1", "db2"].map(|it| lab.host(it).unwrap());
     sql(&db1, "CREATE TABLE app.scratch (id INT PRIMARY KEY) ENGINE = MEMORY");
     level(&lab);
     db2.kill_mysqld().unwrap();
     db2.start_mysqld().unwrap();
-    let group = stand::group(&lab, &[]);
-    clean(&group);
+    stand::wait("a pass over db2", || {
+        let said = group.cli("client", &["verify", "app1", "--server", "db2"]).unwrap();
+        said.status.success()
+    });
     assert_eq!(db2.sql_value("SELECT LOCATE(@@server_uuid, @@gtid_executed)").unwrap(), "0");
 }
