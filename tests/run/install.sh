@@ -47,6 +47,6 @@ install_servers() {
 
 # It needs the tools of the installer.
 check_scripts() {
-    shellcheck tests/run.sh tests/run/*.sh tests/cases/tutorial/*.sh tests/lab/drivers/*.sh deploy/*.sh deploy/package/*.sh \
+    shellcheck tests/run.sh tests/run/*.sh tests/cases/tutorial/{,year/}*.sh tests/lab/drivers/*.sh deploy/*.sh deploy/package/*.sh \
         deploy/ansible/roles/conclave/files/*.sh src/config/orchestrator/hook.sh
 }
