@@ -42,7 +42,7 @@ pub struct Args {
     /// Compare only this table: SCHEMA.TABLE, or TABLE with --schema
     #[arg(long)]
     table: Option<String>,
-    /// The most megabytes per second to read on each server; 0: no limit [default: 5]
+    /// The most megabytes per second to read on each server; 0: no limit [default: 2]
     #[arg(long, value_name = "MB")]
     rate: Option<u32>,
     /// Print the progress of the running pass, or the report of the last one

@@ -392,7 +392,7 @@ impl Pass {
     /// The most keys or parts in one finding.
     pub const KEYS: usize = 10;
     /// The default of [`Pass::rate`].
-    pub const RATE: u32 = 5;
+    pub const RATE: u32 = 2;
 
     /// The replicas that it still compares.
     pub fn compared(&self) -> impl Iterator<Item = &ServerName> {
