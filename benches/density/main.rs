@@ -2,7 +2,7 @@
 //!
 //! `cargo bench --bench density -- --clusters 1000 --json FILE`
 //!
-//! `cargo bench --bench density -- --clusters 10,100,1000 --plot docs/images/density.svg`
+//! `cargo bench --bench density -- --clusters 10,100,1000 --plot density.svg`
 //!
 //! `cargo bench --bench density -- --clusters 1000 --overload 250`
 //!
