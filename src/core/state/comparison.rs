@@ -169,6 +169,8 @@ impl ClusterState {
         };
         let others: Vec<bool> =
             self.members.keys().filter(|it| **it != pass.primary).map(is_equal).collect();
+        // A pass that has followed a promotion has read some tables before it, so it ends no doubt about that promotion.
+        let epoch = Some(self.epoch).filter(|_| !pass.replicas.contains_key(&pass.primary));
         let Some(primary) = self.members.get_mut(&pass.primary) else { return };
         if pass.scope.is_whole() && others.contains(&true) {
             // No server is left that has other rows than a primary which was promoted with a difference.
@@ -176,12 +178,12 @@ impl ClusterState {
                 primary.compared.forget_differences();
                 primary.trust_rows(|it| {
                     use MissingRows::{Filtered, InexactApplier, Unlogged};
-                    matches!(it, Filtered | InexactApplier | Unlogged)
+                    epoch.is_some() && matches!(it, Filtered | InexactApplier | Unlogged)
                 });
             }
             if !primary.compared.differs() {
                 primary.compared.last = Some((wall_ms, Verdict::Equal));
-                primary.compared.equal_in = Some(self.epoch);
+                primary.compared.equal_in = epoch.or(primary.compared.equal_in);
             }
         }
         // A copy of a primary that may lack rows is no better than that primary.
@@ -194,7 +196,7 @@ impl ClusterState {
             if pass.scope.is_whole() {
                 member.compared.last = Some((wall_ms, part.verdict()));
                 if is_trusted && is_equal(server) {
-                    member.compared.equal_in = Some(self.epoch);
+                    member.compared.equal_in = epoch.or(member.compared.equal_in);
                 }
             }
         }

@@ -335,3 +335,19 @@ fn clean_pass_ends_the_doubt_about_an_earlier_promotion_and_about_the_primary() 
     standing(&mut group, former);
     assert!(!needs_an_operator(&group, 1) && doubts(&group).is_empty());
 }
+
+#[test]
+fn pass_that_began_before_a_promotion_ends_no_doubt_about_that_promotion() {
+    let (mut earlier, mut group) = (group(), promoted(&[], |_| {}));
+    begin(&mut earlier, Scope::default());
+    let cluster = group.cluster_mut();
+    cluster.pass = earlier.cluster().pass.clone();
+    cluster.members.get_mut(&name(1)).unwrap().standing = crate::state::Standing::Member;
+    cluster.members.get_mut(&name(2)).unwrap().has_skipped_unlogged = true;
+    cluster.members.values_mut().for_each(|it| it.compared = Compared::default());
+    let rebase = turn_of(&group, PassStep::Rebase);
+    assert_eq!(change(&mut group, rebase), Reply::Ok);
+    end(&mut group, &[]);
+    assert_eq!(doubts(&group).len(), 1);
+    assert!(group.cluster().members.values().all(|it| it.compared.equal_in.is_none()));
+}
