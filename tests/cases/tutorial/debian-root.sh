@@ -19,7 +19,7 @@ apt-config dump | grep -i '^Acquire::http.*proxy' >>"$root/etc/apt/apt.conf.d/la
 unshare --mount sh -ec 'mount -t proc proc "$0/proc"; exec chroot "$0" sh -ec "$1"' "$root" '
     export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
     apt-get -qq update
-    apt-get -qq install systemd systemd-sysv dbus openssh-client openssh-server iproute2 iputils-arping procps psmisc logrotate needrestart
+    apt-get -qq install systemd systemd-sysv dbus openssh-client openssh-server iproute2 iputils-arping procps psmisc logrotate needrestart jq
     apt-get clean
     apt-get -qq install --download-only mysql-server
     apt-get -qq install --download-only mariadb-server mariadb-backup'

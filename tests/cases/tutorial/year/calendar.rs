@@ -1,11 +1,13 @@
 //! Draws the events of a year. Each event comes at least once.
 
+use std::fs;
+
 use proptest::{
     prelude::Rng,
     test_runner::{RngAlgorithm, TestRng},
 };
 
-use super::{chores, faults, habits, hosts::Hosts};
+use super::{chores, faults, habits, hosts::Hosts, script};
 
 const WEEKS: usize = 52;
 
@@ -19,29 +21,63 @@ pub enum Kind {
 
 pub type Event = (&'static str, fn(&Hosts));
 
-fn all() -> Vec<(Kind, Event)> {
-    let kinds =
-        [(Kind::Chore, chores::ALL), (Kind::Fault, faults::ALL), (Kind::Habit, habits::ALL)];
-    kinds.into_iter().flat_map(|(kind, events)| events.iter().map(move |it| (kind, *it))).collect()
+#[derive(Clone)]
+enum Action {
+    Function(fn(&Hosts)),
+    Script(String),
 }
 
-pub fn draw(seed: u64) -> Vec<(Kind, Event)> {
+#[derive(Clone)]
+pub struct Entry {
+    pub kind: Kind,
+    pub name: String,
+    action: Action,
+}
+
+impl Entry {
+    /// An event of the year, or the path of a script. A script has a line such as `# kind: chore`.
+    pub fn named(name: &str) -> Self {
+        all().into_iter().find(|it| it.name == name).unwrap_or_else(|| {
+            let text = fs::read_to_string(name)
+                .unwrap_or_else(|error| panic!("{name} is no event and no script: {error}"));
+            let kind = match text.lines().find_map(|it| it.strip_prefix("# kind: ")) {
+                Some("chore") => Kind::Chore,
+                Some("fault") => Kind::Fault,
+                Some("habit") => Kind::Habit,
+                _ => panic!("{name} needs the line `# kind: chore`, or `fault` or `habit`"),
+            };
+            let name = name.rsplit('/').next().unwrap().into();
+            Self { kind, name, action: Action::Script(text) }
+        })
+    }
+
+    pub fn play(&self, hosts: &Hosts) {
+        match &self.action {
+            Action::Function(function) => function(hosts),
+            Action::Script(text) => script::play(hosts, text),
+        }
+    }
+}
+
+fn all() -> Vec<Entry> {
+    let kinds =
+        [(Kind::Chore, chores::ALL), (Kind::Fault, faults::ALL), (Kind::Habit, habits::ALL)];
+    let entries = |(kind, events): (Kind, &'static [Event])| {
+        events.iter().map(move |it| Entry {
+            kind,
+            name: it.0.into(),
+            action: Action::Function(it.1),
+        })
+    };
+    kinds.into_iter().flat_map(entries).collect()
+}
+
+pub fn draw(seed: u64) -> Vec<Entry> {
     let mut random = TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_le_bytes().repeat(4));
-    let mut shuffled = |mut events: Vec<(Kind, Event)>| {
+    let mut shuffled = |mut events: Vec<Entry>| {
         events.sort_by_cached_key(|_| random.next_u64());
         events
     };
     let year = shuffled(all()).into_iter().cycle().take(WEEKS).collect();
     shuffled(year)
-}
-
-/// The events of a list with commas, to reproduce a failure.
-pub fn named(list: &str) -> Vec<(Kind, Event)> {
-    let find = |name| {
-        all()
-            .into_iter()
-            .find(|it| it.1.0 == name)
-            .unwrap_or_else(|| panic!("no event is called {name}"))
-    };
-    list.split(',').map(find).collect()
 }

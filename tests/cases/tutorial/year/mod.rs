@@ -7,16 +7,19 @@ mod habits;
 mod hosts;
 mod judge;
 mod report;
+mod script;
 
 use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::atomic::{AtomicBool, Ordering},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use conclave_lab::now_us;
 
 use self::{
+    calendar::Entry,
     hosts::{Hosts, Shape},
     judge::Judge,
     report::{Report, Week},
@@ -35,8 +38,8 @@ impl Drop for Ends<'_> {
 
 fn play(shape: Shape) {
     let seed = std::env::var("SEED").map_or(1, |it| it.parse().unwrap());
-    let calendar =
-        std::env::var("EVENTS").map_or_else(|_| calendar::draw(seed), |it| calendar::named(&it));
+    let calendar = std::env::var("EVENTS")
+        .map_or_else(|_| calendar::draw(seed), |it| it.split(',').map(Entry::named).collect());
     let hosts = Hosts::adopted(shape);
     let version = hosts.sql(&hosts.primary(), "SELECT @@version");
     let title = format!("MySQL {version}, {}, seed {seed}", shape.words());
@@ -44,12 +47,12 @@ fn play(shape: Shape) {
     let (mut judge, mut weeks, is_over) = (Judge::new(&hosts), Vec::new(), AtomicBool::new(false));
     let unprotected = thread::scope(|scope| {
         let (watch, ends) = (scope.spawn(|| judge::watch(&hosts, &is_over)), Ends(&is_over));
-        for (number, (kind, (name, event))) in (1..).zip(calendar) {
-            println!("week {number}: {name}");
+        for (number, entry) in (1..).zip(calendar) {
+            println!("week {number}: {}", entry.name);
             let began = now_us();
-            event(&hosts);
-            judge.end_week(kind);
-            weeks.push(Week { kind, name, span: began..now_us() });
+            entry.play(&hosts);
+            judge.end_week(entry.kind);
+            weeks.push(Week { kind: entry.kind, name: entry.name, span: began..now_us() });
         }
         drop(ends);
         watch.join().unwrap()
@@ -68,4 +71,27 @@ fn three_servers_get_through_a_year() {
 #[ignore = "takes up to an hour"]
 fn two_servers_with_witnesses_get_through_a_year() {
     play(Shape::Witnesses);
+}
+
+/// Plays each line of the standard input as an event, and keeps the cluster after a failure.
+#[test]
+#[ignore = "reads its events from the standard input"]
+fn events_are_played_one_by_one() {
+    let has_witnesses = std::env::var_os("WITNESSES").is_some();
+    let hosts = Hosts::adopted(if has_witnesses { Shape::Witnesses } else { Shape::ThreeServers });
+    let (mut judge, mut failed) = (Judge::new(&hosts), Vec::new());
+    println!("the cluster is protected");
+    for name in std::io::stdin().lines().map(Result::unwrap) {
+        let began = Instant::now();
+        let outcome = catch_unwind(AssertUnwindSafe(|| {
+            let entry = Entry::named(&name);
+            entry.play(&hosts);
+            judge.end_week(entry.kind);
+        }));
+        let verdict = if outcome.is_ok() { "passed" } else { "FAILED" };
+        println!("{verdict} in {} s: {name}", began.elapsed().as_secs());
+        failed.extend(outcome.is_err().then_some(name));
+    }
+    judge.end_year();
+    assert_eq!(failed, [""; 0]);
 }

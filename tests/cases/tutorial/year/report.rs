@@ -15,7 +15,7 @@ const BARS: (f64, f64) = (290.0, 420.0);
 
 pub struct Week {
     pub kind: Kind,
-    pub name: &'static str,
+    pub name: String,
     pub span: Range<u64>,
 }
 

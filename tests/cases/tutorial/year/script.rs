@@ -1,0 +1,41 @@
+//! Plays an event that is a shell script. The script asks for a fault of the lab with a file on its host.
+
+use std::{fs, thread, time::Duration};
+
+use conclave_lab::Host;
+
+use super::hosts::{Hosts, on};
+
+fn act(hosts: &Hosts, request: &str) {
+    let (lab, host) = (&hosts.lab, |name| hosts.lab.host(name).unwrap());
+    match request.split_whitespace().collect::<Vec<_>>()[..] {
+        ["power-off", name] => hosts.power_off(&host(name)),
+        ["power-on", name] => hosts.power_on(&host(name)),
+        ["isolate", name] => lab.isolate(name).unwrap(),
+        ["split", one, other] => lab.split(one, other).unwrap(),
+        ["cut", from, to] => lab.cut(from, to).unwrap(),
+        ["loss", name, permille] => lab.loss(name, permille.parse().unwrap()).unwrap(),
+        ["heal"] => lab.heal().unwrap(),
+        ["fill", name] => host(name).fill_disk().unwrap(),
+        ["free", name] => host(name).free_disk().unwrap(),
+        _ => panic!("the lab has no action `{request}`"),
+    }
+}
+
+pub fn play(hosts: &Hosts, script: &str) {
+    let names = |hosts: &[Host]| hosts.iter().map(Host::name).collect::<Vec<_>>().join(" ");
+    let (servers, managers) = (names(&hosts.servers), names(&hosts.managers));
+    let functions = include_str!("script.sh");
+    let script = format!("SERVERS='{servers}' MANAGERS='{managers}'\n{functions}\n{script}");
+    thread::scope(|scope| {
+        let run = scope.spawn(|| print!("{}", on(&hosts.desk, &script)));
+        while !run.is_finished() {
+            thread::sleep(Duration::from_millis(50));
+            let files = fs::read_dir(hosts.desk.srv()).unwrap().map(|it| it.unwrap().path());
+            for file in files.filter(|it| it.extension().is_some_and(|it| it == "request")) {
+                act(hosts, &fs::read_to_string(&file).unwrap());
+                fs::remove_file(file).unwrap();
+            }
+        }
+    });
+}
