@@ -126,8 +126,10 @@ impl<'a> Judge<'a> {
                 Some((_, Some(command))) if may_command && seen.1.elapsed() >= READING => {
                     // The default rate would take minutes.
                     let rate = if command.starts_with("verify") { " --rate 200" } else { "" };
+                    let asks = self.hosts.conclave(&format!("{command} --help")).contains("--yes");
+                    let yes = if asks { " --yes" } else { "" };
                     println!("    conclave {command}");
-                    self.hosts.conclave(&format!("{command}{rate} --yes"));
+                    self.hosts.conclave(&format!("{command}{rate}{yes}"));
                     may_command = false;
                     false
                 }
@@ -161,7 +163,8 @@ impl<'a> Judge<'a> {
             .map(|it| hosts.sql(it, "CHECKSUM TABLE app.t, app.notes, archive.documents"));
         let sums: BTreeSet<String> = sums.collect();
         assert!(sums.len() == 1 && !sums.iter().any(|it| it.contains("NULL")), "{sums:#?}");
-        let (first, last) = self.usage.split_at(self.usage.len() / 2);
+        let middle = self.usage.len() / 2;
+        let (first, last) = (&self.usage[..=middle], &self.usage[middle..]);
         for (at, (name, _, variation)) in RESOURCES.into_iter().enumerate() {
             let [first, last] =
                 [first, last].map(|weeks| weeks.iter().map(|it| it[at]).max().unwrap());

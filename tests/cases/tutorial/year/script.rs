@@ -1,6 +1,6 @@
 //! Plays an event that is a shell script. The script asks for a fault of the lab with a file on its host.
 
-use std::{fs, thread, time::Duration};
+use std::{thread, time::Duration};
 
 use conclave_lab::Host;
 
@@ -30,11 +30,12 @@ pub fn play(hosts: &Hosts, script: &str) {
     thread::scope(|scope| {
         let run = scope.spawn(|| print!("{}", on(&hosts.desk, &script)));
         while !run.is_finished() {
-            thread::sleep(Duration::from_millis(50));
-            let files = fs::read_dir(hosts.desk.srv()).unwrap().map(|it| it.unwrap().path());
-            for file in files.filter(|it| it.extension().is_some_and(|it| it == "request")) {
-                act(hosts, &fs::read_to_string(&file).unwrap());
-                fs::remove_file(file).unwrap();
+            thread::sleep(Duration::from_millis(100));
+            let found = hosts.desk.run("sh", &["-c", "grep -sH . /srv/*.request"], b"").unwrap();
+            for line in String::from_utf8_lossy(&found.stdout).lines() {
+                let (file, request) = line.split_once(':').unwrap();
+                act(hosts, request);
+                assert!(hosts.desk.run("rm", &[file], b"").unwrap().status.success());
             }
         }
     });

@@ -20,8 +20,14 @@ replicas() { tr ' ' '\n' <<<"$SERVERS" | grep -vx "$(primary)"; }
 
 replica() { replicas | sed -n 1p; }
 
-# The host of the leading manager. Manager N runs on dbN.
-leader() { echo "db$(status .group.leader)"; }
+# The host of the leading manager.
+leader() {
+    local host id
+    id=$(status .group.leader)
+    for host in $MANAGERS; do
+        if ssh -n -o ConnectTimeout=2 "$host" "grep -qx 'id = $id' /etc/conclave/manager.toml" 2>/dev/null; then echo "$host"; fi
+    done
+}
 
 is_protected() { [ "$(status '.clusters[0].protection.level')" = full ]; }
 
