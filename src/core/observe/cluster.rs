@@ -22,7 +22,7 @@ use crate::{
     model::{
         AccountChange, Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId,
         GtidSet, Hearing, ManagerId, MhaScript, Micros, Mono, Observation, Outcome, Receiver,
-        Route, ServerDefinition, ServerFacts, ServerName, Tally,
+        Route, ServerDefinition, ServerFacts, ServerName, StepId, StepKind, Tally,
     },
     state::ClusterState,
 };
@@ -58,6 +58,8 @@ pub(super) struct Watch {
     writer: Option<(String, String)>,
     /// The servers' replication accounts in the last definition.
     accounts: BTreeSet<String>,
+    /// The repair tasks on record that may run for long, and that move no VIP.
+    lasting: BTreeSet<StepId>,
 }
 
 /// The replicated record of attempts, as far as a change of it counts as progress.
@@ -263,7 +265,8 @@ impl Watch {
             let history = self.view.vip_histories.entry(address.to_owned()).or_default();
             history.record(began, &holder, home);
         }
-        if self.view.running.is_empty() && self.view.ended.values().all(|ended| *ended < began) {
+        let may_move = self.view.running.keys().any(|it| !self.lasting.contains(it));
+        if !may_move && self.view.ended.values().all(|ended| *ended < began) {
             self.view.vips.insert(address.to_owned(), holder);
         }
     }
@@ -382,6 +385,14 @@ impl Watch {
         self.forget_witnesses(cluster);
         self.forget_fence_agents(&cluster.definition);
         self.follow_accounts(cluster, now);
+        let lasting = cluster.chores.values().filter(|it| {
+            use StepKind::{Examine, Follow, Rebuild, SaveExtra, StartServer};
+            matches!(
+                it.goal,
+                Follow { .. } | Rebuild { .. } | Examine { .. } | SaveExtra { .. } | StartServer
+            )
+        });
+        self.lasting = lasting.map(|it| it.id).collect();
         // An undrain may come before the server's next probe, and the change must not be recorded again then.
         self.view.interferences.retain(|server, (change, _)| {
             cluster.members.get(server).is_some_and(|it| !it.allows_for(*change))

@@ -4,7 +4,8 @@ use super::*;
 use crate::{
     decide::problem,
     fixture::{healthy, uuid, view, vip},
-    model::Epoch,
+    model::{Epoch, StepKind},
+    state::{Command, Planned},
 };
 
 /// Probes the VIP, and ends a step. Returns each problem's code, and whether it is critical.
@@ -48,4 +49,29 @@ fn server_that_takes_the_writer_vip_back_is_named_for_a_minute() {
     assert_eq!(probe_and_repair(&mut manager, Ok(uuid(1))), [("problem.vip_contested", true)]);
     manager.pass(60_000);
     assert_eq!(probe_and_repair(&mut manager, Ok(uuid(1))), []);
+}
+
+#[test]
+fn writer_vip_is_probed_while_a_replica_is_repaired_and_not_while_a_step_moves_it() {
+    let is_known = |goal| {
+        let mut manager = Manager::new();
+        let (cluster, planned) = (manager.cluster(), Planned { target: name(3), goal });
+        manager.group.apply(Command::PlanChore {
+            cluster: cluster.clone(),
+            epoch: Epoch(0),
+            planned,
+        });
+        let step = manager.group.cluster().chores[&name(3)].id;
+        manager.observer.agreed(&manager.group.state, manager.now);
+        manager.observer.seen_mut(&cluster).unwrap().running.insert(step, manager.now);
+        manager.pass(2_000);
+        manager.observer.saw_vip(&cluster, &vip().address, manager.now, Err("no answer".into()));
+        !manager.observer.seen(&cluster).unwrap().vips.is_empty()
+    };
+    assert!(is_known(StepKind::Follow {
+        source: name(1),
+        acker: true,
+        options: Default::default()
+    }));
+    assert!(!is_known(StepKind::DropVips { vips: vec![vip()] }));
 }
