@@ -11,6 +11,7 @@ pub(super) mod rebuild;
 mod recover;
 mod replication;
 mod setup;
+pub(super) mod tables;
 mod writes;
 
 pub use self::{

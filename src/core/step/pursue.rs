@@ -266,7 +266,7 @@ impl<P: Ports> Pursuit<'_, P> {
         .await;
         self.deadline = self.now().plus(order.deadline);
         let why = match (own, theirs) {
-            (Ok(own), Ok(theirs)) => goal::rebuild::tables_at_stake(order, &own, (donor, &theirs)),
+            (Ok(own), Ok(theirs)) => goal::tables::tables_at_stake(order, &own, (donor, &theirs)),
             (Err(error), _) | (_, Err(error)) => Some(error.to_string()),
         };
         why.map_or(Continue(()), |why| Break(StepOutcome::failed(why)))

@@ -8,10 +8,7 @@ use crate::{
         StepOrder,
         rules::{member, rejoin},
     },
-    model::{
-        Applier, Copier, Family, GtidSet, Inventory, Receiver, ReplicaFacts, ServerFacts,
-        ServerName,
-    },
+    model::{Applier, Copier, Family, GtidSet, Receiver, ReplicaFacts, ServerFacts, ServerName},
     ports::{Adjustment, SqlAction},
 };
 
@@ -102,72 +99,10 @@ fn tidy(facts: &ServerFacts, run: &Run) -> Next {
     }
 }
 
-/// Whether the action prepares or starts a clone. [`tables_at_stake`] is asked before each of these.
+/// Whether the action prepares or starts a clone. [`super::tables::tables_at_stake`] is asked before each of these.
 pub(in crate::step) fn leads_to_clone(action: &SqlAction) -> bool {
     matches!(
         action,
         SqlAction::SetOffline { on: true } | SqlAction::AllowRebuild | SqlAction::Clone { .. }
     )
-}
-
-/// Why a clone of `donor` would lose rows of a table. `own.statements` are those of the saved transactions.
-pub(in crate::step) fn tables_at_stake(
-    order: &StepOrder,
-    own: &Inventory,
-    (donor, theirs): (&ServerName, &Inventory),
-) -> Option<String> {
-    if let Some((table, engine)) =
-        theirs.others.iter().find(|(_, it)| order.leeway.copier.loses_rows_of(it))
-    {
-        return Some(crate::model::not_cloned(donor.as_str(), table, engine));
-    }
-    let is_unseen = !own.is_complete && order.leeway.has_nontransactional_tables;
-    if is_unseen || !theirs.is_complete && !order.leeway.is_donor_transactional {
-        return Some(format!(
-            "the managers cannot rule out tables other than InnoDB, whose rows a clone would lose; run \
-             GRANT REFERENCES ON *.* TO the account {}",
-            order.place.admin_account
-        ));
-    }
-    // The new primary had exactly these tables at the failover, so the cluster has dropped or renamed the missing ones since.
-    let old = own
-        .innodb
-        .iter()
-        .chain(own.others.keys())
-        .filter(|table| !own.statements.iter().any(|it| creates(it, table)));
-    if order.leeway.succession.as_ref().and_then(|it| it.tables.as_ref())
-        == Some(&crate::model::rewind::digest(old))
-    {
-        return None;
-    }
-    let mut only_here = own
-        .innodb
-        .iter()
-        .chain(own.others.keys())
-        .filter(|it| !theirs.innodb.contains(*it) && !theirs.others.contains_key(*it));
-    let table = only_here.find(|table| !own.statements.iter().any(|it| creates(it, table)))?;
-    Some(format!(
-        "a clone would destroy table {table}, which {donor} does not have and the saved transactions did \
-         not create; dump it, and drop it on {} with sql_log_bin = 0",
-        order.place.server.name
-    ))
-}
-
-/// Whether a statement from the binary log gives a table this name. A renamed table has older rows, so it does not count.
-fn creates(statement: &str, table: &str) -> bool {
-    let plain = statement.replace('`', "").to_lowercase();
-    let (schema, statement) = match plain.strip_prefix("use ").and_then(|it| it.split_once("; ")) {
-        Some((schema, statement)) => (schema, statement),
-        None => ("", plain.as_str()),
-    };
-    let mut words =
-        statement.split(|c: char| c.is_whitespace() || c == '(').filter(|it| !it.is_empty());
-    let name = match (words.next(), words.next()) {
-        (Some("create"), Some("table")) => {
-            words.find(|word| !["if", "not", "exists"].contains(word))
-        }
-        (_, _) => None,
-    };
-    let table = table.to_lowercase();
-    name.is_some_and(|name| name == table || format!("{schema}.{name}") == table)
 }
