@@ -213,7 +213,8 @@ fn of_member(
             "the primary's commits need its acknowledgements; repair another replica first",
         ),
         (
-            !others().any(|it| member::is_member(case.cluster, it)),
+            !others().any(|it| member::is_member(case.cluster, it))
+                && case.cluster.witnesses.is_empty(),
             "it is the only replica; add another one first",
         ),
     ];
