@@ -43,6 +43,8 @@ pub enum Purpose {
     Positions,
     /// The reads of `conclave verify`.
     Verify,
+    /// `ALTER EVENT`, if the event's definer has been dropped.
+    OrphanEvents,
 }
 
 /// A privilege, and the object that it is granted on.
@@ -79,7 +81,11 @@ impl Purpose {
     /// The purposes of `conclave grants`, with or without `--all`.
     pub(crate) fn granted(has_optional: bool) -> Vec<Purpose> {
         let optional = Self::OPTIONAL.into_iter().chain([Self::Verify]).filter(|_| has_optional);
-        Self::REQUIRED.into_iter().chain([Self::Positions]).chain(optional).collect()
+        Self::REQUIRED
+            .into_iter()
+            .chain([Self::Positions, Self::OrphanEvents])
+            .chain(optional)
+            .collect()
     }
 
     fn reason(self) -> &'static str {
@@ -98,6 +104,7 @@ impl Purpose {
             }
             Purpose::Clone => "rebuild a server in conclave rejoin",
             Purpose::Positions => "read the positions of a server without GTIDs",
+            Purpose::OrphanEvents => "enable a scheduled event whose definer has been dropped",
             Purpose::Verify => "compare rows and definitions in conclave verify",
         }
     }
@@ -127,7 +134,8 @@ impl Purpose {
             }
             (Purpose::Clone, MariaDb) => &["LOCK TABLES", "REFERENCES"],
             (Purpose::Verify, _) => &["SELECT", "SHOW VIEW", "TRIGGER", "EVENT"],
-            (Purpose::Marker | Purpose::Positions, _)
+            (Purpose::OrphanEvents, Mysql84) => &["ALLOW_NONEXISTENT_DEFINER"],
+            (Purpose::Marker | Purpose::Positions | Purpose::OrphanEvents, _)
             | (Purpose::Persist, MariaDb)
             | (Purpose::Persist | Purpose::Accounts | Purpose::Clone, Mysql57) => &[],
         };
