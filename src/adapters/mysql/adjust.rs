@@ -88,7 +88,7 @@ impl MysqlSession {
                 adjust::renew_password(
                     (is_mariadb, matches!(self.dialect, Dialect::Mysql8 { .. })),
                     &link,
-                    secret,
+                    (account, secret),
                 )
             }
             Adjustment::SkipFiltered { to } => {

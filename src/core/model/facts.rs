@@ -701,6 +701,19 @@ impl ServerFacts {
             && self.replica.as_ref().is_some_and(is_lost)
     }
 
+    /// Whether a power cut has damaged the relay log, and `source` can send its transactions again. The limit on the
+    /// uptime ends the repairs if the error has another cause.
+    /// **Source:** MySQL manual, "Handling an Unexpected Halt of a Replica".
+    pub(crate) fn has_torn_relay_log(&self, source: &Self) -> bool {
+        let is_torn = |link: &ReplicaFacts| {
+            link.applier.is_cut_short() && link.auto_position && link.filters.is_empty()
+        };
+        self.family() == Family::Mysql
+            && self.uptime_seconds < 600
+            && self.replica.as_ref().is_some_and(is_torn)
+            && source.purged.is_subset(&self.executed)
+    }
+
     /// What it has is told by places in binary logs, as with `gtid_mode=OFF` there is nothing else.
     pub fn goes_by_place(&self) -> bool {
         self.has_no_gtids() && (self.executed.is_empty() || self.executed.is_of_places())

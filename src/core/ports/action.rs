@@ -15,7 +15,7 @@ pub enum Adjustment {
     RestoreConnections,
     /// Begin a new binary log file. This only saves time, so a failure is ignored.
     RotateLog,
-    /// Store the manager's password for the channel's account. The receiver is stopped.
+    /// Store an account and the manager's password for it in the channel. The receiver is stopped.
     RenewPassword {
         /// The account.
         account: String,

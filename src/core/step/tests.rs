@@ -447,6 +447,24 @@ fn replica_that_does_not_know_how_far_it_had_applied_begins_anew_behind_the_prim
 }
 
 #[test]
+fn repair_discards_a_relay_log_that_a_power_cut_has_torn() {
+    let next = |is_chore, uptime_seconds, receiver| {
+        let applier = Applier::Broken { code: 13121, text: "relay log read failure".into() };
+        let facts = replica(|link| (link.receiver, link.applier) = (receiver, applier));
+        let options = LinkOptions::default();
+        let follow = order(2, StepKind::Follow { source: name(1), acker: true, options });
+        let seen = [(name(1), primary_facts(1, run(1, 9)))].into();
+        let facts = ServerFacts { uptime_seconds, ..facts };
+        super::goal::next(&StepOrder { is_chore, ..follow }, &facts, &seen, &after(0))
+    };
+    let forget = Next::Act(SqlAction::ForgetSource);
+    assert_eq!(next(true, 5, Receiver::On), Next::Act(SqlAction::StopReceiver));
+    assert_eq!(next(true, 5, Receiver::Off), forget);
+    assert_ne!(next(true, 3600, Receiver::Off), forget);
+    assert_ne!(next(false, 5, Receiver::Off), forget);
+}
+
+#[test]
 fn follow_that_cannot_be() {
     let refused = |link: &mut ReplicaFacts| {
         off(link);
@@ -927,7 +945,7 @@ fn clone_may_destroy_only_tables_that_the_donor_has_or_that_the_saved_transactio
         ..Inventory::default()
     };
     let is_at_stake = |own: &Inventory, donor: &Inventory| {
-        super::goal::rebuild::tables_at_stake(&order, own, (&name(3), donor)).is_some()
+        super::goal::tables::tables_at_stake(&order, own, (&name(3), donor)).is_some()
     };
     let (one, two) = (tables(&["app.t"]), tables(&["app.t", "app.u"]));
     let after = |it: &str| Inventory { statements: vec![it.into()], ..two.clone() };
@@ -935,6 +953,18 @@ fn clone_may_destroy_only_tables_that_the_donor_has_or_that_the_saved_transactio
     assert!(is_at_stake(&two, &one));
     assert!(!is_at_stake(&after("use `app`; CREATE TABLE `u` (id INT)"), &one));
     assert!(is_at_stake(&after("use `app`; RENAME TABLE old TO u"), &one));
+    let (swapped, before) = (tables(&["app.t", "app._t_old"]), tables(&["app.t", "app._t_new"]));
+    for swap in [
+        "use `app`; RENAME TABLE t TO _t_old, _t_new TO t",
+        "rename /* gh-ost */ table `app`.`t` to `app`.`_t_old`, `app`.`_t_new` to `app`.`t`",
+    ] {
+        let own = Inventory { statements: vec![swap.into()], ..swapped.clone() };
+        assert!(!is_at_stake(&own, &before));
+        assert!(is_at_stake(&own, &one));
+    }
+    let older = tables(&["app.t", "app.old"]);
+    assert!(!is_at_stake(&after("use `app`; ALTER TABLE old RENAME TO u"), &older));
+    assert!(is_at_stake(&after("use `app`; ALTER TABLE old RENAME INDEX i TO u"), &older));
     let others = [("app.m".to_owned(), "MyISAM".to_owned())].into();
     assert!(is_at_stake(&one, &Inventory { others, ..one.clone() }));
     assert!(is_at_stake(&one, &Inventory { is_complete: false, ..one.clone() }));

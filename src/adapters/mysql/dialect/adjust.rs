@@ -31,25 +31,32 @@ pub(in crate::adapters::mysql) const ROTATE_LOG: &str = "FLUSH NO_WRITE_TO_BINLO
 pub(in crate::adapters::mysql) fn renew_password(
     (is_mariadb, has_new_words): (bool, bool),
     link: &Link,
-    password: &SecretString,
+    (account, password): (&str, &SecretString),
 ) -> String {
-    let (password, name) = (quote(password.expose_secret()), quote(&link.channel));
+    let (user, password) = (quote(account), quote(password.expose_secret()));
+    let name = quote(&link.channel);
     let heartbeat = link
         .heartbeat
         .as_ref()
         .map(|it| format!(", MASTER_HEARTBEAT_PERIOD = {it}"))
         .unwrap_or_default();
     match (is_mariadb, has_new_words) {
-        (true, _) => format!("CHANGE MASTER {name} TO MASTER_PASSWORD = {password}{heartbeat}"),
+        (true, _) => format!(
+            "CHANGE MASTER {name} TO MASTER_USER = {user}, MASTER_PASSWORD = {password}{heartbeat}"
+        ),
         (false, true) => {
-            format!("CHANGE REPLICATION SOURCE TO SOURCE_PASSWORD = {password} FOR CHANNEL {name}")
+            format!(
+                "CHANGE REPLICATION SOURCE TO SOURCE_USER = {user}, SOURCE_PASSWORD = {password} FOR CHANNEL {name}"
+            )
         }
         // MySQL 5.6 has no channels.
         (false, false) if link.channel.is_empty() => {
-            format!("CHANGE MASTER TO MASTER_PASSWORD = {password}")
+            format!("CHANGE MASTER TO MASTER_USER = {user}, MASTER_PASSWORD = {password}")
         }
         (false, false) => {
-            format!("CHANGE MASTER TO MASTER_PASSWORD = {password} FOR CHANNEL {name}")
+            format!(
+                "CHANGE MASTER TO MASTER_USER = {user}, MASTER_PASSWORD = {password} FOR CHANNEL {name}"
+            )
         }
     }
 }

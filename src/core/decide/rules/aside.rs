@@ -65,7 +65,7 @@ pub(super) fn recall(case: Case<'_>) -> Option<Command> {
         let runs = facts
             .replica
             .as_ref()
-            .is_some_and(|it| it.receiver == Receiver::On && it.applier == Applier::On);
+            .is_some_and(|it| it.receiver != Receiver::Off && it.applier == Applier::On);
         let is_awaited = seen.stuck.is_some()
             && ackers::are_too_few(case)
             && cluster.definition.server(server).is_some_and(|it| it.acker)

@@ -427,7 +427,7 @@ fn tried(seen: &ClusterView, server: &ServerName, account: &str) -> Option<Resul
     audit.rehearsal.logins.get(account).copied().filter(|it| !it.is_err_and(is_outdated))
 }
 
-/// Whether a replica's source refuses its stored password, while this manager's password is right there.
+/// Whether a replica's source refuses its stored login, and accepts this manager's password for the account in the cluster file.
 pub(super) fn has_stale_password(case: Case<'_>, server: &ServerName) -> bool {
     let Case { cluster, seen, .. } = case;
     let link = seen.answer_if_up(server).and_then(|facts| facts.replica.as_ref());
@@ -439,10 +439,10 @@ pub(super) fn has_stale_password(case: Case<'_>, server: &ServerName) -> bool {
         let Some(source) = cluster.definition.server_at(&link.source_host, link.source_port) else {
             return false;
         };
-        let entries = accounts_of(seen, &source.name, &link.account).unwrap_or_default();
-        link.account == replica.replication_account
-            && (tried(seen, &source.name, &link.account) == Some(Ok(()))
-                || entries.iter().any(|it| it.password == Password::Right))
+        let account = &replica.replication_account;
+        let entries = accounts_of(seen, &source.name, account).unwrap_or_default();
+        tried(seen, &source.name, account) == Some(Ok(()))
+            || entries.iter().any(|it| it.password == Password::Right)
     })
 }
 

@@ -86,3 +86,19 @@ fn spare_acker_is_reconnected_before_its_own_retry_unless_its_login_is_denied() 
     assert_eq!(repaired(None, 1), [""; 0]);
     assert_eq!(repaired(Some(1045), 3), [""; 0]);
 }
+
+#[test]
+fn replica_with_a_torn_relay_log_is_repaired_while_the_primary_has_its_transactions() {
+    let repaired = |uptime_seconds, purged| {
+        let mut view = view(&Group::adopted(), healthy());
+        facts_of(&mut view, 1).purged = purged;
+        let facts = facts_of(&mut view, 3);
+        (facts.uptime_seconds, facts.executed) = (uptime_seconds, run(1, 5));
+        facts.conditions.were_threads_switched = true;
+        link(facts).applier = Applier::Broken { code: 13121, text: "a test".into() };
+        short(&repairs(&view))
+    };
+    assert_eq!(repaired(5, run(1, 5)), ["plan follow db3"]);
+    assert_eq!(repaired(5, run(1, 6)), [""; 0]);
+    assert_eq!(repaired(3600, run(1, 5)), [""; 0]);
+}

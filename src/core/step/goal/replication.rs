@@ -237,6 +237,15 @@ impl Repoint<'_> {
                 ),
             });
         }
+        if order.is_chore
+            && order.primary.as_ref() == Some(source)
+            && facts.has_torn_relay_log(theirs)
+        {
+            return Some(Next::Act(match facts.is_receiver_off() {
+                true => SqlAction::ForgetSource,
+                false => SqlAction::StopReceiver,
+            }));
+        }
         let is_flagged =
             facts.semi_sync.as_ref().is_none_or(|semi_sync| semi_sync.replica_enabled == acker);
         if !is_flagged && facts.is_receiver_off() {
@@ -246,7 +255,7 @@ impl Repoint<'_> {
         if let Some(link) =
             own_link.filter(|_| order.leeway.renews_password && !run.has_renewed_password)
         {
-            return Some(renew_password(facts, link, run));
+            return Some(renew_password(order, facts, link, run));
         }
         let aimed = match facts.goes_by_place() {
             true => place::aim(order, facts, (source, theirs), options, run),
@@ -321,14 +330,15 @@ fn may_be_woken(order: &StepOrder, link: &ReplicaFacts, run: &Run) -> bool {
 
 /// Stores the manager's password in the channel. A release that needs both threads stopped for that discards its relay
 /// log, so that log is applied first.
-fn renew_password(facts: &ServerFacts, link: &ReplicaFacts, run: &Run) -> Next {
+fn renew_password(order: &StepOrder, facts: &ServerFacts, link: &ReplicaFacts, run: &Run) -> Next {
     let may_apply = facts.changes_links();
     match (&link.receiver, &link.applier) {
         (Receiver::On | Receiver::Connecting, _) => Next::Act(SqlAction::StopReceiver),
         (Receiver::Off, _) if !may_apply && !is_level(link, facts, run) => applying(link),
         (Receiver::Off, Applier::On) if !may_apply => Next::Act(SqlAction::StopApplier),
         (Receiver::Off, _) => {
-            Next::Act(Adjustment::RenewPassword { account: link.account.clone() }.into())
+            let account = order.place.server.replication_account.clone();
+            Next::Act(Adjustment::RenewPassword { account }.into())
         }
     }
 }

@@ -42,7 +42,9 @@ pub(super) fn repair(
             let is_in_chain = is_behind_it
                 || chain::relay_in_use(cluster, primary, (server, facts)).is_some()
                 || cluster.definition.server(primary).is_some_and(|it| replica.follows(it));
-            let is_lost = facts.has_lost_its_place();
+            let is_torn = source.name == *primary
+                && case.facts(primary).is_some_and(|it| facts.has_torn_relay_log(it));
+            let is_lost = facts.has_lost_its_place() || is_torn;
             let is_broken = matches!(replica.applier, Applier::Broken { .. }) && !is_lost
                 || replica
                     .receiver_error
