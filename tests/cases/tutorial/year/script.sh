@@ -34,14 +34,19 @@ is_protected() { [ "$(status '.clusters[0].protection.level')" = full ]; }
 # has_failed_over OLD_PRIMARY
 has_failed_over() { [ "$(status ".clusters[0] | .attempt == null and .primary != \"$1\"")" = true ]; }
 
-# await COMMAND...: repeats the command until it succeeds, for at most 120 s.
-await() {
-    local end=$((SECONDS + 120))
-    until "$@"; do
-        ((SECONDS < end)) || fail "waited in vain for: $*"
+# within SECONDS REASON COMMAND...: repeats the command until it succeeds.
+within() {
+    local end=$((SECONDS + $1))
+    until "${@:3}"; do
+        ((SECONDS < end)) || {
+            conclave status app1 || true
+            fail "$2"
+        }
         sleep 0.5
     done
 }
+
+await() { within 120 "waited in vain for: $*" "$@"; }
 
 # lab ACTION [ARGUMENT...]: script.rs lists the actions.
 lab() {
