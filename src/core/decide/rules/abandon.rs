@@ -3,7 +3,7 @@
 use super::{fence, gate, replace, stage, stuck, witness};
 use crate::{
     decide::{case::Case, view::View},
-    model::{Attempt, ClusterName, Election, ServerName, Stage},
+    model::{Attempt, ClusterName, Election, Refusal, ServerName, Stage},
     state::{Command, GroupState},
 };
 
@@ -32,8 +32,8 @@ pub fn command(view: &View, name: &ClusterName, why: String) -> Option<Command> 
     })
 }
 
-/// Abandons a promotion whose candidate is dead, if no attempt can supersede it while the revoked primary is set apart.
-/// That server answers again. Once the attempt has ended, it is demoted, and can serve in the next failover.
+/// Abandons a promotion whose candidate is dead, if no attempt can supersede it without the revoked primary.
+/// That server answers. Once the attempt has ended, it is demoted, and can serve in the next failover.
 pub(in crate::decide) fn for_former_primary(case: Case<'_>) -> Option<Command> {
     let Case { view, cluster, .. } = case;
     let attempt =
@@ -41,8 +41,16 @@ pub(in crate::decide) fn for_former_primary(case: Case<'_>) -> Option<Command> {
     let candidate =
         cluster.regime().filter(|regime| !regime.is_open).map(|regime| &regime.primary)?;
     let mut revoked = attempt.revokes.iter().map(|regime| &regime.primary);
-    let former = revoked
-        .find(|it| *it != candidate && cluster.is_set_apart(it) && case.facts(it).is_some())?;
+    // The old primary of a switchover is no candidate of a superseding attempt.
+    let is_needed = |it: &ServerName| {
+        cluster.is_set_apart(it)
+            || cluster.stepped_down() == Some(it)
+                && gate::superseding(case)
+                    .iter()
+                    .any(|it| matches!(it, Refusal::NoCandidate { .. }))
+    };
+    let former =
+        revoked.find(|it| *it != candidate && case.facts(it).is_some() && is_needed(it))?;
     let is_followed = cluster.definition.policy.automatic
         && cluster.pause.is_none()
         && !attempt.opening.leaves_read_only;

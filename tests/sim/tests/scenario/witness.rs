@@ -243,6 +243,32 @@ fn switchover_takes_the_witnesses_along_with_their_copies() {
 }
 
 #[test]
+fn old_primary_takes_writes_again_if_the_only_candidate_is_lost_in_a_switchover() {
+    for step in ["cut_clients", "open_for_writes", "take_vip"] {
+        let mut run = started(&two_servers());
+        run.pass(15_000);
+        run.world(|world| {
+            let (moment, blow) = (Moment::BeforeCommit, Blow::Stall(0));
+            world.ambush = Some(Ambush { step: Some(step), moment, skip: 0, blow });
+        });
+        run.wish("ann", |wish| {
+            let deadline_ms = Switchover::DEADLINE;
+            wish.switchover =
+                Some(Switchover { deadline_ms, leaves_old: false, cuts: false, long_s: None });
+        });
+        run.until(8_000, step, |world| world.ambush.is_none());
+        assert_eq!(run.primary(), "db2", "{step}");
+        run.world(|world| world.power_off(1));
+        run.pass(30_000);
+        let since = run.ctx.sim.now();
+        run.pass(1_000);
+        assert_eq!(run.primary(), "db1", "{step}: {:?}", refusals(&run));
+        assert!(run.acknowledged_since(since) > 20, "{step}: db1 takes no writes");
+        run.check();
+    }
+}
+
+#[test]
 fn undone_failover_lets_the_sealed_witnesses_acknowledge_again() {
     let mut run = started(&two_servers());
     run.world(|world| {
