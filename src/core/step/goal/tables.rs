@@ -39,7 +39,7 @@ pub(in crate::step) fn tables_at_stake(
     let only_here: Vec<&str> = older
         .iter()
         .filter(|(it, _)| !theirs.innodb.contains(*it) && !theirs.others.contains_key(*it))
-        .map(|(_, present)| *present)
+        .filter_map(|(_, present)| *present)
         .collect();
     let more = match only_here.len().checked_sub(1)? {
         0 => String::new(),
@@ -56,11 +56,15 @@ pub(in crate::step) fn tables_at_stake(
 }
 
 /// The tables that are older than the saved transactions. The key is the name before those transactions, and the value is the
-/// present name.
-fn older_names(own: &Inventory) -> BTreeMap<String, &str> {
+/// present name; `None`: they have dropped the table.
+fn older_names(own: &Inventory) -> BTreeMap<String, Option<&str>> {
     let present = own.innodb.iter().chain(own.others.keys());
-    let mut tables: BTreeMap<String, &str> = present.map(|it| (it.clone(), it.as_str())).collect();
+    let mut tables: BTreeMap<_, _> = present.map(|it| (it.clone(), Some(it.as_str()))).collect();
     for (before, after) in own.statements.iter().flat_map(|it| namings(it)).rev() {
+        let Some(after) = after else {
+            before.into_iter().for_each(|it| _ = tables.entry(it).or_default());
+            continue;
+        };
         let similar = tables.keys().filter(|it| it.eq_ignore_ascii_case(&after));
         let Some(name) = similar.max_by_key(|it| **it == after).cloned() else { continue };
         if before.as_ref().is_none_or(|it| !tables.contains_key(it)) {
@@ -71,8 +75,9 @@ fn older_names(own: &Inventory) -> BTreeMap<String, &str> {
     tables
 }
 
-/// The names that a statement from the binary log gives to tables, each with the table's former name. A new table has none.
-fn namings(statement: &str) -> Vec<(Option<String>, String)> {
+/// The names of tables before and after a statement from the binary log. A new table has no name before it, and a dropped table
+/// has none after it.
+fn namings(statement: &str) -> Vec<(Option<String>, Option<String>)> {
     let words = words(statement);
     let (schema, words) = match &words[..] {
         [verb, schema, end, rest @ ..] if verb == "use" && end == ";" => (schema.as_str(), rest),
@@ -84,11 +89,17 @@ fn namings(statement: &str) -> Vec<(Option<String>, String)> {
         [verb, noun, rest @ ..] if is(verb, "create") && is(noun, "table") => {
             let name =
                 rest.iter().find(|it| !["if", "not", "exists"].iter().any(|word| is(it, word)));
-            name.map(|it| (None, full(it))).into_iter().collect()
+            name.map(|it| (None, Some(full(it)))).into_iter().collect()
+        }
+        [verb, noun, rest @ ..] if is(verb, "drop") && is(noun, "table") => {
+            let names = rest.split(|it| it == ",").filter_map(<[String]>::last);
+            names.map(|it| (Some(full(it)), None)).collect()
         }
         [verb, _, rest @ ..] if is(verb, "rename") && !is(&words[1], "user") => {
             let pairs = rest.split(|it| it == ",").map(|pair| match pair {
-                [before, to, after] if is(to, "to") => Some((Some(full(before)), full(after))),
+                [before, to, after] if is(to, "to") => {
+                    Some((Some(full(before)), Some(full(after))))
+                }
                 _ => None,
             });
             pairs.collect::<Option<_>>().unwrap_or_default()
@@ -96,7 +107,7 @@ fn namings(statement: &str) -> Vec<(Option<String>, String)> {
         [verb, noun, before, action, after] | [verb, noun, before, action, _, after]
             if is(verb, "alter") && is(noun, "table") && is(action, "rename") =>
         {
-            vec![(Some(full(before)), full(after))]
+            vec![(Some(full(before)), Some(full(after)))]
         }
         _ => Vec::new(),
     }
