@@ -80,8 +80,13 @@ pub(super) fn primary_account(subject: Subject<'_>) -> Option<Need> {
         });
     is_missing.then(|| {
         let entry = format!("'{account}'@'{}'", server.host);
+        let what = format!("the replication account {account} for its own host: it could not rejoin as a replica");
+        // Only the managers may know the password of an account that was dropped.
+        if entries.is_empty() && definition.mode.counts_acks() {
+            return Need::new(what, Remedy::WitnessAccount { account: account.into() });
+        }
         Need::by_hand(
-            format!("the replication account {account} for its own host: it could not rejoin as a replica"),
+            what,
             format!(
                 "CREATE USER {entry} IDENTIFIED BY '...'\nGRANT REPLICATION SLAVE ON *.* TO {entry}\n\
                  -- with skip_name_resolve, write the server's IP address as the host"

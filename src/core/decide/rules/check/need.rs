@@ -56,7 +56,7 @@ pub enum Remedy {
         /// Statements and instructions, one per line.
         text: String,
     },
-    /// The replication account of a witness is created.
+    /// A replication account is created, and no channel changes: that of a witness, or of the primary.
     WitnessAccount {
         /// Its name.
         account: String,
