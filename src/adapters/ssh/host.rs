@@ -64,7 +64,7 @@ if [ -n "$ipv6" ] && [ -n "$found" ]; then
   grep -qs "$listener" "$found/net/tcp6" || echo not_listening_on_ipv6
 fi
 for interface in $interfaces; do
-  [ -n "$(ip -o link show dev "$interface" up 2>/dev/null)" ] || echo "no_interface $interface"
+  ip -o link show dev "$interface" up 2>/dev/null | grep -qv NO-CARRIER || echo "no_interface $interface"
 done
 [ -z "$found" ] || ip -o addr show scope global 2>/dev/null | awk -F '[ /]+' 'NR <= 64 { print "address " $4 }'
 if [ -n "$found" ] && [ -n "$init_file" ]; then

@@ -222,7 +222,7 @@ pub enum HostFault {
     NoProgram { program: String },
     /// The SSH user lacks a capability.
     NoCapability { capability: String },
-    /// The VIP's interface is missing or down.
+    /// The VIP's interface is missing or down, or has no carrier.
     NoInterface { interface: String },
     /// IPv6 is disabled on the interface of an IPv6 VIP.
     NoIpv6 { interface: String },
