@@ -514,6 +514,7 @@ pub fn tally(answer: Answer) -> Tally {
             cannot_commit: false,
             is_unarmed: false,
             unarmed_age: None,
+            misses_vip: false,
             lacks: Default::default(),
             routes: BTreeSet::new(),
         };

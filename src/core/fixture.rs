@@ -365,6 +365,7 @@ pub fn tally(epoch: Epoch, answers: [Answer; 3]) -> Tally {
             committed: Default::default(),
             is_unarmed: false,
             unarmed_age: None,
+            misses_vip: false,
             lacks: Default::default(),
             routes: BTreeSet::new(),
         };

@@ -54,6 +54,7 @@ impl Observer {
             cannot_commit: false,
             is_unarmed: false,
             unarmed_age: None,
+            misses_vip: false,
             lacks: BTreeSet::new(),
             routes: BTreeSet::new(),
             committed: Default::default(),
@@ -92,6 +93,9 @@ impl Observer {
             is_unarmed: seen.unarmed.is_some(),
             unarmed_age: watch.vouches.unarmed_at().map(|at| now.since(at)),
             routes: seen.routes(now),
+            misses_vip: state.definition.writer.as_ref().is_some_and(|vip| {
+                seen.vip_histories.get(&vip.address).is_some_and(|it| it.has_gone_silent())
+            }),
             ..abstention
         }
     }

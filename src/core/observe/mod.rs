@@ -306,6 +306,13 @@ impl Observer {
             if let (StepKind::TakeVip { vip }, Some(_)) = (&order.record.goal, outcome.evidence()) {
                 watch.view.vip_histories.entry(vip.address.clone()).or_default().note_repair(now);
             }
+            if let (StepKind::DropVips { vips } | StepKind::Fence { vips }, Some(_)) =
+                (&order.record.goal, outcome.evidence())
+                && let Some(audit) = watch.view.audits.get_mut(&order.record.target)
+                && let Some(host) = &mut audit.host
+            {
+                host.addresses.retain(|it| vips.iter().all(|vip| vip.address.parse() != Ok(*it)));
+            }
         }
     }
 

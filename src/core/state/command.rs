@@ -684,6 +684,7 @@ mod tests {
             is_restarted: false,
             is_unarmed: false,
             unarmed_age: None,
+            misses_vip: false,
             cannot_commit: false,
             committed: Default::default(),
             lacks: Default::default(),

@@ -618,6 +618,7 @@ impl State {
             cannot_commit: false,
             is_unarmed: false,
             unarmed_age: None,
+            misses_vip: false,
             committed: Default::default(),
             lacks: Default::default(),
             routes: BTreeSet::new(),

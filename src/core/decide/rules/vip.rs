@@ -3,9 +3,12 @@
 use super::{hosts, member, publish};
 use crate::{
     decide::case::Case,
-    model::{Problem, ServerName, Vip, VipHistory},
+    model::{Attempt, Micros, Problem, ServerFacts, ServerName, StepKind, Vip, VipHistory},
     state::ClusterState,
 };
+
+/// An older vote says nothing about the VIP.
+const RECENT: Micros = Micros(10_000_000);
 
 pub(super) fn problems(case: Case<'_>) -> Vec<Problem> {
     let Case { cluster, .. } = case;
@@ -19,9 +22,11 @@ pub(super) fn problems(case: Case<'_>) -> Vec<Problem> {
     for (vip, homes) in writer.chain(readers) {
         let history = case.seen.vip_histories.get(&vip.address);
         let newest = case.seen.vips.get(&vip.address).or(history.and_then(VipHistory::fault));
-        let is_outage = cluster.definition.writer.as_ref() == Some(vip)
-            && history.is_some_and(VipHistory::is_lasting);
-        let why = newest.and_then(|it| misplaced(cluster, it, &homes));
+        let is_writer = cluster.definition.writer.as_ref() == Some(vip);
+        let missed = missed_by_majority(case, primary).filter(|_| is_writer);
+        let is_outage =
+            is_writer && history.is_some_and(VipHistory::is_lasting) || missed.is_some();
+        let why = newest.and_then(|it| misplaced(cluster, it, &homes)).or(missed);
         let rival = history.and_then(VipHistory::rival).map(|uuid| holder(cluster, uuid));
         let rival = rival.or_else(|| {
             second_holder(case, primary, vip).filter(|_| why.is_none()).map(ToString::to_string)
@@ -34,6 +39,41 @@ pub(super) fn problems(case: Case<'_>) -> Vec<Problem> {
         }));
     }
     out
+}
+
+/// A leader on the primary's host reaches the writer VIP even if no client does. So the other managers' probes count too.
+fn missed_by_majority(case: Case<'_>, primary: &ServerName) -> Option<String> {
+    let tally = case.seen.tally.as_ref().filter(|it| it.epoch == case.cluster.epoch)?;
+    let missing =
+        tally.ballots.values().filter(|it| it.ballot.misses_vip && it.age < RECENT).count();
+    let all = case.view.voters.len();
+    (2 * missing > all).then(|| {
+        format!("{primary} should answer at that address, but {missing} of {all} managers get no answer there")
+    })
+}
+
+/// The step that takes the writer VIP from a former primary. Its host may have refused SSH during the failover, or it may add the
+/// address at each boot.
+pub(super) fn left_behind(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
+    let Case { cluster, seen, .. } = case;
+    let vip = cluster.definition.writer.as_ref().filter(|it| it.agent.is_none())?;
+    let addresses = |name| Some(&seen.audits.get(name)?.host.as_ref()?.addresses);
+    let (own, primary) = (addresses(server)?, cluster.primary().filter(|it| *it != server)?);
+    let was_primary =
+        |it: &Attempt| it.old_primary == *server && it.stage.point_of_no_return().is_some();
+    let is_due = own.contains(&vip.address.parse().ok()?)
+        && cluster.closed().any(was_primary)
+        && addresses(primary) != Some(own)
+        && !hosts::is_lost_with(case, primary, server)
+        && matches!(seen.logins.get(server), Some(Ok(())))
+        && case.facts(primary).is_some_and(ServerFacts::is_writable)
+        && case
+            .facts(server)
+            .is_none_or(|it| it.read_only && member::is_itself(cluster, server, it))
+        && cluster.members.get(server).is_some_and(|it| it.left_out.is_none())
+        && cluster.definition.policy.repair
+        && cluster.pause.is_none();
+    is_due.then(|| StepKind::DropVips { vips: vec![vip.clone()] })
 }
 
 /// A replica whose host has the writer VIP too. The leader's probes may reach the primary while clients reach that host. In a cloud

@@ -42,6 +42,7 @@ mod untidy;
 mod upkeep;
 mod verdict;
 mod verify;
+mod vip;
 mod witness;
 mod yielding;
 

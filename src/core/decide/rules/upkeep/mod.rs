@@ -25,7 +25,7 @@ use crate::{
         case::Case,
         rules::{
             ackers, aside, durability, errant, harden, heal, history, lease, mariadb, member,
-            order, owner, publish, rewind, successor, verdict, witness,
+            order, owner, publish, rewind, successor, verdict, vip, witness,
         },
         view::{ClusterView, Move},
     },
@@ -216,7 +216,26 @@ fn is_seen_as_it_is(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
     !is_ending && look.is_some_and(|look| seen.ended.values().all(|ended| look.at >= *ended))
 }
 
+/// A VIP that was left behind comes before each repair that may take long. It waits for a demotion, and for a copy or a start that
+/// has begun. After a failure it comes last.
 fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<Wanted> {
+    use StepKind::{DropVips, Fence, MakeReadOnly, Rebuild, Rewind, StartServer};
+    let repair = of_server(case, primary, server);
+    let leftover = vip::left_behind(case, server).map(Wanted::Step);
+    let is_urgent =
+        matches!(repair, Some(Wanted::Step(MakeReadOnly | Fence { .. } | DropVips { .. })));
+    let waits = case.cluster.chores.get(server).is_some_and(|it| match it.goal {
+        DropVips { .. } => it.has_failed(),
+        StartServer | Rewind { .. } => !it.has_failed(),
+        _ => false,
+    });
+    if matches!(case.cluster.chores.get(server), Some(StepRecord { goal: Rebuild { .. }, .. })) {
+        return repair;
+    }
+    if is_urgent || waits { repair.or(leftover) } else { leftover.or(repair) }
+}
+
+fn of_server(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<Wanted> {
     let Case { cluster, seen, .. } = case;
     let is_asked_back = cluster.members.get(server).is_some_and(|member| member.rejoin.is_some());
     if !cluster.definition.policy.repair && !is_asked_back {
