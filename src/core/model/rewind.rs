@@ -122,6 +122,9 @@ pub struct WayBack {
     /// A person has replaced the server as the primary. No earlier failover says anything about its last commits.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub was_replaced_by_hand: bool,
+    /// The server was a replica in good standing when its last quarantine began.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub was_replica: bool,
 }
 
 impl WayBack {

@@ -75,7 +75,7 @@ impl GroupState {
             }
             Command::DropChore { cluster, step } => self.cluster_mut(&cluster)?.drop_chore(step),
             Command::Quarantine { cluster, epoch, server, errant } => {
-                self.cluster_mut(&cluster)?.quarantine(epoch, &server, errant)
+                self.cluster_mut(&cluster)?.quarantine(epoch, &server, errant, format)
             }
             Command::Rejoin { cluster, epoch, server, rejoin } => {
                 self.cluster_mut(&cluster)?.rejoin(epoch, &server, rejoin, format)

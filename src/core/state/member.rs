@@ -174,11 +174,17 @@ impl ClusterState {
         epoch: Epoch,
         server: &ServerName,
         errant: GtidSet,
+        format: u32,
     ) -> Applied {
         self.same_epoch(epoch)?;
         self.no_attempt("a quarantine")?;
         match self.members.get_mut(server) {
             Some(member) => {
+                member.way_back.was_replica = match member.standing {
+                    Standing::Member => format >= GroupState::HEALS_IN_PLACE,
+                    Standing::Quarantined { .. } => member.way_back.was_replica,
+                    Standing::Former { .. } => false,
+                };
                 member.standing = member.quarantined(errant);
                 member.rejoin = None;
             }

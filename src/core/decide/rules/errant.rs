@@ -50,7 +50,7 @@ pub(super) fn is_of_needed_replica(
     let Case { view, cluster, .. } = case;
     let is_replica = |member: &Member| match member.standing {
         Standing::Member => true,
-        Standing::Quarantined { .. } => cluster.closed().all(|it| it.old_primary != *server),
+        Standing::Quarantined { .. } => !has_writes_of_a_primary(cluster, server),
         Standing::Former { .. } => false,
     };
     let mut others =
@@ -97,7 +97,11 @@ pub fn is_inert(statement: &str) -> bool {
 fn begins_with(statement: &str, verbs: &[&str]) -> bool {
     let upper = statement.to_ascii_uppercase();
     let in_schema = upper.strip_prefix("USE `").and_then(|rest| rest.split_once("`; "));
-    let statement = in_schema.map_or(upper.as_str(), |(_, statement)| statement);
+    let mut statement = in_schema.map_or(upper.as_str(), |(_, statement)| statement);
+    // Graphical clients begin a statement with a comment. The server executes a comment that has no space there.
+    while let Some((_, rest)) = statement.strip_prefix("/* ").and_then(|it| it.split_once("*/")) {
+        statement = rest.trim_start();
+    }
     verbs.iter().any(|verb| statement.starts_with(verb))
 }
 
@@ -278,6 +282,16 @@ pub(super) fn lasting(
     extra.minus(&from_primary(case, server, &extra))
 }
 
+/// Whether a server's errant transactions may be clients' commits from its time as the primary. That ends when it rejoins.
+pub(super) fn has_writes_of_a_primary(cluster: &ClusterState, server: &ServerName) -> bool {
+    let is_out = cluster.members.get(server).is_some_and(|it| match it.standing {
+        Standing::Member => false,
+        Standing::Quarantined { .. } => !it.way_back.was_replica,
+        Standing::Former { .. } => true,
+    });
+    is_out && cluster.closed().any(|it| it.old_primary == *server)
+}
+
 /// Why empty transactions on the primary may not take the place of `errant` on `server`; `None`: they may.
 pub fn no_injection(
     cluster: &ClusterState,
@@ -285,7 +299,6 @@ pub fn no_injection(
     server: &ServerName,
     errant: &GtidSet,
 ) -> Option<NoInjection> {
-    let is_out = cluster.members.get(server).is_some_and(|it| it.standing != Standing::Member);
     let reasons = [
         (cluster.attempt.is_some(), NoInjection::AttemptOpen),
         (!primary.is_writable(), NoInjection::ReadOnly),
@@ -293,10 +306,7 @@ pub fn no_injection(
             !errant.is_exact() && !errant.is_overtaken_in(&primary.executed),
             NoInjection::NotMysqlGtids,
         ),
-        (
-            is_out && cluster.closed().any(|it| it.old_primary == *server),
-            NoInjection::FormerPrimary,
-        ),
+        (has_writes_of_a_primary(cluster, server), NoInjection::FormerPrimary),
         (errant.is_exact() && errant.count() > MOST_INJECTED, NoInjection::TooMany),
     ];
     reasons.into_iter().find_map(|(is_so, reason)| is_so.then_some(reason))

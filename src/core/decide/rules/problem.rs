@@ -307,7 +307,7 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         }
         Some(Standing::Former { .. }) => out.push(Problem::Former { server: name.clone() }),
         Some(Standing::Quarantined { errant, findings: Some(found), saved: Some(_) })
-            if cluster.closed().any(|it| it.old_primary == *name) =>
+            if errant::has_writes_of_a_primary(cluster, name) =>
         {
             out.push(Problem::Unreplicated {
                 server: name.clone(),
@@ -424,6 +424,9 @@ fn cannot_follow(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> Op
     let why = match (has_missed, super::rejoin::has_drifted(facts)) {
         (true, _) => "the primary has purged binary logs that it needs",
         (_, true) => "its applier has failed",
+        (_, _) if fitness::has_forgotten_gtids(case.cluster, case.seen, server) => {
+            "a reset has removed the GTIDs of transactions that it has applied, so its next connection would fail or repeat them"
+        }
         (_, _)
             if super::rejoin::awaits_consent(case, server)
                 && member::has_lost_its_own(case, facts) =>

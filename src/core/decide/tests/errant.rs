@@ -228,3 +228,30 @@ fn mariadb_transaction_with_a_foreign_server_id_is_errant_if_another_replica_has
     };
     assert_eq!(["0-1-9", "0-1-11"].map(is_errant), [false, true]);
 }
+
+#[test]
+fn comment_before_a_harmless_statement_is_skipped_unless_the_server_executes_it() {
+    use crate::decide::rules::errant::is_inert;
+    assert!(is_inert("use `app`; /* ApplicationName=DBeaver */ ANALYZE TABLE t"));
+    assert!(!is_inert("/* ANALYZE */ TRUNCATE t"));
+    assert!(!is_inert("/*!50000 DELETE FROM t -- */ ANALYZE TABLE t"));
+}
+
+#[test]
+fn empty_transactions_may_resolve_the_quarantine_of_a_former_primary_that_had_rejoined() {
+    use crate::{
+        decide::rules::errant::no_injection,
+        state::{Command, Standing},
+    };
+    let is_refused = |standing| {
+        let (mut group, mut closed) = (Group::adopted(), Group::repointing().attempt().clone());
+        closed.old_primary = name(3);
+        group.cluster_mut().history.push_back(closed.into());
+        group.cluster_mut().members.get_mut(&name(3)).unwrap().standing = standing;
+        let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
+        group.apply(Command::Quarantine { cluster, epoch, server: name(3), errant: run(3, 1) });
+        no_injection(group.cluster(), &primary_facts(1, run(1, 9)), &name(3), &run(3, 1)).is_some()
+    };
+    assert!(!is_refused(Standing::Member));
+    assert!(is_refused(Standing::Former { vips_dropped: true }));
+}
