@@ -2,7 +2,7 @@
 
 use crate::{
     decide::{case::Case, view::ClusterView},
-    model::{Durability, MissingRows, ServerFacts, ServerName},
+    model::{Durability, Family, MissingRows, Origin, ServerFacts, ServerName},
     state::{ClusterState, Standing},
 };
 
@@ -125,6 +125,11 @@ pub(crate) fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
         && !found.has(Unfit::SetAside);
     let shown = [
         (Unfit::SetAside, is_changed),
+        (
+            Unfit::Rows(MissingRows::HistoryReplaced),
+            !found.has(Unfit::Rows(MissingRows::HistoryReplaced))
+                && has_forgotten_gtids(cluster, seen, server),
+        ),
         (Unfit::Emptied, last.is_some_and(is_emptied)),
         (Unfit::CloneUnknown, last.is_some_and(|it| it.conditions.clone_error.is_some())),
         (
@@ -140,6 +145,25 @@ pub(crate) fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
     ];
     found.0.extend(shown.into_iter().filter_map(|(mark, is_there)| is_there.then_some(mark)));
     found
+}
+
+/// Whether a replica has later transactions of the primary, but not the first one. `RESET BINARY LOGS AND GTIDS` on a connected
+/// replica leaves it so. Its next source would send the old transactions again, so equal rows do not end this doubt.
+pub(super) fn has_forgotten_gtids(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    server: &ServerName,
+) -> bool {
+    let primary = cluster.primary().filter(|it| *it != server).and_then(|it| seen.last_answer(it));
+    primary.zip(seen.last_answer(server)).is_some_and(|(primary, facts)| {
+        let origin = Origin::untagged(&primary.uuid);
+        let Some(link) = facts.replica.as_ref().filter(|it| it.auto_position) else { return false };
+        facts.family() == Family::Mysql
+            && !facts.executed.contains(&origin, 1)
+            && !link.retrieved.contains(&origin, 1)
+            && primary.executed.contains(&origin, 1)
+            && facts.executed.intervals().any(|(it, _)| *it == origin)
+    })
 }
 
 /// [`Unfit::Emptied`], also for a server that is no member yet.

@@ -48,6 +48,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
     out.extend(unseen_roles(case));
     let in_doubt = case.cluster.members.keys().filter(|it| {
         member::is_member(case.cluster, it)
+            && !fitness::has_forgotten_gtids(case.cluster, case.seen, it)
             && fitness::of(case, it).has(Unfit::Rows(MissingRows::HistoryReplaced))
     });
     out.extend(in_doubt.map(|it| Note::RowsInDoubt { server: it.clone() }));

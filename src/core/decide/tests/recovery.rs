@@ -102,3 +102,15 @@ fn replica_with_a_torn_relay_log_is_repaired_while_the_primary_has_its_transacti
     assert_eq!(repaired(5, run(1, 6)), [""; 0]);
     assert_eq!(repaired(3600, run(1, 5)), [""; 0]);
 }
+
+#[test]
+fn replica_whose_gtids_were_reset_while_it_was_connected_is_no_candidate_and_needs_a_copy() {
+    let mut view = view(&Group::adopted(), healthy());
+    let facts = facts_of(&mut view, 2);
+    facts.executed = GtidSet::run(&uuid(1), 8, 9);
+    link(facts).retrieved = GtidSet::run(&uuid(1), 8, 9);
+    let problems = crate::decide::problem::list(&view, &"app1".into());
+    assert!(problems.iter().any(|it| it.code() == "problem.cannot_follow"), "{problems:?}");
+    let against = super::ranking(&view, Some(2)).pop().unwrap().against;
+    assert!(against.contains(&MissingRows::HistoryReplaced.sentence().into()), "{against:?}");
+}
