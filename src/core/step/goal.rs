@@ -266,7 +266,7 @@ pub fn next(
         StepKind::LockOut { account, .. } => lock_out(order, facts, account, acts),
         StepKind::LockWitness { account, .. } => setup::lock_witness(order, facts, account, acts),
         StepKind::LetIn { account, .. } => let_in(facts, account),
-        StepKind::Harden { settings, .. } => harden(facts, settings),
+        StepKind::Harden { settings, .. } => harden(facts, settings, run),
         StepKind::Relink { account, heartbeat_ms, acks, ackers, by: _, renews_password } => {
             let link =
                 (account.as_deref(), heartbeat_ms.0, *renews_password && !run.has_renewed_password);

@@ -764,7 +764,7 @@ fn harden_sets_what_is_missing_one_after_the_other() {
     assert_eq!(act(2, goal.clone(), &facts), persist(Setting::SyncBinlog));
     facts.sync_binlog = 1;
     assert_eq!(act(2, goal.clone(), &facts), persist(Setting::BootReadOnly));
-    facts.boot = Boot::ReadOnly;
+    (facts.boot, facts.conditions.is_boot_persisted) = (Boot::ReadOnly, true);
     assert_eq!(act(2, goal, &facts), Next::Met);
 }
 
@@ -1244,4 +1244,14 @@ fn server_with_all_gtids_is_cloned_if_its_rows_are_in_doubt() {
     order.leeway.needs_copy = true;
     let offline = Next::Act(SqlAction::SetOffline { on: true });
     assert_eq!(next(&order, &alone(), &seen, &Run::default()), offline);
+}
+
+#[test]
+fn harden_persists_a_boot_setting_that_only_the_running_server_has() {
+    let setting = crate::model::Setting::SkipReplicaStart;
+    let goal = StepKind::Harden { settings: [setting].into(), by: ann() };
+    let mut facts = ServerFacts { skips_replica_start: true, ..replica(|_| ()) };
+    assert_eq!(act(2, goal.clone(), &facts), Next::Act(SqlAction::Persist { setting }));
+    facts.conditions.is_skip_persisted = true;
+    assert_eq!(act(2, goal, &facts), Next::Met);
 }

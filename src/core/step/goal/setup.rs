@@ -63,8 +63,22 @@ fn blind() -> Next {
     Next::Impossible(why.into())
 }
 
-pub(super) fn harden(facts: &ServerFacts, settings: &BTreeSet<Setting>) -> Next {
-    let missing = settings.iter().find(|setting| !setting.is_met(facts));
+/// The running value of a boot setting may come from an option file that has changed since, or from a persisted value that was
+/// reset. So each of the two is persisted once, whatever its running value is.
+pub(super) fn harden(facts: &ServerFacts, settings: &BTreeSet<Setting>, run: &Run) -> Next {
+    let is_unproved = |setting: &&Setting| {
+        let is_persisted = match setting {
+            Setting::BootReadOnly => facts.conditions.is_boot_persisted,
+            Setting::SkipReplicaStart => facts.conditions.is_skip_persisted,
+            _ => true,
+        };
+        !is_persisted
+            && facts.has_persist()
+            && run.acts < 2
+            && run.last != Some(SqlAction::Persist { setting: **setting })
+    };
+    let missing =
+        settings.iter().find(|it| !it.is_met(facts)).or_else(|| settings.iter().find(is_unproved));
     missing.map_or(Next::Met, |setting| Next::Act(SqlAction::Persist { setting: *setting }))
 }
 
