@@ -128,7 +128,7 @@ pub struct Ballot {
     /// The primary's own transactions that this manager has seen committed.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub committed: GtidSet,
-    /// The writer VIP has stopped answering this manager, although the primary answers at its own address.
+    /// The writer VIP does not answer this manager, although the primary answers at its own address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub misses_vip: bool,
 }

@@ -67,9 +67,9 @@ impl VipHistory {
         self.is_lasting() && !self.has_worked
     }
 
-    /// Whether the VIP has worked at this primary, and no server has answered the last probes.
-    pub(crate) fn has_gone_silent(&self) -> bool {
-        self.is_lasting() && self.has_worked && self.fault().is_some_and(Result::is_err)
+    /// Whether no server has answered the last probes.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.is_lasting() && self.fault().is_some_and(Result::is_err)
     }
 
     /// The UUID of a server that keeps taking the VIP.

@@ -94,7 +94,7 @@ impl Observer {
             unarmed_age: watch.vouches.unarmed_at().map(|at| now.since(at)),
             routes: seen.routes(now),
             misses_vip: state.definition.writer.as_ref().is_some_and(|vip| {
-                seen.vip_histories.get(&vip.address).is_some_and(|it| it.has_gone_silent())
+                seen.vip_histories.get(&vip.address).is_some_and(|it| it.is_silent())
             }),
             ..abstention
         }

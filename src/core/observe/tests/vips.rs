@@ -77,13 +77,8 @@ fn writer_vip_is_probed_while_a_replica_is_repaired_and_not_while_a_step_moves_i
 }
 
 #[test]
-fn manager_reports_a_writer_vip_that_has_worked_and_has_gone_silent() {
+fn manager_reports_a_writer_vip_that_has_missed_two_probes() {
     let mut manager = Manager::new();
-    for _ in 0..2 {
-        probe_and_repair(&mut manager, Err("no route".into()));
-    }
-    assert!(!manager.vote(1, Nonce(1)).misses_vip);
-    probe_and_repair(&mut manager, Ok(uuid(1)));
     for misses_vip in [false, true] {
         probe_and_repair(&mut manager, Err("no answer".into()));
         assert_eq!(manager.vote(1, Nonce(1)).misses_vip, misses_vip);
