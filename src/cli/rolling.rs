@@ -20,8 +20,8 @@ use crate::api::pb::JobKind;
 /// CONCLAVE_CLUSTER, CONCLAVE_SERVER, CONCLAVE_HOST and CONCLAVE_PORT. It must leave mysqld running.
 /// If it fails, that server stays drained, and no other server is touched.
 ///
-/// Before a package upgrade, the command must run mysqladmin shutdown. In quorum mode systemctl stop may kill
-/// mysqld, and a newer release may refuse to start on data that needs crash recovery.
+/// In quorum mode systemctl stop kills MySQL before 8.0.27, and a newer release may refuse data that needs
+/// crash recovery. Before a package upgrade of such a server, the command must run mysqladmin shutdown.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,

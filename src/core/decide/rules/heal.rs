@@ -12,7 +12,7 @@ use crate::{
     decide::{case::Case, view::Move},
     model::{
         Actor, Applier, Attempt, Boot, Cause, Discard, GtidSet, OrderlyStop, Problem, Receiver,
-        Rejoin, ReplicaFacts, Route, ServerFacts, ServerName, StepKind, rewind::WayOut,
+        Rejoin, ReplicaFacts, Route, ServerFacts, ServerName, StepKind, StepRecord, rewind::WayOut,
     },
     state::{Command, GroupState, Member, Standing},
 };
@@ -101,6 +101,13 @@ fn was_primary(case: Case<'_>, server: &ServerName) -> bool {
         || case.cluster.members.get(server).is_some_and(|it| it.way_back.succession.is_some())
 }
 
+/// Whether a repair task has failed repeatedly. A copy that runs has passed the checks that refused it before.
+pub(super) fn is_failing(case: Case<'_>, task: &StepRecord) -> bool {
+    let is_copying =
+        matches!(task.goal, StepKind::Rebuild { .. }) && case.seen.amounts.contains_key(&task.id);
+    order::failures(task) >= order::TRIES && !is_copying
+}
+
 /// Why healing does not go on with a server, if no other problem says so.
 pub(super) fn obstacle(case: Case<'_>, server: &ServerName) -> Option<Problem> {
     let Case { view, cluster, .. } = case;
@@ -117,10 +124,7 @@ pub(super) fn obstacle(case: Case<'_>, server: &ServerName) -> Option<Problem> {
         // A host that does not answer is a problem of its own.
         let is_reached =
             !matches!(case.seen.logins.get(server), Some(Err(_))) || case.facts(server).is_some();
-        let failing = cluster
-            .chores
-            .get(server)
-            .filter(|it| is_reached && order::failures(it) >= order::TRIES);
+        let failing = cluster.chores.get(server).filter(|it| is_reached && is_failing(case, it));
         let why =
             failing.and_then(|it| it.runs.iter().rev().find_map(|run| run.outcome.as_ref()?.why()));
         if let Some(why) = why {

@@ -1,9 +1,9 @@
 //! Chooses the mildest action that works in a cluster's present state. The texts keep their placeholders `CLUSTER` and `SERVER`.
 
-use super::{ackers, errant, gate, heal, order, upkeep, verdict};
+use super::{ackers, errant, gate, heal, upkeep, verdict};
 use crate::{
     decide::{case::Case, view::View},
-    model::{ClusterName, Problem, Refusal, ServerName},
+    model::{ClusterName, Family, Problem, Refusal, ServerName},
     state::Standing,
 };
 
@@ -89,7 +89,7 @@ pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Option<
     let server = problem.server()?;
     let member = cluster.members.get(server).filter(|it| it.left_out.is_none())?;
     let task = cluster.chores.get(server);
-    let is_stuck = task.is_some_and(|it| order::failures(it) >= order::TRIES)
+    let is_stuck = task.is_some_and(|it| heal::is_failing(case, it))
         || heal::obstacle(case, server).is_some()
         || !super::owner::may_repair(cluster, case.seen);
     let primary = cluster.primary().and_then(|it| case.facts(it)).filter(|_| !is_stuck)?;
@@ -122,6 +122,14 @@ pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Option<
                 }
                 Some(Ok(())) | None => "The managers are taking SERVER back. No command is needed.",
             })
+        }
+        Problem::ReplicaBroken { .. } => {
+            let facts = case.facts(server).filter(|it| it.family() == Family::Mysql)?;
+            let link = facts.replica.as_ref().filter(|it| it.auto_position)?;
+            (link.applier.is_cut_short() && primary.purged.is_subset(&facts.executed)).then_some(
+                "If a crash has damaged the relay log, run `STOP REPLICA; RESET REPLICA; START REPLICA` on SERVER. It then \
+                 fetches those transactions again.",
+            )
         }
         Problem::UnloggedImport { .. } | Problem::RowsDiffer { doubted: None, .. } => {
             let is_needed =

@@ -246,6 +246,7 @@ fn empty_transactions_may_resolve_the_quarantine_of_a_former_primary_that_had_re
     let is_refused = |standing| {
         let (mut group, mut closed) = (Group::adopted(), Group::repointing().attempt().clone());
         closed.old_primary = name(3);
+        group.state.format = crate::state::GroupState::HEALS_IN_PLACE;
         group.cluster_mut().history.push_back(closed.into());
         group.cluster_mut().members.get_mut(&name(3)).unwrap().standing = standing;
         let (cluster, epoch) = ("app1".into(), group.cluster().epoch);

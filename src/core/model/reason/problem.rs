@@ -302,7 +302,8 @@ codes! {
         sentence: format!("{server} does not meet a requirement for failover: {what}"),
         cause: "A setting, a table, an account or a systemd unit is not as a failover needs it, or the \
             managers cannot check it.",
-        remedy: "Run `conclave cluster harden CLUSTER` to see the statements for SERVER. With --apply, it executes those marked with *.",
+        remedy: "Run `conclave cluster harden CLUSTER --apply`. It lists the changes that you must make on SERVER yourself. \
+            Without --apply it only shows the statements.",
         examples: [Self::Requirement { server: "db1".into(), what: "sync_binlog = 0".into() }],
     }
 
@@ -557,7 +558,7 @@ codes! {
              CLUSTER SERVER` and `conclave failover CLUSTER --old-primary-is-dead --accept-loss`."
         } else {
             "Promote it with `conclave failover CLUSTER --to SERVER`. If it has errant transactions, its replicas \
-             will replay them; `conclave errant CLUSTER SERVER` shows them."
+             will replay them; `conclave errant CLUSTER --server SERVER` shows them."
         },
         examples: [Self::SoleHolder { server: "db3".into(), candidate: "db2".into(), is_filtered: false }],
         is_critical: true,

@@ -287,8 +287,7 @@ codes! {
         sentence: format!("{server} does not meet a requirement of quorum mode: {what}"),
         cause: "Quorum mode prevents the loss of committed writes only if the servers have certain \
             settings. One of them is wrong.",
-        remedy: "Run `conclave cluster harden CLUSTER` to see the statements \
-            for SERVER.",
+        remedy: "Run `conclave cluster harden CLUSTER --apply`. It lists the changes that you must make on SERVER yourself.",
         examples: [Self::Requirement { server: "db1".into(), what: "sync_binlog = 0".into() }],
     }
 
