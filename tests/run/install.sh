@@ -49,4 +49,6 @@ install_servers() {
 check_scripts() {
     shellcheck tests/run.sh tests/run/*.sh tests/cases/tutorial/{,year/}*.sh tests/lab/drivers/*.sh deploy/*.sh deploy/package/*.sh \
         deploy/ansible/roles/conclave/files/*.sh src/config/orchestrator/hook.sh
+    # These scripts expand the variables of a remote command on the local host.
+    shellcheck --exclude=SC2029 tests/cases/tutorial/year/reviews/*.sh
 }

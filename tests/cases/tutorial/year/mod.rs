@@ -36,13 +36,17 @@ impl Drop for Ends<'_> {
     }
 }
 
-fn play(shape: Shape) {
+fn play_year(shape: Shape) {
     let seed = std::env::var("SEED").map_or(1, |it| it.parse().unwrap());
     let calendar = std::env::var("EVENTS")
         .map_or_else(|_| calendar::draw(seed), |it| it.split(',').map(Entry::named).collect());
+    play(shape, calendar, &format!("seed {seed}"));
+}
+
+fn play(shape: Shape, calendar: Vec<Entry>, origin: &str) {
     let hosts = Hosts::adopted(shape);
     let version = hosts.sql(&hosts.primary(), "SELECT @@version");
-    let title = format!("MySQL {version}, {}, seed {seed}", shape.words());
+    let title = format!("MySQL {version}, {}, {origin}", shape.words());
     println!("{title}");
     let (mut judge, mut weeks, is_over) = (Judge::new(&hosts), Vec::new(), AtomicBool::new(false));
     let unprotected = thread::scope(|scope| {
@@ -64,13 +68,19 @@ fn play(shape: Shape) {
 #[test]
 #[ignore = "takes up to an hour"]
 fn three_servers_get_through_a_year() {
-    play(Shape::ThreeServers);
+    play_year(Shape::ThreeServers);
 }
 
 #[test]
 #[ignore = "takes up to an hour"]
 fn two_servers_with_witnesses_get_through_a_year() {
-    play(Shape::Witnesses);
+    play_year(Shape::Witnesses);
+}
+
+#[test]
+#[ignore = "takes a quarter of an hour"]
+fn events_in_which_reviews_have_found_faults_end_protected() {
+    play(Shape::Witnesses, calendar::reviewed(), "the reviews' events");
 }
 
 /// Plays each line of the standard input as an event, and keeps the cluster after a failure.
