@@ -8,7 +8,8 @@ systemctl stop mysql
 site=/etc/mysql/mysql.conf.d/site.cnf
 printf '%s\n' '[mysqld]' "server_id = ${HOSTNAME#db}" 'bind_address = 0.0.0.0' 'gtid_mode = ON' 'enforce_gtid_consistency = ON' >$site
 if [ $# = 1 ]; then
-    printf '%s\n' "basedir = $1" 'datadir = /var/lib/mysql' 'socket = /run/mysqld/mysqld.sock' >>$site
+    printf '%s\n' "basedir = $1" 'datadir = /var/lib/mysql' 'socket = /run/mysqld/mysqld.sock' \
+        '[client]' 'socket = /run/mysqld/mysqld.sock' >>$site
     ln -sf "$1/bin/mysqld" /usr/sbin/mysqld
     ln -sf "$1/bin/mysqldump" /usr/bin/mysqldump
     find /var/lib/mysql -mindepth 1 -delete
