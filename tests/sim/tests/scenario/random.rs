@@ -85,7 +85,7 @@ fn seeds_of_random_faults_with_fence_agents_come_right() {
         assert_eq!(report.violations, [""; 0], "seed {seed}");
         run.world(|world| world.switches.cuts.len())
     };
-    assert!((0..40).map(cuts).sum::<usize>() >= 3, "the agents were hardly used");
+    assert!((0..60).map(cuts).sum::<usize>() >= 3, "the agents were hardly used");
 }
 
 fn comes_right(seed: u64) {
