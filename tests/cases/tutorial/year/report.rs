@@ -57,7 +57,7 @@ impl Report {
         let all = seconds(&self.weeks.iter().map(|it| it.span.clone()).collect::<Vec<_>>());
         let [unprotected, silent] = self.spans.each_ref().map(|it| seconds(it));
         format!(
-            "{} events in {all:.0} s: {silent:.0} s without writes, {unprotected:.0} s without protection; all {} acknowledged writes are kept",
+            "{} events in {all:.0} s: {silent:.0} s without writes (pauses over 0.5 s), {unprotected:.0} s without protection; all {} acknowledged writes are kept",
             self.weeks.len(),
             self.acknowledged
         )
