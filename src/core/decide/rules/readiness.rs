@@ -72,7 +72,7 @@ pub(super) fn replicas(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
     let Some(facts) = case.facts(name) else { return Vec::new() };
     let logs_statements = |name: &ServerName| setup(seen, name)?.logs_statements;
     let mut out = Vec::new();
-    for replica in followers(cluster, name) {
+    for replica in followers(case, name) {
         let Some(theirs) = case.facts(&replica.name) else { continue };
         let login = login_fault(
             cluster,
@@ -289,15 +289,17 @@ fn stalls<'a>(
     })
 }
 
-/// The replicas that would have to follow `candidate`.
+/// The replicas that would have to follow `candidate`. A server that is set aside counts if it may become an acker.
 fn followers<'a>(
-    cluster: &'a ClusterState,
+    case: Case<'a>,
     candidate: &'a ServerName,
 ) -> impl Iterator<Item = &'a ServerDefinition> {
+    let Case { cluster, .. } = case;
     cluster.definition.servers.iter().filter(move |server| {
         let member = cluster.members.get(&server.name);
-        let is_in =
-            member.is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none());
+        let is_in = member
+            .is_some_and(|it| it.standing == Standing::Member && it.left_out.is_none())
+            || super::aside::is_recallable(case, &server.name);
         is_in && server.name != *candidate && !cluster.is_set_apart(&server.name)
     })
 }
