@@ -217,9 +217,12 @@ impl World {
     }
 
     fn data_report(&self, ix: Ix) -> DataReport {
+        // A real audit reads only the server's errant transactions.
+        let (server, primary) = (&self.servers[ix], &self.servers[self.primary()]);
+        let changeless = self.tables.deletes.iter().filter(|(_, rows)| rows.is_empty());
+        let errant = |trx: &_| server.executed.has(*trx) && !primary.executed.has(*trx);
         let mut harmless = Gtids::default();
-        harmless
-            .extend(self.tables.deletes.iter().filter(|(_, rows)| rows.is_empty()).map(|it| *it.0));
+        harmless.extend(changeless.map(|it| *it.0).filter(errant));
         let harmless = Some(harmless.set(&self.servers[ix].uuids));
         let harmless = harmless.filter(|it| !it.is_empty() && it.is_exact());
         DataReport {

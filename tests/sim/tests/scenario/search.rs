@@ -385,3 +385,18 @@ fn new_primary_gets_writable_although_no_replica_can_be_cloned() {
         "quorum seed 4497; given filter on db2; given memory_table on db1; then storm_ambush; then hang",
     );
 }
+
+#[test]
+fn forecast_counts_no_acker_that_is_set_aside_and_cannot_reach_the_candidate() {
+    let outcome = holds(
+        "quorum+mariadb seed 7364; given no_route_to_replicas on db3; during restore on db2 after 2; then restart",
+    );
+    assert!(outcome.warnings.iter().any(|it| it.contains("db2 could not replicate from it")));
+}
+
+#[test]
+fn replicated_delete_without_rows_needs_no_decision_of_a_leader_at_rest() {
+    holds(
+        "quorum seed 257; given lagging_receiver on db2 db3; given memory_table on db1; then storm_slow_apply",
+    );
+}
