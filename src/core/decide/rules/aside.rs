@@ -1,6 +1,6 @@
 //! Sets a replica aside that a person is working on, and returns it. The managers then treat it as a drained server.
 
-use super::{ackers, chain, errant, member};
+use super::{ackers, errant, member};
 use crate::{
     decide::case::Case,
     model::{Applier, GtidSet, Interference, Receiver, ServerFacts, ServerName},
@@ -18,8 +18,8 @@ pub(crate) fn has_own_source(
 ) -> bool {
     let primary = cluster.primary().and_then(|it| cluster.definition.server(it));
     primary.zip(facts.replica.as_ref()).is_some_and(|(primary, link)| {
-        link.follows(primary)
-            || chain::relay_in_use(cluster, &primary.name, (server, facts)).is_some()
+        let relays = cluster.definition.relays_of(server, &primary.name);
+        relays.into_iter().chain([primary]).any(|source| link.follows(source))
     })
 }
 
