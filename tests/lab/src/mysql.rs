@@ -80,7 +80,11 @@ impl Host {
                     if !is_running || Instant::now() > until {
                         let what = format!("starting mysqld on {}", self.name());
                         let log = self.srv().join("error.log");
-                        let hint = format!(": {err}; see {}", log.display());
+                        // The lab's files may end with the case.
+                        let text = std::fs::read_to_string(&log).unwrap_or_default();
+                        let lines: Vec<&str> = text.lines().collect();
+                        let last = lines[lines.len().saturating_sub(40)..].join("\n");
+                        let hint = format!(": {err}; {} ends with:\n{last}", log.display());
                         return Err(Error::Deadline { what, limit: START_LIMIT, hint });
                     }
                 }
