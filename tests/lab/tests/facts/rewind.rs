@@ -132,6 +132,8 @@ fn cut_rolls_waiting_commits_back_after_a_power_cut_that_drops_unsynced_writes()
     for seed in 1..=3 {
         // On ext4 and XFS the sync of a new file also makes its name durable. This disk needs a sync of the folder.
         shell(db1, "find /srv/data -type d -exec sync {} +");
+        // MySQL 8.0.33 does not start if a power cut has dropped the header of its newest redo log file.
+        shell(db1, "sync /srv/data/#innodb_redo/*");
         let mut before = String::new();
         let tail = strike(db1, seed * 10, || {
             before = contents(db1);
