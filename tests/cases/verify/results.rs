@@ -65,9 +65,11 @@ fn replica_that_has_skipped_a_transaction_is_not_promoted_and_its_rebuild_ends_t
     let writer = stand::slow_writer(&lab);
     db1.systemctl(&["kill", "--signal=KILL", "mysql"]).unwrap();
     assert_eq!(stand::new_primary(&group, "db1"), "db3");
-    group
-        .wait_cluster("db1's return", SOON * 2, |it| stand::problems(it) == ["problem.rows_differ"])
-        .unwrap();
+    // The managers refuse to rebuild db2 until they have confirmed db1 as an acker.
+    let is_back = |it: &Value| {
+        stand::problems(it) == ["problem.rows_differ"] && it["protection"]["level"] == "full"
+    };
+    group.wait_cluster("db1's return", SOON * 2, is_back).unwrap();
     group.expect("m1", &["rejoin", "app1", "db2", "--discard-all", "--yes"]).unwrap();
     healing::wait_protected(&group).unwrap();
     clean(&group);
