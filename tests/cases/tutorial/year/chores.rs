@@ -68,17 +68,22 @@ fn replaced_host(hosts: &Hosts) {
     let (name, id, backup) =
         (host.name(), hosts.manager_id(&host), format!("conclave-{}.backup", now_us()));
     hosts.conclave(&format!("group backup {backup}"));
-    hosts.conclave(&format!("server remove app1 {name} --anyway --yes"));
+    // A cluster's only replica cannot be removed, so it stays a member and is refilled.
+    let is_removed = hosts.servers.len() > 2;
+    if is_removed {
+        hosts.conclave(&format!("server remove app1 {name} --anyway --yes"));
+    }
     hosts.power_off(&host);
     host.power_on(false).unwrap();
     assert!(host.run("rm", &["-rf", "/srv/root"], b"").unwrap().status.success());
     hosts.boot(&host);
     hosts.install(&host);
     hosts.conclave(&format!("group restore {backup} --only {id} --yes"));
-    on(
-        &hosts.primary(),
-        &format!(
+    let script = match is_removed {
+        true => format!(
             "conclave server add app1 {name} --host {name} --rack {name} --create-account --yes"
         ),
-    );
+        false => format!("set -- {name}\n{}", include_str!("refill.sh")),
+    };
+    on(&hosts.primary(), &script);
 }
