@@ -4,7 +4,7 @@ use super::{facts_of, seen};
 use crate::{
     decide::{problem, routine},
     fixture::*,
-    model::{Millis, Problem},
+    model::{Millis, Problem, routine::Kind},
     state::{Amendment, Command, Reply},
 };
 
@@ -40,6 +40,23 @@ fn drain_ends_protection_unless_a_candidate_and_its_acker_remain() {
         warning(&four, [healthy(), vec![look(4, replica_facts(4, 1, run(1, 9)))]].concat()),
         None
     );
+}
+
+#[test]
+fn refusal_to_remove_the_only_replica_names_the_commands_that_replace_it() {
+    let group = Group::with(definition(2));
+    let view = view(&group, healthy().into_iter().take(2));
+    for anyway in [false, true] {
+        let kind = Kind::Remove { server: name(2), anyway };
+        let planned = routine::plan(&view, &"app1".into(), (&kind, ann()), &Default::default());
+        let text = planned.unwrap_err().join("; ");
+        assert!(
+            text.contains("`conclave server add`")
+                && text.contains("`conclave rejoin app1 db2 --discard-all`")
+                && !text.contains("--anyway"),
+            "{text}"
+        );
+    }
 }
 
 #[test]

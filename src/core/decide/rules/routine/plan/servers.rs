@@ -198,6 +198,14 @@ impl Planner<'_> {
         else {
             return;
         };
+        if cluster.definition.servers.len() == 2 && server != self.primary {
+            let name = self.name;
+            self.refusals.push(format!(
+                "{server} is the only replica; add its successor first with `conclave server add`. If {server} gets a new host, \
+                 run `conclave server accept {name} {server}` and `conclave rejoin {name} {server} --discard-all` instead"
+            ));
+            return;
+        }
         self.refusals.extend(unprotected.map(|why| format!("{} would have no automatic failover without {server}: {why}; add a server first, or pass --anyway", self.name)));
         self.refusals.extend(cluster.definition.without(server).mistakes());
         self.refuse(
