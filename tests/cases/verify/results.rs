@@ -21,7 +21,8 @@ fn replica_that_has_skipped_a_transaction_is_not_promoted_and_its_rebuild_ends_t
     sql(&db1, ORDERS);
     level(&lab);
     sql(&db2, "STOP REPLICA");
-    let gtid = "12121212-1212-1212-1212-121212121212:1";
+    let uuid = "12121212-1212-1212-1212-121212121212";
+    let gtid = format!("{uuid}:1");
     sql(
         &db1,
         &format!(
@@ -34,6 +35,12 @@ fn replica_that_has_skipped_a_transaction_is_not_promoted_and_its_rebuild_ends_t
             "SET gtid_next = '{gtid}'; BEGIN; COMMIT; SET gtid_next = AUTOMATIC; START REPLICA"
         ),
     );
+    // A pass leaves out a replica whose receiver was still connecting at the last probe.
+    sql(&db1, &format!("SET gtid_next = '{uuid}:2'; BEGIN; COMMIT"));
+    let both = format!("{uuid}:1-2");
+    let has_both = |it: &Value| it["executed"].as_str().is_some_and(|set| set.contains(&both));
+    let is_level = |it: &Value| it["servers"].as_array().unwrap().iter().all(has_both);
+    group.wait_cluster("a probe of the running replica", SOON, is_level).unwrap();
     assert!(has(&healing::wait_protected(&group).unwrap(), "notes", "note.never_verified"));
 
     let said = group.cli("client", &["verify", "app1"]).unwrap();
