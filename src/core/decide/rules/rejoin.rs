@@ -7,7 +7,7 @@
 
 pub use super::member::can_start;
 use super::{
-    ackers,
+    ackers, check,
     fitness::{self, Purpose, Unfit},
     member, publish, rewind, traits,
 };
@@ -234,6 +234,9 @@ fn rebuild(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Result<StepK
     if let Some(unfit) = unfit_donor(case, server, &donor) {
         return Err(unfit.to_string());
     }
+    if let Some(why) = privileged_writers(case, server).filter(|_| copier == Copier::Clone) {
+        return Err(why);
+    }
     match traits::of(case, &donor)
         .tables
         .into_iter()
@@ -243,6 +246,18 @@ fn rebuild(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Result<StepK
         Some((engine, table)) => Err(crate::model::not_cloned(donor.as_str(), &table, &engine)),
         None => Ok(StepKind::Rebuild { donor, extra: extra.clone() }),
     }
+}
+
+/// A clone needs `super_read_only` off, so a privileged application could get OK for a write that the clone then erases.
+fn privileged_writers(case: Case<'_>, server: &ServerName) -> Option<String> {
+    let connected = &case.facts(server)?.inbound.as_ref()?.privileged;
+    let accounts = check::application_accounts(&case.cluster.definition, connected).join(", ");
+    (!accounts.is_empty()).then(|| {
+        format!(
+            "privileged accounts are connected to {server} ({accounts}), and a clone would erase their writes; disconnect \
+             them, or list an administrator's account under administrators in [policy]"
+        )
+    })
 }
 
 /// The reason why the tool that rebuilds `server` cannot copy `donor`. The step checks a server that has never answered.

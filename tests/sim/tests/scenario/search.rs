@@ -400,3 +400,11 @@ fn replicated_delete_without_rows_needs_no_decision_of_a_leader_at_rest() {
         "quorum seed 257; given lagging_receiver on db2 db3; given memory_table on db1; then storm_slow_apply",
     );
 }
+
+#[test]
+fn clone_does_not_erase_the_writes_of_a_privileged_application() {
+    holds(
+        "quorum+heal+witnesses seed 1000219; given offline_replica on db2 db3; given privileged_client on db1; \
+         given wiped_witness on db1 db2 db3; during replace_manager on db3 after 2; then witness_wakes_late",
+    );
+}

@@ -6,8 +6,8 @@ use super::{Need, Remedy, Subject, link};
 use crate::{
     decide::{case::Case, rules::readiness},
     model::{
-        Account, Family, LoginFault, Password, PromotionRule, RouteTrial, ServerDefinition,
-        ServerName,
+        Account, ClusterDefinition, Family, LoginFault, Password, PromotionRule, RouteTrial,
+        ServerDefinition, ServerName,
     },
 };
 
@@ -172,18 +172,26 @@ pub(super) fn unprivileged_applications(subject: Subject<'_>) -> Option<Need> {
             }
         },
     };
-    let is_foreign = |account: &&String| {
-        !definition.policy.administrators.contains(*account)
-            && definition.servers.iter().all(|it| definition.admin_account_on(it) != *account)
-    };
-    let accounts: BTreeSet<&str> = found.iter().filter(is_foreign).map(String::as_str).collect();
-    let named = Vec::from_iter(accounts.iter().copied()).join(", ");
+    let accounts = application_accounts(definition, &found);
+    let named = accounts.join(", ");
     let mut lines: Vec<String> =
         accounts.iter().map(|it| format!("REVOKE {revoke} ON *.* FROM '{it}'@'%'")).collect();
     lines.push("-- this takes effect at the account's next connection".into());
     lines.push("-- or list an administrator's account under administrators in [policy]".into());
     let what = format!("{what} ({verb}: {named}): read_only does not stop them");
     (!accounts.is_empty()).then(|| Need::by_hand(what, lines.join("\n")))
+}
+
+/// The accounts that belong neither to the managers nor to an administrator.
+pub(in crate::decide) fn application_accounts<'a>(
+    definition: &ClusterDefinition,
+    accounts: &'a BTreeSet<String>,
+) -> Vec<&'a str> {
+    let is_foreign = |account: &&String| {
+        !definition.policy.administrators.contains(*account)
+            && definition.servers.iter().all(|it| definition.admin_account_on(it) != *account)
+    };
+    accounts.iter().filter(is_foreign).map(String::as_str).collect()
 }
 
 fn is_quorum(subject: Subject<'_>) -> bool {

@@ -13,7 +13,7 @@ mod table;
 mod validity;
 mod variables;
 
-pub(in crate::decide) use self::validity::awaits_audit;
+pub(in crate::decide) use self::{accounts::application_accounts, validity::awaits_audit};
 pub use self::{
     accounts::managers_privileges,
     boot::kill_signal_in,
