@@ -147,6 +147,10 @@ pub(crate) fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
     found
 }
 
+/// A parallel applier commits at most this many transactions ahead of an earlier one.
+/// **Source:** MySQL manual, the default of `replica_checkpoint_group`.
+const PARALLEL_GAP: u64 = 512;
+
 /// Whether a replica has later transactions of the primary, but not the first one. `RESET BINARY LOGS AND GTIDS` on a connected
 /// replica leaves it so. Its next source would send the old transactions again, so equal rows do not end this doubt.
 pub(super) fn has_forgotten_gtids(
@@ -158,11 +162,15 @@ pub(super) fn has_forgotten_gtids(
     primary.zip(seen.last_answer(server)).is_some_and(|(primary, facts)| {
         let origin = Origin::untagged(&primary.uuid);
         let Some(link) = facts.replica.as_ref().filter(|it| it.auto_position) else { return false };
+        let runs = facts.executed.intervals().find(|(it, _)| **it == origin);
+        let Some(lowest) = runs.and_then(|(_, it)| it.first()) else { return false };
+        let may_be_applying = link.retrieved.contains(&origin, 1)
+            && lowest.first <= PARALLEL_GAP
+            && !recorded(cluster, server).has(Unfit::Rows(MissingRows::HistoryReplaced));
         facts.family() == Family::Mysql
-            && !facts.executed.contains(&origin, 1)
-            && !link.retrieved.contains(&origin, 1)
+            && lowest.first > 1
             && primary.executed.contains(&origin, 1)
-            && facts.executed.intervals().any(|(it, _)| *it == origin)
+            && !may_be_applying
     })
 }
 

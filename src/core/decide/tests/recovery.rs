@@ -114,3 +114,21 @@ fn replica_whose_gtids_were_reset_while_it_was_connected_is_no_candidate_and_nee
     let against = super::ranking(&view, Some(2)).pop().unwrap().against;
     assert!(against.contains(&MissingRows::HistoryReplaced.sentence().into()), "{against:?}");
 }
+
+#[test]
+fn reset_of_a_replica_that_has_received_the_first_transaction_differs_from_a_gap_of_its_parallel_applier()
+ {
+    let needs_copy = |first, was_reset_seen| {
+        let mut group = Group::adopted();
+        group.cluster_mut().members.get_mut(&name(2)).unwrap().has_new_history = was_reset_seen;
+        let mut view = view(&group, healthy());
+        facts_of(&mut view, 1).executed = run(1, 900);
+        let facts = facts_of(&mut view, 2);
+        facts.executed = GtidSet::run(&uuid(1), first, 900);
+        link(facts).retrieved = run(1, 900);
+        let problems = crate::decide::problem::list(&view, &"app1".into());
+        problems.iter().any(|it| it.code() == "problem.cannot_follow")
+    };
+    let found = [(8, true), (800, false), (8, false), (1, true)].map(|it| needs_copy(it.0, it.1));
+    assert_eq!(found, [true, true, false, false]);
+}
