@@ -305,7 +305,11 @@ async fn warm_host(remote: &SshPort, live: &live::Live, at: &Place) {
         false => live.wants_inspection(cluster, server, SystemClock.now()),
     };
     if is_in && is_located && is_due() {
-        let found = remote.inspect(at, WARM).await.map_err(|error| error.to_string());
+        let found = match at.server.is_copy() {
+            true => remote.check_copying(at, WARM).await,
+            false => remote.inspect(at, WARM).await,
+        };
+        let found = found.map_err(|error| error.to_string());
         live.inspected(cluster, server, found, SystemClock.now());
     }
 }

@@ -337,16 +337,7 @@ impl SshPort {
     /// Something is missing, or nobody can tell.
     pub async fn inspect(&self, place: &Place, patience: Micros) -> Result<(), PortError> {
         if place.server.is_copy() {
-            for log in self.shared.list(place, Mysqld::Any, patience).await? {
-                let reader =
-                    self.shared.reader(place, (&log.dir, &log.files), patience, &|_| {}).await?;
-                for file in log.files.iter().rev() {
-                    if head(&reader, file).await.is_ok_and(|head| !head.is_relay) {
-                        return self.check_copying(place, &log.dir, patience).await;
-                    }
-                }
-            }
-            return Err(no_copy(place));
+            return self.find_copy(place, patience).await.map(drop);
         }
         let (_, chain) = find(&self.shared, place, Mysqld::Any, patience, &|_| {}).await?;
         let (target, data_dir) = (target(place)?, &place.server.data_dir);
@@ -377,15 +368,30 @@ impl SshPort {
 }
 
 impl SshPort {
-    /// Fails if no program writes a binlog server's copy.
-    async fn check_copying(
+    /// The directory of a binlog server's readable copy.
+    async fn find_copy(&self, place: &Place, patience: Micros) -> Result<String, PortError> {
+        for log in self.shared.list(place, Mysqld::Any, patience).await? {
+            let reader =
+                self.shared.reader(place, (&log.dir, &log.files), patience, &|_| {}).await?;
+            for file in log.files.iter().rev() {
+                if head(&reader, file).await.is_ok_and(|head| !head.is_relay) {
+                    return Ok(log.dir.clone());
+                }
+            }
+        }
+        Err(no_copy(place))
+    }
+
+    /// Fails if a binlog server's copy is unreadable, or no program writes it. The primary's death ends `mysqlbinlog`, so
+    /// this check must not refuse a failover.
+    pub(crate) async fn check_copying(
         &self,
         place: &Place,
-        dir: &str,
         patience: Micros,
     ) -> Result<(), PortError> {
+        let dir = self.find_copy(place, patience).await?;
         let (script, deadline) =
-            (format!("dir={}{COPYING}", quote(dir)), SystemClock.after(seconds(patience)));
+            (format!("dir={}{COPYING}", quote(&dir)), SystemClock.after(seconds(patience)));
         match self.ask(place, "check the copy of the binlog", script, deadline).await?.trim() {
             "stopped" => Err(answered(format!(
                 "the copy has stopped, because no program writes in {dir}; start mysqlbinlog again"

@@ -86,8 +86,11 @@ fn binlog_server_stands_in_for_a_master_that_was_lost_before_the_command() {
     let copy = db1.run("cat", &[path], b"").unwrap().stdout;
     db1.power_off().unwrap();
     expect(&lab, (SWITCH, &file), &DEAD, 1, &["No binlog server can be read"]);
-    db3.run("sh", &["-c", &format!("mkdir /srv/copies; cat >/srv/copies/{newest}")], &copy)
-        .unwrap();
+    // The master's death has ended mysqlbinlog, and the operator gives the command a minute later.
+    let store = format!(
+        "mkdir /srv/copies; cd /srv/copies; cat >{newest}; touch -d '1 minute ago' {newest}"
+    );
+    db3.run("sh", &["-c", &store], &copy).unwrap();
     expect(&lab, (SWITCH, &file), &DEAD, 0, &[]);
     wait_rows(&[&db2, &db3], "2");
 }
