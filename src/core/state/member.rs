@@ -6,7 +6,7 @@ use super::{ClusterState, GroupState, Member, Planned, Reply, Standing, apply::A
 use crate::model::routine::{Item, Routine};
 use crate::model::{
     Actor, ClusterDefinition, Discard, Epoch, Findings, GtidSet, Regime, Rejection, Rejoin,
-    ServerName, Stage, StepId, StepRecord, Traits,
+    ServerName, Stage, StepId, StepKind, StepRecord, Traits,
 };
 
 impl ClusterState {
@@ -151,7 +151,8 @@ impl ClusterState {
         // A task that gets a new number because its host refused the old one keeps its runs, and so its pause between
         // retries.
         let former = self.chores.get(&target);
-        let former = former.filter(|former| former.goal == goal && goal.is_remote());
+        let uses_host = goal.is_remote() || matches!(goal, StepKind::Rebuild { .. });
+        let former = former.filter(|former| former.goal == goal && uses_host);
         let runs = former.map_or_else(Vec::new, |former| former.runs.clone());
         let chore = StepRecord { id, target: target.clone(), goal, runs };
         self.chores.insert(target, chore);

@@ -366,3 +366,28 @@ fn primary_that_awaits_its_first_acker_is_a_donor() {
     group.apply(Command::PlanChore { cluster: "app1".into(), epoch, planned });
     assert_eq!(donor(&group), Some(name(1)));
 }
+
+/// A VIP that moves during the copy is dropped on every other host, under a higher step number.
+#[test]
+fn failed_rebuild_with_mariadb_backup_gets_a_number_that_its_host_accepts_and_keeps_its_runs() {
+    let mut group = quarantined(0);
+    group.state.format = GroupState::FORMAT;
+    assert_eq!(agree(&mut group, Discard::All), Reply::Ok);
+    let plan_chore = |group: &mut Group, server, goal| {
+        let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
+        let planned = Planned { target: name(server), goal };
+        assert_eq!(group.apply(Command::PlanChore { cluster, epoch, planned }), Reply::Ok);
+        group.cluster().chores[&name(server)].id
+    };
+    let rebuild = || StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
+    let step = plan_chore(&mut group, 3, rebuild());
+    plan_chore(&mut group, 2, StepKind::TakeVip { vip: vip() });
+    group.cluster_mut().chores.remove(&name(2));
+    group.begin(step);
+    group.end(step, failed());
+    assert_eq!(moves(&view_of(&group, returned())), ["run rebuild db3"], "a clone uses no host");
+    assert_eq!(moves(&view_of(&group, of_mariadb(returned()))), ["plan rebuild db3"]);
+    plan_chore(&mut group, 3, rebuild());
+    assert_eq!(group.cluster().chores[&name(3)].runs.len(), 1);
+    assert_eq!(moves(&view_of(&group, of_mariadb(returned()))), ["run rebuild db3"]);
+}

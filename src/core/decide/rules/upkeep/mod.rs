@@ -25,12 +25,14 @@ use crate::{
         case::Case,
         rules::{
             ackers, aside, durability, errant, harden, heal, history, lease, mariadb, member,
-            order, owner, publish, rewind, successor, verdict, vip, witness,
+            order, owner, publish, rewind, successor, traits, verdict, vip, witness,
         },
         view::{ClusterView, Move},
     },
-    model::{ClusterName, HostFault, Micros, ServerFacts, ServerName, StepKind, StepRecord, Term},
-    state::{ClusterState, Command, Planned, Standing},
+    model::{
+        ClusterName, Copier, HostFault, Micros, ServerFacts, ServerName, StepKind, StepRecord, Term,
+    },
+    state::{ClusterState, Command, GroupState, Planned, Standing},
 };
 
 /// Pause before a failed repair task is tried again.
@@ -130,7 +132,7 @@ fn chore(case: Case<'_>, primary: &ServerName, server: &ServerName, term: Term) 
                 term,
                 if frees_commits || is_awaited { URGENT_RETRY } else { RETRY },
             );
-            let is_overtaken = again.is_some() && is_overtaken(cluster, step);
+            let is_overtaken = again.is_some() && is_overtaken(case, step);
             if is_overtaken { Some(plan(cluster, server, goal)) } else { again }
         }
         (Some(step), Wanted::Step(_)) if seen.running.contains_key(&step.id) => None,
@@ -177,8 +179,14 @@ fn plan(cluster: &ClusterState, server: &ServerName, goal: StepKind) -> Move {
 
 /// Whether a step on a host has failed, and later steps were numbered since. One of them may have reached the same host
 /// to drop a VIP. The host then refuses every lower step number (safety invariant 6).
-fn is_overtaken(cluster: &ClusterState, step: &StepRecord) -> bool {
-    step.goal.is_remote() && step.has_failed() && cluster.next_seq > step.id.seq + 1
+fn is_overtaken(case: Case<'_>, step: &StepRecord) -> bool {
+    // A manager of an older format would drop the runs of a rebuild that gets a new number.
+    let swaps_data = matches!(step.goal, StepKind::Rebuild { .. })
+        && case.view.group.format >= GroupState::HEALS_IN_PLACE
+        && traits::copier(case, &step.target) == Ok(Copier::Backup);
+    (step.goal.is_remote() || swaps_data)
+        && step.has_failed()
+        && case.cluster.next_seq > step.id.seq + 1
 }
 
 /// Whether a repair task is obsolete: its leader was lost during the run, or the VIP that it could not take is now on
