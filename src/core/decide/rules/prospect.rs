@@ -54,6 +54,10 @@ pub(super) fn not_ready_after(
     );
     let ackers = gate::ackers_for(cluster, &server, &able, field);
     let mut hindrances = super::check::hindrances(case, &server);
+    // A server that is set aside follows the candidate only as its acker.
+    hindrances.retain(|it| {
+        it.replica().is_none_or(|it| ackers.contains(it) || !super::aside::is_recallable(case, it))
+    });
     // MariaDB keeps a source's temporary tables for one replication connection, and a fetch uses another one.
     let may_fetch = fault != gate::Fault::Present && !cluster.witnesses.is_empty();
     if may_fetch && case.facts(&server).is_some_and(|it| it.conditions.has_temporary_tables) {

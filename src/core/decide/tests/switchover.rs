@@ -808,3 +808,22 @@ fn script_takes_the_primary_out_of_service_right_before_writes_end_and_may_stop_
     let codes: Vec<&str> = steps.iter().map(|planned| planned.goal.code()).collect();
     assert_eq!(codes, ["reopen", "follow", "wake", "hook"], "a script may have closed it");
 }
+
+#[test]
+fn missing_route_of_a_replica_that_is_set_aside_does_not_refuse_a_switchover() {
+    let mut group = Group::adopted();
+    group.state.format = crate::state::GroupState::FORMAT;
+    let change = Some(crate::model::Interference::ChannelRemoved);
+    let set_aside = Command::SetAside {
+        cluster: "app1".into(),
+        epoch: Epoch(0),
+        server: name(3),
+        seen: change,
+    };
+    assert_eq!(group.apply(set_aside), Reply::Ok);
+    let mut view = well(&group);
+    super::facts_of(&mut view, 3).replica = None;
+    let host = crate::model::HostReport { unreachable: [name(2)].into(), ..Default::default() };
+    seen(&mut view).audits.entry(name(3)).or_default().host = Some(host);
+    assert_eq!(all(&view), []);
+}
