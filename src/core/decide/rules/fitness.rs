@@ -2,7 +2,7 @@
 
 use crate::{
     decide::{case::Case, view::ClusterView},
-    model::{Durability, Family, MissingRows, Origin, ServerFacts, ServerName},
+    model::{Durability, Family, GtidSet, MissingRows, Origin, ServerFacts, ServerName},
     state::{ClusterState, Standing},
 };
 
@@ -147,11 +147,11 @@ pub(crate) fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
     found
 }
 
-/// A parallel applier commits at most this many transactions ahead of an earlier one.
+/// A parallel applier commits fewer transactions than this ahead of an earlier one.
 /// **Source:** MySQL manual, the default of `replica_checkpoint_group`.
 const PARALLEL_GAP: u64 = 512;
 
-/// Whether a replica has later transactions of the primary, but not the first one. `RESET BINARY LOGS AND GTIDS` on a connected
+/// Whether a replica has later transactions of the primary, but lacks earlier ones. `RESET BINARY LOGS AND GTIDS` on a connected
 /// replica leaves it so. Its next source would send the old transactions again, so equal rows do not end this doubt.
 pub(super) fn has_forgotten_gtids(
     cluster: &ClusterState,
@@ -162,15 +162,21 @@ pub(super) fn has_forgotten_gtids(
     primary.zip(seen.last_answer(server)).is_some_and(|(primary, facts)| {
         let origin = Origin::untagged(&primary.uuid);
         let Some(link) = facts.replica.as_ref().filter(|it| it.auto_position) else { return false };
-        let runs = facts.executed.intervals().find(|(it, _)| **it == origin);
-        let Some(lowest) = runs.and_then(|(_, it)| it.first()) else { return false };
-        let may_be_applying = link.retrieved.contains(&origin, 1)
-            && lowest.first <= PARALLEL_GAP
-            && !recorded(cluster, server).has(Unfit::Rows(MissingRows::HistoryReplaced));
+        let Some((_, runs)) = facts.executed.intervals().find(|(it, _)| **it == origin) else {
+            return false;
+        };
+        let highest = runs.last().map_or(0, |it| it.last);
+        let was_reset = || {
+            !link.retrieved.contains(&origin, 1)
+                || recorded(cluster, server).has(Unfit::Rows(MissingRows::HistoryReplaced))
+        };
+        let starts = [1].into_iter().chain(runs.iter().map(|it| it.last.saturating_add(1)));
+        let mut holes = starts.zip(runs).filter(|(first, next)| *first < next.first);
         facts.family() == Family::Mysql
-            && lowest.first > 1
-            && primary.executed.contains(&origin, 1)
-            && !may_be_applying
+            && holes.any(|(first, next)| {
+                GtidSet::run(&primary.uuid, first, next.first - 1).is_subset(&primary.executed)
+                    && (highest - first >= PARALLEL_GAP || first == 1 && was_reset())
+            })
     })
 }
 

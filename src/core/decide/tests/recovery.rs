@@ -116,19 +116,35 @@ fn replica_whose_gtids_were_reset_while_it_was_connected_is_no_candidate_and_nee
 }
 
 #[test]
-fn reset_of_a_replica_that_has_received_the_first_transaction_differs_from_a_gap_of_its_parallel_applier()
- {
-    let needs_copy = |first, was_reset_seen| {
+fn hole_that_a_reset_leaves_in_a_replicas_gtids_differs_from_a_gap_of_its_parallel_applier() {
+    let needs_copy = |primary: &str, replica: &str, was_reset_seen| {
+        let set = |runs: &str| format!("{}:{runs}", uuid(1)).parse::<GtidSet>().unwrap();
         let mut group = Group::adopted();
         group.cluster_mut().members.get_mut(&name(2)).unwrap().has_new_history = was_reset_seen;
         let mut view = view(&group, healthy());
-        facts_of(&mut view, 1).executed = run(1, 900);
+        facts_of(&mut view, 1).executed = set(primary);
         let facts = facts_of(&mut view, 2);
-        facts.executed = GtidSet::run(&uuid(1), first, 900);
-        link(facts).retrieved = run(1, 900);
+        facts.executed = set(replica);
+        link(facts).retrieved = set(primary);
         let problems = crate::decide::problem::list(&view, &"app1".into());
         problems.iter().any(|it| it.code() == "problem.cannot_follow")
     };
-    let found = [(8, true), (800, false), (8, false), (1, true)].map(|it| needs_copy(it.0, it.1));
-    assert_eq!(found, [true, true, false, false]);
+    for (primary, replica, was_reset_seen, expected) in [
+        ("1-900", "8-500", true, true),
+        ("1-900", "8-512", false, false),
+        ("1-900", "8-513", false, true),
+        ("1-900", "800-900", false, true),
+        ("1-900", "1-900", true, false),
+        // A DBA has set gtid_purged to an older value after the reset.
+        ("1-900", "1-100:200-900", false, true),
+        ("1-900", "1-500:600-900", true, false),
+        // The primary fills a hole of its own, and the replica lags.
+        ("1-110:200-900", "1-100:200-900", false, false),
+    ] {
+        assert_eq!(
+            needs_copy(primary, replica, was_reset_seen),
+            expected,
+            "{replica} of {primary}"
+        );
+    }
 }
