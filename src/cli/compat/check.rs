@@ -123,6 +123,9 @@ pub(super) fn check_copies(look: &Look, given: &Given, needed: Copies, journal: 
     let is_fit = unread.is_empty()
         || given.has("ignore_binlog_server_error")
         || needed == Copies::One && unread.len() < look.copies.len();
+    for warning in &look.stopped_copies {
+        journal.warning(warning);
+    }
     for why in unread {
         match is_fit {
 true => journal.warning(why),

@@ -56,6 +56,8 @@ pub(super) struct Look {
     pub astray: Vec<String>,
     /// For each `[binlogN]` block, why its binary logs cannot be read. Empty without GTIDs, where none is used.
     pub copies: Vec<Result<(), String>>,
+    /// A warning for each readable copy that no program writes while the master is alive.
+    pub stopped_copies: Vec<String>,
 }
 
 impl Look {
@@ -204,9 +206,14 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
     let mute = scripts.try_mail(&made.definition).await.err();
     let hooks = try_hooks(&view, &made, scripts).await;
     let tried = Tried { logins, hooks, mute };
-    let mut look = Look { view, made, ssh, tried, entries, trouble, astray, copies: Vec::new() };
+    let (copies, stopped_copies) = (Vec::new(), Vec::new());
+    let mut look =
+        Look { view, made, ssh, tried, entries, trouble, astray, copies, stopped_copies };
     if look.has_gtids() {
-        look.copies = inspect_copies(&look.view.group, &remote).await;
+        let is_master_alive = look.primary().is_some_and(|it| look.facts(it).is_some());
+        for found in inspect_copies(&look.view.group, &remote, is_master_alive).await {
+            look.copies.push(found.map(|warning| look.stopped_copies.extend(warning)));
+        }
     }
     Ok(look)
 }
@@ -243,15 +250,25 @@ async fn locate_dead_master(
     Ok(())
 }
 
-async fn inspect_copies(state: &GroupState, remote: &SshPort) -> Vec<Result<(), String>> {
+/// For each binlog server, the reason why it cannot be read, or else the warning if its copy has stopped. The master's
+/// death ends `mysqlbinlog`, so only a living master gets that warning.
+async fn inspect_copies(
+    state: &GroupState,
+    remote: &SshPort,
+    is_master_alive: bool,
+) -> Vec<Result<Option<String>, String>> {
     let copies = state.clusters.values().flat_map(|cluster| {
         cluster.definition.binlog_servers.iter().filter_map(|host| place(cluster, &host.name))
     });
     let inspected = copies.map(|place| async move {
-        let found = remote.inspect(&place, Micros(SERVER_ANSWER.as_secs() * 1_000_000)).await;
-        found.map_err(|error| {
-            format!("Binlog server [{}] cannot be read: {error}", place.server.name)
-        })
+        let (name, patience) = (&place.server.name, Micros(SERVER_ANSWER.as_secs() * 1_000_000));
+        let found = remote.inspect(&place, patience).await;
+        found.map_err(|error| format!("Binlog server [{name}] cannot be read: {error}"))?;
+        if !is_master_alive {
+            return Ok(None);
+        }
+        let stopped = remote.check_copying(&place, patience).await.err();
+        Ok(stopped.map(|error| format!("Binlog server [{name}]: {error}")))
     });
     join_all(inspected).await
 }

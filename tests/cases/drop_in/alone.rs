@@ -76,20 +76,24 @@ fn binlog_server_stands_in_for_a_master_that_was_lost_before_the_command() {
         format!("[binlog1]\nhostname={}\nmaster_binlog_dir=/srv/copies\n[server1]", db3.ip());
     edit(&file, "[server1]", &block);
     expect(&lab, ("masterha_check_repl", &file), &[], 1, &["[binlog1] cannot be read", "NOT OK"]);
+    let base = db1.sql_value("SELECT @@log_bin_basename").unwrap();
+    let [newest, _] = stand::log_status(&db1);
+    let path = format!("{}/{newest}", base.rsplit_once('/').unwrap().0);
+    let read = || db1.run("cat", &[&path], b"").unwrap().stdout;
+    let store = format!(
+        "mkdir /srv/copies; cd /srv/copies; cat >{newest}; touch -d '1 minute ago' {newest}"
+    );
+    db3.run("sh", &["-c", &store], &read()).unwrap();
+    expect(&lab, ("masterha_check_repl", &file), &[], 0, &["the copy has stopped"]);
+    db3.run("rm", &["-r", "/srv/copies"], b"").unwrap();
     for replica in [&db2, &db3] {
         replica.sql("STOP REPLICA IO_THREAD").unwrap();
     }
     (1..=2).for_each(|id| insert(&db1, id));
-    let base = db1.sql_value("SELECT @@log_bin_basename").unwrap();
-    let [newest, _] = stand::log_status(&db1);
-    let path = format!("{}/{newest}", base.rsplit_once('/').unwrap().0);
-    let copy = db1.run("cat", &[path], b"").unwrap().stdout;
+    let copy = read();
     db1.power_off().unwrap();
     expect(&lab, (SWITCH, &file), &DEAD, 1, &["No binlog server can be read"]);
     // The master's death has ended mysqlbinlog, and the operator gives the command a minute later.
-    let store = format!(
-        "mkdir /srv/copies; cd /srv/copies; cat >{newest}; touch -d '1 minute ago' {newest}"
-    );
     db3.run("sh", &["-c", &store], &copy).unwrap();
     expect(&lab, (SWITCH, &file), &DEAD, 0, &[]);
     wait_rows(&[&db2, &db3], "2");
