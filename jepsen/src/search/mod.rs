@@ -10,7 +10,7 @@ mod witnesses;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use anyhow::Context;
@@ -192,7 +192,22 @@ impl<'a> Servers<'a> {
         if story.has(Act::Ssh(false)) {
             site.wait_for_host_audits()?;
         }
+        site.wait_for_old_logins()?;
         Ok(site)
+    }
+
+    /// A story begins on a cluster that has run for long. The managers compare the times of a replica's login and of a
+    /// changed password in whole seconds, so they miss a change within 2 s after the login.
+    fn wait_for_old_logins(&self) -> anyhow::Result<()> {
+        let ask = "SELECT COUNT(*) FROM information_schema.processlist \
+                   WHERE COMMAND LIKE 'Binlog Dump%' AND TIME < 3";
+        let primary = self.host(&self.primary)?;
+        let deadline = Instant::now() + SOON;
+        while primary.sql_value(ask)? != "0" {
+            anyhow::ensure!(Instant::now() < deadline, "the replicas keep logging in again");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        Ok(())
     }
 
     /// Status gives a forecast before the first audit of each host. A host that refuses SSH that early stays unchecked.
