@@ -294,7 +294,10 @@ fn long_copy_shows_its_remaining_time_and_a_cancellation_stops_it() {
     with_cluster(&[], |lab, group, _| {
         let (db1, db3) = (lab.host("db1").unwrap(), lab.host("db3").unwrap());
         stand::wait("the row", || has_row(&db3, 1));
-        db3.sql("SET GLOBAL clone_max_data_bandwidth = 2, super_read_only = OFF; SET sql_log_bin = 0; DELETE FROM app.t; SET GLOBAL super_read_only = ON").unwrap();
+        // On a fast machine, MySQL 8.0 copies a small database before `clone_max_data_bandwidth` slows it down.
+        let donor = lab.host("db2").unwrap();
+        shell(&donor, "tc qdisc add dev eth0 root tbf rate 20mbit burst 256k latency 50ms");
+        db3.sql("SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; DELETE FROM app.t; SET GLOBAL super_read_only = ON").unwrap();
         db1.sql("UPDATE app.t SET v = 'changed'").unwrap();
         stand::wait_problem(group, "problem.cannot_follow");
         let rejoin = ["rejoin", "app1", "db3", "--discard-all", "--yes"];
@@ -310,7 +313,7 @@ fn long_copy_shows_its_remaining_time_and_a_cancellation_stops_it() {
         stand::wait("the end of the clone", || db3.sql_value(clones).unwrap() == "0");
         let state = || db3.sql_value("SELECT state FROM performance_schema.clone_status").unwrap();
         stand::wait("the clone to fail", || state() == "Failed");
-        db3.sql("SET GLOBAL clone_max_data_bandwidth = 0").unwrap();
+        shell(&donor, "tc qdisc del dev eth0 root");
         group
             .wait_cluster("the end of the routine", SOON, |it| it["routine"]["is_over"] == true)
             .unwrap();
