@@ -76,7 +76,10 @@ fn path_leads_from_a_look_through_a_drill_behind_the_proxy_and_back_out() {
     assert!(play(&site, "adopt", "conclave verify").contains("app1 EQUAL"));
     play(&site, "routing", "proxy.bundle");
     stand::wait("status to list the proxy", || site.status().contains("proxy db1:4306"));
-    assert!(site.status().lines().count() <= 9, "{}", site.status());
+    let status = site.status();
+    let extras = ["  last full verify: ", "  after a crash of db1: "];
+    assert!(extras.iter().all(|it| status.contains(it)), "{status}");
+    assert!(status.lines().count() <= 9 + extras.len(), "{status}");
     let write = "mysql -ushop -pshop -h 127.0.0.1 -P 4306 -e 'INSERT INTO shop.orders VALUES ()'";
     on(
         db1,
