@@ -15,7 +15,8 @@ fn watched_cluster_is_protected_by_one_command_and_a_removed_trial_begins_again(
         db1,
         "for host in db1 db2 db3; do (scp conclave_*.deb $host:/tmp/conclave.deb && ssh $host dpkg -i /tmp/conclave.deb) & done; wait
         echo Own-secret-1 >app1.password
-        { echo \"CREATE USER conclave IDENTIFIED BY 'Own-secret-1';\"; conclave grants; } | mysql",
+        case $(mysql -Ne 'SELECT @@version') in 8.0.*) server=8.0 ;; *) server=8.4 ;; esac
+        { echo \"CREATE USER conclave IDENTIFIED BY 'Own-secret-1';\"; conclave grants --server $server; } | mysql",
     );
     for replica in ["db2", "db3"].map(|it| site.host(it)) {
         stand::wait("the grants", || {
