@@ -7,7 +7,7 @@ use crate::adapters::mysql::privilege::{self, Purpose, Release};
 
 /// Print the GRANT statements that the managers' MySQL account needs
 ///
-/// Run them on the primary after CREATE USER. If the account lacks one of these privileges,
+/// Run them on the primary after CREATE USER. If the account lacks a privilege for failover,
 /// conclave status reports it. This command does not connect to a manager or a server.
 #[derive(Debug, clap::Args)]
 #[command(
