@@ -18,8 +18,11 @@ pub(super) fn revoke_each(lab: &Lab, group: &Group<'_>, text: &str, unlogged: fn
     for line in text.lines().filter_map(|line| line.strip_prefix("GRANT ")) {
         let (names, rest) = line.split_once(" ON ").unwrap();
         let (object, _) = rest.split_once(" TO ").unwrap();
-        // Only a server without GTIDs needs that table.
-        for name in names.split(", ").filter(|_| object != "mysql.slave_relay_log_info") {
+        // Only a server without GTIDs needs that table, and only an event without its definer needs that privilege.
+        let is_needed = |name: &&str| {
+            object != "mysql.slave_relay_log_info" && *name != "ALLOW_NONEXISTENT_DEFINER"
+        };
+        for name in names.split(", ").filter(is_needed) {
             let grant = format!("{name} ON {object}");
             // A session keeps the global privileges of its login.
             let sessions = "SELECT id FROM information_schema.processlist WHERE user = 'conclave'";
