@@ -16,12 +16,13 @@ use sha2::{Digest, Sha256};
 
 use super::{
     MysqlPort,
+    act::UNKNOWN_VARIABLE,
     audit::{TOO_MANY_CONNECTIONS, has_limit},
     dialect::{audit, rehearsal},
-    fault::Fault,
+    fault::{DENIED_OR_MISSING, Fault},
     privilege::{self, Release},
     reply::Named,
-    wire::{Target, Wire, if_granted},
+    wire::{Target, Wire, if_granted, optional},
 };
 use crate::adapters::clock::SystemClock;
 
@@ -260,7 +261,10 @@ async fn days_left(
 ) -> Result<BTreeMap<String, Vec<Option<u64>>>, Fault> {
     let ask = rehearsal::ask_lifetimes(Release::of(wire.version()) == Release::MariaDb, accounts);
     let mut out: BTreeMap<String, Vec<Option<u64>>> = BTreeMap::new();
-    for row in if_granted(wire, &ask, deadline).await?.iter().map(Named) {
+    // MySQL 5.6 has no `default_password_lifetime`.
+    let errors = [DENIED_OR_MISSING, &[UNKNOWN_VARIABLE]].concat();
+    let sets = optional(wire, &ask, &errors, deadline).await?;
+    for row in sets.iter().flatten().flatten().map(Named) {
         let days = row
             .value::<i64>("seconds")
             .ok()
