@@ -288,8 +288,9 @@ impl Session<'_> {
             names.map(|name| format!("@@session.{name} = @@session.{name}")).collect();
         // A variable is reported only if tracking was on before the statement.
         let again = (!assignments.is_empty()).then(|| format!("SET {}", assignments.join(", ")));
-        for sql in last
-            .changes_tracking
+        // After `SET NAMES`, MariaDB 11.8 reports `collation_connection` under another name until tracking is set again.
+        let is_mariadb = self.backend.as_ref().is_some_and(|it| it.is_mariadb);
+        for sql in (last.changes_tracking || is_mariadb)
             .then_some(TRACK)
             .into_iter()
             .chain(again.as_ref().map(String::as_bytes))
