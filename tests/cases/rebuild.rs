@@ -140,7 +140,8 @@ fn new_group_goes_on_with_the_clusters_of_a_lost_one_which_can_do_nothing_when_i
     assert!(problems.contains("which has taken over the cluster"), "{problems}");
     stand::wait("the old managers to agree that their primary is down", || {
         let cluster = group.cluster().unwrap_or_default();
-        stand::problems(&cluster).iter().any(|code| code == "problem.primary_down")
+        let votes = cluster["ballots"].as_array().into_iter().flatten();
+        votes.filter(|it| it["answer"] == "down").count() == names.len()
     });
     let refused = stand::say(&group, "m1", &["failover", "app1", "--old-primary-is-dead", "--yes"]);
     assert!(!refused.status.success(), "{refused:?}");
@@ -212,7 +213,7 @@ fn second_group_changes_no_server_after_a_switchover_until_it_takes_the_cluster_
     group.names().iter().for_each(|name| group.kill(name).unwrap());
     stand::wait("the second group to see the new primary", || {
         let cluster = second.cluster(&group);
-        has_ceded(&cluster) && stand::problems(&cluster).contains(&"problem.two_writable".into())
+        has_ceded(&cluster) && stand::problems(&cluster).contains(&"problem.moved_by_hand".into())
     });
     assert_eq!(stand::writable(&lab), ["db2"]);
 
@@ -222,4 +223,30 @@ fn second_group_changes_no_server_after_a_switchover_until_it_takes_the_cluster_
     stand::wait("a healthy cluster", || is_healthy(&second.cluster(&group)));
     assert_eq!(second.cluster(&group)["primary"], "db2");
     stand::nothing_lost(&lab, writer, "db2");
+}
+
+#[test]
+fn watching_group_finds_the_new_primary_once_the_cluster_is_applied_again() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    let file = group.write_cluster("", &["watch_only = true"]).unwrap().display().to_string();
+    let second = Heirs::start(&lab, &group);
+    let mut form = vec!["group", "init", "--members"];
+    form.extend(second.members.iter().map(String::as_str));
+    let apply = ["cluster", "apply", &file];
+    for command in [&form[..], &apply] {
+        stand::wait("the second group", || second.say(&group, command).0 == Some(0));
+    }
+    stand::wait("the second group to find db1", || second.cluster(&group)["primary"] == "db1");
+
+    super::switchover::switched(&group, &["--to", "db2"]);
+    stand::wait("the second group to name the move", || {
+        second.cluster(&group)["problems"].to_string().contains("but the managers only watch")
+    });
+    for command in [&["cluster", "remove", "app1", "--yes"][..], &apply] {
+        let said = second.say(&group, command);
+        assert_eq!(said.0, Some(0), "{said:?}");
+    }
+    stand::wait("the second group to find db2", || second.cluster(&group)["primary"] == "db2");
+    assert_eq!(stand::writable(&lab), ["db2"]);
 }

@@ -28,10 +28,15 @@ use crate::{
 pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
     let Some(case) = Case::of(view, name) else { return Vec::new() };
     let Case { cluster, seen, .. } = case;
-    if let Some(problem) =
-        super::owner::replaced(case).or_else(|| successor::find(case)?.problem(case))
-    {
+    if let Some(problem) = super::owner::replaced(case) {
         return vec![problem];
+    }
+    let rival = cluster
+        .primary()
+        .zip(super::owner::rival(case))
+        .map(|(primary, who)| Problem::OtherManager { primary: primary.clone(), who: who.clone() });
+    if let Some(problem) = successor::find(case).and_then(|it| it.problem(case)) {
+        return rival.into_iter().chain([problem]).collect();
     }
     let mut out = history::problems(case);
     match cluster.regime() {
@@ -43,10 +48,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
             out.push(Problem::NoPrimary { why });
         }
         Some(regime) => {
-            out.extend(super::owner::rival(case).map(|who| Problem::OtherManager {
-                primary: regime.primary.clone(),
-                who: who.clone(),
-            }));
+            out.extend(rival);
             let verdict = of_ballots(cluster, seen, &regime.primary);
             let holder = rescue::sole_holder(cluster)
                 .filter(|_| matches!(verdict, Some(Problem::PrimaryDown { .. })));

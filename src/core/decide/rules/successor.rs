@@ -160,7 +160,12 @@ impl Successor<'_> {
         if self.followers.is_empty() {
             return Some(format!("no server replicates from {new}"));
         }
-        cluster.pause.as_ref().map(|_| "the cluster is paused".into())
+        let states = [
+            (owner::rival(case).is_some(), "another manager may be in charge of the cluster"),
+            (cluster.definition.policy.watch_only, "the managers only watch"),
+            (cluster.pause.is_some(), "the cluster is paused"),
+        ];
+        states.into_iter().find_map(|(is_so, why)| is_so.then(|| why.into()))
     }
 
     /// The command, if the servers agree on the successor and no write is lost.

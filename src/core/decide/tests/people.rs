@@ -399,3 +399,22 @@ fn status_offers_no_copy_of_the_last_acker() {
             .is_some_and(|it| !it.contains("rejoin"))
     );
 }
+
+#[test]
+fn group_that_may_not_adopt_a_moved_primary_says_why() {
+    let obstacle = |view: &View| match problem::list(view, &"app1".into()).pop() {
+        Some(Problem::MovedByHand { obstacle, .. }) => obstacle.unwrap_or_default(),
+        other => panic!("{other:?}"),
+    };
+    let mut ceded = group();
+    ceded.cluster_mut().ceded_to = Some("group b7".into());
+    let view = moved(&ceded);
+    assert_eq!(problems(&view), ["problem.other_manager", "problem.moved_by_hand"]);
+    assert!(obstacle(&view).contains("another manager"));
+
+    let mut watching = group();
+    watching.cluster_mut().definition.policy.watch_only = true;
+    let view = moved(&watching);
+    assert!(obstacle(&view).contains("only watch"));
+    assert_eq!(proposals(&view), []);
+}
