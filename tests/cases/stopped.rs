@@ -39,6 +39,9 @@ const WATCHED: Duration = Duration::from_millis(500);
 /// Applies what can be set of what is missing.
 const HARDEN: [&str; 4] = ["cluster", "harden", "app1", "--apply"];
 
+/// The managers quarantine a replica whose channel a person has removed only after this command.
+const UNDRAIN: [&str; 3] = ["undrain", "app1", "db3"];
+
 /// What changes a server, by words that no look of a manager has in it.
 const CHANGES: [&str; 13] = [
     "SET GLOBAL ",
@@ -69,6 +72,8 @@ struct Cause {
     asked: Option<Process>,
     /// Sessions that stand in the way of something.
     _held: Vec<Session>,
+    /// A command that is not given again when it ends.
+    _command: Option<Process>,
 }
 
 type MakeCause<'a> = fn(&Rounds<'a>) -> Cause;
@@ -144,7 +149,7 @@ impl<'a> Rounds<'a> {
         let leader = self.group.leader().expect("a status");
         let mut names = self.group.names().into_iter();
         let other = names.find(|name| Some(name) != leader.as_ref()).expect("a follower");
-        Cause { asked: Some(self.group.start_cli(&other, args).expect("ask")), _held: Vec::new() }
+        Cause { asked: Some(self.group.start_cli(&other, args).expect("ask")), ..Cause::default() }
     }
 
     /// Waits until all is well, or a quarantined server is all that is wrong; by what these say.
@@ -171,6 +176,9 @@ impl<'a> Rounds<'a> {
                 {
                     println!("it is started again: {ended}");
                 }
+            }
+            if stand::problems(cluster).contains(&"problem.set_aside".into()) {
+                self.group.cli(&managers[0], &UNDRAIN).expect("ask a manager");
             }
             if self.is_hardened && !conclave_lab::group::is_healthy(cluster) {
                 self.group.cli(&managers[0], &HARDEN).expect("ask a manager");
@@ -441,7 +449,7 @@ fn undone_switchover(rounds: &Rounds<'_>) -> Cause {
     // So little is lacking that writes are ended all the same. If they have ended, the switchover works,
     // and another one is asked for.
     let _ = last.sql(SOON, &format!("INSERT INTO app.w (id, v) VALUES ({id}, 'last')"));
-    Cause { asked, _held: vec![held] }
+    Cause { asked, _held: vec![held], ..Cause::default() }
 }
 
 #[test]
@@ -513,6 +521,18 @@ fn written_by_hand(rounds: &Rounds<'_>) -> Cause {
     Cause::default()
 }
 
+/// [`written_by_hand`], after which the operator returns db3 to the managers.
+fn written_and_returned(rounds: &Rounds<'_>) -> Cause {
+    let is_member = stand::role(&rounds.cluster(&rounds.group.names()), "db3") != "quarantined";
+    written_by_hand(rounds);
+    if !is_member {
+        return Cause::default();
+    }
+    stand::wait_problem(&rounds.group, "problem.set_aside");
+    // The managers may examine the server before the command has ended.
+    Cause { _command: rounds.ask(&UNDRAIN).asked, ..Cause::default() }
+}
+
 /// db3, which is quarantined, is made new.
 fn rejoin(rounds: &Rounds<'_>) -> Cause {
     rounds.ask(&["rejoin", "app1", "db3", "--discard-all", "--yes"])
@@ -534,18 +554,19 @@ fn leader_stopped_while_a_server_is_readmitted_changes_nothing_when_it_goes_on()
     rounds.apply("", |text| text.replace("[defaults]\n", "[defaults]\nservice = \"mysql\"\n"));
     stand_in_for_systemctl(&lab.host("db3").unwrap());
     for goal in sweep::some_of(1, ["make_read_only", "examine", "save_extra"]) {
-        rounds.stop_in(goal, written_by_hand);
+        let is_first_step = goal == "make_read_only";
+        rounds.stop_in(goal, if is_first_step { written_by_hand } else { written_and_returned });
     }
     rounds.stop_in("start_server", |rounds| {
         if stand::role(&rounds.cluster(&rounds.group.names()), "db3") != "quarantined" {
-            written_by_hand(rounds);
+            let _returned = written_and_returned(rounds);
             rounds.settle(&rounds.group.names());
         }
         rejoin(rounds)
     });
     lab.host("db3").unwrap().restart_after(Some(Duration::from_millis(500))).unwrap();
     rounds.stop_in("rebuild", |rounds| {
-        written_by_hand(rounds);
+        let _returned = written_and_returned(rounds);
         stand::examined(&rounds.group, "db3");
         rounds.settle(&rounds.group.names());
         rejoin(rounds)

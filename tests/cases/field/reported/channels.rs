@@ -167,8 +167,10 @@ fn replica_without_a_channel_does_not_hinder_the_failover() {
             lab.host("db1").unwrap().kill_mysqld().unwrap();
             stand::wait_problem(group, "problem.primary_down");
             group.expect("client", &["resume", "app1"]).unwrap();
-            let primary = stand::new_primary(group, "db1");
-            wait_following(lab, if primary == "db2" { "db3" } else { "db2" }, &primary);
+            assert_eq!(stand::new_primary(group, "db1"), "db3");
+            stand::wait_problem(group, "problem.set_aside");
+            group.expect("client", &["undrain", "app1", "db2"]).unwrap();
+            wait_following(lab, "db2", "db3");
             for server in &lab.servers()[1..] {
                 assert_eq!(conclave_lab::lost_acked(&history, server).unwrap(), [0; 0]);
             }
