@@ -192,10 +192,12 @@ fn application_with_a_privileged_role_is_a_risk_and_unreadable_roles_are_noted()
     db1.sql("CREATE ROLE a, b; GRANT CONNECTION_ADMIN ON *.* TO a; GRANT a TO b; GRANT b TO app")
         .unwrap();
     assert!(wait_risk(&group, "unprivileged_applications").contains("privileges: app)"));
-    db1.sql("REVOKE SELECT ON mysql.role_edges FROM conclave@'10.77.%'").unwrap();
+    for object in ["*.*", "mysql.role_edges"] {
+        db1.sql(&format!("REVOKE SELECT ON {object} FROM conclave@'10.77.%'")).unwrap();
+    }
     group
         .wait_cluster("waiting for the note", SOON, |it| {
-            it["notes"][0]["code"] == "note.roles_unseen"
+            it["notes"].as_array().into_iter().flatten().any(|it| it["code"] == "note.roles_unseen")
         })
         .unwrap();
 }
