@@ -68,7 +68,7 @@ fn switchover_and_drain_work_beside_a_failed_applier() {
 fn rolling_restart_is_refused_beside_an_errant_replica() {
     let lab = stand::lab();
     let group = stand::group(&lab, &[]);
-    locally(&lab, "db2", "FLUSH PRIVILEGES");
+    locally(&lab, "db2", "INSERT INTO app.t (id) VALUES (1)");
     stand::wait_problem(&group, "problem.errant");
     let refusal = group
         .expect("client", &["cluster", "restart", "app1", "--dry-run", "--command", "true"])
