@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_core::model::{ClusterDefinition, ClusterName, Mode, Refusal, Rejection};
+use conclave_core::{
+    decide::View,
+    model::{ClusterDefinition, ClusterName, Mode, Refusal, Rejection},
+};
 
 use super::{catalogue, desk::crowded_rack};
 use crate::raft::MemberNode;
@@ -39,6 +42,12 @@ pub fn rejection_in(cluster: &ClusterName, found: &Rejection) -> String {
 pub fn refusal_in(cluster: &ClusterName, refusal: &Refusal) -> String {
     let (code, sentence) = (refusal.code(), refusal.sentence());
     format!("{code}: {sentence}; remedy: {}", catalogue::remedy::of_refusal(cluster, refusal))
+}
+
+/// [`refusal_in`], with the remedy for the cluster's present state.
+pub(crate) fn refusal_now(view: &View, cluster: &ClusterName, refusal: &Refusal) -> String {
+    let remedy = catalogue::remedy::of_refusal_now(view, cluster, refusal);
+    format!("{}: {}; remedy: {remedy}", refusal.code(), refusal.sentence())
 }
 
 /// A refusal with its remedy.

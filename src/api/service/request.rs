@@ -136,7 +136,10 @@ impl<D: Desk> Service<D> {
     ) -> Result<(ClusterName, Option<ServerName>), ApiError> {
         let name = ClusterName::from(cluster);
         if self.desk.group().get(&name).is_some_and(|cluster| cluster.primary().is_none()) {
-            return Err(no_primary(&name, "the managers have not identified a primary yet".into()));
+            let why = "the managers have not identified a primary yet".into();
+            let view = self.desk.snapshot_of(&name).view;
+            let text = advice::refusal_now(&view, &name, &Refusal::NoPrimary { why });
+            return Err(ApiError::failed_precondition(text));
         }
         self.named(cluster, to)
     }
