@@ -114,5 +114,7 @@ pub fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_
     });
     wait_said(&group, "found no index file in");
     paused(&group, || apply(&text));
-    ends_with(&group, &before, &[&db2, &db3]);
+    // A receiver that is reconnecting can take 2 s to stop, and the election does not wait that long for the second one.
+    let is_db2 = stand::new_primary(&group, "db1") == "db2";
+    ends_with(&group, &before, &if is_db2 { [&db2, &db3] } else { [&db3, &db2] });
 }
