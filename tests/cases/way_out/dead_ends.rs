@@ -92,7 +92,7 @@ fn last_acker_replicates_despite_errant_transactions_and_a_quarantined_one_repla
     let mut writer = stand::slow_writer(&lab);
     for name in ["db2", "db3"] {
         let replica = server(&lab, name);
-        replica.sql("SET GLOBAL super_read_only = OFF; CREATE DATABASE own; SET GLOBAL super_read_only = ON").unwrap();
+        replica.sql("SET GLOBAL super_read_only = OFF; INSERT INTO app.w (id) VALUES (1); SET GLOBAL super_read_only = ON").unwrap();
         stand::restart_with(&replica, "");
         group
             .wait_cluster("waiting for the quarantine", SOON, |it| {
