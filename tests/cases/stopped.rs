@@ -551,7 +551,9 @@ fn stand_in_for_systemctl(host: &Host) {
 fn leader_stopped_while_a_server_is_readmitted_changes_nothing_when_it_goes_on() {
     let lab = lab();
     let mut rounds = Rounds::new(&lab, "quorum", &[]);
-    rounds.apply("", |text| text.replace("[defaults]\n", "[defaults]\nservice = \"mysql\"\n"));
+    rounds.apply("", |text| {
+        text.replace("name = \"db3\"\n", "name = \"db3\"\nservice = \"mysql\"\n")
+    });
     stand_in_for_systemctl(&lab.host("db3").unwrap());
     for goal in sweep::some_of(1, ["make_read_only", "examine", "save_extra"]) {
         let is_first_step = goal == "make_read_only";
