@@ -91,6 +91,10 @@ fn path_leads_from_a_look_through_a_drill_behind_the_proxy_and_back_out() {
     play(&site, "drill", "--crash");
     on(db1, write);
     site.await_ok("app1");
+    on(db1, "systemctl disable --now conclave-proxy@app1");
+    stand::wait("the managers to miss the proxy", || {
+        try_on(db1, "conclave uninstall --dry-run").status.success()
+    });
     play(&site, "removal", "conclave uninstall");
     assert_eq!(
         value(db1, "INSERT INTO shop.orders VALUES (); SELECT COUNT(*) FROM shop.orders"),
