@@ -24,6 +24,8 @@ struct Answer {
     ended: Mono,
     epoch: Epoch,
     was_left_out: bool,
+    /// [`Member::replacements`] at that time.
+    replacements: u32,
     work: Work,
 }
 
@@ -69,6 +71,7 @@ impl Interferences {
                 ended: now,
                 epoch: state.epoch,
                 was_left_out: member.left_out.is_some(),
+                replacements: member.replacements,
                 work: Work::of(state, server, member),
             };
             let earlier = self.0.insert(server.clone(), answer).zip(seen.last_answer(server));
@@ -81,8 +84,11 @@ impl Interferences {
             // The operator's undrain covers all work on the server.
             let has_returned = earlier.is_some_and(|it| it.0.was_left_out) && !answer.was_left_out;
             let is_linked = aside::has_own_source(state, server, facts);
+            // A reload, its record and the end of its doubt can all lie between two answers to a follower.
+            let is_on_record = earlier.is_some_and(|it| it.0.replacements != answer.replacements)
+                && applies(facts);
             known.take_if(|(it, _)| {
-                has_returned || is_linked && *it < Interference::HistoryReplaced
+                has_returned || is_linked && (*it < Interference::HistoryReplaced || is_on_record)
             });
         }
         let is_repaired = policy.repair && policy.rejoin && !policy.watch_only;

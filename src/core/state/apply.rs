@@ -45,9 +45,9 @@ impl GroupState {
             Command::BeginStep { cluster, step } => {
                 self.cluster_mut(&cluster)?.begin_step(step, index, term, format)
             }
-            Command::EndStep { cluster, step, begun_in, outcome, took_us, at_us } => {
-                self.cluster_mut(&cluster)?.end_step(step, begun_in, outcome, took_us, at_us)
-            }
+            Command::EndStep { cluster, step, begun_in, outcome, took_us, at_us } => self
+                .cluster_mut(&cluster)?
+                .end_step(step, begun_in, outcome, took_us, at_us, format),
             Command::Elect { cluster, epoch, election, steps, at_us } => {
                 self.cluster_mut(&cluster)?.elect(epoch, *election, steps, at_us, term)
             }

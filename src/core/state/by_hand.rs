@@ -28,7 +28,7 @@ impl ClusterState {
         member.has_new_history |= seen == Some(Interference::HistoryReplaced);
         member.rejoin = None;
         if seen == Some(Interference::HistoryReplaced) {
-            self.void_comparison(server);
+            self.note_replacement(server);
         }
         self.chores.remove(server);
         Ok(Reply::Ok)

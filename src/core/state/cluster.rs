@@ -110,6 +110,10 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub has_new_history: bool,
+    /// The number of recorded reloads and rebuilds. It tells a follower that the leader has dealt with a change of the data.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    #[doc(hidden)]
+    pub replacements: u32,
     /// See [`MissingRows::Unlogged`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
@@ -123,6 +127,10 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Compared::is_empty")]
     #[doc(hidden)]
     pub compared: Compared,
+}
+
+fn is_zero(count: &u32) -> bool {
+    *count == 0
 }
 
 /// Automatic failover is switched off by a person.
@@ -430,6 +438,7 @@ impl Member {
             proved_ms: None,
             aside: None,
             has_new_history: false,
+            replacements: 0,
             has_skipped_unlogged: false,
             injected: GtidSet::empty(),
             compared: Compared::default(),

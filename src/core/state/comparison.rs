@@ -225,9 +225,10 @@ impl ClusterState {
         }
     }
 
-    /// The server has other data now, so no earlier comparison holds for it.
-    pub(super) fn void_comparison(&mut self, server: &ServerName) {
+    /// Records that the server has other data now. No earlier comparison holds for it.
+    pub(super) fn note_replacement(&mut self, server: &ServerName) {
         if let Some(member) = self.members.get_mut(server) {
+            member.replacements = member.replacements.wrapping_add(1);
             (member.compared.last, member.compared.excused) = Default::default();
         }
         if let Some(pass) = self.pass.as_mut().filter(|it| it.ended_ms.is_none()) {

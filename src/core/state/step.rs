@@ -172,6 +172,7 @@ impl ClusterState {
         outcome: StepOutcome,
         took_us: Micros,
         at_us: Option<Micros>,
+        format: u32,
     ) -> Applied {
         let wrong = |why: &str| Rejection::WrongStep { step: step.to_string(), why: why.into() };
         let is_chore = self.chores.values().any(|chore| chore.id == step);
@@ -209,8 +210,10 @@ impl ClusterState {
             member.is_torn |= is_torn;
             member.trust_rows(|it| is_cloned && it.needs_copy());
         }
-        if is_cloned || is_met && matches!(goal, StepKind::Rebuild { .. }) {
-            self.void_comparison(&target);
+        let is_rebuilt = is_cloned || is_met && matches!(goal, StepKind::Rebuild { .. });
+        // The logs of earlier formats must give the same state as before.
+        if is_rebuilt && format >= super::GroupState::HEALS_IN_PLACE {
+            self.note_replacement(&target);
         }
         if let Some(evidence) = &evidence {
             self.note_way_back(&target, &goal, evidence);

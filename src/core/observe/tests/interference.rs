@@ -1,7 +1,11 @@
 //! A person's changes of a replica, and the faults that look like them.
 
 use super::*;
-use crate::model::{GtidSet, Interference};
+use crate::{
+    fixture::uuid,
+    model::{GtidSet, Interference},
+    state::{Command, Reply},
+};
 
 /// The finding after a healthy probe of db2 and a changed one.
 fn found(manager: &mut Manager, change: impl FnOnce(&mut ServerFacts)) -> Option<Interference> {
@@ -88,4 +92,57 @@ fn recorded_change_is_forgotten_before_the_next_probe_because_an_undrain_may_com
     (member.left_out, member.aside) = (Some(crate::model::Actor::Group), Some(change));
     manager.observer.agreed(&manager.group.state, manager.now);
     assert_eq!(finding(&manager), None);
+}
+
+fn reloaded() -> ServerFacts {
+    let mut facts = ServerFacts { purged: run(1, 9), ..replica_facts(2, 1, run(1, 9)) };
+    facts.conditions.purged_in_first_binlog = true;
+    facts
+}
+
+/// The leader sets db2 aside for a reload and returns it, and an operator ends the doubt. The observer sees none of these states.
+fn record_reload(manager: &mut Manager) {
+    manager.group.state.format = GroupState::HEALS_IN_PLACE;
+    let (cluster, epoch) = (manager.cluster(), manager.group.cluster().epoch);
+    let set_aside =
+        |seen| Command::SetAside { cluster: cluster.clone(), epoch, server: name(2), seen };
+    let accept =
+        Command::AcceptIdentity { cluster: cluster.clone(), server: name(2), uuid: uuid(2) };
+    for command in [set_aside(Some(Interference::HistoryReplaced)), set_aside(None), accept] {
+        assert_eq!(manager.group.apply(command), Reply::Ok);
+    }
+}
+
+fn found_next(manager: &mut Manager, facts: ServerFacts) -> Option<Interference> {
+    manager.pass(500);
+    manager.probe(2, facts);
+    finding(manager)
+}
+
+#[test]
+fn follower_forgets_a_reload_that_the_leader_has_recorded_between_two_probes() {
+    for is_seen_first in [false, true] {
+        let mut manager = Manager::new();
+        manager.probe(2, replica_facts(2, 1, run(1, 9)));
+        if is_seen_first {
+            assert!(found_next(&mut manager, reloaded()).is_some());
+        }
+        record_reload(&mut manager);
+        assert_eq!(found_next(&mut manager, reloaded()), None);
+    }
+}
+
+#[test]
+fn record_of_one_reload_covers_no_later_reload_and_no_running_load() {
+    let (old, replaced) = (|| replica_facts(2, 1, run(1, 9)), Some(Interference::HistoryReplaced));
+    let mut manager = Manager::new();
+    record_reload(&mut manager);
+    manager.probe(2, old());
+    assert_eq!(found_next(&mut manager, reloaded()), replaced);
+
+    let (mut manager, mut loading) = (Manager::new(), reloaded());
+    loading.replica.as_mut().unwrap().applier = crate::model::Applier::Off;
+    manager.probe(2, old());
+    record_reload(&mut manager);
+    assert_eq!(found_next(&mut manager, loading), replaced);
 }
