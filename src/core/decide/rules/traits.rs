@@ -67,6 +67,11 @@ pub(in crate::decide) fn to_record(case: Case<'_>, server: &ServerName) -> Trait
     let has = |harm: &variables::Harm| harm.on(case, server).is_some();
     let logs_partly =
         has(&variables::UNLOGGED_ROWS) || setup.is_some_and(|it| !it.binlog_filters.is_empty());
+    // An audit from the time as a follower may show a setting whose doubt has ended since.
+    let audited = seen.audits.get(server).and_then(|it| it.setup.as_ref());
+    let is_outdated = audited.is_some_and(|(at, _)| *at < case.view.leads_since);
+    let is_inexact =
+        primary.is_some() && logs_partly || link.is_some() && has(&variables::INEXACT_APPLIER);
     // An empty finding is stored only in place of an earlier one.
     let found = Traits {
         harmful: setup
@@ -79,8 +84,7 @@ pub(in crate::decide) fn to_record(case: Case<'_>, server: &ServerName) -> Trait
         delay_seconds: delay.filter(|it| *it > 0 || known.delay_seconds.is_some()),
         writable_start: primary.and_then(|it| it.conditions.started_at),
         had_filters: link.is_some_and(|it| !it.filters.is_empty()) && !cluster.is_primary(server),
-        was_inexact: primary.is_some() && logs_partly
-            || link.is_some() && has(&variables::INEXACT_APPLIER),
+        was_inexact: is_inexact && !is_outdated,
         ..Traits::default()
     };
     found.or(&known)

@@ -254,6 +254,19 @@ fn removed_filter_is_a_risk_until_an_operator_vouches_for_the_rows() {
 }
 
 #[test]
+fn new_leader_records_an_inexact_applier_only_from_a_new_audit() {
+    let is_recorded = |audited| {
+        let mut view = view(&Group::adopted(), healthy());
+        let variables = [("replica_exec_mode".into(), "IDEMPOTENT".into())].into();
+        let setup = crate::model::Setup { variables, ..Default::default() };
+        seen(&mut view).audits.entry(name(2)).or_default().setup = Some((audited, setup));
+        traits::to_record(Case::of(&view, &"app1".into()).unwrap(), &name(2)).was_inexact
+    };
+    assert!(is_recorded(NOW));
+    assert!(!is_recorded(NOW.minus(crate::model::Micros(1))));
+}
+
+#[test]
 fn running_former_primary_that_boots_writable_is_a_risk() {
     let mut group = Group::adopted();
     let member = group.cluster_mut().members.get_mut(&name(3)).unwrap();
