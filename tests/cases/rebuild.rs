@@ -243,6 +243,8 @@ fn watching_group_finds_the_new_primary_once_the_cluster_is_applied_again() {
     stand::wait("the second group to name the move", || {
         second.cluster(&group)["problems"].to_string().contains("but the managers only watch")
     });
+    let problems = second.cluster(&group)["problems"].to_string();
+    assert!(problems.contains("conclave cluster remove app1"), "{problems}");
     for command in [&["cluster", "remove", "app1", "--yes"][..], &apply] {
         let said = second.say(&group, command);
         assert_eq!(said.0, Some(0), "{said:?}");

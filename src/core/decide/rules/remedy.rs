@@ -86,6 +86,12 @@ fn helpful_undrain<'a>(case: Case<'a>, refusal: &Refusal) -> Option<&'a ServerNa
 pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Option<&'static str> {
     let case = Case::of(view, name)?;
     let Case { cluster, .. } = case;
+    if cluster.definition.policy.watch_only && matches!(problem, Problem::MovedByHand { .. }) {
+        return Some(
+            "If SERVER is the right primary, run `conclave cluster remove CLUSTER`, and apply the cluster file again. Otherwise \
+             make SERVER read-only.",
+        );
+    }
     let server = problem.server()?;
     let member = cluster.members.get(server).filter(|it| it.left_out.is_none())?;
     let task = cluster.chores.get(server);

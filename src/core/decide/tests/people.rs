@@ -416,5 +416,8 @@ fn group_that_may_not_adopt_a_moved_primary_says_why() {
     watching.cluster_mut().definition.policy.watch_only = true;
     let view = moved(&watching);
     assert!(obstacle(&view).contains("only watch"));
+    let moved = problem::list(&view, &"app1".into()).pop().unwrap();
+    let remedy = crate::decide::rules::remedy::of_problem(&view, &"app1".into(), &moved);
+    assert!(remedy.is_some_and(|it| it.contains("cluster remove")), "{remedy:?}");
     assert_eq!(proposals(&view), []);
 }
