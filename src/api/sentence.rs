@@ -265,8 +265,11 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
             RewindTask::Prepare { .. } => format!(
                 "rewind {target}: save the commits that no acker received, and cut them from its binary log if they are proved never acknowledged"
             ),
+            RewindTask::RenewIdentity { uuid } => {
+                format!("give {target} the new server_uuid {uuid} for its next start")
+            }
             RewindTask::Cut { tail, .. } => format!(
-                "cut {} from the binary log of {target}: {}",
+                "give {target} a new server_uuid, and cut {} from its binary log: {}",
                 tail.gtids.amount(),
                 short(&tail.gtids)
             ),

@@ -21,7 +21,7 @@ pub(super) const MYSQLD: &str = r#"
 real=$(readlink -f -- "$data_dir")
 is_its_data() {
   while read -r line; do
-    [ "$line" = "server-uuid=$uuid" ] && return 0
+    [ "${line#?former }" = "server-uuid=$uuid" ] && return 0
   done 2>/dev/null <"$1/auto.cnf"
   return 1
 }

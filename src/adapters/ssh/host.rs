@@ -21,7 +21,7 @@ found=
 for path in /proc/[0-9]*; do
   read -r name 2>/dev/null <"$path/comm" || continue
   case $name in mysqld|mariadbd) ;; *) continue ;; esac
-  if [ -n "$uuid" ] && grep -qsx "server-uuid=$uuid" "$path/cwd/auto.cnf"; then found=$path; break; fi
+  if [ -n "$uuid" ] && grep -qsxE "(#former )?server-uuid=$uuid" "$path/cwd/auto.cnf"; then found=$path; break; fi
   [ "$path/cwd" -ef "$path/root$own_dir" ] || [ "$path/cwd" -ef "$own_dir" ] || continue
   if grep -qs "$connection" "$path/net/tcp" "$path/net/tcp6"; then found=$path; break; fi
 done

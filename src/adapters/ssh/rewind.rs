@@ -1,9 +1,13 @@
 //! The commands of a rewind on a database host (docs/internals/rewind.md).
 
-use conclave_core::{model::rewind::Tail, ports::RewindCommand};
+use conclave_core::{
+    model::{identity, rewind::Tail},
+    ports::RewindCommand,
+};
 
 use super::{save, shell::assign, unit::FIND};
 
+const IDENTITY: &str = include_str!("sh/identity.sh");
 const WAIT_SCRIPT: &str = include_str!("../../../deploy/wait-by-conclave.sh");
 
 /// The note has the base name of the binlog, the error log and mysqld's process id. A killed wait fails the start, so a fence
@@ -57,13 +61,14 @@ size=$(stat -c %s -- "$file") || exit 1
 [ "$size" != "$at" ] || { sync -- "$file" && echo "$cut"; exit; }
 "#;
 
-/// The fence's file shows that systemd cannot start mysqld meanwhile. Crash recovery clears the flag in byte 21.
+/// The fence's file shows that systemd cannot start mysqld meanwhile. Crash recovery clears the flag in byte 21. The new
+/// identity comes first, so no crash leaves a cut binlog with the old one.
 const CUT: &str = r#"
 [ -z "$found" ] && [ "$size" = "$len" ] && [ $(($(od -An -j21 -N1 -tu1 -- "$file") % 2)) = 1 ] &&
   { [ -e "/etc/systemd/system/$id.d/$held_by" ] || [ -e "/run/systemd/system/$id.d/$held_by" ]; } || { echo "$started"; exit 0; }
 is_its_data "$data_dir" || { echo "$data_dir/auto.cnf does not name server $uuid"; exit 1; }
 (cd -- "$saved" && sha256sum -c --quiet SHA256SUMS) || { echo "the saved transactions in $saved are damaged"; exit 1; }
-truncate -s "$at" -- "$file" && sync -- "$file" && echo "$cut"
+renew_identity && truncate -s "$at" -- "$file" && sync -- "$file" && echo "$cut"
 "#;
 
 /// `mysqld` has the shell functions that find the server, and `fence` is the script of a fence.
@@ -98,7 +103,11 @@ pub(super) fn script(
         }
         RewindCommand::Cut { tail, saved } => [
             &place(tail),
-            &assign(&[("saved", &saved.path)]),
+            &assign(&[
+                ("saved", &saved.path),
+                ("next", &identity::successor(uuid).unwrap_or_default()),
+            ]),
+            IDENTITY,
             mysqld,
             FIND,
             REPEATED_CUT,
@@ -106,6 +115,9 @@ pub(super) fn script(
             CUT,
         ]
         .concat(),
+        RewindCommand::RenewIdentity { next } => {
+            [&assign(&[("next", next)]), IDENTITY, "renew_identity\n"].concat()
+        }
     };
     server + &body
 }
@@ -116,5 +128,6 @@ pub(super) fn describe(command: &RewindCommand) -> String {
         RewindCommand::Hold => "keep mysqld from starting".into(),
         RewindCommand::Save { tail, .. } => format!("save the end of {}", tail.file),
         RewindCommand::Cut { tail, .. } => format!("cut {}", tail.file),
+        RewindCommand::RenewIdentity { next } => format!("write server_uuid {next} to auto.cnf"),
     }
 }

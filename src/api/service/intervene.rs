@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conclave_core::{
-    decide::{abandon, successor},
+    decide::{abandon, identity, successor},
     model::{ClusterName, MissingRows, ServerName},
     state::{Command, GroupState},
 };
@@ -98,7 +98,11 @@ impl<D: Desk> Service<D> {
                     ))
                 })?;
                 let group = self.desk.group();
-                let member = group.get(&cluster).and_then(|it| it.members.get(&server));
+                let state = group.get(&cluster);
+                if let Some(why) = state.and_then(|it| identity::refusal(it, &server, &uuid)) {
+                    return Err(ApiError::failed_precondition(format!("nothing was done: {why}")));
+                }
+                let member = state.and_then(|it| it.members.get(&server));
                 let member = member.filter(|it| {
                     it.uuid.as_ref() == Some(&uuid) && group.format < GroupState::HEALS_IN_PLACE
                 });

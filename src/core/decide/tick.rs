@@ -123,6 +123,7 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
             moves.extend(routine::next(case, term));
         }
     }
+    moves.extend(upkeep::records(case));
     moves.extend(first_commit::next(case));
     moves
 }

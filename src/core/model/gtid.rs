@@ -363,7 +363,21 @@ impl GtidSet {
     /// domain.
     #[must_use]
     pub fn of_origins(&self, identities: &[&str]) -> Self {
-        let is_wanted = |origin: &Origin| identities.iter().any(|identity| origin.is_of(identity));
+        self.only(|origin| identities.iter().any(|identity| origin.is_of(identity)))
+    }
+
+    /// Only the transactions that one server has numbered, under this identity or under an earlier one. They all have its
+    /// `server_id`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn of_server(&self, identity: &str) -> Self {
+        self.only(|origin| match origin {
+            Origin::Uuid { uuid, .. } => super::identity::leads_to(uuid, identity),
+            Origin::Domain { .. } | Origin::Log { .. } => origin.is_of(identity),
+        })
+    }
+
+    fn only(&self, is_wanted: impl Fn(&Origin) -> bool + Copy) -> Self {
         if self.origins.keys().all(is_wanted) {
             return self.clone();
         }

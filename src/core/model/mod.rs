@@ -20,6 +20,8 @@ pub mod gtid;
 pub mod hindrance;
 pub mod hook;
 pub mod id;
+#[doc(hidden)]
+pub mod identity;
 mod interference;
 mod layout;
 pub mod lease;

@@ -18,7 +18,7 @@ pub struct Succession {
     pub received: GtidSet,
     /// The acknowledgements that a commit needed.
     pub acks: u32,
-    /// The stopped replicas and sealed witnesses that had no further transaction.
+    /// The stopped replicas and sealed witnesses that had no further transaction. Only a manager of 0.2.2 reads it.
     pub level: BTreeSet<ServerName>,
     /// A position in the old primary's binlog that a replica had executed.
     pub up_to: Option<LogPoint>,
@@ -94,8 +94,10 @@ pub enum RewindTask {
     NoteSuccession { server: ServerName, succession: Box<Succession> },
     /// The unit is held, and the tail of the binlog is found, proved and saved. The server's files do not change.
     Prepare { received: GtidSet, up_to: Option<LogPoint> },
-    /// The binlog ends before the tail.
+    /// `auto.cnf` has the server's next `server_uuid`, and the binlog ends before the tail.
     Cut { tail: Tail, saved: Saved },
+    /// `auto.cnf` has this `server_uuid`. A running mysqld reads it at its next start.
+    RenewIdentity { uuid: String },
 }
 
 /// A member's record of its way back.
@@ -116,7 +118,7 @@ pub struct WayBack {
     /// A rebuild has begun, and has not ended. After its restart, the copy still has the donor's replication channel.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub is_copying: bool,
-    /// The server has followed a primary since its rewind. It may have used the tail's GTIDs again.
+    /// The server has followed a primary since its rewind.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub has_rejoined: bool,
     /// A person has replaced the server as the primary. No earlier failover says anything about its last commits.
@@ -166,8 +168,6 @@ pub fn digest<'a>(tables: impl Iterator<Item = &'a String>) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WayOut {
-    /// Start the server without a rewind.
-    Start,
     /// Accept that a copy replaces rows which may exist nowhere else.
     DiscardAll,
     /// Remove the cause; healing then goes on.

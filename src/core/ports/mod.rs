@@ -407,8 +407,10 @@ pub enum RewindCommand {
     Hold,
     /// As [`RemoteCommand::Save`], for the tail alone.
     Save { name: String, tail: Tail },
-    /// Truncate the file, unless mysqld has started on it.
+    /// Write the next `server_uuid` and truncate the file, unless mysqld has started on it.
     Cut { tail: Tail, saved: crate::model::Saved },
+    /// Write this `server_uuid` to `auto.cnf`.
+    RenewIdentity { next: String },
 }
 
 /// What a rescue takes from where to where.

@@ -128,6 +128,9 @@ impl GroupState {
             Command::Verify { cluster, change, wall_ms } => {
                 self.cluster_mut(&cluster)?.change_pass(change, wall_ms)
             }
+            Command::RenewIdentity { cluster, server, uuid } => {
+                self.cluster_mut(&cluster)?.renew_identity(&server, uuid)
+            }
             Command::Access { change } => self.access.apply(change),
             Command::Upgrade { format } if format <= self.format => {
                 let why = format!("the group already uses format {}", self.format);

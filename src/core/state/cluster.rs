@@ -127,6 +127,15 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Compared::is_empty")]
     #[doc(hidden)]
     pub compared: Compared,
+    /// The managers have begun to change its `server_uuid`, and its mysqld has not started with the new one yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub renewal: Option<crate::model::identity::Renewal>,
+    /// The transactions of its earlier identities that were proved never acknowledged, and were discarded. Another server may
+    /// still have them.
+    #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
+    #[doc(hidden)]
+    pub discarded: GtidSet,
 }
 
 fn is_zero(count: &u32) -> bool {
@@ -442,6 +451,8 @@ impl Member {
             has_skipped_unlogged: false,
             injected: GtidSet::empty(),
             compared: Compared::default(),
+            renewal: None,
+            discarded: GtidSet::empty(),
         }
     }
 }

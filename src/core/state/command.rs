@@ -433,6 +433,16 @@ pub enum Command {
         /// The leader's time, in milliseconds since 1970.
         wall_ms: u64,
     },
+    /// A server has started with the `server_uuid` that the managers have given to it.
+    #[doc(hidden)]
+    RenewIdentity {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The server.
+        server: ServerName,
+        /// Its new identity.
+        uuid: String,
+    },
 }
 
 /// What `apply` answers.
@@ -503,6 +513,7 @@ impl Command {
             | Command::SetAside { cluster, .. }
             | Command::Readopt { cluster, .. }
             | Command::Verify { cluster, .. }
+            | Command::RenewIdentity { cluster, .. }
             | Command::LeaveOut { cluster, .. } => Some(cluster),
             Command::Access { .. } | Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
         }
@@ -574,6 +585,7 @@ impl Command {
             Command::SetAside { .. } | Command::Readopt { .. } | Command::Verify { .. } => {
                 GroupState::HEALS_IN_PLACE
             }
+            Command::RenewIdentity { .. } => GroupState::RENEWS_IDENTITIES,
             // An upgrade itself says that all managers know its format.
             Command::Upgrade { .. }
             | Command::RemoveCluster { .. }
@@ -640,6 +652,7 @@ impl Command {
             Command::SetAside { .. } => "set_aside",
             Command::Readopt { .. } => "readopt",
             Command::Verify { .. } => "verify",
+            Command::RenewIdentity { .. } => "renew_identity",
             Command::Routine { .. } => "routine",
             Command::Access { .. } => "access",
             Command::Upgrade { .. } => "upgrade",

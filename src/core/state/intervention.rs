@@ -93,6 +93,7 @@ impl ClusterState {
                 is_half_rebuilt: member.is_half_rebuilt,
                 amendment: member.amendment.take(),
                 guards: std::mem::take(&mut member.guards),
+                discarded: std::mem::take(&mut member.discarded),
                 traits: crate::model::Traits {
                     delay_seconds: member.traits.delay_seconds,
                     ..Default::default()

@@ -12,6 +12,7 @@ mod command;
 mod comparison;
 #[cfg(test)]
 mod golden;
+mod identity;
 mod intervention;
 mod invariant;
 mod joint;
@@ -109,8 +110,11 @@ impl GroupState {
     /// [`Self::RELAXES_FLUSHING`], 14 [`Self::CHECKS_PREMISES`], 15 [`Self::HAS_INTERVENTIONS`], 16 [`Self::HAS_ROUTINES`], 17
     /// [`crate::model::StepKind::Hold`] and the policy for clients, 18 binlog witnesses, 19 fence agents, address agents and
     /// the Kubernetes publisher, 20 [`Command::Cede`], [`crate::model::OptionalCheck`] and further traits, 21
-    /// [`Self::HEALS_IN_PLACE`].
-    pub const FORMAT: u32 = 21;
+    /// [`Self::HEALS_IN_PLACE`], 22 [`Self::RENEWS_IDENTITIES`].
+    pub const FORMAT: u32 = 22;
+    /// From this format on, the record follows a server's change of its `server_uuid`, and its relaxed flushing.
+    #[doc(hidden)]
+    pub const RENEWS_IDENTITIES: u32 = 22;
     /// From this format on, an abandoned promotion keeps each drain, and [`Command::AcceptIdentity`] clears every
     /// [`crate::model::MissingRows`].
     #[doc(hidden)]

@@ -25,7 +25,7 @@ impl ClusterState {
             (_, StepEvidence::Succession { succession }) => {
                 way_back.succession = Some(succession.clone())
             }
-            (StepKind::Rewind { .. }, _) => {
+            (StepKind::Rewind { task: RewindTask::DelayStart { .. } }, _) => {
                 *way_back = WayBack { delays_start: true, ..WayBack::default() }
             }
             (StepKind::StartServer | StepKind::Unfence, _) => way_back.delays_start = false,

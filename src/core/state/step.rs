@@ -60,6 +60,7 @@ impl ClusterState {
             }
         }
         if let Some(member) = self.members.get_mut(&target).filter(|_| is_chore) {
+            member.begin_renewal(&goal);
             member.is_half_linked |= goal.is_relinking();
             member.has_skipped_unlogged |=
                 matches!(goal, StepKind::Task { task: crate::model::Task::SkipUnlogged(_) });
@@ -244,6 +245,9 @@ impl ClusterState {
                 self.end_witness_task(&target, task, evidence);
             }
             if let Some(member) = self.members.get_mut(&target) {
+                if format >= GroupState::RENEWS_IDENTITIES {
+                    member.follow_renewal(&goal);
+                }
                 member.chore_done(&goal, evidence.as_ref());
             }
         }

@@ -2,7 +2,7 @@
 
 use crate::{
     decide::StepOrder,
-    model::{Mono, Obstacle, ServerFacts, StepKind, StepOutcome},
+    model::{Mono, Obstacle, ServerFacts, StepKind, StepOutcome, identity::is_successor},
     ports::{Certainty, Clock, Consensus, PortError, Ports, ProposeError, SqlAction},
     state::Command,
 };
@@ -83,6 +83,10 @@ pub(super) fn broken(acts: usize, error: &PortError) -> StepOutcome {
 /// The error if another server answers at the address, for example after a DNS change. The step must not act on it.
 pub(super) fn wrong_identity(order: &StepOrder, facts: &ServerFacts) -> Option<String> {
     let wanted = order.uuid.as_ref().filter(|uuid| **uuid != facts.uuid)?;
+    // A rebuild hook restarts mysqld within the step.
+    if matches!(order.record.goal, StepKind::Rebuild { .. }) && is_successor(&facts.uuid, wanted) {
+        return None;
+    }
     let (name, found) = (&order.place.server.name, &facts.uuid);
     Some(format!("expected {name} ({wanted}) at its address, found {found}"))
 }

@@ -79,6 +79,10 @@ pub(super) async fn perform<P: Ports>(
                 false => missed(Miss::Started),
             }
         }
+        RewindTask::RenewIdentity { uuid } => {
+            let text = run(RewindCommand::RenewIdentity { next: uuid.clone() }, deadline).await?;
+            Ok(StepEvidence::Host { text })
+        }
     }
 }
 

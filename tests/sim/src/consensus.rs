@@ -549,6 +549,7 @@ fn told(command: &Command) -> String {
         | Command::Verify { .. }
         | Command::Access { .. }
         | Command::Upgrade { .. }
+        | Command::RenewIdentity { .. }
         | Command::AdvanceTime { .. } => String::new(),
     };
     format!("{command}{detail}")

@@ -138,7 +138,7 @@ impl World {
             let found = track.and_then(|track| track.between(&from, &to));
             return found.ok_or_else(purged);
         }
-        let uuids: Vec<String> = self.servers.iter().map(|it| it.uuid.clone()).collect();
+        let uuids = self.servers[0].uuids.clone();
         let queue = self.servers[from].link.iter().flat_map(|link| &link.queue).copied();
         let is_wanted = |trx: &Trx| {
             let mut one = Gtids::default();
@@ -248,7 +248,7 @@ impl Ctx {
         self.reach(manager, at, until).await?;
         let log = {
             let world = self.world();
-            let uuids: Vec<String> = world.servers.iter().map(|it| it.uuid.clone()).collect();
+            let uuids = world.servers[at].uuids.clone();
             let read = || match &known.by_place {
                 Some(uuid) => world.servers[at].log_from(&known, uuid),
                 None => Ok(world.servers[at].disk_log(&known.gtids, &uuids)),

@@ -212,9 +212,9 @@ impl Thread {
         }
         let mut theirs = server.executed.clone();
         server.waits.iter().for_each(|wait| theirs.add(server.binlog[wait.index - 1]));
-        let is_theirs = |link: &Link| link.retrieved.is_within(&theirs, source);
-        let has_more =
-            !me.executed.is_within(&theirs, source) || !me.link.as_ref().is_some_and(is_theirs);
+        let is_theirs = |link: &Link| link.retrieved.is_within(&theirs, server.origin);
+        let has_more = !me.executed.is_within(&theirs, server.origin)
+            || !me.link.as_ref().is_some_and(is_theirs);
         if me.config.is_mariadb && me.position().is_some_and(|position| !theirs.has(position)) {
             return Dial::Fatal(1236, "the source's binary log lacks the replica's position");
         }

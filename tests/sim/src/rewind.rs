@@ -2,13 +2,13 @@
 
 use conclave_core::{
     model::{
-        Known, LogMark, Saved,
+        Known, LogMark, Saved, identity,
         rewind::{Miss, Tail},
     },
     ports::RewindCommand,
 };
 
-use crate::{gtids::Gtids, network::Ix, world::World};
+use crate::{gtids::Gtids, network::Ix, server::Trx, world::World};
 
 impl World {
     /// Whether the unit waits for the managers. The model leaves the end of that wait to the scenario.
@@ -37,12 +37,27 @@ impl World {
                     && !server.is_running
                     && server.binlog.len() as u64 == tail.len =>
             {
+                server.next_uuid = identity::successor(&server.uuid);
                 server.cut_binlog(tail.at as usize);
                 return Tail::CUT.into();
             }
+            RewindCommand::RenewIdentity { next } if *next == server.uuid => {}
+            RewindCommand::RenewIdentity { next } => server.next_uuid = Some(next.clone()),
             RewindCommand::Hold | RewindCommand::Cut { .. } => return Tail::STARTED.into(),
         }
         String::new()
+    }
+
+    /// A starting mysqld reads `auto.cnf`. Its further transactions get a new origin.
+    pub(crate) fn read_identity(&mut self, at: Ix) {
+        let Some(uuid) = self.servers[at].next_uuid.take() else { return };
+        let origin = self.servers[at].origin + Trx::AUTHORS;
+        for server in self.servers.iter_mut().chain(self.away.values_mut()) {
+            server.uuids.resize(server.uuids.len().max(origin + 1), String::new());
+            server.uuids[origin].clone_from(&uuid);
+        }
+        let server = &mut self.servers[at];
+        (server.uuid, server.origin, server.next) = (uuid, origin, 1);
     }
 
     pub(crate) fn read_tail(&self, at: Ix, known: &Known) -> Result<(Tail, Vec<LogMark>), Miss> {

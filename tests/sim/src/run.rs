@@ -380,6 +380,7 @@ impl World {
         if !self.servers[ix].is_running && self.hosts[ix].is_up && !self.hosts[ix].is_masked {
             self.note(|world| format!("FAULT {} is started again", world.names[ix]));
             self.hosts[ix].delays_start = false;
+            self.read_identity(ix);
             self.servers[ix].start(now);
             self.empty_memory_table(ix);
             if self.servers[ix].config.replicates_at_boot {

@@ -28,10 +28,20 @@ use crate::{
 /// A transaction in a binary or relay log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Trx {
-    /// Which server numbered it.
+    /// The identity that numbered it. A server's first identity is its place, and each further one is [`Trx::AUTHORS`] higher.
     pub origin: Ix,
     /// Its number there.
     pub number: u64,
+}
+
+impl Trx {
+    /// No world has more servers.
+    pub const AUTHORS: usize = 8;
+
+    /// The server that numbered it.
+    pub fn author(self) -> Ix {
+        self.origin % Self::AUTHORS
+    }
 }
 
 /// Why a statement of a client did not work.
@@ -159,6 +169,10 @@ pub struct Server {
     pub ix: Ix,
     /// `server_uuid`.
     pub uuid: String,
+    /// The [origin](Trx::origin) of its own next transactions.
+    pub origin: Ix,
+    /// The `server_uuid` in `auto.cnf`, if that is another one.
+    pub next_uuid: Option<String>,
     /// Address.
     pub address: (String, u16),
     /// mysqld runs.
@@ -249,7 +263,7 @@ pub struct Server {
     /// Executed twice, without GTIDs to tell.
     pub twice: Vec<Trx>,
     /// Next number of its own.
-    next: u64,
+    pub(crate) next: u64,
     pub(crate) uuids: Vec<String>,
     watchers: [Vec<Waker>; 3],
 }
@@ -260,6 +274,8 @@ impl Server {
         Self {
             ix,
             uuid: uuids[ix].clone(),
+            origin: ix,
+            next_uuid: None,
             address,
             is_running: true,
             is_hung: false,
@@ -394,7 +410,7 @@ impl Server {
 
     /// Writes a transaction of its own; the client is told when it is committed.
     pub fn commit(&mut self, client: Option<(u64, Told)>) -> Trx {
-        let trx = Trx { origin: self.ix, number: self.next };
+        let trx = Trx { origin: self.origin, number: self.next };
         self.past_read_only.extend(
             (self.read_only || (self.link.is_some() || self.is_copy) && !self.boots_read_only)
                 .then_some(trx),
@@ -416,7 +432,7 @@ impl Server {
     /// AFTER_SYNC: into the binary log, from where it is sent; committed when acknowledged.
     fn append(&mut self, trx: Trx, client: Option<(u64, Told)>, is_applier: bool) {
         self.binlog.push(trx);
-        if trx.origin == self.ix || self.config.is_mariadb {
+        if trx.origin == self.origin || self.config.is_mariadb {
             self.next = self.next.max(trx.number + 1);
         }
         self.waits.push_back(Wait { index: self.binlog.len(), client, is_applier });
@@ -583,7 +599,7 @@ impl Server {
         self.next = 1;
         for trx in self.binlog.clone() {
             self.executed.add(trx);
-            if trx.origin == self.ix {
+            if trx.origin == self.origin {
                 self.next = trx.number + 1;
             }
         }
@@ -597,7 +613,7 @@ impl Server {
         self.binlog.extend(cut);
         let len = self.binlog.len();
         self.ends.iter_mut().for_each(|(at, _)| *at = len.min(*at));
-        let own = self.binlog.iter().filter(|trx| trx.origin == self.ix);
+        let own = self.binlog.iter().filter(|trx| trx.origin == self.origin);
         self.next = own.map(|trx| trx.number + 1).max().unwrap_or(1);
     }
 
@@ -617,7 +633,8 @@ impl Server {
         (self.rescue, self.rescued) = (None, None);
         self.slave_pos = self.binlog.last().copied();
         (self.config.has_conflict, self.config.purged) = (false, 0);
-        let own = self.binlog.iter().filter(|trx| trx.origin == self.ix || self.config.is_mariadb);
+        let own =
+            self.binlog.iter().filter(|trx| trx.origin == self.origin || self.config.is_mariadb);
         self.next = own.map(|trx| trx.number + 1).max().unwrap_or(1);
         self.ends = vec![(self.binlog.len(), true)];
         (self.older_files, self.is_copy, self.has_lost_rows) = (0, true, false);

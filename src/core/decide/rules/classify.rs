@@ -14,7 +14,7 @@ use crate::{
     decide::case::Case,
     model::{
         Attempt, Doubt, FileEnd, Findings, GtidSet, LogMark, Regime, ServerName, StepEvidence,
-        Suspicion, Trail,
+        Suspicion, Trail, identity,
         rewind::{Rewind, Succession},
     },
     state::{ClusterState, GroupState, Standing},
@@ -23,7 +23,7 @@ use crate::{
 /// What the record says of `extra`, which `server` has and the primary lacks.
 pub fn by_record(cluster: &ClusterState, server: &ServerName, extra: &GtidSet) -> Suspicion {
     let uuid = known_uuid(cluster, server).unwrap_or_default();
-    let own = extra.of_origins(&[uuid]);
+    let own = extra.of_server(uuid);
     let mut doubts = Vec::new();
     let mut doubt = |set: GtidSet, why: String| {
         if !set.is_empty() {
@@ -49,7 +49,7 @@ pub fn by_record(cluster: &ClusterState, server: &ServerName, extra: &GtidSet) -
     let cut = cluster.members.get(server).and_then(|member| member.cut);
     Suspicion {
         unreceived,
-        known: revoked.received.of_origins(&[uuid]),
+        known: revoked.received.of_server(uuid),
         was_cut_waiting: cut.is_some_and(|acks| acks >= revoked.acks),
         doubts,
         proved: GtidSet::empty(),
@@ -71,8 +71,10 @@ pub(super) fn by_all_records(case: Case<'_>, server: &ServerName, extra: &GtidSe
             }
             (_, _) => return None,
         };
-        Some(proved.of_origins(&[known_uuid(case.cluster, name)?]))
+        Some(proved.of_server(known_uuid(case.cluster, name)?))
     });
+    let discarded = case.cluster.members.iter().filter(|(name, _)| *name != server);
+    let proofs = proofs.chain(discarded.map(|(_, it)| it.discarded.clone()));
     let is_known = case.view.group.format >= GroupState::HEALS_IN_PLACE;
     let proved = GtidSet::union_of(proofs.filter(|_| is_known)).common(extra);
     Suspicion { proved: proved.clone(), ..by_record(case.cluster, server, &extra.minus(&proved)) }
@@ -140,7 +142,9 @@ pub(super) fn succession(
     let all = GtidSet::union_of(had);
     let uuid = known_uuid(cluster, server).unwrap_or_default();
     let places = attempt.frozen().into_values().filter_map(|evidence| match evidence {
-        StepEvidence::Server { applied: Some(applied), .. } if applied.source == uuid => {
+        StepEvidence::Server { applied: Some(applied), .. }
+            if identity::leads_to(&applied.source, uuid) =>
+        {
             Some(&applied.to)
         }
         _ => None,

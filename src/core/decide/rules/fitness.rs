@@ -39,6 +39,8 @@ pub(crate) enum Unfit {
     RestartedUnflushed,
     /// It has [`MissingRows::Filtered`], and no filter now. [`super::filter`] judges the filters that it still has.
     FilterRemoved,
+    /// Its `auto.cnf` may have a new `server_uuid`, and its mysqld still runs with the old one.
+    AwaitsRestart,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +62,7 @@ impl Unfit {
             Self::Rows(HistoryReplaced)           => [Bars,      Allows, Bars, Bars],
             Self::RestartedUnflushed              => [Bars,      Allows, Bars, Bars],
             Self::Rows(HalfStatement)             => [Bars,      Allows, Bars, Allows],
+            Self::AwaitsRestart                   => [Bars,      Allows, Allows, Allows],
             Self::Rows(Unflushed | Unlogged)      => [RanksLast, Allows, Bars, Bars],
             Self::Rows(OtherRows)                 => [RanksLast, Allows, Bars, Bars],
             Self::Rows(OtherDefinition)           => [RanksLast, Allows, Bars, Allows],
@@ -98,6 +101,7 @@ impl Unfit {
                 "it restarted while its commits were not flushed, and may have lost rows"
             }
             Self::FilterRemoved => "its former replication filters may have skipped rows",
+            Self::AwaitsRestart => "its mysqld must restart to take its new server_uuid",
         }
     }
 }
@@ -195,9 +199,9 @@ pub(crate) fn recorded(cluster: &ClusterState, server: &ServerName) -> Fitness {
     };
     let drain = member.left_out.is_some().then_some(Unfit::Drained);
     let drain = member.set_aside_for().map(|_| Unfit::SetAside).or(drain);
-    Fitness(
-        standing.into_iter().chain(drain).chain(member.missing_rows().map(Unfit::Rows)).collect(),
-    )
+    let marks =
+        [standing, drain, member.renewal.map(|_| Unfit::AwaitsRestart)].into_iter().flatten();
+    Fitness(marks.chain(member.missing_rows().map(Unfit::Rows)).collect())
 }
 
 impl Fitness {

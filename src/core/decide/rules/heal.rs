@@ -3,11 +3,7 @@
 //!
 //! They never discard a transaction that may have been acknowledged (safety invariant 11).
 
-use super::{
-    check, fitness, order, postponement, rejoin,
-    rewind::{self, Course},
-    verdict,
-};
+use super::{check, fitness, order, postponement, rejoin, verdict};
 use crate::{
     decide::{case::Case, view::Move},
     model::{
@@ -115,12 +111,7 @@ pub(super) fn obstacle(case: Case<'_>, server: &ServerName) -> Option<Problem> {
         it.standing != Standing::Member && it.left_out.is_none() && cluster.attempt.is_none()
     })?;
     let problem = |why: String, way| Some(Problem::Unhealed { server: server.clone(), why, way });
-    if let Some(wish) = &member.rejoin {
-        if case.facts(server).is_none()
-            && let Course::Wait(why) = rewind::course(case, server, &wish.actor, wish.discard)
-        {
-            return problem(why, WayOut::Start);
-        }
+    if member.rejoin.is_some() {
         // A host that does not answer is a problem of its own.
         let is_reached =
             !matches!(case.seen.logins.get(server), Some(Err(_))) || case.facts(server).is_some();

@@ -18,9 +18,9 @@ pub(super) fn unlogged(case: Case<'_>, facts: &ServerFacts) -> Option<GtidSet> {
     let primary =
         case.facts(&regime.primary).filter(|it| it.has_persist() && !it.has_no_gtids())?;
     let gap = primary.purged.minus(&facts.received());
-    let members: Vec<&str> =
-        case.cluster.members.values().filter_map(|it| it.uuid.as_deref()).collect();
-    let known = [gap.of_origins(&members), regime.base.clone(), primary.received_from_outside()];
+    let members = case.cluster.members.values().filter_map(|it| it.uuid.as_deref());
+    let of_members = GtidSet::union_of(members.map(|it| gap.of_server(it)));
+    let known = [of_members, regime.base.clone(), primary.received_from_outside()];
     let is_foreign = !gap.is_empty() && known.iter().all(|it| it.common(&gap).is_empty());
     (is_foreign && !facts.has_no_gtids() && !facts.has_nothing_of(primary)).then_some(gap)
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     decide::{case::Case, view::ClusterView},
-    model::{GtidSet, Mono, ServerFacts, ServerName},
+    model::{GtidSet, Mono, ServerFacts, ServerName, identity::are_related},
     state::{ClusterState, Member, Standing},
 };
 
@@ -23,14 +23,14 @@ pub fn is_itself(cluster: &ClusterState, server: &ServerName, found: &ServerFact
     }
 }
 
-/// Another member with that identity.
+/// Another member that has or had that identity.
 pub fn namesake<'a>(
     cluster: &'a ClusterState,
     server: &ServerName,
     uuid: &str,
 ) -> Option<&'a ServerName> {
     let mut others = cluster.members.keys().filter(|other| *other != server);
-    others.find(|other| known_uuid(cluster, other) == Some(uuid))
+    others.find(|other| known_uuid(cluster, other).is_some_and(|it| are_related(it, uuid)))
 }
 
 /// The transactions that a server has and its primary lacks. The two probes are taken at different times, so
@@ -78,7 +78,7 @@ pub fn has_lost_its_own(case: Case<'_>, facts: &ServerFacts) -> bool {
 /// The transactions in `set` that have this server's `server_id`.
 pub(super) fn originated_on(case: Case<'_>, facts: &ServerFacts, set: &GtidSet) -> GtidSet {
     let members = case.cluster.members.values();
-    members.fold(set.of_origins(&[&facts.uuid]), |own, it| own.minus(&it.injected))
+    members.fold(set.of_server(&facts.uuid), |own, it| own.minus(&it.injected))
 }
 
 /// Whether the primary is read-only because of a restart: its mysqld is not the one that was last seen writable.

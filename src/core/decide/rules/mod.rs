@@ -30,6 +30,7 @@ pub mod heal;
 pub mod hear;
 mod history;
 mod hosts;
+pub mod identity;
 pub mod lag;
 pub mod learn;
 pub mod lease;

@@ -8,8 +8,8 @@ use super::{
     check::{self, Subject},
     errant, filter,
     fitness::{self, Unfit},
-    history, lease, member, places, prospect, publisher, readiness, rescue, stuck, successor,
-    upkeep,
+    history, identity, lease, member, places, prospect, publisher, readiness, rescue, stuck,
+    successor, upkeep,
     verdict::{self, Outcome},
 };
 use crate::{
@@ -303,7 +303,7 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         Some(Standing::Former { .. })
             if case.facts(name).is_none()
                 && !cluster.definition.policy.heal
-                && super::rewind::applies(case, name, crate::model::Discard::Proved).is_some() =>
+                && super::rewind::applies(case, name).is_some() =>
         {
             out.push(Problem::Rewindable { server: name.clone() })
         }
@@ -356,7 +356,13 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     if places::is_odd(case, facts) {
         out.push(Problem::NoGtids { server: name.clone() });
     }
-    if let Some(wanted) = member::known_uuid(cluster, name).filter(|uuid| *uuid != facts.uuid) {
+    let is_renewed = identity::record(case, name).is_some();
+    if marks.has(Unfit::AwaitsRestart) && !is_renewed && member::is_member(cluster, name) {
+        out.push(Problem::AwaitsRestart { server: name.clone() });
+    }
+    if let Some(wanted) =
+        member::known_uuid(cluster, name).filter(|uuid| *uuid != facts.uuid && !is_renewed)
+    {
         out.push(Problem::WrongIdentity {
             server: name.clone(),
             wanted: wanted.into(),

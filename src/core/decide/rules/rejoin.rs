@@ -1,15 +1,13 @@
 //! May an operator have a server back, and how? (safety invariant 11.)
 //!
-//! A server without anything extra is put behind the primary; a former primary that does not run, as it
-//! was fenced, is started before, read-only as it boots. One with transactions that the
-//! primary lacks is rebuilt from a copy once these are saved, and only if no other server has any
-//! that it numbered itself: it will give their numbers to other transactions when it is primary again.
+//! A server without errant transactions becomes a replica. A former primary that is down is rewound and started first. A server
+//! with errant transactions is rebuilt from a copy once these are saved.
 
 pub use super::member::can_start;
 use super::{
     ackers, check,
     fitness::{self, Purpose, Unfit},
-    member, publish, rewind, traits,
+    identity, member, publish, rewind, traits,
 };
 use crate::{
     decide::{case::Case, view::View},
@@ -79,8 +77,8 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
             && cluster.definition.server(server).is_some_and(can_start)
         {
             true => {
-                let rewinds = rewind::applies(case, server, discard)
-                    .filter(|_| member.way_back.rewind.is_none());
+                let rewinds =
+                    rewind::applies(case, server).filter(|_| member.way_back.rewind.is_none());
                 goals.extend(rewinds.map(|it| StepKind::Rewind {
                     task: RewindTask::Prepare { received: it.received, up_to: it.up_to },
                 }));
@@ -168,6 +166,9 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
                 Err(why) => out.refusals.push(why),
             }
         }
+    }
+    if let Some(at) = goals.iter().position(|it| matches!(it, StepKind::Rebuild { .. })) {
+        goals.splice(at..at, identity::before_copy(case, server, &out.extra));
     }
     goals.extend(follow);
     out.steps = goals.into_iter().map(|goal| Planned { target: server.clone(), goal }).collect();
@@ -372,9 +373,13 @@ fn unfit(
     }
 }
 
-/// Servers that have, or may have, some of what is to be discarded and its server numbered itself.
+/// The servers that have, or may have, a transaction to be discarded whose GTID `server` would use again. That concerns only a
+/// server that cannot get a new identity.
 pub fn holders(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Vec<String> {
     let Case { cluster, .. } = case;
+    if identity::renewal(case, server).is_some() {
+        return Vec::new();
+    }
     let own = extra.of_origins(&[member::known_uuid(cluster, server).unwrap_or_default()]);
     let others = cluster.definition.servers.iter().map(|other| &other.name);
     let others = others.filter(|other| *other != server && !own.is_empty());
@@ -427,7 +432,7 @@ pub(super) fn donor_among(
             return false;
         };
         let kept = case.facts(server).map(|it| {
-            it.executed.common(&primary.executed).union(&primary.executed.of_origins(&[&it.uuid]))
+            it.executed.common(&primary.executed).union(&primary.executed.of_server(&it.uuid))
         });
         // `mariadb-backup` takes the copy's position from the donor's binary log.
         let has_ssh = case.cluster.definition.server(name).is_some_and(|it| it.ssh.is_some());

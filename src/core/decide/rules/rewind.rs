@@ -4,8 +4,8 @@ use super::{classify, fitness, gate, member, order, traits};
 use crate::{
     decide::{case::Case, view::View},
     model::{
-        Actor, Assumption, ClusterName, Discard, Family, GtidSet, Micros, Obstacle, Refusal, Route,
-        ServerFacts, ServerName, StepKind, StepRecord, Supervision,
+        Assumption, ClusterName, Family, Micros, Obstacle, Refusal, Route, ServerFacts, ServerName,
+        StepKind, StepRecord, Supervision,
         rewind::{Rewind, RewindTask, Succession},
     },
     state::{GroupState, Standing},
@@ -177,11 +177,10 @@ pub(super) fn release(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
     (is_due && seen.logins.get(server) == Some(&Ok(()))).then_some(StepKind::Unfence)
 }
 
-/// Whether a request with this choice rewinds the server, if it is down and its binlog has a tail.
-pub(super) fn applies(case: Case<'_>, server: &ServerName, discard: Discard) -> Option<Succession> {
+/// The failover that has replaced the server, if a request to rejoin rewinds it. The server must be down, and have a tail.
+pub(super) fn applies(case: Case<'_>, server: &ServerName) -> Option<Succession> {
     let member = case.cluster.members.get(server)?;
-    let is_due = (discard != Discard::Nothing || case.cluster.definition.policy.heal)
-        && matches!(member.standing, Standing::Former { .. })
+    let is_due = matches!(member.standing, Standing::Former { .. })
         && member.way_back.delays_start
         // The managers have disabled semi-sync on it, which commits the waiting transactions.
         && member.cut.is_none()
@@ -199,29 +198,15 @@ pub(super) fn needs_kill(case: Case<'_>, server: &ServerName, facts: &ServerFact
         && facts.semi_sync.as_ref().is_some_and(|it| it.source_enabled && it.waiting > 0)
         && !matches!(case.seen.logins.get(server), Some(Err(_)))
         && !case.cluster.chores.get(server).is_some_and(has_failed)
-        && applies(case, server, Discard::Proved).is_some()
+        && applies(case, server).is_some()
 }
 
-/// The course of a server that is down and is to be started.
-pub(super) enum Course {
-    Step(StepKind),
-    /// Another server or a witness has, or may have, a transaction of the tail.
-    Wait(String),
-    Start,
-}
-
-pub(super) fn course(
-    case: Case<'_>,
-    server: &ServerName,
-    actor: &Actor,
-    discard: Discard,
-) -> Course {
-    let found = applies(case, server, discard);
-    let (Some(succession), Some(member)) = (found, case.cluster.members.get(server)) else {
-        return Course::Start;
-    };
+/// The next step before the start of a server that is down. `None`: mysqld may start.
+pub(super) fn next(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
+    let Case { cluster, .. } = case;
+    let (succession, member) = applies(case, server).zip(cluster.members.get(server))?;
     // A host that does not answer cannot start the server either.
-    let is_given_up = case.cluster.chores.get(server).is_some_and(|it| match it.goal {
+    let is_given_up = cluster.chores.get(server).is_some_and(|it| match it.goal {
         StepKind::Rewind { .. } => {
             it.runs
                 .iter()
@@ -232,60 +217,21 @@ pub(super) fn course(
         StepKind::StartServer => true,
         _ => false,
     });
-    match member.way_back.rewind.clone().filter(|_| !is_given_up) {
-        None if !is_given_up => Course::Step(step(RewindTask::Prepare {
-            received: succession.received,
+    if is_given_up {
+        return None;
+    }
+    // A later failover may have promoted a replica with some of the tail. The server could not fetch those commits again.
+    let kept = cluster.regime()?.base.of_origins(&[member.uuid.as_deref()?]);
+    match member.way_back.rewind.clone() {
+        None => Some(step(RewindTask::Prepare {
+            received: succession.received.union(&kept),
             up_to: succession.up_to,
         })),
         Some(Rewind::Prepared { tail, saved }) => {
-            match holder(case, server, &succession, &tail.gtids) {
-                // An operator who only asks for the start does not wait.
-                Some(_) if *actor != Actor::Group && discard == Discard::Nothing => Course::Start,
-                Some(why) => Course::Wait(why),
-                None => Course::Step(step(RewindTask::Cut { tail, saved })),
-            }
+            tail.gtids.common(&kept).is_empty().then(|| step(RewindTask::Cut { tail, saved }))
         }
-        _ => Course::Start,
+        Some(Rewind::Cut { .. } | Rewind::Kept { .. } | Rewind::Missed { .. }) => None,
     }
-}
-
-/// The server will number other transactions with these GTIDs, so no other copy of them may remain. The primary must answer.
-fn holder(
-    case: Case<'_>,
-    server: &ServerName,
-    succession: &Succession,
-    gtids: &GtidSet,
-) -> Option<String> {
-    let Case { cluster, seen, .. } = case;
-    let servers = cluster.members.keys().filter(|it| *it != server).map(|it| {
-        (
-            it,
-            case.facts(it)
-                .filter(|facts| member::is_itself(cluster, it, facts))
-                .map(ServerFacts::received),
-        )
-    });
-    let witnesses = cluster.witnesses.keys().map(|it| {
-        let facts = seen
-            .witnesses
-            .get(it)
-            .and_then(|probe| probe.seen.as_ref().ok())
-            .filter(|facts| facts.damage.is_none());
-        (
-            it,
-            facts.map(|facts| {
-                facts.copy.as_ref().map(|copy| copy.holding.received.clone()).unwrap_or_default()
-            }),
-        )
-    });
-    servers.chain(witnesses).find_map(|(name, received)| match received {
-        None if succession.level.contains(name) && !cluster.is_primary(name) => None,
-        None => {
-            Some(format!("{name} does not answer, and may have some of the transactions to be cut"))
-        }
-        Some(all) => (!all.common(gtids).is_empty())
-            .then(|| format!("{name} still has some of the transactions to be cut")),
-    })
 }
 
 /// The way on which the primary would become a replica after a crash.
@@ -309,10 +255,9 @@ pub fn forecast(view: &View, name: &ClusterName) -> Option<Way> {
         return person("only quorum mode can prove its last transactions never acknowledged");
     }
     if !cluster.definition.policy.heal {
-        let way = if hurdle.is_none() { "rewinds" } else { "rebuilds" };
-        return person(&format!(
-            "heal is off; `conclave rejoin {name} {primary} --discard-proved` {way} it"
-        ));
+        let (flag, way) =
+            if hurdle.is_none() { ("", "rewinds") } else { (" --discard-proved", "rebuilds") };
+        return person(&format!("heal is off; `conclave rejoin {name} {primary}{flag}` {way} it"));
     }
     if !cluster.definition.server(primary).is_some_and(member::can_start) {
         return person("the managers can start it only with its ssh and service settings");

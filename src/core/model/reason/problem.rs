@@ -680,8 +680,6 @@ codes! {
         sentence: format!("the managers cannot take {server} back: {why}"),
         cause: "A step of the rejoin fails repeatedly, or a rewind or a rebuild is not proved safe yet.",
         remedy: match way {
-            crate::model::rewind::WayOut::Start => "The rewind goes on by itself once that has ended. To start mysqld without a rewind, run \
-                `conclave rejoin CLUSTER SERVER`.",
             crate::model::rewind::WayOut::DiscardAll => "Back SERVER up, then run `conclave rejoin CLUSTER SERVER --discard-all`.",
             crate::model::rewind::WayOut::Cause => "Remove that cause, and the managers go on. If SERVER is beyond repair, run \
                 `conclave server remove CLUSTER SERVER`.",
@@ -691,6 +689,17 @@ codes! {
             why: "db4 does not answer, and may have some of the transactions to be discarded".into(),
             way: crate::model::rewind::WayOut::Cause,
         }],
+    }
+
+    /// A rebuild has ended without the restart that changes the server's `server_uuid`.
+    AwaitsRestart { server: ServerName } => {
+        code: "problem.awaits_restart",
+        server: Some(server),
+        sentence: format!("{server} cannot be promoted until its mysqld has restarted with a new server_uuid"),
+        cause: "Before a rebuild discards a server's own GTIDs, the managers write a new server_uuid to its auto.cnf. The rebuild \
+            was cancelled, or the rebuild hook has not restarted mysqld with that file.",
+        remedy: "Restart mysqld on SERVER.",
+        examples: [Self::AwaitsRestart { server: "db1".into() }],
     }
 
     /// Replication cannot bring a server level with the primary.
@@ -710,7 +719,7 @@ codes! {
         server: Some(server),
         sentence: format!("{server} has not rejoined the cluster since the primary changed"),
         cause: "A failover replaced this server.",
-        remedy: "Run `conclave rejoin CLUSTER SERVER --discard-proved`. It rewinds and starts mysqld. A start without that flag \
+        remedy: "Run `conclave rejoin CLUSTER SERVER`. It rewinds and starts mysqld. A start by hand \
             may cost a copy of the whole database.",
         examples: None::<Self>,
     }

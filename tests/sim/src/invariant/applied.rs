@@ -34,9 +34,9 @@ impl Invariant for Applied {
         let is_errant = |trx: &Trx| {
             world
                 .servers
-                .get(trx.origin)
+                .get(trx.author())
                 .is_some_and(|it| it.past_read_only.contains(trx) && it.has_logged(*trx))
-                && trx.origin != world.primary()
+                && trx.author() != world.primary()
         };
         match queue
             .find(|trx| !server.executed.has(**trx) && !is_sent_again(**trx) && !is_errant(trx))

@@ -65,7 +65,7 @@ impl Invariant for Candidate {
             return Ok(());
         }
         let Some(ix) = world.ix(name) else { return Ok(()) };
-        let mut errant = world.errant.iter().filter(|trx| trx.origin == ix);
+        let mut errant = world.errant.iter().filter(|trx| trx.author() == ix);
         // What has found its way into another server is part of the history.
         let is_alone = |trx: &&_| {
             world.servers.iter().filter(|server| server.has_received(**trx)).count() == 1

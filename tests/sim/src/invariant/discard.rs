@@ -1,11 +1,11 @@
 //! Invariant 11: data is replaced only on an operator's word on record, of a server in quarantine,
-//! once what it has extra is saved, and if it was proved unless the word says all; and nobody else
-//! has any of it that it will number again.
+//! once what it has extra is saved, and if it was proved unless the word says all; and no GTID
+//! that it discards gets a second meaning.
 
 use conclave_core::{
     model::{Discard, Findings, rewind::Tail},
     ports::{RemoteCommand, RewindCommand, SqlAction},
-    state::Standing,
+    state::{GroupState, Standing},
 };
 
 use super::{Event, Invariant, of};
@@ -53,8 +53,14 @@ impl Invariant for Discarded {
         if !lost.is_empty() {
             return Err(format!("{name} loses {lost}, which nobody agreed to"));
         }
-        let others = world.servers.iter().filter(|other| other.ix != *server && other.is_running);
         let own = errant.of_origins(&[&here.uuid]);
+        if here.next_uuid.is_some() || own.is_empty() {
+            return Ok(());
+        }
+        if group.format >= GroupState::RENEWS_IDENTITIES {
+            return Err(format!("{name} keeps its identity, and will use {own} again"));
+        }
+        let others = world.servers.iter().filter(|other| other.ix != *server && other.is_running);
         let mut holders = others.filter(|other| !other.received().common(&own).is_empty());
         match holders.next() {
             None => Ok(()),
@@ -63,25 +69,19 @@ impl Invariant for Discarded {
     }
 }
 
-/// A cut concerns no primary, removes only saved transactions, and leaves no copy of them.
+/// A cut concerns no primary, and removes only saved transactions that the primary lacks.
 fn cut(world: &World, host: usize, tail: &Tail) -> Result<(), String> {
     let (server, name) = (&world.servers[host], &world.names[host]);
     if server.is_running || server.binlog.len() as u64 != tail.len {
         return Ok(());
     }
-    let holder = world
-        .servers
-        .iter()
-        .find(|it| it.ix != host && !it.received().common(&tail.gtids).is_empty());
-    match holder {
-        _ if world.primary() == host => Err(format!("the primary {name} is cut")),
-        _ if !server.binlog[tail.at as usize..]
-            .iter()
-            .all(|it| world.tables.saved.contains(it)) =>
-        {
-            Err(format!("{name} is cut, and its tail is not saved"))
-        }
-        Some(other) => Err(format!("{} has some of what is cut", world.names[other.ix])),
-        None => Ok(()),
+    let is_saved =
+        server.binlog[tail.at as usize..].iter().all(|it| world.tables.saved.contains(it));
+    let kept = world.servers[world.primary()].executed().common(&tail.gtids);
+    match (world.primary() == host, is_saved, kept.is_empty()) {
+        (true, _, _) => Err(format!("the primary {name} is cut")),
+        (_, false, _) => Err(format!("{name} is cut, and its tail is not saved")),
+        (_, _, false) => Err(format!("{name} loses {kept}, which the primary has")),
+        (false, true, true) => Ok(()),
     }
 }

@@ -18,7 +18,7 @@ pub struct Proved {
 impl Proved {
     fn judge<'a>(&self, writes: impl Iterator<Item = &'a Write>, at: &World) -> Result<(), String> {
         for trx in writes.filter_map(|write| write.trx) {
-            let uuid = &at.servers[trx.origin].uuid;
+            let uuid = &at.servers[trx.author()].uuids[trx.origin];
             let one = GtidSet::run(uuid, trx.number, trx.number);
             if one.is_subset(&self.proved) {
                 return Err(format!("{one} is called never acknowledged, and was"));
@@ -48,7 +48,7 @@ impl Invariant for Proved {
                 let held = held.fold(GtidSet::empty(), |sum, set| sum.union(&set));
                 let waiting = world.servers.iter().flat_map(|server| {
                     let trx = server.waits.iter().map(|wait| server.binlog[wait.index - 1]);
-                    let uuid = |origin: usize| &world.servers[origin].uuid;
+                    let uuid = |origin: usize| &server.uuids[origin];
                     trx.map(move |it| GtidSet::run(uuid(it.origin), it.number, it.number))
                 });
                 let held = waiting.fold(held, |sum, set| sum.union(&set));

@@ -246,12 +246,7 @@ impl World {
         self.servers[ix].link = None;
         if !self.servers[ix].config.is_mariadb {
             let uuid = format!("11111111-0000-0000-0000-{:012}", ix + 1);
-            self.servers.iter_mut().for_each(|server| server.uuids[ix].clone_from(&uuid));
-            self.servers[ix].uuid = uuid;
-            // The new identity numbers its transactions from 1 again.
-            self.tables
-                .deletes
-                .retain(|trx, _| trx.origin != ix || self.servers[primary].executed.has(*trx));
+            self.servers[ix].next_uuid = Some(uuid).filter(|it| *it != self.servers[ix].uuid);
         }
         self.start_server(ix);
     }

@@ -24,8 +24,8 @@ use crate::{
     decide::{
         case::Case,
         rules::{
-            ackers, aside, durability, errant, harden, heal, history, lease, mariadb, member,
-            order, owner, publish, rewind, successor, traits, verdict, vip, witness,
+            ackers, aside, durability, errant, harden, heal, history, identity, lease, mariadb,
+            member, order, owner, publish, rewind, successor, traits, verdict, vip, witness,
         },
         view::{ClusterView, Move},
     },
@@ -68,6 +68,12 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
         }
     }
     moves
+}
+
+/// The commands that keep each server's record true. They change no server, so they also run during an attempt.
+pub(in crate::decide) fn records(case: Case<'_>) -> impl Iterator<Item = Move> {
+    let servers = case.cluster.members.keys();
+    servers.filter_map(move |it| identity::record(case, it)).map(Move::propose)
 }
 
 /// Plans or runs the repair task that one server needs.
@@ -319,6 +325,7 @@ fn of_server(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Optio
                 locked
                     .or_else(|| publish::reader_goal(case, server))
                     .or_else(|| rewind::release(case, server))
+                    .or_else(|| identity::unfinished(case, server))
                     .map(Wanted::Step)
             };
             astray.or_else(goal)

@@ -4,10 +4,7 @@ use super::replica::{Wanted, follow_or_quarantine};
 use crate::{
     decide::{
         case::Case,
-        rules::{
-            classify, fitness, member, rejoin,
-            rewind::{self, Course},
-        },
+        rules::{classify, fitness, identity, member, rejoin, rewind},
     },
     model::{
         Actor, Discard, Findings, GtidSet, Saved, ServerFacts, ServerName, StepKind, StepRecord,
@@ -65,11 +62,9 @@ pub(super) fn start(case: Case<'_>, server: &ServerName) -> Option<Wanted> {
     if !is_down || !was_killed && !rejoin::can_start(defined) {
         return None;
     }
-    match rewind::course(case, server, &wish.actor, wish.discard) {
-        Course::Step(_) if matches!(case.seen.logins.get(server), Some(Err(_))) => None,
-        Course::Step(goal) => Some(Wanted::Step(goal)),
-        Course::Wait(_) => None,
-        Course::Start => Some(Wanted::Step(StepKind::StartServer)),
+    match rewind::next(case, server) {
+        Some(_) if matches!(case.seen.logins.get(server), Some(Err(_))) => None,
+        goal => Some(Wanted::Step(goal.unwrap_or(StepKind::StartServer))),
     }
 }
 
@@ -117,7 +112,8 @@ pub(super) fn rebuild(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
         return None;
     }
     let donor = rejoin::donor(case, server)?;
-    Some(StepKind::Rebuild { donor, extra: wish.extra.clone() })
+    let copy = || StepKind::Rebuild { donor, extra: wish.extra.clone() };
+    Some(identity::before_copy(case, server, &wish.extra).unwrap_or_else(copy))
 }
 
 /// The rebuild of a server that an operator wants back, and that lacks transactions of its own. Replication never returns

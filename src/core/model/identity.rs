@@ -1,0 +1,101 @@
+//! The `server_uuid` that the managers give to a server whose GTIDs they discard (docs/internals/rewind.md).
+//!
+//! The new UUID is a function of the old one. Every manager therefore recognizes it without a record, at any moment of the
+//! change. The function adds a constant to the first 48 bits, so the number of changes between two UUIDs can be computed too.
+
+use serde::{Deserialize, Serialize};
+
+const BITS: u64 = (1 << 48) - 1;
+
+/// An odd number, so the sequence visits all values before it repeats one.
+const STEP: u64 = 0x9e37_79b9_7f4b;
+
+/// `STEP * INVERSE` is 1 in 48 bits.
+const INVERSE: u64 = {
+    let (mut inverse, mut round) = (STEP, 0);
+    while round < 5 {
+        inverse = inverse.wrapping_mul(2_u64.wrapping_sub(STEP.wrapping_mul(inverse)));
+        round += 1;
+    }
+    inverse & BITS
+};
+
+/// UUIDs that are further apart than this belong to different servers.
+const MOST_CHANGES: u64 = 1 << 16;
+
+/// The progress of a change on a server whose mysqld still runs with the old UUID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Renewal {
+    /// `auto.cnf` may have either UUID.
+    Begun,
+    /// `auto.cnf` has the new UUID, which mysqld reads at its next start.
+    Written,
+}
+
+/// The first 48 bits, and the rest of the text.
+fn split(uuid: &str) -> Option<(u64, &str)> {
+    let (high, low, rest) = (uuid.get(..8)?, uuid.get(9..13)?, uuid.get(13..)?);
+    let number = u64::from_str_radix(high, 16).ok()? << 16 | u64::from_str_radix(low, 16).ok()?;
+    super::gtid::is_server_uuid(uuid).then_some((number, rest))
+}
+
+/// The UUID that follows this one. `None`: the server has no `server_uuid`.
+pub fn successor(uuid: &str) -> Option<String> {
+    let (number, rest) = split(uuid)?;
+    let next = (number + STEP) & BITS;
+    Some(format!("{:08x}-{:04x}{rest}", next >> 16, next & 0xffff))
+}
+
+/// Whether the managers would give `found` to the server that has `known`.
+pub fn is_successor(found: &str, known: &str) -> bool {
+    changes(known, found) == Some(1)
+}
+
+/// Whether `earlier` is `uuid`, or a UUID that the same server has had before.
+pub fn leads_to(earlier: &str, uuid: &str) -> bool {
+    earlier == uuid || changes(earlier, uuid).is_some()
+}
+
+/// Whether two identities are those of one server.
+pub fn are_related(one: &str, other: &str) -> bool {
+    leads_to(one, other) || leads_to(other, one)
+}
+
+fn changes(from: &str, to: &str) -> Option<u64> {
+    if from.get(13..) != to.get(13..) {
+        return None;
+    }
+    let count = split(to)?.0.wrapping_sub(split(from)?.0).wrapping_mul(INVERSE) & BITS;
+    (count < MOST_CHANGES).then_some(count)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{GtidSet, gtid::server_identity};
+
+    const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
+
+    #[test]
+    fn successor_is_the_same_in_every_release() {
+        assert_eq!(successor(UUID).as_deref(), Some("dc497400-f115-11e1-9e33-c80aa9429562"));
+        assert_eq!(successor(&server_identity(1)), None);
+    }
+
+    #[test]
+    fn earlier_uuids_of_a_server_are_recognized_and_those_of_its_neighbours_are_not() {
+        let line: Vec<String> =
+            std::iter::successors(Some(UUID.to_owned()), |it| successor(it)).take(300).collect();
+        for (at, uuid) in line.iter().enumerate().skip(1) {
+            assert!(leads_to(UUID, uuid) && !leads_to(uuid, UUID) && are_related(uuid, UUID));
+            assert_eq!(is_successor(uuid, UUID), at == 1);
+        }
+        let neighbour = "3e11fa48-71ca-11e1-9e33-c80aa9429562";
+        assert!(line.iter().all(|it| !are_related(it, neighbour)));
+
+        let own = GtidSet::run(UUID, 1, 9).union(&GtidSet::run(&line[2], 1, 3));
+        let all = own.union(&GtidSet::run(neighbour, 1, 5)).union(&GtidSet::run(&line[3], 1, 1));
+        assert_eq!(all.of_server(&line[2]), own);
+    }
+}
