@@ -262,6 +262,10 @@ coded! {
         WitnessGap = "gate.witness_gap",
         /// The managers leave a replica alone after a change by hand.
         SetAside = "problem.set_aside",
+        /// A crash may have cost a server rows.
+        RowsMayBeLost = "problem.rows_may_be_lost",
+        /// The managers cannot take a server back.
+        Unhealed = "problem.unhealed",
         /// Only a copy can fill a server.
         CannotFollow = "problem.cannot_follow",
     }

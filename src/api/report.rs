@@ -204,6 +204,7 @@ fn closing_of(outcome: &StepOutcome) -> Option<&Closing> {
         | StepEvidence::Hook { .. }
         | StepEvidence::Sealed { .. }
         | StepEvidence::Rewind { .. }
+        | StepEvidence::Ended { .. }
         | StepEvidence::Succession { .. } => None,
     }
 }
@@ -408,6 +409,7 @@ fn rank_of_step(goal: &StepKind) -> u8 {
         | StepKind::DropVips { .. }
         | StepKind::MakeReadOnly
         | StepKind::Examine { .. }
+        | StepKind::ExamineCrash { .. }
         | StepKind::SaveExtra { .. }
         | StepKind::Rewind { .. }
         | StepKind::Rebuild { .. }

@@ -4,7 +4,10 @@ pub(super) mod routine;
 
 use std::collections::BTreeSet;
 
-use conclave_core::model::rewind::{Rewind, RewindTask};
+use conclave_core::model::{
+    crash::Ending,
+    rewind::{Rewind, RewindTask},
+};
 use conclave_core::{
     decide::{ClusterView, View},
     model::{
@@ -255,6 +258,9 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
             "stop new transactions to {target} in {destination}, and wait for the running ones"
         ),
         StepKind::TakeDuties { duties } => take_duties(target, duties),
+        StepKind::ExamineCrash { .. } => {
+            format!("find out whether the restart of {target} can have lost unflushed commits")
+        }
         StepKind::Rewind { task } => match task {
             RewindTask::DelayStart { .. } => {
                 format!("make the service of {target} wait for the managers after a crash")
@@ -513,6 +519,12 @@ fn step_evidence(evidence: &StepEvidence) -> String {
         StepEvidence::Examined { findings } => extra(findings),
         StepEvidence::Rewind { rewind } => rewound(rewind),
         StepEvidence::Succession { .. } => "recorded".into(),
+        StepEvidence::Ended { ending } => match ending {
+            Ending::Shutdown => "mysqld was shut down in order",
+            Ending::Crash => "mysqld has crashed, and its host has stayed up",
+            Ending::PowerLoss => "mysqld has crashed, and its host may have lost power",
+        }
+        .into(),
     }
 }
 

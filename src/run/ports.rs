@@ -233,6 +233,10 @@ impl Ports for World {
         self.remote.log_marks(place, since_ms, deadline).await.ok().filter(|it| !it.is_empty())
     }
 
+    async fn booted_at(&self, place: &Place, deadline: Mono) -> Option<u64> {
+        self.remote.booted_at(place, deadline).await
+    }
+
     async fn read_tail(
         &self,
         place: &Place,

@@ -169,12 +169,10 @@ impl Eye {
     ) -> Result<ServerFacts, Fault> {
         let mut facts = self.see(wire, sight, deadline).await?;
         neighbours::discount_stale_dumps(wire, &mut facts, deadline).await?;
-        if !facts.replica_is_running() {
-            if wire.started_at.is_none() {
-                wire.started_at = past::started_at(wire, deadline).await?;
-            }
-            facts.conditions.started_at = wire.started_at;
+        if wire.started_at.is_none() {
+            wire.started_at = past::started_at(wire, deadline).await?;
         }
+        facts.conditions.started_at = wire.started_at;
         self.note_purge(wire, (&mut facts, sight), deadline).await?;
         if sight == Sight::Whole {
             neighbours::note_connected(wire, &mut facts, deadline).await?;

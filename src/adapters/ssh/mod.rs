@@ -9,6 +9,7 @@
 
 mod address_agent;
 mod backup;
+mod boot;
 mod carry;
 pub(crate) mod command;
 mod error_log;

@@ -58,6 +58,7 @@ fn signs(cluster: &ClusterDocument, group: Signs) -> Signs {
             && cluster.witnesses.is_empty()
             && cluster.servers.iter().filter(|it| it.role == kind::Role::Replica.code()).count()
                 <= cluster.acks as usize,
+        has_rows_in_doubt: has(kind::Reason::RowsMayBeLost),
         awaits_audit: !cluster.awaited_audits.is_empty(),
         outcomes: cluster.forecasts.iter().map(outcome).collect(),
         ..group
@@ -123,6 +124,12 @@ fn why(cluster: &ClusterDocument, reason: Reason) -> String {
             )
         }
         Reason::SetAside => cause(format!("{failover} needs a server that is set aside")),
+        Reason::RowsInDoubt => {
+            let problems = cluster.problems.iter().map(|it| &it.reason);
+            let doubted = problems.filter(|it| it.is(kind::Reason::RowsMayBeLost));
+            let names: Vec<&str> = doubted.filter_map(|it| it.server.as_deref()).collect();
+            format!("{failover} would work, but a crash may have cost {} rows", names.join(" and "))
+        }
         Reason::Publisher => format!("{failover} would not reach every publisher"),
         Reason::Loss => loss.unwrap_or_default(),
         Reason::AwaitsProbes if cluster.awaited_audits.is_empty() => {

@@ -3,7 +3,7 @@
 use super::rules::routine;
 use super::{
     rules::{
-        abandon, aside, first_commit, gate, handover, learn, mail, member, progress, prospect,
+        abandon, aside, crash, first_commit, gate, handover, learn, mail, progress, prospect,
         publisher, reconnect, replace, request, reroute, stage, successor, switchover, upkeep,
     },
     view,
@@ -15,7 +15,7 @@ use crate::{
     },
     model::{
         Actor, Answer, Ballot, Cause, ClusterName, LastAckerPolicy, Micros, Opening, Refusal,
-        RestartPolicy, ServerFacts, ServerName, Tally, Term,
+        RestartPolicy, ServerName, Tally, Term,
     },
     state::{ClusterState, Command, GroupState},
 };
@@ -180,7 +180,11 @@ fn open(case: Case<'_>, primary: &ServerName, wish: Option<&Wish>) -> Opened {
             let plan = wish.and_then(|wish| wish.switchover.clone());
             let is_deserted = gate::is_deserted(case, gate::DESERTED);
             let is_asserted = wish.is_some_and(|wish| wish.asserted_dead);
-            let asked = if is_deserted && !is_asserted { Cause::AckersLost } else { Cause::Manual };
+            let asked = match is_asserted {
+                false if crash::is_to_be_replaced(case) => Cause::PrimaryRestarted,
+                false if is_deserted => Cause::AckersLost,
+                _ => Cause::Manual,
+            };
             (plan.map_or(asked, |plan| Cause::Switchover { plan }), wish)
         }
         None if is_to_be_replaced(case, tally) => (Cause::PrimaryRestarted, None),
@@ -303,7 +307,7 @@ fn listed(refusals: &[Refusal]) -> String {
 }
 
 /// Whether a restarted primary is replaced. A majority must report that it is read-only since a restart, and either the
-/// policy says to fail over or the primary has lost transactions. A vote is as old as its probe, so a primary that a
+/// policy says to fail over or the primary may have lost rows. A vote is as old as its probe, so a primary that a
 /// step may just have made writable is left alone. Its new transactions can show on a replica before they show in its
 /// own probe, and would then seem lost.
 fn is_to_be_replaced(case: Case<'_>, tally: &Tally) -> bool {
@@ -312,15 +316,12 @@ fn is_to_be_replaced(case: Case<'_>, tally: &Tally) -> bool {
     let mut running = seen.running.keys().map(|step| cluster.step(*step));
     let is_settled = !running.any(|step| step.is_none_or(|it| it.target == tally.primary))
         && seen.ended.values().all(|ended| view.now.since(*ended) >= view::FRESH);
-    let facts = case.facts(&tally.primary);
-    let is_closed = |facts: &&ServerFacts| !facts.is_writable();
-    let is_lossy = facts.filter(is_closed).is_some_and(|facts| member::has_lost(case, facts));
     let policy = &cluster.definition.policy;
     let is_restarted = |ballot: &Ballot| ballot.answer == Answer::Up && ballot.is_restarted;
-    (policy.primary_restarted == RestartPolicy::Failover || is_lossy)
-        && is_settled
+    is_settled
         && tally.epoch == cluster.epoch
         && tally.majority_says(policy.ballot_age_ms.into(), is_restarted)
+        && (policy.primary_restarted == RestartPolicy::Failover || crash::is_to_be_replaced(case))
 }
 
 /// Whether a majority of all voters reports that the primary answers but cannot commit. A manager reports this only if

@@ -96,6 +96,8 @@ pub enum Absence {
     Behind,
     /// Its data was reloaded, restored or copied during the pass.
     Replaced,
+    /// It, or the primary, has crashed with relaxed flushing during the pass.
+    Crashed,
     Promoted,
     Failed(String),
 }
@@ -338,6 +340,7 @@ impl Absence {
             Self::Unreachable => "does not answer",
             Self::NotReplicating => "does not replicate from the primary",
             Self::Behind => "does not apply the primary's transactions",
+            Self::Crashed => "was compared before a crash that may have lost rows",
             Self::Replaced => "has got other data during the pass",
             Self::Promoted => "has become the primary during the pass",
             Self::Failed(why) => why,

@@ -459,7 +459,7 @@ pub struct Conditions {
     /// MariaDB: [`ServerFacts::rescue`] runs on the default connection, which no longer has a source.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub rescues_on_own_channel: bool,
-    /// When mysqld started, in seconds since 1970 by its own clock. Only a poll of a server without a running receiver asks for it.
+    /// When mysqld started, in seconds since 1970 by its own clock. Only a poll asks for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<u64>,
     /// A clone has deleted its binlog and its tables, and has not completed.

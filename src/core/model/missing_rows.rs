@@ -22,11 +22,13 @@ pub enum MissingRows {
     OtherRows,
     /// It has found only other definitions, or further objects.
     OtherDefinition,
+    /// The server has crashed while it did not flush its redo log at each commit.
+    Crashed,
 }
 
 impl MissingRows {
     /// Every reason.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::HalfStatement,
         Self::Unflushed,
         Self::HalfRebuilt,
@@ -36,13 +38,18 @@ impl MissingRows {
         Self::Unlogged,
         Self::OtherRows,
         Self::OtherDefinition,
+        Self::Crashed,
     ];
 
     /// Whether `conclave rejoin --discard-all` copies a server for this reason alone.
     pub fn needs_copy(self) -> bool {
         matches!(
             self,
-            Self::HistoryReplaced | Self::Unlogged | Self::OtherRows | Self::OtherDefinition
+            Self::HistoryReplaced
+                | Self::Unlogged
+                | Self::OtherRows
+                | Self::OtherDefinition
+                | Self::Crashed
         )
     }
 
@@ -58,6 +65,7 @@ impl MissingRows {
             Self::Unlogged => "unlogged",
             Self::OtherRows => "other_rows",
             Self::OtherDefinition => "other_definition",
+            Self::Crashed => "crashed",
         }
     }
 
@@ -75,6 +83,7 @@ impl MissingRows {
             Self::Unlogged => "it lacks data that was loaded into a primary without the binary log",
             Self::OtherRows => "conclave verify has found that its rows differ",
             Self::OtherDefinition => "conclave verify has found that its definitions differ",
+            Self::Crashed => "it has crashed with relaxed flushing, and may lack rows",
             Self::Filtered => "it has replicated with filters",
             Self::InexactApplier => {
                 "it has had a setting with which its rows can differ from the primary's"

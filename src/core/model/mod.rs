@@ -10,6 +10,8 @@ pub mod channel;
 #[doc(hidden)]
 pub mod comparison;
 mod copier;
+#[doc(hidden)]
+pub mod crash;
 pub mod definition;
 mod durability;
 pub mod endpoint;

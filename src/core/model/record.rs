@@ -347,6 +347,7 @@ impl Attempt {
             | StepEvidence::Hook { .. }
             | StepEvidence::Sealed { .. }
             | StepEvidence::Rewind { .. }
+            | StepEvidence::Ended { .. }
             | StepEvidence::Succession { .. } => None,
         }
     }
@@ -364,6 +365,7 @@ impl Attempt {
                     | StepEvidence::Hook { .. }
                     | StepEvidence::Sealed { .. }
                     | StepEvidence::Rewind { .. }
+                    | StepEvidence::Ended { .. }
                     | StepEvidence::Succession { .. },
                 )
                 | None => None,
@@ -391,6 +393,7 @@ impl Attempt {
             | StepEvidence::Hook { .. }
             | StepEvidence::Sealed { .. }
             | StepEvidence::Rewind { .. }
+            | StepEvidence::Ended { .. }
             | StepEvidence::Succession { .. } => None,
         }
     }
@@ -410,6 +413,7 @@ impl Attempt {
             | StepEvidence::Hook { .. }
             | StepEvidence::Sealed { .. }
             | StepEvidence::Rewind { .. }
+            | StepEvidence::Ended { .. }
             | StepEvidence::Succession { .. } => None,
         }
     }

@@ -127,6 +127,9 @@ pub struct WayBack {
     /// The server was a replica in good standing when its last quarantine began.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub was_replica: bool,
+    /// The server's host has lost power while `sync_binlog` was not 1. That explains missing GTIDs of its own.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub may_lack_binlog: bool,
 }
 
 impl WayBack {

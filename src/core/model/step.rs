@@ -255,6 +255,12 @@ pub enum StepKind {
         #[serde(flatten)]
         task: RewindTask,
     },
+    /// Finds out how a mysqld with relaxed flushing has ended. The step changes nothing.
+    #[doc(hidden)]
+    ExamineCrash {
+        /// The process.
+        relaxed: super::crash::Relaxed,
+    },
 }
 
 /// The fixed facts about one kind of step.
@@ -344,6 +350,7 @@ Self::ResumeReceiver =>        ("resume_receiver",  Server, 1,  &[Undo]),
             Self::MakeReadOnly =>          ("make_read_only",   Server, 1,  &[Freeze]),
             Self::Examine { suspicion, .. } if !suspicion.proved.is_empty() => ("examine", Server, 21, &[]),
             Self::Examine { .. } =>        ("examine",          Server, 1,  &[]),
+            Self::ExamineCrash { .. } =>   ("examine_crash",    Server, 22, &[]),
             Self::SaveExtra { .. } =>      ("save_extra",       Host,   1,  &[]),
             Self::Rebuild { .. } =>        ("rebuild",          Server, 1,  &[]),
             Self::StartServer =>           ("start_server",     Host,   1,  &[]),
@@ -558,6 +565,12 @@ pub enum StepEvidence {
     Succession {
         /// That record.
         succession: Box<Succession>,
+    },
+    /// The end of a mysqld with relaxed flushing.
+    #[doc(hidden)]
+    Ended {
+        /// That end.
+        ending: super::crash::Ending,
     },
 }
 

@@ -842,6 +842,16 @@ pub trait Ports: Send + Sync {
         std::future::ready(None)
     }
 
+    /// When a server's host has started, in seconds since 1970 by its own clock. `None`: the host does not answer.
+    #[doc(hidden)]
+    fn booted_at(
+        &self,
+        _place: &Place,
+        _deadline: Mono,
+    ) -> impl Future<Output = Option<u64>> + Send {
+        std::future::ready(None)
+    }
+
     /// The end of a dead server's binlog that is beyond `known`, with the marks in the remains of its error log.
     ///
     /// # Errors

@@ -131,6 +131,9 @@ impl GroupState {
             Command::RenewIdentity { cluster, server, uuid } => {
                 self.cluster_mut(&cluster)?.renew_identity(&server, uuid)
             }
+            Command::NoteFlushing { cluster, server, before, relaxed } => {
+                self.cluster_mut(&cluster)?.note_flushing(&server, before, relaxed)
+            }
             Command::Access { change } => self.access.apply(change),
             Command::Upgrade { format } if format <= self.format => {
                 let why = format!("the group already uses format {}", self.format);

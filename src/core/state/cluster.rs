@@ -136,6 +136,14 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     #[doc(hidden)]
     pub discarded: GtidSet,
+    /// Its last mysqld that was seen with relaxed flushing, until that process flushes again or its end is examined.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub relaxed: Option<crate::model::crash::Relaxed>,
+    /// See [`MissingRows::Crashed`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub has_crashed_unflushed: bool,
 }
 
 fn is_zero(count: &u32) -> bool {
@@ -397,6 +405,7 @@ impl Member {
             MissingRows::InexactApplier => self.traits.was_inexact,
             MissingRows::HistoryReplaced => self.has_new_history,
             MissingRows::Unlogged => self.has_skipped_unlogged,
+            MissingRows::Crashed => self.has_crashed_unflushed,
             MissingRows::OtherRows => self.compared.differs_in_rows(),
             MissingRows::OtherDefinition => {
                 self.compared.differs() && !self.compared.differs_in_rows()
@@ -415,6 +424,7 @@ impl Member {
                 MissingRows::InexactApplier => &mut self.traits.was_inexact,
                 MissingRows::HistoryReplaced => &mut self.has_new_history,
                 MissingRows::Unlogged => &mut self.has_skipped_unlogged,
+                MissingRows::Crashed => &mut self.has_crashed_unflushed,
                 MissingRows::OtherRows | MissingRows::OtherDefinition => {
                     self.compared.forget_differences();
                     continue;
@@ -453,6 +463,8 @@ impl Member {
             compared: Compared::default(),
             renewal: None,
             discarded: GtidSet::empty(),
+            relaxed: None,
+            has_crashed_unflushed: false,
         }
     }
 }

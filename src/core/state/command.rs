@@ -443,6 +443,18 @@ pub enum Command {
         /// Its new identity.
         uuid: String,
     },
+    /// Sets [`super::Member::relaxed`].
+    #[doc(hidden)]
+    NoteFlushing {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The server.
+        server: ServerName,
+        /// The value that the decision was made on.
+        before: Option<crate::model::crash::Relaxed>,
+        /// The new value.
+        relaxed: Option<crate::model::crash::Relaxed>,
+    },
 }
 
 /// What `apply` answers.
@@ -514,6 +526,7 @@ impl Command {
             | Command::Readopt { cluster, .. }
             | Command::Verify { cluster, .. }
             | Command::RenewIdentity { cluster, .. }
+            | Command::NoteFlushing { cluster, .. }
             | Command::LeaveOut { cluster, .. } => Some(cluster),
             Command::Access { .. } | Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
         }
@@ -585,7 +598,9 @@ impl Command {
             Command::SetAside { .. } | Command::Readopt { .. } | Command::Verify { .. } => {
                 GroupState::HEALS_IN_PLACE
             }
-            Command::RenewIdentity { .. } => GroupState::RENEWS_IDENTITIES,
+            Command::RenewIdentity { .. } | Command::NoteFlushing { .. } => {
+                GroupState::RENEWS_IDENTITIES
+            }
             // An upgrade itself says that all managers know its format.
             Command::Upgrade { .. }
             | Command::RemoveCluster { .. }
@@ -653,6 +668,7 @@ impl Command {
             Command::Readopt { .. } => "readopt",
             Command::Verify { .. } => "verify",
             Command::RenewIdentity { .. } => "renew_identity",
+            Command::NoteFlushing { .. } => "note_flushing",
             Command::Routine { .. } => "routine",
             Command::Access { .. } => "access",
             Command::Upgrade { .. } => "upgrade",

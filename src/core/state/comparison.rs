@@ -62,8 +62,10 @@ impl ClusterState {
         let last = self.closed().rev().find_map(|it| it.stage.point_of_no_return());
         let may_lack =
             last.is_some_and(|it| it.election.candidate == *primary && it.election.may_lack_rows);
-        (member.compared.differs_in_rows() || may_lack && member.missing_rows().next().is_some())
-            .then_some(primary)
+        (member.compared.differs_in_rows()
+            || member.has_crashed_unflushed
+            || may_lack && member.missing_rows().next().is_some())
+        .then_some(primary)
     }
 
     fn pass_of(&self, id: u64) -> Result<Pass, Rejection> {
@@ -177,8 +179,8 @@ impl ClusterState {
             if !others.contains(&false) {
                 primary.compared.forget_differences();
                 primary.trust_rows(|it| {
-                    use MissingRows::{Filtered, InexactApplier, Unlogged};
-                    epoch.is_some() && matches!(it, Filtered | InexactApplier | Unlogged)
+                    use MissingRows::{Crashed, Filtered, InexactApplier, Unlogged};
+                    epoch.is_some() && matches!(it, Filtered | InexactApplier | Unlogged | Crashed)
                 });
             }
             if !primary.compared.differs() {
@@ -188,10 +190,14 @@ impl ClusterState {
         }
         // A copy of a primary that may lack rows is no better than that primary.
         let is_trusted = !primary.compared.differs_in_rows();
+        let has_crashed = primary.has_crashed_unflushed;
         for (server, part) in pass.replicas.iter().filter(|(_, it)| it.absence.is_none()) {
             let Some(member) = self.members.get_mut(server) else { continue };
             if is_trusted {
+                // Two servers that have crashed together may lack the same rows.
+                let stays_in_doubt = has_crashed && member.has_crashed_unflushed;
                 member.take_result(pass, server, part);
+                member.has_crashed_unflushed |= stays_in_doubt;
             }
             if pass.scope.is_whole() {
                 member.compared.last = Some((wall_ms, part.verdict()));
@@ -238,7 +244,7 @@ impl ClusterState {
 }
 
 impl Pass {
-    fn leave(&mut self, server: &ServerName, why: Absence) {
+    pub(super) fn leave(&mut self, server: &ServerName, why: Absence) {
         if let Some(part) = self.replicas.get_mut(server) {
             part.absence.get_or_insert(why);
         }

@@ -10,6 +10,7 @@ mod by_hand;
 mod cluster;
 mod command;
 mod comparison;
+mod crash;
 #[cfg(test)]
 mod golden;
 mod identity;

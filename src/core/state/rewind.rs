@@ -20,6 +20,8 @@ impl ClusterState {
         };
         let Some(Member { way_back, .. }) = self.members.get_mut(server) else { return };
         way_back.is_copying &= !matches!(goal, StepKind::Rebuild { .. } | StepKind::Follow { .. });
+        way_back.may_lack_binlog &=
+            !matches!(goal, StepKind::Rebuild { .. } | StepKind::Follow { .. });
         match (goal, evidence) {
             (_, StepEvidence::Rewind { rewind }) => way_back.rewind = Some(rewind.clone()),
             (_, StepEvidence::Succession { succession }) => {

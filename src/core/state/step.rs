@@ -195,6 +195,7 @@ impl ClusterState {
                 | StepEvidence::Hook { .. }
                 | StepEvidence::Sealed { .. }
                 | StepEvidence::Rewind { .. }
+                | StepEvidence::Ended { .. }
                 | StepEvidence::Succession { .. },
             )
             | None => GtidSet::empty(),
@@ -207,11 +208,17 @@ impl ClusterState {
         let is_cloned = run.obstacle() == Some(Obstacle::Restart);
         let runs = record.runs.len();
         let (target, goal) = (record.target.clone(), record.goal.clone());
+        let is_rebuilt = is_cloned || is_met && matches!(goal, StepKind::Rebuild { .. });
         if let Some(member) = self.members.get_mut(&target) {
             member.is_torn |= is_torn;
             member.trust_rows(|it| is_cloned && it.needs_copy());
+            member.relaxed.take_if(|_| is_rebuilt);
         }
-        let is_rebuilt = is_cloned || is_met && matches!(goal, StepKind::Rebuild { .. });
+        if let (StepKind::ExamineCrash { relaxed }, Some(StepEvidence::Ended { ending })) =
+            (&goal, &evidence)
+        {
+            self.note_ending(&target, *relaxed, *ending);
+        }
         // The logs of earlier formats must give the same state as before.
         if is_rebuilt && format >= super::GroupState::HEALS_IN_PLACE {
             self.note_replacement(&target);
@@ -325,6 +332,7 @@ impl Member {
                 | StepEvidence::Hook { .. }
                 | StepEvidence::Sealed { .. }
                 | StepEvidence::Rewind { .. }
+                | StepEvidence::Ended { .. }
                 | StepEvidence::Succession { .. },
             )
             | None => {}

@@ -1,13 +1,45 @@
-//! Reads a returned server's own logs and judges what it has extra. Looks, and changes nothing.
+//! The steps that read a returned server's own logs, and change nothing.
 
 use super::journal::{broken, wrong_identity};
 use crate::{
     decide::{StepOrder, classify},
-    model::{GtidSet, LogMark, StepEvidence, StepOutcome, Suspicion},
-    ports::{Clock, Ports, Session},
+    model::{
+        GtidSet, LogMark, StepEvidence, StepOutcome, Suspicion,
+        crash::{Ending, Relaxed},
+    },
+    ports::{Clock, Ports, Session, Trouble},
 };
 
-/// One run of the step.
+/// Finds out how a relaxed process has ended. A server that cannot prove a milder end counts as one that has lost power.
+pub(super) async fn crash<P: Ports, S: Session>(
+    ports: &P,
+    order: &StepOrder,
+    mut session: S,
+    relaxed: Relaxed,
+) -> StepOutcome {
+    let deadline = || ports.clock().now().plus(order.deadline);
+    let facts = match session.look(deadline()).await {
+        Ok(facts) => facts,
+        Err(error) => return broken(0, &error),
+    };
+    if let Some(why) = wrong_identity(order, &facts) {
+        return StepOutcome::failed(why);
+    }
+    let is_last_try = order.record.runs.len() >= 2;
+    let trail = match session.trail(&facts.executed, deadline()).await {
+        Err(error) if error.trouble != Trouble::Answered && !is_last_try => {
+            return broken(0, &error);
+        }
+        trail => trail.ok(),
+    };
+    let mut ending = relaxed.ending(trail.as_ref(), None);
+    if ending != Ending::Shutdown && order.place.server.ssh.is_some() {
+        ending = relaxed.ending(trail.as_ref(), ports.booted_at(&order.place, deadline()).await);
+    }
+    StepOutcome::Done { evidence: StepEvidence::Ended { ending } }
+}
+
+/// Judges a server's errant transactions.
 pub(super) async fn run<P: Ports, S: Session>(
     ports: &P,
     order: &StepOrder,

@@ -102,6 +102,7 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
         | StepKind::Hold { .. }
         | StepKind::MakeReadOnly
         | StepKind::Examine { .. }
+        | StepKind::ExamineCrash { .. }
         | StepKind::Rewind { .. }
         | StepKind::SaveExtra { .. }
         | StepKind::StartServer
@@ -130,7 +131,10 @@ pub fn are_witnesses_later(goal: &StepKind) -> bool {
 /// Whether the first probe may run before the step's beginning is committed. Directly after the previous holder of the
 /// lock was killed, a writable primary may appear to be read-only.
 pub fn may_be_seen_early(goal: &StepKind) -> bool {
-    !matches!(goal, StepKind::CloseForWrites { .. } | StepKind::Examine { .. })
+    !matches!(
+        goal,
+        StepKind::CloseForWrites { .. } | StepKind::Examine { .. } | StepKind::ExamineCrash { .. }
+    )
 }
 
 /// Whether clients wait for this step after the point of no return. Each of its actions counts as progress, so that a
@@ -285,7 +289,7 @@ pub fn next(
         | StepKind::Unfence => {
             Next::Impossible("this step acts on the host, not on the server".into())
         }
-        StepKind::Examine { .. } | StepKind::ReadLog => {
+        StepKind::Examine { .. } | StepKind::ExamineCrash { .. } | StepKind::ReadLog => {
             Next::Impossible("this step only reads".into())
         }
         StepKind::Rebuild { donor, extra } => {

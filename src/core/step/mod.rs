@@ -76,13 +76,15 @@ pub async fn run<P: Ports>(ports: &P, order: &StepOrder) -> End {
         return End::NotBegun(error);
     }
     let outcome = match session {
-        Ok(session) => {
-            if let StepKind::Examine { extra, suspicion } = &order.record.goal {
+        Ok(session) => match &order.record.goal {
+            StepKind::Examine { extra, suspicion } => {
                 examine::run(ports, order, session, (extra, suspicion)).await
-            } else {
-                pursue::pursue(ports, order, session, (began, first)).await
             }
-        }
+            StepKind::ExamineCrash { relaxed } => {
+                examine::crash(ports, order, session, *relaxed).await
+            }
+            _ => pursue::pursue(ports, order, session, (began, first)).await,
+        },
         Err(error) => not_there(order, &error),
     };
     end(ports, order, began, outcome).await

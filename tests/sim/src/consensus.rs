@@ -550,6 +550,7 @@ fn told(command: &Command) -> String {
         | Command::Access { .. }
         | Command::Upgrade { .. }
         | Command::RenewIdentity { .. }
+        | Command::NoteFlushing { .. }
         | Command::AdvanceTime { .. } => String::new(),
     };
     format!("{command}{detail}")

@@ -22,6 +22,8 @@ use crate::{
 pub struct Host {
     /// It has power.
     pub is_up: bool,
+    /// When it last got power.
+    pub booted: Micros,
     /// It never has power again.
     pub is_destroyed: bool,
     /// Managers may log in over SSH.
@@ -45,6 +47,7 @@ impl Default for Host {
     fn default() -> Self {
         Self {
             is_up: true,
+            booted: 0,
             is_destroyed: false,
             has_ssh: true,
             has_disk: true,

@@ -97,6 +97,12 @@ impl Ports for SimPorts {
         self
     }
 
+    async fn booted_at(&self, place: &Place, _: conclave_core::model::Mono) -> Option<u64> {
+        self.ctx.sim.sleep(20_000).await;
+        let (ix, world) = (self.ix(place).ok()?, self.ctx.world());
+        (world.hosts[ix].is_up && world.hosts[ix].has_ssh).then_some(world.hosts[ix].booted)
+    }
+
     async fn read_tail(
         &self,
         place: &Place,

@@ -430,7 +430,9 @@ impl World {
         }
         self.note(|world| format!("FAULT host of {} has power", world.names[ix]));
         self.network.power(Node::Host(ix), true);
-        self.hosts[ix].is_up = true;
+        if !std::mem::replace(&mut self.hosts[ix].is_up, true) {
+            self.hosts[ix].booted = self.sim.now();
+        }
         if !self.waits_at_boot(ix) {
             self.start_server(ix);
         }

@@ -22,8 +22,8 @@ use crate::{
         view::{ClusterView, Wish},
     },
     model::{
-        Attempt, GtidSet, LinkOptions, Opening, PromotionRule, Ranked, ServerDefinition,
-        ServerFacts, ServerName,
+        Attempt, GtidSet, LinkOptions, MissingRows, Opening, PromotionRule, Ranked,
+        ServerDefinition, ServerFacts, ServerName,
     },
     state::{ClusterState, GroupState, Member, Standing},
 };
@@ -157,6 +157,7 @@ pub(super) fn rank_for(
     let mut rows: Vec<(Score, Ranked)> =
         servers.filter(|(_, it)| !is_primary(&it.name)).map(row).collect();
     prefer_clean(case, wanted, &sets, &mut rows);
+    prefer_whole(case, &mut rows);
     let ranking = sorted(rows);
     let best = ranking.first().filter(|it| it.against.is_empty()).map(|it| it.server.clone());
     let levels_all =
@@ -324,6 +325,16 @@ fn prefer_clean(
         } else {
             ranked.keys.insert(0, format!("warning: {sentence}"));
         }
+    }
+}
+
+/// Rules out the servers that a crash may have cost rows, unless no other server is eligible.
+fn prefer_whole(case: Case<'_>, rows: &mut [(Score, Ranked)]) {
+    let eligible = rows.iter_mut().map(|(_, it)| it).filter(|it| it.against.is_empty());
+    let (doubted, whole): (Vec<_>, Vec<_>) =
+        eligible.partition(|it| fitness::of(case, &it.server).may_have_lost_rows());
+    for ranked in doubted.into_iter().filter(|_| !whole.is_empty()) {
+        ranked.against.push(MissingRows::Crashed.sentence().into());
     }
 }
 

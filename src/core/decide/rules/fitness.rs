@@ -2,7 +2,9 @@
 
 use crate::{
     decide::{case::Case, view::ClusterView},
-    model::{Durability, Family, GtidSet, MissingRows, Origin, ServerFacts, ServerName},
+    model::{
+        Durability, Family, GtidSet, MissingRows, Origin, ServerFacts, ServerName, crash::Redo,
+    },
     state::{ClusterState, Standing},
 };
 
@@ -41,6 +43,8 @@ pub(crate) enum Unfit {
     FilterRemoved,
     /// Its `auto.cnf` may have a new `server_uuid`, and its mysqld still runs with the old one.
     AwaitsRestart,
+    /// It has restarted after it was seen with a relaxed redo log, so it may have [`MissingRows::Crashed`].
+    Unexamined,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +68,7 @@ impl Unfit {
             Self::Rows(HalfStatement)             => [Bars,      Allows, Bars, Allows],
             Self::AwaitsRestart                   => [Bars,      Allows, Allows, Allows],
             Self::Rows(Unflushed | Unlogged)      => [RanksLast, Allows, Bars, Bars],
+            Self::Rows(Crashed) | Self::Unexamined => [RanksLast, Allows, Bars, Bars],
             Self::Rows(OtherRows)                 => [RanksLast, Allows, Bars, Bars],
             Self::Rows(OtherDefinition)           => [RanksLast, Allows, Bars, Allows],
             Self::CloneUnknown                    => [RanksLast, Allows, Bars, Allows],
@@ -102,6 +107,7 @@ impl Unfit {
             }
             Self::FilterRemoved => "its former replication filters may have skipped rows",
             Self::AwaitsRestart => "its mysqld must restart to take its new server_uuid",
+            Self::Unexamined => "it has restarted after relaxed flushing, and is not examined yet",
         }
     }
 }
@@ -127,7 +133,12 @@ pub(crate) fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
     let is_changed = seen.interferences.contains_key(server)
         && !cluster.is_primary(server)
         && !found.has(Unfit::SetAside);
+    let relaxed = cluster.members.get(server).and_then(|it| it.relaxed);
+    let is_unexamined = relaxed.zip(seen.answer_if_up(server)).is_some_and(|(it, facts)| {
+        it.redo != Redo::Flushed && facts.conditions.started_at != Some(it.started_at)
+    });
     let shown = [
+        (Unfit::Unexamined, is_unexamined),
         (Unfit::SetAside, is_changed),
         (
             Unfit::Rows(MissingRows::HistoryReplaced),
@@ -246,6 +257,11 @@ impl Fitness {
         ]
         .into_iter()
         .any(|it| self.has(Unfit::Rows(it)))
+    }
+
+    /// Whether a crash with relaxed flushing may have cost the server rows.
+    pub(crate) fn may_have_lost_rows(&self) -> bool {
+        self.has(Unfit::Rows(MissingRows::Crashed)) || self.has(Unfit::Unexamined)
     }
 
     /// Whether `conclave verify` has found other rows. The server's promotion is then known to change data.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     ackers, candidate,
     candidate::Ranker,
-    coverage, fence,
+    coverage, crash, fence,
     fitness::{self, Purpose},
     hosts, lease, mariadb, member, places, rescue,
     verdict::{self, Verdict},
@@ -104,7 +104,7 @@ pub(in crate::decide) fn dead(case: Case<'_>, wish: Option<&Wish>) -> Vec<Refusa
     let asserted = wish.is_some_and(|wish| wish.asserted_dead);
     // Whoever vouches for a death is wrong if a single manager has an answer.
     if wish.is_some() && verdict.up >= if asserted { 1 } else { verdict.needed } {
-        return match !asserted && is_deserted(case, DESERTED) {
+        return match !asserted && (is_deserted(case, DESERTED) || crash::is_to_be_replaced(case)) {
             true => Vec::new(),
             false => vec![Refusal::PrimaryAlive { server: primary.clone() }],
         };

@@ -3,12 +3,14 @@
 //!
 //! They never discard a transaction that may have been acknowledged (safety invariant 11).
 
-use super::{check, fitness, order, postponement, rejoin, verdict};
+use super::{ackers, check, crash, fitness, order, postponement, rejoin, verdict, verify};
 use crate::{
     decide::{case::Case, view::Move},
     model::{
         Actor, Applier, Attempt, Boot, Cause, Discard, GtidSet, OrderlyStop, Problem, Receiver,
-        Rejoin, ReplicaFacts, Route, ServerFacts, ServerName, StepKind, StepRecord, rewind::WayOut,
+        Rejoin, ReplicaFacts, Route, ServerFacts, ServerName, StepKind, StepRecord,
+        comparison::{Pass, PassChange, Scope, Verdict},
+        rewind::WayOut,
     },
     state::{Command, GroupState, Member, Standing},
 };
@@ -33,7 +35,7 @@ pub fn next(case: Case<'_>) -> Option<Move> {
             })?;
             plan.refusals.is_empty().then_some((Discard::Proved, plan.extra))
         };
-        let is_stranded = is_stranded(case, server, member);
+        let is_stranded = is_stranded(case, server, member) || is_in_doubt(case, server, member);
         let (discard, extra) = match (&member.standing, &member.rejoin) {
             (_, Some(it))
                 if !is_stranded || it.actor != Actor::Group || it.discard != Discard::Nothing =>
@@ -88,6 +90,52 @@ fn is_stranded(case: Case<'_>, server: &ServerName, member: &Member) -> bool {
         && link.is_none_or(|it| {
             it.delay_seconds == 0 && it.filters.is_empty() && !it.applier.has_failed()
         })
+}
+
+/// Whether a copy would end the doubt that a crash has left. A server whose acknowledgements the commits need rejoins first.
+fn is_in_doubt(case: Case<'_>, server: &ServerName, member: &Member) -> bool {
+    let both = case.facts(server).zip(case.cluster.primary().and_then(|it| case.facts(it)));
+    both.is_some_and(|(facts, primary)| {
+        let is_plain = |it: &ReplicaFacts| it.delay_seconds == 0 && it.filters.is_empty();
+        crash::needs_copy(case, server, facts)
+            && !matches!(member.standing, Standing::Quarantined { .. })
+            && primary.is_writable()
+            && !ackers::are_too_few(case)
+            && super::member::errant(primary, facts).is_empty()
+            && facts.replica.as_ref().is_none_or(is_plain)
+    })
+}
+
+/// The managers repeat a pass that has ended without a verdict after this time.
+const PASS_PAUSE_MS: u64 = 3_600_000;
+
+/// Begins a pass of `conclave verify` for the doubts that no copy ends: that of the primary, and that of a replica which the
+/// cluster cannot spare or the managers cannot copy.
+pub(super) fn compare(case: Case<'_>) -> Option<Move> {
+    let Case { view, cluster, .. } = case;
+    let is_doubted = |it: &Member| {
+        it.has_crashed_unflushed && it.standing == Standing::Member && it.compared.last.is_none()
+    };
+    let is_recent = |it: &Pass| {
+        let has_verdict =
+            it.error.is_none() && it.replicas.values().all(|it| it.verdict() == Verdict::Equal);
+        it.ended_ms.is_none_or(|at| {
+            it.actor == Actor::Group && !has_verdict && view.wall_ms < at + PASS_PAUSE_MS
+        })
+    };
+    let is_due = cluster.definition.policy.heal
+        && cluster.members.values().any(is_doubted)
+        && cluster.members.values().all(|it| !it.compared.differs() && it.rejoin.is_none())
+        && cluster.pause.is_none()
+        && cluster.chores.is_empty()
+        && !cluster.pass.as_deref().is_some_and(is_recent)
+        && is_healed(case)
+        && next(case).is_none();
+    let name = &cluster.definition.name;
+    let pass =
+        is_due.then(|| verify::plan(view, name, Scope::default(), Pass::RATE, Actor::Group))?;
+    let change = PassChange::Begin(Box::new(pass.ok()?));
+    Some(Move::propose(Command::Verify { cluster: name.clone(), change, wall_ms: view.wall_ms }))
 }
 
 /// Whether the server has not been a member since a failover replaced it. An operator may have stopped a replica that missed one.

@@ -86,6 +86,7 @@ pub(in crate::decide) fn may_lack_rows(case: Case<'_>, election: &Election) -> b
     let primaries = cluster.regimes.iter().map(|it| &it.primary);
     let mut holders = primaries.chain(appliers.clone());
     let may_lack = filter::own(seen, &election.candidate).is_some()
+        || fitness::of(case, &election.candidate).may_have_lost_rows()
         || holders.any(|it| fitness::recorded(cluster, it).may_differ())
         || filter::of_primary(cluster, seen).is_some()
         || appliers.any(|it| variables::INEXACT_APPLIER.on(case, it).is_some())
@@ -96,9 +97,11 @@ pub(in crate::decide) fn may_lack_rows(case: Case<'_>, election: &Election) -> b
     may_lack && view.group.format >= GroupState::RECORDS_ROUTINES
 }
 
-/// The unmet premises that a report names. Errant transactions spread only from the candidate, and the election has the exact ones.
+/// The unmet premises that a report names. Errant transactions and a crash matter only on the candidate, which the election names.
 pub(super) fn premises(case: Case<'_>) -> impl Iterator<Item = check::Finding> {
-    check::risks(case).into_iter().filter(|it| it.check.code != check::NO_ERRANT_ROWS)
+    check::risks(case)
+        .into_iter()
+        .filter(|it| ![check::NO_ERRANT_ROWS, check::FLUSHED_ROWS].contains(&it.check.code))
 }
 
 fn risks(case: Case<'_>, election: &Election, counts: fn(&check::Need) -> bool) -> Vec<String> {
@@ -124,6 +127,9 @@ fn of_candidate(case: Case<'_>, election: &Election) -> Vec<String> {
             "{candidate}: no difference from the primary (conclave verify has found one in {})",
             it.compared.summary()
         )
+    }));
+    out.extend(fitness::of(case, candidate).may_have_lost_rows().then(|| {
+        format!("{candidate}: all rows of its transactions (it has crashed with relaxed flushing)")
     }));
     // A server shows its filters only with a replication channel.
     let has_no_channel = case.seen.last_answer(candidate).is_some_and(|it| it.replica.is_none());

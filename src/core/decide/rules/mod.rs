@@ -13,6 +13,7 @@ pub mod chain;
 pub mod check;
 pub mod classify;
 pub mod coverage;
+pub(in crate::decide) mod crash;
 pub mod durability;
 pub mod errant;
 pub mod fault;

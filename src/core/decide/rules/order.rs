@@ -288,6 +288,7 @@ fn known(cluster: &ClusterState, seen: &ClusterView, read: &StepRecord) -> Known
         | StepEvidence::Hook { .. }
         | StepEvidence::Sealed { .. }
         | StepEvidence::Rewind { .. }
+        | StepEvidence::Ended { .. }
         | StepEvidence::Succession { .. } => None,
     });
     // Without GTIDs whoever has least is brought all of it from there on.

@@ -236,6 +236,7 @@ fn source_of<'a>(attempt: &'a Attempt, server: &ServerName) -> Option<&'a str> {
         | StepEvidence::Hook { .. }
         | StepEvidence::Sealed { .. }
         | StepEvidence::Rewind { .. }
+        | StepEvidence::Ended { .. }
         | StepEvidence::Succession { .. } => None,
     }
 }

@@ -350,7 +350,9 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     }
     let marks = fitness::of(case, name);
     // During an attempt the last probe may be older than the step that relaxed the flushing.
-    if cluster.attempt.is_none() && marks.has(Unfit::RestartedUnflushed) {
+    if cluster.attempt.is_none() && marks.has(Unfit::RestartedUnflushed)
+        || marks.has(Unfit::Rows(MissingRows::Crashed))
+    {
         out.push(Problem::RowsMayBeLost { server: name.clone() });
     }
     if places::is_odd(case, facts) {
@@ -374,7 +376,8 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         out.push(Problem::SameServer { server, other, uuid });
     }
     let unmet = check::warnings(Subject::of(case, server, facts)).into_iter();
-    let unmet = unmet.filter(|it| it.check.code != check::EQUAL_ROWS);
+    let unmet =
+        unmet.filter(|it| ![check::EQUAL_ROWS, check::FLUSHED_ROWS].contains(&it.check.code));
     out.extend(unmet.map(|it| Problem::Requirement { server: it.server, what: it.need.what }));
     let is_repeated = cluster.members.get(name).is_some_and(|it| it.rejoin.is_some());
     if marks.has(Unfit::Emptied) {

@@ -80,6 +80,8 @@ pub struct Signs {
     pub has_failing_publisher: bool,
     /// A failover would need the acknowledgements of a server that a person is working on.
     pub needs_server_aside: bool,
+    /// A crash may have cost a server rows.
+    pub has_rows_in_doubt: bool,
     /// The first audit of a server has not ended.
     pub awaits_audit: bool,
     pub outcomes: Vec<Outcome>,
@@ -100,6 +102,7 @@ pub enum Reason {
     Unchecked,
     Refused,
     SetAside,
+    RowsInDoubt,
     Publisher,
     Loss,
     AwaitsProbes,
@@ -124,6 +127,7 @@ impl Reason {
             (signs.has_unknown_check, Self::Unchecked),
             (settled().any(|it| !it.fails_over), Self::Refused),
             (signs.needs_server_aside, Self::SetAside),
+            (signs.has_rows_in_doubt, Self::RowsInDoubt),
             (signs.has_failing_publisher, Self::Publisher),
             (settled().any(|it| it.may_lose), Self::Loss),
             (awaits_probes || signs.awaits_audit, Self::AwaitsProbes),
@@ -146,6 +150,7 @@ impl Reason {
             Self::Unchecked => (Level::Partial, "unchecked"),
             Self::Refused => (Level::Partial, "refused"),
             Self::SetAside => (Level::Partial, "set_aside"),
+            Self::RowsInDoubt => (Level::Partial, "rows_in_doubt"),
             Self::Publisher => (Level::Partial, "publisher"),
             Self::Loss => (Level::Partial, "loss"),
             Self::AwaitsProbes => (Level::Checking, "awaits_probes"),
@@ -170,7 +175,8 @@ mod tests {
     #[test]
     fn each_weakness_alone_ends_full_protection() {
         assert_eq!(level([FINE; 3], |_| {}), Level::Full);
-        let weaknesses: [fn(&mut Signs); 14] = [
+        let weaknesses: [fn(&mut Signs); 15] = [
+            |it| it.has_rows_in_doubt = true,
             |it| it.lacks_quorum = true,
             |it| it.is_leader_silent = true,
             |it| it.has_attempt = true,

@@ -5,7 +5,7 @@
 
 pub use super::member::can_start;
 use super::{
-    ackers, check,
+    ackers, check, crash,
     fitness::{self, Purpose, Unfit},
     identity, member, publish, rewind, traits,
 };
@@ -289,6 +289,7 @@ pub(super) fn needs_copy(
     fitness::of(case, server).is_half_copied()
         || facts.has_clone() && !facts.has_no_gtids() && member::has_lost_its_own(case, facts)
         || is_blank(case, facts)
+        || discard != Discard::Nothing && crash::needs_copy(case, server, facts)
         || discard == Discard::All && (has_drifted(facts) || is_in_doubt(case, server))
         || primary.is_some_and(|it| {
             !it.purged.is_subset(&facts.received()) && !facts.replica_is_running()
@@ -466,7 +467,8 @@ pub(super) fn donor_among(
         } else {
             member::has_lost(case, facts)
         };
-        (!has_lost).then(|| regime.primary.clone())
+        let is_whole = !has_lost && !fitness::of(case, &regime.primary).may_have_lost_rows();
+        is_whole.then(|| regime.primary.clone())
     };
     home.or_else(waiting)
 }

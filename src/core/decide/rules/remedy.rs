@@ -1,10 +1,10 @@
 //! Chooses the mildest action that works in a cluster's present state. The texts keep their placeholders `CLUSTER` and `SERVER`.
 
-use super::{ackers, errant, gate, heal, upkeep, verdict};
+use super::{ackers, crash, errant, gate, heal, upkeep, verdict};
 use crate::{
     decide::{case::Case, view::View},
-    model::{ClusterName, Family, Problem, Refusal, ServerName},
-    state::Standing,
+    model::{ClusterName, Discard, Family, Problem, Refusal, ServerName},
+    state::{Member, Standing},
 };
 
 /// An action for a refusal.
@@ -92,8 +92,17 @@ pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Option<
              make SERVER read-only.",
         );
     }
+    if matches!(problem, Problem::PrimaryRestarted { .. }) && crash::is_to_be_replaced(case) {
+        return Some(
+            "SERVER may lack rows, so the managers keep it read-only and fail over. If no failover begins, run \
+             `conclave failover CLUSTER --ignore-last-failover`.",
+        );
+    }
     let server = problem.server()?;
     let member = cluster.members.get(server).filter(|it| it.left_out.is_none())?;
+    if matches!(problem, Problem::RowsMayBeLost { .. }) {
+        return of_doubt(case, server, member);
+    }
     let task = cluster.chores.get(server);
     let is_stuck = task.is_some_and(|it| heal::is_failing(case, it))
         || heal::obstacle(case, server).is_some()
@@ -146,5 +155,23 @@ pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Option<
             )
         }
         _ => None,
+    }
+}
+
+/// The text for a server that a crash may have cost rows. `None`: the problem's own remedy.
+fn of_doubt(case: Case<'_>, server: &ServerName, member: &Member) -> Option<&'static str> {
+    let Case { cluster, .. } = case;
+    let is_copied = member.rejoin.as_ref().is_some_and(|it| it.discard != Discard::Nothing);
+    if is_copied && heal::obstacle(case, server).is_none() {
+        Some("The managers are replacing its data with a copy. No command is needed.")
+    } else if cluster.running_pass().is_some() {
+        Some("A pass of conclave verify is comparing its rows. Equal rows end this doubt.")
+    } else if cluster.is_primary(server) {
+        Some(
+            "Run `conclave verify CLUSTER`. If the rows differ, switch over to a server that has not crashed. If you have checked \
+             the rows yourself, run `conclave server accept CLUSTER SERVER`.",
+        )
+    } else {
+        None
     }
 }

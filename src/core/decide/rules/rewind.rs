@@ -1,12 +1,13 @@
 //! Decides the steps of a rewind (docs/internals/rewind.md), and forecasts the primary's way back.
 
-use super::{classify, fitness, gate, member, order, traits};
+use super::{classify, fitness, gate, identity, member, order, traits};
 use crate::{
     decide::{case::Case, view::View},
     model::{
         Assumption, ClusterName, Family, Micros, Obstacle, Refusal, Route, ServerFacts, ServerName,
         StepKind, StepRecord, Supervision,
-        rewind::{Rewind, RewindTask, Succession},
+        identity::Renewal,
+        rewind::{Miss, Rewind, RewindTask, Succession},
     },
     state::{GroupState, Standing},
 };
@@ -229,6 +230,13 @@ pub(super) fn next(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
         })),
         Some(Rewind::Prepared { tail, saved }) => {
             tail.gtids.common(&kept).is_empty().then(|| step(RewindTask::Cut { tail, saved }))
+        }
+        // A reader may have received commits that an unsynced binlog has lost.
+        Some(Rewind::Missed { why: Miss::NothingToCut })
+            if member.relaxed.is_some_and(|it| it.is_binlog_unsynced)
+                && member.renewal != Some(Renewal::Written) =>
+        {
+            identity::renewal(case, server)
         }
         Some(Rewind::Cut { .. } | Rewind::Kept { .. } | Rewind::Missed { .. }) => None,
     }

@@ -4,9 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    backlog, candidate, chain, coverage, errant,
-    fitness::{self, Unfit},
-    gate, member, places, prospect, ranking, requirement, stage, verdict,
+    backlog, candidate, chain, coverage, errant, fitness, gate, member, places, prospect, ranking,
+    requirement, stage, verdict,
 };
 use crate::{
     decide::{
@@ -132,16 +131,20 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
     out
 }
 
-/// Only the loss of the primary is a reason to promote a replica with other rows.
+/// Only the loss of the primary is a reason to promote a replica whose rows differ, or are in doubt.
 fn differing(case: Case<'_>, server: &ServerName) -> Option<Refusal> {
-    let (mark, cluster) = (Unfit::Rows(MissingRows::OtherRows), &case.cluster.definition.name);
-    fitness::of(case, server).has(mark).then(|| Refusal::CandidateRefused {
-        server: server.clone(),
-        why: format!(
+    let (marks, cluster) = (fitness::of(case, server), &case.cluster.definition.name);
+    let why = match (marks.has_other_rows(), marks.may_have_lost_rows()) {
+        (true, _) => format!(
             "{}; if they are the right ones, run `conclave server accept {cluster} {server}`",
-            mark.sentence()
+            MissingRows::OtherRows.sentence()
         ),
-    })
+        (_, true) => {
+            format!("{}; run `conclave verify {cluster}` first", MissingRows::Crashed.sentence())
+        }
+        (false, false) => return None,
+    };
+    Some(Refusal::CandidateRefused { server: server.clone(), why })
 }
 
 /// A replication filter that only the primary has takes effect once that server is a replica.

@@ -512,15 +512,12 @@ codes! {
     RowsMayBeLost { server: ServerName } => {
         code: "problem.rows_may_be_lost",
         server: Some(server),
-        sentence: format!(
-            "{server} restarted while a failover had relaxed its flushing; if its host lost \
-             power, it may lack rows, so it is not promoted"
-        ),
-        cause: "A candidate applies a large backlog with innodb_flush_log_at_trx_commit = 2. After a \
-            power loss in that time, its binary log can hold transactions that InnoDB has lost.",
-        remedy: "If the host of SERVER lost power, restore SERVER from a copy of the primary. Then, or \
-            if only mysqld died, run `conclave verify CLUSTER --server SERVER`. If you have checked its rows yourself, run \
-            `conclave server accept CLUSTER SERVER`.",
+        sentence: format!("{server} has crashed with relaxed flushing, so it may lack rows although it has their GTIDs"),
+        cause: "With innodb_flush_log_at_trx_commit = 0, a crash can lose commits that the binary log has. With the value 2, a \
+            power loss can. A failover sets 2 while its candidate applies a large backlog. Such a server takes no readers, is no \
+            donor, and is promoted only if no other server can be.",
+        remedy: "Run `conclave verify CLUSTER`. If the rows differ, run `conclave rejoin CLUSTER SERVER --discard-all`. If you have \
+            checked its rows yourself, run `conclave server accept CLUSTER SERVER`.",
         examples: [Self::RowsMayBeLost { server: "db2".into() }],
     }
 

@@ -190,6 +190,7 @@ fn is_met(world: &World, goal: &StepKind, ix: Ix) -> Option<bool> {
         | StepKind::Relink { .. }
         | StepKind::MakeAccount { .. }
         | StepKind::Witness { .. }
+        | StepKind::ExamineCrash { .. }
         | StepKind::Hook { .. } => return None,
     })
 }

@@ -236,6 +236,9 @@ impl World {
             has_critical_problem: problems.iter().any(Problem::is_critical),
             has_risk: settled().any(|it| !it.check.stake.is_empty()),
             has_unknown_check: settled().any(|it| !it.need.is_certain),
+            has_rows_in_doubt: problems
+                .iter()
+                .any(|it| matches!(it, Problem::RowsMayBeLost { .. })),
             awaits_audit: !check::awaited_audits(view, &self.cluster).is_empty(),
             outcomes: forecasts
                 .iter()

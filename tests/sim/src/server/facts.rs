@@ -64,7 +64,7 @@ impl Server {
             conditions: Conditions {
                 were_threads_switched: config.were_threads_switched,
                 is_read_locked: config.is_read_locked && !self.read_only,
-                started_at: self.link.is_none().then_some(self.started),
+                started_at: Some(self.started),
                 ..Conditions::default()
             },
             rescued_to: None,

@@ -10,7 +10,7 @@ use crate::{
             traits,
         },
     },
-    model::{Family, MissingRows, PromotionRule, ServerDefinition, Setting},
+    model::{Family, MissingRows, PromotionRule, ServerDefinition, ServerName, Setting},
 };
 
 /// The requirement of a setting whose value is `found`.
@@ -138,10 +138,8 @@ pub(super) fn unfiltered_rows(subject: Subject<'_>) -> Option<Need> {
     })
 }
 
-/// A differing replica is no risk while a failover has a better candidate.
-pub(super) fn equal_rows(subject: Subject<'_>) -> Option<Need> {
-    let (case, name) =
-        (subject.member().filter(|it| it.may_be_primary())?.case?, &subject.server.name);
+/// Whether the server is the primary, or may become it because a failover has no better candidate.
+fn is_at_stake(case: Case<'_>, name: &ServerName) -> bool {
     let Case { cluster, .. } = case;
     let primary = cluster.primary().and_then(|it| case.seen.last_answer(it));
     let is_better = |other: &ServerDefinition| {
@@ -159,12 +157,16 @@ pub(super) fn equal_rows(subject: Subject<'_>) -> Option<Need> {
                     && link.is_some_and(|it| it.delay_seconds == 0 && !it.applier.has_failed())
             })
     };
-    let marks = fitness::of(case, name);
-    let is_at_stake = || {
-        cluster.is_primary(name)
-            || marks.allows(Purpose::Candidate) && !cluster.definition.servers.iter().any(is_better)
-    };
-    (marks.differs() && is_at_stake()).then(|| {
+    cluster.is_primary(name)
+        || fitness::of(case, name).allows(Purpose::Candidate)
+            && !cluster.definition.servers.iter().any(is_better)
+}
+
+pub(super) fn equal_rows(subject: Subject<'_>) -> Option<Need> {
+    let (case, name) =
+        (subject.member().filter(|it| it.may_be_primary())?.case?, &subject.server.name);
+    let Case { cluster, .. } = case;
+    (fitness::of(case, name).differs() && is_at_stake(case, name)).then(|| {
         let why = if cluster.is_primary(name) {
             "it was promoted with a difference"
         } else {
@@ -173,6 +175,17 @@ pub(super) fn equal_rows(subject: Subject<'_>) -> Option<Need> {
         Need::by_hand(
             format!("the same data as the other servers ({why})"),
             "-- see problem.rows_differ in conclave status",
+        )
+    })
+}
+
+pub(super) fn flushed_rows(subject: Subject<'_>) -> Option<Need> {
+    let (case, name) =
+        (subject.member().filter(|it| it.may_be_primary())?.case?, &subject.server.name);
+    (fitness::of(case, name).may_have_lost_rows() && is_at_stake(case, name)).then(|| {
+        Need::by_hand(
+            "all rows of its transactions (it has crashed with relaxed flushing)",
+            "-- see problem.rows_may_be_lost in conclave status",
         )
     })
 }

@@ -22,7 +22,7 @@ pub use self::{
     semi_sync::{Acker, unknown_ackers},
     subject::Subject,
     table::{
-        EQUAL_ROWS, NO_ERRANT_ROWS, PROVED_ROUTES, REPLICATION_ACCOUNTS, TABLE,
+        EQUAL_ROWS, FLUSHED_ROWS, NO_ERRANT_ROWS, PROVED_ROUTES, REPLICATION_ACCOUNTS, TABLE,
         UNPRIVILEGED_APPLICATIONS, USUAL_SETTINGS,
     },
 };

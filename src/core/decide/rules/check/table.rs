@@ -40,6 +40,8 @@ pub const NO_ERRANT_ROWS: &str = "no_errant_rows";
 
 /// The code of the check on the results of `conclave verify`.
 pub const EQUAL_ROWS: &str = "equal_rows";
+/// The check that a crash with relaxed flushing fails.
+pub const FLUSHED_ROWS: &str = "flushed_rows";
 
 /// The code of the check on the applications' accounts.
 pub const UNPRIVILEGED_APPLICATIONS: &str = "unprivileged_applications";
@@ -175,6 +177,8 @@ pub static TABLE: &[Check] = &[
         "no candidate lacks rows because of a replication filter that was removed"),
     row(EQUAL_ROWS, ALL, Warns, WRITES, data::equal_rows,
         "the primary and one candidate have no difference that [`conclave verify`](../operating/verify.md) has found"),
+    row(FLUSHED_ROWS, ALL, Warns, WRITES, data::flushed_rows,
+        "the primary and one candidate have not [crashed with relaxed flushing](../operating/rejoin.md#a-crash-with-relaxed-flushing)"),
     with("binlog_errors", QUORUM, Warns, BOTH, Variables(&[&IGNORED_BINLOG_ERRORS, &LONG_BINLOG_NAMES], |it| it.may_be_primary()),
         "`binlog_error_action = ABORT_SERVER`").of(Setup),
     with("persisted_settings", WITH_PROOF, Warns, BOTH, Variables(&[&IGNORED_PERSISTED], |_| true),

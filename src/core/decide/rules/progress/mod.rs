@@ -82,6 +82,7 @@ impl<'a> Driver<'a> {
                 | StepEvidence::Hook { .. }
                 | StepEvidence::Sealed { .. }
                 | StepEvidence::Rewind { .. }
+                | StepEvidence::Ended { .. }
                 | StepEvidence::Succession { .. },
             )
             | None => GtidSet::empty(),

@@ -24,8 +24,9 @@ use crate::{
     decide::{
         case::Case,
         rules::{
-            ackers, aside, durability, errant, harden, heal, history, identity, lease, mariadb,
-            member, order, owner, publish, rewind, successor, traits, verdict, vip, witness,
+            ackers, aside, crash, durability, errant, harden, heal, history, identity, lease,
+            mariadb, member, order, owner, publish, rewind, successor, traits, verdict, vip,
+            witness,
         },
         view::{ClusterView, Move},
     },
@@ -63,6 +64,7 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
             );
             moves.extend(memory_tables::accept(case));
             moves.extend(heal::next(case));
+            moves.extend(heal::compare(case));
             moves.extend(heal::end_interval(case));
             moves.extend(discover::adopt_gtids(case));
         }
@@ -73,7 +75,9 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
 /// The commands that keep each server's record true. They change no server, so they also run during an attempt.
 pub(in crate::decide) fn records(case: Case<'_>) -> impl Iterator<Item = Move> {
     let servers = case.cluster.members.keys();
-    servers.filter_map(move |it| identity::record(case, it)).map(Move::propose)
+    servers
+        .filter_map(move |it| identity::record(case, it).or_else(|| crash::record(case, it)))
+        .map(Move::propose)
 }
 
 /// Plans or runs the repair task that one server needs.
@@ -252,8 +256,12 @@ fn wanted(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<W
 fn of_server(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Option<Wanted> {
     let Case { cluster, seen, .. } = case;
     let is_asked_back = cluster.members.get(server).is_some_and(|member| member.rejoin.is_some());
+    let examination = || {
+        let facts = case.facts(server).filter(|it| member::is_itself(cluster, server, it))?;
+        crash::examination(case, server, facts).filter(|_| is_seen_as_it_is(cluster, seen, server))
+    };
     if !cluster.definition.policy.repair && !is_asked_back {
-        return rewind::release(case, server).map(Wanted::Step);
+        return rewind::release(case, server).or_else(examination).map(Wanted::Step);
     }
     let Some(facts) = case.facts(server) else {
         return start(case, server).or_else(|| rewind::release(case, server).map(Wanted::Step));
@@ -269,7 +277,8 @@ fn of_server(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Optio
         return Some(Wanted::Step(StepKind::Unfence));
     }
     if server == primary {
-        let goal = primary_goal(case, facts).or_else(|| memory_tables::primary_goal(case, facts));
+        let goal = examination().or_else(|| primary_goal(case, facts));
+        let goal = goal.or_else(|| memory_tables::primary_goal(case, facts));
         let goal = goal.or_else(|| publish::reader_goal(case, server));
         let goal = goal.or_else(|| rewind::on_primary(case, server, facts));
         return goal.or_else(|| errant::injection(case, facts)).map(Wanted::Step);
@@ -305,7 +314,8 @@ fn of_server(case: Case<'_>, primary: &ServerName, server: &ServerName) -> Optio
     if aside::unrecorded(case, server).is_some() {
         return None;
     }
-    if let Some(goal) = durability::goal(cluster, server, facts)
+    if let Some(goal) = examination()
+        .or_else(|| durability::goal(cluster, server, facts))
         .or_else(|| memory_tables::replica_goal(case, server))
     {
         return Some(Wanted::Step(goal));

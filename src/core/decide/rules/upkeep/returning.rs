@@ -4,7 +4,7 @@ use super::replica::{Wanted, follow_or_quarantine};
 use crate::{
     decide::{
         case::Case,
-        rules::{classify, fitness, identity, member, rejoin, rewind},
+        rules::{classify, crash, fitness, identity, member, rejoin, rewind},
     },
     model::{
         Actor, Discard, Findings, GtidSet, Saved, ServerFacts, ServerName, StepKind, StepRecord,
@@ -134,7 +134,9 @@ pub(super) fn second_clone(
     // The managers do not replace data that an operator may have restored.
     let needs_copy = match wish.actor == Actor::Group && wish.extra.is_empty() {
         true => {
-            rejoin::has_missed_binlogs(case, facts) || fitness::of(case, server).is_half_copied()
+            rejoin::has_missed_binlogs(case, facts)
+                || fitness::of(case, server).is_half_copied()
+                || crash::needs_copy(case, server, facts)
         }
         false => rejoin::needs_copy(case, (server, facts), wish.discard),
     };
