@@ -17,7 +17,7 @@ use super::{
 };
 use crate::api::{
     document::{RejoinDocument, StatusDocument},
-    kind::Role,
+    kind::{Reason, Role},
     pb::{RejoinRequest, StatusRequest, admin_client::AdminClient},
     text::safe,
 };
@@ -25,7 +25,7 @@ use crate::api::{
 /// Pause between two looks at how it goes.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// After so many of them without a step, the managers will not save the server's errant transactions.
+/// After so many of them without progress, the command stops waiting.
 const IDLE_LOOKS: u32 = 10;
 
 /// Return a former primary to the cluster, or rebuild an errant or empty server
@@ -146,7 +146,7 @@ async fn request(
 /// Prints each change. Returns whether the server has become a replica. Otherwise it is quarantined, and needs a new request.
 /// `is_saved` is about the errant transactions at the time of the request; `None`: none were known.
 async fn follow(managers: &Managers, args: &Args, is_saved: Option<bool>) -> Result<bool, Failure> {
-    let (mut told, mut idle) = (String::new(), 0);
+    let (mut told, mut idle, mut stuck) = (String::new(), 0, 0);
     loop {
         let ask = StatusRequest { caller: caller(), cluster: args.cluster.clone() };
         let question = |mut there: AdminClient<Channel>| {
@@ -179,12 +179,29 @@ async fn follow(managers: &Managers, args: &Args, is_saved: Option<bool>) -> Res
         let is_busy =
             cluster.chores.iter().any(|it| it.target == args.server && it.state == "running");
         let allows_copy = args.discard_proved || args.discard_all;
-        let obstacle = cluster.problems.iter().map(|it| &it.reason).find(|it| {
-            it.is(crate::api::kind::Reason::CannotFollow)
-                && it.server.as_ref() == Some(&args.server)
-        });
+        let obstacle = cluster
+            .problems
+            .iter()
+            .map(|it| &it.reason)
+            .find(|it| it.is(Reason::CannotFollow) && it.server.as_ref() == Some(&args.server));
         if let Some(obstacle) = obstacle.filter(|_| !allows_copy && !is_busy) {
             return Err(Failure::refused(format!("{}\n{}", obstacle.sentence, obstacle.remedy)));
+        }
+        let problem = |code, about: Option<&String>| {
+            let mut all = cluster.problems.iter().map(|it| &it.reason);
+            all.find(|it| it.is(code) && it.server.as_ref() == about)
+        };
+        let is_started = problem(Reason::ServerUnreachable, Some(&args.server)).is_none();
+        let standstill = problem(Reason::Unhealed, Some(&args.server)).or_else(|| {
+            let is_awaited = is_started && cluster.attempt.is_none();
+            problem(Reason::PrimaryDown, cluster.primary.as_ref()).filter(|_| is_awaited)
+        });
+        stuck = if standstill.is_some() { stuck + 1 } else { 0 };
+        if let Some(it) = standstill.filter(|_| stuck > IDLE_LOOKS) {
+            return Err(Failure::refused(format!(
+                "{} is not a replica yet: {}\n{}\nThe managers keep the request, and go on when they can.",
+                args.server, it.sentence, it.remedy
+            )));
         }
         idle = if is_busy || server.is(Role::Former) { 0 } else { idle + 1 };
         let is_examined =

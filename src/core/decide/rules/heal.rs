@@ -17,22 +17,49 @@ use crate::{
 
 /// The next request to take a server back.
 pub fn next(case: Case<'_>) -> Option<Move> {
+    start(case).or_else(|| copy(case))
+}
+
+/// The servers that the managers may take back by themselves.
+fn waiting(case: Case<'_>) -> impl Iterator<Item = (&ServerName, &Member)> {
     let Case { cluster, .. } = case;
-    let is_calm = cluster.pause.is_none() && !verdict::is_in_doubt(case);
-    let heals = cluster.definition.policy.heal;
-    if !is_calm || case.facts(cluster.primary()?).is_none() {
-        return None;
-    }
-    let mut waiting = cluster.members.iter().filter(|(server, member)| {
-        member.left_out.is_none()
+    cluster.members.iter().filter(move |(server, member)| {
+        cluster.pause.is_none()
+            && member.left_out.is_none()
             && !cluster.is_primary(server)
             && !fitness::recorded(cluster, server).is_half_copied()
-    });
-    waiting.find_map(|(server, member)| {
+    })
+}
+
+fn request(case: Case<'_>, server: &ServerName, rejoin: Rejoin) -> Move {
+    let (cluster, epoch) = (case.cluster.definition.name.clone(), case.cluster.epoch);
+    Move::propose(Command::Rejoin { cluster, epoch, server: server.clone(), rejoin })
+}
+
+/// The request to start a former primary. It needs no running primary, because the next failover may need that server.
+pub(super) fn start(case: Case<'_>) -> Option<Move> {
+    let (server, _) = waiting(case).find(|(server, member)| {
+        matches!(member.standing, Standing::Former { .. })
+            && member.rejoin.is_none()
+            && may_be_started(case, server)
+            && !rejoin::may_hold_replaced_rows(case, server)
+    })?;
+    let (actor, discard, extra) = (Actor::Group, Discard::Nothing, GtidSet::empty());
+    Some(request(case, server, Rejoin { actor, discard, extra, is_started: false }))
+}
+
+/// The request to rebuild a running server.
+fn copy(case: Case<'_>) -> Option<Move> {
+    let Case { cluster, .. } = case;
+    if !cluster.definition.policy.heal
+        || verdict::is_in_doubt(case)
+        || case.facts(cluster.primary()?).is_none()
+    {
+        return None;
+    }
+    waiting(case).find_map(|(server, member)| {
         let allows_proved = || {
-            let plan = heals.then(|| {
-                rejoin::plan(case.view, &cluster.definition.name, server, Discard::Proved)
-            })?;
+            let plan = rejoin::plan(case.view, &cluster.definition.name, server, Discard::Proved);
             plan.refusals.is_empty().then_some((Discard::Proved, plan.extra))
         };
         let is_stranded = is_stranded(case, server, member) || is_in_doubt(case, server, member);
@@ -43,21 +70,14 @@ pub fn next(case: Case<'_>) -> Option<Move> {
                 None
             }
             _ if is_stranded => allows_proved().filter(|it| it.1.is_empty()),
-            (Standing::Member, _) => None,
+            (Standing::Member | Standing::Former { .. }, _) => None,
             _ if rejoin::may_hold_replaced_rows(case, server) => None,
-            (Standing::Former { .. }, _) => {
-                may_be_started(case, server).then(|| (Discard::Nothing, GtidSet::empty()))
-            }
             (Standing::Quarantined { errant, .. }, _) => {
                 allows_proved().filter(|_| !errant.is_subset(&super::errant::inert(case, server)))
             }
         }?;
-        Some(Move::propose(Command::Rejoin {
-            cluster: cluster.definition.name.clone(),
-            epoch: cluster.epoch,
-            server: server.clone(),
-            rejoin: Rejoin { actor: Actor::Group, discard, extra, is_started: is_stranded },
-        }))
+        let rejoin = Rejoin { actor: Actor::Group, discard, extra, is_started: is_stranded };
+        Some(request(case, server, rejoin))
     })
 }
 
@@ -195,14 +215,7 @@ pub(super) fn start_again(case: Case<'_>, server: &ServerName) -> Option<Move> {
     let rejoin = member.rejoin.clone().filter(|it| it.is_started && it.extra.is_empty())?;
     let boots_closed =
         super::traits::of(case, server).boot == Boot::ReadOnly && !seen.start_open.contains(server);
-    boots_closed.then(|| {
-        Move::propose(Command::Rejoin {
-            cluster: cluster.definition.name.clone(),
-            epoch: cluster.epoch,
-            server: server.clone(),
-            rejoin: Rejoin { is_started: false, ..rejoin },
-        })
-    })
+    boots_closed.then(|| request(case, server, Rejoin { is_started: false, ..rejoin }))
 }
 
 /// The last-failover interval stops a chain of crashes. An operator's stop or restart of the primary is no crash. The policy may also trust

@@ -16,10 +16,13 @@ pub fn rival(case: Case<'_>) -> Option<&String> {
 
 /// Whether repairs may run. Another manager may have made the changes that look like faults.
 pub fn may_repair(cluster: &ClusterState, seen: &ClusterView) -> bool {
-    seen.rival.is_none()
-        && cluster.ceded_to.is_none()
-        && !seen.awaits_lock_check
-        && !cluster.definition.policy.watch_only
+    is_own(cluster, seen) && !seen.awaits_lock_check
+}
+
+/// Whether the managers may work on a server that is down. The check of MHA's lock needs a running server, so that work cannot
+/// wait for it. It makes no server writable.
+pub(super) fn is_own(cluster: &ClusterState, seen: &ClusterView) -> bool {
+    seen.rival.is_none() && cluster.ceded_to.is_none() && !cluster.definition.policy.watch_only
 }
 
 /// Records another group, because its lock ends with each restart or change of the primary. A group that an operator has given the

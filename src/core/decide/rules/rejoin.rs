@@ -7,7 +7,7 @@ pub use super::member::can_start;
 use super::{
     ackers, check, crash,
     fitness::{self, Purpose, Unfit},
-    identity, member, publish, rewind, traits,
+    identity, member, owner, publish, rewind, traits,
 };
 use crate::{
     decide::{case::Case, view::View},
@@ -60,6 +60,7 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         ));
         return out;
     }
+    out.refusals.extend(standstill(case, server));
     // A request ends a drain. The errant transactions of a drained server are not examined before that.
     let is_examined = matches!(member.standing, Standing::Quarantined { saved: Some(_), .. })
         || matches!(member.standing, Standing::Former { .. })
@@ -98,7 +99,7 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
              the only copy of the rows that they change. Back up {server}, then run `conclave rejoin {name} {server} --discard-all`"
         ));
     }
-    let primary = cluster.primary().into_iter();
+    let primary = cluster.primary().filter(|it| !is_down(case, it)).into_iter();
     let follow = primary.map(|primary| {
         let acker = cluster.definition.ackers_of(primary).contains(server);
         super::stage::follow(cluster, seen, (server, primary), acker)
@@ -182,6 +183,33 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         )
     }));
     out
+}
+
+fn is_down(case: Case<'_>, server: &ServerName) -> bool {
+    case.seen.observations.get(server).is_some_and(|it| it.seen.is_err())
+}
+
+/// Why the managers could not begin to work on a request for the server.
+fn standstill(case: Case<'_>, server: &ServerName) -> Option<String> {
+    let Case { cluster, seen, .. } = case;
+    let (name, primary) = (&cluster.definition.name, cluster.primary()?);
+    if !owner::is_own(cluster, seen) {
+        return Some(match owner::rival(case) {
+            Some(who) => format!("another manager monitors the cluster: {who}"),
+            None => {
+                format!("the managers only watch {name}; remove watch_only from [policy] first")
+            }
+        });
+    }
+    match (case.facts(server), seen.logins.get(server)) {
+        (None, Some(Err(why))) => Some(format!(
+            "{server} does not answer, and the managers cannot log in to its host: {why}"
+        )),
+        (Some(_), _) if is_down(case, primary) => Some(format!(
+            "{server} runs, and the primary {primary} does not answer; `conclave status {name}` shows how to restore writes"
+        )),
+        (_, _) => None,
+    }
 }
 
 /// The errant transactions of a running replica, and the step that discards them. The replica is quarantined first, so

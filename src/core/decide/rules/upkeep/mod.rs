@@ -51,7 +51,12 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
     let mut moves = Vec::new();
     match cluster.primary() {
         None => moves.extend(adopt(case)),
-        Some(_) if !owner::may_repair(cluster, case.seen) => moves.extend(owner::cede(case)),
+        Some(_) if !owner::is_own(cluster, case.seen) => moves.extend(owner::cede(case)),
+        Some(primary) if !owner::may_repair(cluster, case.seen) => {
+            let down = cluster.members.keys().filter(|it| case.facts(it).is_none());
+            moves.extend(down.filter_map(|server| chore(case, primary, server, term)));
+            moves.extend(heal::start(case));
+        }
         Some(primary) => {
             moves.extend(identify(case));
             moves.extend(lease::withdraw(case));
