@@ -30,20 +30,21 @@ const IDLE_LOOKS: u32 = 10;
 
 /// Return a former primary to the cluster, or rebuild an errant or empty server
 ///
-/// A server without errant transactions becomes a replica of the primary. A server with errant
-/// transactions is rebuilt from a healthy server, with the clone plugin, mariadb-backup or the policy's
-/// rebuild_hook. That discards the errant transactions, so the managers first save them to files on the
-/// server's host. If no supervisor such as systemd restarts mysqld, start it by hand when a clone is
-/// complete.
+/// A former primary that is down is rewound and started: the commits that no client saw are saved to
+/// files, and are cut from its binary log. A server without errant transactions becomes a replica of
+/// the primary. A server with errant transactions is rebuilt from a healthy server, with the clone
+/// plugin, mariadb-backup or the policy's rebuild_hook. That discards the errant transactions, so the
+/// managers first save them to files on the server's host. If no supervisor such as systemd restarts
+/// mysqld, start it by hand when a clone is complete.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
     after_help = "\
 Examples:
   conclave rejoin app1 db1 --dry-run             show the errant transactions and the steps
-  conclave rejoin app1 db1                       db1 has no errant transactions
-  conclave rejoin app1 db1 --discard-proved      no client saw them as committed
-  conclave rejoin app1 db1 --discard-all         clients may have; your name is recorded"
+  conclave rejoin app1 db1                       rewind and start db1; copy nothing
+  conclave rejoin app1 db1 --discard-proved      copy db1 if no client saw its errant transactions
+  conclave rejoin app1 db1 --discard-all         copy a replica in any case; your name is recorded"
 )]
 pub struct Args {
     /// Cluster name
@@ -53,7 +54,7 @@ pub struct Args {
     /// Discard the errant transactions only if no client saw any of them as committed
     #[arg(long, conflicts_with = "discard_all")]
     discard_proved: bool,
-    /// Discard the errant transactions even if clients may have seen them as committed
+    /// Replace a replica's data by a copy, and discard errant transactions even if clients may have seen them as committed
     #[arg(long)]
     discard_all: bool,
     /// Show the errant transactions and the planned steps; change nothing
@@ -108,7 +109,11 @@ async fn request(
             let text = "standard input is not a terminal, so confirm with --yes; nothing was done";
             return Err(Failure::usage(text));
         }
-        ask_for_name(&args.server, "discard the errant transactions and rebuild")?;
+        let act = match extra {
+            Some(_) => "discard the errant transactions and rebuild",
+            None => "replace all data of",
+        };
+        ask_for_name(&args.server, act)?;
     }
     ask.dry_run = false;
     approved.clone_from(&extra);

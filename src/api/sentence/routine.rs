@@ -26,6 +26,7 @@ pub(in crate::api) fn item(routine: &Routine, item: &Item) -> Option<String> {
         Item::Switch(None, _) => "switch over to the best candidate".into(),
         Item::Verify => "verify the clients' routes and the replicas".into(),
         Item::Replaced(server) => format!("wait until a failover has replaced {server}"),
+        Item::AskForCopy(server) => format!("take {server} out of service for a copy"),
         Item::Rejoin { server, .. } => {
             format!("return {server} to the cluster, by a rebuild if it needs one")
         }

@@ -130,6 +130,9 @@ pub struct WayBack {
     /// The server's host has lost power while `sync_binlog` was not 1. That explains missing GTIDs of its own.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub may_lack_binlog: bool,
+    /// An operator's request has taken the server out of service for a copy, and no copy has ended since.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub awaits_copy: bool,
 }
 
 impl WayBack {

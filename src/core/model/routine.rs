@@ -122,6 +122,8 @@ pub enum Item {
     /// This killed primary is replaced.
     Replaced(ServerName),
     EndInterval,
+    /// The replica is out of service, and the managers have the request to replace its data.
+    AskForCopy(ServerName),
     /// The server is a member again. `extra`: the only transactions that may be discarded.
     Rejoin {
         server: ServerName,

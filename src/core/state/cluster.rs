@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{HeldDuties, lease::Runs, shared::Shared};
 use crate::model::{
-    Actor, Attempt, Cause, ClusterDefinition, Election, Epoch, Files, Findings, GtidSet, Guard,
-    Joint, MissingRows, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind, StepRecord,
-    Traits, Vip,
+    Actor, Attempt, Cause, ClusterDefinition, Discard, Election, Epoch, Files, Findings, GtidSet,
+    Guard, Joint, MissingRows, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind,
+    StepRecord, Traits, Vip,
     comparison::{Compared, Pass},
 };
 
@@ -411,6 +411,12 @@ impl Member {
                 self.compared.differs() && !self.compared.differs_in_rows()
             }
         })
+    }
+
+    /// Whether an operator has asked for a copy that the server's GTIDs do not call for.
+    pub(crate) fn awaits_copy(&self) -> bool {
+        self.way_back.awaits_copy
+            && self.rejoin.as_ref().is_some_and(|it| it.discard == Discard::All)
     }
 
     /// Clears these reasons.

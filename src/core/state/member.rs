@@ -227,6 +227,15 @@ impl ClusterState {
             {
                 member.standing = Standing::Former { vips_dropped: false };
             }
+            Standing::Member
+                if format >= GroupState::RENEWS_IDENTITIES
+                    && !is_primary
+                    && rejoin.discard == Discard::All
+                    && rejoin.extra.is_empty() =>
+            {
+                member.standing = Standing::Former { vips_dropped: false };
+                member.way_back.awaits_copy = true;
+            }
             Standing::Member => return refused(format!("server {server} is already a member")),
             Standing::Former { .. } if !rejoin.extra.is_empty() => {
                 return refused(format!("{server} has no known errant transactions to discard"));

@@ -213,6 +213,8 @@ impl ClusterState {
             member.is_torn |= is_torn;
             member.trust_rows(|it| is_cloned && it.needs_copy());
             member.relaxed.take_if(|_| is_rebuilt);
+            member.way_back.awaits_copy &=
+                !(is_rebuilt || is_met && matches!(goal, StepKind::Follow { .. }));
         }
         if let (StepKind::ExamineCrash { relaxed }, Some(StepEvidence::Ended { ending })) =
             (&goal, &evidence)

@@ -181,7 +181,7 @@ fn leeway(case: Case<'_>, step: &StepRecord) -> Leeway {
         needs_copy: cluster
             .members
             .get(&step.target)
-            .is_some_and(|it| it.missing_rows().any(|it| it.needs_copy()))
+            .is_some_and(|it| it.awaits_copy() || it.missing_rows().any(|it| it.needs_copy()))
             || super::fitness::has_forgotten_gtids(cluster, seen, &step.target),
         is_donor_transactional: matches!(&step.goal, StepKind::Rebuild { donor, .. }
             if tables(donor).map_or(policy.assume.contains(&Assumption::TransactionalTables), |it| it.is_empty())),

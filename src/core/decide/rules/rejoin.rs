@@ -15,7 +15,7 @@ use crate::{
         Attempt, ClusterName, Copier, Discard, GtidSet, MissingRows, ServerFacts, ServerName,
         StepKind, UnfitDonor, rewind::RewindTask,
     },
-    state::{ClusterState, GroupState, Planned, Standing},
+    state::{ClusterState, GroupState, Member, Planned, Standing},
 };
 
 /// What would be done, and every reason why not.
@@ -74,7 +74,7 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
     if case.facts(server).is_none() {
         let is_former = matches!(member.standing, Standing::Former { .. });
         // An interrupted rebuild leaves its server fenced.
-        match (is_former || member.rejoin.is_some())
+        match (is_former || member.rejoin.is_some() || is_copied_on_request(case, server, discard))
             && cluster.definition.server(server).is_some_and(can_start)
         {
             true => {
@@ -104,10 +104,11 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         let acker = cluster.definition.ackers_of(primary).contains(server);
         super::stage::follow(cluster, seen, (server, primary), acker)
     });
-    let needs_copy = case.facts(server).is_some_and(|it| {
-        needs_copy(case, (server, it), discard)
-            && (member.standing != Standing::Member || errant_of(case, server).is_empty())
-    });
+    let needs_copy = is_copied_on_request(case, server, discard)
+        || case.facts(server).is_some_and(|it| {
+            needs_copy(case, (server, it), discard)
+                && (member.standing != Standing::Member || errant_of(case, server).is_empty())
+        });
     // An interrupted hook may have deleted the transactions of a quarantine, so none is left to save.
     let is_wiped = fitness::of(case, server).has(Unfit::Rows(MissingRows::HalfRebuilt))
         && needs_copy
@@ -183,6 +184,15 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         )
     }));
     out
+}
+
+/// Whether this request replaces the data of a replica without errant transactions. The operator needs no reason for that.
+pub(super) fn is_copied_on_request(case: Case<'_>, server: &ServerName, discard: Discard) -> bool {
+    discard == Discard::All
+        && case.view.group.format >= GroupState::RENEWS_IDENTITIES
+        && case.cluster.members.get(server).is_some_and(|it| it.standing == Standing::Member)
+        && !case.seen.last_answer(server).is_some_and(ServerFacts::has_no_gtids)
+        && errant_of(case, server).is_empty()
 }
 
 fn is_down(case: Case<'_>, server: &ServerName) -> bool {
@@ -317,6 +327,7 @@ pub(super) fn needs_copy(
     fitness::of(case, server).is_half_copied()
         || facts.has_clone() && !facts.has_no_gtids() && member::has_lost_its_own(case, facts)
         || is_blank(case, facts)
+        || case.cluster.members.get(server).is_some_and(Member::awaits_copy)
         || discard != Discard::Nothing && crash::needs_copy(case, server, facts)
         || discard == Discard::All && (has_drifted(facts) || is_in_doubt(case, server))
         || primary.is_some_and(|it| {

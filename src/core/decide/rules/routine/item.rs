@@ -114,6 +114,7 @@ pub(super) fn verdict(turn: Turn<'_>) -> Verdict<'_> {
         Item::Verify => drill::verify(turn),
         Item::Replaced(old) => drill::replaced(turn, old),
         Item::EndInterval => drill::end_interval(turn),
+        Item::AskForCopy(server) => joining::ask_for_copy(turn, server),
         Item::Rejoin { server, discard, extra } => {
             joining::rejoin(turn, server, (*discard, extra.as_ref()))
         }

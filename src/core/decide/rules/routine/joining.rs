@@ -112,6 +112,20 @@ fn request(turn: Turn<'_>, server: &ServerName, rejoin: Rejoin) -> Command {
     }
 }
 
+/// Takes a replica out of service for a copy. One command does that, so no change of leader can return it without the copy.
+pub(super) fn ask_for_copy<'a>(turn: Turn<'a>, server: &ServerName) -> Verdict<'a> {
+    if !rejoin::is_copied_on_request(turn.case, server, Discard::All) {
+        return Verdict::DONE;
+    }
+    let plan = rejoin::plan(turn.case.view, &turn.name(), server, Discard::All);
+    if let Some(why) = plan.refusals.first() {
+        return turn.wait(PATIENCE_S, why);
+    }
+    let (actor, is_started) = (turn.routine.actor.clone(), turn.case.facts(server).is_some());
+    let rejoin = Rejoin { actor, discard: Discard::All, extra: GtidSet::empty(), is_started };
+    Verdict::command(request(turn, server, rejoin))
+}
+
 /// Makes the requests of `conclave rejoin`. Repair tasks then save, copy and repoint.
 pub(super) fn rejoin<'a>(
     turn: Turn<'a>,

@@ -109,6 +109,8 @@ pub fn plan(
             let clones = crate::decide::rules::traits::copier(planner.case, server)
                 == Ok(crate::model::Copier::Clone);
             planner.add(clones.then(|| Item::WayBack(vec![Item::task(server, Task::StopClone)])));
+            let is_asked = rejoin::is_copied_on_request(planner.case, server, *discard);
+            planner.add(is_asked.then(|| Item::AskForCopy(server.clone())));
             planner.add([Item::Rejoin {
                 server: server.clone(),
                 discard: *discard,
