@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use std::sync::Arc;
 
 use conclave_core::model::{
-    Known, LogMark, Micros,
+    Known, Micros, Trail,
     rewind::{Miss, Tail},
 };
 use conclave_core::{
@@ -229,8 +229,8 @@ impl Ports for World {
         place: &Place,
         since_ms: Option<u64>,
         deadline: Mono,
-    ) -> Option<Vec<LogMark>> {
-        self.remote.log_marks(place, since_ms, deadline).await.ok().filter(|it| !it.is_empty())
+    ) -> Option<Trail> {
+        self.remote.log_marks(place, since_ms, deadline).await.ok().filter(|it| it.marks.is_some())
     }
 
     async fn booted_at(&self, place: &Place, deadline: Mono) -> Option<u64> {
@@ -242,7 +242,7 @@ impl Ports for World {
         place: &Place,
         known: &Known,
         patience: Micros,
-    ) -> Result<Result<(Tail, Vec<LogMark>), Miss>, PortError> {
+    ) -> Result<Result<(Tail, Trail), Miss>, PortError> {
         self.remote.read_tail(place, known, patience).await
     }
 

@@ -52,15 +52,15 @@ pub(super) async fn read(
         next = Some(file);
     }
     files.reverse();
-    let marks = match is_readable {
-        false => None,
+    let (marks, timed_out_at) = match is_readable {
+        false => (None, None),
         true => {
             let sets = wire.run(dialect.log_marks(), deadline).await?;
             let marks = dialect.marks(&sets).map_err(odd)?;
-            (!marks.is_empty()).then_some(marks)
+            ((!marks.is_empty()).then_some(marks), dialect.timed_out_at(&sets))
         }
     };
-    Ok(Trail { files, marks })
+    Ok(Trail { files, marks, timed_out_at })
 }
 
 /// How a file ends that another one follows.

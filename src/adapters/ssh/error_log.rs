@@ -1,7 +1,7 @@
 //! Reads the starts and the shutdowns in a server's error log, and in its rotated files.
 
 use conclave_core::{
-    model::{LogMark, Mono},
+    model::{LogMark, Mono, Trail},
     ports::{Place, PortError},
 };
 
@@ -21,36 +21,7 @@ const MARKS: [(&str, LogMark); 9] = [
     ("reaches back", LogMark::Ready),
 ];
 
-/// A running server's standard error is the file of `log_error`, or else its unit's journal. A dead primary's file is in the
-/// note of [`super::rewind`].
-///
-/// The files reach back to `since` if an older file exists, and the present one is older too or a rotation has replaced it.
-const READ: &str = r#"
-scan
-log=
-if [ -n "$found" ]; then
-  log=$(readlink "/proc/${found##* }/fd/2")
-  log=${log% (deleted)} present=/proc/${found##* }/fd/2
-elif [ -n "$unit" ] && find_unit; then
-  log=$(sed -n 2p "/etc/systemd/system/$id.d/primary-by-conclave" 2>/dev/null)
-  present=$log
-fi
-rotated() { case $log in /*) ls -1tr -d -- "$log".[0-9]* "$log"-[0-9]* "$log"-old* 2>/dev/null | tail -n 9 ;; esac; }
-if [ -n "$since" ] && [ "$present" -ef "$log" ]; then
-  rotated | while read -r file; do stat -c '%Y %Z' -- "$file"; done |
-    awk -v since="$since" -v born="$(stat -Lc %W -- "$log")" '$1 <= since { older = 1 } $2 > since { moved = 1 }
-      END { if (older && (moved || born + 0 > 0 && born <= since)) print "reaches back" }'
-fi
-{
-  rotated | while read -r file; do gzip -cdf -- "$file" | tail -c 100000000; done
-  if [ -f "$present" ]; then
-    tail -c 100000000 -- "$present"
-  elif [ -n "$unit" ]; then
-    journalctl --quiet --output cat --lines 200000 --unit "$unit"
-  fi
-} 2>/dev/null | sed -nE 's/^[0-9TZ:.+-]+ [0-9]+ \[[A-Za-z]+\] (\[MY-[0-9]+\]).*/\1/p; /^[0-9 :-]+\[(Note|Warning)\] /p' |
-  grep -aoF -e "$marks" | tail -n 500
-"#;
+const READ: &str = include_str!("sh/error_log.sh");
 
 impl SshPort {
     pub(crate) async fn log_marks(
@@ -58,8 +29,10 @@ impl SshPort {
         place: &Place,
         since_ms: Option<u64>,
         deadline: Mono,
-    ) -> Result<Vec<LogMark>, PortError> {
+    ) -> Result<Trail, PortError> {
+        let timeouts = MARKS.into_iter().filter(|it| it.1 == LogMark::TimedOut).map(|it| it.0);
         let values = assign(&[
+            ("timeouts", &Vec::from_iter(timeouts).join("\n")),
             ("LC_ALL", "C"),
             ("data_dir", &place.server.data_dir),
             ("unit", place.server.service.as_deref().unwrap_or_default()),
@@ -68,10 +41,14 @@ impl SshPort {
         ]);
         let script = [&values, "export LC_ALL\n", MYSQLD, FIND, READ].concat();
         let printed = self.ask(place, "read the error log", script, deadline).await?;
-        Ok(printed
-            .lines()
-            .filter_map(|line| MARKS.into_iter().find(|it| it.0 == line))
-            .map(|it| it.1)
-            .collect())
+        let found = printed.lines().filter_map(|line| MARKS.into_iter().find(|it| it.0 == line));
+        let marks: Vec<LogMark> = found.map(|it| it.1).collect();
+        Ok(Trail {
+            files: Vec::new(),
+            marks: Some(marks).filter(|it| !it.is_empty()),
+            timed_out_at: printed
+                .lines()
+                .find_map(|it| it.strip_prefix("timed out at ")?.parse().ok()),
+        })
     }
 }

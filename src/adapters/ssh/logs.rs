@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use conclave_core::{
     model::{
-        DiskLog, GtidSet, Known, LogMark, LogPoint, Micros, Mono, SshTarget,
+        DiskLog, GtidSet, Known, LogPoint, Micros, Mono, SshTarget, Trail,
         rewind::{Miss, Tail},
     },
     ports::{
@@ -406,7 +406,7 @@ impl SshPort {
         place: &Place,
         known: &Known,
         patience: Micros,
-    ) -> Result<Result<(Tail, Vec<LogMark>), Miss>, PortError> {
+    ) -> Result<Result<(Tail, Trail), Miss>, PortError> {
         let label = session::label(target(place)?);
         let (dir, chain) = find(&self.shared, place, Mysqld::Gone, patience, &|_| {}).await?;
         let reader = self.shared.reader(place, (&dir, &chain.files), patience, &|_| {}).await?;

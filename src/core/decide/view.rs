@@ -294,6 +294,9 @@ pub struct Leeway {
     /// The failover that has replaced the server as the primary, for its examination and its rebuild.
     #[doc(hidden)]
     pub succession: Option<Box<crate::model::rewind::Succession>>,
+    /// See [`crate::model::Traits::waits_since`].
+    #[doc(hidden)]
+    pub waits_since: Option<u64>,
     /// A new primary keeps its replication settings.
     pub keeps_source: bool,
     /// A stopped applier is started: policy says so, or an earlier step may have stopped it.

@@ -136,6 +136,20 @@ pub struct Trail {
     pub files: Vec<LogFile>,
     /// Its error log, oldest first, as far back as it goes; `None`: it cannot be read.
     pub marks: Option<Vec<LogMark>>,
+    /// The time of the last [`LogMark::TimedOut`], in seconds since 1970 by the server's clock.
+    #[doc(hidden)]
+    pub timed_out_at: Option<u64>,
+}
+
+impl Trail {
+    /// Drops the timeouts if they are all older than [`super::Traits::waits_since`]. They cannot concern a commit that no acker
+    /// has.
+    pub(crate) fn since(mut self, waits_since: Option<u64>) -> Self {
+        if self.timed_out_at.zip(waits_since).is_some_and(|(last, since)| last < since) {
+            self.marks.iter_mut().for_each(|it| it.retain(|mark| *mark != LogMark::TimedOut));
+        }
+        self
+    }
 }
 
 impl Findings {

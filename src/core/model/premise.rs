@@ -130,6 +130,10 @@ pub struct Traits {
     /// The start time of the last mysqld that was seen as the writable primary.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub writable_start: Option<u64>,
+    /// A time at which its commits waited for acknowledgements, and the ackers had every commit that had not waited. Seconds
+    /// since 1970 by the server's clock; zero after its commits were seen not to wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_since: Option<u64>,
     /// Its `SOURCE_DELAY`, once it has had one. A rebuild removes its channel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delay_seconds: Option<u64>,
@@ -155,6 +159,7 @@ impl Traits {
             binlog_filters: self.binlog_filters.or_else(|| older.binlog_filters.clone()),
             lacked: self.lacked.or_else(|| older.lacked.clone()),
             writable_start: self.writable_start.or(older.writable_start),
+            waits_since: self.waits_since.or(older.waits_since),
             delay_seconds: self.delay_seconds.or(older.delay_seconds),
             had_filters: self.had_filters || older.had_filters,
             was_inexact: self.was_inexact || older.was_inexact,
@@ -164,12 +169,14 @@ impl Traits {
     /// These traits without the fields that a manager of this format would not store.
     pub(crate) fn storable(self, format: u32) -> Traits {
         match format {
-            20.. => self,
+            22.. => self,
+            20.. => Traits { waits_since: None, ..self },
             _ => Traits {
                 harmful: None,
                 binlog_filters: None,
                 lacked: None,
                 writable_start: None,
+                waits_since: None,
                 delay_seconds: None,
                 had_filters: false,
                 was_inexact: false,

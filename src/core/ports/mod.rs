@@ -838,7 +838,7 @@ pub trait Ports: Send + Sync {
         _place: &Place,
         _since_ms: Option<u64>,
         _deadline: Mono,
-    ) -> impl Future<Output = Option<Vec<crate::model::LogMark>>> + Send {
+    ) -> impl Future<Output = Option<crate::model::Trail>> + Send {
         std::future::ready(None)
     }
 
@@ -863,7 +863,7 @@ pub trait Ports: Send + Sync {
         _place: &Place,
         _known: &crate::model::Known,
         _patience: Micros,
-    ) -> impl Future<Output = Result<Result<(Tail, Vec<crate::model::LogMark>), Miss>, PortError>> + Send
+    ) -> impl Future<Output = Result<Result<(Tail, crate::model::Trail), Miss>, PortError>> + Send
     {
         std::future::ready(Err(PortError::not_done(
             Trouble::Local,

@@ -52,10 +52,11 @@ pub(super) async fn perform<P: Ports>(
                 return missed(Miss::Started);
             }
             let known = Known { gtids: received.clone(), up_to: up_to.clone(), ..Known::default() };
-            let (tail, marks) = match ports.read_tail(&order.place, &known, order.deadline).await? {
+            let (tail, trail) = match ports.read_tail(&order.place, &known, order.deadline).await? {
                 Ok(found) => found,
                 Err(why) => return missed(why),
             };
+            let marks = trail.since(order.leeway.waits_since).marks.unwrap_or_default();
             if let Some(why) = objection(order, &tail, &marks) {
                 return missed(why);
             }

@@ -108,7 +108,7 @@ impl Ports for SimPorts {
         place: &Place,
         known: &conclave_core::model::Known,
         _: conclave_core::model::Micros,
-    ) -> Result<Result<(Tail, Vec<conclave_core::model::LogMark>), Miss>, PortError> {
+    ) -> Result<Result<(Tail, conclave_core::model::Trail), Miss>, PortError> {
         self.ctx.sim.sleep(20_000).await;
         let (ix, world) = (self.ix(place)?, self.ctx.world());
         match world.hosts[ix].is_up && world.hosts[ix].has_disk && !world.servers[ix].is_running {

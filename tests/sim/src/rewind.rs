@@ -2,7 +2,7 @@
 
 use conclave_core::{
     model::{
-        Known, LogMark, Saved, identity,
+        Known, Saved, Trail, identity,
         rewind::{Miss, Tail},
     },
     ports::RewindCommand,
@@ -60,7 +60,7 @@ impl World {
         (server.uuid, server.origin, server.next) = (uuid, origin, 1);
     }
 
-    pub(crate) fn read_tail(&self, at: Ix, known: &Known) -> Result<(Tail, Vec<LogMark>), Miss> {
+    pub(crate) fn read_tail(&self, at: Ix, known: &Known) -> Result<(Tail, Trail), Miss> {
         let server = &self.servers[at];
         let set = |from: usize, to: usize| {
             let mut all = Gtids::default();
@@ -83,7 +83,7 @@ impl World {
                     at: first as u64,
                     len: len as u64,
                 },
-                Vec::new(),
+                Trail::default(),
             )),
         }
     }

@@ -671,7 +671,7 @@ impl Server {
     /// What its own logs tell: one binary log file for each run of mysqld, an error log that goes
     /// back to the first.
     pub fn trail(&self) -> Trail {
-        let mut out = Trail { files: Vec::new(), marks: Some(Vec::new()) };
+        let mut out = Trail { marks: Some(Vec::new()), ..Trail::default() };
         let mut previous = Gtids::default();
         let mut from = 0;
         let runs = self.ends.iter().map(|(at, is_in_order)| (*at, Some(*is_in_order)));

@@ -15,8 +15,8 @@ pub(super) const LIST: &str = "SHOW BINARY LOGS; SELECT @@log_bin_basename AS ba
 /// of the file; the time in them is a wall clock's. `CONCAT` keeps the optimizer from using the index on `ERROR_CODE`,
 /// which would sort the rows of a longer log by their codes.
 /// **Source:** MySQL manual, "The error_log Table"; error reference for the codes.
-pub(super) const MARKS: &str = "SELECT ERROR_CODE AS code FROM performance_schema.error_log \
-    WHERE CONCAT(ERROR_CODE) IN ('MY-010116', 'MY-010931', 'MY-013172', 'MY-011153')";
+pub(super) const MARKS: &str = "SELECT ERROR_CODE AS code, FLOOR(UNIX_TIMESTAMP(LOGGED)) AS logged \
+    FROM performance_schema.error_log WHERE CONCAT(ERROR_CODE) IN ('MY-010116', 'MY-010931', 'MY-013172', 'MY-011153')";
 
 /// A binary log file as it is listed.
 #[derive(Debug, PartialEq, Eq)]
@@ -86,4 +86,11 @@ pub(super) fn marks(sets: &[Vec<Row>]) -> Result<Vec<LogMark>, Odd> {
         }
     };
     sets.first().into_iter().flatten().map(of_row).collect()
+}
+
+/// The time of the last semi-sync timeout in the same reply.
+pub(super) fn timed_out_at(sets: &[Vec<Row>]) -> Option<u64> {
+    let mut rows = sets.first().into_iter().flatten().map(Named);
+    let last = rows.rfind(|it| it.text("code").is_ok_and(|code| code == "MY-011153"))?;
+    last.text("logged").ok()?.parse().ok()
 }

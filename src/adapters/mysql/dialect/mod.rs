@@ -496,6 +496,11 @@ impl Dialect {
         logs8::marks(sets)
     }
 
+    /// The time of its last semi-sync timeout.
+    pub(super) fn timed_out_at(self, sets: &[Vec<Row>]) -> Option<u64> {
+        logs8::timed_out_at(sets)
+    }
+
     /// Loads what [`SqlAction::Clone`] needs.
     pub(super) fn install_clone(self) -> &'static str {
         mysql8::INSTALL_CLONE

@@ -143,6 +143,7 @@ fn leeway(case: Case<'_>, step: &StepRecord) -> Leeway {
         succession: matches!(step.goal, StepKind::Examine { .. } | StepKind::Rebuild { .. })
             .then(|| super::classify::succession(cluster, &step.target).ok().map(Box::new))
             .flatten(),
+        waits_since: cluster.members.get(&step.target).and_then(|it| it.traits.waits_since),
         keeps_source: policy.keep_source || !policy.repoint && by_place && !is_switchover,
         starts_applier: policy.start_appliers || stopped::is_applier_ours(cluster, &step.target),
         keeps_receiver: stopped::is_not_ours(cluster, &step.target),

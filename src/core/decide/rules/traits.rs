@@ -83,11 +83,23 @@ pub(in crate::decide) fn to_record(case: Case<'_>, server: &ServerName) -> Trait
         lacked: lacked.filter(|it| !it.is_empty() || known.lacked.is_some()),
         delay_seconds: delay.filter(|it| *it > 0 || known.delay_seconds.is_some()),
         writable_start: primary.and_then(|it| it.conditions.started_at),
+        waits_since: primary.and_then(|it| waits_since(case, it, known.waits_since)),
         had_filters: link.is_some_and(|it| !it.filters.is_empty()) && !cluster.is_primary(server),
         was_inexact: is_inexact && !is_outdated,
         ..Traits::default()
     };
     found.or(&known)
+}
+
+/// The new value of [`Traits::waits_since`] for the running primary. `None`: the known one stays.
+fn waits_since(case: Case<'_>, facts: &ServerFacts, known: Option<u64>) -> Option<u64> {
+    let acks = case.cluster.regime().map(|it| it.acks).filter(|it| *it > 0)?;
+    let started_at = facts.conditions.started_at?;
+    let waits = facts.semi_sync.as_ref().is_some_and(|it| it.is_armed(acks));
+    match waits && case.seen.unarmed.is_none() {
+        true => (known <= Some(started_at)).then_some(started_at + facts.uptime_seconds.max(1)),
+        false => known.map(|_| 0),
+    }
 }
 
 /// The tool that rebuilds `server`. The release of a server that has never answered is taken from the primary.

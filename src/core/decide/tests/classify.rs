@@ -114,7 +114,7 @@ fn verdict(was_cut_waiting: bool, files: Vec<LogFile>, marks: Option<&[LogMark]>
         was_cut_waiting,
         doubts: vec![],
     };
-    let trail = Trail { files, marks: marks.map(<[_]>::to_vec) };
+    let trail = Trail { files, marks: marks.map(<[_]>::to_vec), timed_out_at: None };
     let found = judge(&of_db1(10, 12), &suspicion, &run(1, 12), &trail);
     let doubted = found.doubts.iter().fold(GtidSet::empty(), |sum, doubt| sum.union(&doubt.set));
     assert_eq!(found.proved.union(&doubted), of_db1(10, 12));
@@ -198,7 +198,7 @@ fn files_that_hold_what_is_extra_are_named() {
         file(2, 9, FileEnd::Torn),
         file(3, 12, FileEnd::Current),
     ];
-    let trail = Trail { files, marks: None };
+    let trail = Trail { files, ..Trail::default() };
     let found = judge(&of_db1(10, 12), &Suspicion::default(), &run(1, 12), &trail);
     assert_eq!(found.files, ["/data/binlog.2"]);
 }
