@@ -78,6 +78,10 @@ fi
 if [ -n "$found" ] && [ -n "$sums_tables" ] && sizes=$(timeout 1 nice find -L "$found/cwd/" -maxdepth 2 -name '*.ibd' -printf '%s\n' 2>/dev/null); then
   echo "$sizes" | awk '{ sum += $1 } END { printf "data_bytes %.0f\n", sum }'
 fi
+if [ -n "$found" ] && [ -d "${own_dir%/}.extra" ]; then
+  timeout 1 find "${own_dir%/}.extra/" -mindepth 1 -maxdepth 1 -type d -mtime +6 -exec du -sb {} + 2>/dev/null |
+    awk '{ sum += $1 } END { if (NR) printf "old_saves %d %.0f\n", NR, sum }'
+fi
 while read -r key mask; do
   [ "$key" = CapEff: ] || continue
   [ $((0x$mask >> 5 & 1)) = 1 ] || echo "no_capability CAP_KILL"
@@ -245,6 +249,10 @@ fn read(printed: &str, server: &Whereabouts, defined_dir: &str) -> Option<HostRe
         traits,
         token_epoch: token_epoch.unwrap_or_default(),
         lacks_delay: lines.iter().any(|it| it.0 == "no_delay"),
+        old_saves: lines.iter().find(|it| it.0 == "old_saves").and_then(|it| {
+            let (count, bytes) = it.1.split_once(' ')?;
+            count.parse().ok().zip(bytes.parse().ok())
+        }),
         data_bytes: lines.iter().find(|it| it.0 == "data_bytes").and_then(|it| it.1.parse().ok()),
         addresses: lines
             .iter()

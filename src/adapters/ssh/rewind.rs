@@ -37,16 +37,6 @@ is_loaded || { timeout 10 systemctl daemon-reload && is_loaded; } || { echo "sys
 echo "after a crash, $id waits for the managers for at most 30 s"
 "#;
 
-/// A binlog file that has only the format description and the tail.
-const COPY_TAIL: &str = r#"
-umask 077
-work=$data_dir.extra/.tail
-trap 'rm -rf -- "$work"' EXIT
-head_bytes=$((4 + $(od -An -j13 -N2 -tu1 -- "$file" | awk '{ print $1 + 256 * $2 }')))
-mkdir -p -- "$work" && { head -c "$head_bytes" -- "$file" && tail -c "+$((at + 1))" -- "$file"; } >"$work/${file##*/}" &&
-  [ "$(stat -c %s -- "$work/${file##*/}")" = $((head_bytes + len - at)) ] || { echo "save: cannot copy the end of $file"; exit 1; }
-"#;
-
 /// The unit deletes the note before it starts mysqld. A crash recovery that has died may have committed the tail, and may have
 /// left the binlog as it was. The process that was the primary may still run after a partition; the fence kills it.
 const UNSTARTED: &str = r#"
@@ -94,13 +84,7 @@ pub(super) fn script(
                 .concat()
         }
         RewindCommand::Hold => [mysqld, FIND, UNSTARTED, fence].concat(),
-        RewindCommand::Save { name, tail } => {
-            let copy = format!(
-                "{data_dir}.extra/.tail/{}",
-                tail.file.rsplit('/').next().unwrap_or_default()
-            );
-            [&place(tail), COPY_TAIL, &save::script(data_dir, name, &[copy], &tail.gtids)].concat()
-        }
+        RewindCommand::Save { name, tail } => place(tail) + &save::of_tail(data_dir, name, tail),
         RewindCommand::Cut { tail, saved } => [
             &place(tail),
             &assign(&[

@@ -1,86 +1,46 @@
 //! Copies transactions out of a server's binary log files, before anything discards them.
 //!
 //! ```text
-//!   DATA_DIR.extra/NAME/extra.sql        what mysql(1) can apply again
-//!                       extra.rows.txt   the same, each row spelled out
-//!                       binlog.000007    instead of both, where mysqlbinlog is not there or fails
+//!   DATA_DIR.extra/NAME/extra.sql        the transactions, for mysql(1)
+//!                       extra.rows.txt   their rows in readable form, if they are small
+//!                       binlog.000007    a rewind's tail; or whole files, if mysqlbinlog is missing or fails
 //!                       SHA256SUMS
 //! ```
-//! A directory appears under its name once it is whole and on disk. Outside the data directory,
-//! since a rebuilt server begins with an empty one.
+//! A directory appears under its name once it is whole and on disk. It is outside the data directory, which a rebuild empties.
 
-use conclave_core::model::{GtidSet, Saved};
+use conclave_core::model::{GtidSet, Saved, rewind::Tail};
 
-use super::shell::quote;
+use super::shell::{assign, quote};
 
-const SAVE: &str = r#"
-umask 077
-fail() { echo "save: $*"; rm -rf -- "$partial"; exit 1; }
-is_whole() { (cd -- "$1" 2>/dev/null && sha256sum -c --quiet SHA256SUMS >/dev/null 2>&1); }
-told() {
-  sum=$(sha256sum <"$dir/SHA256SUMS") && echo "$word ${sum%% *} $dir"
-}
-find_tool() {
-  for path in /proc/[0-9]*; do
-    read -r name 2>/dev/null <"$path/comm" || continue
-    [ "$name" = mysqld ] && [ "$path/cwd" -ef "$data_dir" ] || continue
-    exe=$(readlink "$path/exe") || continue
-    for tool in "${exe%/*}/mysqlbinlog" "${exe%/*/*}/bin/mysqlbinlog"; do
-      [ -x "$tool" ] && return 0
-    done
-  done
-  tool=$(command -v mysqlbinlog)
-}
-decode() {
-  find_tool || { echo "save: mysqlbinlog is not installed, so the binary logs are copied whole"; return 1; }
-  "$tool" --no-defaults --include-gtids="$extra" "$@" >"$partial/extra.sql" 2>"$partial/errors" &&
-    "$tool" --no-defaults --include-gtids="$extra" --base64-output=DECODE-ROWS -vv "$@" \
-      >"$partial/extra.rows.txt" 2>>"$partial/errors" || {
-    echo "save: mysqlbinlog failed, so the binary logs are copied whole: $(tail -n 2 "$partial/errors")"
-    return 1
-  }
-  found=$(grep -c "^SET @@SESSION.GTID_NEXT= '[0-9a-f]" "$partial/extra.sql")
-  [ "$found" = "$count" ] || {
-    echo "save: mysqlbinlog found $found of $count transactions, so the binary logs are copied whole"
-    return 1
-  }
-  rm -f -- "$partial/errors"
-}
-if is_whole "$dir"; then
-  told
-  exit
-fi
-[ "$#" -gt 0 ] || { echo "save: the binary logs no longer contain the errant transactions"; exit 1; }
-for file in "$@"; do
-  [ -r "$file" ] || { echo "save: cannot read $file"; exit 1; }
-done
-rm -rf -- "$partial" "$dir"
-mkdir -p -- "$partial" || exit 1
-if ! decode "$@"; then
-  rm -f -- "$partial/extra.sql" "$partial/extra.rows.txt" "$partial/errors"
-  cp -- "$@" "$partial/" 2>&1 || fail "the copy failed; is the disk full?"
-fi
-(cd -- "$partial" && sha256sum -- * >SHA256SUMS) || fail "cannot write SHA256SUMS"
-sync -f "$partial" && mv -- "$partial" "$dir" && sync -f "$dir" || fail "cannot flush $dir to disk"
-is_whole "$dir" || fail "the files in $dir do not match their checksums"
-told
-"#;
+/// Transactions of up to so many bytes are also saved in readable form.
+const SMALL: u64 = 1_000_000;
 
-/// The body that runs inside the turnstile.
-pub(super) fn script(data_dir: &str, name: &str, files: &[String], extra: &GtidSet) -> String {
+fn prelude(data_dir: &str, name: &str, extra: &GtidSet) -> String {
     let data_dir = data_dir.trim_end_matches('/');
     let dir = format!("{data_dir}.extra/{name}");
+    let values = assign(&[
+        ("data_dir", data_dir),
+        ("dir", &dir),
+        ("partial", &format!("{dir}.partial")),
+        ("extra", &extra.to_string()),
+        ("count", &extra.count().to_string()),
+        ("small", &SMALL.to_string()),
+        ("word", Saved::WORD),
+        ("no_room", Tail::NO_ROOM),
+    ]);
+    values + include_str!("sh/saved.sh")
+}
+
+/// The script that saves errant transactions from whole files.
+pub(super) fn script(data_dir: &str, name: &str, files: &[String], extra: &GtidSet) -> String {
     let words: Vec<String> = files.iter().map(|file| quote(file)).collect();
-    format!(
-        "data_dir={}\ndir={}\npartial={}\nextra={}\ncount={}\nword={}\nset -- {}\n{SAVE}",
-        quote(data_dir),
-        quote(&dir),
-        quote(&format!("{dir}.partial")),
-        quote(&extra.to_string()),
-        extra.count(),
-        Saved::WORD,
-        words.join(" "),
-    )
+    let prelude = prelude(data_dir, name, extra);
+    format!("{prelude}set -- {}\n{}", words.join(" "), include_str!("sh/save_errant.sh"))
+}
+
+/// The script that saves a tail. `file`, `at` and `len` are set before.
+pub(super) fn of_tail(data_dir: &str, name: &str, tail: &Tail) -> String {
+    prelude(data_dir, name, &tail.gtids) + include_str!("sh/save_tail.sh")
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use conclave_core::{
     model::{
         Attempt, ClusterName,
         rewind::{Miss, Rewind},
+        size,
     },
     state::ClusterState,
 };
@@ -18,13 +19,7 @@ pub(super) fn forecast(view: &View, name: &ClusterName) -> Option<WayBackDocumen
     let (way, bytes, why) = match rewind::forecast(view, name)? {
         Way::Rewind => ("rewind", None, "the managers rewind it, without a copy".into()),
         Way::Copy(hurdle, bytes) => {
-            let size = match bytes {
-                Some(bytes @ 1_000_000_000..) => {
-                    format!("about {}.{} GB", bytes / 1_000_000_000, bytes / 100_000_000 % 10)
-                }
-                Some(bytes) => format!("about {} MB", bytes.div_ceil(1_000_000)),
-                None => "all data".into(),
-            };
+            let size = bytes.map_or("all data".into(), |it| format!("about {}", size(it)));
             (
                 "copy",
                 bytes,

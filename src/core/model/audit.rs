@@ -288,6 +288,9 @@ pub struct HostReport {
     /// Its unit would not wait for the managers after a crash.
     #[doc(hidden)]
     pub lacks_delay: bool,
+    /// The number and the bytes of the folders in `DATA_DIR.extra` that are older than a week.
+    #[doc(hidden)]
+    pub old_saves: Option<(u64, u64)>,
 }
 
 impl HostReport {

@@ -152,3 +152,12 @@ pub use {
 fn is_no(value: &bool) -> bool {
     !*value
 }
+
+/// A number of bytes for people: `27 MB`, or `1.4 GB`.
+#[doc(hidden)]
+pub fn size(bytes: u64) -> String {
+    match bytes {
+        1_000_000_000.. => format!("{}.{} GB", bytes / 1_000_000_000, bytes / 100_000_000 % 10),
+        _ => format!("{} MB", bytes.div_ceil(1_000_000)),
+    }
+}

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Epoch, GtidSet, LogPoint, Saved, ServerName};
+use super::{Epoch, GtidSet, LogPoint, Micros, Saved, ServerName};
 
 /// The facts about a failover that the way back of its old primary needs. They outlast the history of failovers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -161,6 +161,13 @@ impl Tail {
     /// The words with which the host reports a cut, and a mysqld that has started first.
     pub const CUT: &str = "rewind: cut";
     pub const STARTED: &str = "rewind: mysqld has started";
+    /// The beginning of the line with which the host reports that the saved files would not fit.
+    pub const NO_ROOM: &str = "no room to save its transactions";
+
+    /// The longest time for copying the tail, or for reading the copy: ten minutes, and a second for each MB.
+    pub fn patience(&self) -> Micros {
+        Micros(self.len.saturating_sub(self.at).saturating_add(600_000_000))
+    }
 }
 
 /// A short value that is equal for equal sets of table names (FNV-1a).

@@ -1,6 +1,5 @@
 //! Runs the steps of a rewind (docs/internals/rewind.md).
 
-use super::host;
 use crate::{
     decide::StepOrder,
     model::{
@@ -62,7 +61,12 @@ pub(super) async fn perform<P: Ports>(
             }
             let save =
                 RewindCommand::Save { name: order.record.id.to_string(), tail: tail.clone() };
-            match Saved::of(&run(save, ports.clock().now().plus(host::SAVE)).await?) {
+            let said = run(save, ports.clock().now().plus(tail.patience())).await?;
+            // The server stays down until there is room. A start would commit the tail, and a rebuild needs the same room.
+            if let Some(line) = said.lines().find(|it| it.starts_with(Tail::NO_ROOM)) {
+                return Err(PortError::not_done(Trouble::Local, line));
+            }
+            match Saved::of(&said) {
                 Some(saved) => {
                     Ok(StepEvidence::Rewind { rewind: Rewind::Prepared { tail, saved } })
                 }
@@ -70,9 +74,8 @@ pub(super) async fn perform<P: Ports>(
             }
         }
         RewindTask::Cut { tail, saved } => {
-            let said =
-                run(RewindCommand::Cut { tail: tail.clone(), saved: saved.clone() }, deadline)
-                    .await?;
+            let cut = RewindCommand::Cut { tail: tail.clone(), saved: saved.clone() };
+            let said = run(cut, ports.clock().now().plus(tail.patience())).await?;
             match said.contains(Tail::CUT) {
                 true => Ok(StepEvidence::Rewind {
                     rewind: Rewind::Cut { tail: tail.clone(), saved: saved.clone() },

@@ -61,6 +61,12 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
             .collect()
     });
     out.extend(releases.map(|(product, servers)| Note::NewerRelease { servers, product }));
+    out.extend(case.cluster.members.keys().filter_map(|server| {
+        let host = case.seen.audits.get(server)?.host.as_ref()?;
+        let ((count, bytes), files) = host.old_saves.zip(host.files.as_ref())?;
+        let path = format!("{}.extra", files.data_dir.trim_end_matches('/'));
+        Some(Note::OldSavedFiles { server: server.clone(), path, count, bytes })
+    }));
     let servers = super::verify::never_compared(case);
     out.extend((!servers.is_empty()).then_some(Note::NeverVerified { servers }));
     out

@@ -104,6 +104,20 @@ codes! {
         needs_operator: true,
     }
 
+    /// The managers never delete the transactions that they have saved.
+    OldSavedFiles { server: ServerName, path: String, count: u64, bytes: u64 } => {
+        code: "note.old_saved_files",
+        server: Some(server),
+        sentence: format!(
+            "{path} on {server} has {count} folder(s) of saved transactions that are older than a week, with {}",
+            crate::model::size(*bytes)
+        ),
+        cause: "A rewind or a rebuild has saved transactions before it discarded them. The managers never delete these files.",
+        remedy: "Delete those folders once you no longer need their transactions.",
+        examples: [Self::OldSavedFiles { server: "db1".into(), path: "/var/lib/mysql.extra".into(), count: 2, bytes: 27_000_000 }],
+        needs_operator: true,
+    }
+
     /// No pass of `conclave verify` has compared these replicas.
     NeverVerified { servers: Vec<ServerName> } => {
         code: "note.never_verified",
