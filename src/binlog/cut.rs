@@ -6,9 +6,9 @@ use conclave_core::model::{
 };
 
 use super::{
-    Chain, Fault, FileFault, Files, Header, Kind, Need, Previous, Scan, Wanted,
+    Chain, Fault, FileFault, Files, Header, Kind, Need, Previous, Scan, Span, Wanted,
     event::HEADER,
-    head,
+    head, rollback,
     tail::{beyond, torn},
 };
 
@@ -34,18 +34,26 @@ pub async fn find(
     if !is_of_primary(files, chain, known).await? {
         return Ok(Err(Miss::NotAtEnd));
     }
-    // Only an XID event shows that InnoDB has prepared the transaction.
+    let read = async |at, len: u64| {
+        let need = Need { at, len: len as usize };
+        files.read(&file.name, need).await.map_err(|why| Fault::Read { why }.of(&file.name))
+    };
+    // An XID event shows that InnoDB has prepared the transaction.
     let xid_len = HEADER + 8 + format.trailer();
     let mut scan = Scan::from(files, chain, last, span.begin);
     while let Some(transaction) = scan.next().await? {
-        let end = transaction.spans.last().map_or(0, |it| it.end);
-        let need = Need { at: end.saturating_sub(xid_len), len: HEADER as usize };
-        let bytes =
-            files.read(&file.name, need).await.map_err(|why| Fault::Read { why }.of(&file.name))?;
+        let [Span { begin, end, .. }] = transaction.spans[..] else {
+            return Ok(Err(Miss::NotPlain));
+        };
         let is_xid = |it: Header| {
             it.kind() == Kind::Xid && u64::from(it.len) == xid_len && it.end == transaction.end
         };
-        if !bytes.first_chunk().map(Header::parse).is_some_and(is_xid) {
+        let ending = read(end.saturating_sub(xid_len), HEADER).await?;
+        if ending.first_chunk().map(Header::parse).is_some_and(is_xid) {
+            continue;
+        }
+        let start = read(begin, rollback::START.min(end - begin)).await?;
+        if !rollback::is_undone(&start, end - begin, format.trailer()) {
             return Ok(Err(Miss::NotPlain));
         }
     }

@@ -32,6 +32,7 @@ pub mod index;
 mod mariadb;
 mod name;
 pub mod relay;
+mod rollback;
 mod select;
 mod share;
 pub mod tail;

@@ -24,7 +24,8 @@ pub(super) fn forecast(view: &View, name: &ClusterName) -> Option<WayBackDocumen
                 "copy",
                 bytes,
                 format!(
-                    "the managers copy {size} to it if it has an unacknowledged commit; {}",
+                    "the managers copy {size} to it {}; {}",
+                    hurdle.occasion(),
                     hurdle.sentence()
                 ),
             )
@@ -56,12 +57,12 @@ pub(in crate::api) fn taken(cluster: &ClusterState, attempt: &Attempt) -> Option
                     Some(Rewind::Missed { why: Miss::NothingToCut } | Rewind::Cut { .. })
                 )
             });
-            let other = if record.rewind.is_some() {
-                "it needed binary logs that had expired"
-            } else {
-                "no rewind was possible before its mysqld started"
-            };
-            ("copy", format!("rebuilt from a copy; {}", why.as_deref().unwrap_or(other)))
+            let unprepared = record
+                .rewind
+                .is_none()
+                .then_some("no rewind was possible before its mysqld started");
+            let parts = ["rebuilt from a copy"].into_iter().chain(why.as_deref().or(unprepared));
+            ("copy", Vec::from_iter(parts).join("; "))
         }
         Some(Rewind::Cut { .. }) => ("rewind", why?),
         Some(Rewind::Prepared { .. }) => return None,

@@ -49,7 +49,7 @@ pub enum Miss {
     ShutDown,
     /// The error log shows a semi-sync timeout.
     TimedOut,
-    /// A transaction does not end with an XID event, or another server has numbered it.
+    /// Crash recovery may not undo a transaction completely, or another server has numbered it.
     NotPlain,
     /// The transactions are not the end of the binlog of the process that was the primary.
     NotAtEnd,
@@ -149,7 +149,7 @@ impl Miss {
             Self::Started => "its mysqld had started first",
             Self::ShutDown => "a shutdown of its mysqld had begun, which returns OK to waiting commits",
             Self::TimedOut => "its error log shows a semi-sync timeout, which returns OK to waiting commits",
-            Self::NotPlain => "its last transactions are not all plain InnoDB commits of its own; DDL, XA and compressed transactions are not cut",
+            Self::NotPlain => "one of its last transactions cannot be cut: an XA transaction, a statement such as CREATE DATABASE, or another server's",
             Self::NotAtEnd => "its last transactions are not at the end of the binary log that it wrote as the primary",
             Self::Failed(why) => why,
         }

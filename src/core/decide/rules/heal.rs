@@ -264,8 +264,7 @@ fn may_be_started(case: Case<'_>, server: &ServerName) -> bool {
         && was_primary(case, server)
         && seen.observations.get(server).is_some_and(|look| look.seen.is_err())
         && !matches!(seen.logins.get(server), Some(Err(_)))
-        && !seen.start_open.contains(server)
-        && boot != Boot::Open
+        && !super::traits::may_boot_writable(case, server)
 }
 
 /// Whether an operator has stopped the unit of this former primary. It stays down until an operator starts it.
@@ -285,7 +284,7 @@ pub(super) fn is_due(case: Case<'_>, server: &ServerName) -> bool {
         && cluster.formers().contains(server)
         && case.facts(server).is_none()
         && cluster.definition.server(server).is_some_and(rejoin::can_start)
-        && super::traits::of(case, server).boot != Boot::Open
+        && !super::traits::may_boot_writable(case, server)
         && was_primary(case, server)
         && !was_stopped(case, server)
         && !rejoin::may_hold_replaced_rows(case, server);

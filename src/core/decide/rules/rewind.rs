@@ -1,11 +1,12 @@
 //! Decides the steps of a rewind (docs/internals/rewind.md), and forecasts the primary's way back.
 
-use super::{classify, fitness, gate, identity, member, order, traits};
+use super::{classify, fitness, gate, identity, member, order, traits, variables};
 use crate::{
     decide::{case::Case, view::View},
     model::{
         Assumption, ClusterName, Family, Micros, Obstacle, Refusal, Route, ServerFacts, ServerName,
         StepKind, StepRecord, Supervision,
+        crash::Redo,
         identity::Renewal,
         rewind::{Miss, Rewind, RewindTask, Succession},
     },
@@ -24,11 +25,22 @@ pub enum Hurdle {
     OrderlyStop,
     Tables,
     Unreadable,
-    Compressed,
+    NoDelay,
+    Unflushed,
+    Unsynced,
     Upgrade,
 }
 
 impl Hurdle {
+    /// The crashes that cost a copy, as a clause about the server.
+    pub fn occasion(self) -> &'static str {
+        match self {
+            Self::Unflushed => "after any crash",
+            Self::Unsynced => "after a power loss",
+            _ => "if it has an unacknowledged commit",
+        }
+    }
+
     /// A clause.
     pub fn sentence(self) -> &'static str {
         match self {
@@ -38,7 +50,10 @@ impl Hurdle {
             Self::OrderlyStop => "a rewind needs a unit that stops mysqld with SIGKILL",
             Self::Tables => "a rewind needs proof that all tables are transactional",
             Self::Unreadable => "a rewind needs a binary log that the managers can read over SSH",
-            Self::Compressed => "a rewind needs binlog_transaction_compression = OFF",
+            Self::NoDelay => {
+                "a rewind needs a unit that waits for the managers after a crash, which they could not set up"
+            }
+            Self::Unflushed | Self::Unsynced => "a rewind needs innodb_flush_log_at_trx_commit = 1",
             Self::Upgrade => "a rewind needs Conclave 0.2.2 on every manager",
         }
     }
@@ -79,15 +94,21 @@ fn recorded_hurdle(case: Case<'_>, server: &ServerName) -> Option<Hurdle> {
     hurdles.into_iter().find_map(|(is_so, hurdle)| is_so.then_some(hurdle))
 }
 
+/// The same for a running primary, with the conditions that [`applies`], the steps and healing will meet after its crash.
 fn hurdle(case: Case<'_>, server: &ServerName) -> Option<Hurdle> {
-    let setup = case.seen.audits.get(server).and_then(|it| it.setup.as_ref());
-    let is_compressed = setup
-        .and_then(|it| it.1.variables.get(super::variables::COMPRESSION))
-        .is_some_and(|it| it == "ON");
-    let is_unreadable = matches!(case.seen.disks.get(server), Some((_, Err(_))));
-    recorded_hurdle(case, server)
-        .or(is_compressed.then_some(Hurdle::Compressed))
+    let Case { cluster, seen, .. } = case;
+    let member = cluster.members.get(server)?;
+    let is_unreadable = matches!(seen.disks.get(server), Some((_, Err(_))))
+        || matches!(seen.logins.get(server), Some(Err(_)))
+        || variables::UNREADABLE_BINLOG.on(case, server).is_some();
+    let is_held_up = cluster.chores.get(server).is_some_and(StepRecord::has_failed);
+    let redo = member.relaxed.map(|it| it.redo);
+    let first = (redo == Some(Redo::Buffered)).then_some(Hurdle::Unflushed);
+    first
+        .or_else(|| recorded_hurdle(case, server))
         .or(is_unreadable.then_some(Hurdle::Unreadable))
+        .or((is_held_up && !member.way_back.delays_start).then_some(Hurdle::NoDelay))
+        .or((redo == Some(Redo::Written)).then_some(Hurdle::Unsynced))
 }
 
 fn step(task: RewindTask) -> StepKind {
@@ -259,8 +280,10 @@ pub fn forecast(view: &View, name: &ClusterName) -> Option<Way> {
     let primary = cluster.primary()?;
     let (facts, hurdle) = (case.facts(primary)?, hurdle(case, primary));
     let person = |why: &str| Some(Way::Person(why.into()));
-    if !cluster.definition.mode.counts_acks() {
-        return person("only quorum mode can prove its last transactions never acknowledged");
+    if cluster.regime()?.acks == 0 || !cluster.definition.mode.counts_acks() {
+        return person(
+            "only commits that wait for ackers, as in quorum mode, can be proved never acknowledged",
+        );
     }
     if !cluster.definition.policy.heal {
         let (flag, way) =
@@ -270,11 +293,13 @@ pub fn forecast(view: &View, name: &ClusterName) -> Option<Way> {
     if !cluster.definition.server(primary).is_some_and(member::can_start) {
         return person("the managers can start it only with its ssh and service settings");
     }
-    let failed = cluster
-        .chores
-        .get(primary)
-        .filter(|it| matches!(it.goal, StepKind::Rewind { .. }) && it.has_failed());
-    let Some(hurdle) = hurdle.or(failed.map(|_| Hurdle::NoUnit)) else { return Some(Way::Rewind) };
+    if cluster.pause.is_some() {
+        return person("healing waits while the cluster is paused");
+    }
+    if traits::may_boot_writable(case, primary) {
+        return person("the managers start no server that boots writable");
+    }
+    let Some(hurdle) = hurdle else { return Some(Way::Rewind) };
     let copier = match traits::copier(case, primary) {
         Ok(copier) => copier,
         Err(why) => return person(&why),

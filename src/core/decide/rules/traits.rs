@@ -102,6 +102,11 @@ fn waits_since(case: Case<'_>, facts: &ServerFacts, known: Option<u64>) -> Optio
     }
 }
 
+/// Whether the server is known to take writes after its next start.
+pub(super) fn may_boot_writable(case: Case<'_>, server: &ServerName) -> bool {
+    case.seen.start_open.contains(server) || of(case, server).boot == Boot::Open
+}
+
 /// The tool that rebuilds `server`. The release of a server that has never answered is taken from the primary.
 pub(super) fn copier(case: Case<'_>, server: &ServerName) -> Result<Copier, String> {
     let Case { cluster, seen, .. } = case;
