@@ -5,7 +5,7 @@ pub(super) mod routine;
 use std::collections::BTreeSet;
 
 use conclave_core::model::{
-    crash::Ending,
+    crash,
     rewind::{Rewind, RewindTask},
 };
 use conclave_core::{
@@ -520,9 +520,9 @@ fn step_evidence(evidence: &StepEvidence) -> String {
         StepEvidence::Rewind { rewind } => rewound(rewind),
         StepEvidence::Succession { .. } => "recorded".into(),
         StepEvidence::Ended { ending } => match ending {
-            Ending::Shutdown => "mysqld was shut down in order",
-            Ending::Crash => "mysqld has crashed, and its host has stayed up",
-            Ending::PowerLoss => "mysqld has crashed, and its host may have lost power",
+            crash::Ending::Shutdown => "mysqld was shut down in order",
+            crash::Ending::Crash => "mysqld has crashed, and its host has stayed up",
+            crash::Ending::PowerLoss => "mysqld has crashed, and its host may have lost power",
         }
         .into(),
     }
