@@ -2,7 +2,7 @@
 # The released commits: their programs, and their public Rust API. Sourced by tests/run.sh, which sets $work and $target.
 
 # tests/released_api.rs covers the first release.
-api_releases=(20b5d2d 6dd8e95 a6fe361)
+api_releases=(20b5d2d 6dd8e95 a6fe361 3d66bb3)
 api_crates=(conclave conclave_core conclave_raft conclave_binlog)
 # A run names a released program by its commit.
 released_variable='CONCLAVE_BEFORE=([0-9a-f]{7})$'
