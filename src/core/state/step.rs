@@ -7,6 +7,7 @@ use super::{
 use crate::model::{
     Attempt, Durability, GtidSet, HookCall, HookEvent, Micros, Obstacle, Regime, Rejection, Saved,
     ServerName, StepEvidence, StepId, StepKind, StepOutcome, StepRecord, StepRun, Term,
+    WitnessTask,
 };
 
 /// One of [`ClusterState::owed_calls`] is given up after so many runs.
@@ -234,6 +235,13 @@ impl ClusterState {
         }
         if let Some(evidence) = evidence.as_ref().filter(|_| goal == StepKind::Detach) {
             self.remember_joint(&target, evidence);
+        }
+        if is_met
+            && format >= GroupState::RENEWS_IDENTITIES
+            && step.epoch == self.epoch
+            && matches!(goal, StepKind::Witness { task: WitnessTask::Acknowledge { .. } })
+        {
+            self.note_witness_source(&target);
         }
         if is_met && matches!(goal, StepKind::TakeDuties { .. }) {
             self.took_duties(&target);

@@ -20,9 +20,13 @@ pub struct Witness {
     /// That copy holds every transaction that a witness of this name has acknowledged.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_admitted: bool,
-    /// It was told to acknowledge, and has not been read back as sealed since. It may follow any earlier primary.
+    /// It was told to acknowledge, and has not been read back as sealed since. It may follow an earlier primary.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_acknowledge: bool,
+    /// The primary with which it was last read back as acknowledging, and each primary that a later order may have named.
+    /// `None`: it may follow any server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sources: Option<BTreeSet<ServerName>>,
 }
 
 impl Witness {
@@ -102,6 +106,7 @@ impl ClusterState {
                     copy: None,
                     is_admitted: false,
                     may_acknowledge: false,
+                    sources: None,
                 };
                 self.witnesses.insert(definition.name.clone(), new);
             }
@@ -113,22 +118,24 @@ impl ClusterState {
     pub(super) fn adopt_witnesses(&mut self, regime: &mut Regime) {
         for (name, witness) in &mut self.witnesses {
             witness.disown();
-            witness.may_acknowledge = true;
+            (witness.may_acknowledge, witness.sources) = (true, None);
             regime.ackers.insert(name.clone());
             regime.acks = 0;
         }
     }
 
     /// At the point of no return. Only the copies of the election's ackers go on: any other copy may have transactions that
-    /// the new primary lacks. A witness that was not sealed stays an acker, because it may still follow that server.
+    /// the new primary lacks. A witness that was not sealed stays an acker if it may still follow that server.
     pub(super) fn carry_witnesses(&mut self, election: &Election, new: &mut Regime) {
         for (name, witness) in &mut self.witnesses {
             if election.ackers.contains(name) {
+                witness.sources.iter_mut().for_each(|it| _ = it.insert(new.primary.clone()));
                 continue;
             }
             witness.disown();
             witness.may_acknowledge &= !election.sealed.contains(name);
-            new.ackers.extend(witness.may_acknowledge.then(|| name.clone()));
+            let may_follow = witness.sources.as_ref().is_none_or(|it| it.contains(&new.primary));
+            new.ackers.extend((witness.may_acknowledge && may_follow).then(|| name.clone()));
         }
         let paired = self.regimes.last().map(|it| it.paired.intersection(&new.ackers));
         new.paired = paired.into_iter().flatten().cloned().collect::<BTreeSet<_>>();
@@ -152,10 +159,19 @@ impl ClusterState {
             }
             WitnessTask::Acknowledge { copy, is_paired } if witness.copy.as_ref() == Some(copy) => {
                 (witness.is_admitted, witness.may_acknowledge) = (true, true);
+                witness.sources.iter_mut().for_each(|it| _ = it.insert(regime.primary.clone()));
                 regime.ackers.insert(name.clone());
                 regime.paired.extend(is_paired.then(|| name.clone()));
             }
             WitnessTask::Acknowledge { .. } | WitnessTask::Seal { .. } | WitnessTask::Forget => {}
+        }
+    }
+
+    /// A witness was read back as acknowledging the present primary. It refuses every earlier order from now on.
+    pub(super) fn note_witness_source(&mut self, name: &ServerName) {
+        let primary = self.primary().cloned();
+        if let Some(witness) = self.witnesses.get_mut(name) {
+            witness.sources = primary.map(|it| [it].into());
         }
     }
 

@@ -65,6 +65,9 @@ pub struct Field {
     /// The servers of `tolerated` whose errant transactions change no row.
     #[doc(hidden)]
     pub harmless: BTreeSet<ServerName>,
+    /// The witnesses of which one may acknowledge the first commits of `best` alone.
+    #[doc(hidden)]
+    pub stand_ins: BTreeSet<ServerName>,
 }
 
 /// Ranks the servers that `received` names; the others are listed with the reason that they were
@@ -183,6 +186,7 @@ pub(super) fn rank_for(
     let harmless = tolerated.iter().filter(|(name, set)| !errant::may_change_rows(case, name, set));
     Field {
         harmless: harmless.map(|(name, _)| name.clone()).collect(),
+        stand_ins: best.iter().flat_map(|it| witness::stand_ins(case, it)).collect(),
         recallable: received.keys().filter(|it| aside::is_recallable(case, it)).cloned().collect(),
         best,
         ranking,

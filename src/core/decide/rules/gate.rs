@@ -347,8 +347,8 @@ pub(super) fn choice(
             out.push(Refusal::NoCandidate { against: against.collect() });
         }
         (_, _, Some(candidate)) => {
-            let left = left(ackers_for(cluster, candidate, reached, field).len());
-            let acks = wanted_acks(cluster);
+            let ackers = ackers_for(cluster, candidate, reached, field);
+            let (left, acks) = (left(ackers.len()), first_acks(cluster, &ackers, field));
             if left < acks as usize {
                 out.push(Refusal::TooFewAckers { candidate: candidate.clone(), left, acks });
             }
@@ -497,6 +497,19 @@ pub fn wanted_acks(cluster: &ClusterState) -> u32 {
     let wanted = cluster.definition.wanted_acks();
     let agreed = cluster.regime().filter(|_| witness::are_awaited(cluster));
     agreed.map_or(wanted, |regime| wanted.min(regime.acks.max(1)))
+}
+
+/// The acknowledgements that the first commits of a new primary with these ackers wait for. A repair task raises the number
+/// once another witness has its new copy.
+pub(super) fn first_acks(
+    cluster: &ClusterState,
+    ackers: &BTreeSet<ServerName>,
+    field: &candidate::Field,
+) -> u32 {
+    match (wanted_acks(cluster), ackers.len()) {
+        (2, 1) if ackers.is_subset(&field.stand_ins) => 1,
+        (wanted, _) => wanted,
+    }
 }
 
 /// The servers and witnesses that would acknowledge `candidate`'s commits: frozen, and defined as ackers. Those that are set

@@ -296,7 +296,7 @@ pub fn elect(
     let mut ackers = gate::ackers_for(cluster, &candidate, &able, field);
     // A repair task raises the number again once more ackers have returned.
     let most = u32::try_from(ackers.len()).ok().filter(|_| attempt.opening.accepts_loss);
-    let acks = gate::wanted_acks(cluster).min(most.unwrap_or(u32::MAX));
+    let acks = gate::first_acks(cluster, &ackers, field).min(most.unwrap_or(u32::MAX));
     if ackers.len() < acks as usize {
         return None;
     }

@@ -13,7 +13,7 @@ use crate::{
         Attempt, GtidSet, Holding, Mono, Rescue, ServerName, StepKind, WitnessCopy, WitnessDuty,
         WitnessFaultKind, WitnessSource, WitnessTask,
     },
-    state::{ClusterState, Planned},
+    state::{ClusterState, GroupState, Planned},
 };
 
 pub(super) type Holdings = BTreeMap<ServerName, Holding>;
@@ -157,6 +157,18 @@ pub(super) fn ackers_for(
         [lone] if is_paired(cluster, lone) => Vec::new(),
         _ => found,
     }
+}
+
+/// The witnesses that may acknowledge a new primary's first commits alone, because a second witness answers and can get a new
+/// copy only from that primary. They are on other hosts than `candidate`, so each commit still reaches two hosts.
+pub(super) fn stand_ins(case: Case<'_>, candidate: &ServerName) -> Vec<ServerName> {
+    let Case { view, cluster, .. } = case;
+    let is_due = view.group.format >= GroupState::RENEWS_IDENTITIES
+        && cluster.definition.policy.repair
+        && cluster.primary().is_some_and(|it| case.facts(it).is_none())
+        && upkeep::spare(case).any(|it| admitted(case, it).is_none());
+    let names = cluster.witnesses.keys().filter(|_| is_due);
+    names.filter(|it| !hosts::is_lost_with(case, candidate, it)).cloned().collect()
 }
 
 fn is_paired(cluster: &ClusterState, name: &ServerName) -> bool {
