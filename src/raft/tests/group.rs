@@ -18,7 +18,8 @@ use super::{
 };
 use crate::{
     Change, Compaction, ConfirmError, FormError, Leadership, MemberNode, Node, NodeOptions,
-    ProposeError, Reply, Timings, TransferError, listen, server, store::floor, types::State,
+    ProposeError, Reply, Status, Timings, TransferError, listen, server, store::floor,
+    types::State,
 };
 
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -215,6 +216,23 @@ async fn sees(node: &Node, key: &str) {
     assert!(matches!(seen, Ok(Ok(_))), "manager {} does not see {key}", node.id());
 }
 
+/// Waits for the status, which Raft publishes later than the state and the answer to a proposal.
+async fn shows(node: &Node, what: &str, is_so: impl Fn(&Status) -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let status = node.status();
+        if is_so(&status) {
+            return;
+        }
+        assert!(
+            Instant::now() < deadline,
+            "manager {} does not show {what}: {status:?}",
+            node.id()
+        );
+        sleep(Duration::from_millis(5)).await;
+    }
+}
+
 #[tokio::test]
 async fn a_port_in_use_is_named() {
     let held = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -267,6 +285,10 @@ async fn all_killed_at_once_remember_everything() {
     for n in 0..120 {
         hosts.put(&format!("k{n}")).await;
     }
+    // A purge that is still pending is not resumed after a restart.
+    for manager in hosts.managers.values() {
+        shows(&manager.node, "a purged log", |it| it.purged.is_some()).await;
+    }
     let group = hosts.node(1).group();
     for id in [1, 2, 3] {
         hosts.kill(id);
@@ -293,11 +315,13 @@ async fn a_manager_that_lags_behind_the_log_gets_a_snapshot() {
     for n in 0..150 {
         hosts.put(&format!("k{n}")).await;
     }
-    let purged = hosts.leader().await.status().purged;
-    assert!(purged > Some(50), "{purged:?}");
+    // The leader purges only once its pending call to the killed manager has failed, after a backoff.
+    for manager in hosts.managers.values() {
+        shows(&manager.node, "a log purged beyond entry 50", |it| it.purged > Some(50)).await;
+    }
     hosts.start(away);
     sees(&hosts.node(away), "k149").await;
-    assert!(hosts.node(away).status().snapshot.is_some());
+    shows(&hosts.node(away), "a snapshot", |it| it.snapshot.is_some()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
