@@ -396,15 +396,16 @@ async fn an_emptied_manager_does_not_vote_under_its_old_id() {
     std::fs::remove_dir_all(hosts.data(emptied)).expect("removed");
     hosts.start(emptied);
     hosts.put("second").await;
+    let reason = "has an empty data directory and is not part of group";
+    let is_refused =
+        |it: &Status| it.refusals.get(&emptied).is_some_and(|why| why.contains(reason));
+    shows(&hosts.leader().await, "the refusal", is_refused).await;
+    // The leader goes on calling, and none of its calls may be accepted.
     sleep(Duration::from_millis(500)).await;
+    assert!(is_refused(&hosts.leader().await.status()));
     let node = hosts.node(emptied);
     assert_eq!(node.status().last_log, None);
     assert_eq!(node.group(), None);
-    let refusals = hosts.leader().await.status().refusals;
-    assert!(
-        refusals[&emptied].contains("has an empty data directory and is not part of group"),
-        "{refusals:?}"
-    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -466,7 +467,7 @@ async fn a_lost_manager_is_replaced_under_a_new_id() {
     hosts.join(4, addr, lost);
     let after = leader.change_group(change).await.expect("replaced");
     assert!(after.contains_key(&4) && !after.contains_key(&lost) && after.len() == 3, "{after:?}");
-    assert_eq!(leader.status().voters, after);
+    shows(&leader, "the new voters", |it| it.voters == after).await;
     hosts.put("second").await;
     sees(&hosts.node(4), "second").await;
     assert!(get(&hosts.node(4).state().borrow(), "first").is_some());
@@ -542,7 +543,7 @@ async fn a_manager_moves_to_another_address_with_its_data_and_not_without() {
     assert_eq!(after[&moving], node);
     hosts.put("second").await;
     sees(&hosts.node(moving), "second").await;
-    assert_eq!(hosts.node(moving).status().voters[&moving], node);
+    shows(&hosts.node(moving), "its new address", |it| it.voters.get(&moving) == Some(&node)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
