@@ -362,6 +362,10 @@ async fn init_names_the_peer_that_is_away_and_works_when_said_again() {
 async fn a_foreign_group_s_manager_is_refused_on_both_sides() {
     let ours = Hosts::formed().await;
     ours.put("ours").await;
+    // A manager with an empty log would give another reason.
+    for id in [1, 2] {
+        sees(&ours.node(id), "ours").await;
+    }
     // Manager 3 of another group is configured with the addresses of our managers 1 and 2.
     let mut theirs = Hosts::empty();
     for id in [1, 2, 3] {
@@ -437,6 +441,8 @@ async fn a_manager_whose_disk_was_copied_finds_the_original_and_not_itself() {
     let mut hosts = Hosts::formed().await;
     hosts.put("first").await;
     let id = if hosts.leader().await.id() == 3 { 2 } else { 3 };
+    // The copy takes the address of the original from the membership in its log.
+    sees(&hosts.node(id), "first").await;
     hosts.kill(id);
     let copied = hosts.data(9);
     copy_contents(&hosts.data(id), &copied);
