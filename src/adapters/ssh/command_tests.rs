@@ -1,4 +1,4 @@
-use std::{os::unix::fs::PermissionsExt, process::Command};
+use std::{os::unix::fs::PermissionsExt, process::Command, time::Duration};
 
 use super::*;
 use crate::adapters::ssh::turnstile::{Wait, waiting_shell};
@@ -114,7 +114,17 @@ fn a_supervisor_that_would_start_it_again_goes_first() {
     let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
     std::fs::set_permissions(&supervisor, mode).unwrap();
     let mut supervisor = Command::new(supervisor).current_dir(&data_dir).spawn().unwrap();
-    std::thread::sleep(std::time::Duration::from_millis(200));
+    let real = data_dir.canonicalize().unwrap();
+    let is_its_mysqld = |process: std::path::PathBuf| {
+        std::fs::read_to_string(process.join("comm")).is_ok_and(|name| name == "mysqld\n")
+            && process.join("cwd").read_link().is_ok_and(|cwd| cwd == real)
+    };
+    conclave_lab::wait(
+        "mysqld to start",
+        Duration::from_secs(60),
+        Duration::from_millis(10),
+        || std::fs::read_dir("/proc").unwrap().flatten().any(|it| is_its_mysqld(it.path())),
+    );
     let (status, said) = fence(&data_dir, None);
     supervisor.wait().unwrap();
     let first = format!("fence: supervisor mysqld_safe pid {} killed\n", supervisor.id());
