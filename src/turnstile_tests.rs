@@ -331,7 +331,12 @@ fn address_that_is_still_being_announced_does_not_hold_the_next_command_up() {
     for host in WAYS.map(Host::new) {
         let programs = host.path("programs");
         fs::create_dir(&programs).unwrap();
-        for (name, text) in [("ip", "echo 2: eth1 inet 10.0.0.9/24"), ("arping", "sleep 1")] {
+        // It runs until the directory is removed, so a lock that it inherited would outlast the wait below.
+        let arping = format!(
+            "for _ in $(seq 600); do [ -d {} ] || break; sleep 0.1; done",
+            programs.display()
+        );
+        for (name, text) in [("ip", "echo 2: eth1 inet 10.0.0.9/24"), ("arping", arping.as_str())] {
             let path = programs.join(name);
             fs::write(&path, format!("#!/bin/sh\n{text}\n")).unwrap();
             let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
@@ -345,7 +350,10 @@ fn address_that_is_still_being_announced_does_not_hold_the_next_command_up() {
         assert!(status == 0 && said.contains("is on eth1") || said.contains("taken"), "{said}");
         for home in [host.0.path().to_owned(), host.path("spare")] {
             let lock = File::open(home.join("turnstile.app1.lock")).unwrap();
-            assert!(lock.try_lock().is_ok(), "{:?}: {}", host.1, home.display());
+            // A background process closes the locks after its fork, which can be after the script's end.
+            let what = format!("{:?} to unlock {}", host.1, home.display());
+            let (limit, pause) = (Duration::from_secs(15), Duration::from_millis(10));
+            conclave_lab::wait(&what, limit, pause, || lock.try_lock().is_ok());
         }
     }
 }
