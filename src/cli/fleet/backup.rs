@@ -330,6 +330,7 @@ mod tests {
     fn backup_of_each_release_opens_whole_and_has_the_files_of_each_manager() {
         opens_whole("6dd8e95", 19);
         opens_whole("a6fe361", 20);
+        opens_whole("3d66bb3", 21);
     }
 
     fn opens_whole(commit: &str, format: u32) {

@@ -21,6 +21,11 @@ async fn snapshot_and_log_of_format_20_give_the_exported_state() {
     gives_the_exported_state("a6fe361", 20).await;
 }
 
+#[tokio::test]
+async fn snapshot_and_log_of_format_21_give_the_exported_state() {
+    gives_the_exported_state("3d66bb3", 21).await;
+}
+
 async fn gives_the_exported_state(commit: &str, format: u32) {
     let dir = golden::unpack(&format!("released/{commit}/manager.tar.gz"));
     let data = dir.path().join("manager");

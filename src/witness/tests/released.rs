@@ -32,12 +32,17 @@ fn copy_of_6dd8e95_opens_whole_and_gains_only_a_version_and_a_checksum() {
 }
 
 #[test]
-fn copy_of_a6fe361_opens_whole_and_is_written_back_unchanged() {
-    let data = golden::unpack("released/a6fe361/witness.tar.gz");
+fn copy_of_each_later_release_opens_whole_and_is_written_back_unchanged() {
+    ["a6fe361", "3d66bb3"].into_iter().for_each(opens_whole);
+}
+
+fn opens_whole(commit: &str) {
+    let data = golden::unpack(&format!("released/{commit}/witness.tar.gz"));
     let dir = data.path().join("witness/app1");
     let record = || fs::read_to_string(dir.join("copy.json")).unwrap();
     let released = record();
-    let executed = fs::read_to_string(golden::path("released/a6fe361/gtid_executed")).unwrap();
+    let executed =
+        fs::read_to_string(golden::path(&format!("released/{commit}/gtid_executed"))).unwrap();
 
     let mut store = Store::open(&dir).unwrap();
     assert_eq!(store.received, executed.trim().parse().unwrap());

@@ -85,5 +85,5 @@ fn every_kind_of_stored_file_has_a_golden_file() {
     }
     let found = kinds(&written);
     assert!(found.contains("manager/snapshot"), "{found:?}");
-    assert_eq!(found, kinds(&Path::new(CHECKOUT).join("tests/golden/released/a6fe361")));
+    assert_eq!(found, kinds(&Path::new(CHECKOUT).join("tests/golden/released/3d66bb3")));
 }
