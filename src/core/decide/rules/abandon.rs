@@ -98,7 +98,7 @@ fn may_be_left_to_repairs(case: Case<'_>, attempt: &Attempt) -> bool {
 
 /// Whether the elected ackers are too few, and a witness could help at once.
 fn needs_new_copy(case: Case<'_>, election: &Election) -> bool {
-    let spare: Vec<&ServerName> = witness::upkeep::spare(case).collect();
+    let spare: Vec<&ServerName> = witness::spare(case).collect();
     let may_acknowledge = |name: &&ServerName| {
         case.facts(name).is_some()
             || witness::standing(case).contains(*name) && !spare.contains(name)

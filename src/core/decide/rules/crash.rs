@@ -19,9 +19,6 @@ const SETTLED_S: u64 = 3;
 /// A primary in doubt waits for an absent replica for so long after its start. After a power cut the hosts return one by one.
 const RETURN_S: u64 = 60;
 
-/// The clocks of a manager and of a database host may differ by this much.
-const CLOCK_MARGIN_S: u64 = 300;
-
 /// The command that brings a server's record up to its last probe. The record of an ended process stays until it is examined.
 pub(super) fn record(case: Case<'_>, server: &ServerName) -> Option<Command> {
     let Case { view, cluster, seen } = case;
@@ -69,13 +66,9 @@ pub(super) fn examination(
     let of_failover = || {
         let is_due = view.group.format >= GroupState::RENEWS_IDENTITIES
             && fitness::of(case, server).has(Unfit::RestartedUnflushed);
-        let mut attempts = cluster.closed().filter(|_| is_due).filter(|attempt| {
-            let relaxes = StepKind::Durability { level: Durability::Relaxed };
-            attempt.steps.iter().any(|it| it.target == *server && it.goal == relaxes)
-        });
-        let began_s = attempts.next().map_or(0, |it| it.opening.wall_ms / 1000);
+        // The record has no start time of that process, so every crash counts as a power loss.
         is_due.then(|| Relaxed {
-            started_at: began_s.saturating_sub(CLOCK_MARGIN_S),
+            started_at: 0,
             transactions: facts.executed.about(),
             redo: Redo::Written,
             is_binlog_unsynced: true,

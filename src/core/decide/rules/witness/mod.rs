@@ -159,6 +159,16 @@ pub(super) fn ackers_for(
     }
 }
 
+/// The defined witnesses that answer, and could acknowledge after they have got a new copy.
+pub(super) fn spare(case: Case<'_>) -> impl Iterator<Item = &ServerName> {
+    let defined = case.cluster.definition.policy.witnesses.iter().map(|it| &it.name);
+    defined.filter(move |it| {
+        case.seen.witness(it, case.view.now).is_some()
+            && admitted(case, it).is_none_or(|copy| copy.has_fault(WitnessFaultKind::Refused))
+            && !has_disk_fault(case, it)
+    })
+}
+
 /// The witnesses that may acknowledge a new primary's first commits alone, because a second witness answers and can get a new
 /// copy only from that primary. They are on other hosts than `candidate`, so each commit still reaches two hosts.
 pub(super) fn stand_ins(case: Case<'_>, candidate: &ServerName) -> Vec<ServerName> {
@@ -166,7 +176,7 @@ pub(super) fn stand_ins(case: Case<'_>, candidate: &ServerName) -> Vec<ServerNam
     let is_due = view.group.format >= GroupState::RENEWS_IDENTITIES
         && cluster.definition.policy.repair
         && cluster.primary().is_some_and(|it| case.facts(it).is_none())
-        && upkeep::spare(case).any(|it| admitted(case, it).is_none());
+        && spare(case).any(|it| admitted(case, it).is_none());
     let names = cluster.witnesses.keys().filter(|_| is_due);
     names.filter(|it| !hosts::is_lost_with(case, candidate, it)).cloned().collect()
 }

@@ -112,16 +112,6 @@ fn is_its_turn(case: Case<'_>, name: &ServerName) -> bool {
     })
 }
 
-/// The defined witnesses that answer, and could acknowledge after they have got a new copy.
-pub(in crate::decide::rules) fn spare(case: Case<'_>) -> impl Iterator<Item = &ServerName> {
-    let defined = case.cluster.definition.policy.witnesses.iter().map(|it| &it.name);
-    defined.filter(move |it| {
-        case.seen.witness(it, case.view.now).is_some()
-            && admitted(case, it).is_none_or(|copy| copy.has_fault(WitnessFaultKind::Refused))
-            && !super::has_disk_fault(case, it)
-    })
-}
-
 fn remove(case: Case<'_>, name: &ServerName, primary: &ServerFacts) -> Option<WitnessTask> {
     let regime = case.cluster.regime()?;
     if !may_acknowledge(case, name) {
