@@ -503,3 +503,41 @@ fn commands_of_a_comparison_are_written_as_they_were_and_read_back() {
     assert!(commands.iter().all(|command| command.since() == 21));
     assert_eq!(compared(&path, &commands), commands);
 }
+
+#[test]
+fn commands_of_format_22_are_written_as_they_were_and_read_back() {
+    use crate::model::{crash::*, rewind::RewindTask, routine::Item};
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_format_22.json");
+    let (cluster, server) = (|| "app1".into(), || name(1));
+    let relaxed = Relaxed {
+        started_at: 1_700_000_000,
+        transactions: 9,
+        redo: Redo::Written,
+        is_binlog_unsynced: true,
+        strict_since: Some(7),
+    };
+    let plan = |goal| Command::PlanChore {
+        cluster: cluster(),
+        epoch: Epoch(1),
+        planned: Planned { target: server(), goal },
+    };
+    let mut commands = vec![
+        Command::RenewIdentity { cluster: cluster(), server: server(), uuid: uuid(2) },
+        Command::NoteFlushing {
+            cluster: cluster(),
+            server: server(),
+            before: None,
+            relaxed: Some(relaxed),
+        },
+        plan(StepKind::Rewind { task: RewindTask::RenewIdentity { uuid: uuid(2) } }),
+        plan(StepKind::ExamineCrash { relaxed }),
+    ];
+    assert!(commands.iter().all(|command| command.since() == 22));
+    let evidence = StepEvidence::Ended { ending: Ending::PowerLoss };
+    commands.push(end_step(StepId { epoch: Epoch(1), seq: 1 }, 1, StepOutcome::Done { evidence }));
+    assert_eq!(compared(&path, &commands), commands);
+    assert_eq!(
+        serde_json::to_string(&Item::AskForCopy(server())).unwrap(),
+        r#"{"ask_for_copy":"db1"}"#
+    );
+}

@@ -56,16 +56,18 @@ fn replaced_primary_is_started_unless_that_is_unsafe_or_unwanted() {
         change(&mut group);
         assert_eq!(request(&view_of(&group)), None, "change {number} of the state");
     }
-    let in_view: [fn(&mut View); 3] = [
+    let in_view: [fn(&mut View); 2] = [
         |view| seen(view).start_open = names(&[1]),
         |view| drop(seen(view).logins.insert(name(1), Err("no route".into()))),
-        |view| seen(view).doubt = Some(Micros(1)),
     ];
     for (number, change) in in_view.into_iter().enumerate() {
         let mut view = view_of(&replaced());
         change(&mut view);
         assert_eq!(request(&view), None, "change {number} of the view");
     }
+    let mut view = view_of(&replaced());
+    seen(&mut view).doubt = Some(Micros(1));
+    assert_eq!(request(&view), Some(Discard::Nothing), "the next failover may need that server");
 }
 
 #[test]

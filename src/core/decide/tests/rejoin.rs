@@ -372,6 +372,8 @@ fn primary_that_awaits_its_first_acker_is_a_donor() {
 fn failed_rebuild_with_mariadb_backup_gets_a_number_that_its_host_accepts_and_keeps_its_runs() {
     let mut group = quarantined(0);
     group.state.format = GroupState::FORMAT;
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().renewal =
+        Some(crate::model::identity::Renewal::Written);
     assert_eq!(agree(&mut group, Discard::All), Reply::Ok);
     let plan_chore = |group: &mut Group, server, goal| {
         let (cluster, epoch) = ("app1".into(), group.cluster().epoch);

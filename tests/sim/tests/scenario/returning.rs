@@ -178,7 +178,9 @@ fn what_could_not_be_saved_is_not_discarded() {
 
 #[test]
 fn server_is_not_rebuilt_while_another_has_what_it_will_number_again() {
-    let mut run = Run::new(&Setup::new(Mode::BestEffort, 3, 1).traced());
+    // In that format a copy keeps the server's identity.
+    let format = conclave_core::state::GroupState::RENEWS_IDENTITIES - 1;
+    let mut run = Run::new(&Setup { format, ..Setup::new(Mode::BestEffort, 3, 1).traced() });
     run.pass(3_000);
     run.world(|world| world.network.part(Node::Host(0), Node::Host(1)));
     run.pass(500);

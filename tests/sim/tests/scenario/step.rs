@@ -91,6 +91,8 @@ fn stories() -> Vec<Story> {
         story("make_read_only", SERVER, former_that_is_opened_by_hand, 1),
         story("examine", LOOK, former_with_extra, 1),
         story("save_extra", HOST, former_with_extra, 1),
+        story("renew_identity", HOST, former_that_is_rebuilt, 1),
+        story("examine_crash", LOOK, replica_that_crashes_with_relaxed_flushing, 0),
         story("rebuild", SERVER, former_that_is_rebuilt, 1),
         story("start_server", HOST, former_that_is_rebuilt, 1),
         story("delay_start", HOST, super::rewind::adoption, 0),
@@ -377,6 +379,18 @@ fn former_that_is_rebuilt(ambush: Ambush) -> Run {
     });
     // The leader may be lost before it can say so.
     assert!(reply.is_ok() || run.world(|world| world.ambush.is_none()), "{reply:?}");
+    run
+}
+
+fn replica_that_crashes_with_relaxed_flushing(ambush: Ambush) -> Run {
+    let mut run = Run::new(&Setup::quorum().traced());
+    run.world(|world| world.servers[2].flush_log = 2);
+    run.pass(3_000);
+    lay(&run, ambush);
+    run.world(|world| {
+        world.kill_server(2);
+        world.start_server(2);
+    });
     run
 }
 

@@ -164,7 +164,7 @@ fn paused_witness_acknowledges_nothing_of_use_to_the_isolated_primary() {
         run.world(|world| world.pause_witness(0));
         isolate(&run, 0);
         closed(&mut run, 20_000, 1);
-        assert_eq!(ackers(&run).0, names("w1 w2 w3"), "w1 was not sealed, so it stays on record");
+        assert_eq!(ackers(&run).0, names("w2 w3"), "w1 was never told to follow the new primary");
         run.world(|world| {
             world.network.mend(Node::Host(0), Node::Witness(0));
             world.network.mend(Node::Witness(0), Node::Host(0));
@@ -237,7 +237,10 @@ fn switchover_takes_the_witnesses_along_with_their_copies() {
                 Some(Switchover { deadline_ms, leaves_old: false, cuts: false, long_s: None });
         });
         fails_over(&mut run, 1);
-        assert_eq!(run.state().witnesses, before);
+        for (name, mut witness) in before {
+            witness.sources = Some(["db2".into()].into());
+            assert_eq!(run.state().witnesses[&name], witness);
+        }
         assert!(longest_pause(&run, since) < 500, "{} ms", longest_pause(&run, since));
     }
 }
