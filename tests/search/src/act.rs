@@ -28,6 +28,14 @@ pub enum Act {
     PowerOff,
     /// The host loses power and never returns.
     Destroy,
+    /// The host loses power, with the manager and the witness that it carries.
+    HostDown,
+    /// That host has power again.
+    HostUp,
+    /// The host is lost for good, with its manager and its witness.
+    LoseHost,
+    /// The last manager gets the present release, so the group can use the newest format.
+    FinishUpgrade,
     /// The server gets a fresh copy of the primary's data, and a new identity.
     Restore,
     /// A server without a source gets the server that the story names as its source.
@@ -92,6 +100,8 @@ pub enum Act {
     Weeks,
     /// So many milliseconds pass.
     Wait(u64),
+    /// At most so many milliseconds pass. The story's seed chooses the time.
+    WaitUpTo(u64),
     /// Time passes until status names another primary, for a few seconds at most.
     AwaitPromotion,
 }

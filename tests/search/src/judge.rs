@@ -21,6 +21,9 @@ pub enum Statement {
     NothingDestroyed,
     /// If writes are not back, the printed remedies bring them back.
     WayOut,
+    /// If the running hosts hold every acknowledged write and are enough for the mode, writes return. That takes at most one
+    /// printed command, which accepts no loss.
+    OneCommand,
     /// The managers never stop a healthy primary's commits, and never prolong a pause.
     NoHarm,
     /// The simulator's invariants hold.

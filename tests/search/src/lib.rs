@@ -28,5 +28,5 @@ pub use self::{
     shrink::shrink,
     site::{Forecast, Reason, Report, Site, Status, Write},
     story::{Cluster, Mode, Story},
-    triggers::{TRIGGERS, Trigger},
+    triggers::{LASTING, TRIGGERS, Trigger},
 };

@@ -1,6 +1,7 @@
 //! Performs a story on a site, and judges it.
 
 mod aftermath;
+mod lasting;
 mod operator;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,7 +88,11 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
     let struck = play.site.now();
     // Slow or stopped ackers are no failure of the primary.
     let is_judged = !story.triggers.is_empty() || !play.is_starved();
-    if is_judged && !play.judge_time(&before, struck) {
+    let is_back = match play.class() {
+        Some(Class::Lasting) => play.judge_lasting(struck)?,
+        _ => !is_judged || play.judge_time(&before, struck),
+    };
+    if !is_back {
         play.follow_remedies(&before, struck)?;
     }
     play.judge_aftermath(&before, triggered)?;
@@ -187,6 +192,10 @@ impl Play<'_> {
     fn act(&mut self, act: Act, server: &str, named: &str) -> Result<(), String> {
         match act {
             Act::Wait(millis) => self.site.pass(millis),
+            Act::WaitUpTo(millis) => {
+                let drawn = (self.story.seed ^ self.site.now()).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+                self.site.pass((drawn >> 32) % millis);
+            }
             Act::AwaitPromotion => _ = self.wait(PATIENCE_MS, |me| me.primary() != server),
             Act::Conclave(line) => {
                 let line = line.replace("SERVER", named);
@@ -194,14 +203,16 @@ impl Play<'_> {
                 drop(self.site.conclave(&line.split(' ').collect::<Vec<_>>()));
             }
             // One server must survive, or no primary is possible.
-            Act::Destroy | Act::LoseSite
+            Act::Destroy | Act::LoseSite | Act::LoseHost
                 if self.lost.len()
                     + 1
                     + usize::from(self.story.has(Act::Begin(crate::Operation::Remove)))
                     >= self.story.cluster.servers => {}
             act => {
-                self.lost
-                    .extend(matches!(act, Act::Destroy | Act::LoseSite).then(|| server.to_owned()));
+                self.lost.extend(
+                    matches!(act, Act::Destroy | Act::LoseSite | Act::LoseHost)
+                        .then(|| server.to_owned()),
+                );
                 self.site.perform(act, server, named)?;
             }
         }
@@ -337,7 +348,7 @@ impl Play<'_> {
         match self.story.triggers[..] {
             [] => None,
             [only]
-                if only.class == Class::Interruption
+                if matches!(only.class, Class::Interruption | Class::Lasting)
                     || !self
                         .story
                         .operation

@@ -3,7 +3,8 @@
 use std::{fmt, str::FromStr};
 
 use crate::{
-    Act, CONDITIONS, Condition, JOBS, Job, Operation, Reach, TRIGGERS, Trigger, conditions::On,
+    Act, CONDITIONS, Condition, JOBS, Job, LASTING, Operation, Reach, TRIGGERS, Trigger,
+    conditions::On,
 };
 
 /// A cluster's mode.
@@ -37,6 +38,10 @@ pub struct Cluster {
     pub release: Option<&'static str>,
     /// The application uses `conclave proxy`, and the cluster has no VIP. Only real servers play that.
     pub has_proxy: bool,
+    /// systemd runs each mysqld, and each host carries a manager. Only the simulator plays that.
+    pub has_units: bool,
+    /// A manager runs the previous release, so the group has the previous format. Only the simulator plays that.
+    pub is_upgrading: bool,
 }
 
 const MYSQL: &[&str] = &["8.0", "8.4", "9.7"];
@@ -89,6 +94,8 @@ impl Cluster {
             servers,
             release: None,
             has_proxy: false,
+            has_units: false,
+            is_upgrading: false,
         }
     }
 }
@@ -111,6 +118,41 @@ impl Story {
         let (servers, drawn) = (if below(3) == 0 { 3 } else { 2 }, Cluster::random(&mut below));
         let cluster = Cluster { mode: Mode::Quorum, has_witnesses: true, servers, ..drawn };
         Self::random_in(cluster, seed, site, below)
+    }
+
+    /// A story of the standard set-up in which a fault stays, or strikes during healing or maintenance.
+    pub fn random_lasting(seed: u64, mut below: impl FnMut(u64) -> u64) -> Self {
+        let has_witnesses = below(2) == 0;
+        let cluster = Cluster {
+            mode: Mode::Quorum,
+            is_mariadb: false,
+            heals: true,
+            has_witnesses,
+            servers: if has_witnesses { 2 } else { 3 },
+            release: None,
+            has_proxy: false,
+            has_units: true,
+            is_upgrading: below(4) == 0,
+        };
+        let mut pick = |count: usize| below(count as u64) as usize;
+        let replica = cluster.names()[1 + pick(cluster.servers - 1)].clone();
+        let (mut job, mut operation) = (None, None);
+        match pick(6) {
+            0 => {
+                let it = JOBS.iter().find(|it| it.name == "rolling_restart");
+                job = it.map(|it| (it, replica, 1 + pick(it.stages.len())));
+            }
+            1 => {
+                let known = Operation::ALL.into_iter().filter(|it| it.applies(cluster));
+                let known: Vec<Operation> =
+                    known.filter(|it| it.reach().includes(Reach::Simulator)).collect();
+                let it = known[pick(known.len())];
+                operation = Some((it, replica, pick(it.millis()) as u64));
+            }
+            _ => {}
+        }
+        let triggers = vec![&LASTING[pick(LASTING.len())]];
+        Self { cluster, seed, conditions: Vec::new(), job, operation, triggers }
     }
 
     fn random_in(
@@ -196,6 +238,9 @@ impl Story {
             .chain(self.triggers.iter().map(|it| it.reach))
             .chain(self.operation.iter().map(|it| it.0.reach()))
             .chain(self.cluster.has_proxy.then_some(Reach::Servers))
+            .chain(
+                (self.cluster.has_units || self.cluster.is_upgrading).then_some(Reach::Simulator),
+            )
             .all(|it| it.includes(site))
     }
 
@@ -236,6 +281,8 @@ impl fmt::Display for Cluster {
             (self.release.is_some(), self.release.unwrap_or_default()),
             (self.has_proxy, "proxy"),
             (self.heals, "heal"),
+            (self.has_units, "units"),
+            (self.is_upgrading, "upgrading"),
             (self.has_witnesses, "witnesses"),
             (self.servers == 2, "two"),
             (self.servers == 4, "four"),
@@ -259,11 +306,15 @@ impl FromStr for Cluster {
             servers: 3,
             release: None,
             has_proxy: false,
+            has_units: false,
+            is_upgrading: false,
         };
         for word in words {
             match word {
                 "mariadb" => cluster.is_mariadb = true,
                 "heal" => cluster.heals = true,
+                "units" => cluster.has_units = true,
+                "upgrading" => cluster.is_upgrading = true,
                 "witnesses" if mode == Mode::Quorum => cluster.has_witnesses = true,
                 "witnesses" => return Err("witnesses need the mode quorum".into()),
                 "two" => cluster.servers = 2,
@@ -274,7 +325,7 @@ impl FromStr for Cluster {
                 }
                 _ => {
                     return Err(format!(
-                        "unknown option {word:?}; use mariadb, heal, witnesses, two, four, proxy or a release"
+                        "unknown option {word:?}; use mariadb, heal, units, upgrading, witnesses, two, four, proxy or a release"
                     ));
                 }
             }
@@ -341,7 +392,10 @@ impl FromStr for Story {
                         number(millis)?,
                     ));
                 }
-                ["then", name] => story.triggers.push(named(TRIGGERS, name, |it| it.name)?),
+                ["then", name] => {
+                    let all: Vec<&Trigger> = TRIGGERS.iter().chain(LASTING).collect();
+                    story.triggers.push(named(&all, name, |it| it.name)?);
+                }
                 _ => {
                     return Err(format!(
                         "cannot read {:?}; write \"given CONDITION on SERVER\", \"during JOB on SERVER \

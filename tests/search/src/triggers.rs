@@ -38,6 +38,8 @@ pub(crate) enum Class {
     Interruption,
     /// Several things fail. Status promises no time for that, but no loss either.
     Disaster,
+    /// The same, and a host may stay lost. Writes must return on the other hosts after at most one command.
+    Lasting,
 }
 
 const fn trigger(
@@ -143,4 +145,41 @@ pub static TRIGGERS: &[Trigger] = &[
         weight: 4,
         ..storm!("ambush", Disaster)
     },
+];
+
+/// A fault that stays, or that strikes while the managers heal an earlier one. The primary has commits that no acker receives.
+macro_rules! lasting {
+    ($name:literal, $tells:literal, $($step:expr),+ $(,)?) => {
+        Trigger {
+            reach: Reach::Simulator,
+            ..trigger(($name, 1), Lasting, $tells, &[(Here, Cut(Peer::Replicas)), (Here, Wait(300)), $($step),+])
+        }
+    };
+}
+
+/// The triggers of [`crate::Story::random_lasting`].
+#[rustfmt::skip]
+pub static LASTING: &[Trigger] = &[
+    lasting!("host_stays_lost", "the primary's host is lost for good", (Here, LoseHost), (Here, RepairNetwork)),
+    lasting!("second_host_lost", "the primary's host loses power, its successor's host is lost for good, and the first host returns",
+        (Here, HostDown), (Here, RepairNetwork), (Here, AwaitPromotion), (Here, Wait(3000)), (Here, WaitUpTo(5000)),
+        (Primary, LoseHost), (Here, WaitUpTo(5000)), (Here, HostUp)),
+    lasting!("third_host_lost", "the primary's host loses power, and another host is lost for good before it returns",
+        (Here, HostDown), (Here, RepairNetwork), (Here, AwaitPromotion), (Here, Wait(3000)), (Other, LoseHost),
+        (Here, WaitUpTo(5000)), (Here, HostUp)),
+    lasting!("successor_lost_in_healing", "the primary's mysqld is killed, and its successor's host is lost for good during the healing",
+        (Here, Kill), (Here, RepairNetwork), (Here, AwaitPromotion), (Here, WaitUpTo(1500)), (Primary, LoseHost)),
+    lasting!("second_crash_in_healing", "the primary's mysqld is killed, and so is its successor's during the healing",
+        (Here, Kill), (Here, RepairNetwork), (Here, AwaitPromotion), (Here, WaitUpTo(1500)), (Primary, Kill)),
+    lasting!("power_cut_in_healing", "the primary's mysqld is killed, and its host loses power during the healing",
+        (Here, Kill), (Here, RepairNetwork), (Here, AwaitPromotion), (Here, WaitUpTo(1500)), (Here, HostDown),
+        (Here, WaitUpTo(5000)), (Here, HostUp)),
+    lasting!("leader_dies_in_healing", "the primary's mysqld is killed, and so is the leader during the healing",
+        (Here, Kill), (Here, RepairNetwork), (Here, AwaitPromotion), (Here, WaitUpTo(1000)), (Here, KillManagers(Peer::Leader))),
+    lasting!("upgrade_ends_in_healing", "the primary's mysqld is killed, and the managers' upgrade ends during the healing",
+        (Here, Kill), (Here, RepairNetwork), (Here, AwaitPromotion), (Here, WaitUpTo(1000)), (Here, FinishUpgrade)),
+    lasting!("crash_beside_lost_host", "another host is lost for good, and the primary's mysqld is killed",
+        (Here, RepairNetwork), (Other, LoseHost), (Here, WaitUpTo(8000)), (Here, Kill)),
+    lasting!("site_power_cut", "all hosts lose power, and return",
+        (All, HostDown), (Here, RepairNetwork), (Here, HostUp), (Here, WaitUpTo(8000)), (All, HostUp)),
 ];

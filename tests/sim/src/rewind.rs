@@ -11,9 +11,24 @@ use conclave_core::{
 use crate::{gtids::Gtids, network::Ix, server::Trx, world::World};
 
 impl World {
-    /// Whether the unit waits for the managers. The model leaves the end of that wait to the scenario.
+    /// Whether the unit waits for the managers. Without [`Self::run_unit`] the scenario ends that wait.
     pub(crate) fn waits_at_boot(&self, at: Ix) -> bool {
         self.hosts[at].delays_start && self.servers[at].ends.last().is_some_and(|end| !end.1)
+    }
+
+    /// systemd starts a mysqld that no operator has stopped. `waited_ms` is the time for which the unit has waited for the managers.
+    pub(crate) fn run_unit(&mut self, at: Ix, waited_ms: u64) {
+        const PAUSE_MS: u64 = 200;
+        self.later(PAUSE_MS, PAUSE_MS, move |world| {
+            let (host, server) = (&world.hosts[at], &world.servers[at]);
+            let is_due =
+                host.is_up && !host.is_masked && !server.is_running && !server.config.is_stopped;
+            let waits = is_due && world.waits_at_boot(at) && waited_ms < 30_000;
+            if is_due && !waits {
+                world.start_server(at);
+            }
+            world.run_unit(at, if waits { waited_ms + PAUSE_MS } else { 0 });
+        });
     }
 
     pub(crate) fn rewind(&mut self, at: Ix, command: &RewindCommand) -> String {

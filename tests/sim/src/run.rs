@@ -41,7 +41,13 @@ impl Run {
             World::new(me, sim, setup.seed, definition, setup.managers)
         });
         let mut run = Self { ctx, executor };
-        run.world(|world| world.trace = setup.trace.then(Vec::new));
+        run.world(|world| {
+            world.trace = setup.trace.then(Vec::new);
+            world.upgrade(setup.format);
+            (0..world.servers.len())
+                .filter(|_| setup.has_units)
+                .for_each(|ix| world.run_unit(ix, 0));
+        });
         run.world(|world| {
             let identities: Vec<String> =
                 (1..=world.servers.len() as u32).map(server_identity).collect();
@@ -366,6 +372,13 @@ impl World {
         let lacks: GtidSet = source.executed().minus(&server.executed());
         // A few are always on their way.
         (lacks.count() > 50).then(|| format!("{name} lacks {lacks}"))
+    }
+
+    /// All managers know this stored format from now on.
+    pub fn upgrade(&mut self, format: u32) {
+        for manager in self.managers.values_mut() {
+            manager.view.format = format;
+        }
     }
 
     /// kill -9 of mysqld.

@@ -31,6 +31,10 @@ pub struct Setup {
     pub is_mariadb: bool,
     /// The number of running witnesses. The definition may name some of them, now or later.
     pub witnesses: usize,
+    /// systemd runs each mysqld, and starts it again after a crash.
+    pub has_units: bool,
+    /// The newest stored format that all managers know.
+    pub format: u32,
     /// Whether readable lines are kept.
     pub trace: bool,
 }
@@ -63,8 +67,17 @@ impl Setup {
             goes_by_place: false,
             is_mariadb: false,
             witnesses: 0,
+            format: conclave_core::state::GroupState::FORMAT,
+            has_units: false,
             trace: false,
         }
+    }
+
+    /// With a systemd unit on each host.
+    #[must_use]
+    pub fn with_units(mut self) -> Self {
+        self.definition.servers.iter_mut().for_each(|it| it.service = Some("mysql".into()));
+        Self { has_units: true, ..self }
     }
 
     /// `quorum` mode with the smallest number of servers.

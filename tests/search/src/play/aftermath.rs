@@ -100,7 +100,7 @@ impl Play<'_> {
         let is_denied = !is_disturbed
             && self.is_promised(&before.status)
             && match self.class() {
-                None | Some(Class::Disaster) => false,
+                None | Some(Class::Disaster | Class::Lasting) => false,
                 Some(Class::Process(fault)) => !before.status.forecasts[fault].may_lose,
                 Some(_) => true,
             };

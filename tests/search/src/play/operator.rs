@@ -56,7 +56,12 @@ impl Play<'_> {
     }
 
     /// The tasks that status and the refusals so far name.
-    fn tasks(&mut self, refusal: &str, resolve: Resolve, is_impatient: bool) -> Vec<Task> {
+    pub(super) fn tasks(
+        &mut self,
+        refusal: &str,
+        resolve: Resolve,
+        is_impatient: bool,
+    ) -> Vec<Task> {
         let status = self.status();
         let is_down = !self.site.is_running(&self.primary);
         let mut tasks = remedy::read_output(refusal, is_down, resolve);
@@ -104,7 +109,7 @@ impl Play<'_> {
     }
 
     /// Returns the refusal of a command.
-    fn work(&mut self, task: Task) -> Result<String, String> {
+    pub(super) fn work(&mut self, task: Task) -> Result<String, String> {
         match task {
             Task::RepairNetwork => self.act(Act::RepairNetwork, "db1", "db1")?,
             Task::LowerAcks => {

@@ -243,7 +243,9 @@ impl World {
             return;
         };
         let said = std::mem::take(&mut manager.said);
+        let format = manager.view.format;
         *manager = Manager::new(id, owner, ahead, voters);
+        manager.view.format = format;
         manager.said = said;
         let now = Mono(self.sim.now() + ahead);
         manager.view.now = now;

@@ -4,7 +4,7 @@ use conclave_core::{
     model::{
         ClusterDefinition, LastAckerPolicy, LinkOptions, Millis, PromotionRule, WitnessDefinition,
     },
-    state::{Command, Reply},
+    state::{Command, GroupState, Reply},
 };
 use conclave_search::{Act, Client, Fate, Peer};
 
@@ -117,6 +117,23 @@ impl World {
             Act::Thaw => self.resume_server(ix),
             Act::PowerOff => self.power_off(ix),
             Act::Destroy => self.destroy(ix),
+            Act::HostDown => {
+                self.power_off(ix);
+                self.kill_manager(ix as u64 + 1);
+                self.witness_on(ix).into_iter().for_each(|n| self.power_off_witness(n));
+            }
+            Act::HostUp if self.hosts[ix].is_up || self.hosts[ix].is_destroyed => {}
+            Act::HostUp => {
+                self.power_on(ix);
+                self.start_manager(ix as u64 + 1);
+                self.witness_on(ix).into_iter().for_each(|n| self.start_witness(n));
+            }
+            Act::LoseHost => {
+                self.destroy(ix);
+                self.kill_manager(ix as u64 + 1);
+                self.witness_on(ix).into_iter().for_each(|n| self.lose_witness(n));
+            }
+            Act::FinishUpgrade => self.upgrade(GroupState::FORMAT),
             Act::Restore => self.restore(ix),
             Act::GiveSource => {
                 let link = Link::new(self.servers[named].address.clone(), LinkOptions::default());
@@ -178,6 +195,11 @@ impl World {
         }
         self.servers[ix].changed();
         Ok(())
+    }
+
+    /// The witness on a server's host.
+    fn witness_on(&self, ix: Ix) -> Option<usize> {
+        (ix < self.witnesses.len()).then_some(ix)
     }
 
     fn befall(&mut self, n: usize, fate: Fate, ix: Ix) {

@@ -34,9 +34,15 @@ const OF_THE_PROMISE: [&str; 4] = ["one_primary", "coverage", "ackers", "agreed"
 /// From this seed on, every story's cluster has witnesses.
 pub const FIRST_WITH_WITNESSES: u64 = 1_000_000;
 
+/// From this seed on, every story has the standard set-up, and a fault that stays.
+pub const FIRST_LASTING: u64 = 2_000_000;
+
 /// The story of a seed.
 pub fn story(seed: u64) -> Story {
     let mut rng = Rng::new(seed ^ 0x5EA2C4);
+    if seed >= FIRST_LASTING {
+        return Story::random_lasting(seed, |limit| rng.below(limit));
+    }
     let random =
         if seed >= FIRST_WITH_WITNESSES { Story::random_with_witnesses } else { Story::random };
     random(seed, Reach::Simulator, |limit| rng.below(limit))
@@ -115,6 +121,10 @@ impl Simulated {
         if story.cluster.has_witnesses {
             setup = setup.witnessed();
         }
+        if story.cluster.has_units {
+            setup = setup.with_units();
+        }
+        setup.format -= u32::from(story.cluster.is_upgrading);
         let mut run = Run::new(&setup);
         run.world(|world| (world.knows_hosts, world.keeps_applied) = (true, true));
         (0..story.cluster.servers).for_each(|ix| run.ctx.run_client(Door::Server(ix), TRY_EVERY));

@@ -408,3 +408,18 @@ fn clone_does_not_erase_the_writes_of_a_privileged_application() {
          given wiped_witness on db1 db2 db3; during replace_manager on db3 after 2; then witness_wakes_late",
     );
 }
+
+#[test]
+fn seeds_of_random_faults_that_stay_need_at_most_one_command() {
+    let outcomes = (search::FIRST_LASTING..).take(120).map(|seed| played(&search::story(seed)));
+    let commands = outcomes.filter(|it| !it.remedies.is_empty()).count();
+    assert!(commands >= 20, "only {commands} stories needed a command");
+}
+
+#[test]
+fn first_host_restores_writes_after_the_second_one_is_lost_for_good() {
+    for shape in ["", "+witnesses+two", "+upgrading"] {
+        let outcome = holds(&format!("quorum+heal+units{shape}; then second_host_lost"));
+        assert_eq!((outcome.promotions, outcome.remedies.len()), (2, 1), "{shape}");
+    }
+}
