@@ -73,11 +73,21 @@ pub(super) fn by_all_records(case: Case<'_>, server: &ServerName, extra: &GtidSe
         };
         Some(proved.of_server(known_uuid(case.cluster, name)?))
     });
-    let discarded = case.cluster.members.iter().filter(|(name, _)| *name != server);
-    let proofs = proofs.chain(discarded.map(|(_, it)| it.discarded.clone()));
+    let proofs = proofs.chain([discarded(case.cluster, server)]);
     let is_known = case.view.group.format >= GroupState::HEALS_IN_PLACE;
     let proved = GtidSet::union_of(proofs.filter(|_| is_known)).common(extra);
     Suspicion { proved: proved.clone(), ..by_record(case.cluster, server, &extra.minus(&proved)) }
+}
+
+/// The proved transactions that other servers have lost in a rewind or a copy. An operator may have executed them again on a
+/// later primary, so they prove nothing on a former primary, or once a manager has seen them committed.
+fn discarded(cluster: &ClusterState, server: &ServerName) -> GtidSet {
+    let last = cluster.closed().rev().find(|it| it.stage.point_of_no_return().is_some());
+    let was_primary = last.is_some_and(|it| it.old_primary == *server)
+        || cluster.members.get(server).is_some_and(|it| it.way_back.succession.is_some());
+    let others = cluster.members.iter().filter(|(name, _)| *name != server && !was_primary);
+    let all = GtidSet::union_of(others.map(|(_, it)| &it.discarded));
+    cluster.closed().fold(all, |rest, attempt| rest.minus(&attempt.opening.tally.committed()))
 }
 
 /// The record of the failover that replaced a server; the error says what is missing for a proof.

@@ -75,10 +75,13 @@ pub fn has_lost_its_own(case: Case<'_>, facts: &ServerFacts) -> bool {
         || witnessed.any(|set| !set.is_subset(&facts.executed))
 }
 
-/// The transactions in `set` that have this server's `server_id`.
+/// The transactions in `set` that have this server's `server_id`, and that the cluster needs. Those of an earlier `server_uuid`
+/// count only if the primary had them at its promotion. The others were discarded, and an operator may have executed them again.
 pub(super) fn originated_on(case: Case<'_>, facts: &ServerFacts, set: &GtidSet) -> GtidSet {
     let members = case.cluster.members.values();
-    members.fold(set.of_server(&facts.uuid), |own, it| own.minus(&it.injected))
+    let base = case.cluster.regime().map(|it| it.base.of_server(&facts.uuid));
+    let own = set.of_origins(&[&facts.uuid]).union(&set.common(&base.unwrap_or_default()));
+    members.fold(own, |own, it| own.minus(&it.injected))
 }
 
 /// Whether the primary is read-only because of a restart: its mysqld is not the one that was last seen writable.
