@@ -26,12 +26,16 @@ pub(super) async fn crash<P: Ports, S: Session>(
         return StepOutcome::failed(why);
     }
     let is_last_try = order.record.runs.len() >= 2;
-    let trail = match session.trail(&facts.executed, deadline()).await {
+    let mut trail = match session.trail(&facts.executed, deadline()).await {
         Err(error) if error.trouble != Trouble::Answered && !is_last_try => {
             return broken(0, &error);
         }
         trail => trail.ok(),
     };
+    // The binlog of a cloned server does not name the GTIDs of the clone.
+    for file in trail.iter_mut().flat_map(|it| &mut it.files) {
+        file.previous = file.previous.union(&facts.purged);
+    }
     let mut ending = relaxed.ending(trail.as_ref(), None);
     if ending != Ending::Shutdown && order.place.server.ssh.is_some() {
         ending = relaxed.ending(trail.as_ref(), ports.booted_at(&order.place, deadline()).await);
