@@ -2,7 +2,7 @@
 
 use super::Play;
 use crate::{
-    Statement,
+    Operation, Statement,
     remedy::{Resolve, Task},
 };
 
@@ -26,13 +26,26 @@ impl Play<'_> {
             self.work(task)?;
         }
         let is_back = self.writes_return(struck, RETURN_MS);
-        if !is_back && self.are_hosts_enough() {
-            let codes: Vec<String> = self.status().reasons.into_iter().map(|it| it.code).collect();
+        let codes: Vec<String> = self.status().reasons.into_iter().map(|it| it.code).collect();
+        if !is_back && self.are_hosts_enough() && !self.is_limit(&codes) {
             let how =
                 format!("no writes after {:?}; status shows {codes:?}", self.outcome.remedies);
             self.broken(Statement::OneCommand, how);
         }
         Ok(is_back)
+    }
+
+    /// The cases of docs/reference/limits.md in which the managers cannot prove that no write is missing.
+    fn is_limit(&self, codes: &[String]) -> bool {
+        let has = |code: &str| codes.iter().any(|it| it == code);
+        let has_restarted_acker = self.story.job.is_some() && has("gate.no_coverage");
+        // The unit of a new primary waits for the managers only a moment after its promotion.
+        let has_missed_rewind = matches!(self.story.operation, Some((Operation::Switchover, ..)))
+            && (has("gate.too_few_ackers") || has("problem.errant"))
+            && !has("gate.no_coverage");
+        let has_older_format =
+            self.story.cluster.is_upgrading && has("problem.former") && has("gate.no_coverage");
+        !self.lost.is_empty() && (has_restarted_acker || has_missed_rewind || has_older_format)
     }
 
     /// Whether the hosts that are not lost have the servers that the mode needs. No trigger takes an acknowledged write from them.
