@@ -1,16 +1,34 @@
 //! The policy `heal`, with mysqld under a real systemd. Each case ends with a protected cluster and equal rows.
 
+mod flushing;
+mod identity;
+mod second_fault;
+mod tails;
+
 use std::time::Duration;
 
-use conclave_lab::{Group, Host, Lab, Process, healing};
+use conclave_lab::{Group, GroupSpec, Host, Lab, Process, Witnessing, healing};
 use serde_json::Value;
 
 use super::stand::{self, SOON};
 
 /// Runs a case on a cluster that heals. Row 1 is acknowledged.
 fn with_cluster(policy: &[&str], case: impl FnOnce(&Lab, &mut Group<'_>, &mut Vec<Process>)) {
-    let (lab, mut systemds) = healing::lab(&stand::spec()).unwrap();
-    let mut group = healing::group(&lab, stand::spec(), policy).unwrap();
+    with_shape(stand::spec(), policy, case);
+}
+
+/// Two servers with three witnesses.
+fn witnessed() -> GroupSpec {
+    GroupSpec { witnessing: Witnessing::Mysql, ..stand::spec() }
+}
+
+fn with_shape(
+    spec: GroupSpec,
+    policy: &[&str],
+    case: impl FnOnce(&Lab, &mut Group<'_>, &mut Vec<Process>),
+) {
+    let (lab, mut systemds) = healing::lab(&spec).unwrap();
+    let mut group = healing::group(&lab, spec, policy).unwrap();
     lab.host("db1").unwrap().sql(&insert(1)).unwrap();
     case(&lab, &mut group, &mut systemds);
     healing::wait_healed(&lab, &group).unwrap();
@@ -39,6 +57,18 @@ fn with_waiting(lab: &Lab, primary: &Host, statement: &str, blow: impl FnOnce())
     for other in lab.servers().iter().filter(|it| it.name() != primary.name()) {
         lab.cut(&primary.name(), &other.name()).unwrap();
     }
+    // Witnesses share their hosts with the managers, so only their connections are cut. They connect again from other ports.
+    let dumps = "SELECT GROUP_CONCAT(SUBSTRING_INDEX(host, ':', -1)) FROM information_schema.processlist WHERE user LIKE 'repl_w%'";
+    let ports = primary.sql_value(dumps).unwrap();
+    if ports != "NULL" {
+        shell(
+            primary,
+            &format!(
+                "nft 'add table inet tail; add chain inet tail out {{ type filter hook output priority 0; }}; \
+             add rule inet tail out tcp sport 3306 tcp dport {{ {ports} }} drop'"
+            ),
+        );
+    }
     let client = lab.install().prefix().join("bin/mysql");
     let login = "--no-defaults --socket=/run/mysqld/mysqld.sock";
     shell(
@@ -66,9 +96,32 @@ fn replaced(lab: &Lab, group: &Group<'_>, old: &str) -> Host {
 
 /// Cuts the power of db1. Its systemd is a child of this test, and the host is gone only without it.
 fn power_off(lab: &Lab, systemds: &mut [Process]) {
-    lab.isolate("db1").unwrap();
-    systemds[0].kill().unwrap();
-    lab.host("db1").unwrap().power_off().unwrap();
+    power_off_nth(lab, systemds, 1);
+}
+
+fn power_off_nth(lab: &Lab, systemds: &mut [Process], number: usize) {
+    let name = format!("db{number}");
+    lab.isolate(&name).unwrap();
+    systemds[number - 1].kill().unwrap();
+    lab.host(&name).unwrap().power_off().unwrap();
+}
+
+fn uuid(server: &Host) -> String {
+    server.sql_value("SELECT @@server_uuid").unwrap()
+}
+
+/// A server's record in the replicated state.
+fn recorded(group: &Group<'_>, server: &str) -> Value {
+    let file = group.dir().join("recorded.json");
+    group.expect("client", &["group", "export", file.to_str().unwrap()]).unwrap();
+    let export: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+    export["state"]["clusters"]["app1"]["members"][server].clone()
+}
+
+fn was_cloned(server: &Host) -> bool {
+    server
+        .sql_value("SELECT COUNT(*) FROM performance_schema.clone_status")
+        .is_ok_and(|it| it != "0")
 }
 
 fn boot(server: &Host, mysqld: &str) -> Process {
@@ -163,19 +216,19 @@ fn crashed_primary_starts_without_its_managers_and_at_once_if_they_keep_it() {
 }
 
 #[test]
-fn waiting_ddl_costs_a_copy_although_the_log_was_rotated_and_the_cluster_has_dropped_a_table_since()
-{
+fn waiting_create_database_costs_a_copy_although_the_log_was_rotated_and_the_cluster_has_dropped_a_table_since()
+ {
     with_cluster(&[], |lab, group, systemds| {
         let db1 = lab.host("db1").unwrap();
         let mysqld = db1.mysqld_program().unwrap();
-        with_waiting(lab, &db1, "CREATE TABLE app.unseen (id INT PRIMARY KEY)", || {
-            power_off(lab, systemds)
-        });
+        let before = uuid(&db1);
+        with_waiting(lab, &db1, "CREATE DATABASE unseen", || power_off(lab, systemds));
         let primary = replaced(lab, group, "db1");
         stand::wait_recorded(group, "succession");
         primary.sql("DROP TABLE app.past_of_db2").unwrap();
         systemds.push(boot(&db1, &mysqld));
-        assert!(healed_by(lab, group, "copy").contains("DDL"));
+        assert!(healed_by(lab, group, "copy").contains("CREATE DATABASE"));
+        assert_ne!(uuid(&db1), before, "the copy has discarded a GTID of db1");
     });
 }
 
@@ -246,14 +299,14 @@ fn crash_recovery_that_has_died_prevents_the_cut() {
 }
 
 #[test]
-fn operator_rewinds_a_primary_with_discard_proved_and_a_dry_run_shows_that() {
+fn plain_rejoin_rewinds_a_primary_and_a_dry_run_shows_that() {
     with_cluster(&["heal = false"], |lab, group, _| {
         let db1 = lab.host("db1").unwrap();
         assert_eq!(group.cluster().unwrap()["way_back"]["way"], "person");
         with_waiting(lab, &db1, &insert(2), || kill(&db1));
         replaced(lab, group, "db1");
-        assert!(group.cluster().unwrap()["problems"].to_string().contains("--discard-proved"));
-        let rejoin = ["rejoin", "app1", "db1", "--discard-proved"];
+        assert!(group.cluster().unwrap()["problems"].to_string().contains("rejoin app1 db1`"));
+        let rejoin = ["rejoin", "app1", "db1"];
         assert!(
             group
                 .expect("m1", &[&rejoin[..], &["--dry-run"]].concat())
@@ -286,6 +339,28 @@ fn replica_behind_purged_binlogs_heals_and_one_with_drifted_rows_gets_a_command(
         stand::wait("the copy", || {
             db3.sql_value("SELECT COUNT(*) FROM app.t WHERE id = 2").is_ok_and(|it| it == "1")
         });
+    });
+}
+
+#[test]
+fn discard_all_copies_a_replica_in_which_the_managers_see_no_fault_and_never_the_primary() {
+    with_cluster(&[], |lab, group, _| {
+        let db3 = lab.host("db3").unwrap();
+        stand::wait("the row", || has_row(&db3, 1));
+        db3.sql("SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; DELETE FROM app.t; SET GLOBAL super_read_only = ON").unwrap();
+        let rejoin = |server| {
+            stand::say(group, "client", &["rejoin", "app1", server, "--discard-all", "--yes"])
+        };
+        assert!(!rejoin("db1").status.success());
+        let said = rejoin("db3");
+        assert!(said.status.success() && has_row(&db3, 1), "{said:?}");
+
+        healing::wait_healed(lab, group).unwrap();
+        let db2 = lab.host("db2").unwrap();
+        db2.systemctl(&["stop", "mysql"]).unwrap();
+        stand::wait_problem(group, "problem.server_unreachable");
+        let said = rejoin("db2");
+        assert!(said.status.success() && was_cloned(&db2), "{said:?}");
     });
 }
 

@@ -146,3 +146,74 @@ fn cut_rolls_waiting_commits_back_after_a_power_cut_that_drops_unsynced_writes()
     }
     lab.down()
 }
+
+/// The definitions, the accounts, the files and the rows.
+fn objects(server: &Host) -> String {
+    let dump = server.sql(
+        "SELECT table_name, column_name FROM information_schema.columns WHERE table_schema = 'app' ORDER BY 1, 2; \
+         SELECT table_name, index_name FROM information_schema.statistics WHERE table_schema = 'app' ORDER BY 1, 2; \
+         SELECT table_name, partition_name FROM information_schema.partitions WHERE table_schema = 'app' ORDER BY 1, 2; \
+         SELECT trigger_name FROM information_schema.triggers WHERE trigger_schema = 'app'; \
+         SELECT routine_name, routine_comment FROM information_schema.routines WHERE routine_schema = 'app' ORDER BY 1; \
+         SELECT event_name, event_comment FROM information_schema.events; \
+         SELECT user, select_priv, account_locked FROM mysql.user ORDER BY 1; SELECT @@gtid_executed; SELECT id FROM app.s",
+    );
+    format!("{:?} {}", dump.unwrap(), shell(server, "ls /srv/data/app"))
+}
+
+#[test]
+fn cut_rolls_a_waiting_atomic_ddl_statement_back_and_leaves_a_committed_one_with_its_gtid()
+-> Result<()> {
+    let lab = lone_server()?;
+    let db1 = &lab.host("db1")?;
+    db1.sql(
+        "SET GLOBAL read_only = OFF, rpl_semi_sync_source_enabled = OFF; USE app; CREATE TABLE s (id INT PRIMARY KEY); \
+         INSERT INTO s VALUES (1); CREATE TABLE p (id INT) PARTITION BY LIST (id) (PARTITION p1 VALUES IN (1), PARTITION p2 VALUES IN (2))",
+    )?;
+    let strike = |statement: &str, blow: &dyn Fn()| {
+        db1.sql("SET GLOBAL read_only = OFF, rpl_semi_sync_source_enabled = ON").unwrap();
+        let before = end(db1);
+        thread::scope(|scope| {
+            scope.spawn(|| db1.sql_within(SOON, &format!("USE app; {statement}")));
+            let waiting = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_source_wait_sessions'";
+            until(statement, || db1.sql(waiting).unwrap()[0][1] != "0");
+            blow();
+            db1.kill_mysqld().unwrap();
+        });
+        cut_and_start(db1, &before);
+        db1.sql("SET GLOBAL read_only = OFF, rpl_semi_sync_source_enabled = OFF").unwrap();
+    };
+    for statement in [
+        "CREATE TABLE n (id INT PRIMARY KEY)",
+        "ALTER TABLE s ADD a INT, ALGORITHM = INSTANT",
+        "ALTER TABLE s ADD b INT, ALGORITHM = INPLACE",
+        "ALTER TABLE s ADD c INT, ALGORITHM = COPY",
+        "ALTER TABLE p DROP PARTITION p2",
+        "CREATE INDEX i ON s (a)",
+        "RENAME TABLE n TO m",
+        "DROP TABLE m",
+        "CREATE VIEW v AS SELECT id FROM s",
+        "CREATE TRIGGER g BEFORE INSERT ON s FOR EACH ROW SET NEW.a = 1",
+        "CREATE PROCEDURE r () DO 1",
+        "CREATE FUNCTION f () RETURNS INT DETERMINISTIC RETURN 1",
+        "CREATE EVENT e ON SCHEDULE EVERY 1 YEAR DISABLE DO DO 1",
+        "CREATE USER u",
+        "GRANT SELECT ON *.* TO u",
+        "REVOKE SELECT ON *.* FROM u",
+        "TRUNCATE s",
+    ] {
+        let before = objects(db1);
+        strike(statement, &|| {});
+        assert_eq!(objects(db1), before, "{statement}");
+        db1.sql(&format!("USE app; {statement}"))?;
+        assert_ne!(objects(db1), before, "{statement}");
+    }
+
+    let before = contents(db1);
+    strike("CREATE TABLE kept (id INT PRIMARY KEY)", &|| {
+        db1.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF; SELECT * FROM app.kept; FLUSH LOCAL ENGINE LOGS").unwrap();
+    });
+    db1.sql("SELECT * FROM app.kept")?;
+    assert_ne!(contents(db1), before);
+    lab.down()
+}
