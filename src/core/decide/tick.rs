@@ -4,7 +4,8 @@ use super::rules::routine;
 use super::{
     rules::{
         abandon, aside, crash, first_commit, gate, handover, learn, mail, progress, prospect,
-        publisher, reconnect, replace, request, reroute, stage, successor, switchover, upkeep,
+        publisher, reconnect, relief, replace, request, reroute, stage, successor, switchover,
+        upkeep,
     },
     view,
 };
@@ -87,7 +88,8 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
     if cluster.is_leaving() {
         return routine::next(case, term).into_iter().collect();
     }
-    let own_wish = routine::wish(case).or_else(|| reroute::wish(case));
+    let own_wish =
+        routine::wish(case).or_else(|| reroute::wish(case)).or_else(|| relief::wish(case));
     let wish = seen.wish.as_ref().or(own_wish.as_ref());
     if let Some(primary) = cluster.primary() {
         moves.extend(ask(case, primary, wish));
@@ -114,6 +116,8 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
     moves.extend(switchover::survey_for(case, wish));
     moves.extend(answer_wish(case));
     moves.extend(publisher::next(case, term));
+    // A note must precede the repair task that makes its server an acker.
+    moves.extend(upkeep::records(case));
     match &cluster.attempt {
         Some(attempt) => moves.extend(progress::next(case, attempt, term)),
         None => {
@@ -123,7 +127,6 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
             moves.extend(routine::next(case, term));
         }
     }
-    moves.extend(upkeep::records(case));
     moves.extend(first_commit::next(case));
     moves
 }

@@ -37,6 +37,27 @@ pub struct Wish {
     pub switchover: Option<Switchover>,
 }
 
+impl Wish {
+    /// A switchover with the default options.
+    pub(crate) fn switchover(actor: Actor, wanted: Option<ServerName>) -> Self {
+        let deadline_ms = Switchover::DEADLINE;
+        Self {
+            actor,
+            wanted,
+            asserted_dead: false,
+            interval_waived: false,
+            leaves_read_only: false,
+            accepts_loss: false,
+            switchover: Some(Switchover {
+                deadline_ms,
+                leaves_old: false,
+                cuts: false,
+                long_s: None,
+            }),
+        }
+    }
+}
+
 /// What this manager sees of one cluster.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterView {

@@ -134,6 +134,9 @@ impl GroupState {
             Command::NoteFlushing { cluster, server, before, relaxed } => {
                 self.cluster_mut(&cluster)?.note_flushing(&server, before, relaxed)
             }
+            Command::NoteEntrant { cluster, epoch, server, started_at } => {
+                self.cluster_mut(&cluster)?.note_entrant(epoch, &server, started_at)
+            }
             Command::Access { change } => self.access.apply(change),
             Command::Upgrade { format } if format <= self.format => {
                 let why = format!("the group already uses format {}", self.format);

@@ -136,6 +136,10 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     #[doc(hidden)]
     pub discarded: GtidSet,
+    /// The epoch of a primary, and the start of a mysqld that ran here before this server became that primary's acker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub entrant: Option<(Epoch, u64)>,
     /// Its last mysqld that was seen with relaxed flushing, until that process flushes again or its end is examined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
@@ -469,6 +473,7 @@ impl Member {
             compared: Compared::default(),
             renewal: None,
             discarded: GtidSet::empty(),
+            entrant: None,
             relaxed: None,
             has_crashed_unflushed: false,
         }

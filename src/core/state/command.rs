@@ -443,6 +443,18 @@ pub enum Command {
         /// Its new identity.
         uuid: String,
     },
+    /// Sets [`super::Member::entrant`].
+    #[doc(hidden)]
+    NoteEntrant {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The epoch that the decision was made in.
+        epoch: Epoch,
+        /// The server.
+        server: ServerName,
+        /// The start of its mysqld. `None` ends the note.
+        started_at: Option<u64>,
+    },
     /// Sets [`super::Member::relaxed`].
     #[doc(hidden)]
     NoteFlushing {
@@ -527,6 +539,7 @@ impl Command {
             | Command::Verify { cluster, .. }
             | Command::RenewIdentity { cluster, .. }
             | Command::NoteFlushing { cluster, .. }
+            | Command::NoteEntrant { cluster, .. }
             | Command::LeaveOut { cluster, .. } => Some(cluster),
             Command::Access { .. } | Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
         }
@@ -598,9 +611,9 @@ impl Command {
             Command::SetAside { .. } | Command::Readopt { .. } | Command::Verify { .. } => {
                 GroupState::HEALS_IN_PLACE
             }
-            Command::RenewIdentity { .. } | Command::NoteFlushing { .. } => {
-                GroupState::RENEWS_IDENTITIES
-            }
+            Command::RenewIdentity { .. }
+            | Command::NoteFlushing { .. }
+            | Command::NoteEntrant { .. } => GroupState::RENEWS_IDENTITIES,
             // An upgrade itself says that all managers know its format.
             Command::Upgrade { .. }
             | Command::RemoveCluster { .. }
@@ -669,6 +682,7 @@ impl Command {
             Command::Verify { .. } => "verify",
             Command::RenewIdentity { .. } => "renew_identity",
             Command::NoteFlushing { .. } => "note_flushing",
+            Command::NoteEntrant { .. } => "note_entrant",
             Command::Routine { .. } => "routine",
             Command::Access { .. } => "access",
             Command::Upgrade { .. } => "upgrade",

@@ -529,6 +529,12 @@ fn commands_of_format_22_are_written_as_they_were_and_read_back() {
             before: None,
             relaxed: Some(relaxed),
         },
+        Command::NoteEntrant {
+            cluster: cluster(),
+            epoch: Epoch(1),
+            server: server(),
+            started_at: Some(1_700_000_000),
+        },
         plan(StepKind::Rewind { task: RewindTask::RenewIdentity { uuid: uuid(2) } }),
         plan(StepKind::ExamineCrash { relaxed }),
     ];

@@ -55,6 +55,14 @@ impl ClusterState {
         }
         let (target, goal) = (record.target.clone(), record.goal.clone());
         if is_chore {
+            // These tasks may discard the relay log of an acker.
+            let may_discard = goal.is_relinking()
+                || matches!(goal, StepKind::Follow { .. } | StepKind::Rebuild { .. });
+            let is_acker = self.regime().is_some_and(|it| it.ackers.contains(&target));
+            if let Some(member) = self.members.get_mut(&target).filter(|_| may_discard && is_acker)
+            {
+                member.entrant = None;
+            }
             self.admit_before_enabling(&target, &goal);
             if let StepKind::Witness { task } = &goal {
                 self.begin_witness_task(&target, task, step);
@@ -83,6 +91,24 @@ impl ClusterState {
             let opened = self.regimes.last_mut().filter(|regime| regime.primary == target);
             opened.into_iter().for_each(|regime| regime.may_be_open = true);
         }
+        Ok(Reply::Ok)
+    }
+
+    /// Notes the mysqld of a server that is no acker yet, or ends that note.
+    pub(super) fn note_entrant(
+        &mut self,
+        epoch: crate::model::Epoch,
+        server: &ServerName,
+        started_at: Option<u64>,
+    ) -> Applied {
+        if epoch != self.epoch {
+            return Err(Rejection::WrongEpoch { wanted: epoch, found: self.epoch });
+        }
+        let outside = self.regime().filter(|it| !it.ackers.contains(server)).map(|it| it.epoch);
+        if started_at.is_some() && outside.is_none() {
+            return Err(Rejection::NotNow { why: format!("{server} is an acker already") });
+        }
+        self.member_mut(server)?.entrant = outside.zip(started_at);
         Ok(Reply::Ok)
     }
 

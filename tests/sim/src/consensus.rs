@@ -551,6 +551,7 @@ fn told(command: &Command) -> String {
         | Command::Upgrade { .. }
         | Command::RenewIdentity { .. }
         | Command::NoteFlushing { .. }
+        | Command::NoteEntrant { .. }
         | Command::AdvanceTime { .. } => String::new(),
     };
     format!("{command}{detail}")

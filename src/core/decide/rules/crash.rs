@@ -116,3 +116,14 @@ pub(in crate::decide) fn is_to_be_replaced(case: Case<'_>) -> bool {
             || yields(case, name, facts) && is_examined()
     })
 }
+
+/// Whether such a primary has its whole binlog, so that a switchover can replace it.
+pub(super) fn may_hand_over(case: Case<'_>) -> bool {
+    let primary = case.cluster.primary();
+    let primary = primary.and_then(|it| case.cluster.members.get(it).zip(case.facts(it)));
+    primary.is_some_and(|(member, facts)| {
+        is_to_be_replaced(case)
+            && !member.way_back.may_lack_binlog
+            && !member::has_lost(case, facts)
+    })
+}

@@ -383,7 +383,9 @@ fn vouched(case: Case<'_>, fault: Fault) -> BTreeSet<ServerName> {
         facts.is_some_and(|facts| vouch::is_older(facts, Micros(0)))
     };
     let known = by_others.iter().copied().chain(&seen.vouched);
-    known.filter(|name| is_own(name) || by_others.contains(name) && is_old(name)).cloned().collect()
+    let known = known.filter(|name| is_own(name) || by_others.contains(name) && is_old(name));
+    let entrants = case.cluster.members.keys().filter(|it| super::entrant::is_intact(case, it));
+    known.chain(entrants).cloned().collect()
 }
 
 /// Whether the managers that answered lately could decide without the leader.

@@ -94,7 +94,7 @@ pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Option<
     }
     if matches!(problem, Problem::PrimaryRestarted { .. }) && crash::is_to_be_replaced(case) {
         return Some(
-            "SERVER may lack rows, so the managers keep it read-only and fail over. If no failover begins, run \
+            "SERVER may lack rows, so the managers keep it read-only and promote a replica. If they do not, run \
              `conclave failover CLUSTER --ignore-last-failover`.",
         );
     }

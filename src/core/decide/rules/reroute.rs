@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     decide::{case::Case, view::Wish},
-    model::{Actor, Attempt, Obstacle, ServerName, StepKind, StepRecord, Switchover, VipHistory},
+    model::{Actor, Attempt, Obstacle, ServerName, StepKind, StepRecord, VipHistory},
 };
 
 /// The switchover that the managers ask for themselves. Each server is tried once.
@@ -43,20 +43,7 @@ pub fn wish(case: Case<'_>) -> Option<Wish> {
     let tried: Vec<&ServerName> = earlier
         .filter_map(|it| it.election().map(|it| &it.candidate).or(it.opening.wanted.as_ref()))
         .collect();
-    let to = |server: ServerName| Wish {
-        actor: Actor::Group,
-        wanted: Some(server),
-        asserted_dead: false,
-        interval_waived: false,
-        leaves_read_only: false,
-        accepts_loss: false,
-        switchover: Some(Switchover {
-            deadline_ms: Switchover::DEADLINE,
-            leaves_old: false,
-            cuts: false,
-            long_s: None,
-        }),
-    };
+    let to = |server: ServerName| Wish::switchover(Actor::Group, Some(server));
     // A named candidate passes rules that only an operator may waive, so the server must also be eligible without a name.
     let ranking = prospect::field(case, Default::default()).ranking.into_iter();
     let eligible = ranking.filter(|it| it.against.is_empty() && !tried.contains(&&it.server));

@@ -178,7 +178,9 @@ fn unwell(
         Some(facts) if !member::is_itself(cluster, primary, facts) => {
             refuse("is not the server that was previously at this address".into())
         }
-        Some(facts) if !facts.is_writable() => refuse("is not writable".into()),
+        Some(facts) if !facts.is_writable() && !super::crash::may_hand_over(case) => {
+            refuse("is not writable".into())
+        }
         Some(facts) if facts.replica_is_running() && !is_paired(case, facts, candidate, plan) => {
             refuse("replicates itself".into())
         }

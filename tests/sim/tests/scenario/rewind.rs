@@ -122,3 +122,19 @@ fn server_whose_binlog_cannot_be_read_starts_without_a_cut_and_is_rebuilt() {
     await_replica(&mut run, old);
     assert!(run.world(|world| world.servers[old].is_copy));
 }
+
+#[test]
+fn primary_in_doubt_hands_over_to_its_only_running_replica() {
+    let mut run = healing(Setup::quorum());
+    run.world(|world| world.servers[0].flush_log = 0);
+    run.pass(3_000);
+    run.world(|world| world.power_off(2));
+    run.pass(3_000);
+    run.world(|world| {
+        world.kill_server(0);
+        world.start_server(0);
+    });
+    closed(&mut run, 20_000, 1);
+    assert_eq!(run.primary(), "db2");
+    run.until(10_000, "db1 to acknowledge", |world| world.servers[0].is_acker());
+}

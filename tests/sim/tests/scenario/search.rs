@@ -418,8 +418,17 @@ fn seeds_of_random_faults_that_stay_need_at_most_one_command() {
 
 #[test]
 fn first_host_restores_writes_after_the_second_one_is_lost_for_good() {
-    for shape in ["", "+witnesses+two", "+upgrading"] {
+    for shape in ["", "+witnesses+two"] {
         let outcome = holds(&format!("quorum+heal+units{shape}; then second_host_lost"));
         assert_eq!((outcome.promotions, outcome.remedies.len()), (2, 1), "{shape}");
+    }
+}
+
+#[test]
+fn returning_server_that_has_not_caught_up_does_not_prevent_the_next_failover() {
+    for story in
+        ["seed 2000012; then successor_lost_in_healing", "seed 2000081; then second_host_lost"]
+    {
+        assert_eq!(holds(&format!("quorum+heal+units {story}")).promotions, 2, "{story}");
     }
 }

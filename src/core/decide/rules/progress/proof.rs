@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Driver;
 use crate::{
-    decide::rules::{coverage, rescue, vouch, witness},
+    decide::rules::{coverage, entrant, rescue, vouch, witness},
     model::{
         DiskLog, Family, GtidSet, Micros, Regime, ServerName, StepEvidence, StepKind, StepRecord,
     },
@@ -83,7 +83,7 @@ impl Driver<'_> {
         if !self.is_armed() {
             return false;
         }
-        if self.seen.vouched.contains(server) {
+        if self.seen.vouched.contains(server) || entrant::is_intact(self.case(), server) {
             return !self.may_have_restarted(server);
         }
         let facts = self.case().facts(server);

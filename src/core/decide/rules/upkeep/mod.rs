@@ -81,7 +81,10 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
 pub(in crate::decide) fn records(case: Case<'_>) -> impl Iterator<Item = Move> {
     let servers = case.cluster.members.keys();
     servers
-        .filter_map(move |it| identity::record(case, it).or_else(|| crash::record(case, it)))
+        .flat_map(move |it| {
+            let of_data = identity::record(case, it).or_else(|| crash::record(case, it));
+            of_data.into_iter().chain(super::entrant::record(case, it))
+        })
         .map(Move::propose)
 }
 

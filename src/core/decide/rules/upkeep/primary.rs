@@ -3,7 +3,7 @@
 use crate::{
     decide::{
         case::Case,
-        rules::{ackers, aside, crash, gate, member, publish},
+        rules::{ackers, aside, crash, gate, member, publish, relief},
         view::ClusterView,
     },
     model::{Outcome, Regime, RestartPolicy, ServerFacts, ServerName, StepKind},
@@ -31,14 +31,15 @@ pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKi
                 || crate::decide::rules::prospect::too_early(case).is_some()
         }
     };
+    let yields = crash::yields(case, &regime.primary, facts) && !relief::is_hopeless(case, facts);
     let is_to_be_opened = is_to_be_opened
         && !member::has_lost(case, facts)
-        && !crash::yields(case, &regime.primary, facts)
+        && !yields
         && !may_have_successor(case, &regime.primary);
     let was_closed = is_left_closed(cluster, seen)
         || (is_closed_by_guard(cluster) || is_being_reopened(cluster))
             && !member::has_lost(case, facts);
-    let was_closed = was_closed && !crash::yields(case, &regime.primary, facts);
+    let was_closed = was_closed && !yields;
     if was_closed && !facts.is_writable() && !facts.replica_is_running() {
         return Some(StepKind::Reopen { acks: regime.acks });
     }

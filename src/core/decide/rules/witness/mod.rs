@@ -170,7 +170,7 @@ pub(super) fn spare(case: Case<'_>) -> impl Iterator<Item = &ServerName> {
 }
 
 /// The witnesses that may acknowledge a new primary's first commits alone, because a second witness answers and can get a new
-/// copy only from that primary. They are on other hosts than `candidate`, so each commit still reaches two hosts.
+/// copy only from that primary. They are on other hosts than `candidate`.
 pub(super) fn stand_ins(case: Case<'_>, candidate: &ServerName) -> Vec<ServerName> {
     let Case { view, cluster, .. } = case;
     let is_due = view.group.format >= GroupState::RENEWS_IDENTITIES

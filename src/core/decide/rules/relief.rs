@@ -1,0 +1,36 @@
+//! Replaces a restarted primary that may lack rows, if the gate refuses a failover.
+//!
+//! That primary runs, so a switchover gets every transaction from its binlog. It also becomes an acker of its successor.
+
+use super::{crash, gate, member, prospect, switchover};
+use crate::{
+    decide::{case::Case, view::Wish},
+    model::{Actor, ServerFacts},
+};
+
+/// A primary that no server can replace takes writes again after this uptime.
+const PATIENCE_S: u64 = 60;
+
+/// The switchover that the managers ask for themselves.
+pub fn wish(case: Case<'_>) -> Option<Wish> {
+    let Case { cluster, seen, .. } = case;
+    let is_due = crash::may_hand_over(case)
+        && cluster.definition.policy.automatic
+        && cluster.pause.is_none()
+        && cluster.attempt.is_none()
+        && seen.wish.is_none()
+        && is_failover_refused(case);
+    is_due.then(|| Wish::switchover(Actor::Group, None))
+}
+
+fn is_failover_refused(case: Case<'_>) -> bool {
+    gate::without_keys(case).iter().any(|it| !it.is_passing())
+        || prospect::too_early(case).is_some()
+}
+
+/// Whether a primary in doubt has waited in vain, because no replica can be promoted.
+pub(super) fn is_hopeless(case: Case<'_>, primary: &ServerFacts) -> bool {
+    primary.uptime_seconds >= PATIENCE_S
+        && !member::has_lost(case, primary)
+        && switchover::candidate(case, &Wish::switchover(Actor::Group, None)).is_none()
+}
