@@ -54,15 +54,13 @@ impl ClusterState {
             record.runs.remove(0);
         }
         let (target, goal) = (record.target.clone(), record.goal.clone());
+        // These tasks may discard the relay log of an acker.
+        let may_discard = goal.is_relinking()
+            || matches!(goal, StepKind::Follow { .. } | StepKind::Rebuild { .. });
+        if is_chore && may_discard && self.regime().is_some_and(|it| it.ackers.contains(&target)) {
+            self.members.get_mut(&target).into_iter().for_each(|it| it.entrant = None);
+        }
         if is_chore {
-            // These tasks may discard the relay log of an acker.
-            let may_discard = goal.is_relinking()
-                || matches!(goal, StepKind::Follow { .. } | StepKind::Rebuild { .. });
-            let is_acker = self.regime().is_some_and(|it| it.ackers.contains(&target));
-            if let Some(member) = self.members.get_mut(&target).filter(|_| may_discard && is_acker)
-            {
-                member.entrant = None;
-            }
             self.admit_before_enabling(&target, &goal);
             if let StepKind::Witness { task } = &goal {
                 self.begin_witness_task(&target, task, step);

@@ -5,11 +5,11 @@
 use super::{crash, gate, member, prospect, switchover};
 use crate::{
     decide::{case::Case, view::Wish},
-    model::{Actor, ServerFacts},
+    model::{Actor, Refusal, ServerFacts},
 };
 
 /// A primary that no server can replace takes writes again after this uptime.
-const PATIENCE_S: u64 = 60;
+const PATIENCE_S: u64 = 15;
 
 /// The switchover that the managers ask for themselves.
 pub fn wish(case: Case<'_>) -> Option<Wish> {
@@ -28,9 +28,23 @@ fn is_failover_refused(case: Case<'_>) -> bool {
         || prospect::too_early(case).is_some()
 }
 
-/// Whether a primary in doubt has waited in vain, because no replica can be promoted.
+/// Whether a primary in doubt has waited in vain, because neither a failover nor a switchover can promote a replica.
 pub(super) fn is_hopeless(case: Case<'_>, primary: &ServerFacts) -> bool {
+    let lasts = |it: &Refusal| {
+        !it.is_passing()
+            && !matches!(
+                it,
+                Refusal::LastFailoverInterval { .. }
+                    | Refusal::NotAutomatic
+                    | Refusal::NotSurveyed { .. }
+            )
+    };
+    let wish = Wish::switchover(Actor::Group, None);
     primary.uptime_seconds >= PATIENCE_S
         && !member::has_lost(case, primary)
-        && switchover::candidate(case, &Wish::switchover(Actor::Group, None)).is_none()
+        && gate::without_keys(case).iter().any(lasts)
+        && wish
+            .switchover
+            .iter()
+            .any(|plan| switchover::refusals(case, &wish, plan).iter().any(lasts))
 }

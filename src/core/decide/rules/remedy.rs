@@ -94,8 +94,8 @@ pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Option<
     }
     if matches!(problem, Problem::PrimaryRestarted { .. }) && crash::is_to_be_replaced(case) {
         return Some(
-            "SERVER may lack rows, so the managers keep it read-only and promote a replica. If they do not, run \
-             `conclave failover CLUSTER --ignore-last-failover`.",
+            "SERVER may lack rows, so the managers keep it read-only and promote a replica. If they cannot, they make SERVER \
+             writable. If neither happens within a minute, run `conclave failover CLUSTER --ignore-last-failover`.",
         );
     }
     let server = problem.server()?;

@@ -123,18 +123,33 @@ fn server_whose_binlog_cannot_be_read_starts_without_a_cut_and_is_rebuilt() {
     assert!(run.world(|world| world.servers[old].is_copy));
 }
 
-#[test]
-fn primary_in_doubt_hands_over_to_its_only_running_replica() {
-    let mut run = healing(Setup::quorum());
-    run.world(|world| world.servers[0].flush_log = 0);
-    run.pass(3_000);
-    run.world(|world| world.power_off(2));
+fn crash_with_relaxed_flushing(run: &mut Run) -> usize {
+    let ix = run.primary_ix();
+    run.world(|world| world.servers[ix].flush_log = 0);
     run.pass(3_000);
     run.world(|world| {
-        world.kill_server(0);
-        world.start_server(0);
+        world.kill_server(ix);
+        world.start_server(ix);
     });
-    closed(&mut run, 20_000, 1);
-    assert_eq!(run.primary(), "db2");
-    run.until(10_000, "db1 to acknowledge", |world| world.servers[0].is_acker());
+    ix
+}
+
+#[test]
+fn primary_in_doubt_hands_over_during_the_last_failover_interval() {
+    let mut run = healing(Setup::quorum().policy(|policy| policy.last_failover_minutes = 480));
+    let first = strike(&mut run, kill);
+    await_replica(&mut run, first);
+    let second = crash_with_relaxed_flushing(&mut run);
+    closed(&mut run, 20_000, 2);
+    assert_ne!(run.primary_ix(), second);
+}
+
+#[test]
+fn primary_in_doubt_does_not_wait_for_a_failover_that_cannot_come() {
+    let mut run = healing(Setup::quorum());
+    run.pass(3_000);
+    run.world(|world| world.power_off(2));
+    crash_with_relaxed_flushing(&mut run);
+    run.until(20_000, "db1 to be writable", |world| !world.servers[0].read_only);
+    assert!(problems(&run).contains(&"problem.rows_may_be_lost"));
 }
