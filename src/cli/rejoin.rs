@@ -197,10 +197,13 @@ async fn follow(managers: &Managers, args: &Args, is_saved: Option<bool>) -> Res
             all.find(|it| it.is(code) && it.server.as_ref() == about)
         };
         let is_started = problem(Reason::ServerUnreachable, Some(&args.server)).is_none();
-        let standstill = problem(Reason::Unhealed, Some(&args.server)).or_else(|| {
-            let is_awaited = is_started && cluster.attempt.is_none();
-            problem(Reason::PrimaryDown, cluster.primary.as_ref()).filter(|_| is_awaited)
-        });
+        let of_host =
+            || problem(Reason::HostUnreachable, Some(&args.server)).filter(|_| !is_started);
+        let standstill =
+            problem(Reason::Unhealed, Some(&args.server)).or_else(of_host).or_else(|| {
+                let is_awaited = is_started && cluster.attempt.is_none();
+                problem(Reason::PrimaryDown, cluster.primary.as_ref()).filter(|_| is_awaited)
+            });
         stuck = if standstill.is_some() { stuck + 1 } else { 0 };
         if let Some(it) = standstill.filter(|_| stuck > IDLE_LOOKS) {
             return Err(Failure::refused(format!(

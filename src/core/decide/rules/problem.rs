@@ -338,6 +338,10 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         let look = seen.observations.get(name).map(|look| look.seen.as_ref().err());
         let why = look.flatten().cloned().unwrap_or_else(|| "no probe finished in time".into());
         out.push(Problem::ServerUnreachable { server: name.clone(), why });
+        let is_asked_back = cluster.members.get(name).is_some_and(|it| it.rejoin.is_some());
+        if let Some(Err(why)) = seen.logins.get(name).filter(|_| is_asked_back) {
+            out.push(Problem::HostUnreachable { server: name.clone(), why: why.clone() });
+        }
         return out;
     };
     if let Some(Err(why)) = seen.logins.get(name) {
