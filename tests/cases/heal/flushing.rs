@@ -21,7 +21,7 @@ fn rows(server: &Host) -> u32 {
 
 /// Cuts the power of a primary whose disk drops unsynced writes.
 fn power_cut_loses_rows(value: u32) {
-    let lab = stand::prepared_lab();
+    let lab = Lab::up(conclave_lab::LabSpec::default()).unwrap();
     let db1 = lab.host("db1").unwrap();
     db1.kill_mysqld().unwrap();
     // The files of this disk are dated 1970, so mysqld would purge every binlog file at its start.
@@ -32,8 +32,7 @@ fn power_cut_loses_rows(value: u32) {
     let disk = Disk::of_host(&db1, Path::new("/srv/data")).unwrap();
     shell(&db1, "cp -r /srv/before/. /srv/data && rm -r /srv/before");
     db1.start_mysqld().unwrap();
-    db1.sql("SET GLOBAL read_only = OFF").unwrap();
-    lab.servers()[1..].iter().for_each(|it| drop(it.sql("STOP REPLICA; START REPLICA").unwrap()));
+    lab.replicate("db1").unwrap();
     let group = stand::group(&lab, &["heal = true", "end_interval_when_healed = true"]);
     relax(&group, &db1, value);
     db1.sql("SET GLOBAL innodb_flush_log_at_timeout = 2700").unwrap();
@@ -75,12 +74,20 @@ fn primary_that_has_lost_rows_in_a_power_cut_with_the_value_2_is_doubted_and_cop
 /// A way to end the mysqld of a host.
 type End = fn(&Host);
 
+fn shut_down_and_start(server: &Host) {
+    server.sql("SHUTDOWN").unwrap();
+    stand::wait("the end of mysqld", || {
+        server.systemctl(&["is-active", "mysql"]).unwrap() == "inactive"
+    });
+    server.systemctl(&["start", "mysql"]).unwrap();
+}
+
 #[test]
 fn replica_is_doubted_only_after_an_end_that_can_lose_rows() {
     with_cluster(&[], |lab, group, _| {
         let db3 = lab.host("db3").unwrap();
         let ends: [(u32, End, bool); 3] =
-            [(2, kill, false), (0, |it| drop(it.sql("RESTART")), false), (0, kill, true)];
+            [(2, kill, false), (0, shut_down_and_start, false), (0, kill, true)];
         for (id, (value, end, is_copied)) in (2..).zip(ends) {
             relax(group, &db3, value);
             lab.host("db1").unwrap().sql(&insert(id)).unwrap();
@@ -106,7 +113,7 @@ fn last_server_is_promoted_although_it_is_in_doubt_and_a_clean_verify_ends_the_r
         db2.sql("FLUSH LOCAL ENGINE LOGS").unwrap();
         kill(&db2);
         let cluster = stand::wait_problem(group, DOUBT);
-        assert_eq!(cluster["protection"]["level"], "at_risk");
+        assert!(cluster["risks"].to_string().contains("flushed_rows"), "{cluster}");
         db2.sql("START REPLICA").unwrap();
         let said = stand::say(group, "client", &["switchover", "app1", "--to", "db2", "--dry-run"]);
         assert!(String::from_utf8_lossy(&said.stdout).contains("relaxed"), "{said:?}");

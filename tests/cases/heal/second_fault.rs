@@ -24,7 +24,8 @@ fn second_host_is_lost(spec: GroupSpec) {
     power_off_nth(&lab, &mut systemds, second.name()[2..].parse().unwrap());
     stand::wait_problem(&group, "problem.primary_down");
     let said = stand::say(&group, "client", &["rejoin", "app1", "db1"]);
-    assert!(String::from_utf8_lossy(&said.stdout).contains("cannot log in"), "{said:?}");
+    let printed = String::from_utf8([said.stdout, said.stderr].concat()).unwrap();
+    assert!(!said.status.success() && printed.contains("cannot log in"), "{printed}");
     systemds.push(boot(&db1, &mysqld));
     if has_witnesses {
         group.start_witness("w1").unwrap();

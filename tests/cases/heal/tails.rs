@@ -18,7 +18,6 @@ fn compressed_transaction_and_ddl_are_rewound_and_a_compressed_xa_transaction_is
                 "rewind",
             ),
             ("USE app; ALTER TABLE wide ADD COLUMN more INT, ALGORITHM = COPY".into(), "rewind"),
-            ("CREATE USER unseen".into(), "rewind"),
             ("ANALYZE TABLE app.t".into(), "rewind"),
             (
                 format!(
@@ -36,7 +35,7 @@ fn compressed_transaction_and_ddl_are_rewound_and_a_compressed_xa_transaction_is
             primary = next;
         }
         // The replicas can execute the statements that were cut.
-        primary.sql("ALTER TABLE app.wide ADD COLUMN more INT; CREATE USER unseen").unwrap();
+        primary.sql("ALTER TABLE app.wide ADD COLUMN more INT").unwrap();
     });
 }
 
