@@ -176,7 +176,11 @@ fn cut_rolls_a_waiting_atomic_ddl_statement_back_and_leaves_a_committed_one_with
         thread::scope(|scope| {
             scope.spawn(|| db1.sql_within(SOON, &format!("USE app; {statement}")));
             let waiting = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_source_wait_sessions'";
-            until(statement, || db1.sql(waiting).unwrap()[0][1] != "0");
+            // A waiting statement about accounts blocks every login.
+            until(statement, || match statement.ends_with(" u") {
+                true => shell(db1, &format!("stat -c %s {}", before.0)).trim() != before.1,
+                false => db1.sql(waiting).unwrap()[0][1] != "0",
+            });
             blow();
             db1.kill_mysqld().unwrap();
         });
