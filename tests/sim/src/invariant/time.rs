@@ -55,6 +55,10 @@ impl Invariant for Time {
                 self.last = if is_planned { self.last } else { Some(Millis(state.clock_ms)) };
                 Ok(())
             }
+            (Command::EndInterval { .. }, Reply::Ok) => {
+                self.last = None;
+                Ok(())
+            }
             // A candidate that never became writable has not completed a failover.
             (Command::Abandon { .. }, Reply::Ok)
                 if cluster.regime().is_some_and(|regime| !regime.is_open) =>
