@@ -86,7 +86,8 @@ fn ballot_asks_to_replace_a_stalled_primary_only_by_policy_and_never_for_a_lock(
         group.cluster_mut().definition = definition;
         let mut view = view(&group, healthy());
         block(&mut view, 1, seconds, blockage);
-        assert!(codes(&view).contains(&"problem.cannot_commit"));
+        // A large commit takes some seconds.
+        assert_eq!(codes(&view).contains(&"problem.cannot_commit"), seconds > 6);
         let (cluster, seen) = parts(&view);
         readiness::votes_to_replace(cluster, seen, &name(1), NOW)
     };
