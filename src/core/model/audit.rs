@@ -68,7 +68,7 @@ impl Blockage {
                 format!("a replication thread is blocked in state \"{state}\"")
             }
             Blockage::Commit { connection, state } => format!(
-                "the commit of connection {connection} hangs in state \"{state}\", as on a full or stalled disk"
+                "the commit of connection {connection} hangs in state \"{state}\", as on a full or stalled disk, or in a very large transaction"
             ),
             Blockage::Connections => {
                 "all of max_connections are in use (Too many connections)".into()

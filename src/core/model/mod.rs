@@ -51,6 +51,7 @@ mod task;
 #[doc(hidden)]
 pub use task::{GtidMode, Rotation, Task};
 pub mod setting;
+pub(crate) mod sql;
 mod step;
 pub mod switchover;
 mod syntax;

@@ -45,7 +45,7 @@ pub(in crate::step) fn tables_at_stake(
         0 => String::new(),
         count => format!(" and {count} more"),
     };
-    let quoted = |it: &&str| format!("`{}`", it.replace('`', "``").replacen('.', "`.`", 1));
+    let quoted = |it: &&str| crate::model::sql::table(it);
     let (first, server) = (only_here.first()?, &order.place.server.name);
     Some(format!(
         "a clone would destroy table {first}{more}, which {donor} does not have. The cluster may have dropped a table while \

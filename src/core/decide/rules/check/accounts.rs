@@ -79,7 +79,7 @@ pub(super) fn primary_account(subject: Subject<'_>) -> Option<Need> {
             !fits(entry, server) && definition.servers.iter().any(|it| fits(entry, it))
         });
     is_missing.then(|| {
-        let entry = format!("'{account}'@'{}'", server.host);
+        let entry = crate::model::sql::account(account, &server.host);
         let what = format!("the replication account {account} for its own host: it could not rejoin as a replica");
         // Only the managers may know the password of an account that was dropped.
         if entries.is_empty() && definition.mode.counts_acks() {
@@ -134,7 +134,10 @@ pub fn managers_privileges(subject: Subject<'_>) -> Option<Need> {
     let what = format!(
         "{named} for the managers' account {account}: the server would refuse failover steps"
     );
-    Some(Need::by_hand(what, format!("GRANT {named} ON *.* TO '{account}'@'%'")))
+    Some(Need::by_hand(
+        what,
+        format!("GRANT {named} ON *.* TO {}", crate::model::sql::account(account, "%")),
+    ))
 }
 
 /// MySQL 8 boots with `super_read_only`, so only the accounts that are connected to the primary are checked there.
@@ -166,16 +169,23 @@ pub(super) fn unprivileged_applications(subject: Subject<'_>) -> Option<Need> {
             Some(found) => (found, "privileged accounts"),
             None => {
                 let account = definition.admin_account_on(server);
-                let need =
-                    Need::by_hand(what, format!("GRANT SELECT ON mysql.* TO '{account}'@'%'"));
+                let need = Need::by_hand(
+                    what,
+                    format!(
+                        "GRANT SELECT ON mysql.* TO {}",
+                        crate::model::sql::account(account, "%")
+                    ),
+                );
                 return Some(need.unchecked("the managers' account cannot read the grants"));
             }
         },
     };
     let accounts = application_accounts(definition, &found);
     let named = accounts.join(", ");
-    let mut lines: Vec<String> =
-        accounts.iter().map(|it| format!("REVOKE {revoke} ON *.* FROM '{it}'@'%'")).collect();
+    let mut lines: Vec<String> = accounts
+        .iter()
+        .map(|it| format!("REVOKE {revoke} ON *.* FROM {}", crate::model::sql::account(it, "%")))
+        .collect();
     lines.push("-- this takes effect at the account's next connection".into());
     lines.push("-- or list an administrator's account under administrators in [policy]".into());
     let what = format!("{what} ({verb}: {named}): read_only does not stop them");
@@ -215,11 +225,7 @@ pub(super) fn replication_accounts(case: Case<'_>, server: &ServerDefinition) ->
             ));
         }
         let Some(found) = lacks(name, account) else { continue };
-        let entry = format!(
-            "'{}'@'{}'",
-            account.replace('\'', "''"),
-            found.first().map_or("%", |it| &it.host)
-        );
+        let entry = crate::model::sql::account(account, found.first().map_or("%", |it| &it.host));
         let grant = format!("GRANT REPLICATION SLAVE ON *.* TO {entry}");
         let (what, mend) = match found.is_empty() {
             true => (

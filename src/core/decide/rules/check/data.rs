@@ -80,7 +80,7 @@ pub(super) fn transactional_tables(subject: Subject<'_>) -> Option<Need> {
         let account = subject.definition.admin_account_on(subject.server);
         let need = Need::by_hand(
             "only transactional tables",
-            format!("GRANT REFERENCES ON *.* TO '{account}'@'%'"),
+            format!("GRANT REFERENCES ON *.* TO {}", crate::model::sql::account(account, "%")),
         );
         return Some(
             need.unchecked("the managers have not seen every table, over SQL or over SSH"),
@@ -93,8 +93,10 @@ pub(super) fn transactional_tables(subject: Subject<'_>) -> Option<Need> {
          clone copies none of its rows",
         named.join(", ")
     );
-    let mut lines: Vec<String> =
-        found.values().map(|it| format!("ALTER TABLE {it} ENGINE = InnoDB")).collect();
+    let mut lines: Vec<String> = found
+        .values()
+        .map(|it| format!("ALTER TABLE {} ENGINE = InnoDB", crate::model::sql::table(it)))
+        .collect();
     lines.push("-- and the same for every other table of such an engine".into());
     (!found.is_empty()).then(|| Need::by_hand(what, lines.join("\n")))
 }

@@ -158,8 +158,14 @@ impl Remedy {
             Remedy::Account { account, heartbeat_ms } => {
                 let make = [
                     "-- on the primary:".into(),
-                    format!("CREATE USER '{account}'@'%' IDENTIFIED BY '...'"),
-                    format!("GRANT REPLICATION SLAVE ON *.* TO '{account}'@'%'"),
+                    format!(
+                        "CREATE USER {} IDENTIFIED BY '...'",
+                        crate::model::sql::account(account, "%")
+                    ),
+                    format!(
+                        "GRANT REPLICATION SLAVE ON *.* TO {}",
+                        crate::model::sql::account(account, "%")
+                    ),
                     "-- then on this server:".into(),
                 ];
                 let last = format!(
@@ -182,8 +188,14 @@ impl Remedy {
                     .into()
             }
             Remedy::WitnessAccount { account } => vec![
-                format!("CREATE USER '{account}'@'%' IDENTIFIED BY '...'"),
-                format!("GRANT REPLICATION SLAVE ON *.* TO '{account}'@'%'"),
+                format!(
+                    "CREATE USER {} IDENTIFIED BY '...'",
+                    crate::model::sql::account(account, "%")
+                ),
+                format!(
+                    "GRANT REPLICATION SLAVE ON *.* TO {}",
+                    crate::model::sql::account(account, "%")
+                ),
             ],
             Remedy::Hand { text } => text.lines().map(str::to_owned).collect(),
         }

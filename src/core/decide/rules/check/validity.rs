@@ -2,8 +2,11 @@
 
 use crate::{
     decide::{case::Case, rules::member},
-    model::{AuditKind, ServerDefinition},
+    model::{AuditKind, Micros, ServerDefinition},
 };
+
+/// Status says "being checked" for at most this time.
+const CHECKING: Micros = Micros(300_000_000);
 
 /// The state of one audit's evidence about one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,11 +37,13 @@ pub(super) fn validity<'a>(
         return Validity::Expired(why);
     }
     let is_current = |since| kind.lifetime().is_none_or(|most| view.now.since(since) <= most);
+    let is_overdue =
+        |since| kind.lifetime().is_some_and(|most| view.now.since(since) > most.min(CHECKING));
     // Only the leader makes every audit, and only of a server that answers.
     let contact = seen.contacts.get(&server.name).filter(|_| view.term.is_some());
     match (audit.read_at(kind), contact) {
         (Some(at), _) if is_current(at) => Validity::Valid,
-        (_, Some(it)) if !is_current(it.since.max(view.leads_since).max(audit.begun_at)) => {
+        (_, Some(it)) if is_overdue(it.since.max(view.leads_since).max(audit.begun_at)) => {
             Validity::Expired("no audit has ended in time")
         }
         (None, None) if failure.is_some() => Validity::Awaited(failure.map(|it| it.0)),
