@@ -359,6 +359,12 @@ pub struct ClusterDocument {
     pub last_attempt: Option<LastAttemptDocument>,
     /// Seconds left of the last-failover interval; 0: over.
     pub interval_left_s: u64,
+    /// The managers end that interval once every server replicates again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_interval_when_healed: bool,
+    /// Whether the report of the failover at `failed_over_wall_ms` rules the loss of an acknowledged write out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_loss_ruled_out: Option<bool>,
     /// The repair tasks: steps outside a failover or switchover.
     pub chores: Vec<StepDocument>,
     /// The expected result of each kind of fault, if it happened now.

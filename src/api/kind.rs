@@ -264,6 +264,7 @@ coded! {
         SetAside = "problem.set_aside",
         /// A crash may have cost a server rows.
         RowsMayBeLost = "problem.rows_may_be_lost",
+        NoCoverage = "gate.no_coverage",
         HostUnreachable = "problem.host_unreachable",
         /// The managers cannot take a server back.
         Unhealed = "problem.unhealed",

@@ -1,7 +1,12 @@
 //! How is one cluster?
 
 use conclave_core::{
-    decide::{ClusterView, View, check, note},
+    decide::{
+        ClusterView, View, check,
+        headline::{self as top, Assessment},
+        note,
+        protection::Signs,
+    },
     model::{Attempt, ClusterName, Mono, Note, Problem, Route, Tally},
     state::ClusterState,
 };
@@ -42,14 +47,20 @@ pub(super) fn document(
         server: it.server.to_string(),
         is_certain: it.need.is_certain,
     };
-    let headline = headline::of(view, cluster, findings);
-    let problem = |found| ProblemDocument {
-        is_consequence: headline
-            .as_ref()
-            .is_some_and(|it| headline::explains(it, (cluster, seen), findings, found)),
+    let assessment = Assessment {
+        problems: &findings.problems,
+        forecasts: &findings.forecasts,
+        refusals: &findings.refusals,
+    };
+    let account = crate::contain::call(|| top::of(view, name, assessment)).unwrap_or_default();
+    let problem = |(at, found)| ProblemDocument {
+        is_consequence: account.is_consequence.get(at) == Some(&true),
         ..problem(view, cluster, found)
     };
-    Some(ClusterDocument {
+    let mut signs = Signs::of(view, name, assessment, checked.as_deref().unwrap_or_default());
+    signs.has_unknown_check |= checked.is_err();
+    let failover = last_failover(cluster);
+    let mut document = ClusterDocument {
         guarantees_left: (!risks.is_empty())
             .then(|| left.iter().map(|it| it.code().into()).collect()),
         risks: risks.iter().map(risk).collect(),
@@ -81,11 +92,12 @@ pub(super) fn document(
             Some(tally) if is_current(tally, cluster) => sentence::ballots(tally),
             Some(_) | None => Vec::new(),
         },
-        problems: findings.problems.iter().map(problem).collect(),
-        headline,
-        // It depends on the group too; `protection::complete` adds it.
+        problems: findings.problems.iter().enumerate().map(problem).collect(),
+        headline: account.headline.clone().map(headline::document),
         protection: None,
-        failed_over_wall_ms: failed_over(cluster),
+        failed_over_wall_ms: failover.map(|it| it.opening.wall_ms),
+        is_loss_ruled_out: failover.map(Attempt::rules_loss_out),
+        ends_interval_when_healed: cluster.definition.policy.end_interval_when_healed,
         primary_down_s: primary
             .filter(|_| {
                 findings.problems.iter().any(|it| matches!(it, Problem::PrimaryDown { .. }))
@@ -106,13 +118,16 @@ pub(super) fn document(
             .iter()
             .map(|found| forecast(view, name, found, &failing))
             .collect(),
-    })
+    };
+    document.protection = Some(super::protection::document(&document, &signs));
+    Some(document)
 }
 
-fn failed_over(cluster: &ClusterState) -> Option<u64> {
+/// The failover that has made the present primary.
+fn last_failover(cluster: &ClusterState) -> Option<&Attempt> {
     let promotion = cluster.attempt_of(cluster.regime()?.epoch)?;
     let is_failover = promotion.opening.cause.switchover().is_none() && promotion.outcome.is_some();
-    is_failover.then_some(promotion.opening.wall_ms)
+    is_failover.then_some(promotion)
 }
 
 fn is_current(tally: &Tally, cluster: &ClusterState) -> bool {

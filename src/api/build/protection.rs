@@ -7,32 +7,39 @@ use conclave_core::{
 
 use crate::api::{
     document::{
-        CheckFinding, ClusterDocument, ForecastDocument, Health, ProtectionDocument, StatusDocument,
+        CheckFinding, ClusterDocument, ForecastDocument, Health, ProtectionDocument, Situation,
+        StatusDocument,
     },
     kind,
 };
 
-/// Fills in the protection of each cluster. A leader older than 0.2.2 sends none.
+/// Lets a group without a leader's answer override each cluster's protection. Also fills in the protection that a leader older than
+/// 0.2.2 does not send.
 pub(crate) fn complete(status: &mut StatusDocument) {
     let group = Signs {
         lacks_quorum: status.group.leader.is_none() || status.group.health == Health::Critical,
         is_leader_silent: !status.is_complete,
         ..Signs::default()
     };
-    for cluster in status.clusters.iter_mut().filter(|it| it.protection.is_none()) {
-        let reason = Reason::of(&signs(cluster, group.clone()));
-        let (level, code) = reason.row();
-        let why = why(cluster, reason);
-        cluster.protection = Some(ProtectionDocument {
-            level: level.code().into(),
-            words: level.words().into(),
-            reason: code.into(),
-            why,
-        });
+    let is_of_group = group.lacks_quorum || group.is_leader_silent;
+    for cluster in status.clusters.iter_mut().filter(|it| is_of_group || it.protection.is_none()) {
+        cluster.protection =
+            Some(document(cluster, &signs_of_older_leader(cluster, group.clone())));
     }
 }
 
-fn signs(cluster: &ClusterDocument, group: Signs) -> Signs {
+pub(super) fn document(cluster: &ClusterDocument, signs: &Signs) -> ProtectionDocument {
+    let reason = Reason::of(signs);
+    let (level, code) = reason.row();
+    ProtectionDocument {
+        level: level.code().into(),
+        words: level.words().into(),
+        reason: code.into(),
+        why: why(cluster, reason),
+    }
+}
+
+fn signs_of_older_leader(cluster: &ClusterDocument, group: Signs) -> Signs {
     let has = |kind: kind::Reason| cluster.problems.iter().any(|it| it.reason.is(kind));
     let is_awaited = |check: &str, server: &str| {
         cluster
@@ -54,11 +61,6 @@ fn signs(cluster: &ClusterDocument, group: Signs) -> Signs {
         has_risk: cluster.risks.iter().any(|it| !is_awaited(&it.check, &it.server)),
         has_unknown_check: unknown_check(cluster).is_some(),
         has_failing_publisher: cluster.publishers.iter().any(|it| it.is_working == Some(false)),
-        needs_server_aside: has(kind::Reason::SetAside)
-            && cluster.witnesses.is_empty()
-            && cluster.servers.iter().filter(|it| it.role == kind::Role::Replica.code()).count()
-                <= cluster.acks as usize,
-        has_rows_in_doubt: has(kind::Reason::RowsMayBeLost),
         awaits_audit: !cluster.awaited_audits.is_empty(),
         outcomes: cluster.forecasts.iter().map(outcome).collect(),
         ..group
@@ -91,7 +93,6 @@ fn why(cluster: &ClusterDocument, reason: Reason) -> String {
             cause(format!("{primary} is down, and no failover has started yet"))
         }
         Reason::PrimaryDown => cause(format!("{primary} is down, and no failover is possible")),
-        Reason::CommitsHang if to.is_some() => format!("commits on {primary} hang"),
         Reason::CommitsHang => cause(format!("commits on {primary} hang")),
         Reason::NoFailover => cause(format!("no failover if {primary} fails")),
         Reason::Outage => cause(
@@ -116,6 +117,11 @@ fn why(cluster: &ClusterDocument, reason: Reason) -> String {
             unknown_check(cluster)
                 .map(|it| format!("the managers could not check {} on {}", it.check, it.server)),
         ),
+        Reason::Refused
+            if cluster.headline.as_ref().is_some_and(|it| it.situation == Situation::Healing) =>
+        {
+            cause(String::new())
+        }
         Reason::Refused => {
             let fault = settled().find(|it| it.to.is_none()).map_or("", |it| &it.fault);
             format!(
@@ -133,10 +139,13 @@ fn why(cluster: &ClusterDocument, reason: Reason) -> String {
         Reason::Publisher => format!("{failover} would not reach every publisher"),
         Reason::Loss => loss.unwrap_or_default(),
         Reason::AwaitsProbes if cluster.awaited_audits.is_empty() => {
-            "the managers confirm the replicas with fresh probes".into()
+            "the managers confirm the replicas with fresh probes, which takes at most 10 s".into()
         }
         Reason::AwaitsProbes => {
-            format!("the first audit of {} has not ended", cluster.awaited_audits.join(", "))
+            format!(
+                "the first audit of {} has not ended; this check takes at most 5 min",
+                cluster.awaited_audits.join(", ")
+            )
         }
         Reason::FailsOver => {
             let backlog = cluster.forecasts.first().map(backlog).unwrap_or_default();

@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, fmt::Display};
 
 use conclave_core::{
     decide::{ClusterView, View, view::FRESH},
-    model::{Applier, GtidSet, Receiver, ReplicaFacts, ServerDefinition, ServerFacts, ServerName},
+    model::{
+        Applier, GtidSet, Hearing, Receiver, ReplicaFacts, ServerDefinition, ServerFacts,
+        ServerName,
+    },
     state::{ClusterState, Standing},
 };
 
@@ -102,7 +105,9 @@ impl<'a> Found<'a> {
             read_only: facts.map(|facts| facts.read_only),
             super_read_only: facts.map(|facts| facts.super_read_only),
             proved_wall_ms: self.cluster.members.get(name).and_then(|it| it.proved_ms),
-            lag_s: replica.and_then(|replica| replica.lag_seconds),
+            lag_s: replica
+                .and_then(|replica| replica.lag_seconds)
+                .filter(|_| !self.receives_nothing(name)),
             is_acker: server.acker && self.cluster.primary() != Some(name),
             semi_sync: facts.map(|facts| semi_sync(facts).code().into()),
             waiting_sessions: facts.and_then(|f| f.semi_sync.as_ref()).map(|semi| semi.waiting),
@@ -126,6 +131,22 @@ impl<'a> Found<'a> {
                 .and_then(|it| super::verify::last_pass(&it.compared)),
             hearing: self.seen.hearing.get(name).map(sentence::hearing),
         }
+    }
+
+    /// Whether its link is silent, or a relay above it passes nothing on. MySQL shows a lag of 0 s in both cases.
+    fn receives_nothing(&self, name: &ServerName) -> bool {
+        let is_silent =
+            |it: &ServerName| matches!(self.seen.hearing.get(it), Some(Hearing::Silent { .. }));
+        let above = std::iter::successors(self.source(name), |it| self.source(&it.name));
+        let mut relays = above
+            .take(self.cluster.members.len())
+            .take_while(|it| !self.cluster.is_primary(&it.name));
+        is_silent(name)
+            || !self.cluster.is_primary(name)
+                && relays.any(|it| {
+                    is_silent(&it.name)
+                        || self.facts(&it.name).is_some_and(|it| !it.replica_is_running())
+                })
     }
 
     fn role(&self, name: &ServerName, facts: Option<&ServerFacts>) -> Role {
@@ -180,6 +201,11 @@ impl<'a> Found<'a> {
         let is_primary = self.cluster.primary() == Some(name);
         match (&facts.replica, is_primary) {
             (None, _) => access.into(),
+            (Some(_), false)
+                if facts.read_only && facts.replica_is_running() && self.receives_nothing(name) =>
+            {
+                "receives nothing".into()
+            }
             (Some(replica), false) if facts.read_only => link(replica, errors),
             (Some(replica), _) => format!("{access}, {}", link(replica, errors)),
         }

@@ -2,8 +2,11 @@
 //! in the cluster's mode.
 
 use conclave_core::{
-    decide::{View, remedy},
-    model::{ClusterDefinition, ClusterName, Mode, Note, Problem, Refusal, ServerName},
+    decide::{
+        View,
+        remedy::{self, fill},
+    },
+    model::{ClusterDefinition, ClusterName, Mode, Note, Problem, Refusal},
 };
 
 use super::{problem_remedy, refusal_remedy};
@@ -26,7 +29,7 @@ pub(crate) fn of_problem_now(
     problem: &Problem,
 ) -> String {
     match remedy::of_problem(view, &definition.name, problem) {
-        Some(text) => fill(text, &definition.name, problem.server()),
+        Some(text) => fill(&text, &definition.name, problem.server()),
         None => of_problem(&definition.name, Some(definition), problem),
     }
 }
@@ -64,13 +67,6 @@ fn in_this_setup(definition: &ClusterDefinition, problem: &Problem) -> Option<&'
             "Start mysqld on SERVER if it is stopped, then run `conclave rejoin CLUSTER SERVER`."
         }
     })
-}
-
-/// Replaces the placeholders in one pass, because a name may itself contain one.
-fn fill(text: &str, cluster: &ClusterName, server: Option<&ServerName>) -> String {
-    let server = server.map_or("the server", ServerName::as_str);
-    let parts: Vec<String> = text.split("CLUSTER").map(|it| it.replace("SERVER", server)).collect();
-    parts.join(cluster.as_str())
 }
 
 #[cfg(test)]

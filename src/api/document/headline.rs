@@ -11,7 +11,7 @@ pub struct ProtectionDocument {
     pub level: String,
     /// The level in the words that follow "app1 is".
     pub words: String,
-    /// The reason as a code: `fails_over`, `awaits_probes`, `loss`, `publisher`, `set_aside`, `refused`, `unchecked`, `risk`, `outage`,
+    /// The reason as a code: `fails_over`, `awaits_probes`, `loss`, `publisher`, `rows_in_doubt`, `set_aside`, `refused`, `unchecked`, `risk`, `outage`,
     /// `no_failover`, `commits_hang`, `primary_down`, `no_primary`, `attempt`, `leader_silent` or `no_quorum`.
     pub reason: String,
     /// The reason as a clause.
@@ -46,9 +46,13 @@ pub enum Situation {
     Setup,
     /// Only the last-failover interval stands against a failover.
     Interval,
+    /// The managers are taking a former primary or a quarantined server back.
+    Healing = 5,
+    /// Such a server returns only after an operator's act.
+    Rejoin = 6,
     /// A kind that a later version has added.
     #[serde(other)]
-    Other,
+    Other = 4,
 }
 
 /// The way on which a crashed primary becomes a replica again.

@@ -136,7 +136,15 @@ fn recent_failover(cluster: &ClusterDocument, wall_ms: u64) -> String {
     let primary = cluster.primary.as_deref().unwrap_or_default();
     age_s
         .map(|it| {
-            format!("; failed over to {primary} {} ago", conclave_core::model::reason::left(it))
+            let loss = match cluster.is_loss_ruled_out {
+                Some(true) => ", and lost no acknowledged write",
+                Some(false) => ", and may have lost writes (see `conclave report`)",
+                None => "",
+            };
+            format!(
+                "; failed over to {primary} {} ago{loss}",
+                conclave_core::model::reason::left(it)
+            )
         })
         .unwrap_or_default()
 }
@@ -291,6 +299,18 @@ fn cluster(cluster: &ClusterDocument, paint: Paint, is_verbose: bool) -> String 
     {
         refusals.clear();
     }
+    // The first two lines name the server whose return ends these refusals.
+    let situation = cluster.headline.as_ref().map(|it| it.situation).filter(|_| !is_verbose);
+    let is_healing = situation == Some(Situation::Healing);
+    if is_healing || situation == Some(Situation::Rejoin) {
+        let ending = [
+            Reason::TooFewAckers,
+            Reason::NoCandidate,
+            Reason::NoCoverage,
+            Reason::LastFailoverInterval,
+        ];
+        refusals.retain(|it| !ending.into_iter().any(|reason| it.is(reason)));
+    }
     let is_told = |reason| refusals.iter().any(|refusal| refusal.is(reason));
     if let Some(by) = cluster.paused.as_ref().filter(|_| !is_told(Reason::Paused)) {
         out += &wrap(&format!("  {} ", paint.odd("PAUSED")), 4, &format!("by {by}"));
@@ -299,7 +319,7 @@ fn cluster(cluster: &ClusterDocument, paint: Paint, is_verbose: bool) -> String 
         let text = "an operator must start each failover";
         out += &wrap(&format!("  {} ", paint.odd("NOT AUTOMATIC")), 4, text);
     }
-    out += &problems(&cluster.problems, paint);
+    out += &problems(&untold(cluster, is_verbose), paint);
     out += &apart(!cluster.problems.is_empty(), tree(cluster, paint));
     out += &super::witness::summary(&cluster.witnesses)
         .filter(|_| !is_verbose)
@@ -324,14 +344,16 @@ fn cluster(cluster: &ClusterDocument, paint: Paint, is_verbose: bool) -> String 
     }
     out += &super::routine::lines(cluster);
     out += &super::verify::lines(cluster);
-    for chore in &cluster.chores {
+    for chore in cluster.chores.iter().filter(|it| !is_healing || it.progress.is_some()) {
         out += &wrap("  repair: ", 10, &one_step(chore));
     }
     if let Some(last) = &cluster.last_attempt {
         let text = format!("{}, {}: {}", last.id, utc(last.opened_wall_ms), last.outcome);
         out += &wrap("  last report: ", 15, &text);
     }
-    out += &countdown(cluster.interval_left_s, &refusals);
+    if !(is_healing && cluster.ends_interval_when_healed) {
+        out += &countdown(cluster.interval_left_s, &refusals);
+    }
     // The first line has an outcome that all faults share.
     if is_verbose
         || once(forecasts.iter().filter(|it| !it.awaits_probes).map(|it| &it.to)).len() > 1
@@ -366,6 +388,21 @@ fn cluster(cluster: &ClusterDocument, paint: Paint, is_verbose: bool) -> String 
         );
     }
     out + &super::witness::hint(cluster)
+}
+
+/// The problems. One that the first two lines have with its remedy keeps only its code.
+fn untold(cluster: &ClusterDocument, is_verbose: bool) -> Vec<ProblemDocument> {
+    let first_line = cluster.protection.as_ref().map_or("", |it| &it.why);
+    let is_told = |it: &ReasonDocument| {
+        !is_verbose
+            && first_line.contains(&it.sentence)
+            && cluster.headline.as_ref().is_some_and(|top| top.remedy == it.remedy)
+    };
+    let shown = |it: &ProblemDocument| ProblemDocument {
+        is_consequence: it.is_consequence || is_told(&it.reason),
+        ..it.clone()
+    };
+    cluster.problems.iter().map(shown).collect()
 }
 
 /// The text, after an empty line if `is_wanted`.
@@ -403,6 +440,7 @@ pub(super) fn problems(problems: &[ProblemDocument], paint: Paint) -> String {
     } else {
         wrap("  from the same cause: ", 6, &codes.join(", "))
     };
+    let folded = std::mem::take(&mut out);
     for (at, problem) in all.iter().enumerate() {
         let word = if problem.is_critical { paint.bad("CRITICAL") } else { paint.odd("WARNING") };
         let mut shown = problem.reason.clone();
@@ -411,7 +449,7 @@ pub(super) fn problems(problems: &[ProblemDocument], paint: Paint) -> String {
         }
         out += &reason(2, &format!("{word} "), &shown);
     }
-    out
+    out + &folded
 }
 
 /// The managers' newest votes, with the evidence for each vote other than up.

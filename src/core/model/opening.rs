@@ -17,6 +17,17 @@ pub enum Actor {
     },
 }
 
+impl Actor {
+    /// The words after "by".
+    #[doc(hidden)]
+    pub fn words(&self) -> String {
+        match self {
+            Self::Group => "the group".into(),
+            Self::Operator { name } => format!("operator {name}"),
+        }
+    }
+}
+
 /// Why an attempt was started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]

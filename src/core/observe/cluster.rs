@@ -215,6 +215,14 @@ impl Watch {
             let acknowledges =
                 copy.is_some_and(|it| it.acknowledges_to((&primary.host, primary.port)));
             self.attendance.note(regime, name, acknowledges, probe.at);
+            if let Some(copy) = copy.filter(|_| acknowledges) {
+                // The position of a witness stays at the end of its last whole transaction. Heartbeats move only a few bytes.
+                let read = crate::model::LogPoint {
+                    file: String::new(),
+                    position: copy.moved_bytes >> 16,
+                };
+                self.attendance.note_position(name, (&read, &copy.holding.received), probe.at);
+            }
             self.view.absent = self.attendance.absent();
             self.misses_acker = rest::misses_acker(regime, &self.view);
         }

@@ -143,7 +143,7 @@ fn restarted_primary_that_may_lack_rows_is_replaced_and_not_made_writable() {
         group.expect("m1", &["pause", "app1", "--reason", "test"]).unwrap();
         kill(&db1);
         let problems = stand::wait_problem(group, DOUBT)["problems"].to_string();
-        assert!(problems.contains("conclave failover app1 --ignore-last-failover"), "{problems}");
+        assert!(problems.contains("conclave resume app1"), "{problems}");
         stand::wait("the failover", || {
             stand::say(group, "client", &["failover", "app1", "--ignore-last-failover", "--yes"])
                 .status

@@ -434,8 +434,9 @@ const ASK_CAUSE: &str = "SELECT CHANNEL_NAME AS channel, LAST_ERROR_NUMBER AS co
     LAST_ERROR_MESSAGE AS text FROM performance_schema.replication_applier_status_by_worker \
     WHERE LAST_ERROR_NUMBER NOT IN (0, 3030)";
 
+/// With parallel workers, the coordinator shows a worker's error number with a general text of its own.
 fn is_consequence(applier: &Applier) -> bool {
-    matches!(applier, Applier::Broken { code: PREVIOUS_FAILED, .. })
+    matches!(applier, Applier::Broken { code, text } if *code == PREVIOUS_FAILED || text.starts_with("Coordinator stopped"))
 }
 
 pub(super) fn ask_cause(facts: &ServerFacts) -> Option<&'static str> {

@@ -40,7 +40,7 @@ const IDLE: Micros = Micros(3_000_000);
 
 /// Errors of a receiver whose source does not answer.
 /// **Source:** MySQL manual, "Client Error Message Reference".
-const NETWORK: [u32; 5] = [2002, 2003, 2005, 2006, 2013];
+pub(super) const NETWORK: [u32; 5] = [2002, 2003, 2005, 2006, 2013];
 
 /// The error of a receiver whose source has no free connection.
 const TOO_MANY_CONNECTIONS: u32 = 1040;
@@ -53,6 +53,10 @@ pub struct Attendance {
     absent: BTreeMap<ServerName, Mono>,
     /// Since when sessions wait on the primary and this is all that it has executed.
     stuck: Option<(Mono, GtidSet)>,
+    /// The last read position and the received transactions of each acker.
+    positions: BTreeMap<ServerName, (crate::model::LogPoint, GtidSet)>,
+    /// When an acker was last seen to advance within one transaction.
+    receiving_at: Option<Mono>,
 }
 
 impl Attendance {
@@ -70,12 +74,28 @@ impl Attendance {
             });
             return;
         }
-        self.note(
-            regime,
-            &look.server,
-            facts.is_some_and(|facts| facts.acknowledges_to(here)),
-            look.at,
-        );
+        let acker = facts.filter(|facts| facts.acknowledges_to(here));
+        if let Some(link) = acker.and_then(|it| it.replica.as_ref()) {
+            self.note_position(&look.server, (&link.read_to, &link.retrieved), look.at);
+        }
+        self.note(regime, &look.server, acker.is_some(), look.at);
+    }
+
+    /// Notes how far a replica or a witness has read, while sessions wait. Within a large transaction only its position moves.
+    pub(crate) fn note_position(
+        &mut self,
+        name: &ServerName,
+        (position, received): (&crate::model::LogPoint, &GtidSet),
+        at: Mono,
+    ) {
+        if self.stuck.is_none() {
+            self.positions.clear();
+            return;
+        }
+        let before = self.positions.insert(name.clone(), (position.clone(), received.clone()));
+        if before.is_some_and(|(earlier, had)| earlier != *position && had == *received) {
+            self.receiving_at = Some(at);
+        }
     }
 
     /// Notes whether a replica or a witness acknowledged at that time.
@@ -104,9 +124,9 @@ impl Attendance {
         self.absent.clone()
     }
 
-    /// Since when sessions wait on the primary while nothing is committed.
+    /// Since when sessions wait on the primary while nothing is committed, and no acker advances within a transaction.
     pub fn stuck(&self) -> Option<Mono> {
-        self.stuck.as_ref().map(|(since, _)| *since)
+        self.stuck.as_ref().map(|(since, _)| self.receiving_at.map_or(*since, |at| at.max(*since)))
     }
 }
 
@@ -165,6 +185,28 @@ pub fn are_too_few(case: Case<'_>) -> bool {
     };
     let unknown = regime.ackers.iter().filter(|_| commits).filter(is_unknown).count();
     present(case) + unknown < regime.acks as usize
+}
+
+/// Whether the ackers' own answers show that too few of them are left for a commit.
+pub(super) fn are_seen_missing(case: Case<'_>) -> bool {
+    let Case { view, cluster, seen } = case;
+    let is_missing = |name: &ServerName| {
+        let has_answered = case.facts(name).is_some() || seen.witness(name, view.now).is_some();
+        has_answered && seen.absent.get(name).is_some_and(|since| view.now.since(*since) >= IDLE)
+    };
+    cluster.regime().is_some_and(|it| it.acks > 0 && it.ack_quorum().needs_one_of(is_missing))
+}
+
+/// Whether commits have hung for so long that the managers' own transaction has not released them either.
+pub(super) fn resist_waking(case: Case<'_>) -> bool {
+    const PATIENCE: Micros = Micros(30_000_000);
+    let Case { view, cluster, seen } = case;
+    let task = cluster.primary().and_then(|it| cluster.chores.get(it));
+    let is_heard =
+        |name: &ServerName| !matches!(seen.hearing.get(name), Some(Hearing::Silent { .. }));
+    seen.stuck.is_some_and(|since| view.now.since(since) >= PATIENCE)
+        && task.is_some_and(|it| it.goal == StepKind::Wake && !it.runs.is_empty())
+        && cluster.regime().is_some_and(|it| it.ackers.iter().all(is_heard))
 }
 
 /// Whether so many ackers have asked the primary in vain for so long that fewer are left than a commit

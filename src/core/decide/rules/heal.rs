@@ -3,82 +3,101 @@
 //!
 //! They never discard a transaction that may have been acknowledged (safety invariant 11).
 
-use super::{ackers, check, crash, fitness, order, postponement, rejoin, verdict, verify};
+use super::{
+    ackers, check, crash, errant, fitness,
+    next::{self, Awaited, Next},
+    postponement, rejoin, traits, verdict, verify,
+};
 use crate::{
     decide::{case::Case, view::Move},
     model::{
-        Actor, Applier, Attempt, Boot, Cause, Discard, GtidSet, OrderlyStop, Problem, Receiver,
-        Rejoin, ReplicaFacts, Route, ServerFacts, ServerName, StepKind, StepRecord,
+        Actor, Applier, Attempt, Boot, Cause, Discard, GtidSet, OrderlyStop, Receiver, Rejoin,
+        ReplicaFacts, Route, ServerFacts, ServerName, StepKind,
         comparison::{Pass, PassChange, Scope, Verdict},
-        rewind::WayOut,
     },
     state::{Command, GroupState, Member, Standing},
 };
 
-/// The next request to take a server back.
-pub fn next(case: Case<'_>) -> Option<Move> {
-    start(case).or_else(|| copy(case))
-}
-
-/// The servers that the managers may take back by themselves.
-fn waiting(case: Case<'_>) -> impl Iterator<Item = (&ServerName, &Member)> {
-    let Case { cluster, .. } = case;
-    cluster.members.iter().filter(move |(server, member)| {
-        cluster.pause.is_none()
-            && member.left_out.is_none()
-            && !cluster.is_primary(server)
-            && !fitness::recorded(cluster, server).is_half_copied()
-    })
-}
-
-fn request(case: Case<'_>, server: &ServerName, rejoin: Rejoin) -> Move {
+pub(super) fn request(case: Case<'_>, server: &ServerName, rejoin: Rejoin) -> Move {
     let (cluster, epoch) = (case.cluster.definition.name.clone(), case.cluster.epoch);
     Move::propose(Command::Rejoin { cluster, epoch, server: server.clone(), rejoin })
 }
 
-/// The request to start a former primary. It needs no running primary, because the next failover may need that server.
-pub(super) fn start(case: Case<'_>) -> Option<Move> {
-    let (server, _) = waiting(case).find(|(server, member)| {
-        matches!(member.standing, Standing::Former { .. })
-            && member.rejoin.is_none()
-            && may_be_started(case, server)
-            && !rejoin::may_hold_replaced_rows(case, server)
-    })?;
+/// The start of a former primary that is down. It needs no running primary, because the next failover may need that server.
+pub(super) fn start(case: Case<'_>, server: &ServerName) -> Next {
+    let Case { cluster, seen, .. } = case;
+    if was_stopped(case, server) && cluster.definition.policy.heal {
+        return Next::NeedsOperator(next::Cause::Stopped);
+    }
+    if !is_start_wanted(case, server)
+        || traits::may_boot_writable(case, server)
+        || fitness::recorded(cluster, server).is_half_copied()
+        || rejoin::may_hold_replaced_rows(case, server)
+    {
+        return Next::NeedsOperator(next::Cause::NoRequest);
+    }
+    if cluster.pause.is_some() {
+        return Next::NeedsOperator(next::Cause::Paused);
+    }
+    if matches!(seen.logins.get(server), Some(Err(_))) {
+        return Next::Wait(Awaited::Host);
+    }
+    if seen.observations.get(server).is_none_or(|look| look.seen.is_ok()) {
+        return Next::Wait(Awaited::Probe);
+    }
     let (actor, discard, extra) = (Actor::Group, Discard::Nothing, GtidSet::empty());
-    Some(request(case, server, Rejoin { actor, discard, extra, is_started: false }))
+    Next::Ask(Rejoin { actor, discard, extra, is_started: false })
 }
 
-/// The request to rebuild a running server.
-fn copy(case: Case<'_>) -> Option<Move> {
-    let Case { cluster, .. } = case;
+/// The request to rebuild a running server, or the reason why that request is not made yet. `None`: healing wants no copy.
+pub(super) fn copy(case: Case<'_>, (server, member): (&ServerName, &Member)) -> Option<Next> {
+    let Case { view, cluster, .. } = case;
     if !cluster.definition.policy.heal
-        || verdict::is_in_doubt(case)
+        || member.left_out.is_some()
+        || cluster.is_primary(server)
+        || case.facts(server).is_none()
         || case.facts(cluster.primary()?).is_none()
+        || fitness::recorded(cluster, server).is_half_copied()
     {
         return None;
     }
-    waiting(case).find_map(|(server, member)| {
-        let allows_proved = || {
-            let plan = rejoin::plan(case.view, &cluster.definition.name, server, Discard::Proved);
-            plan.refusals.is_empty().then_some((Discard::Proved, plan.extra))
-        };
-        let is_stranded = is_stranded(case, server, member) || is_in_doubt(case, server, member);
-        let (discard, extra) = match (&member.standing, &member.rejoin) {
-            (_, Some(it))
-                if !is_stranded || it.actor != Actor::Group || it.discard != Discard::Nothing =>
-            {
-                None
-            }
-            _ if is_stranded => allows_proved().filter(|it| it.1.is_empty()),
-            (Standing::Member | Standing::Former { .. }, _) => None,
-            _ if rejoin::may_hold_replaced_rows(case, server) => None,
-            (Standing::Quarantined { errant, .. }, _) => {
-                allows_proved().filter(|_| !errant.is_subset(&super::errant::inert(case, server)))
-            }
-        }?;
-        let rejoin = Rejoin { actor: Actor::Group, discard, extra, is_started: is_stranded };
-        Some(request(case, server, rejoin))
-    })
+    let is_stranded = is_stranded(case, server, member);
+    let has_no_errant = is_stranded || is_in_doubt(case, server, member);
+    let is_proved = matches!(&member.standing, Standing::Quarantined { errant, findings: Some(found), saved: Some(_) }
+        if found.is_all_proved()
+            && !errant.is_subset(&errant::inert(case, server))
+            && !rejoin::may_hold_replaced_rows(case, server));
+    let is_due = match &member.rejoin {
+        Some(wish) => {
+            has_no_errant && wish.actor == Actor::Group && wish.discard == Discard::Nothing
+        }
+        None => has_no_errant || is_proved,
+    };
+    if !is_due {
+        return None;
+    }
+    let plan = rejoin::plan(view, &cluster.definition.name, server, Discard::Proved);
+    let idle = if cluster.pause.is_some() {
+        Next::NeedsOperator(next::Cause::Paused)
+    } else if verdict::is_in_doubt(case) {
+        Next::Wait(Awaited::Primary)
+    } else if !plan.refusals.is_empty() || has_no_errant && !plan.extra.is_empty() {
+        Next::NeedsOperator(next::Cause::CopyRefused)
+    } else {
+        let (actor, discard) = (Actor::Group, Discard::Proved);
+        return Some(Next::Ask(Rejoin {
+            actor,
+            discard,
+            extra: plan.extra,
+            is_started: has_no_errant,
+        }));
+    };
+    // A server in doubt replicates meanwhile, and so does a quarantined one whose transactions the primary has got.
+    let is_errant = || {
+        let both = case.facts(server).zip(cluster.primary().and_then(|it| case.facts(it)));
+        both.is_some_and(|(facts, primary)| !super::member::errant(primary, facts).is_empty())
+    };
+    (is_stranded || is_proved && is_errant()).then_some(idle)
 }
 
 /// Whether only a copy can fill the server, because binlogs have expired, and it has no row of its own. A delay or a filter
@@ -121,6 +140,10 @@ fn is_in_doubt(case: Case<'_>, server: &ServerName, member: &Member) -> bool {
             && !matches!(member.standing, Standing::Quarantined { .. })
             && primary.is_writable()
             && !ackers::are_too_few(case)
+            // Two copies at once could take the last acker.
+            && case.cluster.members.iter().all(|(name, it)| {
+                name == server || it.rejoin.as_ref().is_none_or(|wish| wish.discard == Discard::Nothing)
+            })
             && super::member::errant(primary, facts).is_empty()
             && facts.replica.as_ref().is_none_or(is_plain)
     })
@@ -150,7 +173,7 @@ pub(super) fn compare(case: Case<'_>) -> Option<Move> {
         && cluster.chores.is_empty()
         && !cluster.pass.as_deref().is_some_and(is_recent)
         && is_healed(case)
-        && next(case).is_none();
+        && !cluster.members.iter().any(|it| matches!(copy(case, it), Some(Next::Ask(_))));
     let name = &cluster.definition.name;
     let pass =
         is_due.then(|| verify::plan(view, name, Scope::default(), Pass::RATE, Actor::Group))?;
@@ -165,48 +188,6 @@ fn was_primary(case: Case<'_>, server: &ServerName) -> bool {
         || case.cluster.members.get(server).is_some_and(|it| it.way_back.succession.is_some())
 }
 
-/// Whether a repair task has failed repeatedly. A copy that runs has passed the checks that refused it before.
-pub(super) fn is_failing(case: Case<'_>, task: &StepRecord) -> bool {
-    let is_copying =
-        matches!(task.goal, StepKind::Rebuild { .. }) && case.seen.amounts.contains_key(&task.id);
-    order::failures(task) >= order::TRIES && !is_copying
-}
-
-/// Why healing does not go on with a server, if no other problem says so.
-pub(super) fn obstacle(case: Case<'_>, server: &ServerName) -> Option<Problem> {
-    let Case { view, cluster, .. } = case;
-    let member = cluster.members.get(server).filter(|it| {
-        it.standing != Standing::Member && it.left_out.is_none() && cluster.attempt.is_none()
-    })?;
-    let problem = |why: String, way| Some(Problem::Unhealed { server: server.clone(), why, way });
-    if member.rejoin.is_some() {
-        // A host that does not answer is a problem of its own.
-        let is_reached =
-            !matches!(case.seen.logins.get(server), Some(Err(_))) || case.facts(server).is_some();
-        let failing = cluster.chores.get(server).filter(|it| is_reached && is_failing(case, it));
-        let why =
-            failing.and_then(|it| it.runs.iter().rev().find_map(|run| run.outcome.as_ref()?.why()));
-        if let Some(why) = why {
-            return problem(why.into(), WayOut::Cause);
-        }
-    }
-    let is_proved = matches!(&member.standing, Standing::Quarantined { findings: Some(it), saved: Some(_), .. } if it.is_all_proved());
-    let needs_copy = case.facts(server).is_some_and(|it| rejoin::has_missed_binlogs(case, it));
-    let is_busy = cluster
-        .chores
-        .get(server)
-        .is_some_and(|it| matches!(it.goal, StepKind::Rebuild { .. } | StepKind::StartServer));
-    let is_due = cluster.definition.policy.heal && (is_proved || needs_copy) && !is_busy;
-    let refusal = |discard| {
-        rejoin::plan(view, &cluster.definition.name, server, discard).refusals.into_iter().next()
-    };
-    let why = is_due.then(|| refusal(Discard::Proved))??;
-    match refusal(Discard::All) {
-        None => problem(why, WayOut::DiscardAll),
-        Some(why) => problem(why, WayOut::Cause),
-    }
-}
-
 /// The start of an isolated primary finds its old mysqld running. A fence is about to kill that one, so the start is due again.
 pub(super) fn start_again(case: Case<'_>, server: &ServerName) -> Option<Move> {
     let Case { cluster, seen, .. } = case;
@@ -214,7 +195,7 @@ pub(super) fn start_again(case: Case<'_>, server: &ServerName) -> Option<Move> {
         cluster.members.get(server).filter(|it| matches!(it.standing, Standing::Former { .. }))?;
     let rejoin = member.rejoin.clone().filter(|it| it.is_started && it.extra.is_empty())?;
     let boots_closed =
-        super::traits::of(case, server).boot == Boot::ReadOnly && !seen.start_open.contains(server);
+        traits::of(case, server).boot == Boot::ReadOnly && !seen.start_open.contains(server);
     boots_closed.then(|| request(case, server, Rejoin { is_started: false, ..rejoin }))
 }
 
@@ -244,12 +225,12 @@ fn is_healed(case: Case<'_>) -> bool {
     })
 }
 
-/// Only a former primary is started. A server that is known to boot writable stays fenced.
-fn may_be_started(case: Case<'_>, server: &ServerName) -> bool {
-    let Case { cluster, seen, .. } = case;
+/// Whether the policy has the managers start this server. Only a former primary is started.
+fn is_start_wanted(case: Case<'_>, server: &ServerName) -> bool {
+    let Case { cluster, .. } = case;
     let last = cluster.closed().rev().find(|attempt| attempt.stage.point_of_no_return().is_some());
     let Some((last, defined)) = last.zip(cluster.definition.server(server)) else { return false };
-    let (policy, boot) = (&cluster.definition.policy, super::traits::of(case, server).boot);
+    let (policy, boot) = (&cluster.definition.policy, traits::of(case, server).boot);
     let is_wanted = policy.heal && rejoin::can_start(defined)
         || policy.rejoin
             && policy.repair
@@ -259,38 +240,17 @@ fn may_be_started(case: Case<'_>, server: &ServerName) -> bool {
             && last.revokes.iter().any(|regime| regime.primary == *server)
             && (was_killed_alive(case, last, server)
                 || last.orderly_stop() == Some(OrderlyStop::Restart));
-    is_wanted
-        && !was_stopped(case, server)
-        && was_primary(case, server)
-        && seen.observations.get(server).is_some_and(|look| look.seen.is_err())
-        && !matches!(seen.logins.get(server), Some(Err(_)))
-        && !super::traits::may_boot_writable(case, server)
+    is_wanted && !was_stopped(case, server) && was_primary(case, server)
 }
 
 /// Whether an operator has stopped the unit of this former primary. It stays down until an operator starts it.
-pub(super) fn was_stopped(case: Case<'_>, server: &ServerName) -> bool {
+fn was_stopped(case: Case<'_>, server: &ServerName) -> bool {
     let last = case
         .cluster
         .closed()
         .rev()
         .find(|it| it.old_primary == *server && it.stage.point_of_no_return().is_some());
     last.is_some_and(|it| it.orderly_stop() == Some(OrderlyStop::Stop))
-}
-
-/// Whether healing will start or rebuild the server without a request, at the latest when its host answers.
-pub(super) fn is_due(case: Case<'_>, server: &ServerName) -> bool {
-    let Case { cluster, .. } = case;
-    let is_awaited = cluster.definition.policy.heal
-        && cluster.formers().contains(server)
-        && case.facts(server).is_none()
-        && cluster.definition.server(server).is_some_and(rejoin::can_start)
-        && !super::traits::may_boot_writable(case, server)
-        && was_primary(case, server)
-        && !was_stopped(case, server)
-        && !rejoin::may_hold_replaced_rows(case, server);
-    let is_next = matches!(next(case), Some(Move::Propose { command })
-        if matches!(&*command, Command::Rejoin { server: it, .. } if it == server));
-    is_awaited || is_next
 }
 
 /// `read_only` alone does not stop a privileged account.

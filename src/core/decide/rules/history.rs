@@ -53,23 +53,35 @@ pub(super) fn lacks_rows(case: Case<'_>, server: &ServerName) -> bool {
             || case.facts(server).is_some_and(|it| unlogged(case, it).is_some()))
 }
 
-pub(super) fn problems(case: Case<'_>) -> Vec<Problem> {
-    let Case { cluster, .. } = case;
-    let primary = cluster.primary().filter(|_| cluster.attempt.is_none());
-    let Some((primary, facts)) = primary.and_then(|it| Some((it, case.facts(it)?))) else {
-        return Vec::new();
-    };
-    let replicas =
-        || cluster.members.keys().filter(|it| *it != primary && member::is_member(cluster, it));
+/// Whether a writable primary has forgotten transactions of its own that a replica has.
+pub(super) fn is_reset(case: Case<'_>) -> bool {
+    let Some((primary, facts)) = settled_primary(case) else { return false };
     let has_more = |it: &ServerFacts| {
-        is_refused(it) && !it.received().of_origins(&[&facts.uuid]).is_subset(&facts.executed)
+        // A replica that has stayed connected acknowledges no commit after the reset, so the primary's history stays empty.
+        (is_refused(it) || ackers::has_lost_acks(case) && facts.executed.is_empty())
+            && !it.received().of_origins(&[&facts.uuid]).is_subset(&facts.executed)
     };
-    if facts.is_writable()
+    facts.is_writable()
         && !facts.has_no_gtids()
-        && replicas().filter_map(|it| case.facts(it)).any(has_more)
-    {
+        && replicas(case, primary).filter_map(|it| case.facts(it)).any(has_more)
+}
+
+fn settled_primary(case: Case<'_>) -> Option<(&ServerName, &ServerFacts)> {
+    let primary = case.cluster.primary().filter(|_| case.cluster.attempt.is_none())?;
+    Some((primary, case.facts(primary)?))
+}
+
+fn replicas<'a>(case: Case<'a>, primary: &'a ServerName) -> impl Iterator<Item = &'a ServerName> {
+    let Case { cluster, .. } = case;
+    cluster.members.keys().filter(move |it| *it != primary && member::is_member(cluster, it))
+}
+
+pub(super) fn problems(case: Case<'_>) -> Vec<Problem> {
+    let Some((primary, _)) = settled_primary(case) else { return Vec::new() };
+    if is_reset(case) {
         return vec![Problem::HistoryReset { primary: primary.clone() }];
     }
+    let replicas = || replicas(case, primary);
     let is_last_copy = replicas().all(|it| lacks_rows(case, it));
     let problem = |server: &ServerName| Problem::UnloggedImport {
         server: server.clone(),

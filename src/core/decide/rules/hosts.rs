@@ -1,6 +1,9 @@
 //! Tells which servers and witnesses share a machine, whatever names the cluster file gives them.
 
-use crate::{decide::case::Case, model::ServerName};
+use crate::{
+    decide::case::Case,
+    model::{Micros, Obstacle, ServerName, StepKind},
+};
 
 /// Whether the loss of the host of `server` takes `other` along. `other` is another server, or a witness.
 pub(super) fn is_lost_with(case: Case<'_>, server: &ServerName, other: &ServerName) -> bool {
@@ -22,4 +25,18 @@ pub(super) fn is_lost_with(case: Case<'_>, server: &ServerName, other: &ServerNa
     logins.is_some_and(|(own, theirs)| {
         own.port == theirs.port && (own.host == theirs.host || has_its_address())
     })
+}
+
+/// Whether neither the server nor its host answers. An SSH session outlasts its host by some seconds, so a short command that
+/// hangs counts too.
+pub(super) fn is_silent(case: Case<'_>, server: &ServerName) -> bool {
+    const SHORT: Micros = Micros(1_500_000);
+    let Case { view, cluster, seen } = case;
+    let hangs = cluster.chores.get(server).is_some_and(|task| {
+        let is_short = matches!(task.goal, StepKind::DropVips { .. } | StepKind::Unfence);
+        let last = task.runs.iter().rfind(|it| it.outcome.is_some());
+        is_short && seen.running.get(&task.id).is_some_and(|since| view.now.since(*since) >= SHORT)
+            || last.is_some_and(|it| it.obstacle() == Some(Obstacle::Host))
+    });
+    case.facts(server).is_none() && (hangs || matches!(seen.logins.get(server), Some(Err(_))))
 }

@@ -28,6 +28,8 @@ pub mod former;
 pub mod gate;
 pub mod handover;
 pub mod harden;
+#[doc(hidden)]
+pub mod headline;
 pub mod heal;
 pub mod hear;
 mod history;
@@ -42,6 +44,7 @@ pub mod mail;
 pub mod mariadb;
 pub mod member;
 pub mod newcomer;
+pub(crate) mod next;
 pub mod note;
 pub mod order;
 pub mod owner;

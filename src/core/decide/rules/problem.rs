@@ -8,8 +8,9 @@ use super::{
     check::{self, Subject},
     errant, filter,
     fitness::{self, Unfit},
-    history, identity, lease, member, places, prospect, publisher, readiness, rescue, stuck,
-    successor, upkeep,
+    history, hosts, identity, lease, member,
+    next::{Cause, Next},
+    places, prospect, publisher, readiness, rejoin, rescue, stuck, successor, upkeep,
     verdict::{self, Outcome},
 };
 use crate::{
@@ -18,8 +19,9 @@ use crate::{
         view::{ClusterView, View},
     },
     model::{
-        Applier, ClusterName, Hindrance, ManagerId, Micros, Millis, MissingRows, Policy, Problem,
-        Receiver, Regime, ServerDefinition, ServerFacts, ServerName,
+        Applier, Blockage, ClusterName, Discard, Hearing, Hindrance, ManagerId, Micros, Millis,
+        MissingRows, Policy, Problem, Receiver, Regime, ServerDefinition, ServerFacts, ServerName,
+        rewind::WayOut,
     },
     state::{ClusterState, Standing},
 };
@@ -52,15 +54,18 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
             let verdict = of_ballots(cluster, seen, &regime.primary);
             let holder = rescue::sole_holder(cluster)
                 .filter(|_| matches!(verdict, Some(Problem::PrimaryDown { .. })));
+            let is_down = matches!(verdict, Some(Problem::PrimaryDown { .. }));
             out.extend(verdict);
             out.extend(holder.map(|(candidate, server)| Problem::SoleHolder {
                 server: server.clone(),
                 candidate: candidate.clone(),
                 is_filtered: filter::is_partial(cluster, seen, server),
             }));
-            out.extend(
-                of_primary(case, regime).into_iter().filter(|it| !rests_on_old_probe(case, it)),
-            );
+            if !is_down || case.facts(&regime.primary).is_some() {
+                out.extend(
+                    of_primary(case, regime).into_iter().filter(|it| !rests_on_old_probe(case, it)),
+                );
+            }
             out.extend(of_attempt(case));
             out.extend(of_role(case, &regime.primary));
             out.extend(of_delays(case));
@@ -142,7 +147,13 @@ fn of_primary(case: Case<'_>, regime: &Regime) -> Vec<Problem> {
     let Case { cluster, .. } = case;
     let mut out = Vec::new();
     let primary = regime.primary.clone();
-    let Some(facts) = case.facts(&primary) else { return out };
+    let Some(facts) = case.facts(&primary) else {
+        // Sessions that wait for an acknowledgement can take every connection.
+        let do_commits_hang = cluster.attempt.is_none() && ackers::are_seen_missing(case);
+        return Vec::from_iter(
+            do_commits_hang.then_some(Problem::LastAckerLost { primary, waiting: 0 }),
+        );
+    };
     let is_closed = !facts.is_writable() && cluster.attempt.is_none();
     if let Some(problem) = is_closed.then(|| successor::unreached_source(case, &primary)).flatten()
     {
@@ -205,6 +216,9 @@ fn of_attempt(case: Case<'_>) -> Option<Problem> {
     Some(Problem::AttemptStuck { server: step.target.clone(), step: step.goal.code().into(), why })
 }
 
+/// A commit of a gigabyte takes some seconds on a healthy disk.
+const LONG_COMMIT: Micros = Micros(6_000_000);
+
 /// Whether the primary commits, and what would stay behind if it were replaced.
 fn of_role(case: Case<'_>, name: &ServerName) -> Vec<Problem> {
     let Case { cluster, .. } = case;
@@ -213,6 +227,15 @@ fn of_role(case: Case<'_>, name: &ServerName) -> Vec<Problem> {
     }
     let primary = || name.clone();
     let blockage = readiness::cannot_commit(case.seen, name, case.view.now).cloned();
+    let blockage = blockage.filter(|it| {
+        let mut lasting = case
+            .seen
+            .audits
+            .get(name)
+            .into_iter()
+            .flat_map(|audit| audit.lasting(LONG_COMMIT, case.view.now));
+        !matches!(it, Blockage::Commit { .. }) || lasting.any(|found| found == it)
+    });
     let mut out: Vec<Problem> = blockage
         .map(|blockage| Problem::CannotCommit { primary: primary(), blockage })
         .into_iter()
@@ -287,22 +310,18 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     let name = &server.name;
     let is_primary = cluster.primary() == Some(name);
     let mut out = Vec::new();
-    out.extend(super::heal::obstacle(case, name));
+    let next = upkeep::of_server(case, name);
+    out.extend(unhealed(case, name, &next));
     let change = cluster.members.get(name).and_then(|it| it.set_aside_for());
     out.extend(change.map(|seen| Problem::SetAside { server: name.clone(), seen }));
     match cluster.members.get(name).map(|member| &member.standing) {
         _ if change.is_some() => {}
-        Some(Standing::Former { .. })
-            if case.facts(name).is_none()
-                && cluster.members.get(name).is_some_and(|it| it.rejoin.is_none())
-                && cluster.definition.policy.heal
-                && super::heal::was_stopped(case, name) =>
-        {
+        Some(Standing::Former { .. }) if next == Next::NeedsOperator(Cause::Stopped) => {
             out.push(Problem::Stopped { server: name.clone() })
         }
         Some(Standing::Former { .. })
             if case.facts(name).is_none()
-                && !cluster.definition.policy.heal
+                && next == Next::NeedsOperator(Cause::NoRequest)
                 && super::rewind::applies(case, name).is_some() =>
         {
             out.push(Problem::Rewindable { server: name.clone() })
@@ -401,7 +420,7 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         );
         out.push(Problem::ReplicaBroken { server: name.clone(), why });
     } else if !is_primary
-        && !is_member(cluster, name)
+        && !has_rejoined(cluster, name)
         && member::has_lost_its_own(case, facts)
         && !facts.can_fetch_its_own()
     {
@@ -417,10 +436,10 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
             let (primary, other) = (primary.clone(), name.clone());
             out.push(Problem::TwoWritable { primary, other });
         }
-        out.extend(of_replica(cluster, primary, server, facts).into_iter().filter(|_| !is_drained));
-        let is_copied = is_repeated && !super::rejoin::awaits_consent(case, name);
+        out.extend(of_replica(case, primary, server, facts).into_iter().filter(|_| !is_drained));
+        let is_copied = is_repeated && !rejoin::awaits_consent(case, name);
         out.extend(cannot_follow(case, name, facts).filter(|_| !is_drained && !is_copied));
-        let theirs = case.facts(primary).filter(|_| is_member(cluster, name));
+        let theirs = case.facts(primary).filter(|_| has_rejoined(cluster, name));
         let theirs = theirs.filter(|theirs| theirs.has_no_gtids() == facts.has_no_gtids());
         let theirs = theirs.filter(|_| has_place);
         let errant =
@@ -432,20 +451,40 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     out
 }
 
+/// Why the managers do not get on with a server that they are taking back.
+fn unhealed(case: Case<'_>, server: &ServerName, next: &Next) -> Option<Problem> {
+    let Case { view, cluster, .. } = case;
+    let member = cluster.members.get(server).filter(|it| it.standing != Standing::Member)?;
+    let problem = |why: String, way| Some(Problem::Unhealed { server: server.clone(), why, way });
+    let refusal = |discard| {
+        rejoin::plan(view, &cluster.definition.name, server, discard).refusals.into_iter().next()
+    };
+    match next {
+        // A host that does not answer is a problem of its own.
+        Next::Retry(_) if hosts::is_silent(case, server) => None,
+        Next::Retry(_) if member.rejoin.is_some() && !rejoin::awaits_consent(case, server) => {
+            let mut runs = cluster.chores.get(server)?.runs.iter().rev();
+            problem(runs.find_map(|run| run.outcome.as_ref()?.why())?.into(), WayOut::Cause)
+        }
+        Next::NeedsOperator(Cause::CopyRefused) => match refusal(Discard::All) {
+            Some(why) => problem(why, WayOut::Cause),
+            None => problem(refusal(Discard::Proved)?, WayOut::DiscardAll),
+        },
+        _ => None,
+    }
+}
+
 /// Names the rebuild of a server that replication cannot bring level with the primary.
 fn cannot_follow(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> Option<Problem> {
-    let has_missed = super::rejoin::has_missed_binlogs(case, facts)
-        && !(is_member(case.cluster, server) && history::lacks_rows(case, server));
-    let why = match (has_missed, super::rejoin::has_drifted(facts)) {
+    let has_missed = rejoin::has_missed_binlogs(case, facts)
+        && !(has_rejoined(case.cluster, server) && history::lacks_rows(case, server));
+    let why = match (has_missed, rejoin::has_drifted(facts)) {
         (true, _) => "the primary has purged binary logs that it needs",
         (_, true) => "its applier has failed",
         (_, _) if fitness::has_forgotten_gtids(case.cluster, case.seen, server) => {
             "a reset has removed the GTIDs of transactions that it has applied, so its next connection would fail or repeat them"
         }
-        (_, _)
-            if super::rejoin::awaits_consent(case, server)
-                && member::has_lost_its_own(case, facts) =>
-        {
+        (_, _) if rejoin::awaits_consent(case, server) && member::has_lost_its_own(case, facts) => {
             "it has lost GTIDs of its own, and may have rows that no other server has; back it up first"
         }
         (_, _) => return None,
@@ -454,16 +493,21 @@ fn cannot_follow(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> Op
     is_possible.then(|| Problem::CannotFollow { server: server.clone(), why: why.into() })
 }
 
-fn is_member(cluster: &ClusterState, name: &ServerName) -> bool {
+/// A drained server counts.
+fn has_rejoined(cluster: &ClusterState, name: &ServerName) -> bool {
     cluster.members.get(name).is_some_and(|member| member.standing == Standing::Member)
 }
 
+/// A receiver that has got no event and no heartbeat for so long receives nothing.
+const SILENT: Micros = Micros(3_000_000);
+
 fn of_replica(
-    cluster: &ClusterState,
+    case: Case<'_>,
     primary: &ServerName,
     server: &ServerDefinition,
     facts: &ServerFacts,
 ) -> Vec<Problem> {
+    let Case { cluster, seen, .. } = case;
     // A server rejoins only once its receiver has connected.
     let fails_to_rejoin =
         facts.replica.as_ref().zip(cluster.definition.server(primary)).is_some_and(
@@ -473,7 +517,7 @@ fn of_replica(
                     && link.receiver_error.is_some()
             },
         );
-    if cluster.attempt.is_some() || !is_member(cluster, &server.name) && !fails_to_rejoin {
+    if cluster.attempt.is_some() || !has_rejoined(cluster, &server.name) && !fails_to_rejoin {
         return Vec::new();
     }
     let name = &server.name;
@@ -486,7 +530,7 @@ fn of_replica(
             None => "it has no replication source".into(),
         })];
     };
-    let mut out = Vec::new();
+    let (mut out, mut faults) = (Vec::new(), Vec::new());
     let declared = cluster.definition.source_for(name, primary).map_or(primary, |it| &it.name);
     let direct = cluster.definition.server(primary).filter(|it| replica.follows(it));
     match chain::relay_in_use(cluster, primary, (name, facts)).or(direct) {
@@ -498,7 +542,17 @@ fn of_replica(
         }),
         None => {
             let found = format!("{}:{}", replica.source_host, replica.source_port);
-            out.push(broken(format!("it replicates from {found} instead of {declared}")));
+            let wanted = cluster
+                .definition
+                .server(declared)
+                .filter(|_| replica.source_host == declared.as_str());
+            faults.push(match wanted {
+                Some(it) => format!(
+                    "its source is {found}, and the cluster file has {}:{}",
+                    it.host, it.port
+                ),
+                None => format!("it replicates from {found} instead of {declared}"),
+            });
         }
     }
     let error = replica
@@ -506,19 +560,27 @@ fn of_replica(
         .as_ref()
         .map(|(code, text)| format!(" (error {code}: {text})"))
         .unwrap_or_default();
-    match replica.receiver {
-        Receiver::On => {}
-        Receiver::Connecting => {
-            out.push(broken(format!("its receiver cannot connect to the source{error}")))
+    match (&replica.receiver, seen.hearing.get(name)) {
+        (Receiver::On, Some(Hearing::Silent { age }))
+            if *age >= SILENT && case.facts(primary).is_some() =>
+        {
+            faults.push(format!("its receiver is connected, and receives nothing from {primary}"));
         }
-        Receiver::Off => out.push(broken(format!("its receiver is stopped{error}"))),
+        (Receiver::On, _) => {}
+        (Receiver::Connecting, _) => {
+            faults.push(format!("its receiver cannot connect to the source{error}"))
+        }
+        (Receiver::Off, _) => faults.push(format!("its receiver is stopped{error}")),
     }
     match &replica.applier {
         Applier::On => {}
-        Applier::Off => out.push(broken("its applier is stopped".into())),
+        Applier::Off => faults.push("its applier is stopped".into()),
         Applier::Broken { code, text } => {
-            out.push(broken(format!("{} {code}: {text}", Applier::STOPPED)));
+            faults.push(format!("{} {code}: {text}", Applier::STOPPED))
         }
+    }
+    if !faults.is_empty() {
+        out.push(broken(faults.join("; ")));
     }
     out
 }

@@ -1,5 +1,12 @@
 //! Decides how far a cluster is protected. The status document, the metric, the page and the judges read this answer.
 
+use super::{check, headline::Assessment};
+use crate::{
+    decide::{case::Case, view::View},
+    model::{ClusterName, Problem},
+    state::Standing,
+};
+
 /// How far a cluster is protected against the failure of its primary; the worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
@@ -85,6 +92,57 @@ pub struct Signs {
     /// The first audit of a server has not ended.
     pub awaits_audit: bool,
     pub outcomes: Vec<Outcome>,
+}
+
+impl Signs {
+    /// The signs of one cluster. `checks` are its [`check::findings`]. The caller adds those of the group.
+    pub fn of(
+        view: &View,
+        name: &ClusterName,
+        found: Assessment<'_>,
+        checks: &[check::Finding],
+    ) -> Self {
+        let Some(cluster) = view.group.get(name) else { return Self::default() };
+        let has = |is_it: fn(&Problem) -> bool| found.problems.iter().any(is_it);
+        let settled = || checks.iter().filter(|it| !it.is_awaited);
+        let seen = view.clusters.get(name);
+        let replicas = cluster.members.iter().filter(|(server, it)| {
+            let facts =
+                seen.and_then(|seen| seen.facts(server, view.now, crate::decide::view::FRESH));
+            !cluster.is_primary(server)
+                && it.standing == Standing::Member
+                && it.left_out.is_none()
+                && facts.is_some_and(|it| it.replica.is_some())
+        });
+        let has_failed = |destination: &str| {
+            seen.and_then(|it| it.publishers.get(destination)).is_some_and(|it| it.error.is_some())
+        };
+        let outcome = |it: &super::forecast::Forecast| Outcome {
+            fails_over: it.to.is_some(),
+            may_lose: it.possible_loss.is_some(),
+            awaits_probes: it.awaits_probes,
+        };
+        Self {
+            lacks_quorum: false,
+            is_leader_silent: false,
+            has_attempt: cluster.attempt.is_some(),
+            lacks_primary: cluster.primary().is_none(),
+            is_primary_down: has(|it| matches!(it, Problem::PrimaryDown { .. })),
+            do_commits_hang: has(|it| matches!(it, Problem::LastAckerLost { .. })),
+            has_critical_problem: has(Problem::is_critical),
+            has_risk: settled().any(|it| !it.check.stake.is_empty()),
+            has_unknown_check: settled().any(|it| !it.need.is_certain),
+            has_failing_publisher: cluster.definition.destinations().any(|it| has_failed(&it.name)),
+            needs_server_aside: has(|it| matches!(it, Problem::SetAside { .. }))
+                && cluster.witnesses.is_empty()
+                && replicas.count() <= cluster.regime().map_or(0, |it| it.acks) as usize,
+            has_rows_in_doubt: has(|it| matches!(it, Problem::RowsMayBeLost { .. })),
+            awaits_audit: Case::of(view, name).is_some_and(|case| {
+                cluster.definition.servers.iter().any(|it| check::awaits_audit(case, it))
+            }),
+            outcomes: found.forecasts.iter().map(outcome).collect(),
+        }
+    }
 }
 
 /// The reason for a level.

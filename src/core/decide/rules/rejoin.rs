@@ -211,6 +211,13 @@ fn standstill(case: Case<'_>, server: &ServerName) -> Option<String> {
             }
         });
     }
+    // The other replicas would keep the old transactions under GTIDs that the primary uses again.
+    if super::history::is_reset(case) {
+        return Some(format!(
+            "the GTID history of the primary {primary} was reset, and a copy does not mend that; `conclave status {name}` shows \
+             how to restore writes"
+        ));
+    }
     match (case.facts(server), seen.logins.get(server)) {
         (None, Some(Err(why))) => Some(format!(
             "{server} does not answer, and the managers cannot log in to its host: {why}"

@@ -1,6 +1,7 @@
 //! Tests of the decisions, one file per question.
 
 mod ackers;
+mod advice;
 mod backlog;
 mod candidate;
 mod chain;

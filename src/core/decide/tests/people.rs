@@ -3,13 +3,13 @@
 use super::{bereft_view, facts_of, ranking, repairs, seen, short};
 use crate::{
     decide::{
-        Move, View, gate, problem,
+        Move, View, gate, problem, rejoin,
         remedy::{self, Remedy},
         successor, tick_clusters,
     },
     fixture::*,
     model::{
-        Audit, DataReport, Epoch, GtidSet, Interference, Mono, Problem, Receiver, Refusal,
+        Audit, DataReport, Discard, Epoch, GtidSet, Interference, Mono, Problem, Receiver, Refusal,
         ServerFacts,
     },
     state::{Command, GroupState, Reply, Standing},
@@ -224,6 +224,8 @@ fn reset_of_the_primary_is_critical() {
     let link = link(facts_of(&mut view, 2));
     (link.receiver, link.receiver_error) = (Receiver::Off, Some((13114, "more GTIDs".into())));
     assert_eq!(problems(&view)[0], "problem.history_reset");
+    let plan = rejoin::plan(&view, &"app1".into(), &name(2), Discard::All);
+    assert!(plan.refusals.iter().any(|it| it.contains("was reset")), "{plan:?}");
 }
 
 #[test]
@@ -232,7 +234,7 @@ fn undrain_comes_before_a_loss_and_a_loss_is_offered_only_while_the_primary_is_d
     let refusal = Refusal::TooFewAckers { candidate: name(3), left: 0, acks: 1 };
     let of = |view: &View| remedy::of_refusal(view, &"app1".into(), &refusal);
     assert_eq!(of(&view(&group, healthy())), Remedy::Usual);
-    assert_eq!(of(&bereft_view(&group)), Remedy::OrLastResort);
+    assert!(of(&bereft_view(&group)).text(&refusal, "").contains("conclave failover"));
     group.apply(Command::LeaveOut { cluster: "app1".into(), server: name(2), by: Some(ann()) });
     assert_eq!(of(&bereft_view(&group)), Remedy::Undrain(name(2)));
     assert!(Refusal::examples().iter().all(|it| !it.remedy().contains("--accept-loss")));
@@ -247,9 +249,9 @@ fn status_names_no_command_while_the_managers_take_a_former_primary_back() {
         remedy::of_problem(view, &"app1".into(), &Problem::Former { server: name(2) })
     };
     let mut view = view(&group, healthy());
-    assert!(of(&view).is_some());
+    assert!(of(&view).unwrap().contains("No command is needed"));
     seen(&mut view).observations.insert(name(2), no_look(2));
-    assert_eq!(of(&view), None);
+    assert!(of(&view).unwrap().starts_with("Start mysqld on SERVER"));
 }
 
 #[test]
@@ -418,6 +420,6 @@ fn group_that_may_not_adopt_a_moved_primary_says_why() {
     assert!(obstacle(&view).contains("only watch"));
     let moved = problem::list(&view, &"app1".into()).pop().unwrap();
     let remedy = crate::decide::rules::remedy::of_problem(&view, &"app1".into(), &moved);
-    assert!(remedy.is_some_and(|it| it.contains("cluster remove")), "{remedy:?}");
+    assert!(remedy.as_ref().is_some_and(|it| it.contains("cluster remove")), "{remedy:?}");
     assert_eq!(proposals(&view), []);
 }

@@ -125,10 +125,13 @@ codes! {
     LastAckerLost { primary: ServerName, waiting: u32 } => {
         code: "problem.last_acker_lost",
         server: Some(primary),
-        sentence: format!(
-            "commits on {primary} hang: {waiting} session(s) wait for a semi-sync \
-             acknowledgement, and too few semi-sync replicas are connected"
-        ),
+        sentence: match waiting {
+            0 => format!("commits on {primary} hang: too few semi-sync replicas are connected"),
+            _ => format!(
+                "commits on {primary} hang: {waiting} session(s) wait for a semi-sync \
+                 acknowledgement, and too few semi-sync replicas are connected"
+            ),
+        },
         cause: "The primary answers pings, but too few semi-sync replicas (ackers) are connected, so \
             commits wait. last_acker in [policy] sets the reaction after last_acker_ms. \
             \"failover\" replaces the primary. \"lower\" lets commits continue without these \
@@ -154,8 +157,8 @@ codes! {
             acknowledged it. MySQL does not send that transaction again. The next commit would \
             release the waiting sessions, but all clients are waiting. The managers' own \
             transaction waits for the usual acknowledgements, so no guarantee is weakened.",
-        remedy: "The managers commit a transaction of their own, which releases the sessions. If commits still hang after 10 s, \
-            a rotation of the binlog blocks it: kill mysqld on SERVER with SIGKILL, and the managers fail over.",
+        remedy: "The managers commit a transaction of their own, which releases the sessions. No command is needed. If \
+            that fails for 30 s, status names the next step.",
         examples: [Self::AcksLost { primary: "db1".into(), waiting: 12 }],
         is_critical: true,
     }
@@ -783,7 +786,7 @@ codes! {
     HistoryReset { primary: ServerName } => {
         code: "problem.history_reset",
         server: Some(primary),
-        sentence: format!("the GTID history of primary {primary} was reset, so its replicas cannot connect"),
+        sentence: format!("the GTID history of primary {primary} was reset, so its replicas cannot follow it"),
         cause: "RESET BINARY LOGS AND GTIDS (RESET MASTER) has run on the primary. It numbers its transactions from 1 again.",
         remedy: "Stop mysqld on SERVER, and the managers fail over to a replica. Commits from the moment of the reset on may \
             exist only on SERVER, although their clients got OK. So back SERVER up before the rebuild that status will name.",

@@ -6,22 +6,17 @@ use crate::{
         rules::{
             ackers, chain, errant,
             fitness::{self, Purpose, Unfit},
-            forgetful, harden, member, order, publish, readiness, rejoin, stage, verdict,
+            forgetful, harden, member,
+            next::{Awaited, Cause, Next},
+            order, publish, readiness, rejoin, stage, verdict,
         },
     },
-    model::{Applier, GtidSet, Outcome, Receiver, ReplicaFacts, ServerFacts, ServerName, StepKind},
+    model::{Applier, Outcome, Receiver, ReplicaFacts, ServerFacts, ServerName, StepKind},
     state::{ClusterState, Member, Standing},
 };
 
 /// The longest wait of a quarantine for the audit that may find the errant transactions harmless.
 const READING: crate::model::Micros = crate::model::Micros(3_000_000);
-
-pub(super) enum Wanted {
-    Step(StepKind),
-    Quarantine(GtidSet),
-    /// The server's errant transactions go on record, so that it may replicate with them.
-    Tolerate(GtidSet),
-}
 
 /// The repair for a member that does not replicate as configured. The cause may be a restart, which leaves its threads
 /// stopped, an undone attempt, or a changed configuration. A paused cluster is not repaired.
@@ -29,9 +24,11 @@ pub(super) fn repair(
     case: Case<'_>,
     primary: &ServerName,
     (server, facts): (&ServerName, &ServerFacts),
-) -> Option<Wanted> {
+) -> Next {
     let Case { cluster, seen, .. } = case;
-    let source = chain::source(case, primary, (server, facts))?;
+    let Some(source) = chain::source(case, primary, (server, facts)) else {
+        return Next::Wait(Awaited::Primary);
+    };
     let is_misconfigured = match &facts.replica {
         // An operator has pointed it at a source outside the cluster.
         None if !facts.conditions.outside_channels.is_empty() => is_half_linked(cluster, server),
@@ -52,7 +49,7 @@ pub(super) fn repair(
                     .is_some_and(|(code, _)| ReplicaFacts::is_fatal(*code));
             if is_behind_it && is_broken || is_in_chain && replica.applier.has_failed() && !is_lost
             {
-                return None; // a person must look
+                return Next::NeedsOperator(Cause::ThreadError);
             }
             let is_stopped = replica.receiver == Receiver::Off || replica.applier != Applier::On;
             // More failed logins could lock the account.
@@ -66,7 +63,7 @@ pub(super) fn repair(
                 && !is_lost
                 && !may_be_ours(cluster, server, facts)
             {
-                return None; // somebody stopped it on purpose
+                return Next::NeedsOperator(Cause::ThreadsStopped);
             }
             let is_running = !is_stopped;
             // Without the plugin, a repair would stop the receiver and then fail.
@@ -94,11 +91,16 @@ pub(super) fn repair(
                 || ackers::oversleeps(case, server, replica)
         }
     };
-    let may =
-        cluster.definition.policy.rejoin && cluster.pause.is_none() && !verdict::is_in_doubt(case);
-    match is_misconfigured && may {
-        true => follow_or_quarantine(case, primary, (server, facts)),
-        false => None,
+    if !is_misconfigured {
+        Next::InService
+    } else if !cluster.definition.policy.rejoin {
+        Next::NeedsOperator(Cause::ByHand)
+    } else if cluster.pause.is_some() {
+        Next::NeedsOperator(Cause::Paused)
+    } else if verdict::is_in_doubt(case) {
+        Next::Wait(Awaited::Primary)
+    } else {
+        follow_or_quarantine(case, primary, (server, facts))
     }
 }
 
@@ -167,11 +169,11 @@ pub(super) fn follow_or_quarantine(
     case: Case<'_>,
     primary: &ServerName,
     (server, facts): (&ServerName, &ServerFacts),
-) -> Option<Wanted> {
+) -> Next {
     let Case { seen, .. } = case;
-    let theirs = case.facts(primary)?;
+    let Some(theirs) = case.facts(primary) else { return Next::Wait(Awaited::Primary) };
     if theirs.has_no_gtids() != facts.has_no_gtids() {
-        return None; // they cannot be compared: a person must look
+        return Next::NeedsOperator(Cause::ByHand);
     }
     // A server that was restored from an older backup never gets its own later transactions back, because it skips
     // events with its own server id. An operator must rebuild it.
@@ -179,40 +181,42 @@ pub(super) fn follow_or_quarantine(
     let may_acknowledge =
         !case.cluster.definition.mode.counts_acks() || is_acker(case, primary, server);
     if !(own.is_subset(&facts.received()) || facts.can_fetch_its_own() && may_acknowledge) {
-        return None;
+        return Next::NeedsOperator(Cause::NoRequest);
     }
     let marks = fitness::of(case, server);
     if marks.has(Unfit::Emptied) {
-        return None;
+        return Next::NeedsOperator(Cause::NoRequest);
     }
     if has_no_place(case, facts).is_some() {
-        return None; // it could not be told where to go on: a person must look
+        return Next::NeedsOperator(Cause::ByHand);
     }
     let is_behind_it = facts.replica.as_ref().is_some_and(|link| link.source_uuid == theirs.uuid);
     if !case.cluster.definition.policy.repoint && facts.goes_by_place() && !is_behind_it {
-        return None; // its operators point it at the primary
+        return Next::NeedsOperator(Cause::ByHand);
     }
-    let source = chain::source(case, primary, (server, facts))?;
+    let Some(source) = chain::source(case, primary, (server, facts)) else {
+        return Next::Wait(Awaited::Primary);
+    };
     let allowed = errant::allowed_behind(case, server, &source.name);
     let errant = errant::lasting(case, theirs, (server, facts)).minus(&allowed);
-    Some(match errant.is_empty() {
+    match errant.is_empty() {
         false
             if errant::is_harmless(case, (server, facts), &errant)
                 || errant::is_of_needed_replica(case, (server, facts), &errant) =>
         {
-            Wanted::Tolerate(errant)
+            Next::Tolerate(errant)
         }
-        false if awaits_reading(case, server) => return None,
-        false => Wanted::Quarantine(errant),
-        true if marks.is_half_copied() => return None,
+        false if awaits_reading(case, server) => Next::Wait(Awaited::Probe),
+        false => Next::Quarantine(errant),
+        true if marks.is_half_copied() => Next::NeedsOperator(Cause::NoRequest),
         true if rejoin::is_blank(case, facts) && !is_half_linked(case.cluster, server) => {
-            return None;
+            Next::NeedsOperator(Cause::NoRequest)
         }
         true => {
             let is_acker = is_acker(case, primary, server);
-            Wanted::Step(stage::follow(case.cluster, seen, (server, &source.name), is_acker))
+            Next::Run(stage::follow(case.cluster, seen, (server, &source.name), is_acker))
         }
-    })
+    }
 }
 
 /// Whether a member has just returned, and the audit that reads its errant transactions has not ended yet.

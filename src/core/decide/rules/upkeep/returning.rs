@@ -1,15 +1,19 @@
 //! Former primaries and quarantined servers on their way back into the cluster.
 
-use super::replica::{Wanted, follow_or_quarantine};
+use super::replica::follow_or_quarantine;
 use crate::{
     decide::{
         case::Case,
-        rules::{classify, crash, fitness, identity, member, rejoin, rewind},
+        rules::{
+            classify, crash, fitness, heal, identity, member,
+            next::{Awaited, Cause, Next},
+            rejoin, rewind,
+        },
     },
     model::{
         Actor, Discard, Findings, GtidSet, Saved, ServerFacts, ServerName, StepKind, StepRecord,
     },
-    state::{ClusterState, Standing},
+    state::{ClusterState, Member, Standing},
 };
 
 /// The next step for a former primary that is read-only: drop its VIPs, then make it a replica if it has no errant
@@ -19,7 +23,7 @@ pub(super) fn former(
     primary: &ServerName,
     (server, facts): (&ServerName, &ServerFacts),
     vips_dropped: bool,
-) -> Option<Wanted> {
+) -> Next {
     let Case { cluster, .. } = case;
     let has_ssh = cluster.definition.server(server).is_some_and(|s| s.ssh.is_some());
     // One try only. A VIP that cannot be dropped does not keep the server out.
@@ -28,43 +32,62 @@ pub(super) fn former(
         .get(server)
         .is_some_and(|chore| matches!(chore.goal, StepKind::Follow { .. }) || chore.has_failed());
     if !vips_dropped && has_ssh && !cluster.vips().is_empty() && !was_tried {
-        return Some(Wanted::Step(StepKind::DropVips { vips: cluster.vips() }));
+        return Next::Run(StepKind::DropVips { vips: cluster.vips() });
     }
-    case.facts(primary).filter(|facts| {
+    let can_be_followed = case.facts(primary).is_some_and(|facts| {
         facts.is_writable() || rejoin::may_await_ackers(cluster) && !member::has_lost(case, facts)
-    })?;
-    let wanted = follow_or_quarantine(case, primary, (server, facts))?;
-    let is_wanted = cluster.members.get(server).is_some_and(|member| member.rejoin.is_some());
-    let is_automatic =
-        cluster.definition.policy.rejoin && !rejoin::may_hold_replaced_rows(case, server);
-    match (&wanted, is_automatic || is_wanted) {
-        (Wanted::Quarantine(_), _) | (Wanted::Step(_) | Wanted::Tolerate(_), true) => Some(wanted),
-        (Wanted::Step(_) | Wanted::Tolerate(_), false) => None,
+    });
+    if !can_be_followed {
+        return Next::Wait(Awaited::Primary);
+    }
+    let is_wanted = is_being_rebuilt(cluster, server)
+        || cluster.definition.policy.rejoin && !rejoin::may_hold_replaced_rows(case, server);
+    match follow_or_quarantine(case, primary, (server, facts)) {
+        Next::Run(_) | Next::Tolerate(_) if !is_wanted => Next::NeedsOperator(Cause::NoRequest),
+        next => next,
     }
 }
 
-/// Starts a server that an operator wants to rejoin and that does not answer. Either a fence keeps it down, or it shut
-/// down during a rebuild and was not restarted.
-pub(super) fn start(case: Case<'_>, server: &ServerName) -> Option<Wanted> {
-    let Case { cluster, .. } = case;
-    let defined = cluster.definition.server(server)?;
-    let member = cluster.members.get(server)?;
-    let wish = member.rejoin.as_ref()?;
-    let chore = cluster.chores.get(server);
-    let is_down = match chore.map(|chore| &chore.goal) {
-        Some(StepKind::Rebuild { .. }) => chore.is_some_and(StepRecord::has_failed),
-        Some(StepKind::StartServer) => true,
-        Some(_) | None => member.standing != Standing::Member && !wish.is_started,
+/// A server that does not answer. After a request to rejoin, the managers start it: either a fence keeps it down, or it shut down
+/// during a rebuild.
+pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> Next {
+    let Case { cluster, seen, .. } = case;
+    let Some((wish, defined)) = member.rejoin.as_ref().zip(cluster.definition.server(server))
+    else {
+        return match member.standing {
+            _ if member.left_out.is_some() => Next::NeedsOperator(Cause::Drained),
+            Standing::Former { .. } => heal::start(case, server),
+            _ if seen.observations.get(server).is_none_or(|it| it.seen.is_ok()) => {
+                Next::Wait(Awaited::Probe)
+            }
+            Standing::Member | Standing::Quarantined { .. } => Next::NeedsOperator(Cause::Down),
+        };
     };
+    let is_host_silent = matches!(seen.logins.get(server), Some(Err(_)));
+    let chore = cluster.chores.get(server);
+    match chore.map(|chore| &chore.goal) {
+        Some(StepKind::Rebuild { .. }) if !chore.is_some_and(StepRecord::has_failed) => {
+            return Next::Wait(Awaited::Step);
+        }
+        Some(StepKind::Rebuild { .. } | StepKind::StartServer) => {}
+        _ if member.standing != Standing::Member && !wish.is_started => {}
+        _ if matches!(member.standing, Standing::Former { .. })
+            && !is_host_silent
+            && defined.ssh.is_some() =>
+        {
+            return Next::Wait(Awaited::Start);
+        }
+        _ => return Next::NeedsOperator(Cause::Down),
+    }
     // Without a service, only a mysqld that a fence has killed can be started.
     let was_killed =
         wish.actor == Actor::Group && wish.discard == Discard::Nothing && defined.ssh.is_some();
-    if !is_down || !was_killed && !rejoin::can_start(defined) {
-        return None;
+    if !was_killed && !rejoin::can_start(defined) {
+        return Next::NeedsOperator(Cause::Down);
     }
     match rewind::next(case, server) {
-        Some(_) if matches!(case.seen.logins.get(server), Some(Err(_))) => None,
-        goal => Some(Wanted::Step(goal.unwrap_or(StepKind::StartServer))),
+        Some(_) if is_host_silent => Next::Wait(Awaited::Host),
+        goal => Next::Run(goal.unwrap_or(StepKind::StartServer)),
     }
 }
 
@@ -74,46 +97,47 @@ pub(super) fn quarantined(
     case: Case<'_>,
     server: &ServerName,
     (known, findings, saved): (&GtidSet, Option<&Findings>, Option<&Saved>),
-    may: Wanted,
-) -> Option<Wanted> {
+    rejoining: Next,
+) -> Next {
     let Case { cluster, .. } = case;
     let suspicion = classify::by_all_records(case, server, known);
     let has_ssh = cluster.definition.server(server).is_some_and(|s| s.ssh.is_some());
     // Without GTIDs the errant transactions cannot be identified. They stay in the server's own binlog.
     let findings = findings.filter(|_| !known.is_of_places());
-    match (may, findings) {
+    match (rejoining, findings) {
         // A rebuilt server must first drop the replication channel that it copied from its donor.
-        (Wanted::Step(_), Some(_)) if is_being_rebuilt(cluster, server) => None,
-        (wanted @ (Wanted::Step(_) | Wanted::Tolerate(_)), _) => Some(wanted),
-        (Wanted::Quarantine(errant), _) if !errant.is_subset(known) => {
-            Some(Wanted::Quarantine(errant))
-        }
-        (Wanted::Quarantine(_), Some(found)) if saved.is_none() && has_ssh => {
-            let (extra, files) = (known.clone(), found.files.clone());
-            Some(Wanted::Step(StepKind::SaveExtra { extra, files }))
+        (Next::Run(_), Some(_)) if is_being_rebuilt(cluster, server) => rebuild(case, server),
+        (Next::Quarantine(errant), _) if !errant.is_subset(known) => Next::Quarantine(errant),
+        (Next::Quarantine(_), Some(found)) if saved.is_none() && has_ssh => {
+            Next::Run(StepKind::SaveExtra { extra: known.clone(), files: found.files.clone() })
         }
         // The server is examined again once another server has a proof for its transactions.
-        (Wanted::Quarantine(_), Some(found))
+        (Next::Quarantine(_), Some(found))
             if suspicion.proved.is_subset(&found.proved) || is_being_rebuilt(cluster, server) =>
         {
-            None
+            rebuild(case, server)
         }
-        (Wanted::Quarantine(_), None) if known.is_of_places() => None,
-        (Wanted::Quarantine(_), _) => {
-            Some(Wanted::Step(StepKind::Examine { extra: known.clone(), suspicion }))
+        (Next::Quarantine(_), None) if known.is_of_places() => rebuild(case, server),
+        (Next::Quarantine(_), _) => {
+            Next::Run(StepKind::Examine { extra: known.clone(), suspicion })
         }
+        (next, _) => next,
     }
 }
 
 /// The step that rebuilds a server, once its errant transactions are saved and an operator has agreed to discard them.
-pub(super) fn rebuild(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
-    let wish = case.cluster.members.get(server)?.rejoin.as_ref()?;
+fn rebuild(case: Case<'_>, server: &ServerName) -> Next {
+    let Some(wish) = case.cluster.members.get(server).and_then(|it| it.rejoin.as_ref()) else {
+        return Next::NeedsOperator(Cause::NoRequest);
+    };
     if !rejoin::holders(case, server, &wish.extra).is_empty() {
-        return None;
+        return Next::NeedsOperator(Cause::CopyRefused);
     }
-    let donor = rejoin::donor(case, server)?;
+    let Some(donor) = rejoin::donor(case, server) else {
+        return Next::NeedsOperator(Cause::CopyRefused);
+    };
     let copy = || StepKind::Rebuild { donor, extra: wish.extra.clone() };
-    Some(identity::before_copy(case, server, &wish.extra).unwrap_or_else(copy))
+    Next::Run(identity::before_copy(case, server, &wish.extra).unwrap_or_else(copy))
 }
 
 /// The rebuild of a server that an operator wants back, and that lacks transactions of its own. Replication never returns
@@ -122,7 +146,7 @@ pub(super) fn second_clone(
     case: Case<'_>,
     server: &ServerName,
     facts: &ServerFacts,
-) -> Option<Wanted> {
+) -> Option<Next> {
     let member = case.cluster.members.get(server)?;
     let wish = member.rejoin.as_ref()?;
     let is_under_way = member.way_back.is_copying
@@ -141,7 +165,7 @@ pub(super) fn second_clone(
         false => rejoin::needs_copy(case, (server, facts), wish.discard),
     };
     let is_due = wish.discard != Discard::Nothing && (is_under_way || needs_copy);
-    is_due.then(|| rebuild(case, server).map(Wanted::Step))?
+    is_due.then(|| rebuild(case, server))
 }
 
 fn is_being_rebuilt(cluster: &ClusterState, server: &ServerName) -> bool {

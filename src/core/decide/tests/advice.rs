@@ -1,0 +1,58 @@
+//! The first remedy of status, and its one entry for each server.
+
+use super::{facts_of, seen};
+use crate::{
+    decide::{View, forecast, gate, headline, problem, remedy},
+    fixture::*,
+    model::{Applier, Hearing, Micros, Mono, Problem, Receiver},
+};
+
+/// The headline's remedy, and the code and the remedy of each problem that is no consequence.
+fn told(view: &View) -> (String, Vec<(&'static str, String)>) {
+    let name = "app1".into();
+    let (problems, forecasts) = (problem::list(view, &name), forecast::list(view, &name));
+    let refusals = gate::refusals(view, &name, None);
+    let found =
+        headline::Assessment { problems: &problems, forecasts: &forecasts, refusals: &refusals };
+    let top = headline::of(view, &name, found);
+    let entry = |it: &Problem| {
+        (it.code(), remedy::of_problem(view, &name, it).unwrap_or(it.remedy().into()))
+    };
+    let entries = problems.iter().zip(top.is_consequence).filter(|it| !it.1).map(|it| entry(it.0));
+    (top.headline.map(|it| it.remedy).unwrap_or_default(), entries.collect())
+}
+
+#[test]
+fn failed_applier_is_one_entry_whose_first_remedy_destroys_nothing() {
+    let mut view = view(&Group::adopted(), healthy());
+    facts_of(&mut view, 3).replica.as_mut().unwrap().applier =
+        Applier::Broken { code: 1153, text: "Got a packet bigger than max_allowed_packet".into() };
+    let (_, entries) = told(&view);
+    assert_eq!(entries.len(), 1, "{entries:?}");
+    assert!(entries[0].1.starts_with("Remove the cause of the applier's error"), "{entries:?}");
+}
+
+#[test]
+fn replica_that_receives_nothing_is_a_problem_of_the_network() {
+    let mut view = view(&Group::adopted(), healthy());
+    seen(&mut view).hearing.insert(name(3), Hearing::Silent { age: Micros(5_000_000) });
+    let (_, entries) = told(&view);
+    assert_eq!(
+        entries,
+        [("problem.replica_broken", "Repair the network between SERVER and its source.".into())]
+    );
+}
+
+#[test]
+fn replicas_show_that_commits_hang_on_a_primary_that_refuses_the_managers() {
+    let mut view = view(&Group::adopted(), healthy());
+    for server in [2, 3] {
+        let facts = facts_of(&mut view, server);
+        facts.replica.as_mut().unwrap().receiver = Receiver::Off;
+        facts.conditions.were_threads_switched = true;
+        seen(&mut view).absent.insert(name(server), Mono(0));
+    }
+    seen(&mut view).observations.insert(name(1), no_look(1));
+    let (first, entries) = told(&view);
+    assert_eq!((entries[0].0, &*first), ("problem.last_acker_lost", "Run `START REPLICA` on db2."));
+}
