@@ -29,10 +29,7 @@ use super::{
 
 /// Who.
 pub fn actor(actor: &Actor) -> String {
-    match actor {
-        Actor::Group => "the group".into(),
-        Actor::Operator { name } => format!("operator {name}"),
-    }
+    actor.words()
 }
 
 /// Why an attempt was opened.

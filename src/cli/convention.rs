@@ -108,17 +108,16 @@ impl DryRun {
             if TRIED.contains(&self.path.as_str()) {
                 let argument =
                     serde_json::json!([self.path, self.server.unwrap_or_default()]).to_string();
-                Job { argument: &argument, ..Job::new(reach, name, JobKind::Try) }
-                    .plan_if_offered()
-                    .await?
-                    .error
-                    .map_or(Ok(()), |why| Err(Failure::refused(why)))?;
-                println!("would: {}\nnothing was changed", self.about);
-                return Ok(0);
+                let job = Job { argument: &argument, ..Job::new(reach, name, JobKind::Try) };
+                if let Some(plan) = job.offered_plan().await? {
+                    plan.error.map_or(Ok(()), |why| Err(Failure::refused(why)))?;
+                    println!("would: {}\nnothing was changed", self.about);
+                    return Ok(0);
+                }
             }
         }
         println!(
-            "would: {}\nnothing was changed; this dry run checks only the arguments",
+            "this dry run checks only the arguments, so the real run may be refused\nwould: {}\nnothing was changed",
             self.about
         );
         Ok(0)

@@ -37,6 +37,7 @@ const LAST_ROUNDS: usize = 12;
 ///   * It installs the plugins and persists the variables. On MariaDB it writes them to the option file
 ///     zz-conclave.cnf.
 ///   * It creates a replication account for each replica and witness, with a password that the managers store.
+///   * It installs the clone plugin, and on hosts with apt it adds files for package upgrades.
 ///   * It sets the heartbeat periods. Each receiver stops briefly, while other replicas acknowledge.
 ///   * In quorum mode it adds a systemd drop-in that stops a primary with SIGKILL. An orderly shutdown
 ///     would answer OK to commits that no replica has received.
@@ -105,10 +106,15 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     let (applies, gtids) = (args.apply && !args.dry_run, args.gtids || found.is_quorum());
     let asks = applies && !args.yes && args.output == Output::Table && stdin().is_terminal();
     let mut is_complete = true;
-    if gtids && (asks || !applies) {
-        let plan = Job::new(reach, &args.cluster, JobKind::Gtids).plan_if_offered().await?;
+    let argument = job::argument(&Kind::Harden { gtids })?;
+    let job = Job::routine(reach, &args.cluster, &argument);
+    if asks || !applies {
+        let plan = job.plan_if_offered().await?;
         plan.lines.iter().for_each(|line| say(&format!("--apply would: {}", safe(line))));
         plan.error.iter().for_each(|why| say(&format!("--apply would be refused: {}", safe(why))));
+    }
+    if gtids && (asks || !applies) {
+        let plan = Job::new(reach, &args.cluster, JobKind::Gtids).plan_if_offered().await?;
         is_complete = plan.lines.is_empty() && plan.error.is_none();
     }
     let notes = super::stored::status(&reach.managers()?, &args.cluster).await.map(|it| it.notes);
@@ -119,12 +125,10 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
         say(&format!("warning: {}. {}", safe(&note.sentence), safe(&note.remedy)));
     }
     if asks && !(is_complete && found.is_all_there()) {
-        print!("{}", print::harden(&found, false, Paint::of_stdout()));
+        print!("{}", crate::api::text::harden_needs(&found, Paint::of_stdout()));
         job::confirm(false, &args.cluster, "make these changes on")?;
     }
     if applies {
-        let argument = job::argument(&Kind::Harden { gtids })?;
-        let job = Job::routine(reach, &args.cluster, &argument);
         let last = job.follow(job::end(job.start().await?, say)?, say, |_| None).await?;
         is_complete = last.error.is_none();
         // The primary counts a replica twice for a moment after the change of its account.

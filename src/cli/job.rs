@@ -53,6 +53,11 @@ impl<'a> Job<'a> {
 
     /// The job's dry run. It is empty if the leader runs an older version, or if the caller is no admin.
     pub async fn plan_if_offered(self) -> Result<JobDocument, Failure> {
+        Ok(self.offered_plan().await?.unwrap_or_default())
+    }
+
+    /// The same, with `None` in those cases.
+    pub async fn offered_plan(self) -> Result<Option<JobDocument>, Failure> {
         let ask = async |there: &mut AdminClient<_>, ask| match there.job(ask).await {
             Err(status)
                 if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) =>
@@ -62,7 +67,7 @@ impl<'a> Job<'a> {
             answer => answer.map(|it| it.map(Some)),
         };
         let answer = tell(self.reach.managers()?.any().await?, self.request(true, 0), ask).await?;
-        answer.map_or(Ok(JobDocument::default()), |it| read(&it))
+        answer.map(|it| read(&it)).transpose()
     }
 
     /// The job's dry run. A leader of an older version gives an error.

@@ -67,7 +67,7 @@ fi
 found=/proc/$pid scans_tables=
 "#;
 
-/// Only a line that `conclave init` has written is removed.
+/// Only the lines that `conclave init` has written for this group are removed, also those of a discarded run.
 const REMOVE_LOGIN: &str = r#"
 for home in $homes; do rm -f "$home/turnstile.$cluster" "$home/turnstile.$cluster".*; done
 [ -n "$is_last" ] || exit 0
@@ -76,8 +76,8 @@ rmdir /run/conclave 2>/dev/null
 getent passwd conclave >/dev/null || rmdir /var/lib/conclave 2>/dev/null
 file=$(getent passwd "$user" | cut -d : -f 6)/.ssh/authorized_keys
 for key in $keys; do
-  grep -qs "^no-port-forwarding,.* $key conclave-" "$file" || continue
-  rest=$(grep -v "^no-port-forwarding,.* $key conclave-" "$file")
+  comment=$(grep -s -m 1 "^no-port-forwarding,.* $key conclave-" "$file") || continue
+  rest=$(awk -v comment="${comment##* }" '!(/^no-port-forwarding,/ && $NF == comment)' "$file") || exit
   echo "$rest" >"$file" || exit
   echo removed
 done

@@ -7,7 +7,7 @@ use conclave_core::{
         requirement::{Need, Remedy},
         view::FRESH,
     },
-    model::{ClusterName, ServerDefinition, ServerFacts, Syntax},
+    model::{ClusterName, ServerDefinition, ServerFacts, Setting, Syntax},
     state::{ClusterState, Planned},
 };
 
@@ -73,10 +73,19 @@ fn usual_syntax(view: &View, name: &ClusterName) -> Syntax {
 }
 
 fn need(need: &Need, syntax: Syntax) -> NeedDocument {
+    let mut lines = need.remedy.lines_in(syntax);
+    // Their variables are found missing only after the installation.
+    if need.remedy == Remedy::Set(Setting::Plugins) {
+        lines.push(
+            "-- then, so that a commit waits for its acknowledgement without a practical timeout:"
+                .into(),
+        );
+        lines.extend(Remedy::Set(Setting::Timeout).lines_in(syntax));
+    }
     NeedDocument {
         what: need.what.clone(),
         is_certain: need.is_certain,
-        lines: need.remedy.lines_in(syntax),
+        lines,
         is_applicable: !matches!(need.remedy, Remedy::Hand { .. }),
         is_on_host: matches!(
             need.remedy,

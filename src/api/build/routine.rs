@@ -37,7 +37,23 @@ pub(super) fn summary(view: &View, name: &ClusterName, routine: &Routine) -> Rou
 
 /// The answer to a dry run.
 pub(in crate::api) fn plan(routine: &Routine) -> JobDocument {
-    let lines = routine.todo.iter().filter_map(|it| item(routine, &it.item)).collect();
+    // The document of `conclave cluster harden` lists these changes with each server.
+    let is_listed = |it: &Item| {
+        use conclave_core::model::{StepKind, Task, routine::Kind};
+        matches!(routine.kind, Kind::Harden { .. })
+            && matches!(
+                it,
+                Item::Step(
+                    _,
+                    StepKind::Task {
+                        task: Task::Options { .. } | Task::DropIn { only_updates: false, .. }
+                    }
+                )
+            )
+    };
+    let items = routine.todo.iter().map(|it| &it.item).filter(|it| !is_listed(it));
+    let mut lines: Vec<String> = items.filter_map(|it| item(routine, it)).collect();
+    lines.dedup();
     JobDocument { lines, notes: routine.notes.clone(), is_over: true, ..Default::default() }
 }
 

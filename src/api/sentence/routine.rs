@@ -2,7 +2,7 @@
 
 use conclave_core::model::{
     Rotation, ServerName, StepKind, Task,
-    routine::{Item, Routine},
+    routine::{Item, Kind, Routine},
 };
 
 /// `None`: the item only keeps the routine's own books, or stands for other items.
@@ -16,6 +16,13 @@ pub(in crate::api) fn item(routine: &Routine, item: &Item) -> Option<String> {
         Item::Resume => "resume automatic failover".into(),
         Item::CatchUp => "wait until every replica has caught up".into(),
         Item::WitnessPassword(name) => format!("wait until witness {name} has stored the password"),
+        Item::Relink { server, account: Some(account), .. } if routine.kind == Kind::Purge => {
+            format!("give {server} its former replication account {account}")
+        }
+        Item::Relink { server, .. } if routine.kind == Kind::Purge => {
+            format!("give {server} MySQL's default heartbeat period")
+        }
+        Item::Relink { .. } => return None,
         Item::Drain(server) => format!("drain {server}"),
         Item::Operator(server) => format!("wait for the maintenance of {server}"),
         Item::Undrain(server) => format!("end the drain of {server}"),
@@ -43,7 +50,6 @@ pub(in crate::api) fn item(routine: &Routine, item: &Item) -> Option<String> {
         | Item::Reach(_)
         | Item::Harden(_)
         | Item::Arm(_)
-        | Item::Relink { .. }
         | Item::Mark
         | Item::Prove
         | Item::EndInterval => return None,
@@ -108,7 +114,8 @@ pub(super) fn task(server: &ServerName, task: &Task) -> String {
         }
         Task::PreparePackages { unit } => {
             format!(
-                "prepare {server} for upgrades with apt, and keep needrestart from restarting {unit}"
+                "prepare {server} for upgrades with apt, and keep needrestart from restarting {unit} (a file in \
+                 /etc/needrestart/conf.d; with Debian's MySQL also /etc/apt/apt.conf.d/99conclave and /usr/local/sbin/mysqld)"
             )
         }
         Task::Forget => "delete the cluster's secrets that the managers have stored".into(),

@@ -8,11 +8,8 @@ use crate::api::document::{HardenDocument, HardenServer, NeedDocument};
 
 /// The missing settings of each server, and the next command.
 pub fn harden(found: &HardenDocument, was_applied: bool, paint: Paint) -> String {
+    let mut out = harden_needs(found, paint);
     let found = &safe_copy(found);
-    let mut out = format!("{}   mode {}\n\n", paint.strong(&found.cluster), found.mode);
-    for server in &found.servers {
-        out += &one(server, paint);
-    }
     let unreached: Vec<&str> = found.unreached().collect();
     out += &match (found.missing, found.applicable, was_applied) {
         (0, _, _) if !unreached.is_empty() => {
@@ -30,6 +27,16 @@ pub fn harden(found: &HardenDocument, was_applied: bool, paint: Paint) -> String
         }
     };
     out + "\n"
+}
+
+/// The missing settings alone.
+pub(crate) fn harden_needs(found: &HardenDocument, paint: Paint) -> String {
+    let found = &safe_copy(found);
+    let mut out = format!("{}   mode {}\n\n", paint.strong(&found.cluster), found.mode);
+    for server in &found.servers {
+        out += &one(server, paint);
+    }
+    out
 }
 
 /// The lines for every server's option file and unit in `quorum` mode.

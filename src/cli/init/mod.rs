@@ -251,6 +251,11 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
         args.new_dir(&login)?;
     }
     let managers = args.ask_for_managers_and_hosts(group.is_some())?;
+    for Address { host, port } in &managers {
+        if tokio::net::lookup_host((host.as_str(), *port)).await.is_err() {
+            eprintln!("warning: the manager's host {host} has no address here; check its name");
+        }
+    }
     let common =
         args.accounts.replication_password_file.as_deref().map(ask::password_file).transpose()?;
 

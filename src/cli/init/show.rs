@@ -220,12 +220,17 @@ impl Findings {
                 quote(&bundle.to_string_lossy())
             );
         }
-        out.extend(
-            managers
-                .first()
-                .zip(http_port)
-                .map(|(manager, port)| format!("\n{}\n", page(manager, port))),
-        );
+        out.extend(managers.first().zip(http_port).map(|(manager, port)| {
+            let address = |it: &Manager| {
+                format!("https://{}/", super::address::Address { port, ..it.address.clone() })
+            };
+            let others: Vec<String> = managers.iter().skip(1).map(address).collect();
+            format!(
+                "\n{}\nThe other managers serve it too: {}\n",
+                page(manager, port),
+                others.join(" ")
+            )
+        }));
         out
     }
 }

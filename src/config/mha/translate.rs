@@ -258,7 +258,7 @@ impl<'a> Maker<'a> {
             ));
             return server.ip.clone();
         }
-        if server.has_own_ip && !is_by_ip {
+        if server.has_own_ip && !is_by_ip && server.hostname != server.ip {
             self.hints.push(format!(
                 "{}: managers and replicas connect to that name, not to ip={}; the name must \
                  resolve to that address on every manager",

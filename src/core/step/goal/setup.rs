@@ -92,6 +92,10 @@ pub(super) fn relink(
     (acks, ackers): (u32, &BTreeSet<ServerName>),
 ) -> Next {
     let Some(replica) = &facts.replica else {
+        // The record takes the account, which the primary needs only as a later replica.
+        if account.is_some() && order.primary.as_ref() == Some(&order.place.server.name) {
+            return Next::Met;
+        }
         return Next::Impossible("it has no replication source".into());
     };
     let source = (replica.source_host.as_str(), replica.source_port);
