@@ -176,3 +176,15 @@ pub(crate) fn cut(text: &str, width: usize) -> String {
     let kept = starts.take_while(|start| start.width() + 2 <= width).last();
     format!("{}..", kept.unwrap_or_default())
 }
+
+/// A text that ends in a long list, without the later items. JSON has the whole text.
+pub(super) fn abridged(text: &str) -> String {
+    const MOST: usize = 240;
+    let Some((end, _)) = text.char_indices().nth(MOST) else { return text.into() };
+    let (kept, rest) = text.split_at(text[..end].rfind([' ', ',']).unwrap_or(end));
+    let count = rest.split([' ', ',']).filter(|it| !it.is_empty()).count();
+    if count < 10 {
+        return text.into();
+    }
+    format!("{} and {count} more (-o json has all)", kept.trim_end_matches(','))
+}

@@ -21,7 +21,7 @@ pub use check::check;
 pub use explain::{code, codes, explain, plan};
 pub use extra::rejoin;
 pub use harden::harden;
-pub(crate) use harden::harden_files;
+pub(crate) use harden::{harden_files, harden_needs};
 pub use layout::{Paint, progress};
 pub use report::report;
 pub use safe::{SafeLog, safe, safe_lines};

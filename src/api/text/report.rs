@@ -3,7 +3,7 @@
 use super::{
     explain::ranking,
     extra::extras,
-    layout::{Paint, ago, ms, wrap},
+    layout::{Paint, abridged, ago, ms, wrap},
     safe::safe_copy,
 };
 use crate::{
@@ -26,7 +26,7 @@ pub fn report(report: &ReportDocument, paint: Paint) -> String {
         }
     };
     section("Health votes of the managers", answers(report));
-    let revokes = report.revokes.iter().map(|line| wrap("  ", 4, line)).collect();
+    let revokes = report.revokes.iter().map(|line| wrap("  ", 4, &abridged(line))).collect();
     section("Primaries whose writes had to be stopped", revokes);
     let choice = report.election.as_ref().map_or_else(String::new, |e| election(e, paint));
     section("Choice of the new primary", choice);
@@ -41,7 +41,12 @@ pub fn report(report: &ReportDocument, paint: Paint) -> String {
     );
     section(
         "Steps (the term changes when another manager becomes the leader)",
-        report.steps.iter().map(step).collect(),
+        report
+            .steps
+            .iter()
+            .filter(|it| !it.runs.is_empty() || report.ending() == Some(Ending::Open))
+            .map(step)
+            .collect(),
     );
     let title = match report.timeline.iter().all(|moment| moment.at_us.is_some()) {
         true => "Timeline, relative to the start",
@@ -180,7 +185,7 @@ fn election(election: &ElectionDocument, paint: Paint) -> String {
         ),
     };
     let mut out = wrap("  ", 4, &format!("{}: {donor}; {acks}", election.candidate));
-    out += &wrap("  applied before the promotion: ", 4, &election.target);
+    out += &wrap("  applied before the promotion: ", 4, &abridged(&election.target));
     if !election.recruits.is_empty() {
         out += &wrap("  receivers confirmed as stopped: ", 4, &election.recruits.join(", "));
     }
@@ -194,7 +199,7 @@ fn step(step: &StepDocument) -> String {
     let mut out = wrap(
         &format!("  {:<6} {:<10} ", step.id, super::step::state(&step.state)),
         20,
-        &step.sentence,
+        &abridged(&step.sentence),
     );
     for run in &step.runs {
         let took = run.took_us.map_or_else(
@@ -206,9 +211,17 @@ fn step(step: &StepDocument) -> String {
             "" => String::new(),
             evidence => format!(": {evidence}"),
         };
-        let text =
-            format!("{} in term {}, {took}{evidence}", super::step::state(&run.state), run.term);
-        out += &wrap(&" ".repeat(20), 22, &text);
+        let end = run
+            .ended_at_us
+            .map(|us| format!(", until {}", ms(i64::try_from(us).unwrap_or(i64::MAX))))
+            .unwrap_or_default();
+        let text = format!(
+            "{} in term {}, {took}{end}{evidence}",
+            super::step::state(&run.state),
+            run.term
+        );
+        out +=
+            &wrap(&" ".repeat(20), 22, &if run.error.is_some() { text } else { abridged(&text) });
     }
     out
 }
@@ -216,7 +229,14 @@ fn step(step: &StepDocument) -> String {
 fn timeline(report: &ReportDocument, paint: Paint) -> String {
     let mut out = String::new();
     let mut term = None;
-    for moment in &report.timeline {
+    // The section above has the steps.
+    let is_step = |what: &str| {
+        report
+            .steps
+            .iter()
+            .any(|it| what.strip_prefix(&it.sentence).is_some_and(|it| it.starts_with(": ")))
+    };
+    for moment in report.timeline.iter().filter(|it| !is_step(&it.what)) {
         let at = moment.at_us.map_or_else(|| "?".into(), ms);
         let mut what = moment.what.clone();
         if term.is_some_and(|term| term != moment.term) {

@@ -22,7 +22,12 @@ pub fn one_step(step: &StepDocument) -> String {
         _ => String::new(),
     };
     let progress = step.progress.as_ref().map_or_else(String::new, progress);
-    safe(&format!("{} {}: {}{progress}{more}", step.id, state(&step.state), step.sentence))
+    safe(&format!(
+        "{} {}: {}{progress}{more}",
+        step.id,
+        state(&step.state),
+        super::layout::abridged(&step.sentence)
+    ))
 }
 
 /// ` (412 MB of 1024 MB copied, about 20 s left)`.
