@@ -1,8 +1,7 @@
 // Builds elements and calls the API. All data reaches the page as text nodes, never as HTML.
 
 export function el(tag, attributes = {}, ...children) {
-  const isDrawing = ["svg", "path", "polygon"].includes(tag);
-  const node = isDrawing ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
+  const node = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
     if (name.startsWith("on")) node.addEventListener(name.slice(2), value);
     else if (name === "style") Object.assign(node.style, value);

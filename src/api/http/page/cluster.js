@@ -1,4 +1,4 @@
-// One cluster: its servers by rack, the forecast for each fault, the managers' routes, and its attempts.
+// One cluster: its servers as a tree, the forecast for each fault, the managers' routes, and its attempts.
 
 import { drain, endInterval, failover, pause, rejoin, switchover, undrain } from "./actions.js";
 import { api, badge, clusterPath, el, FAULTS, note, prose, reason, show, time } from "./base.js";
@@ -15,7 +15,7 @@ const RECENT_MS = 24 * 3_600_000;
 
 function serverDetails(server) {
   const flag = (value) => (value === null ? null : value ? "ON" : "OFF");
-  const facts = { "state": server.state, "source": server.source, "server_uuid": server.uuid, "read_only": flag(server.read_only), "super_read_only": flag(server.super_read_only),
+  const facts = { "state": server.state, "address": server.address, "rack": server.rack, "source": server.source, "server_uuid": server.uuid, "read_only": flag(server.read_only), "super_read_only": flag(server.super_read_only),
     "executed": server.executed, "not received": server.missing?.set, "errant": server.errant?.set, "waiting commits": server.waiting_sessions,
     "proved by a drill": server.proved_wall_ms ? time(server.proved_wall_ms) : "never" };
   return el("details", {}, el("summary", { "data-key": `details ${server.name}` }, "Details"),
@@ -23,50 +23,21 @@ function serverDetails(server) {
 }
 
 // `button` makes the button of an action, or nothing for a viewer.
-function serverCard(server, cluster, button) {
+function serverRow(server, cluster, button) {
   const [verb, action] = ACTIONS[server.role] ?? [];
   const isDrained = server.role === "drained";
   const isPrimary = server.role === "primary";
   const tone = isPrimary ? (server.is_writable ? "ok" : "critical") : server.role === "replica" || isDrained ? "unknown" : "warning";
   const lag = server.lag_s === null ? "" : `lag ${server.lag_s} s`;
+  const vips = cluster.vips.filter((vip) => vip.at === server.name).map((vip) => `${vip.role} address ${vip.address}`);
+  const position = server.executed ? `position ${server.executed_short}` : server.executed_short;
   return el("div", { class: `server ${isPrimary ? "primary" : ""} ${server.is_reached || isDrained ? "" : "critical"}`, "data-server": server.name },
-    el("div", {}, el("b", {}, server.name), badge(tone, server.role === "former" ? "former primary" : server.role)),
-    el("div", { class: "muted" }, server.address),
-    server.server_version && el("div", { class: "muted" }, `version ${server.server_version}`),
-    el("div", {}, server.state_short ?? server.state),
-    server.executed_short && el("div", { class: "position", title: server.executed }, server.executed ? `position ${server.executed_short}` : server.executed_short),
-    el("div", {}, [SEMI_SYNC[server.semi_sync], lag].filter(Boolean).join(", ")),
-    cluster.vips.filter((vip) => vip.at === server.name).map((vip) => el("div", {}, `${vip.role} address ${vip.address}`)),
-    serverDetails(server),
-    action && button(`server ${server.name}`, verb, (newest) => action(newest, server)));
-}
-
-function racks(cluster, button) {
-  const names = [...new Set(cluster.servers.map((server) => server.rack))].sort();
-  const depths = [...new Set(cluster.servers.map((server) => server.depth))].sort((a, b) => a - b);
-  const level = (rack, depth) => el("div", { class: "level", "data-depth": depth },
-    cluster.servers.filter((it) => it.rack === rack && it.depth === depth).map((it) => serverCard(it, cluster, button)));
-  return names.map((rack) => el("div", { class: "rack" }, el("h3", {}, /^rack/i.test(rack) ? rack : `Rack ${rack}`), depths.map((depth) => level(rack, depth))));
-}
-
-// Lines the levels up across the racks, and draws an arrow from each source to its replica.
-function drawChannels(topology, cluster) {
-  const levels = [...topology.querySelectorAll(".level")];
-  levels.forEach((level) => (level.style.minHeight = ""));
-  const heights = levels.map((level) => Math.max(...levels.filter((it) => it.dataset.depth === level.dataset.depth).map((it) => it.offsetHeight)));
-  levels.forEach((level, at) => (level.style.minHeight = `${heights[at]}px`));
-  const origin = topology.getBoundingClientRect();
-  const box = (name) => [...topology.querySelectorAll(".server")].find((it) => it.dataset.server === name)?.getBoundingClientRect();
-  const arrows = cluster.servers.filter((it) => it.source && box(it.source)).map((server) => {
-    const [from, to] = [box(server.source), box(server.name)];
-    const [x, y] = [to.left - origin.left, to.top - origin.top + 20];
-    const isStacked = Math.abs(from.left - to.left) < 2;
-    const start = isStacked ? `M${from.left - origin.left},${from.top - origin.top + 20}` : `M${(from.left + from.right) / 2 - origin.left},${from.bottom - origin.top} v16`;
-    const tone = server.lag_s !== null ? "ok" : server.role === "drained" ? "unknown" : "critical";
-    return [el("path", { class: `${tone} ${server.semi_sync === "replica" ? "" : "asynchronous"}`, d: `${start} H${x - 16} V${y} H${x - 6}` }),
-      el("polygon", { class: tone, points: `${x},${y} ${x - 8},${y - 5} ${x - 8},${y + 5}` })];
-  });
-  show(topology.querySelector("svg"), arrows);
+    el("div", { style: { paddingLeft: `${Math.max(0, server.depth - 1) * 20}px` } }, server.depth > 0 && el("span", { class: "muted", "aria-hidden": "true" }, "└ "),
+      el("b", {}, server.name), badge(tone, server.role === "former" ? "former primary" : server.role)),
+    el("div", {}, [server.state_short ?? server.state, SEMI_SYNC[server.semi_sync], lag, ...vips].filter(Boolean).join(", ")),
+    el("div", { class: "muted position", title: server.executed }, [server.server_version && `version ${server.server_version}`, position].filter(Boolean).join(", ")),
+    el("div", { class: "action" }, action && button(`server ${server.name}`, verb, (newest) => action(newest, server))),
+    serverDetails(server));
 }
 
 function forecasts(cluster) {
@@ -136,17 +107,18 @@ const downtime = (seconds) => (seconds < 120 ? `${seconds} s` : seconds < 7200 ?
 // The cause, the one thing to do, and the problems that follow from that cause.
 function headline(cluster) {
   const { situation, cause, remedy } = cluster.headline;
-  const lead = { outage: "", maintenance: cluster.protection.level === "missing" ? "Planned maintenance, without automatic failover: " : "Planned maintenance: " }[situation] ?? "Not protected: ";
+  const lead = { outage: "", healing: "", rejoin: "", maintenance: cluster.protection.level === "missing" ? "Planned maintenance, without automatic failover: " : "Planned maintenance: " }[situation] ?? "Not protected: ";
   const folded = cluster.problems.filter((it) => it.is_consequence);
   return note({ outage: "critical", maintenance: "unknown" }[situation] ?? "warning", el("p", {}, el("b", {}, lead, prose(cause), ".")),
     cluster.primary_down_s !== undefined && el("p", {}, `${cluster.primary} has been down for ${downtime(cluster.primary_down_s)}.`), el("p", {}, prose(remedy)),
     folded.length > 0 && el("details", {}, el("summary", { "data-key": "consequences" }, `${folded.length} more from the same cause`), folded.map((it) => el("p", {}, prose(it.sentence)))));
 }
 
-function recentFailover({ last_attempt: last, health }, status) {
+function recentFailover({ last_attempt: last, health, is_loss_ruled_out: isLossless }, status) {
   // In an outage, the last result may name a primary that is down.
   const isRecent = health !== "critical" && last?.is_failover && status.wall_ms - last.opened_wall_ms < RECENT_MS;
-  return isRecent && note("unknown", el("b", {}, `Failover ${last.id}`), ` at ${time(last.opened_wall_ms)}: ${last.outcome}.`);
+  const loss = { true: " No acknowledged write was lost.", false: " It may have lost writes." }[isLossless];
+  return isRecent && el("p", { class: "recent" }, el("b", {}, `Failover ${last.id}`), ` at ${time(last.opened_wall_ms)}: ${last.outcome}.`, loss);
 }
 
 const isDown = (cluster) => cluster.problems.some((it) => it.code === "problem.primary_down");
@@ -160,9 +132,9 @@ function verdict(cluster) {
 
 export function clusterView(name, session) {
   const [title, buttons, notes, running] = [el("div", { class: "buttons" }), el("div", { class: "buttons" }), el("div", { "aria-live": "polite" }), el("div")];
-  const [rackList, faults, matrix, history] = [el("div", { class: "racks", onscroll: () => redraw() }), el("div"), el("div", { class: "scroll" }), el("div")];
+  const [warnings, faults, matrix, history] = [el("div", { "aria-live": "polite" }), el("div"), el("div", { class: "scroll" }), el("div")];
   const [witnessed, published] = [el("div"), el("div")];
-  const topology = el("div", { class: "topology" }, rackList, el("svg", { "aria-hidden": "true" }));
+  const topology = el("div", { class: "topology" });
   const section = (heading, ...children) => el("section", {}, el("h2", {}, heading), children);
   let last;
   let reported;
@@ -189,11 +161,13 @@ export function clusterView(name, session) {
       cluster.interval_left_s > 0 && button("end-interval", "End the interval…", endInterval),
       button("pause", cluster.paused ? "Resume…" : "Pause…", pause));
     const problems = cluster.problems.filter((it) => !it.is_consequence && it.sentence !== cluster.headline?.cause).sort((a, b) => b.is_critical - a.is_critical);
-    show(notes, verdict(cluster), cluster.heals && cluster.way_back && el("p", { class: "muted" }, `After a crash of ${cluster.way_back.server}: `, prose(cluster.way_back.why), "."), recentFailover(cluster, last), groupNotes(last), routine(cluster), problems.map((it) => note(it.is_critical ? "critical" : "warning", reason(it))),
-      cluster.health !== "critical" && (cluster.notes ?? []).map((it) => note("unknown", reason(it))));
+    const remarks = [cluster.heals && cluster.way_back && cluster.protection.level === "full" && el("p", {}, `After a crash of ${cluster.way_back.server}: `, prose(cluster.way_back.why), "."),
+      ...(cluster.notes ?? []).map(reason)].filter(Boolean);
+    show(notes, verdict(cluster), recentFailover(cluster, last));
+    show(warnings, groupNotes(last), routine(cluster), problems.map((it) => note(it.is_critical ? "critical" : "warning", reason(it))),
+      remarks.length > 0 && el("section", {}, el("details", {}, el("summary", { "data-key": "notes" }, `Notes (${remarks.length})`), remarks)));
     show(running, cluster.attempt && section(`${cluster.attempt.id} is running`, runningAttempt(cluster.attempt)));
-    show(rackList, racks(cluster, button));
-    drawChannels(topology, cluster);
+    show(topology, cluster.servers.map((server) => serverRow(server, cluster, button)));
     show(witnessed, cluster.witnesses?.length > 0 && section("Witnesses", witnesses(cluster)));
     show(faults, forecasts(cluster));
     show(matrix, routes(cluster, last.group));
@@ -202,9 +176,8 @@ export function clusterView(name, session) {
     if (reported !== (cluster.last_attempt?.id ?? null)) loadHistory(cluster.last_attempt?.id ?? null);
   }
 
-  new ResizeObserver(() => requestAnimationFrame(redraw)).observe(topology);
-  const element = el("div", {}, el("div", { class: "title" }, title, buttons), notes, running,
-    section("Servers", topology, el("p", { class: "muted" }, "A solid arrow is semi-sync replication, and a dashed arrow is asynchronous.")),
+  const element = el("div", {}, el("div", { class: "title" }, title, buttons), notes,
+    section("Servers", topology), running, warnings,
     witnessed, el("div", { class: "pair" }, section("Forecast", faults), section("Servers that each manager reaches", matrix)),
     published, section("Past failovers and switchovers", history));
   return { element, redraw, update: (status) => { last = status; redraw(); } };

@@ -10,8 +10,11 @@ const connection = document.querySelector("#connection");
 const signIn = document.querySelector("#sign-in");
 const session = { role: "viewer" };
 let running;
+// The pages of the other managers, at the same port.
+let others = [];
 
 function showGroup({ managers, leader }) {
+  others = managers.filter((it) => it.role !== "silent").map((it) => it.address.replace(/:\d+$/, "")).filter((host) => host !== location.hostname);
   const silent = managers.filter((manager) => manager.role === "silent").length;
   const count = `${managers.length} managers${silent ? `, ${silent} silent` : ""}`;
   show(document.querySelector("#managers"), leader ? `${count}, manager ${leader} leads` : `${count}, no leader`);
@@ -19,7 +22,9 @@ function showGroup({ managers, leader }) {
 
 function setConnected(isConnected) {
   connection.hidden = isConnected;
-  connection.textContent = isConnected ? "" : "This manager does not answer, so the page is out of date. Trying again.";
+  const link = (host) => [" ", el("a", { href: `${location.protocol}//${host}${location.port && `:${location.port}`}/${location.hash}` }, host)];
+  show(connection, !isConnected && ["This manager does not answer, so the page is out of date. Trying again.",
+    others.length > 0 && " Other managers:", others.map(link)]);
   main.classList.toggle("stale", !isConnected);
 }
 

@@ -39,13 +39,14 @@ function picture(report) {
 }
 
 export function pastAttempt(report, isOpen) {
-  const tone = { promoted: "ok", aborted: "critical" }[report.outcome] ?? "warning";
+  const kind = report.write_block ? "switchover" : "failover";
+  const tone = { promoted: report.write_block ? "ok" : "warning", aborted: "critical" }[report.outcome] ?? "warning";
   const change = report.new_primary ? `${report.old_primary} → ${report.new_primary}` : report.old_primary;
   return el("details", { open: isOpen },
-    el("summary", { "data-key": report.id }, el("b", {}, report.id), " ", badge(tone, report.outcome === "aborted" ? "undone" : report.outcome), ` ${change} `,
+    el("summary", { "data-key": report.id }, el("b", {}, report.id), " ", badge(tone, { promoted: kind, aborted: "undone" }[report.outcome] ?? report.outcome), ` ${change} `,
       el("span", { class: "muted" }, `${time(report.opened_wall_ms)}, by ${report.by}`)),
     el("p", {}, "Cause: ", report.cause),
     el("p", {}, "Result: ", report.outcome_sentence),
-    report.loss && el("p", {}, "Data loss: ", report.loss),
+    report.loss && el("p", {}, "Data loss: ", report.is_loss_ruled_out ? "none" : report.loss),
     picture(report));
 }
