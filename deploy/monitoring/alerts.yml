@@ -1,17 +1,36 @@
 # Alert rules for Prometheus. Scrape /metrics on every manager, in a job named "conclave".
 # Every manager reports the leader's view of a cluster, so the rules take one value for each cluster.
+# A pause or a drain is announced maintenance, and pages only with a critical problem.
 groups:
   - name: conclave
     rules:
       - alert: ConclaveClusterNotProtected
-        expr: max by (cluster) (conclave_failover_ready{fault="process"}) == 0
+        expr: >-
+          max by (cluster) (conclave_failover_ready{fault="process"}) == 0
+          unless on (cluster) (conclave_cluster_paused == 1 or conclave_cluster_drained_servers > 0)
         for: 2m
         labels:
           severity: critical
         annotations:
           summary: "No failover would follow if the primary of {{ $labels.cluster }} died. Run: conclave status {{ $labels.cluster }}"
+      - alert: ConclaveClusterAtRisk
+        expr: max by (cluster) (conclave_cluster_protection{level="at_risk"}) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A failover of {{ $labels.cluster }} could lose writes. Run: conclave status {{ $labels.cluster }}"
+      - alert: ConclaveLongMaintenance
+        expr: max by (cluster) (conclave_cluster_paused == 1 or conclave_cluster_drained_servers > 0)
+        for: 8h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }} has been in maintenance for 8 hours. Run: conclave status {{ $labels.cluster }}"
       - alert: ConclaveHostLossNotSurvived
-        expr: max by (cluster) (conclave_failover_ready{fault="host"}) == 0 and max by (cluster) (conclave_failover_ready{fault="process"}) == 1
+        expr: >-
+          (max by (cluster) (conclave_failover_ready{fault="host"}) == 0 and max by (cluster) (conclave_failover_ready{fault="process"}) == 1)
+          unless on (cluster) (conclave_cluster_paused == 1 or conclave_cluster_drained_servers > 0)
         for: 10m
         labels:
           severity: warning

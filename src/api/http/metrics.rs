@@ -197,6 +197,20 @@ impl Sheet {
             &[name],
             cluster.health.exit_code(),
         );
+        let is_drained = |it: &crate::api::document::ServerDocument| {
+            let is_set_aside = cluster.problems.iter().any(|problem| {
+                problem.reason.is(crate::api::kind::Reason::SetAside)
+                    && problem.reason.server.as_ref() == Some(&it.name)
+            });
+            (it.is(crate::api::kind::Role::Drained) || it.is(crate::api::kind::Role::Draining))
+                && !is_set_aside
+        };
+        self.set(
+            "cluster_drained_servers",
+            "The number of servers that an operator or a routine has drained",
+            &[name],
+            cluster.servers.iter().filter(|it| is_drained(it)).count() as f64,
+        );
         self.set(
             "cluster_paused",
             "1 while automatic failover is paused",

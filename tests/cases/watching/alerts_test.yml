@@ -69,3 +69,32 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: app1, outcome: promoted}
             exp_annotations: {summary: "A failover of app1 has ended as promoted. Run: conclave report app1"}
+
+  - name: a risk and an outage page, and maintenance does not
+    interval: 1m
+    input_series:
+      - {series: 'conclave_failover_ready{cluster="paused",fault="process"}', values: 0x5}
+      - {series: 'conclave_cluster_paused{cluster="paused"}', values: 1x5}
+      - {series: 'conclave_problem{cluster="paused",code="problem.primary_down",severity="critical"}', values: 1x5}
+      - {series: 'conclave_failover_ready{cluster="drained",fault="process"}', values: 0x5}
+      - {series: 'conclave_cluster_paused{cluster="drained"}', values: 0x5}
+      - {series: 'conclave_cluster_drained_servers{cluster="drained"}', values: 1x5}
+      - {series: 'conclave_failover_ready{cluster="bare",fault="process"}', values: 0x5}
+      - {series: 'conclave_cluster_drained_servers{cluster="bare"}', values: 0x5}
+      - {series: 'conclave_cluster_protection{cluster="risky",level="at_risk",reason="risk"}', values: 1x5}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: ConclaveClusterNotProtected
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: bare}
+            exp_annotations: {summary: "No failover would follow if the primary of bare died. Run: conclave status bare"}
+      - eval_time: 3m
+        alertname: ConclaveClusterAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: risky}
+            exp_annotations: {summary: "A failover of risky could lose writes. Run: conclave status risky"}
+      - eval_time: 3m
+        alertname: ConclaveCriticalProblem
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: paused, code: problem.primary_down}
+            exp_annotations: {summary: "paused has problem.primary_down. Run: conclave status paused"}

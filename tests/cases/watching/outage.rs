@@ -42,6 +42,8 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
     browser.wait_text("version ");
     browser.wait_text("position ");
     look(&browser, "healthy");
+    let is_first = "document.querySelector('.topology').getBoundingClientRect().top < 300";
+    assert_eq!(browser.evaluate(is_first), true);
     browser.press("Details");
     browser.wait_text("server_uuid: ");
     let _proxy = group.proxy(&[]).unwrap();
