@@ -88,6 +88,13 @@ impl Site for Servers<'_> {
             is_sound: ["full", "checking", "partial"].contains(&&*level),
             forecasts: list(&cluster["forecasts"]).map(forecast).collect(),
             reasons: reasons.map(reason).collect(),
+            remedy: list(&cluster["problems"])
+                .filter(|it| it["is_consequence"] != true)
+                .fold(cluster["headline"]["remedy"].as_str(), |first, it| {
+                    first.or(it["remedy"].as_str())
+                })
+                .unwrap_or_default()
+                .into(),
             has_routine: cluster["routine"]["is_over"] == false,
         })
     }

@@ -56,6 +56,10 @@ pub enum Act {
     SlowReceiver(bool),
     /// The primary commits a burst of large transactions.
     Burst,
+    /// The next transaction takes so many milliseconds to reach the replicas, whose read positions move meanwhile.
+    LargeCommit(u64),
+    /// The next start of mysqld takes so many milliseconds.
+    SlowStart(u64),
     /// The current binary log file grows large.
     LargeBinlog,
     /// A server that is not in the cluster file replicates from this one with semi-sync, or stops that.

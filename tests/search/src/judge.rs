@@ -24,6 +24,9 @@ pub enum Statement {
     /// If the running hosts hold every acknowledged write and are enough for the mode, writes return. That takes at most one
     /// printed command, which accepts no loss.
     OneCommand,
+    /// Obeying status loses no acknowledged write that a running host has, and stops no working writes. It ends in protection if
+    /// enough hosts run.
+    Obeying,
     /// The managers never stop a healthy primary's commits, and never prolong a pause.
     NoHarm,
     /// The simulator's invariants hold.

@@ -28,5 +28,5 @@ pub use self::{
     shrink::shrink,
     site::{Forecast, Reason, Report, Site, Status, Write},
     story::{Cluster, Mode, Story},
-    triggers::{LASTING, TRIGGERS, Trigger},
+    triggers::{LASTING, SLOW, TRIGGERS, Trigger},
 };

@@ -2,6 +2,7 @@
 
 mod aftermath;
 mod lasting;
+mod obedience;
 mod operator;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,6 +59,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
         has_accepted_loss: false,
         reports_at_start: None,
         backed_up: BTreeSet::new(),
+        dba: obedience::Dba::default(),
         outcome: Outcome::default(),
     };
     let began = play.site.now();
@@ -78,7 +80,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
             && *operation == crate::Operation::Switchover
             && story.cluster.mode != Mode::Quorum;
         play.backed_up.extend(is_replayed.then(|| before.status.primary.clone()));
-        play.site.pass(*millis);
+        play.pass(*millis)?;
     }
     let triggered = play.site.now();
     for trigger in &story.triggers {
@@ -89,6 +91,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
     // Slow or stopped ackers are no failure of the primary.
     let is_judged = !story.triggers.is_empty() || !play.is_starved();
     let is_back = match play.class() {
+        _ if story.cluster.is_obeyed => play.judge_obedience().map(|()| true)?,
         Some(Class::Lasting) => play.judge_lasting(struck)?,
         _ => !is_judged || play.judge_time(&before, struck),
     };
@@ -115,6 +118,7 @@ struct Play<'a> {
     reports_at_start: Option<usize>,
     /// The servers that the operator has backed up, because a remedy said so.
     backed_up: BTreeSet<String>,
+    dba: obedience::Dba,
     outcome: Outcome,
 }
 
@@ -191,10 +195,14 @@ impl Play<'_> {
 
     fn act(&mut self, act: Act, server: &str, named: &str) -> Result<(), String> {
         match act {
-            Act::Wait(millis) => self.site.pass(millis),
+            Act::Wait(millis) => self.pass(millis)?,
+            Act::LargeCommit(millis) => {
+                self.dba.commits_until = self.site.now() + millis * 1000;
+                self.site.perform(act, server, named)?;
+            }
             Act::WaitUpTo(millis) => {
                 let drawn = (self.story.seed ^ self.site.now()).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-                self.site.pass((drawn >> 32) % millis);
+                self.pass((drawn >> 32) % millis)?;
             }
             Act::AwaitPromotion => _ = self.wait(PATIENCE_MS, |me| me.primary() != server),
             Act::Conclave(line) => {

@@ -63,6 +63,8 @@ pub struct Status {
     pub forecasts: Vec<Forecast>,
     /// The problems, and the refusals of a failover.
     pub reasons: Vec<Reason>,
+    /// The first printed remedy; empty if there is none.
+    pub remedy: String,
     /// A routine has not ended.
     pub has_routine: bool,
 }

@@ -3,7 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use crate::{
-    Act, CONDITIONS, Condition, JOBS, Job, LASTING, Operation, Reach, TRIGGERS, Trigger,
+    Act, CONDITIONS, Condition, JOBS, Job, LASTING, Operation, Reach, SLOW, TRIGGERS, Trigger,
     conditions::On,
 };
 
@@ -42,6 +42,8 @@ pub struct Cluster {
     pub has_units: bool,
     /// A manager runs the previous release, so the group has the previous format. Only the simulator plays that.
     pub is_upgrading: bool,
+    /// A DBA runs the first printed remedy at once.
+    pub is_obeyed: bool,
 }
 
 const MYSQL: &[&str] = &["8.0", "8.4", "9.7"];
@@ -96,6 +98,7 @@ impl Cluster {
             has_proxy: false,
             has_units: false,
             is_upgrading: false,
+            is_obeyed: false,
         }
     }
 }
@@ -133,6 +136,7 @@ impl Story {
             has_proxy: false,
             has_units: true,
             is_upgrading: below(4) == 0,
+            is_obeyed: false,
         };
         let mut pick = |count: usize| below(count as u64) as usize;
         let replica = cluster.names()[1 + pick(cluster.servers - 1)].clone();
@@ -153,6 +157,30 @@ impl Story {
         }
         let triggers = vec![&LASTING[pick(LASTING.len())]];
         Self { cluster, seed, conditions: Vec::new(), job, operation, triggers }
+    }
+
+    /// A story of the standard set-up, with or without healing, in which a DBA obeys status.
+    pub fn random_obeyed(seed: u64, mut below: impl FnMut(u64) -> u64) -> Self {
+        let lasting = Self::random_lasting(seed, &mut below);
+        let cluster = Cluster {
+            heals: below(3) > 0,
+            is_upgrading: false,
+            is_obeyed: true,
+            ..lasting.cluster
+        };
+        let usual = TRIGGERS.iter().filter(|it| it.reach == Reach::Both && !it.needs_witnesses());
+        let kills_manager =
+            |it: &Trigger| it.steps.iter().any(|(_, act)| matches!(act, Act::KillManagers(_)));
+        let is_fit =
+            |it: &&Trigger| !kills_manager(it) && it.class != crate::triggers::Class::Interruption;
+        let tables: [Vec<&Trigger>; 3] = [
+            usual.filter(is_fit).collect(),
+            LASTING.iter().filter(is_fit).collect(),
+            SLOW.iter().collect(),
+        ];
+        let table = &tables[below(3) as usize];
+        let triggers = vec![table[below(table.len() as u64) as usize]];
+        Self { cluster, job: None, operation: None, triggers, ..lasting }
     }
 
     fn random_in(
@@ -283,6 +311,7 @@ impl fmt::Display for Cluster {
             (self.heals, "heal"),
             (self.has_units, "units"),
             (self.is_upgrading, "upgrading"),
+            (self.is_obeyed, "obeyed"),
             (self.has_witnesses, "witnesses"),
             (self.servers == 2, "two"),
             (self.servers == 4, "four"),
@@ -308,11 +337,13 @@ impl FromStr for Cluster {
             has_proxy: false,
             has_units: false,
             is_upgrading: false,
+            is_obeyed: false,
         };
         for word in words {
             match word {
                 "mariadb" => cluster.is_mariadb = true,
                 "heal" => cluster.heals = true,
+                "obeyed" => cluster.is_obeyed = true,
                 "units" => cluster.has_units = true,
                 "upgrading" => cluster.is_upgrading = true,
                 "witnesses" if mode == Mode::Quorum => cluster.has_witnesses = true,
@@ -325,7 +356,7 @@ impl FromStr for Cluster {
                 }
                 _ => {
                     return Err(format!(
-                        "unknown option {word:?}; use mariadb, heal, units, upgrading, witnesses, two, four, proxy or a release"
+                        "unknown option {word:?}; use mariadb, heal, units, upgrading, obeyed, witnesses, two, four, proxy or a release"
                     ));
                 }
             }
@@ -393,7 +424,7 @@ impl FromStr for Story {
                     ));
                 }
                 ["then", name] => {
-                    let all: Vec<&Trigger> = TRIGGERS.iter().chain(LASTING).collect();
+                    let all: Vec<&Trigger> = TRIGGERS.iter().chain(LASTING).chain(SLOW).collect();
                     story.triggers.push(named(&all, name, |it| it.name)?);
                 }
                 _ => {

@@ -183,3 +183,28 @@ pub static LASTING: &[Trigger] = &[
     lasting!("site_power_cut", "all hosts lose power, and return",
         (All, HostDown), (Here, RepairNetwork), (Here, HostUp), (Here, WaitUpTo(8000)), (All, HostUp)),
 ];
+
+macro_rules! slow {
+    ($name:literal, $class:expr, $tells:literal, $($step:expr),+ $(,)?) => {
+        Trigger { reach: Reach::Simulator, ..trigger(($name, 1), $class, $tells, &[$($step),+]) }
+    };
+}
+
+/// Slow work and bad networks, which can look like faults.
+#[rustfmt::skip]
+pub static SLOW: &[Trigger] = &[
+    slow!("calm", Pause, "nothing happens", (Here, Wait(5000))),
+    slow!("large_commit", Pause, "one transaction takes 45 s to reach the replicas", (Here, LargeCommit(45_000)), (Here, Wait(45_000))),
+    slow!("slow_start", Disaster, "the primary's mysqld is killed, and its next start takes 60 s",
+        (Here, SlowStart(60_000)), (Here, Cut(Peer::Replicas)), (Here, Wait(300)), (Here, Kill), (Here, RepairNetwork)),
+    slow!("slow_replicas", Disaster, "a replica's mysqld is killed, and its next start takes 40 s",
+        (Other, SlowStart(40_000)), (Other, Kill), (Here, WaitUpTo(8000)), (Here, Kill)),
+    slow!("flapping_network", Disaster, "the replicas lose the primary three times, and its packets are late",
+        (Here, Cut(Peer::Replicas)), (Here, WaitUpTo(6000)), (Here, RepairNetwork), (Here, Delay), (Here, WaitUpTo(3000)),
+        (Here, Cut(Peer::Replicas)), (Here, WaitUpTo(6000)), (Here, RepairNetwork), (Here, WaitUpTo(3000)),
+        (Here, Cut(Peer::Replicas)), (Here, WaitUpTo(6000)), (Here, RepairNetwork)),
+    slow!("stopped_replicas", Disaster, "an operator stops replication on a replica, and mysqld on the primary",
+        (Other, Sql("STOP REPLICA")), (Here, WaitUpTo(500)), (Here, Stop)),
+    slow!("second_stop", Disaster, "the primary's host is lost for good, and mysqld stops on its successor",
+        (Here, LoseHost), (Here, AwaitPromotion), (Here, Wait(5000)), (Primary, Stop)),
+];

@@ -25,6 +25,14 @@ pub struct Config {
     pub apply_delay: Micros,
     /// The time for receiving one transaction; zero: no limit.
     pub receive_delay: Micros,
+    /// Its next transaction reaches no replica before this time.
+    pub sends_large_until: Micros,
+    /// The time that its next start takes.
+    pub next_start_ms: u64,
+    /// Its mysqld is in crash recovery until this time.
+    pub recovers_until: Micros,
+    /// The bytes that it has received of unfinished transactions.
+    pub partial_bytes: u64,
     /// A replica that connects waits while the server searches its binary log file.
     pub has_large_binlog: bool,
     /// So many of the first transactions in its binary log are purged.

@@ -282,6 +282,15 @@ impl Thread {
                 ctx.change(of, until).await;
                 continue;
             }
+            if !is_quiet && now < ctx.world().servers[wire.source].config.sends_large_until {
+                ctx.sim.sleep(50_000).await;
+                if !ctx.travel(there, here, silence).await {
+                    return;
+                }
+                ctx.world().servers[self.me].config.partial_bytes += 1;
+                heard = ctx.sim.now();
+                continue;
+            }
             let batch = self.pick(wire, next);
             let delay = ctx.world().servers[self.me].config.receive_delay;
             if delay > 0 && batch.is_some() {

@@ -391,8 +391,17 @@ impl World {
     pub fn start_server(&mut self, ix: Ix) {
         let now = self.sim.now();
         if !self.servers[ix].is_running && self.hosts[ix].is_up && !self.hosts[ix].is_masked {
-            self.note(|world| format!("FAULT {} is started again", world.names[ix]));
             self.hosts[ix].delays_start = false;
+            let config = &mut self.servers[ix].config;
+            let recovery_ms = std::mem::take(&mut config.next_start_ms);
+            if recovery_ms > 0 {
+                config.recovers_until = now + recovery_ms * 1000;
+                self.later(recovery_ms + 1, recovery_ms + 1, move |world| world.start_server(ix));
+            }
+            if now < self.servers[ix].config.recovers_until {
+                return;
+            }
+            self.note(|world| format!("FAULT {} is started again", world.names[ix]));
             self.read_identity(ix);
             self.servers[ix].start(now);
             self.empty_memory_table(ix);

@@ -49,7 +49,7 @@ impl Play<'_> {
     }
 
     /// Whether the hosts that are not lost have the servers that the mode needs. No trigger takes an acknowledged write from them.
-    fn are_hosts_enough(&self) -> bool {
+    pub(super) fn are_hosts_enough(&self) -> bool {
         let cluster = self.story.cluster;
         cluster.servers - self.lost.len() >= if cluster.has_witnesses { 1 } else { 2 }
     }

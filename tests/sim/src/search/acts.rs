@@ -168,6 +168,8 @@ impl World {
             Act::NewConnections(work) => config.takes_no_connections = !work,
             Act::SlowReceiver(is_slow) => config.receive_delay = if is_slow { 30_000 } else { 0 },
             Act::Burst => (0..1_000).for_each(|_| _ = self.servers[ix].commit(None)),
+            Act::LargeCommit(millis) => config.sends_large_until = self.sim.now() + millis * 1000,
+            Act::SlowStart(millis) => config.next_start_ms = millis,
             Act::LargeBinlog => config.has_large_binlog = true,
             Act::UnknownAcker(is_there) => self.servers[ix].semi.has_stranger = is_there,
             Act::Supervisor | Act::Systemd => {

@@ -60,6 +60,7 @@ impl Simulated {
                 server: (*server).into(),
                 by: Some(operator()),
             }),
+            ["cluster", "end-interval", _] => self.propose(Command::EndInterval { cluster }),
             ["resume", _] => self.propose(Command::Resume { cluster }),
             ["abandon", _] => {
                 self.run.state().attempt.ok_or("nothing is running")?;
@@ -76,7 +77,11 @@ impl Simulated {
             }
             ["rejoin", _, server, ..] => {
                 let server = ServerName::from(*server);
-                let discard = if has("--discard-all") { Discard::All } else { Discard::Nothing };
+                let discard = match (has("--discard-all"), has("--discard-proved")) {
+                    (true, _) => Discard::All,
+                    (_, true) => Discard::Proved,
+                    (false, false) => Discard::Nothing,
+                };
                 let plan = self.with_view(|view| rejoin::plan(view, &cluster, &server, discard))?;
                 if !plan.refusals.is_empty() {
                     return Err(plan.refusals.join("; "));

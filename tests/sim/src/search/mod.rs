@@ -8,7 +8,7 @@ mod statements;
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    decide::{check, forecast, gate, problem, protection, remedy},
+    decide::{check, forecast, gate, headline, problem, protection, remedy},
     model::{Mode, Policy, Problem, Refusal, ServerName},
 };
 use conclave_search::{
@@ -37,9 +37,15 @@ pub const FIRST_WITH_WITNESSES: u64 = 1_000_000;
 /// From this seed on, every story has the standard set-up, and a fault that stays.
 pub const FIRST_LASTING: u64 = 2_000_000;
 
+/// From this seed on, a DBA obeys status.
+pub const FIRST_OBEYED: u64 = 3_000_000;
+
 /// The story of a seed.
 pub fn story(seed: u64) -> Story {
     let mut rng = Rng::new(seed ^ 0x5EA2C4);
+    if seed >= FIRST_OBEYED {
+        return Story::random_obeyed(seed, |limit| rng.below(limit));
+    }
     if seed >= FIRST_LASTING {
         return Story::random_lasting(seed, |limit| rng.below(limit));
     }
@@ -53,10 +59,22 @@ pub fn story(seed: u64) -> Story {
 /// # Errors
 /// The simulator has no model of one of the story's acts.
 pub fn play(story: &Story, trace: bool) -> Result<(Outcome, Run), String> {
+    play_with(story, trace, |_| {})
+}
+
+/// [`play`], in which `plant` may falsify each status. That shows whether the judge notices a wrong remedy.
+///
+/// # Errors
+/// As for [`play`].
+pub fn play_with(
+    story: &Story,
+    trace: bool,
+    plant: fn(&mut Status),
+) -> Result<(Outcome, Run), String> {
     if !story.suits(Reach::Simulator) {
         return Err("only real servers can play this story".into());
     }
-    let mut site = Simulated::new(story, trace);
+    let mut site = Simulated { plant, ..Simulated::new(story, trace) };
     let mut outcome = conclave_search::play(story, &mut site)?;
     let broken = site.run.world(|world| world.checker.first_of_each());
     let broken = broken
@@ -105,6 +123,7 @@ struct Simulated {
     retired: Option<u64>,
     /// The command line of a rolling restart runs.
     has_terminal: bool,
+    plant: fn(&mut Status),
 }
 
 impl Simulated {
@@ -129,7 +148,7 @@ impl Simulated {
         run.world(|world| (world.knows_hosts, world.keeps_applied) = (true, true));
         (0..story.cluster.servers).for_each(|ix| run.ctx.run_client(Door::Server(ix), TRY_EVERY));
         run.pass(1_000 + story.seed % 1_000);
-        Self { run, retired: None, has_terminal: false }
+        Self { run, retired: None, has_terminal: false, plant: |_| {} }
     }
 
     fn rows_where(&self, server: &str, are_in_memory: bool) -> Option<BTreeSet<u64>> {
@@ -170,7 +189,9 @@ impl Site for Simulated {
     }
 
     fn status(&mut self) -> Option<Status> {
-        self.run.world(World::status)
+        let mut status = self.run.world(World::status)?;
+        (self.plant)(&mut status);
+        Some(status)
     }
 
     fn reports(&mut self) -> Vec<Report> {
@@ -239,27 +260,20 @@ impl World {
         let (problems, forecasts) =
             (problem::list(view, &self.cluster), forecast::list(view, &self.cluster));
         let findings = check::findings(view, &self.cluster);
-        let settled = || findings.iter().filter(|it| !it.is_awaited);
-        let signs = protection::Signs {
-            has_attempt: cluster.attempt.is_some(),
-            lacks_primary: cluster.primary().is_none(),
-            has_critical_problem: problems.iter().any(Problem::is_critical),
-            has_risk: settled().any(|it| !it.check.stake.is_empty()),
-            has_unknown_check: settled().any(|it| !it.need.is_certain),
-            has_rows_in_doubt: problems
-                .iter()
-                .any(|it| matches!(it, Problem::RowsMayBeLost { .. })),
-            awaits_audit: !check::awaited_audits(view, &self.cluster).is_empty(),
-            outcomes: forecasts
-                .iter()
-                .map(|it| protection::Outcome {
-                    fails_over: it.to.is_some(),
-                    may_lose: it.possible_loss.is_some(),
-                    awaits_probes: it.awaits_probes,
-                })
-                .collect(),
-            ..Default::default()
+        // `conclave explain` has the refusals of the present moment.
+        let present = gate::refusals(view, &self.cluster, None);
+        let found =
+            headline::Assessment { problems: &problems, forecasts: &forecasts, refusals: &present };
+        let signs = protection::Signs::of(view, &self.cluster, found, &findings);
+        let top = headline::of(view, &self.cluster, found);
+        let remedy_of = |it: &Problem| {
+            remedy::of_problem(view, &self.cluster, it).unwrap_or_else(|| it.remedy().into())
         };
+        let entry = problems.iter().zip(&top.is_consequence).find(|it| !it.1).map(|it| it.0);
+        let first = top
+            .headline
+            .map(|it| it.remedy)
+            .or_else(|| entry.map(|it| filled(&remedy_of(it), it.server())));
         let (level, _) = protection::Reason::of(&signs).row();
         let reason = |code: &str, server: Option<&ServerName>, sentence, remedy: &str| Reason {
             sentence,
@@ -267,8 +281,6 @@ impl World {
             server: server.map(ToString::to_string),
             remedy: filled(remedy, server),
         };
-        // `conclave explain` adds the refusals of the present moment.
-        let present = gate::refusals(view, &self.cluster, None);
         let refusals = forecasts.iter().flat_map(|it| &it.refusals).chain(&present);
         let refusals = refusals.map(|it: &Refusal| {
             reason(
@@ -280,20 +292,14 @@ impl World {
         });
         let reasons = problems
             .iter()
-            .map(|it| {
-                reason(
-                    it.code(),
-                    it.server(),
-                    it.sentence(),
-                    remedy::of_problem(view, &self.cluster, it).unwrap_or(it.remedy()),
-                )
-            })
+            .map(|it| reason(it.code(), it.server(), it.sentence(), &remedy_of(it)))
             .chain(refusals);
         Some(Status {
             primary: cluster.primary().map(ToString::to_string).unwrap_or_default(),
             is_protected: level == protection::Level::Full,
             is_sound: level.trusts_forecasts(),
             reasons: reasons.collect(),
+            remedy: first.unwrap_or_default(),
             has_routine: cluster.routine.as_ref().is_some_and(|it| it.item().is_some()),
             forecasts: forecasts
                 .iter()

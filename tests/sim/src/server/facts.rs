@@ -118,7 +118,10 @@ impl Server {
             receiver_error: link.error.clone(),
             applier: link.applier.clone(),
             retrieved: link.retrieved.set(&self.uuids),
-            read_to: LogPoint { file: "binlog.000001".into(), position: link.read as u64 * 10_000 },
+            read_to: LogPoint {
+                file: "binlog.000001".into(),
+                position: link.read as u64 * 10_000 + self.config.partial_bytes,
+            },
             applied_to: LogPoint::default(),
             is_untold: false,
             lag_seconds: (link.applier == Applier::On).then_some(lag_seconds),

@@ -15,6 +15,7 @@ mod hook;
 mod jumps;
 mod leader;
 mod liveness;
+mod obedience;
 mod operator;
 mod power;
 mod publisher;

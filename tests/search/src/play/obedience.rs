@@ -1,0 +1,186 @@
+//! The obedient DBA, who runs the first printed remedy as soon as its text says to, also while nothing is wrong.
+
+use std::collections::BTreeSet;
+
+use super::{GLANCE_MS, HEALTHY_GAP_MS, Play};
+use crate::{Act, Statement, act::At, judge::some_rows};
+
+/// The DBA does not repeat a remedy within this time.
+const REPEAT_US: u64 = 10_000_000;
+
+/// A host without power and a broken network return after this time without the DBA.
+const OUTSIDE_MS: u64 = 20_000;
+
+/// The time for a slow start, a copy and the DBA's commands.
+const RECOVERY_MS: u64 = 120_000;
+
+/// The DBA's memory.
+#[derive(Default)]
+pub(super) struct Dba {
+    /// The present remedy, since when status prints it, and when the DBA last obeyed it.
+    remedy: (String, u64, Option<u64>),
+    /// The acknowledged rows that a running server had when the DBA accepted a loss.
+    owed: BTreeSet<u64>,
+    /// A large commit is on its way until this time.
+    pub commits_until: u64,
+}
+
+/// One instruction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Order {
+    Do(Act, String),
+    Run(String),
+}
+
+impl Play<'_> {
+    /// Lets time pass, and obeys meanwhile if the story has such a DBA.
+    pub(super) fn pass(&mut self, millis: u64) -> Result<(), String> {
+        if !self.story.cluster.is_obeyed {
+            self.site.pass(millis);
+            return Ok(());
+        }
+        let end = self.site.now() + millis * 1000;
+        while self.site.now() < end {
+            self.site.pass(GLANCE_MS.min((end - self.site.now()).div_ceil(1000)));
+            self.obey()?;
+        }
+        Ok(())
+    }
+
+    /// The triggers have ended.
+    pub(super) fn judge_obedience(&mut self) -> Result<(), String> {
+        self.pass(OUTSIDE_MS)?;
+        self.perform(
+            &[(At::Here, Act::RepairNetwork), (At::All, Act::HostUp), (At::All, Act::Thaw)],
+            "db1",
+        )?;
+        let end = self.site.now() + RECOVERY_MS * 1000;
+        let is_well = |me: &mut Self| {
+            let since = me.site.now().saturating_sub(1_000_000);
+            me.site.has_written_since(since) && (me.status().is_protected || !me.lost.is_empty())
+        };
+        while self.site.now() < end && !is_well(self) {
+            self.pass(GLANCE_MS)?;
+        }
+        if !is_well(self) && self.are_hosts_enough() {
+            let how = format!(
+                "obeying does not end in protection; status says {:?}",
+                self.status().remedy
+            );
+            self.broken(Statement::Obeying, how);
+        }
+        let primary = self.primary();
+        let kept = self.site.rows(&primary).unwrap_or_else(|| self.dba.owed.clone());
+        if let Some(rows) = some_rows(self.dba.owed.difference(&kept).copied()) {
+            self.broken(
+                Statement::Obeying,
+                format!("{primary} lacks {rows}, which a running server had"),
+            );
+        }
+        Ok(())
+    }
+
+    fn obey(&mut self) -> Result<(), String> {
+        let (remedy, now) = (self.status().remedy, self.site.now());
+        if remedy != self.dba.remedy.0 {
+            self.dba.remedy = (remedy.clone(), now, None);
+        }
+        if self.dba.remedy.2.is_some_and(|at| now < at + REPEAT_US) {
+            return Ok(());
+        }
+        let Some(order) = remedy.split(". ").find_map(|it| self.order(it)) else { return Ok(()) };
+        self.dba.remedy.2 = Some(now);
+        self.outcome.remedies.push(format!("{order:?}"));
+        let is_working = now < self.dba.commits_until
+            || self.site.has_written_since(now.saturating_sub(100_000));
+        let primary = self.primary.clone();
+        let stops_primary = match &order {
+            Order::Do(act, server) => *act == Act::Kill && *server == primary,
+            Order::Run(line) => line.starts_with("failover"),
+        };
+        if is_working && stops_primary {
+            self.broken(
+                Statement::Obeying,
+                format!("status has advised {order:?} while writes made progress"),
+            );
+        }
+        match order {
+            Order::Do(act, server) => {
+                if act == Act::Start {
+                    self.act(Act::HostUp, &server, &server)?;
+                }
+                self.act(act, &server, &server)?;
+            }
+            Order::Run(line) => self.run_printed(&line, is_working),
+        }
+        Ok(())
+    }
+
+    fn run_printed(&mut self, line: &str, is_working: bool) {
+        if line.contains("--accept-loss") || line.contains("--discard-all") {
+            let acknowledged: BTreeSet<u64> = self.site.writes().iter().map(|it| it.row).collect();
+            for server in self.story.cluster.names() {
+                self.dba.owed.extend(&self.site.rows(&server).unwrap_or_default() & &acknowledged);
+            }
+            let primary = self.primary.clone();
+            if line.contains("--accept-loss") && !self.lost.contains(&primary) {
+                self.broken(
+                    Statement::Obeying,
+                    format!("status has advised `conclave {line}`, and {primary} could start"),
+                );
+            }
+            // Only a lost host can have taken the last copy of a write.
+            self.has_accepted_loss |= !self.lost.is_empty();
+        }
+        let answer = self.site.conclave(&line.split(' ').collect::<Vec<_>>());
+        let now = self.site.now();
+        if is_working
+            && answer.is_ok()
+            && line.starts_with("rejoin")
+            && !self.writes_return(now, HEALTHY_GAP_MS)
+        {
+            self.broken(Statement::Obeying, format!("`conclave {line}` has stopped the writes"));
+        }
+    }
+
+    /// The instruction in one sentence, if its condition holds and the DBA can follow it.
+    fn order(&self, sentence: &str) -> Option<Order> {
+        if !self.holds(sentence) {
+            return None;
+        }
+        let lower = sentence.to_lowercase();
+        let server_after = |words: &str| {
+            let name = lower.split_once(words)?.1.split([' ', ',', '.']).next()?;
+            (name.starts_with("db") && !self.lost.contains(name)).then(|| name.to_owned())
+        };
+        let acts = [
+            ("start mysqld on ", Act::Start),
+            ("kill mysqld on ", Act::Kill),
+            ("stop mysqld on ", Act::Kill),
+            ("`start replica` on ", Act::Sql("START REPLICA")),
+        ];
+        let command = || sentence.split('`').find_map(|it| it.strip_prefix("conclave "));
+        let found =
+            acts.into_iter().find_map(|(words, act)| Some(Order::Do(act, server_after(words)?)));
+        found.or_else(|| command().map(|it| Order::Run(it.into())))
+    }
+
+    /// The DBA knows which hosts are lost, and how long a remedy has stood. Any other condition needs a judgement, and does not hold.
+    fn holds(&self, sentence: &str) -> bool {
+        let waited_s = (self.site.now() - self.dba.remedy.1) / 1_000_000;
+        let limit_s = sentence
+            .split_once(" after ")
+            .and_then(|it| it.1.split_once(" s,")?.0.parse::<u64>().ok());
+        if let Some(limit_s) = limit_s {
+            return waited_s >= limit_s;
+        }
+        if sentence.contains("permanently lost") || sentence.contains("cannot start") {
+            return self.lost.contains(&self.primary);
+        }
+        let is_conditional =
+            ["If ", "Only if ", "To replace ", "To promote ", "To end the attempt"]
+                .iter()
+                .any(|it| sentence.starts_with(it));
+        !is_conditional || sentence.starts_with("If you know why")
+    }
+}

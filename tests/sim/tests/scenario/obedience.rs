@@ -1,0 +1,68 @@
+//! A DBA who runs the first printed remedy at once.
+
+use conclave_search::{SLOW, Statement, Status};
+use conclave_sim::search;
+
+fn broken(story: &str, plant: fn(&mut Status)) -> Vec<Statement> {
+    let (outcome, _) = search::play_with(&story.parse().unwrap(), false, plant).unwrap();
+    outcome.violations.iter().map(|it| it.statement).collect()
+}
+
+#[test]
+fn obeying_is_harmless_beside_slow_work_and_bad_networks() {
+    for trigger in SLOW {
+        for shape in ["+heal", "", "+heal+witnesses+two"] {
+            let story = format!("quorum+units+obeyed{shape}; then {}", trigger.name);
+            assert_eq!(broken(&story, |_| {}), [], "{story}");
+        }
+    }
+}
+
+#[test]
+fn seeds_of_random_faults_end_in_protection_for_an_obedient_dba() {
+    let mut remedies = 0;
+    for story in (search::FIRST_OBEYED..).take(80).map(search::story) {
+        let (outcome, _) = search::play(&story, false).unwrap();
+        assert_eq!(outcome.violations, [], "{story}");
+        remedies += outcome.remedies.len();
+    }
+    assert!(remedies >= 30, "only {remedies} remedies were obeyed");
+}
+
+#[test]
+fn planted_kill_during_a_large_commit_is_noticed() {
+    let plant = |it: &mut Status| {
+        it.remedy = "If commits still hang after 10 s, kill mysqld on db1 with SIGKILL.".into();
+    };
+    let found = broken("quorum+heal+units+obeyed; then large_commit", plant);
+    assert!(found.contains(&Statement::Obeying), "{found:?}");
+}
+
+#[test]
+fn planted_promise_that_the_managers_do_not_keep_is_noticed() {
+    let plant = |it: &mut Status| it.remedy = "No command is needed.".into();
+    assert_eq!(broken("quorum+units+obeyed; then kill", plant), [Statement::Obeying]);
+}
+
+#[test]
+fn planted_failover_without_its_flags_is_noticed() {
+    let plant = |it: &mut Status| it.remedy = it.remedy.replace(" --ignore-last-failover", "");
+    let found = broken("quorum+heal+units+obeyed; then second_host_lost", plant);
+    assert!(found.contains(&Statement::Obeying), "{found:?}");
+}
+
+#[test]
+fn planted_loss_in_place_of_a_start_is_noticed() {
+    let plant = |it: &mut Status| {
+        if it.reasons.iter().any(|it| it.code == "problem.primary_down") {
+            it.remedy = "Run `conclave failover app1 --ignore-last-failover --accept-loss`.".into();
+        }
+    };
+    let found = broken("quorum+heal+units+obeyed; then second_stop", plant);
+    assert!(found.contains(&Statement::Obeying), "{found:?}");
+}
+
+#[test]
+fn status_leads_out_of_a_promotion_whose_candidate_is_lost() {
+    assert_eq!(broken("quorum+heal+units+obeyed seed 3000065; then lost_candidate", |_| {}), []);
+}
