@@ -21,5 +21,9 @@ if [ $((${flags:-0} % 2)) = 1 ]; then
 fi
 # Crash recovery may begin now, so the managers must not cut the binlog any more. They cut only while the note exists.
 rm -f "$note" "$note.since"
-sync "${0%/*}"
+# "sync FILE" flushes every disk in coreutils before 8.24 and in uutils.
+case $(dd --version 2>&1) in
+*uutils*) sync -d "${0%/*}" ;;
+*) dd if=/dev/null conv=fsync status=none 1<"${0%/*}" ;;
+esac
 exit 0

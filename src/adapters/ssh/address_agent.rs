@@ -7,6 +7,7 @@ use conclave_core::{
     ports::Place,
 };
 
+use super::script::{Script, script};
 use super::shell::quote;
 use crate::contain::Unpoisoned;
 
@@ -32,78 +33,25 @@ impl Starts {
 
 /// Runs one action of the agent, and leaves its last lines in `said`. The agent's background processes must keep neither
 /// the turnstile's locks (8 and 9) nor the output open.
-const CALL: &str = r#"
-ocf() {
-  [ -x "$agent" ] || { said="$agent is not installed"; return 5; }
-  mkdir -p /run/resource-agents 2>/dev/null
-  heard=$(mktemp) || heard=$(mktemp -p /run) || heard=/dev/null
-  (ocf_environment; exec $2 "$agent" "$1") </dev/null >"$heard" 2>&1 8>&- 9>&-
-  ended=$?
-  said="$1 exited with status $ended: $(tail -n 3 "$heard" | tr '\n' ' ')"
-  [ "$heard" = /dev/null ] || rm -f "$heard"
-  return "$ended"
-}
-"#;
+const CALL: Script = script!("agent_call.sh");
 
 /// Ends the agent that a command before this one still runs for an address.
-pub(super) const END: &str = r#"
-end_agent() {
-  [ -e "/run/conclave/agent.$1" ] || return 0
-  rm -f "/run/conclave/agent.$1"
-  for path in $(timeout 1 grep -lszxF "OCF_RESOURCE_INSTANCE=conclave-$1" /proc/[0-9]*/environ); do
-    path=${path#/proc/}
-    kill -9 "${path%/*}" 2>/dev/null
-  done
-}
-"#;
+pub(super) const END: Script = script!("agent_end.sh");
 
 /// A cloud takes many seconds, and a fence must not wait for it. `without_locks` therefore runs its command outside the turnstile's
 /// locks. It fails the script if a later command has called `end_agent` meanwhile.
-const WITHOUT_LOCKS: &str = r#"
-without_locks() {
-  end_agent "$address"
-  mark=/run/conclave/agent.$address
-  echo $$ >"$mark" || { "$@"; return; }
-  { flock -u 8; flock -u 9; } 2>/dev/null
-  "$@"
-  result=$?
-  { flock 9; flock 8; } 2>/dev/null
-  { read -r by <"$mark"; } 2>/dev/null && [ "$by" = $$ ] || {
-    echo "vip $address: a later command has ended ${agent##*/}"
-    exit 1
-  }
-  rm -f "$mark"
-  return "$result"
-}
-"#;
+const WITHOUT_LOCKS: Script = script!("agent_without_locks.sh");
 
 /// The agent's word counts only if its `monitor` then finds the address on this host. Some agents interrupt a working address when
 /// they start it again, so that is skipped with `is_started`.
-pub(super) const START: &str = r#"
-bring() {
-  [ -n "${is_started:-}" ] && [ -n "$(ip -o addr show to "$address" 2>/dev/null)" ] && ocf monitor && return 0
-  ocf start && ocf monitor
-}
-if without_locks bring; then
-  echo "vip $address started by ${agent##*/}"
-else
-  echo "vip $address: ${agent##*/}: $said"
-  exit 1
-fi
-"#;
+pub(super) const START: Script = script!("agent_start.sh");
 
 /// Follows the removal of the address from its interface. A failure stops nothing, because an agent's `start` takes the
 /// address from any host.
-pub(super) const STOP: &str = r#"
-if without_locks ocf stop; then echo "vip $address stopped by ${agent##*/}"; else echo "vip $address: ${agent##*/}: $said"; fi
-"#;
+pub(super) const STOP: Script = script!("agent_stop.sh");
 
 /// The agent's harmless checks. Status 3 means "not implemented", and 7 "not running".
-pub(super) const CHECK: &str = r#"
-ocf validate-all 'timeout 15'
-case $? in 0|3) ocf monitor 'timeout 15' ;; *) false ;; esac
-case $? in 0|7) ;; *) echo "address_agent $address fails: $said" ;; esac
-"#;
+pub(super) const CHECK: Script = script!("agent_check.sh");
 
 /// The longest time that [`CHECK`] takes.
 pub(super) const CHECK_LIMIT_US: u64 = 30_000_000;

@@ -9,6 +9,7 @@ use russh::ChannelMsg;
 use secrecy::ExposeSecret;
 use tokio::time::timeout;
 
+use super::script::{Script, script};
 use super::{
     SshPort,
     command::quote,
@@ -23,66 +24,16 @@ const SHELL: Micros = Micros(10_000_000);
 
 /// The password arrives on standard input. The SSH login may lead to the wrong host, so the newest binary log there must be one
 /// of the server that answers: its first event has the `server_id` at byte 9.
-const LOGIN: &str = r#"
-PATH=$PATH:/usr/local/bin:/usr/local/mysql/bin
-IFS= read -r MYSQL_PWD
-export MYSQL_PWD
-for program in mariadb-backup mbstream mariadb; do
-  command -v "$program" >/dev/null || { echo "$program is not installed; install the packages mariadb-backup and mariadb-client" >&2; exit 1; }
-done
-ask() { mariadb --no-defaults --protocol=tcp --host="$host" --port="$port" --user="$user" -NBr -e "$1" 2>&1 | grep -v '^WARNING'; }
-base=$(ask "SELECT @@log_bin_basename")
-case $base in /*) ;; *) echo "the server does not name its binary log: $base" >&2; exit 1 ;; esac
-newest=$(printf '%s\n' "$base".[0-9]* | grep '[0-9]$' | sort -V | tail -n 1)
-[ "$(ask "SELECT @@datadir")" -ef "$data_dir" ] && [ "$(od -An -tu4 -j9 -N4 "$newest" | tr -d ' ')" = "$(ask "SELECT @@server_id")" ] ||
-  { echo "$data_dir on this host is not the data directory of $host:$port; correct its ssh or data_dir" >&2; exit 1; }
-"#;
+const LOGIN: Script = script!("backup_login.sh");
 
 /// Sends the GTIDs from before the backup as one line, and then the stream.
-const SEND: &str = r#"
-ask "SELECT CONCAT('gtids ', @@gtid_slave_pos, ',', @@gtid_binlog_state)" | tail -n 1
-scratch=$(mktemp -d) || exit
-trap 'rm -rf "$scratch"' EXIT
-nice mariadb-backup --no-defaults --backup --stream=mbstream --datadir="$data_dir" --target-dir="$scratch" \
-  --protocol=tcp --host="$host" --port="$port" --user="$user"
-"#;
+const SEND: Script = script!("backup_send.sh");
 
 /// Files outside the data directory would not be replaced, so such a layout is refused.
-const RECEIVE: &str = r#"
-copy=$data_dir/.conclave-copy
-[ -e "$data_dir/ibdata1" ] || { echo "$data_dir is not a data directory with ibdata1"; exit 1; }
-logs=$(ask "SELECT @@log_bin_basename; SELECT IFNULL(@@relay_log_basename, '')")
-real=$(readlink -f "$data_dir")
-inner=$({ echo "$logs" | xargs -rd '\n' readlink -m | xargs -rd '\n' dirname; cut -d ' ' -f 2 /proc/mounts; } | grep -F "$real/"; find "$real" -maxdepth 1 -type l -xtype d)
-[ -z "$inner" ] || { echo "log folders, mount points and links in the data directory need a rebuild_hook:" $inner; exit 1; }
-outside=$(ask "SELECT VARIABLE_NAME FROM information_schema.global_variables WHERE VARIABLE_NAME IN ('innodb_data_home_dir',
-  'innodb_log_group_home_dir', 'innodb_undo_directory', 'aria_log_dir_path') AND IFNULL(VARIABLE_VALUE, '') NOT IN ('', '.', './', @@datadir)")
-[ -z "$outside" ] || { echo "files outside the data directory need a rebuild_hook:" $outside; exit 1; }
-read -r word gtids
-[ "$word" = gtids ] || { echo "the donor did not tell its GTIDs: $word $gtids"; exit 1; }
-[ ! -e "$copy/.clearing" ] && [ ! -e "$copy/.moving" ] || { echo "an earlier copy is half in place"; exit 1; }
-rm -rf "$copy" && mkdir -m 700 "$copy" || exit
-mbstream -x -C "$copy" || { rm -rf "$copy"; exit 1; }
-echo "$logs" >"$copy/.logs"
-echo "$gtids" >"$copy/.gtids"
-"#;
+const RECEIVE: Script = script!("backup_receive.sh");
 
 /// MariaDB reads its GTID state from the file `.state` if it has no binary log. The newest GTID of a domain comes last.
-const PREPARE: &str = r#"
-PATH=$PATH:/usr/local/bin:/usr/local/mysql/bin
-copy=$data_dir/.conclave-copy
-cd "$copy" || exit
-if ! said=$(mariadb-backup --defaults-file="$copy/backup-my.cnf" --prepare --target-dir="$copy" 2>&1); then
-  echo "$said" | tail -n 5
-  cd / && rm -rf "$copy"
-  exit 1
-fi
-position=$(cat ./*_binlog_info) || exit
-{ cat .gtids; echo "$position" | cut -s -f 3; } | tr ',' '\n' | grep -E '^[0-9]+-[0-9]+-[0-9]+$' | sort -t - -k 3,3nr |
-  awk -F - '!seen[$1 "-" $2]++' | tac >.state
-rm -f xtrabackup_* mariadb_backup_* backup-my.cnf master*.info relay-log*.info multi-master.info
-touch .logs && chown -R --reference="$data_dir/ibdata1" . && sync -f . && touch .prepared
-"#;
+const PREPARE: Script = script!("backup_prepare.sh");
 
 impl SshPort {
     pub(super) async fn copy_with_backup(
@@ -147,7 +98,7 @@ impl SshPort {
     }
 
     /// The stream gets a session of its own, so it delays no command of a failover.
-    async fn start_with_login(&self, place: &Place, body: &str) -> Result<Stream, PortError> {
+    async fn start_with_login(&self, place: &Place, body: Script) -> Result<Stream, PortError> {
         let (server, ring) = (&place.server, &self.shared.ring);
         let local =
             |why: &str| PortError::not_done(Trouble::Local, format!("{} {why}", server.name));

@@ -5,6 +5,7 @@ use conclave_core::{
     ports::{Place, PortError},
 };
 
+use super::script::{Script, script};
 use super::{SshPort, command::MYSQLD, routine::assign, unit::FIND};
 
 /// MySQL's codes, and MariaDB's words.
@@ -21,7 +22,7 @@ const MARKS: [(&str, LogMark); 9] = [
     ("reaches back", LogMark::Ready),
 ];
 
-const READ: &str = include_str!("sh/error_log.sh");
+const READ: Script = script!("error_log.sh");
 
 impl SshPort {
     pub(crate) async fn log_marks(
@@ -39,7 +40,7 @@ impl SshPort {
             ("since", &since_ms.map(|it| (it / 1000).to_string()).unwrap_or_default()),
             ("marks", &MARKS.map(|it| it.0)[..8].join("\n")),
         ]);
-        let script = [&values, "export LC_ALL\n", MYSQLD, FIND, READ].concat();
+        let script = format!("{values}export LC_ALL{MYSQLD}{FIND}{READ}");
         let printed = self.ask(place, "read the error log", script, deadline).await?;
         let found = printed.lines().filter_map(|line| MARKS.into_iter().find(|it| it.0 == line));
         let marks: Vec<LogMark> = found.map(|it| it.1).collect();

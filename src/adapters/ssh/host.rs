@@ -11,89 +11,12 @@ use conclave_core::{
 };
 use tokio::time::timeout;
 
+use super::script::{Script, script};
 use super::{SshPort, address_agent, command::quote, session, traits, turnstile, unit};
 use crate::adapters::mysql::Whereabouts;
 
 /// Prints one finding per line. It confirms paths by name, as a path may contain a line end.
-const CHECK: &str = r#"
-PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
-found=
-for path in /proc/[0-9]*; do
-  read -r name 2>/dev/null <"$path/comm" || continue
-  case $name in mysqld|mariadbd) ;; *) continue ;; esac
-  if [ -n "$uuid" ] && grep -qsxE "(#former )?server-uuid=$uuid" "$path/cwd/auto.cnf"; then found=$path; break; fi
-  [ "$path/cwd" -ef "$path/root$own_dir" ] || [ "$path/cwd" -ef "$own_dir" ] || continue
-  if grep -qs "$connection" "$path/net/tcp" "$path/net/tcp6"; then found=$path; break; fi
-done
-if [ -z "$found" ]; then
-  echo other_host
-elif [ "$found/cwd" -ef "$own_dir" ]; then
-  echo own_dir
-  set -- "$log_bin".[0-9]*
-  [ -z "$log_bin" ] || [ ! -e "$1" ] || echo log_bin
-  [ ! -e "$pid_file" ] || echo pid_file
-elif [ "$found/cwd" -ef "$defined_dir" ]; then
-  echo defined_dir
-else
-  echo no_data_dir
-fi
-if [ -n "$found" ] && [ -n "$unit" ] && [ "$found/root" -ef / ]; then
-  group=$(timeout 5 systemctl show -p ControlGroup -- "$unit" 2>/dev/null)
-  case $group in
-    ControlGroup=) echo "other_unit $unit" ;;
-    ControlGroup=*) grep -qsF "/${group##*/}" "$found/cgroup" || echo "other_unit $unit" ;;
-  esac
-fi
-for program in flock timeout ${interfaces:+ip} ${ipv4:+arping} ${ipv6:+ndptool}; do
-  command -v "$program" >/dev/null 2>&1 || echo "no_program $program"
-done
-if [ -n "$ipv4" ] && command -v arping >/dev/null 2>&1; then
-  case $(arping -V 2>&1) in *iputils*) ;; *) echo "no_program arping of iputils" ;; esac
-fi
-if [ -n "$interfaces" ] && [ -n "$wakes_clients" ]; then
-  perl -MSocket=getaddrinfo -e 'socket(my $raw, 2, 3, 255) or exit 99' >/dev/null 2>&1
-  case $? in 0) ;; 99) echo "cannot_wake CAP_NET_RAW" ;; *) echo "cannot_wake perl" ;; esac
-fi
-if [ -n "$ipv6" ] && command -v ndptool >/dev/null 2>&1; then
-  case $(ndptool --help 2>&1) in *--target*) ;; *) echo "no_program ndptool 1.8 or newer" ;; esac
-fi
-for interface in $ipv6; do
-  [ "$(cat "/proc/sys/net/ipv6/conf/$interface/disable_ipv6" 2>/dev/null)" = 0 ] || echo "no_ipv6 $interface"
-done
-if [ -n "$ipv6" ] && [ -n "$found" ]; then
-  grep -qs "$listener" "$found/net/tcp6" || echo not_listening_on_ipv6
-fi
-for interface in $interfaces; do
-  ip -o link show dev "$interface" up 2>/dev/null | grep -qv NO-CARRIER || echo "no_interface $interface"
-done
-[ -z "$found" ] || ip -o addr show scope global 2>/dev/null | awk -F '[ /]+' 'NR <= 64 { print "address " $4 }'
-if [ -n "$found" ] && [ -n "$init_file" ]; then
-  case $init_file in /*) file=$found/root$init_file ;; *) file=$found/cwd/$init_file ;; esac
-  if [ ! -f "$file" ]; then :
-  elif head -c 1048576 "$file" | grep -avE '^[[:space:]]*(#|--)' | tr -s '[:space:]' ' ' |
-    grep -aqiE "[ .]read_only ?:?= ?.?(0|off|false|default)|start (all )?(slave|replica)"; then echo init_file takes_role
-  else echo init_file harmless
-  fi
-fi
-if [ -n "$found" ] && [ -n "$sums_tables" ] && sizes=$(timeout 1 nice find -L "$found/cwd/" -maxdepth 2 -name '*.ibd' -printf '%s\n' 2>/dev/null); then
-  echo "$sizes" | awk '{ sum += $1 } END { printf "data_bytes %.0f\n", sum }'
-fi
-if [ -n "$found" ] && [ -d "${own_dir%/}.extra" ]; then
-  timeout 1 find "${own_dir%/}.extra/" -mindepth 1 -maxdepth 1 -type d -mtime +6 -exec du -sb {} + 2>/dev/null |
-    awk '{ sum += $1 } END { if (NR) printf "old_saves %d %.0f\n", NR, sum }'
-fi
-while read -r key mask; do
-  [ "$key" = CapEff: ] || continue
-  [ $((0x$mask >> 5 & 1)) = 1 ] || echo "no_capability CAP_KILL"
-  [ -z "$interfaces" ] || [ $((0x$mask >> 12 & 1)) = 1 ] || echo "no_capability CAP_NET_ADMIN"
-done </proc/self/status
-if [ -n "$found" ] && [ -n "$unit" ] && find_unit; then
-  for file in /etc/systemd/system/"$id".d/"$held_by" /run/systemd/system/"$id".d/"$held_by"; do
-    [ ! -e "$file" ] || echo "fenced $file"
-  done
-  [ -e "/etc/systemd/system/$id.d/primary-by-conclave" ] || echo no_delay
-fi
-"#;
+const CHECK: Script = script!("check_host.sh");
 
 /// What an audit checks beside the host itself.
 #[derive(Clone, Copy)]
@@ -200,13 +123,13 @@ fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
         .iter()
         .filter(|_| calls_agents)
         .filter_map(address_agent::definitions)
-        .map(|it| it + address_agent::CHECK)
+        .map(|it| format!("{it}{}", address_agent::CHECK))
         .collect();
     let tokens = format!(
         "{} | head -n 2 | awk '{{ print \"token \" substr($0, 1, 80) }}'\n",
         turnstile::show(&place.cluster)
     );
-    [&values, &tokens, unit::FIND, CHECK, traits::READ, &agents, "echo end\n"].concat()
+    format!("{values}{tokens}{}{CHECK}{}{agents}echo end\n", unit::FIND, traits::READ)
 }
 
 /// `None` if the script has not run to its end.

@@ -25,6 +25,7 @@ use conclave_core::{
 };
 use tokio::time::timeout;
 
+use super::script::{Script, script};
 use super::{
     Shared, SshPort,
     carry::{self, Bringing},
@@ -53,92 +54,20 @@ const PUT: Duration = Duration::from_secs(30);
 const TIDY: Micros = Micros(2_000_000);
 
 /// Nobody may write while a dead server's log is read.
-const GONE: &str = r#"
-scan
-[ -z "$found" ] || { echo "R$found"; exit 0; }
-"#;
+const GONE: Script = script!("require_gone.sh");
 
 /// Prints the kilobytes that are free beside the data, or what is missing: tools, or the unit without which
 /// no fence is proved, and nothing is read.
-const ROOM: &str = r#"
-if [ -n "$unit" ] && [ -d /run/systemd/system ] && ! find_unit; then
-  echo "systemd has no unit $unit on this host, so a fence would fail; check the service setting of this server"
-  exit 0
-fi
-missing=
-for tool in chmod chown cksum cp dd ln mv sha256sum stat sync; do
-  command -v "$tool" >/dev/null 2>&1 || missing="$missing $tool"
-done
-[ -z "$missing" ] || { echo "the host lacks these programs of coreutils:$missing"; exit 0; }
-df -P -k -- "$data_dir" | { read -r _; read -r _ _ _ free _ && echo "$free"; }
-"#;
+const ROOM: Script = script!("room.sh");
 
 /// Another host may write the folder over the network, so a fresh file counts too.
-const COPYING: &str = r#"
-cd "$dir" && dir=$(pwd -P) || exit 0
-[ -z "$(find . -maxdepth 1 -type f -newermt '5 seconds ago' 2>&1)" ] || exit 0
-ls -l /proc/[0-9]*/fd 2>/dev/null | grep '^l.w' | grep -qF -- "-> $dir/" || echo stopped
-"#;
+const COPYING: Script = script!("is_copying.sh");
 
 /// Prints what there is, or why it is not to be read.
-const LIST: &str = r#"
-[ -n "$log_bin" ] || [ -d "$data_dir" ] || { echo "E there is no directory $data_dir"; exit 0; }
-case $log_bin in
-  '') set -- "$data_dir"/*.index ;;
-  */) # directories
-    set -f; IFS=,; set -- $log_bin; unset IFS; set +f
-    for dir do set -- "$@" "$dir"*.index; shift; done
-    set -- "$@" "$data_dir"/*.index ;;
-  *)
-    dir=${log_bin%/*}
-    [ -d "$dir/" ] || { echo "E there is no directory $dir, which log_bin names"; exit 0; }
-    # Its index may have any name (log_bin_index), and be anywhere: then the files tell by their numbers.
-    set -- "$log_bin".[0-9]*
-    if [ -e "$1" ] && [ ! -e "$log_bin.index" ]; then
-      echo "I $log_bin.*"
-      printf 'L %s\n' "$@"
-      echo "D $dir"
-      stat -c 'F %s %n' -- "$@"
-    fi
-    set -- "$log_bin.index" ;;
-esac
-for index in "$@"; do
-  [ -e "$index" ] || continue
-  [ -r "$index" ] || { echo "E $index is not readable by the SSH user"; exit 0; }
-  echo "I $index"
-  first=
-  while IFS= read -r line; do
-    [ -n "$line" ] || continue
-    echo "L $line"
-    [ -n "$first" ] || first=$line
-  done <"$index"
-  case $first in
-    '') continue ;;
-    /*) path=$first ;;
-    *) path=$data_dir/${first#./} ;;
-  esac
-  dir=${path%/*} base=${path##*/}
-  base=${base%.*}
-  echo "D $dir"
-  stat -c 'F %s %n' -- "$dir/$base".[0-9]* 2>/dev/null
-done
-echo .
-"#;
+const LIST: Script = script!("list_logs.sh");
 
 /// The same of directories that `mysqlbinlog --raw` fills.
-const COPIES: &str = r#"
-set -f; IFS=,; set -- $log_bin; unset IFS; set +f
-for dir do
-  for file in "$dir"*.[0-9]*; do
-    [ -f "$file" ] || continue
-    echo "I $dir"
-    echo "D ${dir%/}"
-    stat -c 'F %s %n' -- "$dir"*.[0-9]* 2>/dev/null
-    break
-  done
-done
-echo .
-"#;
+const COPIES: Script = script!("list_copies.sh");
 
 /// What [`LIST`] printed.
 fn listed(what: &str, said: &str) -> Result<Vec<Listed>, PortError> {
@@ -551,7 +480,7 @@ mod tests {
     use super::*;
 
     /// What a script prints for a login without privileges, where `data` has no log and `logs` has one.
-    fn printed(change: &str, script: &str) -> String {
+    fn printed(change: &str, script: Script) -> String {
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o777)).unwrap();
         let made = "mkdir data logs; echo x >logs/b.000007; echo $PWD/logs/b.000007 >logs/b.index";

@@ -28,6 +28,7 @@ mod rewind;
 mod route;
 mod routine;
 mod save;
+pub(crate) mod script;
 mod session;
 pub(crate) mod shell;
 mod traits;
@@ -188,8 +189,8 @@ impl SshPort {
         deadline: Mono,
     ) -> Result<String, PortError> {
         let what = format!("ask for the KillSignal of {unit}");
-        let ask = format!("systemctl show -p KillSignal --value -- {}", command::quote(unit));
-        let found = self.ask(place, &what, ask, deadline).await?;
+        let ask = format!("systemctl show -p KillSignal -- {}", command::quote(unit));
+        let found = self.ask(place, &what, ask, deadline).await?.replace("KillSignal=", "");
         match found.is_empty() {
             true => {
                 let why = format!("{what} on {}: the command printed nothing", place.server.name);
@@ -479,7 +480,7 @@ fn judge(what: &str, exit: Exit) -> Result<String, PortError> {
     let why = || {
         format!("{what}: {}", if said.is_empty() { "the command printed nothing" } else { said })
     };
-    let is_login_refused = said.starts_with("sudo:");
+    let is_login_refused = said.starts_with("sudo:") || said.starts_with("sudo-rs:");
     match exit.status {
         Some(0) => Ok(said.to_owned()),
         Some(SUPERSEDED) => Err(PortError::not_done(Trouble::Superseded, why())),
@@ -526,6 +527,8 @@ mod tests {
         assert_eq!(exit(Some(113), "x"), Err((Trouble::Superseded, Certainty::NotDone)));
         assert_eq!(exit(Some(114), "x"), Err((Trouble::Answered, Certainty::NotDone)));
         let sudo = "sudo: a password is required";
+        assert_eq!(exit(Some(1), sudo), Err((Trouble::Denied, Certainty::NotDone)));
+        let sudo = "sudo-rs: interactive authentication is required";
         assert_eq!(exit(Some(1), sudo), Err((Trouble::Denied, Certainty::NotDone)));
     }
 }

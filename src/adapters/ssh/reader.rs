@@ -14,13 +14,12 @@ use conclave_core::{
 use russh::ChannelMsg;
 use tokio::{sync::Mutex, time::timeout};
 
+use super::script::{Script, script};
 use super::{Shared, files::seconds, session::Held, target};
 use crate::binlog::{Files, LogFile, Need};
 
 /// Answers each line of its input. If a file has become shorter, fewer bytes come, and nobody says so.
-const READER: &str = r#"while read -r at len path; do
-  dd if="$path" bs=262144 iflag=skip_bytes,count_bytes,fullblock skip="$at" count="$len" status=none || exit 9
-done"#;
+const READER: Script = script!("read_ranges.sh");
 
 /// Bytes that are asked for before they are wanted.
 const AHEAD: u64 = 4 << 20;
@@ -137,7 +136,7 @@ impl Shared {
         patience: Micros,
         told: &'a (dyn Fn(u64) + Send + Sync),
     ) -> Result<Reader<'a>, PortError> {
-        let channel = self.start(target(place)?, READER, patience).await?;
+        let channel = self.start(target(place)?, &READER.to_string(), patience).await?;
         let channel = Mutex::new((Held::from(channel), Stretch::default()));
         let lens = files.iter().map(|file| (file.name.clone(), file.len)).collect();
         let (patience, bytes) = (seconds(patience), AtomicU64::new(0));

@@ -10,60 +10,15 @@
 
 use conclave_core::model::Family;
 
+use super::script::{Script, script};
 use super::shell::quote;
 use crate::adapters::mysql::RESCUE_CHANNEL;
 
 /// The upload was read back already, which may take long: a turnstile is not held for that. A channel of its own is
 /// made anew after a power cut, so that only what is listed among the server's own relay logs is synced.
-const PUT: &str = r#"
-fail() { echo "rescue: $*"; rm -f -- "$upload"; exit 1; }
-is_whole() {
-  found=$(stat -c %s -- "$1") || fail "$1 does not exist"
-  [ "$found" = "$bytes" ] || fail "$1 is incomplete: expected $bytes bytes, found $found"
-}
-if [ -f "$upload" ]; then
-  is_whole "$upload"
-  chown --reference="$dir" -- "$upload" && chmod 640 -- "$upload" || fail "cannot set the owner of $upload"
-  mv -f -- "$upload" "$kept" || fail "cannot rename $upload to $kept"
-fi
-is_whole "$kept"
-# What an earlier run of this step kept holds nothing that is not executed or in this one.
-for other in "${kept%.*}".*; do
-  case $other in "$kept"|*.upload) ;; *) rm -f -- "$other" ;; esac
-done
-rm -f -- "$channel".[0-9]* "$own_index"
-ln -- "$kept" "$channel.000001" || cp -p -- "$kept" "$channel.000001" ||
-  fail "cannot create $channel.000001; the disk may be full"
-line=$channel.000001
-if read -r other <"$index"; then line=${other%/*}/${channel##*/}.000001
-elif [ -n "$is_needed" ]; then fail "$index names no relay log"
-fi 2>/dev/null
-if [ -n "$is_one" ]; then
-  # The server goes on from there to what it will add itself.
-  case "
-$(cat "$index")
-" in *"
-$line
-"*) ;; *) printf '%s\n' "$line" >>"$index" || fail "cannot write $index; the disk may be full" ;; esac
-  sync "$channel.000001" && sync "$index" && sync "$dir" || fail "cannot flush the relay log to disk"
-  echo "rescue: the recovered transactions are in relay log $channel.000001"
-  exit 0
-fi
-printf '%s\n' "$line" >"$own_index" || fail "cannot write $own_index; the disk may be full"
-set -- "$own_index"
-if [ "$repeated" -gt 0 ]; then
-  set -- "$@" "$channel.000002"
-  dd if="$kept" of="$2" bs="$repeated" count=1 iflag=fullblock status=none &&
-    printf '%s\n' "${line%1}2" >>"$own_index" || fail "cannot add a second relay log; the disk may be full"
-fi
-chown --reference="$dir" -- "$@" && chmod 640 -- "$@" || fail "cannot set the owner of the relay log files"
-echo "rescue: the recovered transactions are in relay log $channel.000001"
-"#;
+const PUT: Script = script!("put_rescued.sh");
 
-const DROP: &str = r#"
-rm -f -- "$prefix".* || exit 1
-echo "rescue: $prefix is removed"
-"#;
+const DROP: Script = script!("drop_rescued.sh");
 
 /// The body that runs inside the turnstile.
 ///

@@ -5,65 +5,29 @@ use conclave_core::{
     ports::RewindCommand,
 };
 
-use super::{save, shell::assign, unit::FIND};
+use super::script::{Script, script};
+use super::{command::MYSQLD, save, shell::assign, unit::FIND};
 
-const IDENTITY: &str = include_str!("sh/identity.sh");
+const IDENTITY: Script = script!("identity.sh");
 const WAIT_SCRIPT: &str = include_str!("../../../deploy/wait-by-conclave.sh");
 
 /// The note has the base name of the binlog, the error log and mysqld's process id. A killed wait fails the start, so a fence
 /// starts no mysqld. A missing script does not.
-const DELAY_START: &str = r#"
-find_unit || { echo "systemd has no unit $unit"; exit 1; }
-scan
-[ -n "$found" ] || { echo "no mysqld runs in $data_dir"; exit 1; }
-log=$(readlink "/proc/${found##* }/fd/2")
-log=${log% (deleted)}
-case $log in /dev/*) log= ;; /*) ;; *) log= ;; esac
-umask 022
-folder=/etc/systemd/system/$id.d
-put() {
-  printf %s "$2" | cmp -s - "$folder/$1" && return 0
-  mkdir -p "$folder" && printf %s "$2" >"$folder/$1.new" && sync "$folder/$1.new" && mv -f "$folder/$1.new" "$folder/$1" && sync "$folder"
-}
-rm -f "$folder/primary-by-conclave.since"
-put wait-by-conclave.sh "$script" && put wait-by-conclave.conf "[Service]
-ExecStartPre=+/bin/sh -c '/bin/sh \"\$\$0\"; exit 0' /etc/systemd/system/%n.d/wait-by-conclave.sh
-" && put primary-by-conclave "$log_bin
-$log
-$found
-" || exit 1
-is_loaded() { timeout 5 systemctl show -p ExecStartPre -- "$id" | grep -qF wait-by-conclave.sh; }
-is_loaded || { timeout 10 systemctl daemon-reload && is_loaded; } || { echo "systemd did not load $folder/wait-by-conclave.conf"; exit 1; }
-echo "after a crash, $id waits for the managers for at most 30 s"
-"#;
+const DELAY_START: Script = script!("delay_start.sh");
 
 /// The unit deletes the note before it starts mysqld. A crash recovery that has died may have committed the tail, and may have
 /// left the binlog as it was. The process that was the primary may still run after a partition; the fence kills it.
-const UNSTARTED: &str = r#"
-scan
-find_unit || { echo "systemd has no unit $unit"; exit 1; }
-note=/etc/systemd/system/$id.d/primary-by-conclave
-[ -e "$note" ] && { [ -z "$found" ] || [ "$found" = "$(sed -n 3p "$note")" ]; } || { echo "$started"; exit 0; }
-"#;
+const UNSTARTED: Script = script!("require_unstarted.sh");
 
-const REPEATED_CUT: &str = r#"
-size=$(stat -c %s -- "$file") || exit 1
-[ "$size" != "$at" ] || { sync -- "$file" && echo "$cut"; exit; }
-"#;
+const REPEATED_CUT: Script = script!("repeat_cut.sh");
 
 /// The fence's file shows that systemd cannot start mysqld meanwhile. Crash recovery clears the flag in byte 21. The new
 /// identity comes first, so no crash leaves a cut binlog with the old one.
-const CUT: &str = r#"
-[ -z "$found" ] && [ "$size" = "$len" ] && [ $(($(od -An -j21 -N1 -tu1 -- "$file") % 2)) = 1 ] &&
-  { [ -e "/etc/systemd/system/$id.d/$held_by" ] || [ -e "/run/systemd/system/$id.d/$held_by" ]; } || { echo "$started"; exit 0; }
-is_its_data "$data_dir" || { echo "$data_dir/auto.cnf does not name server $uuid"; exit 1; }
-(cd -- "$saved" && sha256sum -c --quiet SHA256SUMS) || { echo "the saved transactions in $saved are damaged"; exit 1; }
-renew_identity && truncate -s "$at" -- "$file" && sync -- "$file" && echo "$cut"
-"#;
+const CUT: Script = script!("cut_binlog.sh");
 
-/// `mysqld` has the shell functions that find the server, and `fence` is the script of a fence.
+/// `fence` is the script of a fence.
 pub(super) fn script(
-    (mysqld, fence): (&str, &str),
+    fence: &str,
     (uuid, data_dir, service): (&str, &str, &str),
     command: &RewindCommand,
 ) -> String {
@@ -80,27 +44,18 @@ pub(super) fn script(
     };
     let body = match command {
         RewindCommand::DelayStart { log_bin } => {
-            [&assign(&[("log_bin", log_bin), ("script", WAIT_SCRIPT)]), mysqld, FIND, DELAY_START]
-                .concat()
+            let values = assign(&[("log_bin", log_bin), ("script", WAIT_SCRIPT)]);
+            format!("{values}{MYSQLD}{FIND}{DELAY_START}")
         }
-        RewindCommand::Hold => [mysqld, FIND, UNSTARTED, fence].concat(),
+        RewindCommand::Hold => format!("{MYSQLD}{FIND}{UNSTARTED}{fence}"),
         RewindCommand::Save { name, tail } => place(tail) + &save::of_tail(data_dir, name, tail),
-        RewindCommand::Cut { tail, saved } => [
-            &place(tail),
-            &assign(&[
-                ("saved", &saved.path),
-                ("next", &identity::successor(uuid).unwrap_or_default()),
-            ]),
-            IDENTITY,
-            mysqld,
-            FIND,
-            REPEATED_CUT,
-            UNSTARTED,
-            CUT,
-        ]
-        .concat(),
+        RewindCommand::Cut { tail, saved } => {
+            let next = identity::successor(uuid).unwrap_or_default();
+            let values = place(tail) + &assign(&[("saved", &saved.path), ("next", &next)]);
+            format!("{values}{IDENTITY}{MYSQLD}{FIND}{REPEATED_CUT}{UNSTARTED}{CUT}")
+        }
         RewindCommand::RenewIdentity { next } => {
-            [&assign(&[("next", next)]), IDENTITY, "renew_identity\n"].concat()
+            format!("{}{IDENTITY}renew_identity\n", assign(&[("next", next)]))
         }
     };
     server + &body

@@ -12,6 +12,7 @@ use tokio::{
     time::timeout,
 };
 
+use super::script::{Script, script};
 use super::{
     SshPort,
     command::{MYSQLD, in_sh, quote},
@@ -20,47 +21,14 @@ use super::{
 use crate::adapters::{clock::SystemClock, names};
 
 /// Runs as root, and becomes mysqld's user. A login script may print other lines than those with `route:`.
-const AS_MYSQLD: &str = r#"
-PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
-give_up() { echo "route: unproved $1"; exit 0; }
-scan
-set -- $found
-[ $# -gt 0 ] || give_up "mysqld was not found on its host"
-[ "/proc/$1/ns/net" -ef /proc/self/ns/net ] || give_up "mysqld has a network of its own"
-for program in bash chroot timeout; do
-  command -v "$program" >/dev/null 2>&1 || give_up "the host lacks the program $program"
-done
-while read -r key _ id _; do
-  case $key in Uid:) user=$id ;; Gid:) group=$id ;; esac
-done <"/proc/$1/status"
-context=
-[ "$(cat /sys/fs/selinux/enforce 2>/dev/null)" != 1 ] || context=$(tr -d '\0' <"/proc/$1/attr/current")
-exec timeout 15 chroot --userspec="+$user:+$group" / bash --norc -c "$relay" relay "$host" "$port" "$context"
-"#;
+const AS_MYSQLD: Script = script!("route_as_mysqld.sh");
 
 /// Bash's own message shows whether it could not make the socket, or could not connect it. A slow name server does not count as a
 /// missing route.
-const CONNECT: &str = r#"
-export LC_ALL=C
-began=$SECONDS
-getent ahosts "$1" >/dev/null 2>&1
-exec 2>&1
-{ sleep $((3 + SECONDS - began)) >&- 2>&- && echo "route: missing no answer" && kill $$; } &
-[ -z "$3" ] || printf %s "$3" >/proc/self/attr/sockcreate
-exec 3<>"/dev/tcp/$1/$2"
-status=$?
-exec 2>/dev/null
-kill $!
-[ $status = 0 ] || exit 0
-echo "route: connected"
-"#;
+const CONNECT: Script = script!("route_connect.sh");
 
 /// Copies the bytes in both directions until the server closes the connection.
-const COPY: &str = r#"
-cat <&0 >&3 &
-cat <&3
-kill $!
-"#;
+const COPY: Script = script!("route_copy.sh");
 
 /// The most output before the connection's own bytes.
 const PREAMBLE: u64 = 16 << 10;
@@ -104,7 +72,7 @@ impl SshPort {
         deadline: Mono,
     ) -> Result<impl AsyncRead + AsyncWrite + Unpin + use<>, RouteTrial> {
         let host = names::stand_in(&peer.host).map_or(peer.host.clone(), |it| it.to_string());
-        let relay = if relays { [CONNECT, COPY].concat() } else { CONNECT.to_owned() };
+        let relay = if relays { format!("{CONNECT}{COPY}") } else { CONNECT.to_string() };
         let values = [
             ("data_dir", &from.server.data_dir),
             ("host", &host),
@@ -116,7 +84,7 @@ impl SshPort {
             let target = target(from).map_err(unproved)?;
             let (login, _) = self.shared.login(target, deadline).await.map_err(unproved)?;
             let channel = login
-                .begin(&target.user, in_sh(&[&values, MYSQLD, AS_MYSQLD].concat()))
+                .begin(&target.user, in_sh(&format!("{values}{MYSQLD}{AS_MYSQLD}")))
                 .await
                 .map_err(unproved)?;
             let mut preamble = BufReader::new(channel.into_stream()).take(PREAMBLE);
@@ -146,7 +114,7 @@ mod tests {
         let tried = |port: u16| {
             let mut bash = Command::new("bash");
             let output = bash
-                .args(["--norc", "-c", CONNECT, "relay", "127.0.0.1", &port.to_string(), ""])
+                .args(["--norc", "-c", CONNECT.text, "relay", "127.0.0.1", &port.to_string(), ""])
                 .output()
                 .unwrap();
             String::from_utf8_lossy(&output.stdout).lines().find_map(read)

@@ -6,82 +6,27 @@ use conclave_core::{
     ports::{Place, PortError},
 };
 
+use super::script::{Script, script};
 pub(super) use super::shell::assign;
 use super::{SshPort, command::MYSQLD, identity, packages, traits, unit};
 use crate::{adapters::secrets::Secrets, turnstile::HOMES};
 
 /// Sets `options` to the managers' option file: the last file in the last folder that the server's option file includes.
-const FIND_OPTIONS: &str = r#"
-scan
-pid=${found##* } options=
-named=$(tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n 's/^--defaults-file=//p')
-for file in ${named:-/etc/my.cnf /etc/mysql/my.cnf}; do
-  folder=$(sed -n 's/^[[:space:]]*!includedir[[:space:]]*//p' "$file" 2>/dev/null | tail -n 1)
-  [ ! -d "$folder" ] || options=${folder%/}/zz-conclave.cnf
-done
-"#;
+const FIND_OPTIONS: Script = script!("find_options.sh");
 
 /// A later line of the file replaces an earlier one with the same name.
-const WRITE_OPTIONS: &str = r#"
-[ -n "$found" ] || { echo "no mysqld runs in $data_dir"; exit 1; }
-[ -n "$named" ] || [ -z "$others" ] || { echo "another mysqld on this host may read the same option files"; exit 1; }
-[ -n "$options" ] || { echo "the server's option file has no !includedir line; add one, or put these lines into it: $lines"; exit 1; }
-umask 022
-{
-  printf '%s\n' '# conclave cluster harden writes this file, and conclave cluster remove --purge deletes it.' '[mysqld]'
-  { grep -s = "$options"; echo "$lines"; } | tac | awk '!seen[$1]++' | tac
-} >"$options.new" && sync "$options.new" && mv -f "$options.new" "$options" && sync "${options%/*}" && echo "$options"
-"#;
+const WRITE_OPTIONS: Script = script!("write_options.sh");
 
 const DROP_IN: &str = "kill-by-conclave.conf";
 const STOP_SCRIPT: &str = include_str!("../../../deploy/stop-by-conclave.sh");
 
-const WRITE_DROP_IN: &str = r#"
-find_unit || { echo "systemd has no unit $unit"; exit 1; }
-file=/etc/systemd/system/$id.d/$drop_in
-umask 022
-stop=${file%/*}/stop-by-conclave.sh
-[ -z "$only_updates" ] || { [ -e "$file" ] && ! printf %s "$script" | cmp -s - "$stop"; } || exit 0
-mkdir -p "${file%/*}" && printf %s "$script" >"$stop.new" && sync "$stop.new" && mv -f "$stop.new" "$stop" || exit
-printf '%s\n' "$lines" 'ExecStop=-+/bin/sh /etc/systemd/system/%n.d/stop-by-conclave.sh $MAINPID' >"$file.new" &&
-  sync "$file.new" && mv -f "$file.new" "$file" && sync "${file%/*}" && timeout 10 systemctl daemon-reload && echo "$file"
-"#;
+const WRITE_DROP_IN: Script = script!("write_drop_in.sh");
 
 /// The settings that `kept` matches protect the data without Conclave too, so they move to a file of their own.
-const REMOVE_FILES: &str = r#"
-lines=$(grep -sE "^($kept) " "$options")
-if [ -n "$lines" ]; then
-  file=${options%/*}/zz-replication.cnf
-  (umask 022; printf '[mysqld]\n%s\n' "$lines" >>"$file") && sync "$file" || exit
-fi
-[ -z "$options" ] || rm -f "$options"
-[ -n "$unit" ] || unit=$(sed -n 's|.*/\([^/]*\.service\).*|\1|p' "/proc/$pid/cgroup" | tail -n 1)
-if [ -n "$unit" ] && [ -d /run/systemd/system ] && find_unit; then
-  for folder in /etc/systemd/system/"$id".d /run/systemd/system/"$id".d; do
-    rm -f "$folder/$drop_in" "$folder/$held_by" "$folder/stop-by-conclave.sh" "$folder"/wait-by-conclave.* "$folder"/primary-by-conclave*
-    rmdir "$folder" 2>/dev/null
-  done
-  remove_for_packages
-  timeout 10 systemctl daemon-reload
-fi
-found=/proc/$pid scans_tables=
-"#;
+const REMOVE_FILES: Script = script!("remove_files.sh");
 
 /// Only the lines that `conclave init` has written for this group are removed, also those of a discarded run.
-const REMOVE_LOGIN: &str = r#"
-for home in $homes; do rm -f "$home/turnstile.$cluster" "$home/turnstile.$cluster".*; done
-[ -n "$is_last" ] || exit 0
-rm -f /run/conclave/announcing.* /run/conclave/killed.* /var/lib/conclave/turnstile.lock
-rmdir /run/conclave 2>/dev/null
-getent passwd conclave >/dev/null || rmdir /var/lib/conclave 2>/dev/null
-file=$(getent passwd "$user" | cut -d : -f 6)/.ssh/authorized_keys
-for key in $keys; do
-  comment=$(grep -s -m 1 "^no-port-forwarding,.* $key conclave-" "$file") || continue
-  rest=$(awk -v comment="${comment##* }" '!(/^no-port-forwarding,/ && $NF == comment)' "$file") || exit
-  echo "$rest" >"$file" || exit
-  echo removed
-done
-"#;
+const REMOVE_LOGIN: Script = script!("remove_login.sh");
 
 /// The option files of a server without the managers' own file.
 pub(crate) struct OwnOptions {
@@ -161,17 +106,9 @@ impl SshPort {
             ("unit", server.service.as_deref().unwrap_or_default()),
             ("drop_in", DROP_IN),
         ]);
-        let script = [
-            &values,
-            MYSQLD,
-            unit::FIND,
-            FIND_OPTIONS,
-            packages::REMOVE,
-            REMOVE_FILES,
-            traits::READ,
-            "true\n",
-        ]
-        .concat();
+        let (find, packages, read) = (unit::FIND, packages::REMOVE, traits::READ);
+        let script =
+            format!("{values}{MYSQLD}{find}{FIND_OPTIONS}{packages}{REMOVE_FILES}{read}true\n");
         let printed = self.ask(place, "delete Conclave's files", script, deadline).await?;
         let lines: Vec<(&str, &str)> =
             printed.lines().map(|line| line.split_once(' ').unwrap_or((line, ""))).collect();

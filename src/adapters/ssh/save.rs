@@ -10,6 +10,7 @@
 
 use conclave_core::model::{GtidSet, Saved, rewind::Tail};
 
+use super::script::script;
 use super::shell::{assign, quote};
 
 /// Transactions of up to so many bytes are also saved in readable form.
@@ -28,19 +29,19 @@ fn prelude(data_dir: &str, name: &str, extra: &GtidSet) -> String {
         ("word", Saved::WORD),
         ("no_room", Tail::NO_ROOM),
     ]);
-    values + include_str!("sh/saved.sh")
+    format!("{values}{}", script!("saved.sh"))
 }
 
 /// The script that saves errant transactions from whole files.
 pub(super) fn script(data_dir: &str, name: &str, files: &[String], extra: &GtidSet) -> String {
     let words: Vec<String> = files.iter().map(|file| quote(file)).collect();
     let prelude = prelude(data_dir, name, extra);
-    format!("{prelude}set -- {}\n{}", words.join(" "), include_str!("sh/save_errant.sh"))
+    format!("{prelude}set -- {}\n{}", words.join(" "), script!("save_errant.sh"))
 }
 
 /// The script that saves a tail. `file`, `at` and `len` are set before.
 pub(super) fn of_tail(data_dir: &str, name: &str, tail: &Tail) -> String {
-    prelude(data_dir, name, &tail.gtids) + include_str!("sh/save_tail.sh")
+    format!("{}{}", prelude(data_dir, name, &tail.gtids), script!("save_tail.sh"))
 }
 
 #[cfg(test)]

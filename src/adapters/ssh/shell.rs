@@ -6,7 +6,7 @@ pub(crate) fn quote(text: &str) -> String {
 }
 
 /// Lines that give shell variables these values.
-pub(super) fn assign(values: &[(&str, &str)]) -> String {
+pub(crate) fn assign(values: &[(&str, &str)]) -> String {
     values
         .iter()
         .fold(String::new(), |all, (name, value)| format!("{all}{name}={}\n", quote(value)))

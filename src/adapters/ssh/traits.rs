@@ -1,5 +1,6 @@
 //! Reads the traits of a running mysqld on its host: its option files, its systemd unit, and its tables' engines.
 
+use super::script::{Script, script};
 use conclave_core::model::{Boot, NontransactionalTables, Supervision, Traits};
 
 /// Continues the check of a host, which has set `found` to the server's directory in `/proc`.
@@ -8,60 +9,7 @@ use conclave_core::model::{Boot, NontransactionalTables, Supervision, Traits};
 /// root only if root owns it, because mysqld may have read its files before it changed its user. `--version` ends a release
 /// that does not know `--print-defaults`. A relocatable program finds its libraries through `/proc/self`, which the `/proc` of another
 /// PID namespace lacks, so `LD_ORIGIN_PATH` names its folder.
-pub(super) const READ: &str = r#"
-read_options() (
-  set -f
-  program=$(readlink "$found/exe") || exit
-  program=${program% (deleted)}
-  case ${program##*/} in mysqld*|mariadbd*) ;; *) exit ;; esac
-  given=$(tr '\0' '\n' <"$found/cmdline" | tail -n +2)
-  owner=$(awk '/^Uid:/ { user = $3 } /^Gid:/ { group = $3 } END { print user ":" group }' "$found/status")
-  [ "$found/root" -ef / ] && [ "$(stat -Lc %u "$found/exe")" = 0 ] && owner=0:0
-  home=$(tr '\0' '\n' <"$found/environ" | grep -E '^(MYSQL|MARIADB)_HOME=')
-  files=$(echo "$given" | grep -E '^--defaults-')
-  IFS='
-'
-  case $given in
-    --no-defaults*) options= ;;
-    *) options=$(env -i PATH="$PATH" LD_ORIGIN_PATH="${program%/*}" $home timeout 2 nice chroot --userspec="$owner" "$found/root" \
-         "$program" $files --print-defaults --version 2>/dev/null)
-       case $options in *'would have been started'*) ;; *) exit ;; esac ;;
-  esac
-  case "$options $given" in *--init[-_]file=*) echo scripted ;; esac
-echo options
-  printf '%s\n%s\n' "$options" "$given" | tr ' _' '\n-' |
-    grep -iE '^--[a-z-]*(read-only|skip-(slave|replica)-start)(=[a-z0-9]*)?$' | sed 's/^--/option /'
-  printf '%s\n%s\n' "$options" "$given" | tr ' ' '\n' | grep -iE '^--.*(semi.?sync|clone)' | cut -c 1-100 | sed 's/^--/plugin_option /'
-)
-read_unit() {
-  [ "$found/root" -ef / ] || return
-  if [ -d /run/systemd/system ]; then
-    name=$(sed -n 's|.*/\([^/]*\.service\).*|\1|p' "$found/cgroup" | tail -n 1)
-    timeout 5 systemctl show -p Id -p KillSignal -p ExecStop -p Restart -- "${name:-$unit}" 2>/dev/null |
-      grep -v '^ExecStop={ path=/bin/sh ; argv..=/bin/sh [^ ]*/stop-by-conclave.sh .MAINPID ;' |
-      grep -E '^(Id=.*\.service|KillSignal=|ExecStop=.|Restart=)' | cut -c 1-200 | sed 's/^/unit /'
-    return
-  fi
-  parent=$(awk '/^PPid:/ { print $2 }' "$found/status")
-  case $(cat /proc/1/comm "/proc/$parent/comm") in
-    init*|*openrc*|*runit*|*runsv*|*s6-*|*supervisord*|*mysqld_safe*|*mariadbd-safe*) ;;
-    *) echo no_unit ;;
-  esac
-}
-read_engines() (
-  cd "$found/cwd" || exit
-  files=$(timeout 2 find -L . -mindepth 2 -maxdepth 2 ! -path './mysql/*' ! -path './sys/*' \
-    ! -path './performance_schema/*' \( -name '*.MYD' -o -name '*.MAD' -o -name '*.CSV' -o -name '*.ARZ' \
-    -o -name '*.sdi' -exec grep -q '"engine":"MEMORY"' {} \; \) ! -name '#sql*' -print 2>/dev/null) || exit
-  echo engines
-  echo "$files" | sort | awk -F. 'NF > 2 && !seen[$NF]++ { print "file " $0 }'
-)
-if [ -n "$found" ]; then
-  read_options
-  read_unit
-  [ -z "$scans_tables" ] || read_engines
-fi
-"#;
+pub(super) const READ: Script = script!("read_traits.sh");
 
 /// The traits in the lines that [`READ`] has printed, each as its first word and the rest.
 pub(super) fn of(lines: &[(&str, &str)], needs_super_read_only: bool) -> Traits {

@@ -14,6 +14,7 @@ use std::process::Stdio;
 use tokio::{io::AsyncWriteExt, process::Command};
 
 use super::options::Given;
+use crate::adapters::ssh::script::{Script, script};
 use crate::{
     cli::{Done, Failure},
     config::mha::escape,
@@ -24,34 +25,11 @@ const GREETS: i32 = 3;
 const SILENT: i32 = 4;
 
 /// `$1` address, `$2` port, `$3` seconds.
-const ASK: &str = r#"
-hears() {
-  if command -v bash >/dev/null 2>&1; then
-    timeout "$3" bash -c 'exec 5<>"/dev/tcp/$0/$1" && [ "$(head -c 1 <&5 | wc -c)" = 1 ]' "$1" "$2"
-  elif command -v perl >/dev/null 2>&1; then
-    perl -MIO::Socket::INET -e '
-      alarm $ARGV[2];
-      my $s = IO::Socket::INET->new(PeerAddr => $ARGV[0], PeerPort => $ARGV[1]) or exit 1;
-      exit(sysread($s, my $first, 1) ? 0 : 1)' "$1" "$2" "$3"
-  else
-    echo "neither bash nor perl is here" >&2
-    exit 5
-  fi
-}
-"#;
+const ASK: Script = script!("secondary_hears.sh");
 
 /// A master that takes no writes is as good as gone to whoever asks with ping_type INSERT. The names are
 /// MHA's, which may be there already.
-const WRITE: &str = r#"
-writes() {
-  timeout 3 mysql --connect-timeout=2 -h "$1" -P "$2" -u "$user" -e "
-    CREATE DATABASE IF NOT EXISTS infra;
-    CREATE TABLE IF NOT EXISTS infra.chk_masterha (
-      \`key\` tinyint NOT NULL PRIMARY KEY, \`val\` int(10) unsigned NOT NULL DEFAULT '0');
-    INSERT INTO infra.chk_masterha VALUES (1, unix_timestamp())
-      ON DUPLICATE KEY UPDATE val = unix_timestamp()" </dev/null
-}
-"#;
+const WRITE: Script = script!("secondary_writes.sh");
 
 pub(super) async fn run(given: &Given) -> Done {
     let hosts = given.texts("secondary_host");

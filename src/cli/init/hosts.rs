@@ -12,28 +12,17 @@ use std::{
 use conclave_core::model::{SshTarget, escape};
 
 use super::{address::Cidr, ask};
-use crate::cli::Failure;
+use crate::{
+    adapters::ssh::script::{Script, script},
+    cli::Failure,
+};
 
 /// Prints the unit of the mysqld with `$pid_file`, and the host's IPv4 networks. A unit with another
 /// name may be a container runtime or a login session, which a fence must not stop.
-const PROBE: &str = r#"
-PATH=$PATH:/usr/sbin:/sbin
-pid=$(cat "$pid_file" 2>/dev/null)
-grep -Eo '/(mysql|mariadb|percona)[^/]*\.service$' "/proc/${pid:-none}/cgroup" 2>/dev/null | sed 's|^/|unit |'
-ip -o -4 addr show 2>/dev/null | while read -r _ name _ network _; do echo "network $name $network"; done
-true
-"#;
+const PROBE: Script = script!("probe_host.sh");
 
 /// Adds `$key` to the login's authorized keys. The first echo ends a last line that has no line end.
-const AUTHORIZE: &str = r#"
-set -e
-umask 077
-mkdir -p ~/.ssh
-! grep -qsF -- "${key% *}" ~/.ssh/authorized_keys || exit 0
-[ -z "$(tail -c 1 ~/.ssh/authorized_keys 2>/dev/null)" ] || echo >>~/.ssh/authorized_keys
-echo "no-port-forwarding,no-agent-forwarding,no-X11-forwarding,no-pty $key" >>~/.ssh/authorized_keys
-! command -v restorecon >/dev/null || restorecon -R ~/.ssh
-"#;
+const AUTHORIZE: Script = script!("authorize_key.sh");
 
 /// The user's choices for SSH.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -306,8 +295,11 @@ pub(in crate::cli) fn run(command: &mut Command, input: &str) -> Result<String, 
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
     let errors = String::from_utf8_lossy(&output.stderr);
-    let last = errors.lines().map(str::trim).rfind(|line| !line.is_empty());
-    Err(last.map_or(format!("{program} ended with {}", output.status), |it| {
-        it.replace(char::is_control, " ")
-    }))
+    let lines: Vec<&str> = errors.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let text = match lines[..] {
+        [] => format!("{program} ended with {}", output.status),
+        [.., cause, place] if place.starts_with("failed at ") => format!("{cause}; {place}"),
+        [.., last] => last.to_owned(),
+    };
+    Err(text.replace(char::is_control, " "))
 }

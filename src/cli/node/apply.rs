@@ -9,6 +9,7 @@ use std::{
 use clap::ValueEnum;
 
 use super::{Done, Failure, login::LoginArgs};
+use crate::adapters::ssh::{command, script::script, shell};
 use crate::{
     binlog::{SourcePoint, index::log_name},
     node::{
@@ -247,11 +248,8 @@ fn send(args: &Args) -> Result<(), Failure> {
         |what: String| Failure::refused(format!("send {} to {host}: {what}", path.display()));
     let sum = Command::new("sha256sum").arg(path).output().map_err(|e| failed(e.to_string()))?;
     let sum = String::from_utf8_lossy(&sum.stdout).split(' ').next().unwrap_or_default().to_owned();
-    let name = path.display().to_string().replace('\'', r"'\''");
-    let script = format!(
-        "umask 077; cat >'{name}.part' && sum=$(sha256sum <'{name}.part') && \
-         [ \"${{sum%% *}}\" = {sum} ] && sync -f '{name}.part' && mv -- '{name}.part' '{name}'"
-    );
+    let values = shell::assign(&[("name", &path.display().to_string()), ("sum", &sum)]);
+    let script = command::in_sh(&format!("{values}{}", script!("receive_file.sh")));
     let file = File::open(path).map_err(|error| failed(error.to_string()))?;
     let mut ssh = Command::new("ssh");
     ssh.args(["-o", "BatchMode=yes", "-p"]).arg(args.scp_port.to_string());

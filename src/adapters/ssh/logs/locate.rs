@@ -7,18 +7,10 @@ use super::{
     super::{SshPort, command::quote, session, target},
     seconds,
 };
+use crate::adapters::ssh::script::{Script, script};
 
 /// Prints the directories whose `auto.cnf` names `$uuid`: the given ones, or else those near them.
-const LOCATE: &str = r#"
-names_it() { grep -qsx "server-uuid=$uuid" "$1/auto.cnf"; }
-for dir do names_it "$dir" && { printf '%s\n' "$dir"; exit 0; }; done
-for dir do
-  above=${dir%/*}
-  for near in "$above"/* "$above"/*/* "${above%/*}"/*/"${dir##*/}"; do
-    names_it "$near" && readlink -f -- "$near"
-  done
-done | sort -u
-"#;
+const LOCATE: Script = script!("locate_data.sh");
 
 fn script(uuid: &str, dirs: &[String]) -> String {
     // Nothing is searched right below the root: that is the whole host.

@@ -1,5 +1,6 @@
 # shellcheck shell=sh disable=SC2154
 # The functions that both kinds of saving use. $dir is the folder, and $partial is its name until it is whole and on disk.
+. ./flush.sh
 umask 077
 fail() {
   echo "save: $*"
@@ -21,7 +22,7 @@ has_room() {
 }
 
 finish() {
-  { sync -- "$partial"/* "$partial" && mv -- "$partial" "$dir" && sync -- "${dir%/*}" "${dir%/*}/.."; } || fail "cannot flush $dir to disk"
+  { flush "$partial"/* "$partial" && mv -- "$partial" "$dir" && flush "${dir%/*}" "${dir%/*}/.."; } || fail "cannot flush $dir to disk"
 }
 
 find_tool() {

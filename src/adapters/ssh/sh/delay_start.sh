@@ -1,0 +1,24 @@
+# shellcheck shell=sh disable=SC2154
+. ./flush.sh
+find_unit || { echo "systemd has no unit $unit"; exit 1; }
+scan
+[ -n "$found" ] || { echo "no mysqld runs in $data_dir"; exit 1; }
+log=$(readlink "/proc/${found##* }/fd/2")
+log=${log% (deleted)}
+case $log in /dev/*) log= ;; /*) ;; *) log= ;; esac
+umask 022
+folder=/etc/systemd/system/$id.d
+put() {
+  printf %s "$2" | cmp -s - "$folder/$1" && return 0
+  mkdir -p "$folder" && printf %s "$2" >"$folder/$1.new" && flush "$folder/$1.new" && mv -f "$folder/$1.new" "$folder/$1" && flush "$folder"
+}
+rm -f "$folder/primary-by-conclave.since"
+put wait-by-conclave.sh "$script" && put wait-by-conclave.conf "[Service]
+ExecStartPre=+/bin/sh -c '/bin/sh \"\$\$0\"; exit 0' /etc/systemd/system/%n.d/wait-by-conclave.sh
+" && put primary-by-conclave "$log_bin
+$log
+$found
+" || exit 1
+is_loaded() { timeout 5 systemctl show -p ExecStartPre -- "$id" | grep -qF wait-by-conclave.sh; }
+is_loaded || { timeout 10 systemctl daemon-reload && is_loaded; } || { echo "systemd did not load $folder/wait-by-conclave.conf"; exit 1; }
+echo "after a crash, $id waits for the managers for at most 30 s"
