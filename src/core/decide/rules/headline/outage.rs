@@ -62,8 +62,13 @@ pub(super) fn of(case: Case<'_>, primary: &ServerName, found: Assessment<'_>) ->
         of_server.filter_map(|it| Some((super::consequence::rank(it)?, it))).min_by_key(|it| it.0)
     });
     let last_resort = |condition: String| {
-        let offer =
-            |it| format!(" {condition}, run `{}`. That can lose acknowledged writes.", command(it));
+        let effect = match first {
+            Refusal::TooFewAckers { .. } => {
+                "Commits then wait for fewer replicas or for none, so acknowledged writes can be lost."
+            }
+            _ => "That can lose acknowledged writes.",
+        };
+        let offer = |it| format!(" {condition}, run `{}`. {effect}", command(it));
         failover.map(offer).unwrap_or_default()
     };
     let remedy = match (is_host_up, entry) {

@@ -113,7 +113,7 @@ fn of_server(case: Case<'_>, server: &ServerName, problem: Option<&Problem>) -> 
             of_request(case, server, problem)
         }
         Next::Run(_) | Next::Retry(_) | Next::Wait(Awaited::Host) if is_host_silent => {
-            automatic("The managers take SERVER back when its host answers.")
+            Advice::Automatic("Bring the host of SERVER back. The managers then take SERVER back without a command.".into())
         }
         Next::Retry(_) if member.rejoin.is_some() => operator("Remove the cause of the failed repair task on SERVER."),
         Next::Retry(_) => of_request(case, server, problem),
