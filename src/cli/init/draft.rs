@@ -115,7 +115,7 @@ pub(super) fn vip(cidr: Cidr, interface: Option<&str>, hosts: &[Host]) -> Result
     let found = interface.map(Into::into).or_else(|| hosts::interface_of(hosts, cidr.ip));
     let interface = found.ok_or_else(|| {
         Failure::usage(format!(
-            "the database hosts have no common interface in the network of {}. Correct the VIP, or \
+            "a database host has no interface in the network of {}. Correct the VIP, or \
              name its interface with --interface",
             cidr.ip
         ))

@@ -4,7 +4,7 @@
 use std::{
     fs,
     io::Write,
-    net::Ipv4Addr,
+    net::{IpAddr, Ipv4Addr},
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
@@ -238,14 +238,23 @@ impl Ssh {
     }
 }
 
-/// The interface that is in the VIP's network on every host.
+/// The first host's interface in the VIP's network, if every host has one. Its name may differ from host to host.
 pub(super) fn interface_of(hosts: &[Host], vip: Ipv4Addr) -> Option<String> {
     let on = |host: &Host| {
         let own = host.networks.iter().find(|(_, it)| it.ip != vip && it.contains(vip));
         own.map(|(interface, _)| interface.clone())
     };
-    let first = on(hosts.first()?)?;
-    hosts.iter().all(|host| on(host).as_ref() == Some(&first)).then_some(first)
+    hosts.iter().map(on).collect::<Option<Vec<String>>>()?.into_iter().next()
+}
+
+impl Host {
+    /// Whether the host has this address beside an earlier one in whose network it lies, as it has a VIP.
+    pub fn has_as_second(&self, address: IpAddr) -> bool {
+        let at = self.networks.iter().position(|(_, it)| address == it.ip);
+        at.is_some_and(|at| {
+            self.networks[..at].iter().any(|it| it.1.contains(self.networks[at].1.ip))
+        })
+    }
 }
 
 fn host_keys(target: &SshTarget, files: impl Iterator<Item = PathBuf>) -> String {

@@ -2,6 +2,8 @@
 
 pub(super) use crate::cli::ssl::{Ssl, SslMode};
 
+use std::net::IpAddr;
+
 use conclave_core::{
     model::{ClusterName, Mono, ServerDefinition, ServerFacts},
     ports::{Mysql, Place, PortError, Trouble},
@@ -33,6 +35,17 @@ pub(super) struct Visit {
     pub ssl_mode: SslMode,
     pub facts: ServerFacts,
     pub neighbours: Neighbours,
+    /// The addresses behind `address`.
+    pub ips: Vec<IpAddr>,
+    /// The addresses behind the server's host name, without loopback.
+    pub own_ips: Vec<IpAddr>,
+}
+
+impl Visit {
+    /// Whether the server's host name leads to other addresses than the one at which it answered.
+    pub fn is_under_alias(&self) -> bool {
+        !self.own_ips.is_empty() && !self.ips.iter().any(|it| self.own_ips.contains(it))
+    }
 }
 
 impl Login {
@@ -54,7 +67,11 @@ impl Login {
             match facts {
                 Ok(facts) => {
                     let neighbours = port.neighbours(&place, deadline()).await?;
-                    return Ok(Visit { address: address.clone(), ssl_mode, facts, neighbours });
+                    let (ips, mut own_ips) =
+                        tokio::join!(addresses(&address.host), addresses(&neighbours.hostname));
+                    own_ips.retain(|it| !it.is_loopback());
+                    let address = address.clone();
+                    return Ok(Visit { address, ssl_mode, facts, neighbours, ips, own_ips });
                 }
                 Err(error) if matches!(error.trouble, Trouble::Silent | Trouble::Local) => {
                     return Err(error);
@@ -73,6 +90,12 @@ impl Login {
         let server = bare_server("MySQL", address);
         Place { cluster: self.cluster.clone(), admin_account: self.user.clone(), server }
     }
+}
+
+/// Empty if the name server does not know the name, or is slow.
+async fn addresses(host: &str) -> Vec<IpAddr> {
+    let found = tokio::time::timeout(SERVER_ANSWER / 4, crate::adapters::names::resolve(host));
+    found.await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 /// A server of which only the name and the address are known.

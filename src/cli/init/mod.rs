@@ -589,6 +589,21 @@ impl Args {
             let place = login.place(&found.seen.address);
             let files = port.whereabouts(&place, deadline()).await.map_err(Failure::refused)?.files;
             let host = self.ssh.probe(&server.host, &files.pid_file.unwrap_or_default())?;
+            if found.seen.ips.iter().any(|it| host.has_as_second(*it)) {
+                let address = &found.seen.address;
+                let text = format!(
+                    "{address} is a second address in its network on the host of {}, as a VIP is",
+                    server.name
+                );
+                if !self.servers.contains(address) {
+                    return Err(Failure::refused(format!(
+                        "{text}. Add the server's own address to the command"
+                    )));
+                }
+                eprintln!(
+                    "warning: {text}. If it moves between the hosts, name the server's own address instead."
+                );
+            }
             (server.ssh, server.service) = (Some(host.target.clone()), host.unit.clone());
             hosts.push(host);
         }

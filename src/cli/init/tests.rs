@@ -44,7 +44,14 @@ fn db(number: u32, source: Option<u32>, replicas: &[u32]) -> Visit {
         replicas: replicas.iter().map(registration).collect(),
         dump_hosts: replicas.iter().map(ip).collect(),
     };
-    Visit { address: at(&ip(&number)), ssl_mode: SslMode::Required, facts, neighbours }
+    Visit {
+        address: at(&ip(&number)),
+        ssl_mode: SslMode::Required,
+        facts,
+        neighbours,
+        ips: vec![ip(&number).parse().unwrap()],
+        own_ips: Vec::new(),
+    }
 }
 
 fn three() -> Vec<Visit> {
@@ -91,6 +98,21 @@ fn loopback_address_and_vip_give_way_to_the_servers_own_address() {
         search(&servers, &["192.0.2.100"]).0.unwrap_err(),
         Fault::NoOwnAddress(at("192.0.2.100"))
     );
+}
+
+#[test]
+fn vip_that_a_replica_has_as_its_source_is_not_the_primarys_address_even_without_the_flag() {
+    let mut servers = three();
+    servers[0].own_ips = servers[0].ips.clone();
+    let at_vip = Visit {
+        address: at("192.0.2.99"),
+        ips: vec![[192, 0, 2, 99].into()],
+        ..servers[0].clone()
+    };
+    servers.extend([at_vip, Visit { address: at("db1.example.com"), ..servers[0].clone() }]);
+    servers[2].facts.replica.as_mut().unwrap().source_host = "192.0.2.99".into();
+    assert_eq!(members(&search(&servers, &["192.0.2.3"]).0.unwrap())[0], "db1 db1.example.com");
+    assert_eq!(members(&search(&servers, &["192.0.2.2"]).0.unwrap()), THREE);
 }
 
 #[test]

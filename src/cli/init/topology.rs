@@ -89,8 +89,9 @@ pub(super) struct Avoid {
 }
 
 impl Avoid {
-    fn allows(&self, address: &Address) -> bool {
-        let is_vip = address.host.parse().is_ok_and(|ip: Ipv4Addr| self.vips.contains(&ip));
+    fn allows(&self, Visit { address, ips, .. }: &Visit) -> bool {
+        let mut all = ips.iter().copied().chain(address.host.parse().ok());
+        let is_vip = all.any(|ip| self.vips.iter().any(|it| ip == *it));
         !(is_vip || self.loopback && address.is_local())
     }
 }
@@ -115,6 +116,9 @@ pub(super) async fn discover(
         wanted.push(search.add(address).await.map_err(Fault::Unreached)?);
     }
     let primary = search.climb(wanted[0]).await?;
+    if !named.contains(&search.found[primary].address) {
+        search.prefer_host_name(primary).await;
+    }
     let mut left_out = search.descend(primary).await;
     search.find_own_addresses(primary).await;
 
@@ -137,7 +141,7 @@ pub(super) async fn discover(
         }
     }
     let members: Vec<&Visit> = [head].into_iter().chain(replicas).collect();
-    if let Some(member) = members.iter().find(|it| !search.avoid.allows(&it.address)) {
+    if let Some(member) = members.iter().find(|it| !search.avoid.allows(it)) {
         return Err(Fault::NoOwnAddress(member.address.clone()));
     }
     let server = |(name, seen): (String, &&Visit)| Server { name, seen: (*seen).clone() };
@@ -159,7 +163,7 @@ impl<V: AsyncFn(&Address) -> Result<Visit, PortError>> Search<V> {
             self.found.push(seen);
             return Ok(self.found.len() - 1);
         };
-        if !self.avoid.allows(&self.found[at].address) {
+        if !self.avoid.allows(&self.found[at]) {
             self.found[at] = seen;
         }
         Ok(at)
@@ -200,7 +204,7 @@ impl<V: AsyncFn(&Address) -> Result<Visit, PortError>> Search<V> {
         for replica in &neighbours.replicas {
             let is_it = |it: &Visit| it.facts.server_id == replica.server_id;
             for host in [&replica.host].into_iter().chain(&neighbours.dump_hosts) {
-                if !self.found.iter().any(|it| is_it(it) && self.avoid.allows(&it.address)) {
+                if !self.found.iter().any(|it| is_it(it) && self.avoid.allows(it)) {
                     self.guess(host, replica.port).await;
                 }
             }
@@ -211,6 +215,18 @@ impl<V: AsyncFn(&Address) -> Result<Visit, PortError>> Search<V> {
         left_out
     }
 
+    /// The address that a replica has for its source may be a VIP. The host name of the primary stays with its host.
+    async fn prefer_host_name(&mut self, primary: usize) {
+        let found = &self.found[primary];
+        let by_name = Address::new(&found.neighbours.hostname, found.address.port);
+        if let Some(address) = by_name.filter(|_| found.is_under_alias())
+            && let Ok(seen) = (self.visit)(&address).await
+            && seen.facts.uuid == found.facts.uuid
+        {
+            self.found[primary] = Visit { neighbours: found.neighbours.clone(), ..seen };
+        }
+    }
+
     /// For servers that were reached only over loopback or a VIP.
     async fn find_own_addresses(&mut self, primary: usize) {
         let replicas = self.found.iter().filter(|it| follows(it, &self.found[primary]));
@@ -219,7 +235,7 @@ impl<V: AsyncFn(&Address) -> Result<Visit, PortError>> Search<V> {
             let Visit { neighbours, address, .. } = &self.found[at];
             let by_name = Address::new(&neighbours.hostname, address.port);
             for other in sources.iter().filter(|_| at == primary).chain(&by_name) {
-                if !self.avoid.allows(&self.found[at].address) {
+                if !self.avoid.allows(&self.found[at]) {
                     self.guess(&other.host, other.port).await;
                 }
             }
