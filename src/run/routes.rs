@@ -2,14 +2,14 @@
 
 use conclave_core::{
     decide::view::place,
-    model::{ClusterName, RouteTrial, ServerName},
-    observe::schedule::{Routes, durations::ROUTE_DEADLINE},
-    ports::Clock,
+    model::{ClusterName, Mono, RouteLogin, RouteTrial, ServerName},
+    observe::schedule::{Route, Routes, durations::ROUTE_DEADLINE},
+    ports::{Clock, Place},
     state::ClusterState,
 };
 
 use super::probe::Supervisor;
-use crate::adapters::clock::SystemClock;
+use crate::adapters::{clock::SystemClock, mysql::ChannelFiles};
 
 /// Each try starts several processes on a host, and a cluster of ten servers has 81 routes.
 static TURNS: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(2);
@@ -45,15 +45,7 @@ impl Supervisor {
             let (mut from, peer) = (place(cluster, server)?, place(cluster, &route.peer.name)?);
             from.server.data_dir = data_dir;
             let deadline = SystemClock.now().plus(ROUTE_DEADLINE);
-            let connect = self.remote.connect_as_mysqld(
-                &from,
-                (&route.peer, route.login.is_some()),
-                deadline,
-            );
-            let ended = match &route.login {
-                Some(login) => self.mysql.try_route(&peer, login, connect, deadline).await,
-                None => connect.await.map(drop),
-            };
+            let ended = Box::pin(self.try_one((&from, &peer), &route, deadline)).await;
             let (peer, now) = (&route.peer.name, SystemClock.now());
             let found = ended.err().unwrap_or(RouteTrial::Works);
             if found != RouteTrial::Works && before.get(peer) != Some(&found) {
@@ -73,5 +65,23 @@ impl Supervisor {
             });
         }
         Some(())
+    }
+
+    async fn try_one(
+        &self,
+        (from, peer): (&Place, &Place),
+        route: &Route,
+        deadline: Mono,
+    ) -> Result<(), RouteTrial> {
+        let connect =
+            || self.remote.connect_as_mysqld(from, (&route.peer, route.login.is_some()), deadline);
+        let Some(login) = &route.login else { return connect().await.map(drop) };
+        let contents = match login {
+            RouteLogin::Replication { files, .. } if files.has_files() => {
+                self.remote.read_channel_files(from, files, deadline).await?
+            }
+            _ => ChannelFiles::default(),
+        };
+        self.mysql.try_route(peer, (login, &contents), connect, deadline).await
     }
 }

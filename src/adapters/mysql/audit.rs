@@ -106,6 +106,8 @@ impl MysqlPort {
             // Without that privilege the list is empty, and no error says so.
             let duties = events.filter(|_| !lacking.contains("EVENT")).map(|sets| duties(&sets));
             let mut settings = settings(wire, deadline).await?;
+            settings.lacking_for_copy =
+                privilege::lacking_for_copy(Release::of(wire.version()), &lines);
             if matches!(Dialect::of(wire.version()), Ok(Dialect::Mysql8 { .. }))
                 && privilege::sees_roles(&lines)
             {
@@ -332,11 +334,14 @@ async fn settings(wire: &mut Wire, deadline: Mono) -> Result<Setup, Fault> {
     if variables.is_empty() {
         return Err(Fault::Odd("SHOW GLOBAL VARIABLES has returned no row".into()));
     }
+    let status = if_granted(wire, audit::ASK_STATES, deadline).await?;
+    variables.extend(self::variables(&status).map_err(odd)?);
+    let days = variables
+        .get(Setup::CERTIFICATE_END)
+        .and_then(|it| super::certificate::days_left(it, chrono::Utc::now().timestamp()))
+        .filter(|it| *it <= Setup::CERTIFICATE_NOTICE);
+    variables.extend(days.map(|it| (Setup::CERTIFICATE_DAYS.into(), it.to_string())));
     if matches!(Dialect::of(wire.version()), Ok(Dialect::Mysql8 { .. })) {
-        variables.extend(
-            self::variables(&if_granted(wire, audit::ASK_REDO_LOG, deadline).await?)
-                .map_err(odd)?,
-        );
         for row in &if_granted(wire, audit::ASK_CHANNEL_OPTIONS, deadline).await? {
             let names = row.columns_ref().iter().map(|it| it.name_str().into_owned());
             let values =

@@ -13,6 +13,7 @@ mod adjust;
 mod admission;
 mod audit;
 mod cache;
+mod certificate;
 mod channels;
 mod claim;
 mod clients;
@@ -54,6 +55,7 @@ mod trial;
 mod user_variables;
 mod wire;
 
+pub(crate) use certificate::ChannelFiles;
 pub(crate) use tls::ANY_NAME;
 
 pub use admission::Entry;

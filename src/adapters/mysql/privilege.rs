@@ -196,6 +196,11 @@ pub(super) fn lacking(release: Release, lines: &[String]) -> BTreeSet<String> {
     lacking_of(Purpose::REQUIRED.into_iter().flat_map(|purpose| purpose.grants(release)), lines)
 }
 
+/// The same for a copy.
+pub(super) fn lacking_for_copy(release: Release, lines: &[String]) -> BTreeSet<String> {
+    lacking_of(Purpose::Clone.grants(release).into_iter(), lines)
+}
+
 /// Whether the lines of `SHOW GRANTS` let the account read every table and every definition. A partial revoke hides a schema.
 pub(super) fn sees_everything(release: Release, lines: &[String]) -> bool {
     lacking_of(Purpose::Verify.grants(release).into_iter(), lines).is_empty()

@@ -7,6 +7,8 @@ use conclave_core::{
     model::{Mono, RouteLogin, RouteTrial, Unproved},
     ports::Place,
 };
+use mysql_async::{DriverError, Error, IoError, TlsError};
+use secrecy::SecretString;
 use tokio::{
     io::{AsyncRead, AsyncWrite, copy_bidirectional},
     net::TcpListener,
@@ -15,10 +17,12 @@ use tokio::{
 
 use super::{
     MysqlPort,
+    certificate::{self, ChannelFiles},
     dialect::rehearsal::ASK_SESSION,
     fault::Fault,
     rehearsal::{OF_THE_SERVER, may_replicate},
     reply::Named,
+    tls::Tls,
     wire::{Target, Wire},
 };
 use crate::adapters::clock::SystemClock;
@@ -35,64 +39,104 @@ fn failed(fault: &Fault) -> RouteTrial {
     if is_refused { RouteTrial::Refused(fault.found()) } else { unproved(fault.found()) }
 }
 
+/// The error of rustls in a failed login.
+fn tls_error(fault: &Fault) -> Option<&rustls::Error> {
+    match fault {
+        Fault::Error(Error::Io(IoError::Io(cause))) => cause.get_ref()?.downcast_ref(),
+        Fault::Error(Error::Io(IoError::Tls(TlsError::Tls(cause)))) => Some(cause),
+        _ => None,
+    }
+}
+
+/// Logs in over a new connection from the host. Returns whether the account may replicate.
+async fn log_in<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Result<S, RouteTrial>>>(
+    peer: &Place,
+    (account, password): (&String, SecretString),
+    tls: Tls,
+    connect: &impl Fn() -> F,
+    deadline: Mono,
+) -> Result<Result<bool, Fault>, RouteTrial> {
+    // The driver opens its own socket.
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(unproved)?;
+    let tunnel = listener.local_addr().map_err(unproved)?;
+    let (label, host) = (peer.server.name.to_string(), &peer.server.host);
+    let target = Target::new(label, host, tunnel.port(), account, &password, &tls);
+    let mut far = connect().await?;
+    let relay = async move { copy_bidirectional(&mut listener.accept().await?.0, &mut far).await };
+    let asked = async {
+        may_replicate(Wire::open_once(target, tunnel.ip(), deadline).await?, deadline).await
+    };
+    Ok(tokio::join!(asked, timeout(SystemClock.left(deadline), relay)).0)
+}
+
 impl MysqlPort {
-    /// `connect` is awaited only once the login is prepared, because the server counts an abandoned handshake against the host.
+    /// `connect` is called only once the login is prepared, because the server counts an abandoned handshake against the host.
     ///
     /// # Errors
     /// Every result but a working login.
-    pub(crate) async fn try_route<S: AsyncRead + AsyncWrite + Unpin>(
+    pub(crate) async fn try_route<S, F>(
         &self,
         peer: &Place,
-        login: &RouteLogin,
-        connect: impl Future<Output = Result<S, RouteTrial>>,
+        (login, contents): (&RouteLogin, &ChannelFiles),
+        connect: impl Fn() -> F,
         deadline: Mono,
-    ) -> Result<(), RouteTrial> {
+    ) -> Result<(), RouteTrial>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+        F: Future<Output = Result<S, RouteTrial>>,
+    {
         let (has_tls, own_hosts) = self.own_session(peer, deadline).await?;
-        let (account, password, uses_tls) = match login {
-            RouteLogin::Replication { needs_tls: true, .. } if !has_tls => {
-                return Err(RouteTrial::Unproved(Unproved::Tls));
-            }
-            RouteLogin::Replication { account, uses_tls, .. } => {
-                (account, self.shared.password(&peer.cluster, account), *uses_tls && has_tls)
+        let own = self.shared.tls(&peer.cluster);
+        let log_in = |account, password, options| {
+            let mut tls = own.clone();
+            tls.options = options;
+            log_in(peer, (account, password), tls, &connect, deadline)
+        };
+        let (account, uses_tls, accepts_plain_text, needs_tls, files) = match login {
+            RouteLogin::Replication { account, uses_tls, accepts_plain_text, needs_tls, files } => {
+                (account, *uses_tls, *accepts_plain_text, *needs_tls, files)
             }
             RouteLogin::Managers { from } if is_like(from, &own_hosts) => {
-                (&peer.admin_account, self.shared.admin_password(peer), has_tls)
+                let password = self.shared.admin_password(peer).map_err(unproved)?;
+                let options = own.options.clone().filter(|_| has_tls);
+                let ended = log_in(&peer.admin_account, password, options).await?;
+                return ended.map(drop).map_err(|fault| failed(&fault));
             }
             RouteLogin::Managers { .. } => return Err(RouteTrial::Unproved(Unproved::Account)),
         };
-        let password = password.map_err(unproved)?;
-        let mut tls = self.shared.tls(&peer.cluster);
-        tls.options.take_if(|_| !uses_tls);
-        // The driver opens its own socket.
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(unproved)?;
-        let tunnel = listener.local_addr().map_err(unproved)?;
-        let target = Target::new(
-            peer.server.name.to_string(),
-            &peer.server.host,
-            tunnel.port(),
-            account,
-            &password,
-            &tls,
-        );
-        let mut far = connect.await?;
-        let relay =
-            async move { copy_bidirectional(&mut listener.accept().await?.0, &mut far).await };
-        let log_in = async {
-            may_replicate(Wire::open_once(target, tunnel.ip(), deadline).await?, deadline).await
+        // A manager whose own TLS is switched off has not found out whether it can use the server's.
+        let is_tls_usable = has_tls || own.options.is_none();
+        if needs_tls && !is_tls_usable {
+            return Err(RouteTrial::Unproved(Unproved::Tls));
+        }
+        let password = self.shared.password(&peer.cluster, account).map_err(unproved)?;
+        let options = (uses_tls && is_tls_usable).then(|| contents.options(files)).transpose()?;
+        let fault = match log_in(account, password.clone(), options).await? {
+            Ok(false) => {
+                return Err(RouteTrial::Refused("the account lacks REPLICATION SLAVE".into()));
+            }
+            Ok(true) if uses_tls && !is_tls_usable && !accepts_plain_text => {
+                return Err(RouteTrial::Unproved(Unproved::Tls));
+            }
+            Ok(true) => return Ok(()),
+            Err(fault) => fault,
         };
-        let may_replicate = tokio::join!(log_in, timeout(SystemClock.left(deadline), relay))
-            .0
-            .map_err(|fault| failed(&fault))?;
-        match login {
-            RouteLogin::Replication { .. } if !may_replicate => {
-                Err(RouteTrial::Refused("the account lacks REPLICATION SLAVE".into()))
+        let has_none =
+            matches!(fault, Fault::Error(Error::Driver(DriverError::NoClientSslFlagFromServer)));
+        let (found, options) = match tls_error(&fault) {
+            Some(error @ rustls::Error::AlertReceived(_)) => {
+                (certificate::judge(files, error), Some(contents.unverified(false)))
             }
-            RouteLogin::Replication { uses_tls: true, accepts_plain_text: false, .. }
-                if !has_tls =>
-            {
-                Err(RouteTrial::Unproved(Unproved::Tls))
+            Some(error) => {
+                (certificate::judge(files, error), has_tls.then(|| contents.unverified(true)))
             }
-            _ => Ok(()),
+            None if has_none => (RouteTrial::Refused("the source offers no TLS".into()), None),
+            None => return Err(failed(&fault)),
+        };
+        // The server has counted that handshake towards `max_connect_errors`. A login that works resets the count.
+        match log_in(account, password, options).await {
+            Ok(Ok(true)) if has_none && accepts_plain_text => Ok(()),
+            _ => Err(found),
         }
     }
 
@@ -115,8 +159,6 @@ impl MysqlPort {
 
 #[cfg(test)]
 mod tests {
-    use mysql_async::DriverError;
-
     use super::*;
 
     #[test]

@@ -4,7 +4,7 @@
 //! whole replica off. So a shell connects, with mysqld's user and group, and with its SELinux context on the socket.
 
 use conclave_core::{
-    model::{Mono, RouteTrial, ServerDefinition, Unproved},
+    model::{ChannelTls, Mono, RouteTrial, ServerDefinition, Unproved},
     ports::Place,
 };
 use tokio::{
@@ -16,9 +16,11 @@ use super::script::{Script, script};
 use super::{
     SshPort,
     command::{MYSQLD, in_sh, quote},
+    session,
+    shell::assign,
     target,
 };
-use crate::adapters::{clock::SystemClock, names};
+use crate::adapters::{clock::SystemClock, mysql::ChannelFiles, names};
 
 /// Runs as root, and becomes mysqld's user. A login script may print other lines than those with `route:`.
 const AS_MYSQLD: Script = script!("route_as_mysqld.sh");
@@ -59,7 +61,63 @@ fn read(line: &str) -> Option<Result<(), RouteTrial>> {
     })
 }
 
+/// The most bytes of a channel's files. A distribution's bundle of authorities has about 200 kB.
+const FILES: usize = 2 << 20;
+
+/// No error quotes the output, which holds a private key.
+fn channel_files(printed: &str) -> Result<ChannelFiles, RouteTrial> {
+    if let Some(path) = printed.lines().find_map(|it| it.strip_prefix("unreadable: ")) {
+        return Err(RouteTrial::Refused(format!(
+            "mysqld cannot read the channel's certificate or key {path}"
+        )));
+    }
+    let parts: Vec<&str> = printed.split("\npart: ").collect();
+    match parts[..] {
+        [_, authorities, cert, key, _] => {
+            let text = |part: &str| part.split_once('\n').unwrap_or_default().1.to_owned();
+            Ok(ChannelFiles {
+                authorities: text(authorities),
+                cert: text(cert),
+                key: text(key).into(),
+            })
+        }
+        _ => Err(unproved("the host has not shown the channel's certificates as mysqld's user")),
+    }
+}
+
 impl SshPort {
+    /// Reads a channel's certificates and its key on the host of `from`.
+    ///
+    /// # Errors
+    /// mysqld could not read them, or the host has not shown them.
+    pub(crate) async fn read_channel_files(
+        &self,
+        from: &Place,
+        tls: &ChannelTls,
+        deadline: Mono,
+    ) -> Result<ChannelFiles, RouteTrial> {
+        // OpenSSL looks for a missing one of the two in the file of the other.
+        let either =
+            |one: &String, other: &String| if one.is_empty() { other } else { one }.clone();
+        let values = assign(&[
+            ("data_dir", &from.server.data_dir),
+            ("ca", &tls.ca),
+            ("ca_path", &tls.ca_path),
+            ("cert", &either(&tls.cert, &tls.key)),
+            ("key_file", &either(&tls.key, &tls.cert)),
+        ]);
+        let script = format!("{values}{MYSQLD}{}", script!("read_channel_files.sh"));
+        let read = async {
+            let target = target(from).map_err(unproved)?;
+            let (login, _) = self.shared.login(target, deadline).await.map_err(unproved)?;
+            let mut channel = login.begin(&target.user, in_sh(&script)).await.map_err(unproved)?;
+            channel_files(&session::read_to_end(&mut channel, FILES).await.text)
+        };
+        timeout(SystemClock.left(deadline), read)
+            .await
+            .map_err(|_| unproved("the host has not answered in time"))?
+    }
+
     /// A connection from the host of `from` to `peer`. `from` has the data directory that its host's audit has found. Unless `relays`,
     /// the host closes the connection at once.
     ///

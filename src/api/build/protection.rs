@@ -1,7 +1,10 @@
 //! Puts the answer of [`conclave_core::decide::protection`] into the status document, with a sentence.
 
 use conclave_core::{
-    decide::protection::{Outcome, Reason, Signs},
+    decide::{
+        check,
+        protection::{Outcome, Reason, Signs},
+    },
     model::{Guarantee, Note},
 };
 
@@ -113,10 +116,18 @@ fn why(cluster: &ClusterDocument, reason: Reason) -> String {
             true => format!("{failover} could lose writes, but leaves one primary"),
             false => format!("{failover} could lose writes or leave two primaries"),
         },
-        Reason::Unchecked => String::from_iter(
-            unknown_check(cluster)
-                .map(|it| format!("the managers could not check {} on {}", it.check, it.server)),
-        ),
+        Reason::Unchecked => String::from_iter(unknown_check(cluster).map(|it| {
+            let CheckFinding { check, server, .. } = it;
+            match check.as_str() {
+                check::PROVED_ROUTES => {
+                    format!("the managers have not tried whether {server} could replicate from a new primary")
+                }
+                check::ADDRESS_AGENTS => {
+                    format!("the managers have not tried whether the writer VIP could move to {server}")
+                }
+                _ => format!("the managers could not check {check} on {server}"),
+            }
+        })),
         Reason::Refused
             if cluster.headline.as_ref().is_some_and(|it| it.situation == Situation::Healing) =>
         {

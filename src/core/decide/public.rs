@@ -358,7 +358,8 @@ pub mod places {
 pub mod check {
     use super::*;
     pub use crate::decide::rules::check::{
-        Check, Effect, Finding, REPLICATION_ACCOUNTS, TABLE, guarantees, variable_names,
+        ADDRESS_AGENTS, Check, Effect, Finding, PROVED_ROUTES, REPLICATION_ACCOUNTS, TABLE,
+        guarantees, variable_names,
     };
 
     /// Every finding that status shows.

@@ -29,14 +29,14 @@ impl AuditKind {
 
     /// The last result expires at this age, even if no audit has failed. It is above the longest pause of a large group.
     /// `None`: a busy leader leaves this audit out, so only its failures count.
-    pub(crate) fn lifetime(self) -> Option<Micros> {
+    pub(crate) fn lifetime(self) -> Micros {
         let minutes: u64 = match self {
             Self::Activity => 2,
             Self::Setup => 10,
             Self::Host => 30,
             Self::Data => 180,
-            Self::Logins => return None,
+            Self::Logins => 60,
         };
-        Some(Micros(minutes * 60_000_000))
+        Micros(minutes * 60_000_000)
     }
 }

@@ -108,7 +108,8 @@ pub use mail::{MailDefinition, MailTls};
 pub use missing_rows::MissingRows;
 pub use optional_check::OptionalCheck;
 pub use premise::{
-    Assumption, Guarantee, Inventory, NontransactionalTables, Supervision, Traits, not_cloned,
+    Assumption, Guarantee, Inventory, Launch, NontransactionalTables, Supervision, Traits,
+    not_cloned,
 };
 #[doc(hidden)]
 pub use proxy::{
@@ -131,7 +132,7 @@ pub use record::{
 pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Obstacle, Progress, Rescue, Unit};
 pub use retry::Retry;
 #[doc(hidden)]
-pub use route_trial::{RouteLogin, RouteTrial, Unproved};
+pub use route_trial::{ChannelTls, RouteLogin, RouteTrial, Unproved};
 pub use setting::Setting;
 pub use switchover::{Busy, Closing, Survey, Switchover, Work};
 pub use syntax::Syntax;

@@ -61,6 +61,8 @@ pub enum Assumption {
     ClientRoute,
     /// The agent of each VIP may move its address to every host.
     AddressAgents,
+    /// Each server could replicate from each candidate.
+    ProvedRoutes,
 }
 
 impl Assumption {
@@ -74,6 +76,7 @@ impl Assumption {
         ("no_killed_commits", Assumption::NoKilledCommits),
         ("client_route", Assumption::ClientRoute),
         ("address_agents", Assumption::AddressAgents),
+        ("proved_routes", Assumption::ProvedRoutes),
     ];
 }
 
@@ -97,7 +100,28 @@ pub enum Supervision {
         has_stop_command: bool,
         /// systemd starts mysqld again after it was killed.
         restarts: bool,
+        /// Its main process is not this mysqld, it has `KillMode=none`, or `mysqld_safe` starts mysqld again.
+        #[serde(default, skip_serializing_if = "super::is_no")]
+        lacks_control: bool,
+        /// systemd is older than [`Supervision::OLDEST_SYSTEMD`].
+        #[serde(default, skip_serializing_if = "super::is_no")]
+        has_old_systemd: bool,
     },
+}
+
+impl Supervision {
+    /// Older releases ignore a command with the prefix `+`, which the managers' drop-ins use.
+    /// **Source:** systemd's NEWS file, "CHANGES WITH 231".
+    pub const OLDEST_SYSTEMD: u32 = 231;
+}
+
+/// The command line of a running mysqld, and the owner of its data.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct Launch {
+    pub user: String,
+    /// The program is the first.
+    pub words: Vec<String>,
 }
 
 /// Evidence about one server that a failover needs after the server has died. Each field may be unknown.
@@ -167,7 +191,13 @@ impl Traits {
     }
 
     /// These traits without the fields that a manager of this format would not store.
-    pub(crate) fn storable(self, format: u32) -> Traits {
+    pub(crate) fn storable(mut self, format: u32) -> Traits {
+        if let Some(Supervision::Unit { lacks_control, has_old_systemd, .. }) =
+            &mut self.supervision
+            && format < 22
+        {
+            (*lacks_control, *has_old_systemd) = (false, false);
+        }
         match format {
             22.. => self,
             20.. => Traits { waits_since: None, ..self },

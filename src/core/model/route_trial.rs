@@ -12,9 +12,31 @@ pub enum RouteLogin {
         accepts_plain_text: bool,
         /// The source accepts this account only over TLS.
         needs_tls: bool,
+        /// The channel's own certificates.
+        files: ChannelTls,
     },
     /// The managers' own login, if their account admits this host. It proves only the network.
     Managers { from: String },
+}
+
+/// The TLS files of a channel, as paths on the replica's host. An empty path stands for none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct ChannelTls {
+    pub ca: String,
+    pub ca_path: String,
+    pub cert: String,
+    pub key: String,
+    /// The source's certificate must name its host.
+    pub verifies_name: bool,
+    /// The receiver is known to refuse a certificate that no authority in `ca` has signed.
+    pub is_strict: bool,
+}
+
+impl ChannelTls {
+    pub fn has_files(&self) -> bool {
+        [&self.ca, &self.ca_path, &self.cert, &self.key].iter().any(|it| !it.is_empty())
+    }
 }
 
 /// The result of a try.
@@ -45,23 +67,41 @@ pub enum Unproved {
     Limits,
     /// The channel uses TLS, and the managers do not with that server.
     Tls,
-    /// The channel has certificates, keys or other options that the managers' login lacks.
+    /// The channel has options that the managers' login lacks.
     Options,
+    /// The managers' TLS library refuses a certificate that mysqld may accept, with this error.
+    Certificate(String),
+    /// No try has ended in time.
+    Late,
 }
 
 impl Unproved {
-    /// One clause.
-    pub fn sentence(&self) -> &str {
+    /// One clause, with the way to make the try possible.
+    pub fn sentence(&self) -> String {
         match self {
-            Self::NoSsh => "the cluster file has no ssh login",
+            Self::NoSsh => "the cluster file has no ssh login; add one",
             Self::Host(why) => why,
-            Self::Password => "the managers cannot confirm the replication account's password",
-            Self::Account => "the replication account is not usable there",
-            Self::Limits => "the replication account has a limit on connections or queries",
-            Self::Tls => "the channel uses TLS, and the managers' own connection does not",
-            Self::Options => {
-                "the managers cannot try the channel's own certificates, keys, ciphers or compression"
+            Self::Password => {
+                "the managers cannot confirm the replication account's password; give them that password, and SELECT on mysql.user"
             }
+            Self::Account => "the replication account is not usable there; create or unlock it",
+            Self::Limits => {
+                "the replication account has a limit on connections or queries; remove that limit"
+            }
+            Self::Tls => {
+                "the channel uses TLS, and the managers' own connection cannot; give each server an X.509 version 3 certificate"
+            }
+            Self::Options => {
+                "the managers cannot try the channel's ciphers, revocation lists, public key, compression or SOURCE_BIND, or a \
+                 verification without SOURCE_SSL_CA; remove that option"
+            }
+            Self::Certificate(why) => {
+                return format!(
+                    "the managers cannot judge a certificate ({why}); use X.509 version 3, with the host in subjectAltName"
+                );
+            }
+            Self::Late => "no try has ended in 5 min; see the leader's log",
         }
+        .into()
     }
 }

@@ -246,6 +246,8 @@ fn commands_of_format_14_are_written_as_they_were_and_read_back() {
             kill_signal: "9".into(),
             has_stop_command: false,
             restarts: true,
+            lacks_control: false,
+            has_old_systemd: false,
         }),
         privileged: Some(["app".into()].into()),
         harmless: Some(run(2, 1)),

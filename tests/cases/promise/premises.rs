@@ -57,7 +57,13 @@ fn premises_that_neither_sql_nor_ssh_shows_need_an_operators_word() {
             + "assume = [\"kill_signal\", \"read_only_boot\", \"transactional_tables\"]\n"
     });
     group.wait_healthy(SOON).unwrap();
-    assert!(say(&group, &["status", "app1"]).1.contains("app1 is protected"));
+    let said = say(&group, &["status", "app1"]).1;
+    assert!(!said.contains("app1 is protected") && said.contains("\"proved_routes\""), "{said}");
+    redefine(&group, |text| {
+        without_vips(text)
+            + "assume = [\"kill_signal\", \"read_only_boot\", \"transactional_tables\", \"proved_routes\"]\n"
+    });
+    stand::wait("protection", || say(&group, &["status", "app1"]).1.contains("app1 is protected"));
     // The word does not count against a fact.
     lab.host("db1").unwrap().sql("CREATE TABLE app.old (id INT) ENGINE = MyISAM").unwrap();
     assert!(wait_risk(&group, "transactional_tables").contains("app.old uses MyISAM"));

@@ -49,9 +49,9 @@ pub(in crate::adapters::mysql) fn ask_settings() -> String {
     format!("SHOW GLOBAL VARIABLES WHERE Variable_name IN ({})", names.join(", "))
 }
 
-/// `ALTER INSTANCE DISABLE INNODB REDO_LOG` shows in no variable.
-pub(in crate::adapters::mysql) const ASK_REDO_LOG: &str =
-    "SHOW GLOBAL STATUS LIKE 'Innodb_redo_log_enabled'";
+/// `ALTER INSTANCE DISABLE INNODB REDO_LOG` and the end of the certificate show in no variable.
+pub(in crate::adapters::mysql) const ASK_STATES: &str =
+    "SHOW GLOBAL STATUS WHERE Variable_name IN ('Innodb_redo_log_enabled', 'Ssl_server_not_after')";
 
 pub(in crate::adapters::mysql) const ASK_NAMED_ZONES: &str =
     "SELECT CONVERT_TZ('2020-01-01', '+00:00', 'Europe/Berlin') IS NOT NULL";

@@ -29,6 +29,7 @@ impl ClusterDefinition {
                     .iter()
                     .any(|it| matches!(it, Assumption::ClientRoute | Assumption::AddressAgents)),
             ),
+            (22, self.policy.assume.contains(&Assumption::ProvedRoutes)),
         ];
         let keys = self.policy.keys().into_iter().map(|key| (key.format, !key.is_default));
         let used = parts.into_iter().chain(keys).filter(|(_, is_used)| *is_used);

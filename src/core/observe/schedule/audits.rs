@@ -12,6 +12,8 @@ pub const SETUP_EVERY: u64 = 5;
 /// The pause after an audit of a server's data is at least this many times its duration.
 const DATA_SHARE: u64 = 200;
 
+const LATEST_REHEARSAL: Millis = Millis(240_000);
+
 /// The pause after an audit of the blockages. `is_blocked`: it has found one. `is_woken`: an alarm had called for it.
 pub fn blockages(
     (cluster, server): (&ClusterState, &ServerName),
@@ -67,9 +69,9 @@ pub fn data(took: Micros, load: Load) -> Micros {
 }
 
 /// The time until the first rehearsal. A manager with stretched probes has just opened its connections, and must not
-/// double that work.
+/// double that work. Status says "being checked" meanwhile, so the time is limited.
 pub fn first_rehearsal(load: Load) -> Millis {
-    Millis(rehearsal(true, load).0 - REHEARSAL.0)
+    Millis(rehearsal(true, load).0 - REHEARSAL.0).min(LATEST_REHEARSAL)
 }
 
 /// The pause between two checks whether a rehearsal is due.

@@ -82,6 +82,8 @@ pub const STRETCHED_POWER_CHECK: Millis = Millis(900_000);
 pub const HOST_AUDIT: Millis = Millis(15_000);
 /// The pause after an audit of a host that has failed or found a fault.
 pub const HOST_AUDIT_AGAIN: Millis = Millis(5_000);
+/// The leader's pause between two checks whether a fenced former primary was asked to start.
+pub const START_CHECK: Millis = Millis(2_000);
 /// The leader's pause between two tries of a working route from a host to another server.
 pub const LEADERS_ROUTE_CHECK: Millis = Millis(60_000);
 /// The deadline of one such try.

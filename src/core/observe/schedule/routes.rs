@@ -9,8 +9,8 @@ use super::{Load, durations::*};
 use crate::{
     decide::{ClusterView, readiness::is_like},
     model::{
-        Account, Family, LinkOptions, Millis, Mono, OptionalCheck, Password, RouteLogin,
-        RouteTrial, ServerDefinition, ServerName, Unproved,
+        Account, ChannelTls, Family, LinkOptions, Millis, Mono, OptionalCheck, Password,
+        RouteLogin, RouteTrial, ServerDefinition, ServerName, Unproved,
     },
     state::ClusterState,
 };
@@ -39,6 +39,8 @@ struct Entry {
     /// The tries in a row that have not worked.
     failures: u32,
     result: Option<RouteTrial>,
+    /// The last login that has worked.
+    proved: Option<RouteLogin>,
 }
 
 /// The routes of one server's host.
@@ -80,6 +82,13 @@ impl Routes {
         for peer in peers {
             let entry = self.0.entry(peer.clone()).or_default();
             let route = plan(cluster, seen, (server, peer), now);
+            // Another login has not been tried yet.
+            if route.as_ref().is_some_and(|it| {
+                entry.proved.as_ref().is_some_and(|old| Some(old) != it.login.as_ref())
+            }) {
+                entry.proved = None;
+                entry.result.take_if(|it| *it == RouteTrial::Works);
+            }
             // A peer that has returned counts as changed. An operator's request may follow a repair.
             let has_changed = std::mem::replace(&mut entry.route, route.clone()) != route;
             let is_asked = seen.is_asked()
@@ -124,9 +133,13 @@ impl Routes {
             matches!(entry.result, Some(RouteTrial::Missing(_) | RouteTrial::Refused(_)));
         let is_stand_in = matches!(route.login, Some(RouteLogin::Managers { .. }));
         entry.tried_at = now;
+        if found == RouteTrial::Works {
+            entry.proved.clone_from(&route.login);
+        }
         entry.result = Some(match (found, route.gap.clone()) {
             (found @ RouteTrial::Missing(_), _) => found,
-            (RouteTrial::Unproved(Unproved::Host(_)), _) if has_finding => return,
+            // A busy host may miss one try.
+            (RouteTrial::Unproved(Unproved::Host(_)), _) if has_finding || before == 0 => return,
             (found, Some(gap)) if is_stand_in || found == RouteTrial::Works => {
                 RouteTrial::Unproved(gap)
             }
@@ -140,6 +153,18 @@ impl Routes {
     pub fn results(&self) -> BTreeMap<ServerName, RouteTrial> {
         self.0.iter().filter_map(|(peer, it)| Some((peer.clone(), it.result.clone()?))).collect()
     }
+}
+
+/// Whether the channel has an option that the managers' login lacks, and that may keep a receiver out.
+fn has_untried_option(options: &LinkOptions) -> bool {
+    let is_untried = |(name, value): (&String, &String)| match name.as_str() {
+        "SSL_CIPHER" | "SSL_CRL" | "SSL_CRLPATH" | "TLS_CIPHERSUITES" => options.tls,
+        "TLS_VERSION" => options.tls && !["TLSv1.2", "TLSv1.3"].iter().all(|it| value.contains(it)),
+        "PUBLIC_KEY_PATH" => !options.tls,
+        "COMPRESSION_ALGORITHMS" => !value.contains("uncompressed"),
+        _ => false,
+    };
+    options.security.iter().any(is_untried)
 }
 
 /// `None`: the peer does not answer, or its accounts have not been read.
@@ -195,7 +220,6 @@ fn plan(
             Unproved::Account,
         ),
         (setup.limited.contains(&account), Unproved::Limits),
-        (needs_tls && options.security.contains_key("SSL_CERT"), Unproved::Options),
     ];
     if let Some((_, why)) = obstacles.into_iter().find(|(is_so, _)| *is_so) {
         let login = Some(RouteLogin::Managers { from: own.host.clone() });
@@ -207,12 +231,26 @@ fn plan(
         });
     }
     let is_mariadb = facts.family() == Family::MariaDb;
-    let mut further = LinkOptions::SECURITY
-        .into_iter()
-        .chain(["COMPRESSION_ALGORITHMS"])
-        .filter_map(|it| options.security.get(it));
-    // Without a CA, MariaDB verifies a certificate by the account's password.
-    let verifies = options.tls && (!options.tls_ca.is_empty() || options.tls_verify && !is_mariadb);
+    let path = |name: &str| options.security.get(name).cloned().unwrap_or_default();
+    let files = match options.tls {
+        true => ChannelTls {
+            ca: options.tls_ca.clone(),
+            ca_path: path("SSL_CAPATH"),
+            cert: path("SSL_CERT"),
+            key: path("SSL_KEY"),
+            verifies_name: options.tls_verify,
+            // From 11.4 on, MariaDB verifies a certificate only on request.
+            is_strict: !is_mariadb || options.tls_verify,
+        },
+        false => ChannelTls { is_strict: true, ..ChannelTls::default() },
+    };
+    // Without an authority, MariaDB verifies a certificate by the account's password.
+    let lacks_authority =
+        files.verifies_name && files.ca.is_empty() && files.ca_path.is_empty() && !is_mariadb;
+    let own_setup = seen.audits.get(server).and_then(|it| it.setup.as_ref());
+    let is_bound = own_setup.is_some_and(|(_, it)| {
+        ["SOURCE_BIND", "NETWORK_NAMESPACE"].iter().any(|name| it.variables.contains_key(*name))
+    });
     Some(Route {
         peer: definition.server(peer)?.clone(),
         login: Some(RouteLogin::Replication {
@@ -220,8 +258,10 @@ fn plan(
             uses_tls: options.tls,
             accepts_plain_text: is_mariadb && !options.tls_verify,
             needs_tls,
+            files,
         }),
-        gap: (verifies || further.any(|it| it != "uncompressed")).then_some(Unproved::Options),
+        gap: (lacks_authority || is_bound || has_untried_option(options))
+            .then_some(Unproved::Options),
         setup: (entries, setup.variables.clone()),
     })
 }

@@ -1,10 +1,12 @@
 //! A simulated manager's audits of one server, on production's schedule. One loop makes all kinds of audit.
 
+use std::collections::BTreeSet;
+
 use conclave_core::{
     model::{
         Account, Audit, AuditKind, Blockage, Boot, DataReport, HostReport, Lock, LockKind,
-        LoginFault, Micros, Mono, NontransactionalTables, Password, Receiver, Rehearsal, Setup,
-        Supervision, Traits,
+        LoginFault, Micros, Mono, NontransactionalTables, Password, Receiver, Rehearsal,
+        RouteTrial, Setup, Supervision, Traits,
     },
     observe::schedule::{
         Load, Until, audits,
@@ -170,6 +172,8 @@ impl World {
             kill_signal: "15".into(),
             has_stop_command: false,
             restarts: true,
+            lacks_control: false,
+            has_old_systemd: false,
         };
         let traits = Traits {
             boot: if server.boots_read_only { Boot::ReadOnly } else { Boot::Open },
@@ -198,9 +202,15 @@ impl World {
             log_bin: Some("/var/lib/mysql/binlog".into()),
             pid_file: None,
         };
+        let unreachable: BTreeSet<_> = unreachable.collect();
+        let peers = self.names.iter().chain(self.witnesses.iter().map(|it| &it.definition.name));
+        let working = peers.filter(|it| !unreachable.contains(*it));
+        let missing =
+            unreachable.iter().map(|it| (it.clone(), RouteTrial::Missing("no answer".into())));
         HostReport {
             traits,
-            unreachable: unreachable.collect(),
+            routes: working.map(|it| (it.clone(), RouteTrial::Works)).chain(missing).collect(),
+            unreachable,
             files: has_service.then_some(files),
             lacks_delay: has_service && !self.hosts[ix].delays_start,
             ..HostReport::default()

@@ -3,10 +3,7 @@
 use super::{Need, Remedy, Subject, data, seconds};
 use crate::{
     decide::{case::Case, rules::filter},
-    model::{
-        Applier, Family, Millis, OptionalCheck, ReplicaFacts, RouteTrial, ServerDefinition,
-        ServerFacts, Setting, Unproved,
-    },
+    model::{Applier, Family, Millis, ReplicaFacts, ServerFacts, Setting},
 };
 
 /// The channel's heartbeat period if it is short enough, or else the policy's.
@@ -149,23 +146,6 @@ pub(super) fn commit_order(subject: Subject<'_>) -> Option<Need> {
              executed more than it reports",
         )
     })
-}
-
-pub(super) fn proved_routes(case: Case<'_>, server: &ServerDefinition) -> Vec<Need> {
-    if case.cluster.definition.policy.skip_checks.contains(&OptionalCheck::Routes)
-        || case.facts(&server.name).is_none()
-    {
-        return Vec::new();
-    }
-    let host = case.seen.audits.get(&server.name).and_then(|it| it.host.as_ref());
-    let reasons = host.into_iter().flat_map(|it| it.routes.values()).filter_map(|it| match it {
-        RouteTrial::Unproved(why) => Some(why),
-        _ => None,
-    });
-    reasons
-        .chain(server.ssh.is_none().then_some(&Unproved::NoSsh))
-        .map(|it| Need::reason(it.sentence()))
-        .collect()
 }
 
 /// Filters that all replicas share count as intended.

@@ -10,10 +10,12 @@ mod need;
 mod semi_sync;
 mod subject;
 mod table;
+mod trials;
+mod unit;
 mod validity;
 mod variables;
 
-pub(in crate::decide) use self::{accounts::application_accounts, validity::awaits_audit};
+pub(in crate::decide) use self::{accounts::application_accounts, trials::untried_agent};
 pub use self::{
     accounts::managers_privileges,
     boot::kill_signal_in,
@@ -22,8 +24,8 @@ pub use self::{
     semi_sync::{Acker, unknown_ackers},
     subject::Subject,
     table::{
-        EQUAL_ROWS, FLUSHED_ROWS, NO_ERRANT_ROWS, PROVED_ROUTES, REPLICATION_ACCOUNTS, TABLE,
-        UNPRIVILEGED_APPLICATIONS, USUAL_SETTINGS,
+        ADDRESS_AGENTS, EQUAL_ROWS, FLUSHED_ROWS, NO_ERRANT_ROWS, PROVED_ROUTES,
+        REPLICATION_ACCOUNTS, TABLE, UNPRIVILEGED_APPLICATIONS, USUAL_SETTINGS,
     },
 };
 pub use super::variables::variable_names;
@@ -86,7 +88,7 @@ pub enum Effect {
     RanksLast,
     /// The server is not promoted.
     Excludes,
-    /// Status has a note, which does not change the health.
+    /// Status has a note, which does not change the health. A result that is not known lowers the protection.
     Notes,
     /// Only `conclave check replication` reports it, with this advice.
     Advises(&'static str),
@@ -196,8 +198,9 @@ impl Check {
             };
             Some(view.now.since(at))
         });
-        let is_awaited =
-            !need.is_certain && case.is_some_and(|it| validity::is_awaited(it, server, self.audit));
+        let is_awaited = !need.is_certain
+            && self.effect != Effect::Notes
+            && case.is_some_and(|it| validity::is_awaited(it, server, self.audit));
         Finding { check: self, server: server.name.clone(), need, age, is_awaited }
     }
 
@@ -257,6 +260,11 @@ pub fn findings(case: Case<'_>) -> Vec<Finding> {
         found
     };
     case.cluster.definition.servers.iter().flat_map(of).collect()
+}
+
+/// Whether the first result of an audit or of a route of this server is still to come.
+pub(in crate::decide) fn awaits_audit(case: Case<'_>, server: &ServerDefinition) -> bool {
+    validity::awaits_audit(case, server) || trials::awaits_route(case, server)
 }
 
 /// Whether the next failover could promote the server, by the configuration and the record.

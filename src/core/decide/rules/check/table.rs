@@ -8,7 +8,7 @@ use super::{
     },
     Need, Subject,
     Test::{self, OfAnyRole, OfCandidate, Several, Variables},
-    accounts, boot, data, evidence, link, semi_sync, variables,
+    accounts, boot, data, evidence, link, semi_sync, trials, variables,
 };
 use crate::{
     decide::rules::{
@@ -46,7 +46,8 @@ pub const FLUSHED_ROWS: &str = "flushed_rows";
 /// The code of the check on the applications' accounts.
 pub const UNPRIVILEGED_APPLICATIONS: &str = "unprivileged_applications";
 
-/// The codes of the two checks whose findings are notes.
+/// The codes of the checks whose findings are notes.
+pub const ADDRESS_AGENTS: &str = "address_agents";
 pub const PROVED_ROUTES: &str = "proved_routes";
 pub const USUAL_SETTINGS: &str = "usual_settings";
 
@@ -133,6 +134,8 @@ pub static TABLE: &[Check] = &[
         "the primary's replication account exists for the primary's own host").of(Setup),
     row("way_back", ALL, Warns, NONE, accounts::way_back,
         "the primary's host can log in to each candidate with the primary's replication account").of(Host),
+    row("valid_certificate", ALL, Warns, NONE, trials::valid_certificate,
+        "the server's TLS certificate is valid for 30 more days").of(Setup),
     row("witness_accounts", QUORUM, Warns, NONE, accounts::witness_accounts,
         "each [witness](../operating/witnesses.md) has its replication account").of(Setup),
     row("managers_privileges", ALL, RefusesSwitchover, NONE, accounts::managers_privileges,
@@ -156,7 +159,7 @@ pub static TABLE: &[Check] = &[
     row("no_killed_commits", QUORUM, Warns, WRITES, semi_sync::no_killed_commits,
         "a MariaDB primary executes no `KILL` while a commit waits that no replica has"),
     row("kill_signal", QUORUM, Warns, WRITES, boot::kill_signal,
-        "the unit has `KillSignal=SIGKILL` and no `ExecStop` but Conclave's own").of(Host),
+        "the unit has this mysqld as its main process, `KillSignal=SIGKILL`, and no `ExecStop` but Conclave's own").of(Host),
     row("transactional_tables", ALL, Warns, WRITES, data::transactional_tables,
         "every table of the applications is transactional").of(Data),
     row("known_settings", WITH_PROOF, Warns, BOTH, evidence::known_settings,
@@ -213,8 +216,10 @@ pub static TABLE: &[Check] = &[
         "each witness could log in to a candidate, and get its binlog").of(Setup),
     with("usable_server", ALL, RanksLast, NONE, OfAnyRole(readiness::of_any_role),
         "the managers' account and the host allow the steps of a failover").of(Setup),
-    with(PROVED_ROUTES, ALL, Notes, NONE, Several(link::proved_routes),
-        "each host has tried its routes to the other servers").of(Host),
+    with(PROVED_ROUTES, ALL, Notes, NONE, Several(trials::proved_routes),
+        "each host has logged in to each candidate as its replica would").of(Host),
+    with(ADDRESS_AGENTS, ALL, Notes, NONE, Several(trials::address_agents),
+        "the writer VIP has no cloud agent, whose rights only a switchover shows"),
     with(USUAL_SETTINGS, ALL, Notes, NONE, Several(variables::usual),
         "no server has a setting whose effect the managers cannot judge").of(Setup),
     row("promotable_binlog", ALL, Excludes, NONE, data::promotable_binlog,

@@ -2,11 +2,11 @@
 
 use crate::{
     decide::{case::Case, rules::member},
-    model::{AuditKind, Micros, ServerDefinition},
+    model::{AuditKind, Micros, OptionalCheck, ServerDefinition},
 };
 
 /// Status says "being checked" for at most this time.
-const CHECKING: Micros = Micros(300_000_000);
+pub(super) const CHECKING: Micros = Micros(300_000_000);
 
 /// The state of one audit's evidence about one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,8 +25,14 @@ pub(super) fn validity<'a>(
     kind: AuditKind,
 ) -> Validity<'a> {
     let Case { view, cluster, seen } = case;
-    let is_made =
-        kind != AuditKind::Host || server.ssh.is_some() && !cluster.definition.policy.watch_only;
+    let policy = &cluster.definition.policy;
+    let is_made = match kind {
+        AuditKind::Host => server.ssh.is_some() && !policy.watch_only,
+        AuditKind::Logins => {
+            !policy.watch_only && !policy.skip_checks.contains(&OptionalCheck::Rehearsal)
+        }
+        AuditKind::Activity | AuditKind::Setup | AuditKind::Data => true,
+    };
     let audit = seen
         .audits
         .get(&server.name)
@@ -36,9 +42,8 @@ pub(super) fn validity<'a>(
     if let Some((why, true)) = failure {
         return Validity::Expired(why);
     }
-    let is_current = |since| kind.lifetime().is_none_or(|most| view.now.since(since) <= most);
-    let is_overdue =
-        |since| kind.lifetime().is_some_and(|most| view.now.since(since) > most.min(CHECKING));
+    let is_current = |since| view.now.since(since) <= kind.lifetime();
+    let is_overdue = |since| view.now.since(since) > kind.lifetime().min(CHECKING);
     // Only the leader makes every audit, and only of a server that answers.
     let contact = seen.contacts.get(&server.name).filter(|_| view.term.is_some());
     match (audit.read_at(kind), contact) {
@@ -47,14 +52,20 @@ pub(super) fn validity<'a>(
             Validity::Expired("no audit has ended in time")
         }
         (None, None) if failure.is_some() => Validity::Awaited(failure.map(|it| it.0)),
-        (_, Some(_)) if kind.lifetime().is_some() => Validity::Awaited(failure.map(|it| it.0)),
-        (_, _) => Validity::Valid,
+        (_, Some(_)) => Validity::Awaited(failure.map(|it| it.0)),
+        (_, None) => Validity::Valid,
     }
 }
 
 /// Whether the first result of an audit of this server is still to come.
-pub(in crate::decide) fn awaits_audit(case: Case<'_>, server: &ServerDefinition) -> bool {
-    let kinds = [AuditKind::Activity, AuditKind::Setup, AuditKind::Data, AuditKind::Host];
+pub(super) fn awaits_audit(case: Case<'_>, server: &ServerDefinition) -> bool {
+    let kinds = [
+        AuditKind::Activity,
+        AuditKind::Setup,
+        AuditKind::Data,
+        AuditKind::Host,
+        AuditKind::Logins,
+    ];
     kinds.into_iter().any(|kind| matches!(validity(case, server, kind), Validity::Awaited(_)))
 }
 
