@@ -135,6 +135,12 @@ pub trait Desk: Send + Sync + 'static {
         async {}
     }
 
+    /// Audits the hosts that may get the writer VIP now, because a switchover must not rest on an older finding.
+    #[doc(hidden)]
+    fn audit_vip_hosts(&self, _cluster: &ClusterName) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// Tells the audits that an account has a new password.
     #[doc(hidden)]
     fn note_rotation(&self, _cluster: &ClusterName, _account: &str) {}

@@ -594,6 +594,13 @@ pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
                      writable"
                 );
             }
+            if let Some(step) = attempt.failed_route() {
+                text += &format!(
+                    ", but the applications do not reach it: {} has failed; `conclave status {}` shows the next step",
+                    step.goal.code(),
+                    attempt.cluster()
+                );
+            }
             if !left_behind.is_empty() {
                 text += &format!("; not repointed yet: {}", names(left_behind));
             }

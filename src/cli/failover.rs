@@ -160,7 +160,7 @@ pub(super) async fn follow(mut progress: Streaming<Progress>, cluster: &str) -> 
         let exit_code = match news.end() {
             End::Unspecified => continue,
             End::Promoted => 0,
-            End::Refused | End::Aborted | End::Superseded => 1,
+            End::Refused | End::Aborted | End::Superseded | End::Unrouted => 1,
         };
         if !failover.is_empty() {
             println!("For details, run `conclave report {failover}`.");

@@ -249,6 +249,24 @@ impl Desk for Office {
         drop(tokio::time::timeout(ASKED, join_all(audits)).await);
     }
 
+    async fn audit_vip_hosts(&self, name: &ClusterName) {
+        let group = self.group();
+        let Some(cluster) = group.clusters.get(name).filter(|it| it.definition.writer.is_some())
+        else {
+            return;
+        };
+        let inspector = &Inspector { live: &self.live, mysql: &self.mysql, remote: &self.remote };
+        let answers = |server: &&ServerName| {
+            self.live.uptime(name, server).is_some()
+                && self
+                    .live
+                    .with_probes(name, |seen| !matches!(seen.logins.get(*server), Some(Err(_))))
+        };
+        let replicas = cluster.members.keys().filter(|it| !cluster.is_primary(it)).filter(answers);
+        let audits = replicas.map(|server| inspector.host(cluster, server));
+        drop(tokio::time::timeout(ASKED, join_all(audits)).await);
+    }
+
     fn note_rotation(&self, cluster: &ClusterName, account: &str) {
         self.live.with(cluster, |seen| seen.account_changes.rotated(account, SystemClock.now()));
     }

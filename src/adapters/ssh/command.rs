@@ -7,7 +7,6 @@
 use conclave_core::{model::Vip, ports::RemoteCommand};
 
 use super::script::{Script, script};
-pub(super) use super::shell::quote;
 use super::{
     address_agent::{self, END},
     rescue,
@@ -15,10 +14,7 @@ use super::{
     save,
     unit::{self, FIND, HOLD, SWAP},
 };
-
-/// Finds this server's mysqld by its working directory, which is its data directory, so that
-/// neighbours on the host survive. Where `uuid` is set, the `auto.cnf` there decides. A supervisor that would start it again goes first.
-pub(super) const MYSQLD: Script = script!("find_mysqld.sh");
+pub(super) use super::{shell::quote, unit::MYSQLD};
 
 /// Kills mysqld, stops its unit, and keeps the unit from starting. systemd may be starting a new mysqld meanwhile, which no
 /// scan finds before it has reached its data directory. So the proof is that no mysqld runs *and* the unit is stopped.
@@ -28,6 +24,8 @@ const FENCE: Script = script!("fence.sh");
 /// that waits for this host's answer would never hear from it again, and wait until its own patience ends [ran].
 /// **Source:** ss(8), `--kill`; a kernel without it does without.
 const DROP_VIP: Script = script!("drop_vip.sh");
+
+pub(super) const FIND_DEVICE: Script = script!("find_device.sh");
 
 /// Adds the address and announces it at once, because clients are waiting. All checks come after that.
 ///
@@ -65,7 +63,11 @@ pub(crate) fn script(command: &RemoteCommand) -> String {
             // Some agents change only the cloud's side, so the address is added and announced after them.
             let agent =
                 address_agent::definitions(vip).map(|it| format!("{it}{}", address_agent::START));
-            format!("{}asks={asks}\n{}{TAKE_VIP}", parameters(vip), agent.unwrap_or_default())
+            format!(
+                "{}asks={asks}\n{}{FIND_DEVICE}{TAKE_VIP}",
+                parameters(vip),
+                agent.unwrap_or_default()
+            )
         }
         RemoteCommand::DropVip { vip } => match address_agent::definitions(vip) {
             None => format!("{}{END}{DROP_VIP}drop_vip \"$address\"\n", parameters(vip)),

@@ -375,6 +375,11 @@ async fn promote<D: Desk>(
         (End::Aborted, _) => {
             Err(HttpError::new(StatusCode::CONFLICT, "undone", progress.pop().unwrap_or_default()))
         }
+        (End::Unrouted, _) => Err(HttpError::new(
+            StatusCode::CONFLICT,
+            "unrouted",
+            progress.pop().unwrap_or_default(),
+        )),
         (End::Unspecified | End::Superseded, _) => Err(ApiError::unknown(
             "the outcome of the failover or switchover is unknown; check the cluster's status",
         )

@@ -217,7 +217,7 @@ impl<D: Desk> Service<D> {
             async move {
                 let failure = match update.end() {
                     End::Refused => Some(REFUSED.into()),
-                    End::Aborted => Some(update.sentence.clone()),
+                    End::Aborted | End::Unrouted => Some(update.sentence.clone()),
                     End::Unspecified | End::Promoted | End::Superseded => None,
                 };
                 service.record_failure(number, failure).await;

@@ -191,6 +191,11 @@ impl<D: Desk> Follow<D> {
         let (_, sentence) = sentence::outcome(&now);
         let end = match &now.outcome {
             None => None,
+            Some(Outcome::Promoted { .. })
+                if now.opening.cause.switchover().is_some() && now.failed_route().is_some() =>
+            {
+                Some(End::Unrouted)
+            }
             Some(Outcome::Promoted { .. }) => Some(End::Promoted),
             Some(Outcome::Aborted { .. }) => Some(End::Aborted),
             Some(Outcome::Superseded { .. }) => None,

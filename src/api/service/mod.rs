@@ -179,7 +179,11 @@ impl<D: Desk> Service<D> {
                 }
                 Follow::wish(self.desk.clone(), wish)
             }
-            Call::Switchover(ask) => Follow::wish(self.desk.clone(), self.switch(asker, &ask)?),
+            Call::Switchover(ask) => {
+                let wish = self.switch(asker, &ask)?;
+                self.desk.audit_vip_hosts(&wish.0).await;
+                Follow::wish(self.desk.clone(), wish)
+            }
         }
     }
 

@@ -46,6 +46,7 @@ impl<D: Desk> Service<D> {
         ask: SwitchoverRequest,
     ) -> Result<Document, ApiError> {
         let (name, wish) = self.switch(asker, &ask)?;
+        self.desk.audit_vip_hosts(&name).await;
         self.desk.survey(&name).await;
         let view = self.desk.snapshot_of(&name).view;
         let run = rehearse(&view, &name, &wish);

@@ -61,7 +61,7 @@ pub fn progress(sentence: &str, at_us: Option<u64>, end: End, paint: Paint) -> S
     let text = match end {
         End::Unspecified => sentence.clone(),
         End::Promoted => paint.good(sentence),
-        End::Refused | End::Aborted | End::Superseded => paint.bad(sentence),
+        End::Refused | End::Aborted | End::Superseded | End::Unrouted => paint.bad(sentence),
     };
     format!("{} {text}", paint.faint(&format!("{at:>10}")))
 }

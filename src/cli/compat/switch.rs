@@ -464,6 +464,7 @@ impl Switch<'_> {
             match news.end() {
                 End::Unspecified => {}
                 End::Promoted | End::Aborted | End::Superseded => return Ok(id),
+                End::Unrouted => return Err(Failure::refused(news.sentence)),
                 End::Refused => {
                     return Err(Failure::refused("It is refused. Nothing was done."));
                 }

@@ -270,6 +270,17 @@ pub struct Attempt {
 }
 
 impl Attempt {
+    /// The failed step that was to lead the applications to the new primary. Without a writer VIP, every publisher must have failed.
+    #[doc(hidden)]
+    pub fn failed_route(&self) -> Option<&StepRecord> {
+        let candidate = &self.election()?.candidate;
+        let steps = || self.steps.iter().filter(|it| it.target == *candidate);
+        let vip = steps().find(|it| matches!(it.goal, StepKind::TakeVip { .. }));
+        let mut publishers = steps().filter(|it| matches!(it.goal, StepKind::Publish { .. }));
+        let have_all_failed = publishers.clone().all(StepRecord::has_failed);
+        vip.or(publishers.next().filter(|_| have_all_failed)).filter(|it| it.has_failed())
+    }
+
     /// The cluster.
     pub fn cluster(&self) -> &ClusterName {
         &self.id.cluster

@@ -1,8 +1,10 @@
 //! There is always a way back to writes, and a hiccup costs nothing.
 
+mod certificates;
 mod dead_ends;
 mod disasters;
 mod hiccups;
+mod interfaces;
 mod mariadb;
 mod recovery;
 mod rehearsals;

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154,SC2016,SC2086
+[ -n "${agent:-}" ] || find_device
 case $address in
   *:*) announcer=ndptool flags='nodad preferred_lft 0' asks=
     request='ndptool -t na -U -i "$1" -T "$2" send' reply=$request ;;
@@ -42,8 +43,10 @@ if [ -z "$is_here" ]; then
   echo "vip $address could not be added to $device: ${refused:-$found}"
   exit 1
 fi
-if [ -z "$(ip -o link show dev "$device" up)" ]; then
-  echo "vip $address: $device is down"
+if ! is_up; then
+  # A manager on this host would reach the address, although no client does.
+  ip addr del "$address/$prefix" dev "$device"
+  echo "vip $address: $device is down, or has no carrier"
   exit 1
 fi
 if [ -n "$was_here" ]; then

@@ -65,8 +65,9 @@ pub(super) fn not_ready_after(
         hindrances.push(Hindrance::Setting { what, is_fatal: true });
     }
     hindrances.extend(without_pair(case, &ackers).filter(|_| may_fetch));
-    let hindrance = readiness::fatal(hindrances, &ackers, needed(case, &ackers));
-    hindrance
+    let of_vip = readiness::keeps_writer_away(&cluster.definition, &hindrances);
+    readiness::fatal(hindrances, &ackers, needed(case, &ackers))
+        .or(of_vip)
         .map(|hindrance| Refusal::NotReady { server, hindrance })
         .or_else(|| without_donor(case, field))
 }

@@ -110,6 +110,7 @@ const FIT: &[Criterion] = &[
         ackers.extend(super::witness::standing(it.case));
         mark(
             readiness::fatal(hindrances.to_vec(), &ackers, definition.wanted_acks())
+                .or_else(|| readiness::keeps_writer_away(definition, hindrances))
                 .is_some()
                 .into(),
             None,

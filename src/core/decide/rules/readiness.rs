@@ -9,9 +9,9 @@ use super::variables::setup;
 use crate::{
     decide::{case::Case, view::ClusterView},
     model::{
-        Account, Applier, Blockage, Family, GtidSet, Hindrance, LoginFault, Micros, Mode, Mono,
-        Password, Receiver, Rehearsal, RouteTrial, ServerDefinition, ServerFacts, ServerName,
-        StallPolicy, StepEvidence,
+        Account, Applier, Blockage, ClusterDefinition, Family, GtidSet, Hindrance, HostFault,
+        LoginFault, Micros, Mode, Mono, Password, Receiver, Rehearsal, RouteTrial,
+        ServerDefinition, ServerFacts, ServerName, StallPolicy, StepEvidence,
     },
     state::{ClusterState, Standing},
 };
@@ -245,6 +245,34 @@ pub fn fatal(
         | Hindrance::Privileges { .. }
         | Hindrance::Host { .. } => false,
     })
+}
+
+/// The hindrance with which the writer VIP would not work on a candidate's host.
+pub(super) fn keeps_writer_away(
+    definition: &ClusterDefinition,
+    hindrances: &[Hindrance],
+) -> Option<Hindrance> {
+    let writer = definition.writer.as_ref()?;
+    let is_fatal = |fault: &HostFault| match fault {
+        HostFault::NoInterface { interface } => *interface == writer.interface,
+        HostFault::NoIpv6 { interface } => writer.is_ipv6() && *interface == writer.interface,
+        HostFault::NotListeningOnIpv6 => writer.is_ipv6(),
+        HostFault::AddressAgent { why } => why.split(' ').next() == Some(&writer.address),
+        // Without an announcement, the clients go on sending to the old host.
+        HostFault::NoProgram { program } => match program.split(' ').next() {
+            Some("arping") => !writer.is_ipv6() && writer.agent.is_none(),
+            Some("ndptool") => writer.is_ipv6(),
+            other => other == Some("ip"),
+        },
+        HostFault::NoCapability { capability } => capability == "CAP_NET_ADMIN",
+        HostFault::OtherHost | HostFault::DamagedToken => true,
+        HostFault::DataDirUnknown
+        | HostFault::OtherUnit { .. }
+        | HostFault::Fenced { .. }
+        | HostFault::CannotWakeClients { .. }
+        | HostFault::ToolFails { .. } => false,
+    };
+    hindrances.iter().find(|it| matches!(it, Hindrance::Host { fault } if is_fatal(fault))).cloned()
 }
 
 /// Why applications cannot write to a primary that answers.

@@ -1,6 +1,6 @@
 //! Replaces a new primary whose host cannot take the writer VIP.
 //!
-//! No check proves that a cloud lets a host move an address. The new primary is writable by the time its agent fails, and may have
+//! No check proves that a cloud lets a host move an address, and an interface may fail after its check. The new primary is writable by then, and may have
 //! taken writes at its own address. So the managers replace it by a switchover, with all of a switchover's checks.
 
 use super::{
@@ -15,7 +15,7 @@ use crate::{
 /// The switchover that the managers ask for themselves. Each server is tried once.
 pub fn wish(case: Case<'_>) -> Option<Wish> {
     let Case { cluster, seen, .. } = case;
-    let writer = cluster.definition.writer.as_ref().filter(|it| it.agent.is_some())?;
+    let writer = cluster.definition.writer.as_ref()?;
     let goal = StepKind::TakeVip { vip: writer.clone() };
     let is_refused = |step: &StepRecord| {
         step.goal == goal

@@ -109,9 +109,11 @@ pub fn switch(
             })
         })
     };
-    // An undo could only give it the configured address of the primary, which may not work from its host.
-    let has_own_route =
-        |name| look(name).is_some_and(|it| !super::aside::has_own_source(cluster, name, it));
+    // An undo gives a replica the configured address of the primary, so a replica with another source keeps it until then.
+    let has_own_route = |name| {
+        let link = look(name).and_then(|it| it.replica.as_ref());
+        !link.zip(cluster.definition.server(primary)).is_some_and(|(link, it)| link.follows(it))
+    };
     let stays = |name| {
         above.contains(&name)
             || has_own_route(name)

@@ -13,8 +13,8 @@ use crate::{
         view::{ClusterView, FRESH, Move, View, Wish, place},
     },
     model::{
-        Applier, Busy, Family, GtidSet, Micros, MissingRows, Receiver, Refusal, ServerFacts,
-        ServerName, StepKind, Switchover, Work, majority,
+        Applier, Assumption, Busy, Destination, Family, GtidSet, Micros, MissingRows, Receiver,
+        Refusal, ServerFacts, ServerName, StepKind, Switchover, Work, majority,
     },
     state::{ClusterState, Planned},
 };
@@ -117,6 +117,7 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
     if let Some(candidate) = &candidate {
         out.extend(behind(case, primary, (candidate, &field), plan));
         out.extend(differing(case, candidate));
+        out.extend(unpublished(case, candidate));
     }
     out.extend(prospect::not_ready(case, &field));
     out.extend(filters(case));
@@ -145,6 +146,23 @@ fn differing(case: Case<'_>, server: &ServerName) -> Option<Refusal> {
         (false, false) => return None,
     };
     Some(Refusal::CandidateRefused { server: server.clone(), why })
+}
+
+/// The publishers are the applications' only known route, and none of them works.
+fn unpublished(case: Case<'_>, candidate: &ServerName) -> Option<Refusal> {
+    let Case { view, cluster, seen } = case;
+    let definition = &cluster.definition;
+    let has_other_route = definition.writer.is_some()
+        || definition.hooks.iter().any(super::note::may_route)
+        || definition.policy.assume.contains(&Assumption::ClientRoute)
+        || seen.proxies.listed(view.now).next().is_some();
+    let error = |it: Destination| Some((seen.publishers.get(&it.name)?.error.as_ref()?, it.name));
+    let (error, name) = definition.destinations().map(error).collect::<Option<Vec<_>>>()?.pop()?;
+    let why = format!(
+        "no publisher works, so the applications would not find it ({name}: {})",
+        error.why
+    );
+    (!has_other_route).then(|| Refusal::CandidateRefused { server: candidate.clone(), why })
 }
 
 /// A replication filter that only the primary has takes effect once that server is a replica.
