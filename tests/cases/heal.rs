@@ -1,6 +1,7 @@
 //! The policy `heal`, with mysqld under a real systemd. Each case ends with a protected cluster and equal rows.
 
 mod flushing;
+mod hosts;
 mod identity;
 mod second_fault;
 mod tails;

@@ -12,11 +12,18 @@ use conclave_core::{
 use tokio::time::timeout;
 
 use super::script::{Script, script};
-use super::{SshPort, address_agent, command::quote, session, traits, turnstile, unit};
+use super::{
+    SshPort, address_agent,
+    command::{FIND_DEVICE, quote},
+    session, traits, turnstile, unit,
+};
 use crate::adapters::mysql::Whereabouts;
 
 /// Prints one finding per line. It confirms paths by name, as a path may contain a line end.
 const CHECK: Script = script!("check_host.sh");
+
+const TOOLS: Script = script!("check_tools.sh");
+const PACKAGE: Script = script!("check_package.sh");
 
 /// What an audit checks beside the host itself.
 #[derive(Clone, Copy)]
@@ -97,6 +104,10 @@ fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
             vips.iter().filter(is_wanted).map(|vip| &*vip.interface).collect();
         Vec::from_iter(names).join(" ")
     };
+    let line = |vip: &Vip| {
+        let agent = if vip.agent.is_some() { "agent" } else { "" };
+        format!("{} {} {} {agent}\n", vip.address, vip.prefix, vip.interface)
+    };
     // As /proc/net/tcp6 shows a socket that listens on all addresses.
     let listener = format!(" 0\\{{32\\}}:{:04X} 0*:0000 0A ", server.port);
     // As /proc/net/tcp shows an established connection.
@@ -109,7 +120,7 @@ fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
         ("log_bin", server.files.log_bin.as_deref().unwrap_or_default()),
         ("pid_file", server.files.pid_file.as_deref().unwrap_or_default()),
         ("unit", place.server.service.as_deref().unwrap_or_default()),
-        ("interfaces", &interfaces(|_| true)),
+        ("vips", &vips.iter().map(line).collect::<String>()),
         ("ipv4", &interfaces(|vip| !vip.is_ipv6() && vip.agent.is_none())),
         ("ipv6", &interfaces(|vip| vip.is_ipv6())),
         ("listener", &listener),
@@ -129,7 +140,11 @@ fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
         "{} | head -n 2 | awk '{{ print \"token \" substr($0, 1, 80) }}'\n",
         turnstile::show(&place.cluster)
     );
-    format!("{values}{tokens}{}{CHECK}{}{agents}echo end\n", unit::FIND, traits::READ)
+    format!(
+        "{values}{tokens}{}{FIND_DEVICE}{CHECK}{TOOLS}{PACKAGE}{}{agents}echo end\n",
+        unit::FIND,
+        traits::READ
+    )
 }
 
 /// `None` if the script has not run to its end.
@@ -150,6 +165,7 @@ fn read(printed: &str, server: &Whereabouts, defined_dir: &str) -> Option<HostRe
             "other_unit" => faults.push(HostFault::OtherUnit { unit: value }),
             "fenced" => faults.push(HostFault::Fenced { file: value }),
             "no_program" => faults.push(HostFault::NoProgram { program: value }),
+            "bad_tool" => faults.push(HostFault::ToolFails { call: value }),
             "no_interface" => faults.push(HostFault::NoInterface { interface: value }),
             "address_agent" => {
                 faults.push(HostFault::AddressAgent { why: value.trim_end().to_owned() })
@@ -165,18 +181,24 @@ fn read(printed: &str, server: &Whereabouts, defined_dir: &str) -> Option<HostRe
     let tokens: Vec<&str> = lines.iter().filter(|it| it.0 == "token").map(|it| it.1).collect();
     let token_epoch = turnstile::highest(&tokens.join("\n"));
     faults.extend(token_epoch.is_err().then_some(HostFault::DamagedToken));
+    let has = |word: &str| lines.iter().any(|it| it.0 == word);
+    let number = |word: &str| lines.iter().find(|it| it.0 == word)?.1.parse().ok();
     let traits = traits::of(&lines, server.needs_super_read_only);
     Some(HostReport {
         files: Some(files).filter(|files| !files.data_dir.is_empty()),
         faults,
         traits,
         token_epoch: token_epoch.unwrap_or_default(),
-        lacks_delay: lines.iter().any(|it| it.0 == "no_delay"),
+        lacks_delay: has("no_delay"),
+        updates_itself: has("updates_itself"),
+        refuses_maintenance: has("maintenance_refused"),
+        launch: traits::launch(&lines),
+        free_bytes: number("free_bytes"),
         old_saves: lines.iter().find(|it| it.0 == "old_saves").and_then(|it| {
             let (count, bytes) = it.1.split_once(' ')?;
             count.parse().ok().zip(bytes.parse().ok())
         }),
-        data_bytes: lines.iter().find(|it| it.0 == "data_bytes").and_then(|it| it.1.parse().ok()),
+        data_bytes: number("data_bytes"),
         addresses: lines
             .iter()
             .filter(|it| it.0 == "address")

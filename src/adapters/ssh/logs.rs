@@ -524,7 +524,7 @@ mod tests {
     #[test]
     fn host_without_the_tools_of_a_rescue_says_so_beforehand() {
         assert!(printed("true", ROOM).trim().parse::<u64>().is_ok());
-        let lacking = "the host lacks these programs of coreutils: chmod chown cksum cp dd ln mv sha256sum stat sync\n";
+        let lacking = "the host lacks these programs of coreutils: chmod chown cksum cp dd ln mv sha256sum stat\n";
         assert_eq!(printed("PATH=$PWD", ROOM), lacking);
     }
 }

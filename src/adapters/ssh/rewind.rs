@@ -6,7 +6,11 @@ use conclave_core::{
 };
 
 use super::script::{Script, script};
-use super::{command::MYSQLD, save, shell::assign, unit::FIND};
+use super::{
+    save,
+    shell::assign,
+    unit::{FIND, MYSQLD},
+};
 
 const IDENTITY: Script = script!("identity.sh");
 const WAIT_SCRIPT: &str = include_str!("../../../deploy/wait-by-conclave.sh");

@@ -1,7 +1,7 @@
 //! Reads the traits of a running mysqld on its host: its option files, its systemd unit, and its tables' engines.
 
 use super::script::{Script, script};
-use conclave_core::model::{Boot, NontransactionalTables, Supervision, Traits};
+use conclave_core::model::{Boot, Launch, NontransactionalTables, Supervision, Traits};
 
 /// Continues the check of a host, which has set `found` to the server's directory in `/proc`.
 ///
@@ -23,12 +23,22 @@ pub(super) fn of(lines: &[(&str, &str)], needs_super_read_only: bool) -> Traits 
         is_on(&["super-read-only"]) || !needs_super_read_only && is_on(&["read-only"]);
     let property =
         |name: &str| values("unit").find_map(|it| it.strip_prefix(name)?.strip_prefix('='));
+    // A unit that is starting may not know its main process yet.
+    let is_other = |main: &str| {
+        property("ActiveState") != Some("activating") && values("pid").all(|it| it != main)
+    };
+    let lacks_control = property("MainPID").is_some_and(is_other)
+        || property("KillMode") == Some("none")
+        || values("parent").any(|it| ["mysqld_safe", "mariadbd-safe"].contains(&it));
+    let release = values("systemd").find_map(|it| it.parse::<u32>().ok());
     let unit = property("Id").zip(property("KillSignal")).map(|(name, signal)| Supervision::Unit {
         name: name.into(),
         kill_signal: signal.into(),
         has_stop_command: property("ExecStop").is_some(),
         restarts: property("Restart")
             .is_some_and(|it| !["no", "on-success", "on-watchdog"].contains(&it)),
+        lacks_control,
+        has_old_systemd: release.is_some_and(|it| (1..Supervision::OLDEST_SYSTEMD).contains(&it)),
     });
     Traits {
         boot: match (has("options"), is_read_only) {
@@ -44,6 +54,13 @@ pub(super) fn of(lines: &[(&str, &str)], needs_super_read_only: bool) -> Traits 
         supervision: unit.or(has("no_unit").then_some(Supervision::None)),
         ..Traits::default()
     }
+}
+
+/// The command line of mysqld in those lines.
+pub(super) fn launch(lines: &[(&str, &str)]) -> Option<Launch> {
+    let user = lines.iter().find(|it| it.0 == "owner")?.1.to_owned();
+    let words = lines.iter().filter(|it| it.0 == "word").map(|it| it.1.to_owned());
+    Some(Launch { user, words: words.collect() })
 }
 
 /// The value that an option gives to one of these boolean variables.
@@ -92,6 +109,31 @@ mod tests {
         assert_eq!(boot(&["read-only", "skip-read-only"], false), Boot::Open);
         assert_eq!(boot(&["innodb-read-only", "transaction-read-only=ON"], false), Boot::Open);
         assert_eq!(of(&[], false), Traits::default());
+    }
+
+    #[test]
+    fn unit_controls_mysqld_only_as_its_main_process_and_without_mysqld_safe() {
+        let unit = |changes: &[(&'static str, &'static str)]| {
+            let usual = ["Id=mysql.service", "KillSignal=15", "MainPID=7", "KillMode=mixed"];
+            let usual = usual.map(|it| ("unit", it)).into_iter();
+            let lines: Vec<_> =
+                changes.iter().copied().chain(usual).chain([("pid", "7")]).collect();
+            match of(&lines, true).supervision {
+                Some(Supervision::Unit { lacks_control, has_old_systemd, .. }) => {
+                    (lacks_control, has_old_systemd)
+                }
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!(unit(&[("systemd", "231")]), (false, false));
+        assert_eq!(unit(&[("systemd", "219")]), (false, true));
+        assert_eq!(
+            unit(&[("unit", "MainPID=0"), ("unit", "ActiveState=activating")]),
+            (false, false)
+        );
+        for fault in [("unit", "MainPID=0"), ("unit", "KillMode=none"), ("parent", "mysqld_safe")] {
+            assert_eq!(unit(&[fault]), (true, false), "{fault:?}");
+        }
     }
 
     #[test]

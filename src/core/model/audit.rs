@@ -159,6 +159,9 @@ pub struct Files {
 pub struct Setup {
     /// Privileges that the managers' account needs and lacks, as `GRANT` names them.
     pub lacking: BTreeSet<String>,
+    /// The privileges for a copy that it lacks.
+    #[doc(hidden)]
+    pub lacking_for_copy: BTreeSet<String>,
     /// The cluster's replication accounts; `None` if the managers may not read them.
     pub accounts: Option<Vec<Account>>,
     /// Those accounts that have a limit on connections or queries.
@@ -236,6 +239,8 @@ pub enum HostFault {
     AddressAgent { why: String },
     /// The file with the host's fencing token is damaged, so the host refuses every command.
     DamagedToken,
+    /// A tool fails with the options that a step uses.
+    ToolFails { call: String },
 }
 
 impl HostFault {
@@ -244,6 +249,7 @@ impl HostFault {
         match self {
             HostFault::AddressAgent { why } => format!("the agent of VIP {why}"),
             HostFault::DamagedToken => "its host refuses every command, because its fencing token is damaged".into(),
+            HostFault::ToolFails { call } => format!("`{call}` fails on its host, and a step of the managers needs it"),
             HostFault::OtherHost => "its ssh entry leads to a host that does not run this mysqld".into(),
             HostFault::DataDirUnknown => {
                 "its mysqld runs in a container, and data_dir does not name its data directory on the host".into()
@@ -251,7 +257,7 @@ impl HostFault {
             HostFault::OtherUnit { unit } => format!("service {unit} is not the unit that runs its mysqld"),
             HostFault::NoProgram { program } => format!("its host lacks the program {program}"),
             HostFault::NoCapability { capability } => format!("its SSH user lacks {capability}"),
-            HostFault::NoInterface { interface } => format!("its host has no interface {interface} that is up"),
+            HostFault::NoInterface { interface } => format!("its host has no interface {interface} that is up, and no other one in the VIP's network"),
             HostFault::NoIpv6 { interface } => format!("IPv6 is disabled on its interface {interface}"),
             HostFault::Fenced { file } => format!("the fence {file} would keep its mysqld from starting again"),
             HostFault::CannotWakeClients { lacks } => format!("its host lacks {lacks}, so clients of the VIP may hang after a failover to it"),
@@ -285,6 +291,18 @@ pub struct HostReport {
     /// The size of its InnoDB tables; `None`: the audit has not added them up.
     #[doc(hidden)]
     pub data_bytes: Option<u64>,
+    /// The free space beside them.
+    #[doc(hidden)]
+    pub free_bytes: Option<u64>,
+    /// How systemd would have to start its mysqld.
+    #[doc(hidden)]
+    pub launch: Option<super::Launch>,
+    /// unattended-upgrades would upgrade its package.
+    #[doc(hidden)]
+    pub updates_itself: bool,
+    /// It is a clone, and refuses the login in `/etc/mysql/debian.cnf`.
+    #[doc(hidden)]
+    pub refuses_maintenance: bool,
     /// Its unit would not wait for the managers after a crash.
     #[doc(hidden)]
     pub lacks_delay: bool,
@@ -445,6 +463,14 @@ impl Audit {
 impl Setup {
     pub const HIGH_BINLOG_NUMBER: &str = "binlog file number above 990000";
     pub const REDO_LOG: &str = "Innodb_redo_log_enabled";
+    /// The end of the server's TLS certificate, as the server words it.
+    #[doc(hidden)]
+    pub const CERTIFICATE_END: &str = "Ssl_server_not_after";
+    /// The days until then, if they are at most [`Self::CERTIFICATE_NOTICE`]; zero: the certificate has expired.
+    #[doc(hidden)]
+    pub const CERTIFICATE_DAYS: &str = "days left of the certificate";
+    #[doc(hidden)]
+    pub const CERTIFICATE_NOTICE: u64 = 30;
     pub const NAMED_ZONES: &str = "the list of named time zones";
 }
 

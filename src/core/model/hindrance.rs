@@ -259,6 +259,9 @@ impl Hindrance {
                     "Install the program on the host of SERVER. arping must come from iputils \
                      (package iputils-arping). ndptool is in the package libndp-tools or libndp."
                 }
+                HostFault::ToolFails { .. } => {
+                    "Repair that program on the host of SERVER, or install GNU coreutils 8.22 or newer."
+                }
                 HostFault::AddressAgent { .. } => {
                     "Install the package resource-agents on the host of SERVER, and correct the VIP's options \
                      or the host's cloud credentials."
@@ -277,7 +280,7 @@ impl Hindrance {
                     "Set the SSH user of SERVER to root, or to a user with passwordless sudo."
                 }
                 HostFault::NoInterface { .. } => {
-                    "Bring the interface up on the host of SERVER, or correct the VIP's interface \
+                    "Bring an interface in the VIP's network up on the host of SERVER, or correct the VIP \
                      in the cluster configuration."
                 }
             },
@@ -299,8 +302,8 @@ impl Blockage {
     pub fn remedy(&self) -> &'static str {
         match self {
             Blockage::Locked { .. } => {
-                "Wait for the backup on SERVER to end, or KILL its connection. Set promotion = \
-                 \"never\" for a replica that is used for backups."
+                "If that connection is a backup, wait for its end. Otherwise KILL it on SERVER. A replica for \
+                 backups needs promotion = \"never\" in the cluster file."
             }
             Blockage::Applier { .. } => {
                 "Find the blocking session with SHOW PROCESSLIST on SERVER, and check its free \

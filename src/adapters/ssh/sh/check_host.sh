@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154,SC3013
+# shellcheck shell=sh disable=SC2154,SC3013,SC2034
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 found=
 for path in /proc/[0-9]*; do
@@ -27,28 +27,30 @@ if [ -n "$found" ] && [ -n "$unit" ] && [ "$found/root" -ef / ]; then
     ControlGroup=*) grep -qsF "/${group##*/}" "$found/cgroup" || echo "other_unit $unit" ;;
   esac
 fi
-for program in flock timeout ${interfaces:+ip} ${ipv4:+arping} ${ipv6:+ndptool}; do
+for program in flock timeout ${vips:+ip} ${ipv4:+arping} ${ipv6:+ndptool}; do
   command -v "$program" >/dev/null 2>&1 || echo "no_program $program"
 done
 if [ -n "$ipv4" ] && command -v arping >/dev/null 2>&1; then
   case $(arping -V 2>&1) in *iputils*) ;; *) echo "no_program arping of iputils" ;; esac
 fi
-if [ -n "$interfaces" ] && [ -n "$wakes_clients" ]; then
+if [ -n "$vips" ] && [ -n "$wakes_clients" ]; then
   perl -MSocket=getaddrinfo -e 'socket(my $raw, 2, 3, 255) or exit 99' >/dev/null 2>&1
   case $? in 0) ;; 99) echo "cannot_wake CAP_NET_RAW" ;; *) echo "cannot_wake perl" ;; esac
 fi
 if [ -n "$ipv6" ] && command -v ndptool >/dev/null 2>&1; then
   case $(ndptool --help 2>&1) in *--target*) ;; *) echo "no_program ndptool 1.8 or newer" ;; esac
 fi
-for interface in $ipv6; do
-  [ "$(cat "/proc/sys/net/ipv6/conf/$interface/disable_ipv6" 2>/dev/null)" = 0 ] || echo "no_ipv6 $interface"
-done
 if [ -n "$ipv6" ] && [ -n "$found" ]; then
   grep -qs "$listener" "$found/net/tcp6" || echo not_listening_on_ipv6
 fi
-for interface in $interfaces; do
-  ip -o link show dev "$interface" up 2>/dev/null | grep -qv NO-CARRIER || echo "no_interface $interface"
-done
+printf %s "$vips" | while read -r address prefix named has_agent; do
+  device=$named
+  [ -n "$has_agent" ] || find_device
+  is_up || echo "no_interface $named"
+  case $address in
+    *:*) [ "$(cat "/proc/sys/net/ipv6/conf/$device/disable_ipv6" 2>/dev/null)" = 0 ] || echo "no_ipv6 $named" ;;
+  esac
+done | sort -u
 [ -z "$found" ] || ip -o addr show scope global 2>/dev/null | awk -F '[ /]+' 'NR <= 64 { print "address " $4 }'
 if [ -n "$found" ] && [ -n "$init_file" ]; then
   case $init_file in /*) file=$found/root$init_file ;; *) file=$found/cwd/$init_file ;; esac
@@ -58,8 +60,9 @@ if [ -n "$found" ] && [ -n "$init_file" ]; then
   else echo init_file harmless
   fi
 fi
-if [ -n "$found" ] && [ -n "$sums_tables" ] && sizes=$(timeout 1 nice find -L "$found/cwd/" -maxdepth 2 -name '*.ibd' -printf '%s\n' 2>/dev/null); then
-  echo "$sizes" | awk '{ sum += $1 } END { printf "data_bytes %.0f\n", sum }'
+if [ -n "$found" ] && [ -n "$sums_tables" ] && sizes=$(timeout 1 nice find -L "$found/cwd/" -maxdepth 2 -name '*.ibd' -printf '%b\n' 2>/dev/null); then
+  echo "$sizes" | awk '{ sum += $1 } END { printf "data_bytes %.0f\n", sum * 512 }'
+  timeout 1 df -Pk -- "$found/cwd/" 2>/dev/null | awk 'NR == 2 { printf "free_bytes %.0f\n", $4 * 1024 }'
 fi
 if [ -n "$found" ] && [ -d "${own_dir%/}.extra" ]; then
   timeout 1 find "${own_dir%/}.extra/" -mindepth 1 -maxdepth 1 -type d -mtime +6 -exec du -sb {} + 2>/dev/null |
@@ -68,7 +71,7 @@ fi
 while read -r key mask; do
   [ "$key" = CapEff: ] || continue
   [ $((0x$mask >> 5 & 1)) = 1 ] || echo "no_capability CAP_KILL"
-  [ -z "$interfaces" ] || [ $((0x$mask >> 12 & 1)) = 1 ] || echo "no_capability CAP_NET_ADMIN"
+  [ -z "$vips" ] || [ $((0x$mask >> 12 & 1)) = 1 ] || echo "no_capability CAP_NET_ADMIN"
 done </proc/self/status
 if [ -n "$found" ] && [ -n "$unit" ] && find_unit; then
   for file in /etc/systemd/system/"$id".d/"$held_by" /run/systemd/system/"$id".d/"$held_by"; do

@@ -25,14 +25,21 @@ echo options
 )
 read_unit() {
   [ "$found/root" -ef / ] || return
+  parent=$(awk '/^PPid:/ { print $2 }' "$found/status")
   if [ -d /run/systemd/system ]; then
     name=$(sed -n 's|.*/\([^/]*\.service\).*|\1|p' "$found/cgroup" | tail -n 1)
-    timeout 5 systemctl show -p Id -p KillSignal -p ExecStop -p Restart -- "${name:-$unit}" 2>/dev/null |
+    timeout 5 systemctl show -p Id -p KillSignal -p ExecStop -p Restart -p MainPID -p KillMode -p ActiveState -- "${name:-$unit}" 2>/dev/null |
       grep -v '^ExecStop={ path=/bin/sh ; argv..=/bin/sh [^ ]*/stop-by-conclave.sh .MAINPID ;' |
-      grep -E '^(Id=.*\.service|KillSignal=|ExecStop=.|Restart=)' | cut -c 1-200 | sed 's/^/unit /'
+      grep -E '^(Id=.*\.service|ExecStop=.|(KillSignal|Restart|MainPID|KillMode|ActiveState)=)' | cut -c 1-200 | sed 's/^/unit /'
+    timeout 5 systemctl --version 2>/dev/null | awk 'NR == 1 { print "systemd " $2 + 0 }'
+    awk '/^(Pid|NSpid):/ { for (i = 2; i <= NF; i++) print "pid " $i }' "$found/status"
+    read -r name 2>/dev/null <"/proc/$parent/comm" && echo "parent $name"
+    stat -Lc 'owner %U' "$found/cwd"
+    program=$(readlink "$found/exe")
+    echo "word ${program% (deleted)}"
+    tr '\0' '\n' <"$found/cmdline" | awk 'NR > 1 && NR <= 30 && tolower($0) !~ /password/ { print "word " substr($0, 1, 200) }'
     return
   fi
-  parent=$(awk '/^PPid:/ { print $2 }' "$found/status")
   case $(cat /proc/1/comm "/proc/$parent/comm") in
     init*|*openrc*|*runit*|*runsv*|*s6-*|*supervisord*|*mysqld_safe*|*mariadbd-safe*) ;;
     *) echo no_unit ;;

@@ -1,11 +1,11 @@
 //! Decides the steps of a rewind (docs/internals/rewind.md), and forecasts the primary's way back.
 
-use super::{classify, fitness, gate, identity, member, order, traits, variables};
+use super::{classify, copy, fitness, gate, identity, member, order, traits, variables};
 use crate::{
     decide::{case::Case, view::View},
     model::{
-        Assumption, ClusterName, Family, Micros, Obstacle, Refusal, Route, ServerFacts, ServerName,
-        StepKind, StepRecord, Supervision,
+        Assumption, ClusterName, Family, HostFault, Micros, Obstacle, Refusal, Route, ServerFacts,
+        ServerName, StepKind, StepRecord, Supervision,
         crash::Redo,
         identity::Renewal,
         rewind::{Miss, Rewind, RewindTask, Succession},
@@ -22,6 +22,8 @@ pub enum Hurdle {
     Mode,
     Release,
     NoUnit,
+    NoControl,
+    OldSystemd,
     OrderlyStop,
     Tables,
     Unreadable,
@@ -47,6 +49,8 @@ impl Hurdle {
             Self::Mode => "a rewind needs quorum mode, and repair = true",
             Self::Release => "a rewind needs MySQL 8.0.26 or newer, with GTIDs",
             Self::NoUnit => "a rewind needs the server's ssh and service settings",
+            Self::NoControl => "a rewind needs a unit whose main process is mysqld",
+            Self::OldSystemd => "a rewind needs systemd 231 or newer",
             Self::OrderlyStop => "a rewind needs a unit that stops mysqld with SIGKILL",
             Self::Tables => "a rewind needs proof that all tables are transactional",
             Self::Unreadable => "a rewind needs a binary log that the managers can read over SSH",
@@ -87,6 +91,14 @@ fn recorded_hurdle(case: Case<'_>, server: &ServerName) -> Option<Hurdle> {
             Hurdle::Release,
         ),
         (!has_unit, Hurdle::NoUnit),
+        (
+            matches!(traits.supervision, Some(Supervision::Unit { lacks_control: true, .. })),
+            Hurdle::NoControl,
+        ),
+        (
+            matches!(traits.supervision, Some(Supervision::Unit { has_old_systemd: true, .. })),
+            Hurdle::OldSystemd,
+        ),
         (!traits.supervision.as_ref().is_some_and(is_killed), Hurdle::OrderlyStop),
         (!is_transactional, Hurdle::Tables),
         (case.view.group.format < GroupState::HEALS_IN_PLACE, Hurdle::Upgrade),
@@ -299,6 +311,12 @@ pub fn forecast(view: &View, name: &ClusterName) -> Option<Way> {
     if traits::may_boot_writable(case, primary) {
         return person("the managers start no server that boots writable");
     }
+    let faults = seen.audits.get(primary).and_then(|it| it.host.as_ref()).map(|it| &it.faults);
+    if let Some(fault) =
+        faults.into_iter().flatten().find(|it| matches!(it, HostFault::ToolFails { .. }))
+    {
+        return person(&fault.sentence());
+    }
     let Some(hurdle) = hurdle else { return Some(Way::Rewind) };
     let copier = match traits::copier(case, primary) {
         Ok(copier) => copier,
@@ -311,6 +329,9 @@ pub fn forecast(view: &View, name: &ClusterName) -> Option<Way> {
         .find(|it| copier.loses_rows_of(&it.0))
     {
         return person(&format!("a copy would lack the rows of {table}, which uses {engine}"));
+    }
+    if let Some(unfit) = copy::without_donor(case, primary) {
+        return person(&unfit.to_string());
     }
     let hurdle = if facts.family() == Family::MariaDb { Hurdle::Release } else { hurdle };
     Some(Way::Copy(hurdle, seen.audits.get(primary).and_then(|it| it.host.as_ref()?.data_bytes)))

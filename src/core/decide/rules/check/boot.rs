@@ -83,6 +83,10 @@ pub(super) fn kill_signal(subject: Subject<'_>) -> Option<Need> {
     subject.member().filter(|it| it.may_be_primary())?;
     match subject.traits().supervision {
         Some(Supervision::None) => None,
+        Some(Supervision::Unit { name, kill_signal: signal, lacks_control: true, .. }) => {
+            let is_hardened = kill_signal_in(&name, &Ok(signal)).is_none();
+            Some(super::unit::without_control(subject, &name, is_hardened))
+        }
         Some(Supervision::Unit { name, kill_signal, has_stop_command, .. }) => {
             let name = subject.server.service.clone().unwrap_or(name);
             let remedy = Remedy::KillSignal { unit: name.clone() };

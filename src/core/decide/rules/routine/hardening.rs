@@ -36,7 +36,9 @@ pub(super) fn on_host(each: &Hardening) -> Vec<Chain> {
 
 /// An earlier release has written its drop-in without the stop script.
 pub(super) fn newer_drop_in(case: Case<'_>, server: &ServerName) -> Option<Item> {
-    let Supervision::Unit { name, kill_signal, .. } = traits::of(case, server).supervision? else {
+    let Supervision::Unit { name, kill_signal, lacks_control: false, .. } =
+        traits::of(case, server).supervision?
+    else {
         return None;
     };
     let is_killed = case.cluster.definition.mode.counts_acks()
