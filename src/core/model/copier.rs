@@ -84,6 +84,20 @@ pub enum UnfitDonor {
     OtherRelease { name: ServerName, version: String, recipient: String },
     /// The donor's `host` is an IPv6 address.
     Ipv6Address { name: ServerName },
+    /// The two servers, each with its value of this variable.
+    OtherValue {
+        variable: &'static str,
+        donor: (ServerName, String),
+        recipient: (ServerName, String),
+    },
+    /// The donor or the recipient has a `max_allowed_packet` below 2 MB.
+    SmallPacket { name: ServerName },
+    /// The donor's tables need so many bytes, and the recipient has fewer for them.
+    NoRoom { name: ServerName, recipient: ServerName, needs: u64, has: u64 },
+    /// The donor has not loaded the clone plugin.
+    NoPlugin { name: ServerName },
+    /// The managers' account lacks this privilege on the donor or on the recipient.
+    NoPrivilege { name: ServerName, privilege: String },
 }
 
 impl fmt::Display for UnfitDonor {
@@ -94,6 +108,31 @@ impl fmt::Display for UnfitDonor {
                 "the donor {name} runs {version} and the recipient {recipient}; a clone needs the \
                  same release series, and the same point release if either is older than 8.0.37; \
                  install the same release on both, or set rebuild_hook in [policy]"
+            ),
+            Self::OtherValue { variable, donor, recipient } => write!(
+                f,
+                "a clone needs the same {variable}, and it is {} on the donor {} and {} on {}; make \
+                 them equal, or set rebuild_hook in [policy]",
+                donor.1, donor.0, recipient.1, recipient.0
+            ),
+            Self::SmallPacket { name } => {
+                write!(f, "a clone needs a max_allowed_packet of at least 2 MB; raise it on {name}")
+            }
+            Self::NoRoom { name, recipient, needs, has } => write!(
+                f,
+                "a copy of {name} needs {}, and the data disk of {recipient} has room for {}; free \
+                 some space there",
+                super::size(*needs),
+                super::size(*has)
+            ),
+            Self::NoPlugin { name } => write!(
+                f,
+                "the donor {name} lacks the clone plugin; conclave cluster harden --apply installs it"
+            ),
+            Self::NoPrivilege { name, privilege } => write!(
+                f,
+                "a copy needs {privilege} for the managers' account on {name}; conclave grants --all \
+                 prints the statements"
             ),
             Self::Ipv6Address { name } => write!(
                 f,

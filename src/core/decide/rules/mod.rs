@@ -12,6 +12,7 @@ pub mod candidate;
 pub mod chain;
 pub mod check;
 pub mod classify;
+mod copy;
 pub mod coverage;
 pub(in crate::decide) mod crash;
 pub mod durability;

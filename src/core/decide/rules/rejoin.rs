@@ -5,7 +5,9 @@
 
 pub use super::member::can_start;
 use super::{
-    ackers, check, crash,
+    ackers, check,
+    copy::unfit_donor,
+    crash,
     fitness::{self, Purpose, Unfit},
     identity, member, owner, publish, rewind, traits,
 };
@@ -13,7 +15,7 @@ use crate::{
     decide::{case::Case, view::View},
     model::{
         Attempt, ClusterName, Copier, Discard, GtidSet, MissingRows, ServerFacts, ServerName,
-        StepKind, UnfitDonor, rewind::RewindTask,
+        StepKind, rewind::RewindTask,
     },
     state::{ClusterState, GroupState, Member, Planned, Standing},
 };
@@ -304,12 +306,6 @@ fn privileged_writers(case: Case<'_>, server: &ServerName) -> Option<String> {
              them, or list an administrator's account under administrators in [policy]"
         )
     })
-}
-
-/// The reason why the tool that rebuilds `server` cannot copy `donor`. The step checks a server that has never answered.
-fn unfit_donor(case: Case<'_>, server: &ServerName, donor: &ServerName) -> Option<UnfitDonor> {
-    let donor = case.cluster.definition.server(donor).zip(case.facts(donor))?;
-    traits::copier(case, server).ok()?.rejects(case.seen.last_answer(server)?, donor)
 }
 
 /// Whether the server looks newly installed. The binlog may be younger than some tables, so only a copy fills it. After a failover

@@ -231,7 +231,21 @@ const SAME_AS_PRIMARY: [&str; 9] = [
 ];
 
 /// The applications may need the primary's value.
-const LIMITS: [&str; 2] = ["max_allowed_packet", "max_connections"];
+const LIMITS: [&str; 2] = [PACKET, "max_connections"];
+pub(super) const PACKET: &str = "max_allowed_packet";
+
+/// The clone plugin refuses a donor with another value.
+pub(super) const EQUAL_FOR_CLONE: [&str; 6] = [
+    "version_compile_machine",
+    "version_compile_os",
+    "character_set_server",
+    "character_set_filesystem",
+    "collation_server",
+    "innodb_page_size",
+];
+
+/// A server has this variable while the clone plugin is loaded.
+pub(super) const CLONE_PLUGIN: &str = "clone_buffer_size";
 
 /// The names of the variables that the audit must read.
 #[doc(hidden)]
@@ -251,6 +265,8 @@ pub fn variable_names() -> impl Iterator<Item = &'static str> {
         ])
         .chain(SAME_AS_PRIMARY)
         .chain(LIMITS)
+        .chain(EQUAL_FOR_CLONE)
+        .chain([CLONE_PLUGIN])
 }
 
 /// It hides the XID event of each transaction, so a rewind cannot cut one.
