@@ -38,6 +38,7 @@ const LAST_ROUNDS: usize = 12;
 ///     zz-conclave.cnf.
 ///   * It creates a replication account for each replica and witness, with a password that the managers store.
 ///   * It installs the clone plugin, and on hosts with apt it adds files for package upgrades.
+///     These keep the database packages out of unattended-upgrades.
 ///   * It sets the heartbeat periods. Each receiver stops briefly, while other replicas acknowledge.
 ///   * In quorum mode it adds a systemd drop-in that stops a primary with SIGKILL. An orderly shutdown
 ///     would answer OK to commits that no replica has received.

@@ -10,10 +10,10 @@ use conclave_core::{
     },
     observe::schedule::{
         Routes, audits,
-        durations::{AUDIT_DEADLINE, DATA_AUDIT_DEADLINE, HOST_AUDIT_DEADLINE},
+        durations::{AUDIT_DEADLINE, DATA_AUDIT_DEADLINE, HOST_AUDIT_DEADLINE, START_CHECK},
     },
     ports::{Clock, Place, PortError},
-    state::ClusterState,
+    state::{ClusterState, Standing},
 };
 
 use super::{
@@ -26,6 +26,9 @@ use crate::adapters::{
     names,
     ssh::{Scope, SshPort},
 };
+
+/// The oldest start of a fenced unit that counts as a request.
+const RECENT_START: Micros = Micros(20_000_000);
 
 /// Audits one server, and notes the findings.
 pub(super) struct Inspector<'a> {
@@ -62,7 +65,8 @@ impl Supervisor {
         let (mut host_due, mut data_due, mut host_at) =
             (Mono::default(), Mono::default(), Mono::default());
         let (mut uptime, mut was_leader, mut read) = (0, false, Read::default());
-        let mut routes = Routes::default();
+        let (mut routes, mut start_due) = (Routes::default(), Mono::default());
+        let mut paused_at = Mono::default();
         self.live.begin_audits(cluster, server);
         loop {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
@@ -115,6 +119,14 @@ impl Supervisor {
                     ));
                 }
                 Box::pin(self.try_route(&agreed, server, &mut routes)).await;
+            }
+            if agreed.pause.is_some() {
+                paused_at = SystemClock.now();
+            }
+            if SystemClock.now() >= start_due {
+                let age = SystemClock.now().since(paused_at).min(RECENT_START);
+                Box::pin(inspector.skipped_start(&agreed, server, (is_leader, age))).await;
+                start_due = SystemClock.now().plus(START_CHECK);
             }
             drop(agreed);
             self.pace.routine(audits::inspection_check(self.pace.now())).await;
@@ -220,6 +232,44 @@ impl Inspector<'_> {
         is_urgent
     }
 
+    /// Notes whether the unit of a former primary that healing has left down was asked to start. A stop after that start leaves no trace,
+    /// so the start must be younger than `age`, which does not reach back into a pause.
+    async fn skipped_start(
+        &self,
+        cluster: &ClusterState,
+        server: &ServerName,
+        (is_leader, age): (bool, Micros),
+    ) {
+        let name = &cluster.definition.name;
+        let is_left_down = cluster.members.get(server).is_some_and(|it| {
+            matches!(it.standing, Standing::Former { .. }) && it.rejoin.is_none()
+        });
+        let (was_skipped, has_login) = self.live.with_probes(name, |seen| {
+            (seen.skipped_starts.contains(server), seen.logins.get(server) == Some(&Ok(())))
+        });
+        let is_due = is_leader
+            && is_left_down
+            && has_login
+            && cluster.definition.policy.heal
+            && cluster.attempt.is_none()
+            && cluster.pause.is_none()
+            && self.live.uptime(name, server).is_none();
+        let at = defined(cluster, server).filter(|_| is_due);
+        let is_skipped = match at.as_ref().and_then(|it| Some((it, it.server.service.as_ref()?))) {
+            Some((at, unit)) => {
+                let deadline = SystemClock.now().plus(HOST_AUDIT_DEADLINE);
+                self.remote.has_skipped_start(at, (unit, age), deadline).await
+            }
+            None => false,
+        };
+        if is_skipped != was_skipped {
+            self.live.with(name, |seen| {
+                seen.skipped_starts.retain(|it| it != server);
+                seen.skipped_starts.extend(is_skipped.then(|| server.clone()));
+            });
+        }
+    }
+
     /// Notes the addresses behind the names of a server's host and of the witnesses' hosts.
     async fn resolve(&self, cluster: &ClusterState, server: &ServerName) {
         let definition = &cluster.definition;
@@ -285,8 +335,8 @@ impl Inspector<'_> {
                         vips: &cluster.vips(),
                         wakes_clients: cluster.definition.policy.wake_clients,
                         scans_tables,
-                        sums_tables: cluster.definition.policy.heal
-                            && cluster.is_primary(&at.server.name)
+                        sums_tables: (cluster.definition.policy.heal
+                            || cluster.members.values().any(|it| it.standing != Standing::Member))
                             && !skipped.contains(&OptionalCheck::Tables),
                         calls_agents: !skipped.contains(&OptionalCheck::AddressAgents),
                     },

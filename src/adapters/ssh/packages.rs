@@ -17,7 +17,7 @@ const WRITE: Script = script!("prepare_packages.sh");
 pub(super) const REMOVE: Script = script!("remove_for_packages.sh");
 
 impl SshPort {
-    /// Keeps needrestart away from this unit, and lets the package's own mysqld end. A host without apt stays as it is.
+    /// Keeps needrestart and unattended-upgrades away from this unit, and lets the package's own mysqld end. A host without apt stays as it is.
     pub(crate) async fn prepare_for_packages(
         &self,
         place: &Place,

@@ -2,11 +2,16 @@
 //! lies beside its settings.
 //!
 //! A drop-in rather than a mask: it also holds a unit whose own file is in `/etc`, and one that is named
-//! by an alias; `systemctl status` shows it by its name, and it says what to do. The assertion is about
-//! the file itself: whoever removes it can start the server at once [ran, systemd 252].
+//! by an alias; `systemctl status` shows it by its name, and it says what to do. The condition is about
+//! the file itself, so the server can start as soon as the file is removed. A start that the condition skips counts as a success,
+//! because a package's script would otherwise leave dpkg half configured.
 
 use super::script::{Script, script};
 use conclave_core::model::OrderlyStop;
+
+/// Finds this server's mysqld by its working directory, which is its data directory, so that
+/// neighbours on the host survive. Where `uuid` is set, the `auto.cnf` there decides. A supervisor that would start it again goes first.
+pub(super) const MYSQLD: Script = script!("find_mysqld.sh");
 
 /// Sets `id`, the unit's own name, and `state`, whether systemd has a unit of that name.
 pub(super) const FIND: Script = script!("find_unit.sh");

@@ -114,8 +114,9 @@ pub(super) fn task(server: &ServerName, task: &Task) -> String {
         }
         Task::PreparePackages { unit } => {
             format!(
-                "prepare {server} for upgrades with apt, and keep needrestart from restarting {unit} (a file in \
-                 /etc/needrestart/conf.d; with Debian's MySQL also /etc/apt/apt.conf.d/99conclave and /usr/local/sbin/mysqld)"
+                "prepare {server} for upgrades with apt: keep the database packages out of unattended-upgrades, and keep needrestart from \
+                 restarting {unit} (/etc/apt/apt.conf.d/99conclave-updates, a file in /etc/needrestart/conf.d; with Debian's MySQL also \
+                 /etc/apt/apt.conf.d/99conclave and /usr/local/sbin/mysqld)"
             )
         }
         Task::Forget => "delete the cluster's secrets that the managers have stored".into(),

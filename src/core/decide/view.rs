@@ -144,6 +144,9 @@ pub struct ClusterView {
     pub last_survey: Option<Mono>,
     /// The servers that would be writable after a restart, according to their last probe.
     pub start_open: BTreeSet<ServerName>,
+    /// The fenced servers whose unit an operator, a package or a boot has tried to start.
+    #[doc(hidden)]
+    pub skipped_starts: BTreeSet<ServerName>,
     /// When this manager last saw the primary writable.
     pub seen_writable: Option<Mono>,
     /// The start time of its mysqld then.

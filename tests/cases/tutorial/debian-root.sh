@@ -6,7 +6,7 @@ set -euo pipefail
 root=$1
 exec 9>"$root.lock"
 flock 9
-[ ! -e "$root/.done" ] || exit 0
+[ ! -e "$root/.done-2" ] || exit 0
 rm -rf --one-file-system "$root"
 # shellcheck disable=SC2016
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' | grep '/debian/$' | sort -u | head -n 1)
@@ -22,6 +22,7 @@ unshare --mount sh -ec 'mount -t proc proc "$0/proc"; exec chroot "$0" sh -ec "$
     apt-get -qq install systemd systemd-sysv dbus openssh-client openssh-server iproute2 iputils-arping procps psmisc logrotate needrestart jq
     apt-get clean
     apt-get -qq install --download-only mysql-server
+    apt-get -qq install --download-only rust-coreutils sudo-rs unattended-upgrades
     apt-get -qq install --download-only mariadb-server mariadb-backup'
 rm "$root/usr/sbin/policy-rc.d"
-touch "$root/.done"
+touch "$root/.done-2"

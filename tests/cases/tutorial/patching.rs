@@ -171,3 +171,59 @@ fn managers_and_witnesses_and_proxies_start_again_after_all_their_disks_were_ful
     assert_eq!(value(site.primary(), "SELECT @@read_only"), "0");
     site.check_rows(site.primary());
 }
+
+/// The tools and the automatic updates of Ubuntu 25.10 and newer.
+const LIKE_UBUNTU: &str = r#"DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq install rust-coreutils sudo-rs unattended-upgrades
+    for tool in /usr/lib/cargo/bin/coreutils/*; do [ ! -e "/usr/bin/${tool##*/}" ] || ln -s "$tool" /usr/local/bin; done
+    ln -s /usr/lib/cargo/bin/coreutils/chroot /usr/local/sbin
+    ln -sf "$(command -v sudo-rs)" /usr/bin/sudo
+    /usr/local/bin/dd --version | grep uutils
+    useradd -m -p '*' dba; install -D -o dba -m 600 /root/.ssh/authorized_keys /home/dba/.ssh/authorized_keys
+    echo 'dba ALL=(root) NOPASSWD: ALL' >>/etc/sudoers"#;
+
+#[test]
+fn hosts_with_rust_coreutils_and_sudo_rs_heal_and_harden_stops_their_automatic_updates() {
+    let site = Site::of_packages(Product::Mysql);
+    for host in SERVERS.map(|it| site.host(it)) {
+        on_within(SOON * 2, host, LIKE_UBUNTU);
+    }
+    site.replicate("db1", &["db2", "db3"]);
+    site.start_writer();
+    site.start_group_with("--mode quorum --heal --ssh-user dba");
+    stand::wait("the note", || site.status().contains("note.automatic_updates"));
+    assert!(site.manual("conclave cluster harden app1").contains("out of unattended-upgrades"));
+    site.manual("conclave cluster harden app1 --apply");
+    let is_protected = || site.status().contains("app1 is protected");
+    stand::wait("protection", || {
+        is_protected() && !site.status().contains("note.automatic_updates")
+    });
+    let old = site.primary();
+    let plan = on(old, "unattended-upgrade --dry-run --debug 2>&1 || true");
+    assert!(plan.lines().any(|it| it.contains("blacklist") && it.contains("mysql-")), "{plan}");
+
+    stand::wait("the wait of the unit", || {
+        try_on(old, "test -e /etc/systemd/system/mysql.service.d/primary-by-conclave")
+            .status
+            .success()
+    });
+    on(
+        old,
+        r#"ip route add blackhole "$(getent hosts db2 | cut -d' ' -f1)"; ip route add blackhole "$(getent hosts db3 | cut -d' ' -f1)"
+        mysql -e "INSERT INTO shop.orders (item) VALUES ('waits')" >/dev/null 2>&1 &
+        until mysql -e 'SHOW PROCESSLIST' | grep -q 'semi-sync ACK'; do sleep 0.02; done
+        systemctl kill --signal=KILL mysql; ss -K sport = 3306 >/dev/null; ip route flush type blackhole"#,
+    );
+    site.await_failover(old);
+    site.manual("conclave cluster end-interval app1");
+    stand::wait("protection", is_protected);
+    println!("{}", site.manual("conclave report app1"));
+
+    let copied = replica(&site);
+    site.manual(&format!("conclave rejoin app1 {} --discard-all --yes", copied.name()));
+    stand::wait("the copy", || {
+        value(copied, "SELECT state FROM performance_schema.clone_status") == "Completed"
+    });
+    stand::wait("protection", is_protected);
+    stand::wait("the note", || site.status().contains("note.maintenance_account"));
+    site.check_rows(site.primary());
+}

@@ -11,7 +11,7 @@ write_hold() (
     "#   conclave rejoin CLUSTER SERVER" \
     "# To start it by hand, if it boots read-only:" \
     "#   rm '$1'; systemctl daemon-reload; systemctl start '$id'" \
-    "$note" "[Unit]" "AssertPathExists=!${1%/*/*}/%n.d/$held_by" >"$1.new" &&
+    "$note" "[Unit]" "ConditionPathExists=!${1%/*/*}/%n.d/$held_by" >"$1.new" &&
     flush "$1.new" && mv -f "$1.new" "$1" && flush "${1%/*}" "${1%/*/*}"
 )
 is_stoppable() {

@@ -5,6 +5,8 @@ find_unit || { echo "systemd has no unit $unit"; exit 1; }
 umask 022
 put() { mkdir -p "${1%/*}" && cat >"$1.new" && chmod "$2" "$1.new" && flush "$1.new" && mv -f "$1.new" "$1"; }
 echo "\$nrconf{override_rc}{qr(^\\Q${id%.service}\\E(\\.service)?\$)} = 0;" | put "/etc/needrestart/conf.d/conclave-$id.conf" 644 || exit 1
+echo 'Unattended-Upgrade::Package-Blacklist { "mysql-"; "mariadb-"; "percona-server-"; };' |
+  put /etc/apt/apt.conf.d/99conclave-updates 644 || exit 1
 grep -qs -e '^[^#]*mysqld .*--init-file' /var/lib/dpkg/info/mysql-server*.postinst && [ -x /usr/sbin/mysqld ] || exit 0
 folder=/usr/local/lib/conclave/dpkg
 printf %s "$wrapper" | put $folder/mysqld 755 || exit 1

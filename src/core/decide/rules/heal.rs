@@ -243,7 +243,7 @@ fn is_start_wanted(case: Case<'_>, server: &ServerName) -> bool {
     is_wanted && !was_stopped(case, server) && was_primary(case, server)
 }
 
-/// Whether an operator has stopped the unit of this former primary. It stays down until an operator starts it.
+/// Whether an operator has stopped the unit of this former primary. It stays down until its next start, which the fence turns into a request.
 fn was_stopped(case: Case<'_>, server: &ServerName) -> bool {
     let last = case
         .cluster
@@ -251,6 +251,7 @@ fn was_stopped(case: Case<'_>, server: &ServerName) -> bool {
         .rev()
         .find(|it| it.old_primary == *server && it.stage.point_of_no_return().is_some());
     last.is_some_and(|it| it.orderly_stop() == Some(OrderlyStop::Stop))
+        && !(case.cluster.definition.policy.heal && case.seen.skipped_starts.contains(server))
 }
 
 /// `read_only` alone does not stop a privileged account.

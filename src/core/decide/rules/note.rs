@@ -15,9 +15,6 @@ use crate::{
     },
 };
 
-/// These agents change only the host's own interface.
-const LOCAL_AGENTS: [&str; 3] = ["IPaddr2", "IPaddr", "IPv6addr"];
-
 /// The newest release in the tables of `tests/cases/promise/settings/`.
 pub fn newest_reviewed(family: Family) -> (u32, u32) {
     match family {
@@ -67,6 +64,15 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
         let path = format!("{}.extra", files.data_dir.trim_end_matches('/'));
         Some(Note::OldSavedFiles { server: server.clone(), path, count, bytes })
     }));
+    let hosts = || {
+        let servers = case.cluster.members.keys().filter(|it| case.facts(it).is_some());
+        servers.filter_map(|it| Some((it.clone(), case.seen.audits.get(it)?.host.as_ref()?)))
+    };
+    let servers: Vec<ServerName> =
+        hosts().filter(|it| it.1.updates_itself).map(|it| it.0).collect();
+    out.extend((!servers.is_empty()).then_some(Note::AutomaticUpdates { servers }));
+    let refusing = hosts().filter(|it| it.1.refuses_maintenance);
+    out.extend(refusing.map(|(server, _)| Note::MaintenanceAccount { server }));
     let servers = super::verify::never_compared(case);
     out.extend((!servers.is_empty()).then_some(Note::NeverVerified { servers }));
     out
@@ -80,14 +86,10 @@ pub fn of_definition(definition: &ClusterDefinition) -> Vec<Note> {
         || definition.hooks.iter().any(may_route)
         || policy.assume.contains(&Assumption::ClientRoute);
     let mut out: Vec<Note> = (!has_route).then_some(Note::NoClientRoute).into_iter().collect();
-    let vips = definition
-        .writer
-        .iter()
-        .chain(&definition.readers)
-        .filter(|_| !policy.assume.contains(&Assumption::AddressAgents));
+    let vips = definition.writer.iter().chain(&definition.readers);
     out.extend(vips.filter_map(|vip| {
-        let agent = vip.agent.as_ref().filter(|it| !LOCAL_AGENTS.contains(&it.ocf_name().1))?;
-        Some(Note::AgentUnproved { vip: vip.address.clone(), agent: agent.name.clone() })
+        let agent = check::untried_agent(definition, vip)?.into();
+        Some(Note::AgentUnproved { vip: vip.address.clone(), agent })
     }));
     let skipped = OptionalCheck::NAMED.iter().filter(|(_, it)| policy.skip_checks.contains(it));
     let checks: Vec<String> = skipped.map(|(name, _)| (*name).into()).collect();
@@ -96,7 +98,7 @@ pub fn of_definition(definition: &ClusterDefinition) -> Vec<Note> {
 }
 
 /// Whether a failover tells this hook of the new primary.
-fn may_route(hook: &HookDefinition) -> bool {
+pub(super) fn may_route(hook: &HookDefinition) -> bool {
     hook.mha.is_some_and(|it| it.script == MhaScript::MasterIpFailover)
         || hook.on.iter().any(|it| {
             matches!(it, HookEvent::Promoting | HookEvent::Published | HookEvent::Finished)

@@ -72,11 +72,11 @@ fn replaced_primary_is_started_unless_that_is_unsafe_or_unwanted() {
 
 #[test]
 fn operators_stop_of_the_unit_ends_the_interval_and_only_a_restart_starts_the_server() {
-    let after = |line: &str| {
+    let after_with = |line: &str, heals, skipped: &[u64]| {
         let mut group = replaced();
         group.cluster_mut().members.get_mut(&name(1)).unwrap().traits.boot =
             crate::model::Boot::ReadOnly;
-        group.cluster_mut().definition.policy.heal = false;
+        group.cluster_mut().definition.policy.heal = heals;
         for attempt in &mut group.cluster_mut().history {
             attempt.opening.cause = crate::model::Cause::Manual;
             let fence = attempt.steps.iter_mut().find(|it| it.goal.code() == "fence").unwrap();
@@ -85,12 +85,19 @@ fn operators_stop_of_the_unit_ends_the_interval_and_only_a_restart_starts_the_se
             fence.runs[1].outcome =
                 Some(StepOutcome::Done { evidence: StepEvidence::Host { text: line.into() } });
         }
-        let view = view_of(&group);
+        let mut view = view_of(&group);
+        seen(&mut view).skipped_starts = names(skipped);
         (
             super::short(&repairs(&view)).iter().any(|it| it.contains("end_interval")),
             request(&view).is_some(),
         )
     };
+    let is_started = |heals, skipped| after_with(OrderlyStop::Stop.token(), heals, skipped).1;
+    assert_eq!(
+        [is_started(true, &[]), is_started(true, &[1]), is_started(false, &[1])],
+        [false, true, false]
+    );
+    let after = |line| after_with(line, false, &[]);
     assert_eq!(after("no process"), (false, false));
     assert_eq!(after(OrderlyStop::Stop.token()), (true, false));
     assert_eq!(after(OrderlyStop::Restart.token()), (true, true));

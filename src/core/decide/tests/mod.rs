@@ -39,6 +39,7 @@ mod rescue;
 mod routine;
 mod switchover;
 mod tick;
+mod trials;
 mod untidy;
 mod upkeep;
 mod verdict;

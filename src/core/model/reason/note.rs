@@ -42,8 +42,9 @@ codes! {
         sentence: format!("it is not proved that {} could replicate from a new primary: {why}", names(servers)),
         cause: "The managers try each server's login to each replica from that server's host. They try no login that \
             could fail because of the check itself.",
-        remedy: "Remove the cause, or test the routes by a switchover to each candidate.",
+        remedy: "Remove the cause. Or switch over to each candidate once, and add \"proved_routes\" to assume in [policy].",
         examples: [Self::RouteUnproved { servers: vec!["db2".into()], why: "the cluster file has no ssh login".into() }],
+        needs_operator: true,
     }
 
     /// An operator has turned these checks off.
@@ -115,6 +116,29 @@ codes! {
         cause: "A rewind or a rebuild has saved transactions before it discarded them. The managers never delete these files.",
         remedy: "Delete those folders once you no longer need their transactions.",
         examples: [Self::OldSavedFiles { server: "db1".into(), path: "/var/lib/mysql.extra".into(), count: 2, bytes: 27_000_000 }],
+        needs_operator: true,
+    }
+
+    /// unattended-upgrades would restart mysqld on these servers.
+    AutomaticUpdates { servers: Vec<ServerName> } => {
+        code: "note.automatic_updates",
+        server: None,
+        sentence: format!("unattended-upgrades may stop mysqld on {} at any time", names(servers)),
+        cause: "An update of the package on the primary causes a failover. An update of the last acker stops all writes.",
+        remedy: "Run `conclave cluster harden CLUSTER --apply`. It keeps the database packages out of the automatic updates.",
+        examples: [Self::AutomaticUpdates { servers: vec!["db1".into(), "db2".into()] }],
+        needs_operator: true,
+    }
+
+    /// A clone has replaced the password of the package's account.
+    MaintenanceAccount { server: ServerName } => {
+        code: "note.maintenance_account",
+        server: Some(server),
+        sentence: format!("{server} refuses the login in /etc/mysql/debian.cnf, so logrotate and the package's scripts fail there"),
+        cause: "A clone brings the donor's password of the account debian-sys-maint.",
+        remedy: "Copy /etc/mysql/debian.cnf from the donor's host to the host of SERVER. \
+            `SELECT source FROM performance_schema.clone_status` on SERVER names the donor.",
+        examples: [Self::MaintenanceAccount { server: "db1".into() }],
         needs_operator: true,
     }
 
