@@ -2,6 +2,7 @@
 
 use std::io::{IsTerminal, stdin};
 
+use conclave_core::decide::protection::Reason as Cause;
 use conclave_core::model::routine::Kind;
 
 use super::{
@@ -176,7 +177,16 @@ async fn await_probes(reach: &Reach, cluster: &str) -> Result<(), Failure> {
     let managers = reach.managers()?;
     for _ in 0..FIRST_ROUNDS * 3 {
         let status = super::stored::status(&managers, cluster).await?;
-        if !status.forecasts.iter().flat_map(|it| &it.refusals).any(|it| it.is(Reason::Requirement))
+        // A route with a new account has not been tried yet.
+        let is_untried = status.protection.as_ref().is_some_and(|it| {
+            [Cause::AwaitsProbes, Cause::Unchecked].iter().any(|cause| cause.row().1 == it.reason)
+        });
+        if !is_untried
+            && !status
+                .forecasts
+                .iter()
+                .flat_map(|it| &it.refusals)
+                .any(|it| it.is(Reason::Requirement))
         {
             break;
         }

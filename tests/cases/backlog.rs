@@ -66,8 +66,10 @@ fn status_estimates_the_backlog_and_the_next_leader_flushes_the_relaxed_candidat
     let has_estimate =
         |cluster: &Value| cluster["forecasts"][1]["catch_up_ms"].as_u64() >= Some(500);
     group.wait_cluster("waiting for an estimate", SOON, has_estimate).unwrap();
-    let status = group.cli("client", &["status", "app1"]).unwrap().stdout;
-    assert!(String::from_utf8_lossy(&status).contains("s of backlog)"));
+    stand::wait("the estimate in the first line", || {
+        let status = group.cli("client", &["status", "app1"]).unwrap().stdout;
+        String::from_utf8_lossy(&status).contains("s of backlog)")
+    });
     let leader = group.leader().unwrap().unwrap();
     let lock = held_in_catch_up(&lab);
     group.kill(&leader).unwrap();

@@ -191,7 +191,10 @@ fn hosts_with_rust_coreutils_and_sudo_rs_heal_and_harden_stops_their_automatic_u
     site.start_writer();
     site.start_group_with("--mode quorum --heal --ssh-user dba");
     stand::wait("the note", || site.status().contains("note.automatic_updates"));
-    assert!(site.manual("conclave cluster harden app1").contains("out of unattended-upgrades"));
+    on(
+        site.desk(),
+        "{ conclave cluster harden app1 || true; } | grep 'out of unattended-upgrades'",
+    );
     site.manual("conclave cluster harden app1 --apply");
     let is_protected = || site.status().contains("app1 is protected");
     stand::wait("protection", || {

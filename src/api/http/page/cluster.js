@@ -107,7 +107,8 @@ const downtime = (seconds) => (seconds < 120 ? `${seconds} s` : seconds < 7200 ?
 // The cause, the one thing to do, and the problems that follow from that cause.
 function headline(cluster) {
   const { situation, cause, remedy } = cluster.headline;
-  const lead = { outage: "", healing: "", rejoin: "", maintenance: cluster.protection.level === "missing" ? "Planned maintenance, without automatic failover: " : "Planned maintenance: " }[situation] ?? "Not protected: ";
+  const level = `${cluster.name} is ${cluster.protection.words}: `;
+  const lead = { outage: "", healing: level, rejoin: level, maintenance: cluster.protection.level === "missing" ? "Planned maintenance, without automatic failover: " : "Planned maintenance: " }[situation] ?? "Not protected: ";
   const folded = cluster.problems.filter((it) => it.is_consequence);
   return note({ outage: "critical", maintenance: "unknown" }[situation] ?? "warning", el("p", {}, el("b", {}, lead, prose(cause), ".")),
     cluster.primary_down_s !== undefined && el("p", {}, `${cluster.primary} has been down for ${downtime(cluster.primary_down_s)}.`), el("p", {}, prose(remedy)),

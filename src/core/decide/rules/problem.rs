@@ -21,7 +21,7 @@ use crate::{
     model::{
         Applier, Blockage, ClusterName, Discard, Hearing, Hindrance, ManagerId, Micros, Millis,
         MissingRows, Policy, Problem, Receiver, Regime, ServerDefinition, ServerFacts, ServerName,
-        rewind::WayOut,
+        StallPolicy, rewind::WayOut,
     },
     state::{ClusterState, Standing},
 };
@@ -234,7 +234,10 @@ fn of_role(case: Case<'_>, name: &ServerName) -> Vec<Problem> {
             .get(name)
             .into_iter()
             .flat_map(|audit| audit.lasting(LONG_COMMIT, case.view.now));
-        !matches!(it, Blockage::Commit { .. }) || lasting.any(|found| found == it)
+        // With that policy, the operator must hear of the cause before the failover.
+        !matches!(it, Blockage::Commit { .. })
+            || cluster.definition.policy.stalled_primary == StallPolicy::Failover
+            || lasting.any(|found| found == it)
     });
     let mut out: Vec<Problem> = blockage
         .map(|blockage| Problem::CannotCommit { primary: primary(), blockage })

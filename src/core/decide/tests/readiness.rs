@@ -87,13 +87,17 @@ fn ballot_asks_to_replace_a_stalled_primary_only_by_policy_and_never_for_a_lock(
         let mut view = view(&group, healthy());
         block(&mut view, 1, seconds, blockage);
         // A large commit takes some seconds.
-        assert_eq!(codes(&view).contains(&"problem.cannot_commit"), seconds > 6);
+        assert_eq!(
+            codes(&view).contains(&"problem.cannot_commit"),
+            seconds > 6 || policy == StallPolicy::Failover
+        );
         let (cluster, seen) = parts(&view);
         readiness::votes_to_replace(cluster, seen, &name(1), NOW)
     };
     assert!(votes(StallPolicy::Failover, 90, &hung));
     assert!(!votes(StallPolicy::Failover, 2, &hung));
     assert!(!votes(StallPolicy::default(), 90, &hung));
+    assert!(!votes(StallPolicy::default(), 2, &hung));
     assert!(!votes(StallPolicy::Failover, 90, &lock(LockKind::GlobalRead)));
 }
 

@@ -4,7 +4,7 @@ use super::Situation;
 use crate::{
     decide::{
         case::Case,
-        rules::{hosts, rejoin},
+        rules::{check, hosts, rejoin},
     },
     model::{Applier, Problem, Receiver, WitnessFaultKind},
 };
@@ -62,6 +62,14 @@ pub(super) fn of_another(case: Case<'_>, all: &[Problem], problem: &Problem) -> 
     match (place(problem), problem) {
         _ if problem.is_critical() => false,
         (_, Problem::ReplicaBroken { .. }) if has_drifted => false,
+        // A false premise outlasts the server's return.
+        (_, Problem::Requirement { what, .. })
+            if check::risks(case)
+                .iter()
+                .any(|it| it.server == *server && it.need.what == *what) =>
+        {
+            false
+        }
         (Some(own), _) => first < Some(own),
         (
             None,

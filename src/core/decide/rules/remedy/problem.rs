@@ -103,13 +103,16 @@ fn of_server(case: Case<'_>, server: &ServerName, problem: Option<&Problem>) -> 
     let Some(member) = cluster.members.get(server) else { return Advice::Own };
     let is_member = member.standing == Standing::Member;
     let is_host_silent = hosts::is_silent(case, server);
+    let awaits_request = member.rejoin.is_none()
+        && matches!(member.standing, Standing::Quarantined { saved: Some(_), .. })
+        && matches!(problem, Some(Problem::Errant { .. } | Problem::Unreplicated { .. }));
     let next = upkeep::of_server(case, server);
     let at_work = || automatic("The managers are taking SERVER back.");
     match next {
         Next::Ask(_) => at_work(),
         Next::NeedsOperator(cause) => of_cause(case, server, problem, cause),
         _ if is_member => of_replica(case, server, problem, &next),
-        _ if rejoin::awaits_consent(case, server) && !cluster.definition.policy.heal => {
+        _ if (rejoin::awaits_consent(case, server) || awaits_request) && !cluster.definition.policy.heal => {
             of_request(case, server, problem)
         }
         Next::Run(_) | Next::Retry(_) | Next::Wait(Awaited::Host) if is_host_silent => {
