@@ -45,11 +45,11 @@ fn rejoin_refuses_to_clone_a_myisam_table_and_to_destroy_a_table_that_only_the_s
     super::wait_risk(&group, "transactional_tables");
     die_with(&lab, &group, "CREATE TABLE app.stray (id INT)");
     stand::examined(&group, "db1");
-    let said = say(&group, &["status", "app1"]).1;
-    assert!(
-        said.contains("rejoin app1 db1 --discard-") && !said.contains("--inject-empty"),
-        "{said}"
-    );
+    stand::wait("status to name the table", || {
+        let said = say(&group, &["status", "app1"]).1;
+        assert!(!said.contains("--inject-empty"), "{said}");
+        said.contains("`conclave rejoin` first: table app.old on")
+    });
     let rejoin = ["rejoin", "app1", "db1", "--discard-all", "--yes"];
     let refusal = || say(&group, &[&rejoin[..4], &["--dry-run"]].concat()).1;
     stand::wait("the refusal", || refusal().contains("app.old on"));

@@ -172,12 +172,14 @@ fn managers_and_witnesses_and_proxies_start_again_after_all_their_disks_were_ful
     site.check_rows(site.primary());
 }
 
-/// The tools and the automatic updates of Ubuntu 25.10 and newer.
+/// The tools and the automatic updates of Ubuntu 25.10, and the maintenance account of Ubuntu 24.04.
 const LIKE_UBUNTU: &str = r#"DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq install rust-coreutils sudo-rs unattended-upgrades
     for tool in /usr/lib/cargo/bin/coreutils/*; do [ ! -e "/usr/bin/${tool##*/}" ] || ln -s "$tool" /usr/local/bin; done
     ln -s /usr/lib/cargo/bin/coreutils/chroot /usr/local/sbin
     ln -sf "$(command -v sudo-rs)" /usr/bin/sudo
     /usr/local/bin/dd --version | grep uutils
+    mysql -e "SET sql_log_bin = 0; ALTER USER 'debian-sys-maint'@localhost IDENTIFIED WITH caching_sha2_password BY '$(hostname)'"
+    printf '[client]\nuser = debian-sys-maint\npassword = %s\n' "$(hostname)" >/etc/mysql/debian.cnf
     useradd -m -p '*' dba; install -D -o dba -m 600 /root/.ssh/authorized_keys /home/dba/.ssh/authorized_keys
     echo 'dba ALL=(root) NOPASSWD: ALL' >>/etc/sudoers"#;
 

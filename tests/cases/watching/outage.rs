@@ -75,7 +75,7 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
     group.wait_healthy(stand::SOON).unwrap();
 
     let replica = lab.host("db1").unwrap();
-    replica.sql("SET GLOBAL super_read_only = OFF; CREATE TABLE app.errant (id INT); SET GLOBAL super_read_only = ON").unwrap();
+    replica.sql("SET GLOBAL super_read_only = OFF; CREATE TABLE app.errant (id INT); INSERT INTO app.errant VALUES (1); SET GLOBAL super_read_only = ON").unwrap();
     replica.sql("STOP REPLICA; RESET REPLICA ALL").unwrap();
     stand::wait_problem(&group, "problem.set_aside");
     group.expect("m1", &["undrain", "app1", "db1"]).unwrap();
