@@ -75,7 +75,8 @@ fn primary_that_has_lost_rows_in_a_power_cut_with_the_value_2_is_doubted_and_cop
 type End = fn(&Host);
 
 fn shut_down_and_start(server: &Host) {
-    server.sql("SHUTDOWN").unwrap();
+    // The server may close the connection before the client does.
+    drop(server.sql("SHUTDOWN"));
     stand::wait("the end of mysqld", || {
         server.systemctl(&["is-active", "mysql"]).unwrap() == "inactive"
     });
