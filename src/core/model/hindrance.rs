@@ -202,7 +202,8 @@ impl Hindrance {
                  primary."
             }
             Hindrance::LoginError { .. } => {
-                "Correct the cause of that error. If SERVER lacks the account's authentication plugin, load the plugin, or \
+                "Correct the cause of that error. If the account does not allow the replica's address, create it for that address on \
+                 the primary. If SERVER lacks the account's authentication plugin, load the plugin, or \
                  give the account another one with ALTER USER on the primary. `conclave switchover CLUSTER --dry-run` makes the managers try again."
             }
             Hindrance::NoRouteToWitness { .. } => {
