@@ -27,7 +27,9 @@ fn compressed_transaction_and_ddl_are_rewound_and_a_compressed_xa_transaction_is
                 "copy",
             ),
         ];
-        for (statement, way) in tails {
+        for (id, (statement, way)) in (10..).zip(tails) {
+            // The proof for a copy knows the primary's process by an acknowledged commit.
+            primary.sql(&insert(id)).unwrap();
             with_waiting(lab, &primary, &statement, || kill(&primary));
             let next = replaced(lab, group, &primary.name());
             healed_by(lab, group, way);

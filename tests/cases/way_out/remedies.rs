@@ -54,8 +54,14 @@ fn remedies_of_a_refused_failover_replace_the_primary() {
 
     server(&lab, &fourth).kill_mysqld().unwrap();
     stand::wait_problem(&group, "problem.primary_down");
-    follow_status(&group, "gate.last_failover_interval", "end-interval");
-    follow_status(&group, "gate.too_few_ackers", "--accept-loss");
+    let said = say(&group, &["status", "app1"]).1;
+    assert!(
+        said.contains(&format!("Start mysqld on {fourth}")) && !said.contains("--accept-loss"),
+        "{said}"
+    );
+    group
+        .expect("m1", &["failover", "app1", "--accept-loss", "--ignore-last-failover", "--yes"])
+        .unwrap();
     let last = stand::new_primary(&group, &fourth);
     wait_reason(&group, "problem.acks_lowered", "wait for 0");
     stand::nothing_lost(&lab, stand::writer(&lab), &last);
