@@ -1,13 +1,18 @@
-//! The end of writes on a server that is well: who is in the way is cut, and told of.
+//! Ends the writes on a healthy server, and kills the sessions that delay that.
 
-use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    pin::pin,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use conclave_core::{
     model::{Micros, Mono},
     ports::{Done, PortError, SqlAction},
 };
 use mysql_async::Row;
-use tokio::time::timeout;
+use tokio::{sync::watch, time::timeout};
 
 use super::{
     MysqlSession,
@@ -16,55 +21,61 @@ use super::{
     fault::Fault,
     wire::{Target, Wire},
 };
+use crate::contain::{self, Unpoisoned};
 
 /// The session to be ended has ended by itself.
 const NO_THREAD: u16 = 1094;
 
+const ASK_KILLED: &str =
+    "SELECT ID FROM information_schema.processlist WHERE COMMAND = 'Killed' LIMIT 1";
+
+/// The most sessions that one round trip kills.
+const BATCH: usize = 50;
+
+/// A report names this many sessions, and this many accounts of idle sessions.
+const NAMED: usize = 10;
+
 impl MysqlSession {
-    /// `SET GLOBAL super_read_only` waits for running writes and for `LOCK TABLES ... WRITE`, and
-    /// whoever wants to write waits behind it [ran]. After `drain` those that it waits for are cut, and
-    /// after as long again everybody: over a second connection, as long as the first holds the lock
-    /// (safety invariant 6).
+    /// `SET GLOBAL super_read_only` waits for running writes and for `LOCK TABLES ... WRITE`, and new writes wait behind
+    /// it [ran]. After `drain` a second connection kills the sessions that it waits for, as long as the first one holds the
+    /// lock (safety invariant 6). This function returns with that statement, and does not wait for the second connection.
     pub(super) async fn close_for_writes(
         &mut self,
         drain: Micros,
         deadline: Mono,
     ) -> Result<Done, PortError> {
-        let target = self.wire.target().clone();
-        let fail = |fault: Fault| failed(&fault, "end writes", &target.label, None);
-        let dialect = self.dialect;
+        let (target, dialect) = (self.wire.target().clone(), self.dialect);
+        let fail = |fault: Fault, what| failed(&fault, what, &target.label, None);
+        let killed = Arc::default();
+        // The drop of the sender stops the cutter.
+        let (_is_waiting, stop) = watch::channel(());
         let cutter = Cutter {
             dialect,
             admin: self.place.admin_account.clone(),
             lock: format!("conclave.{}", self.place.cluster),
             holder: self.wire.id(),
+            killed: Arc::clone(&killed),
+            stop,
         };
         let mut set = pin!(self.wire.run(dialect.close(), deadline));
-        let closed =
-            |sets: Vec<Vec<Row>>| dialect.closed(&sets).map_err(|odd| fail(Fault::Odd(odd.0)));
         self.is_closing = dialect.closes_by_lock();
-        if let Ok(done) = timeout(Duration::from(drain), &mut set).await {
-            let closed_with = closed(done.map_err(fail)?)?;
-            return Ok(Done { cut: Vec::new(), closed_with });
-        }
-        let mut told = Vec::new();
-        for spares in [true, false] {
-            // Cutting and the statement that waits for it go on side by side.
-            let cut = cutter.cut(&target, spares, deadline);
-            let (done, cut) = tokio::join!(timeout(Duration::from(drain), &mut set), cut);
-            let cut = cut
-                .map_err(|fault| failed(&fault, "kill the blocking sessions", &target.label, None));
-            match done {
-                Ok(done) => {
-                    let closed_with = closed(done.map_err(fail)?)?;
-                    told.extend(cut?);
-                    return Ok(Done { cut: told, closed_with });
+        let done = match timeout(drain.into(), &mut set).await {
+            Ok(done) => done,
+            Err(_) => {
+                let cutting = Box::pin(cutter.run(target.clone(), drain.into(), deadline));
+                let cutting = tokio::spawn(contain::future(cutting));
+                tokio::select! {
+                    biased;
+                    done = &mut set => done,
+                    Ok(Ok(Err(fault))) = cutting => return Err(fail(fault, "kill the blocking sessions")),
                 }
-                Err(_) => told.extend(cut?),
             }
-        }
-        let closed_with = closed(set.await.map_err(fail)?)?;
-        Ok(Done { cut: told, closed_with })
+        };
+        let closed_with = done
+            .and_then(|sets| dialect.closed(&sets).map_err(|odd| Fault::Odd(odd.0)))
+            .map_err(|fault| fail(fault, "end writes"))?;
+        let cut = told(&killed.lock().unpoisoned());
+        Ok(Done { cut, closed_with })
     }
 
     /// Makes a server read-only that has no `offline_mode`: whoever is in the way is cut before, and
@@ -84,10 +95,7 @@ impl MysqlSession {
         let list = self.dialect.list_clients(&self.place.admin_account);
         let sets = self.wire.run(&list, deadline).await?;
         let clients = self.dialect.clients(&sets).map_err(|odd| Fault::Odd(odd.0))?;
-        for client in clients {
-            kill(&mut self.wire, &format!("KILL {}", client.id), deadline).await?;
-        }
-        Ok(())
+        kill_all(&mut self.wire, &clients, deadline).await
     }
 
     /// Lets go of the lock that kept privileged sessions from writing; `cuts` whoever waits behind it.
@@ -116,74 +124,128 @@ impl MysqlSession {
         let left = self.wire.run(&list, deadline).await;
         let left =
             left.and_then(|sets| self.dialect.clients(&sets).map_err(|odd| Fault::Odd(odd.0)));
-        for client in left.map_err(|fault| self.failed(&fault, what))? {
-            let killed = kill(&mut self.wire, &format!("KILL {}", client.id), deadline).await;
-            killed.map_err(|fault| self.failed(&fault, what))?;
-        }
+        let left = left.map_err(|fault| self.failed(&fault, what))?;
+        let killed = kill_all(&mut self.wire, &left, deadline).await;
+        killed.map_err(|fault| self.failed(&fault, what))?;
         Ok(told(&clients))
     }
 }
 
-/// Cuts sessions for the one that ends writes.
+/// Kills the sessions that delay the end of writes.
 struct Cutter {
     dialect: Dialect,
     admin: String,
     lock: String,
     holder: u32,
+    killed: Arc<Mutex<Vec<Client>>>,
+    /// Closed once writes have ended, or the leader has given that up.
+    stop: watch::Receiver<()>,
 }
 
 impl Cutter {
-    /// `spares` whoever is not waited for, if the server can tell.
-    async fn cut(
-        &self,
-        to: &Arc<Target>,
-        spares: bool,
-        deadline: Mono,
-    ) -> Result<Vec<String>, Fault> {
-        let mut wire = Wire::open(to, deadline).await?;
-        let sets = wire.run(&self.dialect.list_clients(&self.admin), deadline).await?;
-        let mut clients = self.dialect.clients(&sets).map_err(|odd| Fault::Odd(odd.0))?;
-        if spares {
-            let sets = wire.run(self.dialect.ask_writers(), deadline).await?;
-            let writers = self.dialect.writers(&sets).map_err(|odd| Fault::Odd(odd.0))?;
-            if clients.iter().any(|client| writers.contains(&client.id)) {
-                clients.retain(|client| writers.contains(&client.id));
-            }
-        }
-        for client in &clients {
-            let sql = self.dialect.kill_client(client.id, &self.lock, self.holder);
-            kill(&mut wire, &sql, deadline).await?;
+    async fn run(mut self, to: Arc<Target>, pause: Duration, deadline: Mono) -> Result<(), Fault> {
+        let mut wire = Wire::open(&to, deadline).await?;
+        let mut is_first = true;
+        while !self.is_stopped() {
+            self.round(&mut wire, std::mem::take(&mut is_first), deadline).await?;
+            drop(timeout(pause, self.stop.changed()).await);
         }
         wire.close(deadline).await;
-        Ok(told(&clients))
+        Ok(())
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.stop.has_changed().is_err()
+    }
+
+    /// A killed session stays among the writers during its rollback, which no further kill shortens. A server that names no
+    /// writer loses its active sessions first. An idle session may hold `LOCK TABLES` there, so the others follow once
+    /// no rollback runs.
+    async fn round(&self, wire: &mut Wire, is_first: bool, deadline: Mono) -> Result<(), Fault> {
+        let odd = |odd: super::reply::Odd| Fault::Odd(odd.0);
+        let (writers, clients) =
+            (self.dialect.ask_writers(), self.dialect.list_clients(&self.admin));
+        let sets = wire.run(&format!("{writers}; {ASK_KILLED}; {clients}"), deadline).await?;
+        let writers = self.dialect.writers(&sets).map_err(odd)?;
+        let mut clients = self.dialect.clients(sets.get(2..).unwrap_or_default()).map_err(odd)?;
+        let is_rolling_back = sets.get(1).is_some_and(|killed| !killed.is_empty());
+        let spares_idle = is_rolling_back || is_first && clients.iter().any(|it| it.busy.is_some());
+        clients.retain(|it| match writers.is_empty() {
+            true => it.busy.is_some() || !spares_idle,
+            false => writers.contains(&it.id),
+        });
+        while !clients.is_empty() && !self.is_stopped() {
+            let batch: Vec<Client> = clients.drain(..clients.len().min(BATCH)).collect();
+            let statement = |it: &Client| self.dialect.kill_client(it.id, &self.lock, self.holder);
+            let statements: Vec<String> = batch.iter().map(statement).collect();
+            {
+                // Writes may end before the reply to a kill arrives.
+                let mut killed = self.killed.lock().unpoisoned();
+                killed.retain(|known| batch.iter().all(|it| it.id != known.id));
+                killed.extend(batch);
+            }
+            kill(wire, &statements, || self.is_stopped(), deadline).await?;
+        }
+        Ok(())
     }
 }
 
-async fn kill(wire: &mut Wire, sql: &str, deadline: Mono) -> Result<(), Fault> {
-    match wire.run(sql, deadline).await {
-        Ok(_) => Ok(()),
-        Err(fault) if fault.code() == Some(NO_THREAD) => Ok(()),
-        Err(fault) => Err(fault),
+async fn kill_all(wire: &mut Wire, clients: &[Client], deadline: Mono) -> Result<(), Fault> {
+    for batch in clients.chunks(BATCH) {
+        let statements: Vec<String> = batch.iter().map(|it| format!("KILL {}", it.id)).collect();
+        kill(wire, &statements, || false, deadline).await?;
     }
+    Ok(())
 }
 
-/// Those at work one by one, ten at most; of all others their number.
+/// Sends the statements together. The server skips the rest after a session that has ended by itself, so each statement is then
+/// sent alone.
+async fn kill(
+    wire: &mut Wire,
+    statements: &[String],
+    is_stopped: impl Fn() -> bool,
+    deadline: Mono,
+) -> Result<(), Fault> {
+    let mut send = async |sql: &str| super::wire::optional(wire, sql, &[NO_THREAD], deadline).await;
+    if send(&statements.join("; ")).await?.is_none() && statements.len() > 1 {
+        for sql in statements {
+            if is_stopped() {
+                break;
+            }
+            send(sql).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The report's lines about killed sessions. Their number is bounded.
 fn told(clients: &[Client]) -> Vec<String> {
-    const NAMED: usize = 10;
     let mut busy: Vec<_> = clients.iter().filter_map(|client| client.busy.as_ref()).collect();
     busy.sort_by_key(|busy| busy.rank());
-    let mut out: Vec<String> = busy.into_iter().map(ToString::to_string).collect();
-    let more = out.len().saturating_sub(NAMED);
-    out.truncate(NAMED);
-    if more > 0 {
-        out.push(format!("{more} more active session(s)"));
+    let mut out: Vec<String> = busy.iter().take(NAMED).map(ToString::to_string).collect();
+    if busy.len() > NAMED {
+        out.push(format!("{} more active session(s)", busy.len() - NAMED));
     }
     let mut idle: BTreeMap<&str, usize> = BTreeMap::new();
     for client in clients.iter().filter(|client| client.busy.is_none()) {
         *idle.entry(&client.account).or_default() += 1;
     }
-    let idle =
-        idle.into_iter().map(|(account, count)| format!("{count} idle session(s) of {account}"));
-    out.extend(idle);
+    let line = |(account, count)| format!("{count} idle session(s) of {account}");
+    out.extend(idle.iter().take(NAMED).map(line));
+    let more: usize = idle.values().skip(NAMED).sum();
+    out.extend((more > 0).then(|| format!("{more} idle session(s) of other accounts")));
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sessions_of_thousands_of_accounts_take_a_few_lines() {
+        let client = |id| Client { id, account: format!("tenant{id}"), busy: None };
+        let lines = told(&(0..5000).map(client).collect::<Vec<_>>());
+        assert_eq!(lines.len(), NAMED + 1);
+        assert_eq!(lines[NAMED], "4990 idle session(s) of other accounts");
+    }
 }
