@@ -71,18 +71,37 @@ pub(super) fn definition(
         let rack = named.map_or(&first_on_host.name, |it| &it.rack).clone();
         ServerDefinition { rack, replication_account, ..bare_server(&server.name, address) }
     });
+    let mut servers: Vec<ServerDefinition> = servers.collect();
+    let links = topology.servers.iter().map(|it| it.seen.facts.replica.as_ref());
+    let delays: Vec<bool> = links.map(|it| it.is_some_and(|it| it.delay_seconds > 0)).collect();
+    choose_ackers(&mut servers, &delays);
     ClusterDefinition {
         name: login.cluster.clone(),
         mode: Mode::BestEffort,
         acks: 1,
         admin_account: login.user.clone(),
-        servers: servers.collect(),
+        servers,
         binlog_servers: Vec::new(),
         writer: None,
         readers: Vec::new(),
         hooks: Vec::new(),
         mail: None,
         policy: Policy::of_empty_file(),
+    }
+}
+
+/// Keeps [`ClusterDefinition::ENOUGH_ACKERS`] ackers in as many racks as possible, and delayed replicas last. The first server is
+/// the primary, which stays one.
+fn choose_ackers(servers: &mut [ServerDefinition], is_delayed: &[bool]) {
+    servers.iter_mut().for_each(|it| it.acker = false);
+    for _ in 0..ClusterDefinition::ENOUGH_ACKERS {
+        let neighbours =
+            |rack: &str| servers.iter().filter(|it| it.acker && it.rack == rack).count();
+        let others = (0..servers.len()).filter(|at| !servers[*at].acker);
+        if let Some(at) = others.min_by_key(|at| (is_delayed[*at], neighbours(&servers[*at].rack)))
+        {
+            servers[at].acker = true;
+        }
     }
 }
 
@@ -121,4 +140,29 @@ pub(super) fn vip(cidr: Cidr, interface: Option<&str>, hosts: &[Host]) -> Result
         ))
     })?;
     Ok(Vip { address: cidr.ip.to_string(), prefix: cidr.prefix, interface, agent: None })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ackers(racks: &str, delayed: Option<usize>) -> Vec<usize> {
+        let server = |rack: char| ServerDefinition {
+            rack: rack.into(),
+            ..ServerDefinition::at("db".into(), "db", 3306)
+        };
+        let mut servers: Vec<_> = racks.chars().map(server).collect();
+        let is_delayed: Vec<bool> = (0..servers.len()).map(|at| Some(at) == delayed).collect();
+        choose_ackers(&mut servers, &is_delayed);
+        (0..servers.len()).filter(|at| servers[*at].acker).collect()
+    }
+
+    #[test]
+    fn large_cluster_gets_three_ackers_in_as_many_racks_as_possible() {
+        assert_eq!(ackers("aaabbbccc", None), [0, 3, 6]);
+        assert_eq!(ackers("aaabbbccc", Some(3)), [0, 4, 6]);
+        assert_eq!(ackers("aaabb", None), [0, 1, 3]);
+        assert_eq!(ackers("aaa", Some(1)), [0, 1, 2]);
+        assert_eq!(ackers("ab", None), [0, 1]);
+    }
 }

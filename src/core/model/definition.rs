@@ -302,6 +302,10 @@ impl ClusterDefinition {
         self.servers.iter().find(|server| server.host == host && server.port == port)
     }
 
+    /// With `acks = 1`, the primary and two replicas allow commits without one replica. A failover needs each further acker too.
+    #[doc(hidden)]
+    pub const ENOUGH_ACKERS: usize = 3;
+
     /// The servers other than `primary` that are to acknowledge its commits.
     pub fn ackers_of(&self, primary: &ServerName) -> BTreeSet<ServerName> {
         let ackers = self.servers.iter().filter(|server| server.acker && server.name != *primary);
