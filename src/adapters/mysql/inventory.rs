@@ -42,7 +42,7 @@ impl MysqlPort {
         deadline: Mono,
     ) -> Result<Option<NontransactionalTables>, PortError> {
         let Listing { sees_all, mut others, names } =
-            self.listing(place, |_| premises::ask_engines(), deadline).await?;
+            self.listing(place, |_| premises::ask_engines(), read, deadline).await?;
         others.retain(|(engine, _)| !names.contains(engine));
         Ok((sees_all || !others.is_empty()).then(|| others.into_iter().collect()))
     }
@@ -80,13 +80,19 @@ impl MysqlPort {
         deadline: Mono,
     ) -> Result<Inventory, PortError> {
         let Listing { sees_all, others, names } =
-            self.listing(place, premises::ask_inventory, deadline).await?;
+            self.listing(place, |_| premises::ask_inventory(), read, deadline).await?;
+        let innodb = match sees_all {
+            true => names.into_iter().collect(),
+            false => {
+                self.listing(place, premises::ask_innodb_tables, innodb_tables, deadline).await?
+            }
+        };
         let logged = match transactions.is_empty() {
             true => Vec::new(),
             false => self.transactions(place, (transactions, TRANSACTIONS), deadline).await?,
         };
         Ok(Inventory {
-            innodb: innodb_tables(&names),
+            innodb,
             others: others.into_iter().map(|(engine, name)| (name, engine)).collect(),
             statements: logged.into_iter().flat_map(|it| it.statements).collect(),
             is_complete: sees_all,
@@ -94,12 +100,13 @@ impl MysqlPort {
     }
 
     /// `sql` gets whether the server is MySQL 8 or newer.
-    async fn listing(
+    async fn listing<T>(
         &self,
         place: &Place,
         sql: fn(bool) -> String,
+        read: fn(&[Vec<Row>]) -> Result<T, Odd>,
         deadline: Mono,
-    ) -> Result<Listing, PortError> {
+    ) -> Result<T, PortError> {
         let sets = self.shared.borrow(place, deadline, async |wire| {
             let is_mysql8 = matches!(Dialect::of(wire.version()), Ok(Dialect::Mysql8 { .. }));
             wire.run(&sql(is_mysql8), deadline).await
@@ -125,12 +132,14 @@ fn read(sets: &[Vec<Row>]) -> Result<Listing, Odd> {
 }
 
 /// InnoDB lists each partition, and the auxiliary tables of full-text indexes and of running `ALTER TABLE` statements.
-fn innodb_tables(names: &[String]) -> BTreeSet<String> {
+fn innodb_tables(sets: &[Vec<Row>]) -> Result<BTreeSet<String>, Odd> {
+    let names: Vec<String> =
+        sets.iter().flatten().map(|row| Named(row).first()).collect::<Result<_, _>>()?;
     let table = |name: &String| {
         let (schema, table) = name.split_once('/')?;
         let table = table.split("#p#").next()?.split("#P#").next()?;
         let is_auxiliary = table.starts_with("#sql") || table.to_lowercase().starts_with("fts_0");
         (!is_auxiliary).then(|| format!("{schema}.{table}"))
     };
-    names.iter().filter_map(table).collect()
+    Ok(names.iter().filter_map(table).collect())
 }

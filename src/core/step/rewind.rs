@@ -37,13 +37,13 @@ pub(super) async fn perform<P: Ports>(
             Ok(StepEvidence::Host { text })
         }
         RewindTask::NoteSuccession { succession, .. } => {
-            let listed = ports
-                .mysql()
-                .inventory(&order.place, &GtidSet::empty(), ports.clock().now().plus(LISTING))
-                .await;
             let mut succession = succession.clone();
-            succession.tables =
-                listed.ok().map(|it| digest(it.innodb.iter().chain(it.others.keys())));
+            // The old primary can return without the list, so a listing that has failed is not repeated.
+            if order.record.runs.iter().all(|run| run.outcome.is_none()) {
+                let (none, deadline) = (GtidSet::empty(), ports.clock().now().plus(LISTING));
+                let listed = ports.mysql().inventory(&order.place, &none, deadline).await?;
+                succession.tables = Some(digest(listed.innodb.iter().chain(listed.others.keys())));
+            }
             Ok(StepEvidence::Succession { succession })
         }
         RewindTask::Prepare { received, up_to } => {

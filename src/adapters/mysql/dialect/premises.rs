@@ -21,14 +21,22 @@ pub(in crate::adapters::mysql) fn ask_engines() -> String {
     )
 }
 
-/// The grants, every table of another engine, and every InnoDB table. `PROCESS` is enough for the last list,
-/// whose names are `schema/table`, with a suffix for a partition.
-pub(in crate::adapters::mysql) fn ask_inventory(is_mysql8: bool) -> String {
+/// The grants, every table of another engine, and every InnoDB table. It opens no table.
+pub(in crate::adapters::mysql) fn ask_inventory() -> String {
+    const NAME: &str = "CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name";
+    format!(
+        "SHOW GRANTS; SELECT ENGINE AS engine, {NAME} {}; SELECT {NAME} FROM information_schema.tables \
+         WHERE TABLE_SCHEMA NOT IN {SYSTEM_SCHEMAS} AND TABLE_TYPE <> 'TEMPORARY' AND ENGINE = 'InnoDB'",
+        nontransactional()
+    )
+}
+
+/// Every InnoDB table, for an account that sees the tables only through `PROCESS`. The names are `schema/table`, with a suffix for a
+/// partition. MySQL 8 loads each table for this list.
+pub(in crate::adapters::mysql) fn ask_innodb_tables(is_mysql8: bool) -> String {
     let tables = if is_mysql8 { "innodb_tables" } else { "innodb_sys_tables" };
     format!(
-        "SHOW GRANTS; SELECT ENGINE AS engine, CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name {}; \
-         SELECT NAME FROM information_schema.{tables} WHERE SUBSTRING_INDEX(NAME, '/', 1) NOT IN {SYSTEM_SCHEMAS}",
-        nontransactional()
+        "SELECT NAME FROM information_schema.{tables} WHERE SUBSTRING_INDEX(NAME, '/', 1) NOT IN {SYSTEM_SCHEMAS}"
     )
 }
 
