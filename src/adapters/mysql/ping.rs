@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use conclave_core::{
     model::{ManagerId, Micros, Mono, PingType},
-    ports::Trouble,
+    ports::{Clock, Trouble},
 };
 use mysql_async::Error;
 
@@ -13,6 +13,10 @@ use super::{
     hangup::Hangup,
     wire::{Target, Wire},
 };
+use crate::adapters::clock::SystemClock;
+
+/// After an answered `SELECT 1`, the protocol's ping stands for it this long.
+const BETWEEN_STATEMENTS: Micros = Micros(1_000_000);
 
 /// No such database, no such table.
 const NO_TABLE: [u16; 2] = [1049, 1146];
@@ -54,11 +58,13 @@ pub struct Pinger {
     target: Arc<Target>,
     manager: ManagerId,
     standing: Option<(Wire, Option<Hangup>)>,
+    /// When the last `SELECT 1` began. `None`: a ping has failed since.
+    selected_at: Option<Mono>,
 }
 
 impl Pinger {
     pub(super) fn new(target: Arc<Target>, manager: ManagerId) -> Self {
-        Self { target, manager, standing: None }
+        Self { target, manager, standing: None, selected_at: None }
     }
 
     /// Pings over the standing connection; opens it first if there is none. After anything but an
@@ -71,6 +77,8 @@ impl Pinger {
         if kind == PingType::Connect {
             return self.ping_fresh(deadline).await;
         }
+        let now = SystemClock.now();
+        let selected_at = self.selected_at.take().filter(|at| now.since(*at) < BETWEEN_STATEMENTS);
         let (mut wire, hangup) = match self.standing.take().filter(|(wire, _)| !wire.is_astray()) {
             Some(standing) => standing,
             None => match Wire::open_watched(&self.target, deadline).await {
@@ -79,12 +87,14 @@ impl Pinger {
             },
         };
         let asked = match kind {
+            PingType::Select if selected_at.is_some() => wire.ping(deadline).await,
             // Nothing is left behind on the server that would be worth a KILL.
             PingType::Select | PingType::Connect => {
                 wire.run_unkilled("SELECT 1", deadline).await.map(drop)
             }
             PingType::Insert => self.insert(&mut wire, deadline).await,
         };
+        self.selected_at = asked.is_ok().then(|| selected_at.unwrap_or(now));
         let found = match asked {
             Ok(()) => PingOutcome::Answered,
             Err(fault) => outcome(&fault, &self.target.label),

@@ -307,9 +307,27 @@ impl Wire {
         sql: &str,
         deadline: Mono,
     ) -> Result<Vec<Vec<Row>>, Fault> {
+        self.exchange(Some(sql), deadline).await
+    }
+
+    /// Sends the protocol's ping, which is no statement and reaches no query log.
+    pub(super) async fn ping(&mut self, deadline: Mono) -> Result<(), Fault> {
+        self.exchange(None, deadline).await.map(drop)
+    }
+
+    async fn exchange(
+        &mut self,
+        sql: Option<&str>,
+        deadline: Mono,
+    ) -> Result<Vec<Vec<Row>>, Fault> {
         let mut busy = Busy(self.conn.take());
         let Some(conn) = &mut busy.0 else { return Err(Fault::Gone) };
-        let reply = contain::future(Box::pin(read_all(conn, sql)));
+        let reply = contain::future(Box::pin(async {
+            match sql {
+                Some(sql) => read_all(conn, sql).await,
+                None => conn.ping().await.map(|()| Vec::new()),
+            }
+        }));
         let reply = timeout(SystemClock.left(deadline), reply).await.map_err(|_| Fault::Late)??;
         if matches!(reply, Ok(_) | Err(Error::Server(_))) {
             self.conn = busy.0.take();
@@ -336,13 +354,27 @@ impl Wire {
         });
     }
 
-    /// Says goodbye, so that the server does not count an aborted client.
+    /// Closes the connection in order, and waits for that.
     pub(super) async fn close(mut self, deadline: Mono) {
         if let Some(conn) = self.conn.take() {
-            let goodbye = contain::future(Box::pin(conn.disconnect()));
-            drop(timeout(SystemClock.left(deadline), goodbye).await);
+            quit(conn, SystemClock.left(deadline)).await;
         }
     }
+}
+
+/// The driver closes a dropped connection without `COM_QUIT`. The server would count an aborted client, and MariaDB would log it.
+impl Drop for Wire {
+    fn drop(&mut self) {
+        if let Some((conn, runtime)) =
+            self.conn.take().zip(tokio::runtime::Handle::try_current().ok())
+        {
+            runtime.spawn(quit(conn, KILL_LIMIT));
+        }
+    }
+}
+
+async fn quit(conn: Conn, limit: Duration) {
+    drop(timeout(limit, contain::future(Box::pin(conn.disconnect()))).await);
 }
 
 /// A connection with a statement in progress. A drop closes it at once. Dropped inside a runtime, the driver would

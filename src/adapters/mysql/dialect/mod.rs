@@ -87,13 +87,14 @@ impl Dialect {
         let more = match self {
             Dialect::Older(Age::Five5) => "",
             Dialect::Older(Age::Five6) => "; SET SESSION TRANSACTION READ WRITE",
-            Dialect::Mysql8 { .. } | Dialect::Older(Age::Five7 | Age::Eight0) => {
+            Dialect::Mysql8 { .. } => ", max_execution_time = 0, transaction_read_only = 0",
+            Dialect::Older(Age::Five7 | Age::Eight0) => {
                 ", max_execution_time = 0; SET SESSION TRANSACTION READ WRITE"
             }
             Dialect::MariaDb => ", max_statement_time = 0; SET SESSION TRANSACTION READ WRITE",
         };
         format!(
-            "SET NAMES utf8mb4; SET SESSION autocommit = 1, sql_mode = '', time_zone = 'SYSTEM', \
+            "SET NAMES utf8mb4, SESSION autocommit = 1, sql_mode = '', time_zone = 'SYSTEM', \
              wait_timeout = 600, lock_wait_timeout = 2, innodb_lock_wait_timeout = 2, sql_safe_updates = 0, \
              sql_big_selects = 1, sql_select_limit = 18446744073709551615{more}; SET SESSION min_examined_row_limit = 1000000"
         )
