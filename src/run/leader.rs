@@ -28,6 +28,7 @@ use super::{
     changes::changed,
     live::{Frame, Live, Question},
     ports::{self, World},
+    rejected::Rejected,
 };
 use crate::{
     adapters::{clock::SystemClock, ssh::turnstile::Wait},
@@ -66,6 +67,7 @@ pub struct Loop {
     group: Arc<GroupState>,
     /// One proposal at a time for each cluster: the next tick sees what it changed.
     proposing: BTreeSet<Option<ClusterName>>,
+    rejected: Rejected,
     tasks: JoinSet<Done>,
     /// Steps under way, to be ended when the record no longer wants them.
     steps: BTreeMap<(ClusterName, StepId), AbortHandle>,
@@ -90,7 +92,8 @@ struct Leading {
 }
 
 enum Done {
-    Proposed(Option<ClusterName>),
+    /// With the codes of the rejected commands.
+    Proposed(Option<ClusterName>, Vec<&'static str>),
     Step(ClusterName, StepId),
     Survey,
     StoodBy,
@@ -108,6 +111,7 @@ impl Loop {
             world,
             leading: None,
             proposing: BTreeSet::new(),
+            rejected: Rejected::default(),
             tasks: JoinSet::new(),
             steps: BTreeMap::new(),
             said: BTreeMap::new(),
@@ -153,6 +157,7 @@ impl Loop {
             let changed = changed(&self.group, &group);
             self.live.agreed_on(&group, &changed, SystemClock.now());
             self.end_stray_steps(&group, &changed);
+            self.rejected.forget(&changed);
             if group.format != self.group.format {
                 group.clusters.keys().for_each(|name| self.agenda.add(name.clone()));
             }
@@ -162,7 +167,10 @@ impl Loop {
 
     fn joined(&mut self, done: Result<Done, tokio::task::JoinError>) {
         match done {
-            Ok(Done::Proposed(cluster)) => {
+            Ok(Done::Proposed(cluster, rejected)) => {
+                for code in rejected {
+                    self.rejected.note((cluster.clone(), code), SystemClock.now());
+                }
                 self.proposing.remove(&cluster);
                 cluster.into_iter().for_each(|cluster| self.agenda.add(cluster));
             }
@@ -372,13 +380,16 @@ impl Loop {
     /// The log gets them in this order: none waits for the one before to be agreed.
     fn propose(&mut self, commands: Vec<Command>) {
         let cluster = commands.first().and_then(Command::cluster).cloned();
-        if !self.proposing.insert(cluster.clone()) {
+        let waits = |it: &Command| {
+            self.rejected.must_wait(&(cluster.clone(), it.code()), SystemClock.now())
+        };
+        if commands.iter().any(waits) || !self.proposing.insert(cluster.clone()) {
             return;
         }
-        let node = self.node.clone();
+        let (node, live) = (self.node.clone(), self.live.clone());
         self.tasks.spawn(async move {
-            join_all(commands.into_iter().map(|command| propose(&node, command))).await;
-            Done::Proposed(cluster)
+            let rejected = join_all(commands.into_iter().map(|it| propose(&node, &live, it))).await;
+            Done::Proposed(cluster, rejected.into_iter().flatten().collect())
         });
     }
 
@@ -485,13 +496,15 @@ fn note_standby(place: &Place, stands: Result<(), PortError>) -> Done {
     Done::StoodBy
 }
 
-async fn propose(node: &Node, command: Command) {
+/// Returns the command's code if it was rejected.
+async fn propose(node: &Node, live: &Live, command: Command) -> Option<&'static str> {
     let code = command.code();
     tracing::debug!(command = code, "propose");
-    match ports::propose(node, command).await {
+    match ports::propose_for(node, live, command).await {
         Ok(reply) => tracing::info!(command = code, %reply, "agreed"),
         Err(ProposeError::Rejected(rejection)) => {
             tracing::warn!(command = code, %rejection, "rejected");
+            return Some(code);
         }
         Err(
             error @ (ProposeError::NotLeader | ProposeError::NoQuorum | ProposeError::Unknown(_)),
@@ -500,6 +513,7 @@ async fn propose(node: &Node, command: Command) {
             tokio::time::sleep(UNAGREED).await;
         }
     }
+    None
 }
 
 fn log_end(end: &step::End, what: &str) {

@@ -32,6 +32,7 @@ mod power;
 pub mod probe;
 mod publish;
 mod rehearsal;
+mod rejected;
 mod reload;
 mod rivals;
 mod routes;

@@ -40,7 +40,7 @@ impl Consensus for Log {
         if let Command::EndStep { cluster, step, .. } = &command {
             self.live.step_acted(cluster, *step);
         }
-        propose(&self.node, command).await
+        propose_for(&self.node, &self.live, command).await
     }
 }
 
@@ -49,6 +49,30 @@ impl Consensus for Log {
 /// # Errors
 /// See [`ProposeError`].
 pub async fn propose(node: &Node, command: Command) -> Result<Reply, ProposeError> {
+    propose_with(node, command, drop).await
+}
+
+/// [`propose`] for the leader's own commands. No operator reads their errors, so a command that is too large becomes a problem.
+pub(super) async fn propose_for(
+    node: &Node,
+    live: &Live,
+    command: Command,
+) -> Result<Reply, ProposeError> {
+    let (cluster, code) = (command.cluster().cloned(), command.code());
+    let note = |why: String| {
+        if let Some(cluster) = &cluster {
+            let found = (SystemClock.now(), format!("{code}: {why}"));
+            live.with(cluster, |seen| seen.oversized = Some(found));
+        }
+    };
+    propose_with(node, command, note).await
+}
+
+async fn propose_with(
+    node: &Node,
+    command: Command,
+    too_large: impl FnOnce(String),
+) -> Result<Reply, ProposeError> {
     if !node.state().borrow().is_known_to_all(&command) {
         let why =
             "a manager runs an older version that does not support this request; upgrade all \
@@ -62,6 +86,7 @@ pub async fn propose(node: &Node, command: Command) -> Result<Reply, ProposeErro
         Err(raft::ProposeError::NotLeader { .. }) => Err(ProposeError::NotLeader),
         Err(raft::ProposeError::NoQuorum) => Err(ProposeError::NoQuorum),
         Err(error @ raft::ProposeError::TooLarge { .. }) => {
+            too_large(error.to_string());
             Err(Rejection::NotNow { why: error.to_string() }.into())
         }
         Err(error @ (raft::ProposeError::Unknown { .. } | raft::ProposeError::Fatal { .. })) => {

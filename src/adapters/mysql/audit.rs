@@ -439,6 +439,7 @@ fn duties(sets: &[Vec<Row>]) -> Result<Duties, Odd> {
     Ok(Duties {
         moved: Vec::new(),
         has_own_semi_sync: false,
+        omitted_events: None,
         runs_scheduler: is_on == Some(true) && !events.is_empty(),
         events,
         channels: BTreeSet::new(),

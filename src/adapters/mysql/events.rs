@@ -29,7 +29,11 @@ impl MysqlSession {
             wire.run(audit::STOP_SCHEDULER, deadline).await?;
         }
         // A restored server has events enabled that the former primary has run to their end.
-        if duties.runs_scheduler && !is_on && !duties.events.is_empty() {
+        if duties.runs_scheduler
+            && !is_on
+            && !duties.events.is_empty()
+            && duties.omitted_events.is_none()
+        {
             for event in
                 listed.iter().filter(|it| it.is_enabled && !duties.events.contains(&it.event))
             {

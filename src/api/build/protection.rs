@@ -147,6 +147,7 @@ fn why(cluster: &ClusterDocument, reason: Reason) -> String {
             let names: Vec<&str> = doubted.filter_map(|it| it.server.as_deref()).collect();
             format!("{failover} would work, but a crash may have cost {} rows", names.join(" and "))
         }
+        Reason::TooLarge => format!("{failover} may not finish, because the data exceeds a limit"),
         Reason::Publisher => format!("{failover} would not reach every publisher"),
         Reason::Loss => loss.unwrap_or_default(),
         Reason::AwaitsProbes if cluster.awaited_audits.is_empty() => {

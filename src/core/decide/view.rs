@@ -197,6 +197,8 @@ pub struct ClusterView {
     pub receive_rates: BTreeMap<ServerName, ReceiveRate>,
     /// The last panic in this manager's work for each server (`None`: for the whole cluster), and its time.
     pub panics: BTreeMap<Option<ServerName>, (Mono, String)>,
+    /// The last command that was too large for the Raft log, in words, and its time.
+    pub oversized: Option<(Mono, String)>,
 }
 
 /// One manager's probe of one witness.

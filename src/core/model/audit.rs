@@ -131,6 +131,9 @@ pub struct Duties {
     /// Outside `quorum` mode, the user has enabled semi-sync on it.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub has_own_semi_sync: bool,
+    /// The number of enabled events for which the record has no room.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub omitted_events: Option<u32>,
 }
 
 impl Duties {

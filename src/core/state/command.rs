@@ -590,6 +590,9 @@ impl Command {
                 (GroupState::TOLERATES_ERRANT, !election.errant.is_empty()),
             ]),
             Command::DropChore { .. } => 2,
+            Command::LearnDuties { duties, .. } if duties.omitted_events.is_some() => {
+                GroupState::COUNTS_OMITTED_EVENTS
+            }
             Command::LearnDuties { duties, .. } if duties.has_own_semi_sync => {
                 GroupState::RECORDS_ROUTINES
             }

@@ -378,6 +378,7 @@ fn commands_of_format_9_are_written_as_they_were_and_read_back() {
         events,
         runs_scheduler: true,
         has_own_semi_sync: false,
+        omitted_events: None,
         channels: ["feed".to_owned()].into(),
         moved: Vec::new(),
     };

@@ -116,6 +116,9 @@ impl GroupState {
     /// From this format on, the record follows a server's change of its `server_uuid`, and its relaxed flushing.
     #[doc(hidden)]
     pub const RENEWS_IDENTITIES: u32 = 22;
+    /// The first format that counts the events for which the record has no room.
+    #[doc(hidden)]
+    pub const COUNTS_OMITTED_EVENTS: u32 = 22;
     /// From this format on, an abandoned promotion keeps each drain, and [`Command::AcceptIdentity`] clears every
     /// [`crate::model::MissingRows`].
     #[doc(hidden)]

@@ -7,6 +7,9 @@ use crate::{
     state::Command,
 };
 
+/// The record keeps this many characters of the reason for a failure.
+const LONGEST_REASON: usize = 4000;
+
 /// The result of running a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
@@ -28,9 +31,15 @@ pub(super) async fn end<P: Ports>(
     ports: &P,
     order: &StepOrder,
     began: Mono,
-    outcome: StepOutcome,
+    mut outcome: StepOutcome,
 ) -> End {
     let now = ports.clock().now();
+    // A reason may quote GTID sets, names and a server's error.
+    if let StepOutcome::Failed { why, .. } | StepOutcome::Unknown { why } = &mut outcome
+        && let Some((at, _)) = why.char_indices().nth(LONGEST_REASON)
+    {
+        why.replace_range(at.., "...");
+    }
     let command = Command::EndStep {
         cluster: order.place.cluster.clone(),
         step: order.record.id,

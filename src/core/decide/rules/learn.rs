@@ -74,12 +74,13 @@ fn duties(case: Case<'_>) -> Option<Command> {
     let has_own_semi_sync = case.view.group.format >= GroupState::RECORDS_ROUTINES
         && !cluster.definition.mode.counts_acks()
         && facts.semi_sync.as_ref().is_some_and(|it| it.source_enabled && it.has_own_timeout());
-    let duties = Duties {
+    let mut duties = Duties {
         channels,
         moved,
         has_own_semi_sync,
         ..setup.duties.clone().unwrap_or_else(|| known.clone())
     };
+    super::size::fit(&mut duties, &known, case.view.group.format);
     let (cluster, epoch) = (cluster.definition.name.clone(), cluster.epoch);
     (duties != known).then_some(Command::LearnDuties { cluster, epoch, duties })
 }

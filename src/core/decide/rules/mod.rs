@@ -73,6 +73,7 @@ pub mod reroute;
 pub mod rescue;
 pub mod rewind;
 pub mod routine;
+mod size;
 pub mod stage;
 pub mod stopped;
 pub mod stuck;

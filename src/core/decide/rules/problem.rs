@@ -80,6 +80,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
     out.extend(super::vip::problems(case));
     out.extend(publisher::problems(case));
     out.extend(of_managers(view, seen));
+    out.extend(super::size::problems(case));
     out.extend(of_panics(view, seen));
     out.sort_by_key(|problem| !problem.is_critical());
     out

@@ -89,6 +89,8 @@ pub struct Signs {
     pub needs_server_aside: bool,
     /// A crash may have cost a server rows.
     pub has_rows_in_doubt: bool,
+    /// The data of a server exceeds a limit of the replicated state.
+    pub exceeds_limit: bool,
     /// The first audit of a server has not ended.
     pub awaits_audit: bool,
     pub outcomes: Vec<Outcome>,
@@ -137,6 +139,7 @@ impl Signs {
                 && cluster.witnesses.is_empty()
                 && replicas.count() <= cluster.regime().map_or(0, |it| it.acks) as usize,
             has_rows_in_doubt: has(|it| matches!(it, Problem::RowsMayBeLost { .. })),
+            exceeds_limit: has(|it| matches!(it, Problem::TooLarge { .. })),
             awaits_audit: Case::of(view, name).is_some_and(|case| {
                 cluster.definition.servers.iter().any(|it| check::awaits_audit(case, it))
             }),
@@ -157,6 +160,7 @@ pub enum Reason {
     NoFailover,
     Outage,
     Risk,
+    TooLarge,
     Unchecked,
     Refused,
     SetAside,
@@ -182,6 +186,7 @@ impl Reason {
             (!awaits_probes && settled().all(|it| !it.fails_over), Self::NoFailover),
             (signs.has_critical_problem, Self::Outage),
             (signs.has_risk, Self::Risk),
+            (signs.exceeds_limit, Self::TooLarge),
             (signs.has_unknown_check, Self::Unchecked),
             (settled().any(|it| !it.fails_over), Self::Refused),
             (signs.needs_server_aside, Self::SetAside),
@@ -205,6 +210,7 @@ impl Reason {
             Self::NoFailover => (Level::Missing, "no_failover"),
             Self::Outage => (Level::AtRisk, "outage"),
             Self::Risk => (Level::AtRisk, "risk"),
+            Self::TooLarge => (Level::AtRisk, "too_large"),
             Self::Unchecked => (Level::Partial, "unchecked"),
             Self::Refused => (Level::Partial, "refused"),
             Self::SetAside => (Level::Partial, "set_aside"),

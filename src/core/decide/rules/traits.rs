@@ -28,7 +28,9 @@ pub fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerName, no
     let data = audit.and_then(|it| it.data.clone()).map(|(at, data)| {
         weigh(at, Traits { tables: data.tables, harmless: data.harmless, ..Traits::default() })
     });
-    let privileged = audit.and_then(|it| it.setup.as_ref()?.1.privileged.clone());
+    let privileged = audit.and_then(|it| it.setup.as_ref()?.1.privileged.as_ref());
+    let privileged =
+        privileged.map(|all| all.iter().take(super::size::ACCOUNTS).cloned().collect());
     let facts = seen.last_answer(server);
     let sources = [
         facts.map(persisted),

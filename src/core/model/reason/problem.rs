@@ -589,6 +589,23 @@ codes! {
         examples: [Self::WitnessDown { witness: "w2".into(), why: "it does not answer".into(), fault: None }],
     }
 
+    /// A server's data exceeds a limit of the replicated state.
+    TooLarge { server: Option<ServerName>, what: String } => {
+        code: "problem.too_large",
+        server: server.as_ref(),
+        sentence: match server {
+            Some(server) => format!("{server} exceeds a limit of the managers: {what}"),
+            None => format!("the managers cannot record a change: {what}"),
+        },
+        cause: "The managers store GTID sets and the names of events in Raft log entries, and one entry has at most 256 KiB.",
+        remedy: "Disable the events that you do not need. Enable those that a failover has left out with ALTER EVENT. A GTID set shrinks if empty transactions fill its gaps. Otherwise \
+            plan a downtime, and give all servers a new GTID history.",
+        examples: [Self::TooLarge {
+            server: Some("db1".into()),
+            what: "gtid_executed has 174 kB, and a failover is sure to work only up to 32 kB".into(),
+        }],
+    }
+
     /// The work for this cluster, or for one of its servers, has panicked in the manager.
     InternalError { server: Option<ServerName>, why: String } => {
         code: "problem.internal_error",
