@@ -3,7 +3,7 @@
 
 use conclave_core::{
     decide::view::place,
-    model::{AuditKind, ClusterName, Millis, ServerName},
+    model::{AuditKind, ClusterName, Millis, Mono, ServerName},
     observe::schedule::{
         Rank, Until,
         audits::{self, SETUP_EVERY},
@@ -32,6 +32,7 @@ impl Supervisor {
     async fn audit_server(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
         let mut alarm = self.live.alarm(cluster, SystemClock.now());
         let (mut is_woken, mut is_new_leader, mut can_connect) = (false, false, true);
+        let mut setup_due = Mono::default();
         for round in 0.. {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let Some(at) = place(&agreed, server) else { return };
@@ -52,8 +53,9 @@ impl Supervisor {
                 || self.live.is_asked(cluster)
                 || self.live.with_probes(cluster, |seen| seen.is_setup_outdated(server))
                 || awaits_accounts;
-            if is_wanted || round % SETUP_EVERY == 0 {
+            if is_wanted || round % SETUP_EVERY == 0 && began >= setup_due {
                 Box::pin(self.inspector().setup(&agreed, server)).await;
+                setup_due = began.plus(self.mysql.size(&at).between_account_lists());
             }
             let may_connect = !is_blocked && (can_connect || round % SETUP_EVERY == 0);
             if is_standby && may_connect && self.is_leader() && !self.pace.load.is_large() {
@@ -62,6 +64,7 @@ impl Supervisor {
             }
             let (found, load) = ((is_blocked, is_woken), self.pace.now());
             let pause = audits::blockages((&agreed, server), self.is_leader(), found, load);
+            let pause = audits::sized(pause, &agreed, is_blocked, self.mysql.size(&at));
             drop((turn, agreed));
             is_woken = false;
             if pause.until == Until::Leading {

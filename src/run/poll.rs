@@ -76,6 +76,7 @@ impl Supervisor {
             is_stretched: load.is_stretched(),
             is_patient: polls.is_routine() && load.is_stretched() || self.pace.load.is_congested(),
             is_awaited,
+            is_periodic: true,
         })
     }
 

@@ -225,6 +225,7 @@ impl Supervisor {
 
     /// Notes which server answers at each VIP, and the clients of that server.
     async fn vips(&self, state: &watch::Receiver<Arc<GroupState>>, cluster: &ClusterName) {
+        let mut listed_at = std::collections::BTreeMap::<ServerName, Mono>::new();
         loop {
             self.pace.routine(self.pace.now().stretched(VIP_CHECK, STRETCHED_VIP_CHECK)).await;
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
@@ -242,11 +243,15 @@ impl Supervisor {
                     if let Some(at) = holder
                         .filter(|_| policy.wake_clients)
                         .and_then(|(name, _)| place(agreed, name))
+                        && listed_at.get(&at.server.name).is_none_or(|last| {
+                            began.since(*last) >= self.mysql.size(&at).between_client_lists()
+                        })
                         && let Ok(found) = Box::pin(
                             self.mysql.clients(&at, self.deadline(&at, policy, SystemClock.now())),
                         )
                         .await
                     {
+                        listed_at.insert(at.server.name, began);
                         self.live.saw_clients(cluster, &vip.address, found, SystemClock.now());
                     }
                 }

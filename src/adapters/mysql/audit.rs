@@ -106,6 +106,7 @@ impl MysqlPort {
             // Without that privilege the list is empty, and no error says so.
             let duties = events.filter(|_| !lacking.contains("EVENT")).map(|sets| duties(&sets));
             let mut settings = settings(wire, deadline).await?;
+            wire.target().cache().size().accounts = settings.users.len() as u64;
             settings.lacking_for_copy =
                 privilege::lacking_for_copy(Release::of(wire.version()), &lines);
             if matches!(Dialect::of(wire.version()), Ok(Dialect::Mysql8 { .. }))
@@ -299,13 +300,15 @@ async fn blockages(wire: &mut Wire, deadline: Mono) -> Result<Vec<Blockage>, Fau
 }
 
 async fn all_blockages(wire: &mut Wire, deadline: Mono) -> Result<Vec<Blockage>, Fault> {
-    let sets = wire.run(audit::ASK_ACTIVITY, deadline).await?;
+    let sets = wire.run(&audit::ask_activity(), deadline).await?;
     let state = set(&sets, 0)
         .first()
         .map(Named)
         .ok_or_else(|| Fault::Odd("the server returned no connection counts".into()))?;
-    let mut out = audit::waits(set(&sets, 1)).map_err(odd)?;
-    if state.value::<u64>("used").map_err(odd)? >= state.value("most").map_err(odd)? {
+    let mut out = audit::waits(set(&sets, 0)).map_err(odd)?;
+    let connections = audit::connections(set(&sets, 0)).map_err(odd)?;
+    wire.target().cache().size().connections = connections;
+    if connections >= state.value("most").map_err(odd)? {
         out.push(Blockage::Connections);
     }
     let lists_locks = matches!(Release::of(wire.version()), Release::Mysql84 | Release::Mysql80);

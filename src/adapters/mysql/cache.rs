@@ -3,7 +3,10 @@
 
 use std::sync::{Mutex, MutexGuard};
 
-use conclave_core::model::Mono;
+use conclave_core::{
+    model::{Inbound, Mono},
+    observe::schedule::Size,
+};
 use mysql_async::Row;
 
 use super::reply::Seldom;
@@ -18,6 +21,15 @@ pub(super) struct Cache {
     pub(super) settings: Newest<Vec<Vec<Row>>>,
     /// Whether an unfinished clone has deleted the server's data.
     pub(super) is_emptied: Newest<bool>,
+    /// The accounts that are connected.
+    pub(super) inbound: Newest<Inbound>,
+    size: Mutex<Size>,
+}
+
+impl Cache {
+    pub(super) fn size(&self) -> MutexGuard<'_, Size> {
+        self.size.lock().unpoisoned()
+    }
 }
 
 /// The reply to the latest query of one kind.

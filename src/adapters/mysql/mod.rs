@@ -87,6 +87,7 @@ use conclave_core::{
         ClusterName, Epoch, Family, ManagerId, Micros, Mono, Password, ServerFacts, Source, Survey,
         Term, Token,
     },
+    observe::schedule::Size,
     ports::{Clock, Mysql, Place, PortError, Trouble},
     state::ClusterState,
 };
@@ -289,6 +290,11 @@ impl MysqlPort {
         self.shared.target(place).map_or(Micros(0), |target| target.round_trips(count))
     }
 
+    /// The size of a server, by the last audits.
+    pub(crate) fn size(&self, place: &Place) -> Size {
+        self.shared.target(place).map(|it| *it.cache().size()).unwrap_or_default()
+    }
+
     /// Opens connections that steps are about to need, and could not wait for.
     ///
     /// # Errors
@@ -329,7 +335,10 @@ impl MysqlPort {
         poll: Poll,
         deadline: Mono,
     ) -> Result<ServerFacts, PortError> {
-        self.shared.see(place, poll, deadline).await
+        let mut facts = self.shared.see(place, poll, deadline).await?;
+        // Only some polls read the locked accounts, and only steps need them.
+        facts.inbound.iter_mut().for_each(|it| it.locked.clear());
+        Ok(facts)
     }
 
     /// Closes all idle connections to a server but the newest.
@@ -487,7 +496,7 @@ impl Shared {
     async fn see(
         &self,
         place: &Place,
-        Poll { sight, grace, is_stretched, is_patient, is_awaited }: Poll,
+        Poll { sight, grace, is_stretched, is_patient, is_awaited, is_periodic }: Poll,
         deadline: Mono,
     ) -> Result<ServerFacts, PortError> {
         let target = self.target(place)?;
@@ -495,11 +504,11 @@ impl Shared {
         let mut eye = Eye::default();
         if let Some(mut idle) = self.take_idle(place) {
             (idle.eye.grace, idle.eye.is_stretched) = (grace, is_stretched);
-            idle.eye.is_awaited = is_awaited;
+            (idle.eye.is_awaited, idle.eye.is_periodic) = (is_awaited, is_periodic);
             let first = if is_patient { deadline } else { standing_deadline(&target, deadline) };
             let seen = idle.eye.watch(&mut idle.wire, sight, first).await;
             (idle.eye.grace, idle.eye.is_stretched) = (Micros(0), false);
-            idle.eye.is_awaited = false;
+            (idle.eye.is_awaited, idle.eye.is_periodic) = (false, false);
             if seen.is_ok() || !idle.wire.is_broken() {
                 self.put_idle(place, idle.wire, idle.eye);
                 return seen.map_err(|fault| fault.not_done(&wanted()));

@@ -2,6 +2,7 @@
 
 use conclave_core::{
     model::{Applier, Family, GtidSet, Micros, Mono, Receiver, ServerFacts},
+    observe::schedule::Size,
     ports::Clock,
 };
 use mysql_async::Row;
@@ -30,6 +31,7 @@ struct Settled {
     /// The names of the channels at that time.
     channels: Vec<String>,
     sight: Sight,
+    wide: Wide,
     replies: Vec<Vec<Row>>,
 }
 
@@ -42,9 +44,14 @@ const DISCONNECTED_AGE: Micros = Micros(1_500_000);
 
 impl Settled {
     /// Three statements are before them, and what changes seldom is behind them.
-    fn of(connection: u32, at: Mono, sight: Sight, sets: &[Vec<Row>]) -> Option<Self> {
+    fn of(
+        connection: u32,
+        at: Mono,
+        (sight, wide): (Sight, Wide),
+        sets: &[Vec<Row>],
+    ) -> Option<Self> {
         let replies = sets.get(3..sets.len().min(6))?.to_vec();
-        Some(Self { connection, at, channels: channel_names(sets), sight, replies })
+        Some(Self { connection, at, channels: channel_names(sets), sight, wide, replies })
     }
 
     fn is_recent(&self, now: Mono) -> bool {
@@ -92,11 +99,20 @@ pub(crate) struct Poll {
     pub(crate) is_patient: bool,
     /// The primary refuses connections, and the start of a failover waits for this poll of a replica.
     pub(crate) is_awaited: bool,
+    /// The probe is repeated all the time. It leaves out the locked accounts, and reads a large server's lists less often.
+    pub(crate) is_periodic: bool,
 }
 
 impl Poll {
     pub(super) fn of(sight: Sight) -> Self {
-        Self { sight, grace: Micros(0), is_stretched: false, is_patient: false, is_awaited: false }
+        Self {
+            sight,
+            grace: Micros(0),
+            is_stretched: false,
+            is_patient: false,
+            is_awaited: false,
+            is_periodic: false,
+        }
     }
 }
 
@@ -110,6 +126,13 @@ pub(super) struct Eye {
     pub(super) is_stretched: bool,
     /// [`Poll::is_awaited`] of this probe.
     pub(super) is_awaited: bool,
+    /// [`Poll::is_periodic`] of this probe.
+    pub(super) is_periodic: bool,
+    /// The last probe found a read-only replica that receives. No decision needs its newest sessions.
+    is_replica: bool,
+    /// The last probe found such a replica, or a writable server. Any other server may be about to be cloned, and that
+    /// decision needs its privileged sessions.
+    is_in_service: bool,
     /// The account lacks the privileges for a wide look.
     is_narrow: bool,
     /// The account may read no table. Only `conclave init --check` accepts such a probe.
@@ -239,7 +262,12 @@ impl Eye {
 
     /// The time of the oldest cached reply that a probe may use now.
     fn earliest(&mut self, now: Mono) -> Mono {
-        now.minus(SELDOM_AGE.plus(self.grace)).max(*self.first_probe.get_or_insert(now))
+        self.earliest_after(now, Micros(0))
+    }
+
+    /// The same for a reply that may be older by `grace`.
+    fn earliest_after(&mut self, now: Mono, grace: Micros) -> Mono {
+        now.minus(SELDOM_AGE.plus(self.grace.max(grace))).max(*self.first_probe.get_or_insert(now))
     }
 
     /// Looks. The first look at a server takes another round trip if it lacks a plugin.
@@ -254,17 +282,30 @@ impl Eye {
         // Plugins can be loaded and unloaded between and during looks; four times they are not.
         for _ in 0..4 {
             let now = SystemClock.now();
-            let known = wire.target().cache().seldom.since(self.earliest(now));
+            let cache = wire.target().cache();
+            let size = if self.is_periodic && self.is_in_service {
+                *cache.size()
+            } else {
+                Size::default()
+            };
+            let earliest = self.earliest_after(now, size.between_account_lists());
             // This connection lacks the privileges for the query, so the settings would vanish when the reply expires.
-            let known = known.filter(|_| !self.is_narrow);
+            let known = cache.seldom.since(earliest).filter(|_| !self.is_narrow);
+            let earliest = earliest.max(now.minus(size.between_session_lists()));
+            let may_reuse =
+                self.is_replica && sight == Sight::Whole && known.is_some() && earliest < now;
+            let inbound = may_reuse.then(|| cache.inbound.since(earliest)).flatten();
             let wide = match (sight, self.is_narrow, &known) {
                 (Sight::Brief, _, _) | (Sight::Whole, true, _) => Wide::No,
-                (Sight::Whole, false, Some(_)) => Wide::Inbound,
                 (Sight::Whole, false, None) => Wide::InboundAndSeldom,
+                (Sight::Whole, false, Some(_)) if inbound.is_some() => Wide::No,
+                (Sight::Whole, false, Some(_)) if self.is_periodic => Wide::Sessions,
+                (Sight::Whole, false, Some(_)) => Wide::Inbound,
             };
             let is_good = |it: &Settled| {
                 it.connection == wire.id()
                     && it.may_serve(sight, self.is_awaited, now)
+                    && it.wide >= wide
                     && wide != Wide::InboundAndSeldom
             };
             let settled = self.settled.take().filter(is_good);
@@ -295,7 +336,7 @@ impl Eye {
                 }
                 // These rows take much memory, and the stretched polls of a replica never use them again.
                 None if self.is_stretched && sets.first().is_some_and(|it| !it.is_empty()) => None,
-                None => Settled::of(wire.id(), now, sight, &sets),
+                None => Settled::of(wire.id(), now, (sight, wide), &sets),
             };
             let there = dialect.plugins(&sets).map_err(odd)?;
             if there == plugins {
@@ -310,6 +351,14 @@ impl Eye {
                 let mut facts = dialect.facts(&sets, plugins, known).map_err(odd)?;
                 target.sources.identify(target.address(), &facts.uuid);
                 channels.tell(&mut facts);
+                let receives = facts.replica.as_ref().is_some_and(|it| it.receiver == Receiver::On);
+                self.is_replica = facts.read_only && receives;
+                self.is_in_service = self.is_replica || facts.is_writable();
+                match &facts.inbound {
+                    None if inbound.is_some() && !self.is_replica => continue,
+                    Some(read) => target.cache().inbound.keep(now, read.clone()),
+                    None => facts.inbound = inbound,
+                }
                 self.lacks_gtids = facts.has_no_gtids();
                 tell_counters(&mut facts, sets.get(2).map_or(&[], Vec::as_slice)).map_err(odd)?;
                 if self.is_tableless {
@@ -455,7 +504,7 @@ mod tests {
             let status = rows(&format!("***\nChannel_Name:\nReplica_IO_Running: {running}"));
             [status, vec![], vec![], vec![]]
         };
-        let settled = Settled::of(1, Mono(0), Sight::Whole, &sets("Yes")).unwrap();
+        let settled = Settled::of(1, Mono(0), (Sight::Whole, Wide::Inbound), &sets("Yes")).unwrap();
         for (age_ms, is_awaited, running, expected) in [
             (50, false, "Yes", true),
             (500, true, "Connecting", true),

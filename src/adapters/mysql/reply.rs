@@ -32,9 +32,11 @@ impl Plugins {
 
 /// How much a look asks for beyond what every decision needs: who is connected takes privileges
 /// that an account may lack, and some things change seldom.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Wide {
     No,
+    /// `Inbound` without the locked accounts.
+    Sessions,
     Inbound,
     InboundAndSeldom,
 }

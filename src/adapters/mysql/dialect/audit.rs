@@ -11,14 +11,29 @@ use mysql_async::Row;
 use super::terms::quote;
 use crate::adapters::mysql::reply::{Named, Odd};
 
-/// The settings and counters that say which further questions to ask, then the sessions that have been waiting
-/// for a second: replication threads behind a lock or a full disk, and commits.
-pub(in crate::adapters::mysql) const ASK_ACTIVITY: &str = "SELECT @@performance_schema AS is_instrumented, @@GLOBAL.read_only AS read_only, \
-     @@GLOBAL.max_connections AS most, (SELECT COUNT(*) FROM information_schema.processlist \
-     WHERE USER NOT IN ('system user', 'event_scheduler')) AS used; \
-     SELECT ID AS Id, USER AS User, STATE AS State, TIME AS Time \
-     FROM information_schema.processlist WHERE STATE LIKE 'Waiting for%lock' OR STATE LIKE 'Waiting for disk space%' \
-     OR STATE IN ('waiting for handler commit', 'query end', 'Commit') ORDER BY TIME DESC, ID LIMIT 100";
+/// Reads the process list once. Each row has the settings that say which further questions to ask, and counts a group of sessions.
+/// `State` and `Time` are set only for sessions that wait for a lock, for disk space or in a commit.
+pub(in crate::adapters::mysql) fn ask_activity() -> String {
+    const WAITS: &str = "STATE LIKE 'Waiting for%lock' OR STATE LIKE 'Waiting for disk space%' \
+        OR STATE IN ('waiting for handler commit', 'query end', 'Commit')";
+    format!(
+        "SELECT IF(USER IN ('system user', 'event_scheduler'), USER, '') AS User, IF({WAITS}, STATE, '') AS State, \
+         IF({WAITS}, TIME, 0) AS Time, MIN(ID) AS Id, COUNT(*) AS sessions, @@performance_schema AS is_instrumented, \
+         @@GLOBAL.read_only AS read_only, @@GLOBAL.max_connections AS most \
+         FROM information_schema.processlist GROUP BY 1, 2, 3 ORDER BY 3 DESC, 4"
+    )
+}
+
+/// The number of connections in the reply to [`ask_activity`] that count for `max_connections`.
+pub(in crate::adapters::mysql) fn connections(rows: &[Row]) -> Result<u64, Odd> {
+    rows.iter().map(Named).try_fold(0_u64, |sum, row| {
+        Ok(sum.saturating_add(if row.text("User")?.is_empty() {
+            row.value("sessions")?
+        } else {
+            0
+        }))
+    })
+}
 
 const COMMIT_STATES: [&str; 3] = ["waiting for handler commit", "query end", "Commit"];
 
@@ -96,7 +111,7 @@ pub(in crate::adapters::mysql) fn ask_accounts<'a>(
 pub(in crate::adapters::mysql) const ASK_LOCKED_ON_MARIADB: &str = "SELECT User, Host FROM mysql.global_priv \
      WHERE JSON_VALUE(Priv, '$.account_locked') IN ('true', '1')";
 
-/// The blockages in the second reply to [`ASK_ACTIVITY`], or in the reply to [`ASK_SESSIONS`].
+/// The blockages in the reply to [`ask_activity`], or in the reply to [`ASK_SESSIONS`].
 pub(in crate::adapters::mysql) fn waits(rows: &[Row]) -> Result<Vec<Blockage>, Odd> {
     let (mut applier, mut commits) = (None, Vec::new());
     for row in rows.iter().map(Named) {

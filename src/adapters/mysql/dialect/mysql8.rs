@@ -91,10 +91,19 @@ const NEEDED: [&str; 3] = ["SYSTEM_VARIABLES_ADMIN", "REPLICATION_SLAVE_ADMIN", 
 /// What this account may do, by itself and by its roles, theirs included [ran].
 const ASK_OWN: &str = "SHOW GRANTS";
 
-/// Who is connected, and whose binary log dumps there are; who may not log in.
-pub(super) const ASK_INBOUND: &str = "SELECT USER AS account, SUM(COMMAND LIKE 'Binlog Dump%') AS dumps \
-    FROM information_schema.processlist GROUP BY USER; \
-    SELECT User AS account FROM mysql.user GROUP BY User HAVING SUM(account_locked = 'N') = 0";
+/// Asks for the connected accounts with their binlog dumps, and for the locked accounts. With [`Wide::Sessions`] the second
+/// statement reads no row, and still needs its privilege.
+pub(super) fn ask_inbound(wide: Wide) -> String {
+    let rows = if wide == Wide::Sessions {
+        "WHERE 0"
+    } else {
+        "GROUP BY User HAVING SUM(account_locked = 'N') = 0"
+    };
+    format!(
+        "SELECT USER AS account, SUM(COMMAND LIKE 'Binlog Dump%') AS dumps FROM information_schema.processlist GROUP BY USER; \
+         SELECT User AS account FROM mysql.user {rows}"
+    )
+}
 
 /// What moves while replication runs: less than half of a look's cost [ran]. Received before executed: what moves
 /// on between the two statements is seen in both, never in neither.
@@ -115,16 +124,14 @@ pub(super) fn glance(plugins: Plugins) -> String {
 
 /// All of a look.
 pub(super) fn look(plugins: Plugins, wide: Wide) -> String {
-    let mut sql = format!("{}; {ASK_LINK}", glance(plugins));
-    for more in match wide {
-        Wide::No => [].as_slice(),
-        Wide::Inbound => &[ASK_INBOUND],
-        Wide::InboundAndSeldom => &[ASK_INBOUND, ASK_BOOT, ASK_PRIVILEGED, ASK_OWN],
-    } {
-        sql.push_str("; ");
-        sql.push_str(more);
+    let (glance, inbound) = (glance(plugins), ask_inbound(wide));
+    match wide {
+        Wide::No => format!("{glance}; {ASK_LINK}"),
+        Wide::Sessions | Wide::Inbound => format!("{glance}; {ASK_LINK}; {inbound}"),
+        Wide::InboundAndSeldom => {
+            format!("{glance}; {ASK_LINK}; {inbound}; {ASK_BOOT}; {ASK_PRIVILEGED}; {ASK_OWN}")
+        }
     }
-    sql
 }
 
 /// The replies to [`look`]: four, two more about who is connected, three more about what changes seldom.

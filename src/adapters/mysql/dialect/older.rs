@@ -88,7 +88,7 @@ impl Age {
         if is_later {
             sql = format!("{sql}; {HEARTBEATS}");
             if wide != Wide::No {
-                sql = format!("{sql}; {}", mysql8::ASK_INBOUND);
+                sql = format!("{sql}; {}", mysql8::ask_inbound(wide));
             }
         }
         sql

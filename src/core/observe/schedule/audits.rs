@@ -1,6 +1,6 @@
 //! The schedule of the audits of one server: its blockages, its set-up, its host, its data, and the rehearsals.
 
-use super::{Load, Pause, Rank, Until, durations::*};
+use super::{Load, Pause, Rank, Size, Until, durations::*};
 use crate::{
     model::{Micros, Millis, ServerName, StallPolicy},
     state::ClusterState,
@@ -36,6 +36,14 @@ pub fn blockages(
         Pause::routine(AUDIT, rank, Until::End)
     } else {
         Pause::routine(STANDBY_AUDIT, Rank::Spare, Until::Leading)
+    }
+}
+
+/// The pause of [`blockages`] for a server of this size. A finding, and a vote that needs the result, keep the short pause.
+pub fn sized(pause: Pause, cluster: &ClusterState, is_blocked: bool, size: Size) -> Pause {
+    match is_blocked || cluster.definition.policy.stalled_primary == StallPolicy::Failover {
+        true => pause,
+        false => Pause { span: pause.span.max(size.between_session_lists()), ..pause },
     }
 }
 

@@ -10,6 +10,7 @@ mod load;
 mod pings;
 mod polls;
 mod routes;
+mod size;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ pub use self::{
     pings::{Line, Pings, between_reports},
     polls::{Attention, Polls},
     routes::{Route, Routes},
+    size::Size,
 };
 use crate::model::Millis;
 
