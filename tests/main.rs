@@ -64,6 +64,7 @@ mod cases {
     mod returning;
     mod routines;
     mod secrets;
+    mod sizes;
     mod stand;
     mod stopped;
     mod storm;

@@ -51,6 +51,7 @@ pub mod relay;
 mod release;
 mod session;
 pub mod show;
+pub mod sizes;
 pub mod smtp;
 pub mod spec;
 mod ssh;
