@@ -74,13 +74,14 @@ fn primary_that_has_lost_rows_in_a_power_cut_with_the_value_2_is_doubted_and_cop
 /// A way to end the mysqld of a host.
 type End = fn(&Host);
 
+/// The unit starts mysqld again.
 fn shut_down_and_start(server: &Host) {
+    let before = server.mysqld_pid().unwrap();
     // The server may close the connection before the client does.
     drop(server.sql("SHUTDOWN"));
-    stand::wait("the end of mysqld", || {
-        server.systemctl(&["is-active", "mysql"]).unwrap() == "inactive"
+    stand::wait("the next mysqld", || {
+        server.mysqld_pid().unwrap().is_some_and(|it| Some(it) != before)
     });
-    server.systemctl(&["start", "mysql"]).unwrap();
 }
 
 #[test]
