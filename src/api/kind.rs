@@ -262,14 +262,14 @@ coded! {
         WitnessGap = "gate.witness_gap",
         /// The managers leave a replica alone after a change by hand.
         SetAside = "problem.set_aside",
+        /// Only a copy can fill a server.
+        CannotFollow = "problem.cannot_follow",
         /// A crash may have cost a server rows.
         RowsMayBeLost = "problem.rows_may_be_lost",
         NoCoverage = "gate.no_coverage",
         HostUnreachable = "problem.host_unreachable",
         /// The managers cannot take a server back.
         Unhealed = "problem.unhealed",
-        /// Only a copy can fill a server.
-        CannotFollow = "problem.cannot_follow",
     }
 }
 

@@ -47,17 +47,6 @@ codes! {
         needs_operator: true,
     }
 
-    /// A failover needs more replicas than the commits do.
-    TooManyAckers { count: usize } => {
-        code: "note.too_many_ackers",
-        server: None,
-        sentence: format!("{count} servers are ackers, and the loss of any one replica among them can block a failover"),
-        cause: "With acks = 1, each acker may hold the only copy of an acknowledged write. Further ackers protect no write.",
-        remedy: "Keep three ackers in different racks, and set acker = false for the other servers in the cluster file.",
-        examples: [Self::TooManyAckers { count: 9 }],
-        needs_operator: true,
-    }
-
     /// An operator has turned these checks off.
     ChecksSkipped { checks: Vec<String> } => {
         code: "note.checks_skipped",
@@ -161,6 +150,17 @@ codes! {
         cause: "Equal GTIDs do not prove equal rows. A replica may have skipped a transaction years ago.",
         remedy: "Run `conclave verify CLUSTER`.",
         examples: [Self::NeverVerified { servers: vec!["db2".into(), "db3".into()] }],
+        needs_operator: true,
+    }
+
+    /// A failover needs more replicas than the commits do.
+    TooManyAckers { count: usize } => {
+        code: "note.too_many_ackers",
+        server: None,
+        sentence: format!("{count} servers are ackers, and the loss of any one replica among them can block a failover"),
+        cause: "With acks = 1, each acker may hold the only copy of an acknowledged write. Further ackers protect no write.",
+        remedy: "Keep three ackers in different racks, and set acker = false for the other servers in the cluster file.",
+        examples: [Self::TooManyAckers { count: 9 }],
         needs_operator: true,
     }
 }
