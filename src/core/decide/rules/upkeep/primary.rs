@@ -6,7 +6,9 @@ use crate::{
         rules::{ackers, aside, crash, gate, member, publish, relief},
         view::ClusterView,
     },
-    model::{Outcome, Regime, RestartPolicy, ServerFacts, ServerName, StepKind},
+    model::{
+        HookCall, HookEvent, Outcome, Regime, RestartPolicy, ServerFacts, ServerName, StepKind,
+    },
     state::{ClusterState, GroupState},
 };
 
@@ -65,10 +67,24 @@ pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKi
     let duties = cluster.duties_due(&regime.primary).filter(|_| facts.is_writable());
     let duties = || duties.map(|duties| StepKind::TakeDuties { duties: duties.clone() });
     let call = cluster.owed_calls.first().filter(|_| facts.is_writable() && regime.is_open);
-    call.map(|call| StepKind::Hook { call: call.clone() })
-        .or(takes)
+    let takes =
+        takes.filter(|_| !call.is_some_and(|it| precedes_vip(cluster, &regime.primary, it)));
+    takes
+        .or(call.map(|call| StepKind::Hook { call: call.clone() }))
         .or_else(duties)
         .or_else(|| is_of_pair(cluster, facts).then_some(StepKind::Detach))
+}
+
+/// As in a failover, only the `promoting` hooks come before the writer VIP. A VIP that fails delays no call, and a call that has
+/// begun keeps its count of tries.
+fn precedes_vip(cluster: &ClusterState, primary: &ServerName, call: &HookCall) -> bool {
+    let unmet = cluster.chores.get(primary).filter(|it| it.met().is_none());
+    call.event == HookEvent::Promoting
+        || unmet.is_some_and(|it| match &it.goal {
+            StepKind::Hook { call: begun } => begun == call,
+            StepKind::TakeVip { .. } => it.has_failed(),
+            _ => false,
+        })
 }
 
 /// Whether another server is writable without a source, or has not been probed yet. Another group may have promoted it
