@@ -30,6 +30,8 @@ pub fn is_at_rest(
         && has_no_work_on_record(cluster)
         && seen.lost.is_empty()
         && seen.stuck.is_none()
+        // The note of a new acker's process ends with that process's age, which no poll reports as a change.
+        && regime.ackers.iter().filter_map(|it| cluster.members.get(it)).all(|it| it.entrant.is_none())
         && !misses_acker(regime, seen)
         && !has_silent_acker(regime, hearing)
         && cluster.definition.servers.iter().all(is_in_place)
