@@ -105,6 +105,17 @@ codes! {
         needs_operator: true,
     }
 
+    /// No pass of `conclave verify` has compared these replicas.
+    NeverVerified { servers: Vec<ServerName> } => {
+        code: "note.never_verified",
+        server: None,
+        sentence: format!("the rows of {} have not been compared with the primary's", names(servers)),
+        cause: "Equal GTIDs do not prove equal rows. A replica may have skipped a transaction years ago.",
+        remedy: "Run `conclave verify CLUSTER`.",
+        examples: [Self::NeverVerified { servers: vec!["db2".into(), "db3".into()] }],
+        needs_operator: true,
+    }
+
     /// The managers never delete the transactions that they have saved.
     OldSavedFiles { server: ServerName, path: String, count: u64, bytes: u64 } => {
         code: "note.old_saved_files",
@@ -139,17 +150,6 @@ codes! {
         remedy: "Copy /etc/mysql/debian.cnf from the donor's host to the host of SERVER. \
             `SELECT source FROM performance_schema.clone_status` on SERVER names the donor.",
         examples: [Self::MaintenanceAccount { server: "db1".into() }],
-        needs_operator: true,
-    }
-
-    /// No pass of `conclave verify` has compared these replicas.
-    NeverVerified { servers: Vec<ServerName> } => {
-        code: "note.never_verified",
-        server: None,
-        sentence: format!("the rows of {} have not been compared with the primary's", names(servers)),
-        cause: "Equal GTIDs do not prove equal rows. A replica may have skipped a transaction years ago.",
-        remedy: "Run `conclave verify CLUSTER`.",
-        examples: [Self::NeverVerified { servers: vec!["db2".into(), "db3".into()] }],
         needs_operator: true,
     }
 
