@@ -113,8 +113,9 @@ fn of_server(case: Case<'_>, server: &ServerName, problem: Option<&Problem>) -> 
         Next::NeedsOperator(cause) => of_cause(case, server, problem, cause),
         _ if is_member => of_replica(case, server, problem, &next),
         // These come before the question whether the server is wanted back.
-        Next::Run(StepKind::DropVips { .. }) | Next::Wait(Awaited::Primary)
-            if member.rejoin.is_none() && !cluster.definition.policy.rejoin && !cluster.definition.policy.heal =>
+        Next::Run(StepKind::DropVips { .. }) | Next::Wait(Awaited::Primary | Awaited::Probe)
+            if matches!(member.standing, Standing::Former { .. })
+                && member.rejoin.is_none() && !cluster.definition.policy.rejoin && !cluster.definition.policy.heal =>
         {
             of_request(case, server, problem)
         }
