@@ -37,9 +37,8 @@ const FIXED: [(&str, &str); 12] = [
     ("rpl_semi_sync_source_timeout", "18446744073709551615"),
 ];
 
-/// The audits for waiting sessions, locks and events. They find nothing.
-const EMPTY_AUDITS: [&str; 4] =
-    ["SELECT ID AS Id, USER AS", "SELECT m.OBJECT_TYPE", "SELECT t.trx_id", "SELECT EVENT_SCHEMA"];
+/// The audits for locks and events. They find nothing.
+const EMPTY_AUDITS: [&str; 3] = ["SELECT m.OBJECT_TYPE", "SELECT t.trx_id", "SELECT EVENT_SCHEMA"];
 
 /// The account that a server replicates with.
 pub fn account(server: usize) -> String {
@@ -462,10 +461,12 @@ impl Cluster {
             let columns = ["datadir", "relay_log", "relay_index", "purges", "workers", "in_order"];
             let values = ["/data/", "relay", "/data/relay.index", "1", "4", "1"];
             rows(&columns, vec![values.map(|it| Some(it.into())).into()])
-        } else if starts("SELECT @@performance_schema") {
+        } else if starts("SELECT IF(USER IN ('system user'") {
             let read_only = if self.servers[at].is("read_only") { "1" } else { "0" };
-            let values = ["1", read_only, "151", "9"].map(|it| Some(it.into()));
-            rows(&["is_instrumented", "read_only", "most", "used"], vec![values.into()])
+            let values = ["", "", "0", "1", "9", "1", read_only, "151"].map(|it| Some(it.into()));
+            let columns =
+                ["User", "State", "Time", "Id", "sessions", "is_instrumented", "read_only", "most"];
+            rows(&columns, vec![values.into()])
         } else if EMPTY_AUDITS.into_iter().any(starts) {
             rows(&["none"], Vec::new())
         } else if starts("SELECT @@GLOBAL.event_scheduler") {
