@@ -214,6 +214,9 @@ const IDLE_MOST: usize = 3;
 const IDLE_LIMIT: Duration = Duration::from_secs(30);
 /// So long a step's lock waits for the next step.
 const HELD_LIMIT: Duration = Duration::from_millis(100);
+/// It waits longer by this many round trips, and by a second at most. Between two steps of a failover lie Raft commits,
+/// and the steps on other servers.
+const HELD_ROUND_TRIPS: u64 = 20;
 /// A look or a lock over a standing connection falls back to a new one after this.
 const STANDING_LIMIT: Duration = Duration::from_millis(300);
 
@@ -582,6 +585,11 @@ impl Shared {
             }
         }
     }
+}
+
+/// How long a step's lock waits for the next step, on a server at this distance.
+fn held_limit(round_trip: Micros) -> Duration {
+    HELD_LIMIT + Duration::from(Micros(round_trip.0 * HELD_ROUND_TRIPS)).min(Duration::from_secs(1))
 }
 
 /// The nearer of `deadline` and the patience with a standing connection.

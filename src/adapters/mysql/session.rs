@@ -18,12 +18,12 @@ use conclave_core::{
 use mysql_async::Row;
 
 use super::{
-    HELD_LIMIT, Held, Shared,
+    Held, Shared,
     action::describe,
     claim,
     dialect::{Dialect, Link},
     fault::Fault,
-    login,
+    held_limit, login,
     read::{self, Eye, Sight},
     reply::{Named, Odd},
     standing_deadline, trail,
@@ -186,12 +186,13 @@ impl Drop for MysqlSession {
         }
         let Some(shown) = self.shown else { return shared.put_idle(&place, wire, eye) };
         let (since, known) = (SystemClock.now(), self.known.take());
+        let limit = held_limit(wire.target().round_trips(1));
         let before = shared.put_held(&place, Held { wire, eye, shown, known, since });
         runtime.spawn(async move {
             if let Some(before) = before {
                 release(&shared, &place, before).await;
             }
-            tokio::time::sleep(HELD_LIMIT).await;
+            tokio::time::sleep(limit).await;
             if let Some(held) = shared.take_held_back(&place, since) {
                 release(&shared, &place, held).await;
             }
@@ -426,6 +427,12 @@ mod tests {
         assert_eq!(marks(token(0, 0)), Some(vec![]));
         assert_eq!(marks(token(1 << 32, 1)), None);
         assert_eq!(marks(token(u64::from(u32::MAX), 1)).map(|marks| marks.len()), Some(33));
+    }
+
+    #[test]
+    fn lock_waits_longer_for_the_next_step_on_a_distant_server() {
+        let limit = |ms: u64| held_limit(conclave_core::model::Micros(ms * 1000)).as_millis();
+        assert_eq!([0, 4, 32, 300].map(limit), [100, 180, 740, 1100]);
     }
 
     #[test]
