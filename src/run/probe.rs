@@ -19,7 +19,7 @@ use conclave_core::{
         Rank,
         durations::{NEW_PRIMARY, STRETCHED_VIP_CHECK, VIP_CHECK},
     },
-    ports::{Clock, Mysql, Place, Trouble},
+    ports::{Clock, Place, Trouble},
     state::{ClusterState, GroupState},
 };
 use futures::{FutureExt, future::BoxFuture};
@@ -271,7 +271,7 @@ impl Supervisor {
         let mut at = primary.clone();
         vip.clone_into(&mut at.server.host);
         let look = async |place| {
-            self.mysql.glimpse(place, self.deadline(primary, policy, SystemClock.now())).await
+            self.mysql.identity(place, self.deadline(primary, policy, SystemClock.now())).await
         };
         let mut seen = look(&at).await;
         if seen.as_ref().is_err_and(|error| error.trouble == Trouble::Silent) {
@@ -285,7 +285,7 @@ impl Supervisor {
                 });
                 None
             }
-            seen => Some(seen.map(|facts| facts.uuid).map_err(|error| error.to_string())),
+            seen => Some(seen.map_err(|error| error.to_string())),
         }
     }
 }

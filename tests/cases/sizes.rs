@@ -163,6 +163,8 @@ fn polls_read_no_list_of_accounts_and_a_failover_opens_no_table() {
     stand::wait("60 polls", || runs(&db2, "DIGEST_TEXT = 'SHOW REPLICA STATUS'") >= 60);
     let scans = runs(&db2, "SUM_ROWS_EXAMINED >= 10000 * COUNT_STAR");
     assert!(scans < 30, "{scans}");
+    let identity = "DIGEST_TEXT = 'SELECT @@`server_uuid` AS `server_uuid`'";
+    stand::wait("a check of the VIP with one statement", || runs(&db1, identity) > 0);
 
     db1.kill_mysqld().unwrap();
     let primary = lab.host(&stand::new_primary(&group, "db1")).unwrap();

@@ -344,6 +344,28 @@ impl MysqlPort {
         Ok(facts)
     }
 
+    /// The identity of the server at an address. It takes one statement over an open connection to MySQL 8, and a brief
+    /// probe in all other cases.
+    pub(crate) async fn identity(
+        &self,
+        place: &Place,
+        deadline: Mono,
+    ) -> Result<String, PortError> {
+        if let Some(Idle { mut wire, eye, .. }) = self.shared.take_idle(place) {
+            let first = standing_deadline(wire.target(), deadline);
+            let sets = match Dialect::of(wire.version()).ok().and_then(Dialect::ask_identity) {
+                Some(ask) => wire.run(ask, first).await.unwrap_or_default(),
+                None => Vec::new(),
+            };
+            self.shared.put_idle(place, wire, eye);
+            if let Some(uuid) = sets.iter().flatten().find_map(|row| reply::Named(row).first().ok())
+            {
+                return Ok(uuid);
+            }
+        }
+        Ok(self.glimpse(place, deadline).await?.uuid)
+    }
+
     /// Closes all idle connections to a server but the newest.
     pub fn trim(&self, place: &Place) {
         let mut all = self.shared.idle.lock().unpoisoned();

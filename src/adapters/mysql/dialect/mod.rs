@@ -399,6 +399,11 @@ impl Dialect {
         format!("{}; {}; {more}", self.list_clients(admin), self.ask_log_status())
     }
 
+    /// Asks for the server's identity alone. `None`: only a probe tells it.
+    pub(super) fn ask_identity(self) -> Option<&'static str> {
+        matches!(self, Dialect::Mysql8 { .. }).then_some("SELECT @@server_uuid AS server_uuid")
+    }
+
     /// Asks for the place in its own binary log.
     pub(super) fn ask_log_status(self) -> &'static str {
         match self {
