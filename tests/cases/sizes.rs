@@ -120,6 +120,7 @@ fn five_managers_fail_over_with_the_largest_gtid_set_and_status_names_a_larger_o
     }
     let cluster = stand::wait_problem(&group, "problem.too_large");
     assert_ne!(cluster["protection"]["level"], "full");
+    assert!(cluster.to_string().contains("only up to 32 kB"), "{cluster}");
 }
 
 #[test]

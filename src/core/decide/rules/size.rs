@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     decide::case::Case,
-    model::{Duties, Event, Micros, Problem, size},
+    model::{Duties, Event, Micros, Problem},
     state::GroupState,
 };
 
@@ -50,8 +50,10 @@ pub(super) fn problems(case: Case<'_>) -> Vec<Problem> {
     let gtids = primary.and_then(|it| seen.last_answer(it)).and_then(|facts| {
         let bytes = facts.executed.to_string().len();
         (bytes > GTIDS).then(|| {
-            let (found, most) = (size(bytes as u64), size(GTIDS as u64));
-            format!("gtid_executed has {found}, and a failover is sure to work only up to {most}")
+            let (found, most) = (bytes.div_ceil(1000), GTIDS / 1000);
+            format!(
+                "gtid_executed has {found} kB, and a failover is sure to work only up to {most} kB"
+            )
         })
     });
     let duties = primary.and_then(|it| seen.audits.get(it)?.setup.as_ref()?.1.duties.as_ref());
