@@ -1,6 +1,6 @@
 //! Clusters with many connections, accounts, replicas, GTIDs and events.
 
-use std::{fs, thread};
+use std::{fs, thread, time::Duration};
 
 use conclave_lab::{Group, Lab, LabSpec, sizes};
 
@@ -50,6 +50,47 @@ fn switchover_kills_the_batch_job_and_no_idle_connection_one_by_one() {
 #[test]
 fn switchover_ends_a_batch_job_without_the_performance_schema() {
     assert!(kills_of_a_switchover(&stand::prepared_lab()) > 0);
+}
+
+/// Asks for a switchover beside a batch job. Writes cannot end until `hold` after the kill of that job, as with a long rollback.
+/// A table lock of the managers' own account, which they never kill, gives that wait a known length.
+fn switchover_beside_a_long_rollback(
+    lab: &Lab,
+    deadline: &str,
+    hold: Duration,
+) -> (bool, Duration) {
+    let (group, db1) = (stand::group(lab, &[]), lab.host("db1").unwrap());
+    sizes::prepare_job(&db1).unwrap();
+    db1.sql("CREATE TABLE app.held (id INT PRIMARY KEY)").unwrap();
+    let mut writer = stand::writer(lab);
+    stand::wait_fit(&group, "db2");
+    let mut holder = lab.host("client").unwrap().session_to(&db1).unwrap();
+    holder.sql(SOON, "LOCK TABLES app.held WRITE").unwrap();
+    let has_worked = thread::scope(|scope| {
+        let job = scope.spawn(|| db1.sql_within(SOON, sizes::JOB));
+        stand::wait("the job", || sizes::has_job(&db1));
+        let words = ["switchover", "app1", "--to", "db2", "--cut", "--yes", "--deadline", deadline];
+        scope.spawn(move || {
+            assert!(job.join().unwrap().is_err());
+            thread::sleep(hold);
+            drop(holder);
+        });
+        stand::say(&group, "m1", &words).status.success()
+    });
+    stand::writes_again(&mut writer, stand::now());
+    (has_worked, writer.stop().unwrap().longest_gap())
+}
+
+#[test]
+fn switchover_waits_for_a_rollback_of_over_a_second() {
+    assert!(switchover_beside_a_long_rollback(&instrumented(), "30s", Duration::from_secs(2)).0);
+}
+
+#[test]
+fn switchover_waits_for_a_rollback_only_until_its_deadline() {
+    let (has_worked, pause) =
+        switchover_beside_a_long_rollback(&instrumented(), "3s", Duration::from_secs(9));
+    assert!(!has_worked && pause < Duration::from_secs(7), "{has_worked} {pause:?}");
 }
 
 #[test]

@@ -26,6 +26,9 @@ use crate::contain::{self, Unpoisoned};
 /// The session to be ended has ended by itself.
 const NO_THREAD: u16 = 1094;
 
+/// The statement that ends writes has waited for its second.
+const LOCK_WAIT: u16 = 1205;
+
 const ASK_KILLED: &str =
     "SELECT ID FROM information_schema.processlist WHERE COMMAND = 'Killed' LIMIT 1";
 
@@ -39,6 +42,9 @@ impl MysqlSession {
     /// `SET GLOBAL super_read_only` waits for running writes and for `LOCK TABLES ... WRITE`, and new writes wait behind
     /// it [ran]. After `drain` a second connection kills the sessions that it waits for, as long as the first one holds the
     /// lock (safety invariant 6). This function returns with that statement, and does not wait for the second connection.
+    ///
+    /// The statement gives up after a second, and the rollback of a killed session can take longer. After a kill it is
+    /// therefore repeated until the deadline. The undo of a switchover takes the lock, which ends the repeats.
     pub(super) async fn close_for_writes(
         &mut self,
         drain: Micros,
@@ -46,7 +52,7 @@ impl MysqlSession {
     ) -> Result<Done, PortError> {
         let (target, dialect) = (self.wire.target().clone(), self.dialect);
         let fail = |fault: Fault, what| failed(&fault, what, &target.label, None);
-        let killed = Arc::default();
+        let killed: Arc<Mutex<Vec<Client>>> = Arc::default();
         // The drop of the sender stops the cutter.
         let (_is_waiting, stop) = watch::channel(());
         let cutter = Cutter {
@@ -57,8 +63,16 @@ impl MysqlSession {
             killed: Arc::clone(&killed),
             stop,
         };
-        let mut set = pin!(self.wire.run(dialect.close(), deadline));
         self.is_closing = dialect.closes_by_lock();
+        let mut set = pin!(async {
+            loop {
+                let done = self.wire.run(dialect.close(), deadline).await;
+                let has_waited = done.as_ref().is_err_and(|fault| fault.code() == Some(LOCK_WAIT));
+                if !has_waited || killed.lock().unpoisoned().is_empty() {
+                    return done;
+                }
+            }
+        });
         let done = match timeout(drain.into(), &mut set).await {
             Ok(done) => done,
             Err(_) => {
