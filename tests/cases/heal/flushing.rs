@@ -76,12 +76,11 @@ type End = fn(&Host);
 
 /// The unit starts mysqld again.
 fn shut_down_and_start(server: &Host) {
-    let before = server.mysqld_pid().unwrap();
+    let process = || server.systemctl(&["show", "--property=MainPID", "--value", "mysql"]).unwrap();
+    let before = process();
     // The server may close the connection before the client does.
     drop(server.sql("SHUTDOWN"));
-    stand::wait("the next mysqld", || {
-        server.mysqld_pid().unwrap().is_some_and(|it| Some(it) != before)
-    });
+    stand::wait("the next mysqld", || ![&*before, "0"].contains(&&*process()));
 }
 
 #[test]
