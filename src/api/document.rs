@@ -492,6 +492,9 @@ pub struct RejoinDocument {
     pub rebuilds: bool,
     /// The transactions that would be discarded; missing: none.
     pub extra: Option<ExtraDocument>,
+    /// The rows and objects that the copy would remove, as `conclave verify` has last found them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removes: Vec<String>,
     /// The steps, each as a sentence.
     pub steps: Vec<String>,
 }

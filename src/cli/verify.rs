@@ -17,7 +17,7 @@ use crate::api::{
 ///
 /// The leader reads each table in small chunks while the applications write. It takes no row lock,
 /// and changes no server. The pass goes on if you end this command; the same command follows it again.
-/// A replica that differs is promoted last. A clean pass ends every doubt about a replica's rows.
+/// A replica with other rows is promoted last. A clean pass ends every doubt about a replica's rows.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -42,7 +42,7 @@ pub struct Args {
     /// Compare only this table: SCHEMA.TABLE, or TABLE with --schema
     #[arg(long)]
     table: Option<String>,
-    /// The most megabytes per second to read on each server; 0: no limit [default: 2]
+    /// The most megabytes per second to read on each server; 0: no limit [default: follow the servers' load]
     #[arg(long, value_name = "MB")]
     rate: Option<u32>,
     /// Print the progress of the running pass, or the report of the last one

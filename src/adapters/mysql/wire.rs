@@ -307,27 +307,36 @@ impl Wire {
         sql: &str,
         deadline: Mono,
     ) -> Result<Vec<Vec<Row>>, Fault> {
-        self.exchange(Some(sql), deadline).await
+        self.exchange(async |conn| read_all(conn, sql).await, deadline).await
+    }
+
+    /// [`Wire::run_unkilled`] for one statement whose rows need not fit into memory.
+    pub(super) async fn for_each(
+        &mut self,
+        sql: &str,
+        take: impl FnMut(Row) + Send,
+        deadline: Mono,
+    ) -> Result<(), Fault> {
+        self.exchange(
+            async |conn| conn.query_iter(sql).await?.for_each_and_drop(take).await,
+            deadline,
+        )
+        .await
     }
 
     /// Sends the protocol's ping, which is no statement and reaches no query log.
     pub(super) async fn ping(&mut self, deadline: Mono) -> Result<(), Fault> {
-        self.exchange(None, deadline).await.map(drop)
+        self.exchange(async |conn| conn.ping().await, deadline).await
     }
 
-    async fn exchange(
+    async fn exchange<T>(
         &mut self,
-        sql: Option<&str>,
+        ask: impl AsyncFnOnce(&mut Conn) -> mysql_async::Result<T>,
         deadline: Mono,
-    ) -> Result<Vec<Vec<Row>>, Fault> {
+    ) -> Result<T, Fault> {
         let mut busy = Busy(self.conn.take());
         let Some(conn) = &mut busy.0 else { return Err(Fault::Gone) };
-        let reply = contain::future(Box::pin(async {
-            match sql {
-                Some(sql) => read_all(conn, sql).await,
-                None => conn.ping().await.map(|()| Vec::new()),
-            }
-        }));
+        let reply = contain::future(Box::pin(ask(conn)));
         let reply = timeout(SystemClock.left(deadline), reply).await.map_err(|_| Fault::Late)??;
         if matches!(reply, Ok(_) | Err(Error::Server(_))) {
             self.conn = busy.0.take();

@@ -62,6 +62,9 @@ pub(in crate::api) fn rejoin(
                 saved: None,
             })
         }),
+        removes: (cluster.members.get(server).filter(|_| plan.rebuilds()))
+            .map(|it| super::verify::removed_by_copy(&it.compared))
+            .unwrap_or_default(),
         steps: plan.steps.iter().map(sentence::planned).collect(),
     }
 }

@@ -3,7 +3,9 @@
 use conclave_core::{
     model::{
         ServerName,
-        comparison::{Absence, Compared, Finding, Found, Omission, Part, Pass},
+        comparison::{
+            Absence, Compared, Differences, Finding, Found, Holder, Omission, Part, Pass,
+        },
     },
     state::ClusterState,
 };
@@ -11,7 +13,7 @@ use conclave_core::{
 use crate::api::{
     document::{
         FORMAT, LastPassDocument, PassDocument,
-        verify::{VerifiedServer, VerifyDocument, VerifyFinding, VerifyResult},
+        verify::{Counted, VerifiedServer, VerifyDocument, VerifyFinding, VerifyResult},
     },
     sentence,
 };
@@ -32,6 +34,7 @@ pub(super) fn progress(pass: &Pass) -> PassDocument {
         by: sentence::actor(&pass.actor).to_string(),
         began_wall_ms: pass.id,
         rate: pass.rate,
+        follows_load: pass.follows_load,
         percent: if is_running || pass.error.is_some() { percent } else { 100 },
         left_s: tally.left_s().filter(|_| is_running),
         done_tables: tally.done_tables,
@@ -66,6 +69,7 @@ pub(in crate::api) fn report(cluster: &ClusterState, pass: &Pass) -> VerifyDocum
         table: pass.scope.table.clone(),
         result,
         exit_code,
+        excluded: pass.excluded.iter().cloned().collect(),
         is_primary_in_doubt: cluster.doubted_primary().is_some(),
         progress: progress(pass),
         ended_wall_ms: pass.ended_ms,
@@ -87,6 +91,12 @@ fn server(pass: &Pass, name: &ServerName, part: &Part) -> VerifiedServer {
             0 if part.has_gap => VerifyResult::Incomplete,
             0 => VerifyResult::Equal,
         },
+        rows_differ: match pass.is_by_table {
+            true => part.differences > part.notes,
+            false => differences
+                .iter()
+                .any(|it| matches!(it.found, Found::Rows(_) | Found::Missing) && it.is_of_rows()),
+        },
         absence: part.absence.as_ref().map(|it| format!("{name} {}", it.words())),
         unlisted: (part.differences + part.omissions)
             .saturating_sub((differences.len() + omissions.len()) as u64),
@@ -96,7 +106,20 @@ fn server(pass: &Pass, name: &ServerName, part: &Part) -> VerifiedServer {
 }
 
 fn finding(Finding { server, object, found }: &Finding) -> VerifyFinding {
+    let counted = match found {
+        Found::OtherRows(all) | Found::OtherParts { parts: all, .. } => Some(all),
+        _ => None,
+    };
+    let named: Vec<String> =
+        counted.iter().flat_map(|it| &it.instances).map(|it| it.key.clone()).collect();
     let (code, sentence, keys) = match found {
+        Found::OtherRows(_) => ("rows", "rows differ".into(), &named[..]),
+        Found::OtherParts { has_columns: true, .. } => (
+            "columns",
+            "the columns differ, so rows are compared on the shared columns".into(),
+            &named[..],
+        ),
+        Found::OtherParts { .. } => ("definition", "the definition differs".into(), &named[..]),
         Found::Rows(keys) if keys.is_empty() => {
             ("rows", "rows differ; the table has no key".into(), &[][..])
         }
@@ -107,8 +130,8 @@ fn finding(Finding { server, object, found }: &Finding) -> VerifyFinding {
         Found::Definition(parts) => ("definition", "the definition differs".into(), &parts[..]),
         Found::Missing => ("missing", format!("{server} lacks it"), &[][..]),
         Found::Extra => ("extra", "the primary lacks it".into(), &[][..]),
-        Found::Omitted(why @ Omission::Salted(accounts)) => {
-            (why.words().0, why.words().1.into(), &accounts[..])
+        Found::Omitted(why @ (Omission::Salted(names) | Omission::Rounded(names))) => {
+            (why.words().0, why.words().1.into(), &names[..])
         }
         Found::Omitted(why) => (why.words().0, why.words().1.into(), &[][..]),
     };
@@ -120,5 +143,51 @@ fn finding(Finding { server, object, found }: &Finding) -> VerifyFinding {
         code: code.into(),
         sentence,
         keys: keys.to_vec(),
+        counted: counted.map(|it| Counted {
+            only_on_primary: it.only_primary,
+            only_on_replica: it.only_replica,
+            changed: it.changed,
+            is_lower_bound: it.is_lower_bound,
+            replicas_agree: it.is_agreed,
+            details: it.instances.clone(),
+        }),
     }
+}
+
+/// The rows and the objects that a copy would remove from this server, as the passes have found them.
+pub(super) fn removed_by_copy(compared: &Compared) -> Vec<String> {
+    let of = |all: &Differences, holder: Holder, (count, words): (u64, &str)| {
+        let keys: Vec<&str> =
+            all.instances.iter().filter(|it| it.holder == holder).map(|it| &*it.key).collect();
+        let least = if all.is_lower_bound { "at least " } else { "" };
+        let more = if (keys.len() as u64) < count { "; .." } else { "" };
+        let named =
+            if keys.is_empty() { String::new() } else { format!(" ({}{more})", keys.join("; ")) };
+        (count > 0).then(|| format!("{least}{count} {words}{named}"))
+    };
+    let described = compared.details.iter().filter_map(|(object, found)| {
+        let (all, own, changed) = match found {
+            Found::OtherRows(all) => {
+                (all, "row(s) that only this server has", "row(s) with other values")
+            }
+            Found::OtherParts { parts, .. } => {
+                (parts, "part(s) that only this server has", "part(s) with another definition")
+            }
+            Found::Extra => return Some(format!("{object}, which only this server has")),
+            _ => return None,
+        };
+        let both = [
+            of(all, Holder::Replica, (all.only_replica, own)),
+            of(all, Holder::Both, (all.changed, changed)),
+        ];
+        let clauses: Vec<String> = both.into_iter().flatten().collect();
+        (!clauses.is_empty()).then(|| format!("{object}: {}", clauses.join(", and ")))
+    });
+    let marked = compared.differing.iter().map(|it| &it.0).chain(&compared.excused);
+    let undescribed = marked.filter(|object| compared.details.iter().all(|it| it.0 != **object));
+    let more = compared.more.map(|_| "the differences in further objects".into());
+    described
+        .chain(undescribed.map(|it| format!("{it}: the differences from the primary")))
+        .chain(more)
+        .collect()
 }

@@ -1,5 +1,6 @@
 //! The documents of `conclave verify`.
 
+use conclave_core::model::comparison::Instance;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +27,9 @@ pub struct PassDocument {
     pub began_wall_ms: u64,
     /// The most megabytes per second that the pass reads on each server; 0: no limit.
     pub rate: u32,
+    /// The pass has no fixed rate, and pauses as the servers' load demands.
+    #[serde(default)]
+    pub follows_load: bool,
     /// The share of the work that is done.
     pub percent: u64,
     /// The estimate of the remaining time; missing: there is none yet.
@@ -61,7 +65,10 @@ pub(crate) struct VerifyDocument {
     pub table: Option<String>,
     pub result: VerifyResult,
     pub exit_code: u8,
-    /// The primary was promoted although its rows differed.
+    /// The entries of `verify_exclude` that apply.
+    #[serde(default)]
+    pub excluded: Vec<String>,
+    /// The primary may lack rows that another server has.
     pub is_primary_in_doubt: bool,
     pub progress: PassDocument,
     pub ended_wall_ms: Option<u64>,
@@ -84,6 +91,9 @@ pub(crate) enum VerifyResult {
 pub(crate) struct VerifiedServer {
     pub name: String,
     pub result: VerifyResult,
+    /// A difference concerns rows, and so counts against the server.
+    #[serde(default)]
+    pub rows_differ: bool,
     /// The reason why it was not compared to the end.
     pub absence: Option<String>,
     pub differences: Vec<VerifyFinding>,
@@ -103,4 +113,19 @@ pub(crate) struct VerifyFinding {
     pub sentence: String,
     /// Some keys of differing rows, or the differing parts of a definition.
     pub keys: Vec<String>,
+    /// The numbers of differing rows or parts, and the details of `keys`.
+    #[serde(flatten)]
+    pub counted: Option<Counted>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Counted {
+    pub only_on_primary: u64,
+    pub only_on_replica: u64,
+    pub changed: u64,
+    /// No unique key names the rows, so more of them may differ.
+    pub is_lower_bound: bool,
+    /// All compared replicas, and at least two, differ from the primary in this way.
+    pub replicas_agree: bool,
+    pub details: Vec<Instance>,
 }

@@ -254,14 +254,10 @@ impl Sheet {
                     (ms / 1000) as f64,
                 );
             }
-            let differs = server.missing_rows.iter().any(|it| {
-                [MissingRows::OtherRows, MissingRows::OtherDefinition]
-                    .iter()
-                    .any(|mark| mark.code() == it)
-            });
+            let differs = server.missing_rows.iter().any(|it| it == MissingRows::OtherRows.code());
             self.set(
                 "server_differs",
-                "1 if conclave verify has found a difference on the server",
+                "1 if conclave verify has found other rows on the server",
                 &at,
                 differs,
             );

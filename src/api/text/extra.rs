@@ -39,6 +39,9 @@ pub fn rejoin(plan: &RejoinDocument, paint: Paint) -> String {
         None => out += "  no errant transactions are known\n",
         Some(extra) => out += &extras(std::slice::from_ref(extra)),
     }
+    for part in &plan.removes {
+        out += &wrap(&format!("  {} ", paint.odd("the copy removes:")), 4, part);
+    }
     for why in &plan.refusals {
         out += &wrap(&format!("  {} ", paint.odd("refused:")), 4, why);
     }

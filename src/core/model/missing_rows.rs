@@ -18,17 +18,15 @@ pub enum MissingRows {
     HistoryReplaced,
     /// The server has skipped transactions that the primary has only in `gtid_purged`.
     Unlogged,
-    /// `conclave verify` has found other rows or other columns than on the primary.
+    /// `conclave verify` has found other rows than on the primary.
     OtherRows,
-    /// It has found only other definitions, or further objects.
-    OtherDefinition,
     /// The server has crashed while it did not flush its redo log at each commit.
     Crashed,
 }
 
 impl MissingRows {
     /// Every reason.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 9] = [
         Self::HalfStatement,
         Self::Unflushed,
         Self::HalfRebuilt,
@@ -37,20 +35,12 @@ impl MissingRows {
         Self::HistoryReplaced,
         Self::Unlogged,
         Self::OtherRows,
-        Self::OtherDefinition,
         Self::Crashed,
     ];
 
     /// Whether `conclave rejoin --discard-all` copies a server for this reason alone.
     pub fn needs_copy(self) -> bool {
-        matches!(
-            self,
-            Self::HistoryReplaced
-                | Self::Unlogged
-                | Self::OtherRows
-                | Self::OtherDefinition
-                | Self::Crashed
-        )
+        matches!(self, Self::HistoryReplaced | Self::Unlogged | Self::OtherRows | Self::Crashed)
     }
 
     /// The stable name in the status document.
@@ -64,7 +54,6 @@ impl MissingRows {
             Self::HistoryReplaced => "history_replaced",
             Self::Unlogged => "unlogged",
             Self::OtherRows => "other_rows",
-            Self::OtherDefinition => "other_definition",
             Self::Crashed => "crashed",
         }
     }
@@ -82,7 +71,6 @@ impl MissingRows {
             }
             Self::Unlogged => "it lacks data that was loaded into a primary without the binary log",
             Self::OtherRows => "conclave verify has found that its rows differ",
-            Self::OtherDefinition => "conclave verify has found that its definitions differ",
             Self::Crashed => "it has crashed with relaxed flushing, and may lack rows",
             Self::Filtered => "it has replicated with filters",
             Self::InexactApplier => {

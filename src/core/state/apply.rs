@@ -143,6 +143,10 @@ impl GroupState {
                 Err(Rejection::NotNow { why })
             }
             Command::Upgrade { format } => {
+                if (self.format + 1..=format).contains(&Self::VERIFIES_BY_TABLE) {
+                    let compared = self.clusters.values_mut().filter(|it| it.pass.is_some());
+                    compared.for_each(|it| it.convert_results());
+                }
                 self.format = format;
                 Ok(Reply::Ok)
             }

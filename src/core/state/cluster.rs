@@ -231,6 +231,10 @@ pub struct ClusterState {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub pass: Option<Shared<Pass>>,
+    /// The last pass over one schema or table that has begun beside another pass.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub check: Option<Shared<Pass>>,
     /// Number of the next step.
     pub next_seq: u64,
 }
@@ -265,6 +269,7 @@ impl ClusterState {
             ceded_to: None,
             routine: None,
             pass: None,
+            check: None,
             owed_calls: Vec::new(),
             next_seq: 1,
         };
@@ -411,9 +416,6 @@ impl Member {
             MissingRows::Unlogged => self.has_skipped_unlogged,
             MissingRows::Crashed => self.has_crashed_unflushed,
             MissingRows::OtherRows => self.compared.differs_in_rows(),
-            MissingRows::OtherDefinition => {
-                self.compared.differs() && !self.compared.differs_in_rows()
-            }
         })
     }
 
@@ -435,7 +437,7 @@ impl Member {
                 MissingRows::HistoryReplaced => &mut self.has_new_history,
                 MissingRows::Unlogged => &mut self.has_skipped_unlogged,
                 MissingRows::Crashed => &mut self.has_crashed_unflushed,
-                MissingRows::OtherRows | MissingRows::OtherDefinition => {
+                MissingRows::OtherRows => {
                     self.compared.forget_differences();
                     continue;
                 }

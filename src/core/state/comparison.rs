@@ -1,12 +1,13 @@
 //! The commands of `conclave verify`, and the effect of a pass on the doubts about each server's rows.
 
-use std::{collections::BTreeSet, mem::discriminant};
+use std::collections::BTreeSet;
 
 use super::{ClusterState, Member, Reply, Standing, apply::Applied};
 use crate::model::{
     MissingRows, Rejection, ServerName,
     comparison::{
-        Absence, Finding, Found, Object, Omission, Part, Pass, PassChange, PassStep, Verdict,
+        Absence, Compared, Finding, Found, Object, Omission, Part, Pass, PassChange, PassStep,
+        Verdict,
     },
 };
 
@@ -21,7 +22,7 @@ impl Member {
         Part { uuid: self.uuid.clone(), doubts, ..Part::default() }
     }
 
-    /// The findings of a complete pass replace the earlier differences of each object that it has compared.
+    /// Up to format 21: the findings of a complete pass replace the earlier differences of each object that it has compared.
     fn take_result(&mut self, pass: &Pass, server: &ServerName, part: &Part) {
         let own = || pass.findings.iter().filter(|it| it.server == *server);
         let is_open = |object: &Object| {
@@ -54,7 +55,23 @@ impl ClusterState {
         self.pass.as_deref().filter(|it| it.ended_ms.is_none())
     }
 
-    /// The primary, if it was promoted although it may have lacked rows, and that doubt has not ended.
+    /// The last pass, and the last check beside a pass.
+    #[doc(hidden)]
+    pub fn passes(&self) -> impl Iterator<Item = &Pass> {
+        self.pass.as_deref().into_iter().chain(self.check.as_deref())
+    }
+
+    #[doc(hidden)]
+    pub fn running_passes(&self) -> impl Iterator<Item = &Pass> {
+        self.passes().filter(|it| it.ended_ms.is_none())
+    }
+
+    pub(super) fn running_passes_mut(&mut self) -> impl Iterator<Item = &mut Pass> {
+        let all = self.pass.iter_mut().chain(&mut self.check);
+        all.filter(|it| it.ended_ms.is_none()).map(|it| &mut **it)
+    }
+
+    /// The primary, if it may lack rows that another server has.
     #[doc(hidden)]
     pub fn doubted_primary(&self) -> Option<&ServerName> {
         let primary = self.primary()?;
@@ -69,7 +86,7 @@ impl ClusterState {
     }
 
     fn pass_of(&self, id: u64) -> Result<Pass, Rejection> {
-        let found = self.running_pass().filter(|it| it.id == id).cloned();
+        let found = self.running_passes().find(|it| it.id == id).cloned();
         found.map_or_else(|| refused("that pass of conclave verify has ended"), Ok)
     }
 
@@ -79,7 +96,18 @@ impl ClusterState {
                 return refused("another pass of conclave verify is running");
             }
             PassChange::Begin(pass) => *pass,
-            PassChange::Rate { id, rate } => Pass { rate, ..self.pass_of(id)? },
+            PassChange::BeginCheck(_)
+                if self.check.as_ref().is_some_and(|it| it.ended_ms.is_none()) =>
+            {
+                return refused("another check of conclave verify is running");
+            }
+            PassChange::BeginCheck(check) => {
+                self.check = Some((*check).into());
+                return Ok(Reply::Ok);
+            }
+            PassChange::Rate { id, rate } => {
+                Pass { rate, follows_load: false, ..self.pass_of(id)? }
+            }
             PassChange::Stop { id, why } => {
                 Pass { ended_ms: Some(wall_ms), error: Some(why), wait: None, ..self.pass_of(id)? }
             }
@@ -94,7 +122,8 @@ impl ClusterState {
                 pass
             }
         };
-        self.pass = Some(pass.into());
+        let is_check = self.check.as_ref().is_some_and(|it| it.id == pass.id);
+        *(if is_check { &mut self.check } else { &mut self.pass }) = Some(pass.into());
         Ok(Reply::Ok)
     }
 
@@ -105,7 +134,14 @@ impl ClusterState {
             PassStep::Rebase => {
                 let Some(new) = self.primary().cloned() else { return };
                 let old = std::mem::replace(&mut pass.primary, new.clone());
-                let was_equal = pass.replicas.get(&new).cloned().unwrap_or_default();
+                let mut was_equal = pass.replicas.get(&new).cloned().unwrap_or_default();
+                if pass.is_by_table {
+                    // Only the objects that the new primary has had in common with the old one stay done.
+                    pass.replicas.values_mut().for_each(|it| it.done.limit(&was_equal.done));
+                    pass.cursor.take_if(|it| !it.servers.contains(&new));
+                    pass.findings.retain(|it| it.server != new && it.server != old);
+                    (was_equal.differences, was_equal.notes, was_equal.omissions) = (0, 0, 0);
+                }
                 pass.leave(&new, Absence::Promoted);
                 if let Some(member) = self.members.get(&old).filter(|_| pass.scope.server.is_none())
                 {
@@ -122,44 +158,36 @@ impl ClusterState {
                 }
             }
             PassStep::Advance { cursor, tally, findings } => {
-                findings.into_iter().for_each(|it| self.note_finding(pass, it));
+                for finding in findings {
+                    let is_present = pass.compared().any(|it| *it == finding.server);
+                    let Some(member) = self.members.get_mut(&finding.server).filter(|_| is_present)
+                    else {
+                        continue;
+                    };
+                    if finding.is_difference() {
+                        member.compared.add(&finding.object, finding.is_of_rows());
+                    }
+                    pass.note(finding);
+                }
                 (pass.cursor, pass.tally, pass.wait) = (cursor, tally, None);
                 if pass.cursor.is_none() {
                     pass.ended_ms = Some(wall_ms);
                     self.conclude(pass, wall_ms);
                 }
             }
-        }
-    }
-
-    /// A difference counts at once, because a pass may take days.
-    fn note_finding(&mut self, pass: &mut Pass, finding: Finding) {
-        let part = pass.replicas.get_mut(&finding.server).filter(|it| it.absence.is_none());
-        let Some((part, member)) = part.zip(self.members.get_mut(&finding.server)) else { return };
-        match &finding.found {
-            Found::Omitted(why) => {
-                part.has_gap |= why.is_gap();
-                part.has_fault |= why.is_gap() && *why != Omission::Delayed;
-                part.has_filtered |= *why == Omission::Filtered;
+            PassStep::Progress(progress) => {
+                let is_last = progress.is_last;
+                self.take_progress(pass, progress);
+                if is_last {
+                    pass.ended_ms = Some(wall_ms);
+                    self.conclude(pass, wall_ms);
+                }
             }
-            _ => member.compared.add(&finding.object, finding.is_of_rows()),
-        }
-        let is_same = |it: &&mut Finding| {
-            (&it.server, &it.object) == (&finding.server, &finding.object)
-                && discriminant(&it.found) == discriminant(&finding.found)
-        };
-        if let Some(earlier) = pass.findings.iter_mut().rev().find(is_same) {
-            *earlier = finding;
-            return;
-        }
-        *if finding.is_difference() { &mut part.differences } else { &mut part.omissions } += 1;
-        // Many filtered tables must not crowd out a table that could not be read.
-        let class = |it: &Finding| {
-            (it.is_difference(), matches!(&it.found, Found::Omitted(why) if why.is_gap()))
-        };
-        let alike = pass.findings.iter().filter(|it| class(it) == class(&finding));
-        if alike.count() < Pass::FINDINGS {
-            pass.findings.push(finding);
+            PassStep::Return(server) => {
+                if let Some(part) = pass.replicas.get_mut(&server) {
+                    part.absence.take_if(|it| it.is_passing());
+                }
+            }
         }
     }
 
@@ -172,18 +200,25 @@ impl ClusterState {
         let others: Vec<bool> =
             self.members.keys().filter(|it| **it != pass.primary).map(is_equal).collect();
         // A pass that has followed a promotion has read some tables before it, so it ends no doubt about that promotion.
-        let epoch = Some(self.epoch).filter(|_| !pass.replicas.contains_key(&pass.primary));
+        let is_complete = pass.is_whole() && !pass.compared().any(|it| pass.has_extra_table(it));
+        let epoch =
+            Some(self.epoch).filter(|_| !pass.replicas.contains_key(&pass.primary) && is_complete);
         let Some(primary) = self.members.get_mut(&pass.primary) else { return };
         if pass.scope.is_whole() && others.contains(&true) {
             // No server is left that has other rows than a primary which was promoted with a difference.
-            if !others.contains(&false) {
+            if !others.contains(&false) && is_complete {
+                let is_open = |it: &mut (Object, bool)| pass.has_other_columns(&it.0);
+                let kept = primary.compared.differing.extract_if(.., is_open).collect();
                 primary.compared.forget_differences();
+                primary.compared.differing = kept;
                 primary.trust_rows(|it| {
                     use MissingRows::{Crashed, Filtered, InexactApplier, Unlogged};
                     epoch.is_some() && matches!(it, Filtered | InexactApplier | Unlogged | Crashed)
                 });
             }
-            if !primary.compared.differs() {
+            if !primary.compared.differs()
+                || pass.is_by_table && !primary.compared.differs_in_rows()
+            {
                 primary.compared.last = Some((wall_ms, Verdict::Equal));
                 primary.compared.equal_in = epoch.or(primary.compared.equal_in);
             }
@@ -196,7 +231,10 @@ impl ClusterState {
             if is_trusted {
                 // Two servers that have crashed together may lack the same rows.
                 let stays_in_doubt = has_crashed && member.has_crashed_unflushed;
-                member.take_result(pass, server, part);
+                match pass.is_by_table {
+                    true => member.take_end(pass, server, part),
+                    false => member.take_result(pass, server, part),
+                }
                 member.has_crashed_unflushed |= stays_in_doubt;
             }
             if pass.scope.is_whole() {
@@ -223,11 +261,28 @@ impl ClusterState {
     /// The servers that have been equal to the old primary differ from a new one that has differed from it.
     pub(super) fn compare_with_new_primary(&mut self, primary: &ServerName) {
         let Some(Member { compared, .. }) = self.members.get_mut(primary) else { return };
+        let agreed: BTreeSet<Object> = compared.agreed().cloned().collect();
         let (doubted, excused) = (compared.tables(), std::mem::take(&mut compared.excused));
         for (_, Member { compared, .. }) in self.members.iter_mut().filter(|it| it.0 != primary) {
             let known = &compared.tables() | &compared.excused;
             (&excused - &known).iter().for_each(|it| compared.add(it, true));
             compared.excused.extend(&doubted - &known);
+        }
+        // An agreement was against the old primary. The excused replicas that have shared it have the new primary's rows.
+        for Member { compared, .. } in self.members.values_mut() {
+            for object in &(&agreed & &excused) - &compared.tables() {
+                let is_shared = |it: &(Object, Found)| {
+                    it.0 == object && it.1.rows().is_some_and(|it| it.is_agreed)
+                };
+                if compared.details.iter().any(is_shared) {
+                    compared.forget(&object);
+                }
+            }
+            for (_, found) in &mut compared.details {
+                if let Found::OtherRows(rows) = found {
+                    rows.is_agreed = false;
+                }
+            }
         }
     }
 
@@ -235,18 +290,48 @@ impl ClusterState {
     pub(super) fn note_replacement(&mut self, server: &ServerName) {
         if let Some(member) = self.members.get_mut(server) {
             member.replacements = member.replacements.wrapping_add(1);
-            (member.compared.last, member.compared.excused) = Default::default();
+            let Compared { last, excused, ages, details, .. } = &mut member.compared;
+            (*last, *excused, *ages, *details) = Default::default();
         }
-        if let Some(pass) = self.pass.as_mut().filter(|it| it.ended_ms.is_none()) {
-            pass.leave(server, Absence::Replaced);
-        }
+        self.running_passes_mut().for_each(|it| it.leave(server, Absence::Replaced));
     }
 }
 
 impl Pass {
     pub(super) fn leave(&mut self, server: &ServerName, why: Absence) {
         if let Some(part) = self.replicas.get_mut(server) {
+            part.absence.take_if(|it| self.is_by_table && it.is_passing());
             part.absence.get_or_insert(why);
+        }
+    }
+
+    /// Counts a finding, and keeps it if the list has room.
+    pub(super) fn note(&mut self, finding: Finding) {
+        let Some(part) = self.replicas.get_mut(&finding.server) else { return };
+        if let Found::Omitted(why) = &finding.found {
+            part.has_gap |= why.is_gap();
+            part.has_fault |= why.is_gap() && *why != Omission::Delayed;
+            part.has_filtered |= *why == Omission::Filtered;
+        }
+        let is_same = |it: &&mut Finding| {
+            (&it.server, &it.object) == (&finding.server, &finding.object)
+                && it.found.is_like(&finding.found)
+        };
+        if let Some(earlier) = self.findings.iter_mut().rev().find(is_same) {
+            *earlier = finding;
+            return;
+        }
+        *if finding.is_difference() { &mut part.differences } else { &mut part.omissions } += 1;
+        let is_note = |it: &Finding| self.is_by_table && it.is_difference() && !it.is_of_rows();
+        part.notes += u64::from(is_note(&finding));
+        // Many filtered tables must not crowd out a table that could not be read.
+        let class = |it: &Finding| (it.is_difference(), it.is_gap(), is_note(it));
+        let alike = self.findings.iter().filter(|it| class(it) == class(&finding));
+        if alike.count() < Self::FINDINGS {
+            self.findings.push(finding);
+        } else {
+            part.has_lost_findings |=
+                self.is_by_table && (finding.is_of_rows() || finding.is_gap());
         }
     }
 }

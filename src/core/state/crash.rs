@@ -32,8 +32,9 @@ impl ClusterState {
             return;
         }
         (member.has_crashed_unflushed, member.compared.last) = (true, None);
+        member.compared.ages = Default::default();
         // The rows that a running pass has compared before the crash prove nothing now.
-        if let Some(pass) = self.pass.as_mut().filter(|it| it.ended_ms.is_none()) {
+        for pass in self.running_passes_mut() {
             let names = Vec::from_iter(pass.replicas.keys().cloned());
             let is_of_primary = pass.primary == *server;
             for name in names.iter().filter(|it| is_of_primary || *it == server) {

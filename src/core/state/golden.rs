@@ -476,14 +476,21 @@ fn commands_of_a_comparison_are_written_as_they_were_and_read_back() {
     };
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_verify.json");
     let view = view(&Group::adopted(), healthy());
-    let pass = verify::plan(&view, &"app1".into(), Default::default(), 5, ann()).unwrap();
+    let pass = verify::plan(&view, &"app1".into(), Default::default(), Some(5), ann()).unwrap();
+    let pass = it::Pass { is_by_table: false, ..pass };
     let object =
         it::Object { schema: "shop".into(), name: "orders".into(), kind: it::ObjectKind::Table };
     let found =
         [Found::Rows(vec!["id = 1".into()]), Found::Missing, Found::Omitted(it::Omission::NoKey)];
     let findings =
         found.map(|found| it::Finding { server: name(2), object: object.clone(), found }).into();
-    let cursor = Some(it::Cursor { object, after: vec!["7".into()], rows: 7, shape: 9 });
+    let cursor = Some(it::Cursor {
+        object,
+        after: vec!["7".into()],
+        rows: 7,
+        shape: 9,
+        servers: Default::default(),
+    });
     let steps = [
         PassStep::Advance { cursor, tally: Default::default(), findings },
         PassStep::Wait(Some(it::Wait::Lag(name(2)))),
@@ -549,4 +556,62 @@ fn commands_of_format_22_are_written_as_they_were_and_read_back() {
         serde_json::to_string(&Item::AskForCopy(server())).unwrap(),
         r#"{"ask_for_copy":"db1"}"#
     );
+}
+
+#[test]
+fn commands_of_a_comparison_by_table_are_written_as_they_were_and_read_back() {
+    use crate::{
+        decide::verify,
+        model::comparison::{self as it, Found, PassChange, PassStep},
+    };
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_verify_by_table.json");
+    let view = view(&Group::adopted(), healthy());
+    let pass = verify::plan(&view, &"app1".into(), Default::default(), None, ann()).unwrap();
+    let object =
+        it::Object { schema: "shop".into(), name: "orders".into(), kind: it::ObjectKind::Table };
+    let mut rows = it::Differences::default();
+    rows.add(
+        it::Instance {
+            key: "id = 1".into(),
+            holder: it::Holder::Both,
+            columns: vec!["item".into()],
+        },
+        1,
+        9,
+    );
+    let found = [
+        Found::OtherRows(rows),
+        Found::OtherParts { parts: Default::default(), has_columns: true, lacks_columns: false },
+        Found::Omitted(it::Omission::Rounded(vec!["price".into()])),
+    ];
+    let findings =
+        found.map(|found| it::Finding { server: name(2), object: object.clone(), found }).into();
+    let runs = vec![it::Run {
+        server: name(2),
+        from: it::Object::FIRST,
+        until: Some(object.clone()),
+        has_gap: false,
+    }];
+    let cursor = Some(it::Cursor {
+        object,
+        after: vec!["7".into()],
+        rows: 7,
+        shape: 9,
+        servers: [name(2)].into(),
+    });
+    let steps = [
+        PassStep::Progress(it::Progress { cursor, runs, findings, ..Default::default() }),
+        PassStep::Return(name(2)),
+    ];
+    let turns = steps.map(|step| PassChange::Turn {
+        id: 1,
+        turn: 2,
+        epoch: Epoch(1),
+        step: Box::new(step),
+    });
+    let command = |change| Command::Verify { cluster: "app1".into(), change, wall_ms: 7 };
+    let commands: Vec<Command> =
+        [PassChange::BeginCheck(Box::new(pass))].into_iter().chain(turns).map(command).collect();
+    assert!(commands.iter().all(|command| command.since() == 22));
+    assert_eq!(compared(&path, &commands), commands);
 }

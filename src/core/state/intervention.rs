@@ -58,7 +58,7 @@ impl ClusterState {
         self.no_attempt("accepting a new identity")?;
         if let Some(member) = self.members.get_mut(server)
             && member.uuid.as_ref() == Some(&uuid)
-            && member.missing_rows().any(is_cleared)
+            && (member.missing_rows().any(is_cleared) || member.compared.differs())
         {
             let tables = &member.compared.tables() | &member.compared.excused;
             member.trust_rows(is_cleared);

@@ -25,6 +25,7 @@ mod routine;
 mod routine_record;
 mod shared;
 mod step;
+mod table_results;
 mod takeover;
 #[cfg(test)]
 mod tests;
@@ -119,6 +120,9 @@ impl GroupState {
     /// The first format that counts the events for which the record has no room.
     #[doc(hidden)]
     pub const COUNTS_OMITTED_EVENTS: u32 = 22;
+    /// From this format on, `conclave verify` records a result for each table.
+    #[doc(hidden)]
+    pub const VERIFIES_BY_TABLE: u32 = 22;
     /// From this format on, an abandoned promotion keeps each drain, and [`Command::AcceptIdentity`] clears every
     /// [`crate::model::MissingRows`].
     #[doc(hidden)]

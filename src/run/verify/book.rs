@@ -3,10 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use conclave_core::{
-    decide::verify::{self, Replica, Turn},
+    decide::verify::{self, Load, Replica, Turn},
     model::{
         ClusterName, Epoch, ServerName,
-        comparison::{Absence, Cursor, Finding, Pass, PassChange, PassStep, Tally, Wait},
+        comparison::{Cursor, Finding, Pass, PassChange, PassStep, Progress, Run, Tally, Wait},
     },
     state::{Command, Shared},
 };
@@ -19,8 +19,8 @@ use crate::{
 /// The time for which a pass waits for a server that it cannot read.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The same for a replica that lags.
-const LAGGING: Duration = Duration::from_secs(3600);
+/// A record has about this many findings and runs at most, so that it fits into a command.
+const ENTRIES: usize = 16;
 
 /// The pause between two looks at the cluster, and between two records of the progress.
 const LOOK: Duration = Duration::from_millis(50);
@@ -53,14 +53,17 @@ pub(super) struct Book {
     epoch: Epoch,
     replicas: Vec<Replica>,
     /// The findings and the progress since the last record.
-    pub findings: Vec<Finding>,
+    findings: Vec<Finding>,
+    runs: Vec<Run>,
     pub tally: Tally,
-    /// The number of records of progress by this task.
-    pub advances: u64,
+    /// The runs that were recorded since the walk last took them.
+    pub recorded: Vec<Run>,
+    pub load: Load,
     /// Each connection that has ended during a read, with the last place that had a ruling.
     pub losses: Vec<(ServerName, Cursor)>,
     looked_at: Instant,
-    recorded_at: Instant,
+    recorded_at: Option<Instant>,
+    rested_at: Instant,
     /// The start of the work that `tally` lacks.
     works_since: Instant,
     /// The rate limit allows the next read at this time.
@@ -79,22 +82,37 @@ impl Book {
             replicas: Vec::new(),
             findings: Vec::new(),
             tally: Tally::default(),
-            advances: 0,
+            runs: Vec::new(),
+            recorded: Vec::new(),
+            load: Load::default(),
             losses: Vec::new(),
             looked_at: now,
-            recorded_at: now,
+            recorded_at: None,
+            rested_at: now,
             works_since: now,
             due: now,
         }
     }
 
     pub fn pass(&self) -> Option<Shared<Pass>> {
-        self.desk
-            .group()
-            .get(&self.cluster)?
+        let group = self.desk.group();
+        let cluster = group.get(&self.cluster)?;
+        cluster
             .pass
-            .clone()
-            .filter(|it| it.id == self.id && it.ended_ms.is_none())
+            .iter()
+            .chain(&cluster.check)
+            .find(|it| it.id == self.id && it.ended_ms.is_none())
+            .cloned()
+    }
+
+    /// The pass with all of this walk's records. The manager's state may show a record a moment after its commit.
+    pub async fn last_record(&self) -> Result<Shared<Pass>, Halt> {
+        loop {
+            match self.pass().ok_or(Halt::Interrupted)? {
+                pass if pass.turn >= self.turn => return Ok(pass),
+                _ => sleep(LOOK / 10).await,
+            }
+        }
     }
 
     /// Starts from the record, and waits until the pass may read.
@@ -104,13 +122,21 @@ impl Book {
         (self.turn, self.epoch, self.tally, self.works_since) =
             (pass.turn, epoch, pass.tally, Instant::now());
         self.findings.clear();
+        self.runs.clear();
+        self.recorded.clear();
         self.replicas = self.permission().await?;
+        self.rested_at = Instant::now();
         Ok((pass, self.replicas.clone()))
     }
 
-    /// Pauses for the bytes that were read, and for as long as the cluster needs that.
+    /// Pauses for the bytes that were read, and for as long as the cluster needs that. Zero bytes: the pass has only waited.
     pub async fn rest(&mut self, bytes: u64) -> Result<(), Halt> {
-        let rate = self.pass().ok_or(Halt::Interrupted)?.rate;
+        let (rate, follows_load) =
+            self.pass().map(|it| (it.rate, it.follows_load)).ok_or(Halt::Interrupted)?;
+        let pause = self.load.pause_after(self.rested_at.elapsed());
+        if follows_load && bytes > 0 && !pause.is_zero() {
+            sleep(pause).await;
+        }
         if let Some(micros) = bytes.checked_div(rate.into()) {
             let earliest = Instant::now().checked_sub(LOOK * 2).unwrap_or(self.due);
             self.due = self.due.max(earliest) + Duration::from_micros(micros);
@@ -119,6 +145,7 @@ impl Book {
         if self.looked_at.elapsed() >= LOOK && self.permission().await? != self.replicas {
             return Err(Halt::Interrupted);
         }
+        self.rested_at = Instant::now();
         Ok(())
     }
 
@@ -128,9 +155,8 @@ impl Book {
         loop {
             let view = self.desk.snapshot_of(&self.cluster).view;
             let cluster = view.group.get(&self.cluster).filter(|it| it.epoch == self.epoch);
-            let recorded =
-                cluster.and_then(|it| it.running_pass()).ok_or(Halt::Interrupted)?.wait.clone();
-            let turn = verify::next(&view, &self.cluster);
+            let pass = cluster.and_then(|_| self.pass()).ok_or(Halt::Interrupted)?;
+            let (recorded, turn) = (pass.wait.clone(), verify::next(&view, &self.cluster, self.id));
             drop(view);
             match turn.ok_or(Halt::Interrupted)? {
                 Turn::Read(replicas) => {
@@ -151,14 +177,11 @@ impl Book {
                     waiting.take_if(|it| it.0 != wait && wait != Wait::OtherWork);
                     let lasted =
                         waiting.get_or_insert_with(|| (wait.clone(), Instant::now())).1.elapsed();
-                    match wait {
-                        Wait::Server(server, why) if lasted >= PATIENCE => {
-                            self.record(PassStep::Leave(server, why)).await?
+                    match verify::patience(&pass, &wait) {
+                        Some((seconds, leave)) if lasted.as_secs() >= seconds => {
+                            self.record(leave).await?
                         }
-                        Wait::Lag(server) if lasted >= LAGGING => {
-                            self.record(PassStep::Leave(server, Absence::Behind)).await?
-                        }
-                        wait if lasted >= NOTABLE && recorded.as_ref() != Some(&wait) => {
+                        _ if lasted >= NOTABLE && recorded.as_ref() != Some(&wait) => {
                             self.record(PassStep::Wait(Some(wait))).await?
                         }
                         _ => {}
@@ -181,17 +204,50 @@ impl Book {
             .collect()
     }
 
-    pub fn is_checkpoint_due(&self) -> bool {
-        self.advances == 0 || self.recorded_at.elapsed() >= CHECKPOINT || self.findings.len() >= 100
+    /// A later finding replaces a like one.
+    pub fn note(&mut self, new: Finding) {
+        self.findings.retain(|it| {
+            (&it.server, &it.object) != (&new.server, &new.object) || !it.found.is_like(&new.found)
+        });
+        self.findings.push(new);
     }
 
-    /// Records the findings, and the place before which everything is compared. `None`: the pass is complete.
+    pub fn note_run(&mut self, new: Run) {
+        let is_before = |it: &&mut Run| {
+            it.server == new.server
+                && it.has_gap == new.has_gap
+                && it.until.as_ref() == Some(&new.from)
+        };
+        match self.runs.iter_mut().find(is_before) {
+            Some(run) => run.until = new.until,
+            None => self.runs.push(new),
+        }
+    }
+
+    pub fn is_checkpoint_due(&self) -> bool {
+        self.recorded_at.is_none_or(|it| it.elapsed() >= CHECKPOINT)
+            || self.findings.len() + self.runs.len() >= ENTRIES
+    }
+
+    /// Records the results so far, and the place in the present object.
     pub async fn advance(&mut self, cursor: Option<Cursor>) -> Result<(), Halt> {
+        self.record_progress(cursor, false).await
+    }
+
+    pub async fn finish(&mut self) -> Result<(), Halt> {
+        self.record_progress(None, true).await
+    }
+
+    async fn record_progress(&mut self, cursor: Option<Cursor>, is_last: bool) -> Result<(), Halt> {
         let worked = std::mem::replace(&mut self.works_since, Instant::now()).elapsed();
         self.tally.worked_ms += u64::try_from(worked.as_millis()).unwrap_or(0);
-        let findings = std::mem::take(&mut self.findings);
-        self.record(PassStep::Advance { cursor, tally: self.tally, findings }).await?;
-        (self.recorded_at, self.advances) = (Instant::now(), self.advances + 1);
+        let (findings, mut runs) =
+            (std::mem::take(&mut self.findings), std::mem::take(&mut self.runs));
+        let progress =
+            Progress { cursor, runs: runs.clone(), tally: self.tally, findings, is_last };
+        self.record(PassStep::Progress(progress)).await?;
+        self.recorded.append(&mut runs);
+        self.recorded_at = Some(Instant::now());
         Ok(())
     }
 

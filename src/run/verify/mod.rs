@@ -2,8 +2,11 @@
 //! next leader goes on from there. docs/internals/comparison.md has the method.
 
 mod book;
+mod definition;
 mod rows;
+mod servers;
 mod settle;
+mod suspects;
 mod walk;
 
 use std::{
@@ -41,7 +44,7 @@ pub(super) async fn run(node: Node, desk: Arc<Office>) {
             (state.borrow_and_update().clone(), leadership.borrow_and_update().clone());
         let passes = group.iter().filter(|_| leader.is_me);
         let due: BTreeSet<_> = passes
-            .filter_map(|(name, it)| Some((name.clone(), it.running_pass()?.id, leader.term)))
+            .flat_map(|(name, it)| it.running_passes().map(|it| (name.clone(), it.id, leader.term)))
             .collect();
         drop(group);
         running.iter().filter(|it| !due.contains(it.0)).for_each(|it| it.1.abort());
@@ -65,16 +68,18 @@ pub(super) async fn run(node: Node, desk: Arc<Office>) {
 
 /// Goes on from the recorded place after each interruption. A server that keeps failing leaves the pass.
 async fn pursue(mut book: Book) {
-    let mut done: Option<walk::Done> = None;
+    let mut seen = walk::Seen::default();
     let mut failing: Option<(ServerName, Instant)> = None;
     loop {
         let place = book.pass().and_then(|it| it.cursor.clone());
-        let (server, why) = match contain::future(Box::pin(walk::run(&mut book, &mut done))).await {
+        let (server, why) = match contain::future(Box::pin(walk::run(&mut book, &mut seen))).await {
             Ok(Ok(()) | Err(Halt::Interrupted)) => {
                 sleep(PAUSE).await;
                 continue;
             }
-            Ok(Err(Halt::Behind(server))) => (server, Absence::Behind),
+            Ok(Err(Halt::Behind(server))) => {
+                (server, Absence::Failed(Absence::Behind.words().into()))
+            }
             Ok(Err(Halt::Trouble(Trouble { server, kind }))) => {
                 failing.take_if(|it| {
                     it.0 != server || book.pass().and_then(|it| it.cursor.clone()) != place

@@ -1,184 +1,157 @@
-//! Compares the rows of one table: a hash for each chunk, then a hash for each row of a chunk that does not match.
+//! Compares the rows of one table: a hash for each chunk, then a hash for each key of a chunk that does not match.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::time::Duration;
 
-use conclave_core::model::{
-    ServerName,
-    comparison::{Cursor, Finding, Found, Object, Omission, Pass},
-};
-use futures::{
-    future::{BoxFuture, join_all},
-    join,
-};
+use conclave_core::model::comparison::Omission;
+use futures::{future::join_all, join};
 use tokio::time::Instant;
 
 use super::{
-    book::{Book, Halt},
-    settle::{Settled, Side, settle, suspects},
+    book::Halt,
+    servers::{Job, Servers},
+    settle::suspects,
+    suspects::{BATCH, Suspects},
 };
-use crate::adapters::mysql::compare::{Key, Range, Reader, Table, Trouble, TroubleKind};
+use crate::adapters::mysql::compare::{Digest, Key, Range, Table, Trouble, TroubleKind};
 
 /// The aims for one chunk.
 const CHUNK_TIME: Duration = Duration::from_millis(60);
 const CHUNK_BYTES: u64 = 4_000_000;
 const CHUNK_ROWS: u64 = 20_000;
 
-/// The most keys in one statement.
-const BATCH: u64 = 500;
+/// A larger table without an index is not tried in one short statement.
+const KEYLESS_ROWS: u64 = 1_000_000;
 
-/// A larger table without a key is not tried.
-const KEYLESS_ROWS: u64 = 3_000_000;
-
-/// The connections of a walk.
-pub(super) struct Servers<'a> {
-    pub book: &'a mut Book,
-    pub primary: Reader,
-    pub sides: Vec<Side>,
-    pub recorded: Option<Cursor>,
+/// One chunk, as the servers have read it.
+struct Chunk {
+    until: Key,
+    primary: Digest,
+    took: Duration,
 }
 
-/// The comparison of one object.
-pub(super) struct Job {
-    /// Each row up to this place has a ruling.
-    pub cursor: Cursor,
-    /// The progress of the pass before this object, and the object's size.
-    pub begins_at: u64,
-    bytes: u64,
-    /// The replicas that need no further comparison of it.
-    closed: BTreeSet<ServerName>,
-    /// The keys that differ on each replica.
-    keys: BTreeMap<ServerName, Vec<String>>,
-    /// The rows in one chunk; zero before the first one.
-    chunk: u64,
-}
-
-impl Job {
-    /// `resumes`: the recorded place holds for this object.
-    pub fn new(
-        (pass, resumes): (&Pass, bool),
-        object: &Object,
-        (begins_at, bytes): (u64, u64),
-    ) -> Self {
-        let start = Cursor { object: object.clone(), after: Vec::new(), rows: 0, shape: 0 };
-        let known =
-            pass.findings.iter().filter(|it| it.object == *object).filter_map(|it| {
-                match &it.found {
-                    Found::Rows(keys) => Some((it.server.clone(), keys.clone())),
-                    _ => None,
-                }
-            });
-        let cursor =
-            pass.cursor.clone().filter(|it| resumes && it.object == *object).unwrap_or(start);
-        Self { cursor, begins_at, bytes, closed: BTreeSet::new(), keys: known.collect(), chunk: 0 }
-    }
+fn is_slow<T>(result: &Result<T, Halt>) -> bool {
+    matches!(result, Err(Halt::Trouble(Trouble { kind: TroubleKind::Slow, .. })))
 }
 
 impl Servers<'_> {
-    pub fn is_any_open(&self, job: &Job) -> bool {
-        self.sides.iter().any(|it| !job.closed.contains(&it.replica.name))
-    }
-
-    pub fn report(&mut self, job: &mut Job, at: usize, found: Found) {
-        let server = self.sides[at].replica.name.clone();
-        let goes_on = match &found {
-            Found::Rows(keys) => (1..Pass::KEYS).contains(&keys.len()),
-            Found::Definition(_) | Found::Omitted(Omission::KeepsChanging) => true,
-            _ => false,
-        };
-        if !goes_on {
-            job.closed.insert(server.clone());
-        }
-        self.book.findings.push(Finding { server, object: job.cursor.object.clone(), found });
-    }
-
-    /// Gives the object up on the replica that has failed, or else on all of them.
-    pub fn omit(&mut self, job: &mut Job, failed: Option<&ServerName>, omission: &Omission) {
-        for at in 0..self.sides.len() {
-            let name = self.sides[at].replica.name.clone();
-            if failed.is_none_or(|it| *it == name || *it == self.primary.server)
-                && job.closed.insert(name)
-            {
-                self.report(job, at, Found::Omitted(omission.clone()));
-            }
-        }
-    }
-
-    /// The recorded place never moves back to an object of the second sweep.
-    pub async fn checkpoint(&mut self, cursor: &Cursor) -> Result<(), Halt> {
-        self.recorded.take_if(|it| it.object <= cursor.object);
-        let cursor = self.recorded.get_or_insert_with(|| cursor.clone()).clone();
-        self.book.advance(Some(cursor)).await
-    }
-
-    /// Reads on the primary and on each open replica at once. Each replica's answer has its index.
-    pub async fn on_all<'s, T>(
-        &'s mut self,
-        job: &Job,
-        read: impl Fn(&'s mut Reader) -> BoxFuture<'s, Result<T, Trouble>>,
-    ) -> (Result<T, Trouble>, Vec<(usize, Result<T, Trouble>)>) {
-        let open =
-            self.sides.iter_mut().enumerate().filter(|it| !job.closed.contains(&it.1.replica.name));
-        let (places, reads): (Vec<_>, Vec<_>) =
-            open.map(|(at, side)| (at, read(&mut side.reader))).unzip();
-        let (ours, theirs) = join!(read(&mut self.primary), join_all(reads));
-        (ours, places.into_iter().zip(theirs).collect())
-    }
-
     pub async fn rows(&mut self, job: &mut Job, table: &Table) -> Result<(), Halt> {
-        match table.index {
-            _ if !table.has_own_rows => self.omit(job, None, &Omission::Engine),
-            None if table.rows > KEYLESS_ROWS => self.omit(job, None, &Omission::NoKey),
-            None => match self.whole(job, table).await {
-                Err(Halt::Trouble(Trouble { kind: TroubleKind::Slow, .. })) if job.chunk >= 2 => {
-                    self.omit(job, None, &Omission::NoKey)
-                }
-                other => return other.inspect_err(|_| job.chunk += 1),
-            },
-            Some(_) => {
-                let walked = self.chunks(job, table).await;
-                if let Err(Halt::Trouble(Trouble { kind: TroubleKind::Slow, .. })) = walked {
-                    job.chunk = (job.chunk / 8).max(1);
-                }
-                return walked;
-            }
+        if !table.has_own_rows {
+            self.omit(job, None, &Omission::Engine);
+            return Ok(());
         }
-        Ok(())
+        if !table.has_key() {
+            return self.whole(job, table).await;
+        }
+        let walked = self.chunks(job, table.clone()).await;
+        if is_slow(&walked) {
+            job.chunk = (job.chunk / 8).max(1);
+        }
+        walked
     }
 
     async fn whole(&mut self, job: &mut Job, table: &Table) -> Result<(), Halt> {
-        let (probe, cost) = (table.whole(), 2 * table.rows * table.row_bytes);
-        let (ours, theirs) = self.on_all(job, |it| Box::pin(it.read(&probe, 1))).await;
-        let ours = ours?;
-        self.book.rest(cost).await?;
-        for (at, sample) in theirs {
-            if sample? != ours {
-                let settled = settle(
-                    (self.book, &mut self.primary, &mut self.sides[at]),
-                    [Key::new()],
-                    |_| probe.clone(),
-                    cost,
-                )
-                .await?;
-                self.note(job, (table, at), settled);
+        let (all, cost) = (Key::new(), 2 * table.rows * table.row_bytes);
+        job.rows.clear();
+        if table.rows <= KEYLESS_ROWS && job.chunk == 0 {
+            let summed = self.sum(job, table, cost).await;
+            if !is_slow(&summed) {
+                return summed;
             }
+            job.chunk = 1;
         }
-        Ok(())
+        self.stream(job, table, (&all, &all)).await
+    }
+
+    async fn sum(&mut self, job: &mut Job, table: &Table, cost: u64) -> Result<(), Halt> {
+        let probe = table.rows_of(&[]);
+        let (ours, theirs) = self.on_all(job, |it| Box::pin(it.read(&probe, 1))).await;
+        let (ours, mut pending) = (ours?, Suspects::new());
+        self.rest(cost).await?;
+        for (at, sample) in theirs {
+            pending.extend((sample? != ours).then(|| (at, [Key::new()].into())));
+        }
+        self.rule(job, (table, cost), pending).await
+    }
+
+    /// Such a read names no row, so it cannot tell a dump's rounding from a change.
+    async fn stream(&mut self, job: &mut Job, table: &Table, range: Range<'_>) -> Result<(), Halt> {
+        if !table.is_innodb {
+            self.omit(job, None, &Omission::NoKey);
+            return Ok(());
+        }
+        let mut table = table.clone();
+        table.is_rounded = table.can_be_rounded;
+        let cost = if range.1.is_empty() { table.rows * table.row_bytes } else { CHUNK_BYTES };
+        self.rule_on_groups(job, &table.streamed(range), cost).await
     }
 
     /// One wait for a replica settles the suspects of many chunks.
-    async fn chunks(&mut self, job: &mut Job, table: &Table) -> Result<(), Halt> {
+    async fn chunks(&mut self, job: &mut Job, mut table: Table) -> Result<(), Halt> {
         if job.chunk == 0 {
             job.chunk = (CHUNK_BYTES / table.row_bytes.max(1)).clamp(1, 1000);
         }
         let (mut after, mut rows, mut row_bytes) = (job.cursor.after.clone(), 0, 0);
-        let mut pending: BTreeMap<usize, BTreeSet<Key>> = BTreeMap::new();
-        while self.is_any_open(job) {
-            let until = self.primary.bound(table, &after, job.chunk).await?;
-            let (began, primary) = (Instant::now(), self.primary.server.clone());
-            let range = (&after, &until);
+        let mut pending = Suspects::new();
+        while !job.open.is_empty() {
+            table.is_rounded = job.is_rounded;
+            let chunk = self.chunk(job, &table, &after, &mut pending).await;
+            // The index cannot divide these rows any further.
+            let is_streamed = is_slow(&chunk)
+                && job.chunk == 1
+                && after == job.cursor.after
+                && (!table.is_unique || table.has_prefix());
+            if is_streamed {
+                let until = if table.has_prefix() {
+                    Key::new()
+                } else {
+                    self.primary.bound(&table, &after, 1).await?
+                };
+                self.stream(job, &table, (&after, &until)).await?;
+                pending.clear();
+                after = until;
+            } else {
+                let Chunk { until, primary, took } = chunk?;
+                row_bytes = primary.bytes.checked_div(primary.rows).unwrap_or(row_bytes);
+                (after, rows) = (until, rows + primary.rows);
+                job.chunk = resized(job.chunk, took, primary.bytes);
+            }
+            let is_due = after.is_empty()
+                || job.chunk == 1
+                || self.book.is_checkpoint_due()
+                || pending.values().any(|it| it.len() as u64 >= BATCH);
+            if is_due {
+                self.rule(job, (&table, row_bytes), std::mem::take(&mut pending)).await?;
+                self.book.tally.rows += rows;
+                job.cursor.rows += std::mem::take(&mut rows);
+                if after.is_empty() {
+                    break;
+                }
+                job.cursor.after.clone_from(&after);
+                job.cursor.servers.clone_from(&job.open);
+                let share = u128::from(job.cursor.rows) * u128::from(job.bytes)
+                    / u128::from(table.rows.max(job.cursor.rows + 1));
+                self.book.tally.done_bytes = job.begins_at + u64::try_from(share).unwrap_or(0);
+                if self.book.is_checkpoint_due() {
+                    self.book.advance(Some(job.cursor.clone())).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the next chunk's suspects. The primary bounds the chunk, and a replica with far more rows there bounds it anew.
+    async fn chunk(
+        &mut self,
+        job: &Job,
+        table: &Table,
+        after: &Key,
+        pending: &mut Suspects,
+    ) -> Result<Chunk, Halt> {
+        let mut until = self.primary.bound(table, after, job.chunk).await?;
+        let mut guides = Vec::new();
+        loop {
+            let (began, primary, range) =
+                (Instant::now(), self.primary.server.clone(), (after, &until));
             let (ours, theirs) = self
                 .on_all(job, |it| {
                     let is_weighed = it.server == primary;
@@ -186,115 +159,61 @@ impl Servers<'_> {
                 })
                 .await;
             let (ours, took) = (ours?, began.elapsed());
-            self.book.rest(ours.bytes).await?;
+            let is_crowded = |digest: &Result<Digest, Trouble>| match digest {
+                Ok(it) => it.rows >= most(job.chunk) && it.rows > ours.rows,
+                Err(trouble) => trouble.kind == TroubleKind::Slow,
+            };
+            if let Some((at, _)) =
+                theirs.iter().find(|it| !guides.contains(&it.0) && is_crowded(&it.1))
+            {
+                guides.push(*at);
+                until = self.sides[*at].reader.bound(table, after, job.chunk).await?;
+                continue;
+            }
             let mut unequal = Vec::new();
             for (at, digest) in theirs {
-                match digest {
-                    Ok(it)
-                        if it.hash.is_some() && (it.rows, &it.hash) == (ours.rows, &ours.hash) => {}
-                    // The replica may have far more rows in this range.
-                    Ok(_) | Err(Trouble { kind: TroubleKind::Slow, .. }) => unequal.push(at),
-                    Err(trouble) => return Err(trouble.into()),
-                }
+                let digest = digest?;
+                let is_equal =
+                    digest.hash.is_some() && (digest.rows, &digest.hash) == (ours.rows, &ours.hash);
+                unequal.extend((!is_equal).then_some(at));
             }
-            let mut is_cut = false;
+            self.rest(ours.bytes).await?;
             if !unequal.is_empty() {
-                is_cut =
-                    self.list(table, (range, 2 * job.chunk + 1000), &unequal, &mut pending).await?;
-                self.book.rest(3 * ours.bytes).await?;
+                self.list(table, (range, most(job.chunk)), &unequal, pending).await?;
+                self.rest(3 * ours.bytes).await?;
             }
-            row_bytes = ours.bytes.checked_div(ours.rows).unwrap_or(row_bytes);
-            let is_due = is_cut
-                || until.is_empty()
-                || self.book.is_checkpoint_due()
-                || pending.values().any(|it| it.len() as u64 >= BATCH);
-            if is_due {
-                self.settle_all(job, (table, row_bytes), std::mem::take(&mut pending)).await?;
-            }
-            // The rest of a cut list has not been compared.
-            if is_cut
-                && unequal.iter().any(|it| !job.closed.contains(&self.sides[*it].replica.name))
-            {
-                return Err(Trouble { server: primary, kind: TroubleKind::Slow }.into());
-            }
-            (after, rows) = (until, rows + ours.rows);
-            job.chunk = resized(job.chunk, took, ours.bytes);
-            if is_due {
-                self.book.tally.rows += rows;
-                job.cursor.rows += std::mem::take(&mut rows);
-                if after.is_empty() {
-                    break;
-                }
-                job.cursor.after.clone_from(&after);
-                let share = u128::from(job.cursor.rows) * u128::from(job.bytes)
-                    / u128::from(table.rows.max(job.cursor.rows + 1));
-                self.book.tally.done_bytes = job.begins_at + u64::try_from(share).unwrap_or(0);
-                if self.book.is_checkpoint_due() {
-                    self.checkpoint(&job.cursor).await?;
-                }
-            }
+            return Ok(Chunk { until, primary: ours, took });
         }
-        Ok(())
     }
 
-    /// Adds the keys of a chunk that do not match. Returns whether a server has more than `most` rows there.
+    /// Adds the keys of a chunk that do not match. A server with `most` keys there makes the chunk too slow.
     async fn list(
         &mut self,
         table: &Table,
         (range, most): (Range<'_>, u64),
         unequal: &[usize],
-        pending: &mut BTreeMap<usize, BTreeSet<Key>>,
-    ) -> Result<bool, Halt> {
+        pending: &mut Suspects,
+    ) -> Result<(), Halt> {
         let probe = table.rows_in(range, most);
         let sides = self.sides.iter_mut().enumerate().filter(|it| unequal.contains(&it.0));
         let reads: Vec<_> = sides.map(|(_, side)| side.reader.read(&probe, 1)).collect();
         let (ours, theirs) = join!(self.primary.read(&probe, 1), join_all(reads));
         let ours = ours?.pop().unwrap_or_default();
-        let mut longest = ours.len();
         for (at, sample) in unequal.iter().zip(theirs) {
             let sample = sample?.pop().unwrap_or_default();
-            longest = longest.max(sample.len());
-            pending.entry(*at).or_default().extend(suspects(&ours, &sample));
-        }
-        Ok(longest as u64 >= most)
-    }
-
-    async fn settle_all(
-        &mut self,
-        job: &mut Job,
-        (table, row_bytes): (&Table, u64),
-        pending: BTreeMap<usize, BTreeSet<Key>>,
-    ) -> Result<(), Halt> {
-        for (at, keys) in pending {
-            let keys: Vec<Key> = keys.into_iter().collect();
-            for batch in keys.chunks(job.chunk.min(BATCH) as usize) {
-                if job.closed.contains(&self.sides[at].replica.name) {
-                    break;
-                }
-                let ends = (&mut *self.book, &mut self.primary, &mut self.sides[at]);
-                let settled =
-                    settle(ends, batch.to_vec(), |keys| table.rows_of(keys), 3 * row_bytes).await?;
-                self.note(job, (table, at), settled);
+            if ours.len().max(sample.len()) as u64 >= most {
+                let server = self.sides[*at].replica.name.clone();
+                return Err(Trouble { server, kind: TroubleKind::Slow }.into());
             }
+            pending.entry(*at).or_default().extend(suspects(&ours, &sample));
         }
         Ok(())
     }
+}
 
-    fn note(&mut self, job: &mut Job, (table, at): (&Table, usize), settled: Settled) {
-        if !settled.differing.is_empty() {
-            let keys = job.keys.entry(self.sides[at].replica.name.clone()).or_default();
-            for key in
-                settled.differing.iter().filter(|it| !it.0.is_empty()).map(|it| table.shown(&it.0))
-            {
-                keys.extend((keys.len() < Pass::KEYS && !keys.contains(&key)).then_some(key));
-            }
-            let found = Found::Rows(keys.clone());
-            self.report(job, at, found);
-        }
-        if let Some(omission) = settled.omission {
-            self.report(job, at, Found::Omitted(omission));
-        }
-    }
+/// The most keys that the manager takes from one server for a chunk of this many rows.
+fn most(chunk: u64) -> u64 {
+    2 * chunk + 1000
 }
 
 /// The next chunk's rows, from the last one's duration and size.

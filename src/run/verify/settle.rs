@@ -7,7 +7,7 @@ use std::{
 
 use conclave_core::{
     decide::verify::{Dispute, Replica, Ruling},
-    model::comparison::{Omission, Pass},
+    model::comparison::{Holder, Omission},
 };
 use futures::join;
 
@@ -20,16 +20,35 @@ const WAITS: u32 = 120;
 /// Up to this many keys are read several times in each round. A hot row then shows more of its values.
 const FEW: usize = 20;
 
+/// The most rounds of a probe without a time limit.
+const STREAMS: u32 = 16;
+
 /// A replica, and its connection.
 pub(super) struct Side {
     pub replica: Replica,
     pub reader: Reader,
 }
 
+/// A key that differs, with its hash on each server that has it.
+pub(super) struct Differing {
+    pub key: Key,
+    pub ours: Option<u64>,
+    pub theirs: Option<u64>,
+}
+
+impl Differing {
+    pub fn holder(&self) -> Holder {
+        match (self.ours, self.theirs) {
+            (_, None) => Holder::Primary,
+            (None, _) => Holder::Replica,
+            _ => Holder::Both,
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Settled {
-    /// The first keys that differ, each with whether the primary has it and whether the replica has it.
-    pub differing: Vec<(Key, bool, bool)>,
+    pub differing: Vec<Differing>,
     /// The reason why some keys have no ruling.
     pub omission: Option<Omission>,
 }
@@ -46,14 +65,14 @@ pub(super) fn suspects(primary: &Sample, replica: &Sample) -> BTreeSet<Key> {
 /// `probe` reads the keys that have no ruling yet. `cost` is the number of bytes that the rate limit counts for each key.
 pub(super) async fn settle(
     (book, primary, side): (&mut Book, &mut Reader, &mut Side),
-    keys: impl IntoIterator<Item = Key>,
+    (keys, dispute): (impl IntoIterator<Item = Key>, Dispute),
     probe: impl Fn(&[Key]) -> Probe,
     cost: u64,
 ) -> Result<Settled, Halt> {
     let mut open: BTreeMap<Key, Dispute> =
-        keys.into_iter().map(|it| (it, Dispute::default())).collect();
+        keys.into_iter().map(|it| (it, dispute.clone())).collect();
     let (mut settled, mut round, mut stalls) = (Settled::default(), 0_u32, 0);
-    while !open.is_empty() && settled.differing.len() < Pass::KEYS {
+    while !open.is_empty() {
         let keys: Vec<Key> = open.keys().cloned().collect();
         let (probe, times) =
             (probe(&keys), if round >= 3 && keys.len() <= FEW && cost < 100_000 { 8 } else { 1 });
@@ -83,6 +102,10 @@ pub(super) async fn settle(
             break;
         }
         round += 1;
+        if probe.is_streamed && round > STREAMS {
+            settled.omission = Some(Omission::KeepsChanging);
+            break;
+        }
         open.retain(|key, dispute| {
             let values = |samples: &[Sample]| {
                 samples.iter().map(|it| it.get(key).copied()).collect::<Vec<_>>()
@@ -93,15 +116,18 @@ pub(super) async fn settle(
                 .then(|| dispute.round(&ours, &theirs, before == after))
                 .flatten();
             match ruling {
-                Some(Ruling::Differs) => {
-                    settled.differing.push((key.clone(), ours[0].is_some(), theirs[0].is_some()))
-                }
+                Some(Ruling::Differs) => settled.differing.push(Differing {
+                    key: key.clone(),
+                    ours: ours[0],
+                    theirs: theirs[0],
+                }),
                 Some(Ruling::Undecided) => settled.omission = Some(Omission::KeepsChanging),
                 Some(Ruling::Equal) | None => {}
             }
             ruling.is_none()
         });
     }
+    settled.differing.sort_by(|one, other| one.key.cmp(&other.key));
     Ok(settled)
 }
 

@@ -1,4 +1,4 @@
-//! Takes a pass through its objects, and compares their definitions.
+//! Takes a pass through its objects, those with the oldest results first.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,19 +9,20 @@ use conclave_core::{
     decide::view::place,
     model::{
         ServerName,
-        comparison::{Cursor, Found, Object, ObjectKind, Omission, Pass, Scope},
+        comparison::{Cursor, Found, Object, ObjectKind, Omission, Pass, Run},
     },
+    state::ClusterState,
 };
 use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
 use super::{
     book::{Book, Halt},
-    rows::{Job, Servers},
-    settle::{Side, settle, suspects},
+    servers::{Job, Servers},
+    settle::Side,
 };
 use crate::{
-    adapters::mysql::compare::{Listed, Part, Storage, Table, Trouble, TroubleKind},
+    adapters::mysql::compare::{Layout, Listed, Storage, Table, Trouble, TroubleKind},
     api::desk::Desk,
 };
 
@@ -34,16 +35,37 @@ const TRIES: u32 = 5;
 /// The time for which the pass waits for a locked table.
 const LOCKED: Duration = Duration::from_secs(30);
 
-/// The compared objects, each with the primary of that time and its [`Storage::identity`] there.
-pub(super) type Done = BTreeMap<Object, (ServerName, String)>;
+/// The objects as this leader has last listed them. The record alone cannot tell that a table is new.
+#[derive(Default)]
+pub(super) struct Seen {
+    primary: Option<ServerName>,
+    listed: Listed,
+    /// Each new or replaced object with a replica that has yet to compare it.
+    renewed: BTreeSet<(Object, ServerName)>,
+}
+
+impl Seen {
+    fn update(&mut self, pass: &Pass, listed: &Listed) {
+        let is_new = |(object, now): &(&Object, &Storage)| {
+            self.listed.get(*object).is_none_or(|it| !now.is_still(it))
+        };
+        if self.primary.replace(pass.primary.clone()).as_ref() == Some(&pass.primary) {
+            for (object, _) in listed.iter().filter(is_new) {
+                self.renewed.extend(pass.replicas.keys().map(|it| (object.clone(), it.clone())));
+            }
+        }
+        self.listed.clone_from(listed);
+    }
+}
 
 struct Walk<'a> {
     servers: Servers<'a>,
+    seen: &'a mut Seen,
     replication_accounts: Vec<String>,
 }
 
-/// Runs the pass from its recorded place to its end. `done` has the objects that this leader need not compare.
-pub(super) async fn run(book: &mut Book, done: &mut Option<Done>) -> Result<(), Halt> {
+/// Runs the pass from its recorded place to its end.
+pub(super) async fn run(book: &mut Book, seen: &mut Seen) -> Result<(), Halt> {
     let (pass, replicas) = book.open().await?;
     let group = book.desk.group();
     let (cluster, mysql) =
@@ -57,12 +79,9 @@ pub(super) async fn run(book: &mut Book, done: &mut Option<Done>) -> Result<(), 
     }
     let replication_accounts =
         cluster.definition.replication_accounts().into_iter().map(Into::into).collect();
-    drop(group);
-    let mut walk = Walk {
-        servers: Servers { book, primary, sides, recorded: pass.cursor.clone() },
-        replication_accounts,
-    };
-    let ended = walk.sweeps(&pass, done).await;
+    let servers = Servers { book, primary, sides, weighs_at: Instant::now() };
+    let mut walk = Walk { servers, seen, replication_accounts };
+    let ended = walk.sweeps(cluster).await;
     let Servers { primary, sides, .. } = walk.servers;
     for reader in sides.into_iter().map(|it| it.reader).chain([primary]) {
         reader.close().await;
@@ -72,100 +91,152 @@ pub(super) async fn run(book: &mut Book, done: &mut Option<Done>) -> Result<(), 
 
 impl Walk<'_> {
     /// The second sweep takes the objects that have got their names during the first one.
-    async fn sweeps(&mut self, pass: &Pass, done: &mut Option<Done>) -> Result<(), Halt> {
-        let mut unrecorded = Done::new();
-        for sweep in 0..2 {
-            let listed = self.list(&pass.scope).await?;
-            if let Some(schema) =
-                pass.scope.schema.as_ref().filter(|_| listed.is_empty() && sweep == 0)
-            {
-                let wanted = pass
-                    .scope
-                    .table
-                    .as_ref()
-                    .map_or(format!("schema {schema}"), |it| format!("table {schema}.{it}"));
-                self.servers
-                    .book
-                    .stop(format!("the servers have no {wanted} that can be compared"))
-                    .await;
-                return Ok(());
+    async fn sweeps(&mut self, cluster: &ClusterState) -> Result<(), Halt> {
+        for _ in 0..2 {
+            let pass = self.servers.book.last_record().await?;
+            let listed = self.list(&pass).await?;
+            if listed.is_empty() {
+                return self.nothing(cluster, &pass).await;
             }
-            let done = done.get_or_insert_with(|| {
-                let earlier = listed.iter().filter(|(it, _)| {
-                    pass.cursor.as_ref().is_some_and(|cursor| **it < cursor.object)
-                });
-                earlier
-                    .map(|(object, it)| {
-                        (object.clone(), (pass.primary.clone(), it.identity.clone()))
-                    })
-                    .collect()
+            self.seen.update(&pass, &listed);
+            self.sweep(cluster, &pass, &listed).await?;
+            self.servers.book.advance(None).await?;
+            self.forget_recorded();
+        }
+        self.servers.book.finish().await
+    }
+
+    /// A pass over a dropped table ends the differences that were found in it.
+    async fn nothing(&mut self, cluster: &ClusterState, pass: &Pass) -> Result<(), Halt> {
+        let mut marks = cluster.members.values().flat_map(|it| &it.compared.differing);
+        if let Some(schema) =
+            pass.scope.schema.as_ref().filter(|_| !marks.any(|it| pass.has(&it.0)))
+        {
+            let wanted = pass
+                .scope
+                .table
+                .as_ref()
+                .map_or(format!("schema {schema}"), |it| format!("table {schema}.{it}"));
+            self.servers
+                .book
+                .stop(format!("the servers have no {wanted} that can be compared"))
+                .await;
+            return Ok(());
+        }
+        for server in pass.compared().cloned() {
+            self.servers.book.note_run(Run {
+                server,
+                from: Object::FIRST,
+                until: None,
+                has_gap: false,
             });
-            for compared in [&mut *done, &mut unrecorded] {
-                compared.retain(|object, (primary, identity)| {
-                    *primary != pass.primary
-                        || listed.get(object).is_some_and(|it| it.identity == *identity)
-                });
+        }
+        self.servers.book.finish().await
+    }
+
+    async fn sweep(
+        &mut self,
+        cluster: &ClusterState,
+        pass: &Pass,
+        listed: &Listed,
+    ) -> Result<(), Halt> {
+        let mut agenda = Vec::new();
+        let (present, tally) = (&self.servers.sides, &mut self.servers.book.tally);
+        (tally.done_bytes, tally.all_bytes, tally.done_tables, tally.all_tables) =
+            Default::default();
+        // A run ends at the next object, so that the runs also cover the names of dropped objects.
+        let first = Object::FIRST;
+        let starts = [&first].into_iter().chain(listed.keys().skip(1));
+        let ends = listed.keys().skip(1).map(Some).chain([None]);
+        for ((object, storage), span) in listed.iter().zip(starts.zip(ends)) {
+            let is_due = |name: &&ServerName| {
+                pass.replicas.get(*name).is_some_and(|it| !it.done.has(object))
+                    || self.seen.renewed.contains(&(object.clone(), (*name).clone()))
+            };
+            let due: BTreeSet<ServerName> =
+                present.iter().map(|it| &it.replica.name).filter(is_due).cloned().collect();
+            let (bytes, tables) =
+                (storage.bytes + DEFINITION, u64::from(object.kind == ObjectKind::Table));
+            (tally.all_bytes, tally.all_tables) =
+                (tally.all_bytes + bytes, tally.all_tables + tables);
+            if due.is_empty() {
+                (tally.done_bytes, tally.done_tables) =
+                    (tally.done_bytes + bytes, tally.done_tables + tables);
+                continue;
+            }
+            let is_begun = pass.cursor.as_ref().is_some_and(|it| it.object == *object);
+            let age = due
+                .iter()
+                .filter_map(|it| cluster.members.get(it))
+                .map(|it| it.compared.ages.of(object))
+                .min();
+            agenda.push(((!is_begun, age, object), storage.bytes, span, due));
+        }
+        agenda.sort();
+        for ((_, _, object), bytes, (from, until), mut due) in agenda {
+            let begins_at = self.servers.book.tally.done_bytes;
+            let mut resumes =
+                due.iter().all(|it| !self.seen.renewed.contains(&(object.clone(), it.clone())));
+            // Replicas with different definitions of a table are compared one group after the other.
+            while !due.is_empty() {
+                let mut job = Job::new(object, due.clone(), (begins_at, bytes));
+                if std::mem::take(&mut resumes) {
+                    job.resume(pass);
+                }
+                self.job(&mut job).await?;
+                for server in job.replicas {
+                    due.remove(&server);
+                    let has_gap = job.gaps.contains(&server);
+                    self.servers.book.note_run(Run {
+                        server,
+                        from: from.clone(),
+                        until: until.cloned(),
+                        has_gap,
+                    });
+                }
             }
             let tally = &mut self.servers.book.tally;
-            (tally.done_bytes, tally.all_bytes, tally.done_tables, tally.all_tables) =
-                Default::default();
-            for (object, Storage { bytes, .. }) in &listed {
-                let (is_done, tables) = (
-                    done.contains_key(object) || unrecorded.contains_key(object),
-                    u64::from(object.kind == ObjectKind::Table),
-                );
-                (tally.all_bytes, tally.all_tables) =
-                    (tally.all_bytes + bytes + DEFINITION, tally.all_tables + tables);
-                tally.done_bytes += u64::from(is_done) * (bytes + DEFINITION);
-                tally.done_tables += u64::from(is_done) * tables;
-            }
-            let mut advances = self.servers.book.advances;
-            for (object, Storage { bytes, identity }) in listed {
-                if done.contains_key(&object) || unrecorded.contains_key(&object) {
-                    continue;
-                }
-                let mut job = Job::new(
-                    (pass, sweep == 0),
-                    &object,
-                    (self.servers.book.tally.done_bytes, bytes),
-                );
-                let compared = async {
-                    if self.servers.book.is_checkpoint_due() {
-                        self.servers.checkpoint(&job.cursor).await?;
-                    }
-                    self.object(&mut job).await
-                };
-                let compared = compared.await;
-                if let Err(Halt::Trouble(Trouble { server, kind: TroubleKind::Lost(_) })) =
-                    &compared
-                {
-                    self.servers.book.losses.push((server.clone(), job.cursor.clone()));
-                }
-                // An interruption drops the findings that are not recorded, so their objects are compared again.
-                if std::mem::replace(&mut advances, self.servers.book.advances) != advances {
-                    done.append(&mut unrecorded);
-                }
-                compared?;
-                let tally = &mut self.servers.book.tally;
-                tally.done_bytes = job.begins_at + bytes + DEFINITION;
-                tally.done_tables += u64::from(object.kind == ObjectKind::Table);
-                unrecorded.insert(object, (pass.primary.clone(), identity));
-            }
+            tally.done_bytes = begins_at + bytes + DEFINITION;
+            tally.done_tables += u64::from(object.kind == ObjectKind::Table);
         }
-        self.servers.book.advance(None).await
+        Ok(())
+    }
+
+    /// An interruption drops the results that are not recorded, so their objects stay new until then.
+    fn forget_recorded(&mut self) {
+        let runs = std::mem::take(&mut self.servers.book.recorded);
+        self.seen.renewed.retain(|(object, server)| {
+            !runs.iter().any(|it| it.server == *server && it.has(object))
+        });
     }
 
     /// The objects of all servers, with their sizes on the primary.
-    async fn list(&mut self, scope: &Scope) -> Result<Listed, Halt> {
+    async fn list(&mut self, pass: &Pass) -> Result<Listed, Halt> {
         let Servers { primary, sides, .. } = &mut self.servers;
         let readers = sides.iter_mut().map(|it| &mut it.reader).chain([primary]);
-        Ok(try_join_all(readers.map(|it| it.objects(scope))).await?.into_iter().flatten().collect())
+        let all = try_join_all(readers.map(|it| it.objects(&pass.scope))).await?;
+        Ok(all.into_iter().flatten().filter(|it| pass.has(&it.0)).collect())
+    }
+
+    async fn job(&mut self, job: &mut Job) -> Result<(), Halt> {
+        let mut compared = Ok(());
+        if self.servers.book.is_checkpoint_due() {
+            compared = self.servers.book.advance(Some(job.cursor.clone())).await;
+        }
+        if compared.is_ok() {
+            compared = self.object(job).await;
+        }
+        self.forget_recorded();
+        if let Err(Halt::Trouble(Trouble { server, kind: TroubleKind::Lost(_) })) = &compared {
+            self.servers.book.losses.push((server.clone(), job.cursor.clone()));
+        }
+        compared
     }
 
     /// Compares one object, and turns its errors into findings.
     async fn object(&mut self, job: &mut Job) -> Result<(), Halt> {
         let object = job.cursor.object.clone();
-        for at in 0..self.servers.sides.len() {
+        for at in self.servers.open(job) {
             let replica = &self.servers.sides[at].replica;
             let omission = match (object.kind, &*object.schema, &*object.name) {
                 _ if replica.filters.omit(&object) => Omission::Filtered,
@@ -183,8 +254,8 @@ impl Walk<'_> {
             self.servers.omit(job, Some(&server), &why);
         }
         let (mut tries, mut slow_since) = (0, None);
-        while self.servers.is_any_open(job) {
-            let place = job.cursor.rows;
+        while !job.open.is_empty() {
+            let place = job.cursor.after.clone();
             let (server, omission) = match self.try_object(job).await {
                 Ok(true) => break,
                 Ok(false) | Err(Halt::Trouble(Trouble { kind: TroubleKind::Changed, .. })) => {
@@ -192,7 +263,7 @@ impl Walk<'_> {
                     (None, (tries >= TRIES).then_some(Omission::KeepsChanging))
                 }
                 Err(Halt::Trouble(Trouble { server, kind: TroubleKind::Slow })) => {
-                    slow_since.take_if(|_| job.cursor.rows != place);
+                    slow_since.take_if(|_| job.cursor.after != place);
                     let is_hopeless =
                         slow_since.get_or_insert_with(Instant::now).elapsed() >= LOCKED;
                     sleep(Duration::from_secs(1)).await;
@@ -213,95 +284,55 @@ impl Walk<'_> {
 
     /// `false`: the table has changed meanwhile.
     async fn try_object(&mut self, job: &mut Job) -> Result<bool, Halt> {
-        self.servers.book.rest(DEFINITION).await?;
+        self.servers.rest(DEFINITION).await?;
         let object = job.cursor.object.clone();
-        let table = if object.kind == ObjectKind::Table {
-            self.servers.primary.table(&object).await?
-        } else {
-            None
+        let layout = match object.kind {
+            ObjectKind::Table => self.servers.primary.layout(&object).await?,
+            _ => None,
         };
-        self.definition(job, table.as_ref()).await?;
-        let Some(table) = table.filter(|_| self.servers.is_any_open(job)) else { return Ok(true) };
+        let others = self.servers.definition(job, &self.replication_accounts).await?;
+        let Some(layout) = layout else { return Ok(true) };
+        let Some(table) = self.table(job, &layout, &others).await? else {
+            return Ok(job.open.is_empty());
+        };
         if job.cursor.shape != table.shape {
-            job.cursor =
-                Cursor { object: object.clone(), after: Vec::new(), rows: 0, shape: table.shape };
+            let servers = BTreeSet::new();
+            job.cursor = Cursor {
+                object: object.clone(),
+                after: Vec::new(),
+                rows: 0,
+                shape: table.shape,
+                servers,
+            };
+            job.rows.clear();
         }
         self.servers.rows(job, &table).await?;
-        Ok(self.servers.primary.table(&object).await?.is_none_or(|it| it.shape == table.shape))
+        Ok(self.servers.primary.layout(&object).await?.is_none_or(|it| it.shape == layout.shape))
     }
 
-    async fn definition(&mut self, job: &mut Job, table: Option<&Table>) -> Result<(), Halt> {
-        let probe = self.servers.primary.definition(&job.cursor.object, &self.replication_accounts);
-        let (ours, theirs) = self.servers.on_all(job, |it| Box::pin(it.read(&probe, 1))).await;
-        let ours = ours?.pop().unwrap_or_default();
-        for (at, sample) in theirs {
-            let parts = suspects(&ours, &sample?.pop().unwrap_or_default());
-            // The other parts of an object that one server lacks say nothing more.
-            let head: BTreeSet<_> =
-                parts.iter().filter(|it| Part::of(it) == Part::Head).cloned().collect();
-            let Servers { book, primary, sides, .. } = &mut self.servers;
-            let of_head =
-                settle((book, primary, &mut sides[at]), head.clone(), |_| probe.clone(), 100)
-                    .await?;
-            let found = match of_head.differing.first() {
-                Some((_, true, false)) => Found::Missing,
-                Some((_, false, true)) => Found::Extra,
-                _ => {
-                    let (salted, parts): (Vec<_>, Vec<_>) = parts
-                        .into_iter()
-                        .filter(|it| !head.contains(it))
-                        .partition(|it| Part::of(it) == Part::Password);
-                    let of_rest =
-                        settle((book, primary, &mut sides[at]), parts, |_| probe.clone(), 100)
-                            .await?;
-                    let keys: Vec<_> = of_head
-                        .differing
-                        .into_iter()
-                        .chain(of_rest.differing)
-                        .map(|it| it.0)
-                        .collect();
-                    if !salted.is_empty() {
-                        let of_salted =
-                            settle((book, primary, &mut sides[at]), salted, |_| probe.clone(), 100)
-                                .await?;
-                        let both = of_salted
-                            .differing
-                            .into_iter()
-                            .filter(|it| it.1 && it.2)
-                            .take(Pass::KEYS);
-                        let accounts: Vec<String> = both.filter_map(|mut it| it.0.pop()).collect();
-                        if !accounts.is_empty() {
-                            self.servers.report(
-                                job,
-                                at,
-                                Found::Omitted(Omission::Salted(accounts)),
-                            );
-                        }
-                    }
-                    let index = table
-                        .and_then(|it| it.index.as_ref())
-                        .map(|it| vec!["index".to_owned(), it.clone()]);
-                    let is_of_rows = keys
-                        .iter()
-                        .any(|it| Part::of(it) == Part::Column || Some(it) == index.as_ref());
-                    let names = keys
-                        .iter()
-                        .take(Pass::KEYS)
-                        .map(|it| it.join(" ").trim_end().to_owned())
-                        .collect();
-                    let found =
-                        if is_of_rows { Found::Columns(names) } else { Found::Definition(names) };
-                    if let Some(omission) = of_head.omission.or(of_rest.omission) {
-                        self.servers.report(job, at, Found::Omitted(omission));
-                    }
-                    if keys.is_empty() {
-                        continue;
-                    }
-                    found
-                }
+    /// The columns and the index for the first open replica. The job keeps the replicas that share them.
+    async fn table(
+        &mut self,
+        job: &mut Job,
+        layout: &Layout,
+        others: &[usize],
+    ) -> Result<Option<Table>, Halt> {
+        let mut tables = BTreeMap::new();
+        for at in self.servers.open(job) {
+            let side = &mut self.servers.sides[at];
+            let table = match others.contains(&at) {
+                true => side
+                    .reader
+                    .layout(&job.cursor.object)
+                    .await?
+                    .map(|it| layout.shared(&it).table()),
+                false => Some(layout.table()),
             };
-            self.servers.report(job, at, found);
+            let Some(table) = table else { return Ok(None) };
+            tables.insert(side.replica.name.clone(), table);
         }
-        Ok(())
+        let first = tables.values().next().cloned();
+        job.keep(|name| tables.get(name).map(|it| it.shape) == first.as_ref().map(|it| it.shape));
+        Ok(first)
     }
 }

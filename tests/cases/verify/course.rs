@@ -103,3 +103,45 @@ fn pass_goes_on_under_a_new_leader_and_a_new_primary_and_gives_way_to_lag_and_dd
     assert_eq!((code, listed(&report, "differences").len()), (5, 0), "{report:#}");
     stand::nothing_lost(&lab, writer, &primary);
 }
+
+#[test]
+fn stopped_applier_a_new_partition_and_a_cancellation_cost_at_most_one_table() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    let [db1, db2, db3] = ["db1", "db2", "db3"].map(|it| lab.host(it).unwrap());
+    sql(&db1, &format!(
+        "CREATE DATABASE shop; USE shop; CREATE TABLE a (id INT PRIMARY KEY); INSERT INTO a VALUES (1);
+         CREATE TABLE orders (id INT PRIMARY KEY, item VARCHAR(999)) PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (100000));
+         INSERT INTO orders SELECT n, REPEAT('x', 900) FROM {}; ANALYZE TABLE orders",
+        numbers(ROWS)
+    ));
+    level(&lab);
+    drift(&db2, "DELETE FROM shop.a");
+    let begin = || {
+        let _command = group.start_cli("m1", &["verify", "app1", "--rate", "1"]).unwrap();
+        wait_pass(&group, "the large table", |it| it["at"] == "shop.orders" && rows(it) > 1)
+    };
+    begin();
+    stand::wait_problem(&group, "problem.rows_differ");
+    assert!(verify(&group, &["--cancel"]).1["error"].is_string());
+    assert_eq!(begin()["done_tables"], 0, "the table with the oldest result comes first");
+
+    drift(&db2, "INSERT INTO shop.a VALUES (1)");
+    assert_eq!(verify(&group, &["--table", "shop.a"]).0, 0);
+    let cluster = group.cluster().unwrap();
+    assert!(stand::problems(&cluster).is_empty() && cluster["verify"].is_object(), "{cluster:#}");
+
+    sql(&db1, "ALTER TABLE shop.orders ADD PARTITION (PARTITION p1 VALUES LESS THAN (200000))");
+    level(&lab);
+    sql(&db3, "STOP REPLICA SQL_THREAD");
+    let is_absent = || verify(&group, &["--show"]).1["servers"][1]["absence"].is_string();
+    stand::wait("the pass to go on without db3", is_absent);
+    let without = wait_pass(&group, "the pass", Value::is_object);
+    wait_pass(&group, "further rows of db2", |it| rows(it) > rows(&without));
+    sql(&db3, "START REPLICA SQL_THREAD");
+    stand::wait("db3's return", || !is_absent());
+    let (code, report) = verify(&group, &["--rate", "0"]);
+    // The large table was read once with db2, and once more for db3.
+    let passes = rows(&report["progress"]) / u64::from(ROWS);
+    assert_eq!((code, &report["result"], passes), (0, &"equal".into(), 2), "{report:#}");
+}

@@ -1,6 +1,8 @@
 //! `conclave verify` on real servers.
 
 mod course;
+mod judgement;
+mod keys;
 mod planted;
 mod results;
 mod schema;

@@ -48,7 +48,7 @@ fn replica_that_has_skipped_a_transaction_is_not_promoted_and_its_rebuild_ends_t
     println!("{}{text}", String::from_utf8_lossy(&said.stderr));
     assert!(
         said.status.code() == Some(4)
-            && text.contains("app.orders: rows differ: id = 1; id = 2")
+            && text.contains("app.orders: rows differ: 2 only on db1\n      id = 1: only on db1")
             && !text.contains("paid")
     );
     println!("{}", String::from_utf8_lossy(&group.cli("client", &["status"]).unwrap().stdout));

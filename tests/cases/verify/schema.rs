@@ -44,7 +44,7 @@ const VALUES: [(&str, &str, &str); 31] = [
 ];
 
 /// The type of a key's first column, its value in row `n`, and the rest of the table's definition.
-const KEYS: [(&str, &str, &str); 19] = [
+const KEYS: [(&str, &str, &str); 21] = [
     ("BIGINT UNSIGNED", "18446744073709551615 - n", "PRIMARY KEY (k))"),
     ("INT", "n - 1200", "UNIQUE KEY (k))"),
     ("INT", "n % 7", "PRIMARY KEY (k, n))"),
@@ -68,6 +68,12 @@ const KEYS: [(&str, &str, &str); 19] = [
     ("CHAR(20) CHARACTER SET latin1", "CONCAT(IF(n % 2, 'ä', 'Z'), n)", "PRIMARY KEY (k))"),
     ("BINARY(16)", "UNHEX(LEFT(SHA2(n, 256), 32))", "PRIMARY KEY (k))"),
     ("INT", "n % 7", "KEY (k))"),
+    (
+        "VARCHAR(20) COLLATE utf8mb4_general_ci",
+        "ELT(n % 4 + 1, 'a', 'A', 'b ', '')",
+        "KEY (k DESC))",
+    ),
+    ("VARCHAR(20)", "CONCAT(n % 7, '-', n)", "PRIMARY KEY (k(6)))"),
 ];
 
 /// A change of a replica, its undo, and the object and the code of its finding.
@@ -131,7 +137,7 @@ pub fn create(primary: &Host) -> u64 {
          CREATE USER clerk IDENTIFIED BY 'clerk-pw'; GRANT SELECT ON zoo.* TO clerk".into(),
     );
     sql(primary, &all.join("; "));
-    2 * values.len() as u64 + u64::from(ROWS) * (KEYS.len() as u64 - 1) + 3
+    2 * values.len() as u64 + u64::from(ROWS) * KEYS.len() as u64 + 3
 }
 
 /// One change for each object. `pick(n)` draws a number below `n`.

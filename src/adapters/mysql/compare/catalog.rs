@@ -1,7 +1,10 @@
 //! Lists a server's objects, and reads their definitions. `SHOW CREATE` prints one definition in several ways, for example after a
 //! dump, so the definitions come from `information_schema`.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use conclave_core::model::comparison::{Object, ObjectKind, Scope};
 
@@ -14,8 +17,15 @@ pub(crate) type Listed = BTreeMap<Object, Storage>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Storage {
     pub bytes: u64,
-    /// InnoDB's id of the table, or else its time of creation. It changes when another table takes the name.
-    pub identity: String,
+    /// InnoDB's ids of the table or its partitions, or else its time of creation.
+    identity: BTreeSet<String>,
+}
+
+impl Storage {
+    /// Whether no other table has taken the name. A table stays the same while it keeps one of its partitions.
+    pub(crate) fn is_still(&self, earlier: &Self) -> bool {
+        self.identity == earlier.identity || !self.identity.is_disjoint(&earlier.identity)
+    }
 }
 
 /// A server with very many tables opens each one for its size.
@@ -38,6 +48,10 @@ pub(super) const VOLATILE: [&str; 6] = [
     "authentication_string",
     "User_attributes",
 ];
+
+/// The server keeps a `TIMESTAMP`'s literal default in the time zone of the session that has created the table.
+const DEFAULT: &str = "IF(data_type = 'timestamp' AND column_default LIKE '%____-__-__ %', 'literal', \
+    CONCAT(ISNULL(column_default), ' ', IFNULL(column_default, '')))";
 
 /// One password has a different hash on each server on which it was set.
 const SALTED: &str = "plugin IN ('caching_sha2_password', 'sha256_password', 'parsec')";
@@ -86,8 +100,11 @@ impl Reader {
         let ids = self
             .run_within(&format!("SELECT name, table_id FROM information_schema.{innodb}"), LISTING)
             .await?;
-        let mut ids: BTreeMap<String, String> =
-            ids.iter().flatten().map(|it| (text(it, 0), text(it, 1))).collect();
+        let mut identities: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for row in ids.iter().flatten() {
+            let table = text(row, 0).split('#').next().unwrap_or_default().to_owned();
+            identities.entry(table).or_default().insert(text(row, 1));
+        }
         let sql = format!(
             "SELECT schema_name, '' FROM information_schema.schemata WHERE {}; \
              SELECT table_schema, table_name, data_length, create_time FROM information_schema.tables \
@@ -107,15 +124,13 @@ impl Reader {
             ObjectKind::Routine,
             ObjectKind::Event,
         ];
-        let mut all = Listed::from([(
-            Object { schema: String::new(), name: String::new(), kind: ObjectKind::Accounts },
-            Storage::default(),
-        )]);
+        let mut all = Listed::from([(Object::FIRST, Storage::default())]);
         for (kind, rows) in kinds.into_iter().zip(self.run_within(&sql, LISTING).await?) {
             all.extend(rows.iter().map(|it| {
                 let (schema, name) = (text(it, 0), text(it, 1));
-                let identity =
-                    ids.remove(&format!("{schema}/{name}")).unwrap_or_else(|| text(it, 3));
+                let identity = identities
+                    .remove(&format!("{schema}/{name}"))
+                    .unwrap_or_else(|| [text(it, 3)].into());
                 (Object { schema, name, kind }, Storage { bytes: number(it, 2), identity })
             }));
         }
@@ -134,13 +149,17 @@ impl Reader {
                 portable("default_collation_name")
             )],
             ObjectKind::View => vec![format!(
-                "'options', '', {}, check_option, security_type, definer FROM information_schema.views \
+                "'options', '', {} AS as_expression, check_option, security_type, definer FROM information_schema.views \
                  WHERE table_schema = {schema} AND table_name = {name}",
                 portable("view_definition")
             )],
             ObjectKind::Routine => vec![
                 format!(
-                    "'options', '', routine_type, routine_definition, security_type, definer, is_deterministic \
+                    "'options', '', routine_type, security_type, definer, is_deterministic \
+                     FROM information_schema.routines WHERE routine_schema = {schema} AND routine_name = {name}"
+                ),
+                format!(
+                    "'body', '', routine_type, routine_definition AS as_program \
                      FROM information_schema.routines WHERE routine_schema = {schema} AND routine_name = {name}"
                 ),
                 format!(
@@ -151,11 +170,15 @@ impl Reader {
             ],
             // A replica shows each event as disabled, and keeps one that has run its last time.
             ObjectKind::Event => vec![format!(
-                "'options', '', event_definition, interval_value, interval_field, definer FROM information_schema.events \
+                "'options', '', event_definition AS as_program, interval_value, interval_field, definer FROM information_schema.events \
                  WHERE event_schema = {schema} AND event_name = {name}"
             )],
         };
-        Probe { sql: format!("SELECT {}", statements.join("; SELECT ")), width: 2 }
+        Probe {
+            sql: format!("SELECT {}", statements.join("; SELECT ")),
+            width: 2,
+            is_streamed: false,
+        }
     }
 
     fn table_parts(&self, schema: &str, name: &str) -> Vec<String> {
@@ -164,7 +187,7 @@ impl Reader {
         let (index, checks) = match self.is_mariadb() {
             true => ("ignored".to_owned(), "information_schema.check_constraints"),
             false => (
-                format!("is_visible /*!80013 , {} */", portable("expression")),
+                format!("is_visible /*!80013 , {} AS as_expression */", portable("expression")),
                 "information_schema.table_constraints JOIN information_schema.check_constraints \
                  USING (constraint_schema, constraint_name)",
             ),
@@ -175,10 +198,10 @@ impl Reader {
                 portable("table_collation")
             ),
             format!(
-                "'column', column_name, ordinal_position, {}, is_nullable, {}, extra, {}, {} \
+                "'column', column_name, ordinal_position, {}, is_nullable, {} AS as_expression, extra, {}, {} AS as_expression \
                  FROM information_schema.columns WHERE {of_table}",
                 typed("column_type"),
-                portable("column_default"),
+                portable(DEFAULT),
                 portable("collation_name"),
                 portable("generation_expression"),
             ),
@@ -200,12 +223,12 @@ impl Reader {
                  FROM information_schema.referential_constraints WHERE {of_constraint}"
             ),
             format!(
-                "'trigger', trigger_name, event_manipulation, action_timing, action_order, action_statement, definer \
+                "'trigger', trigger_name, event_manipulation, action_timing, action_order, action_statement AS as_program, definer \
                  FROM information_schema.triggers WHERE event_object_schema = {schema} AND event_object_table = {name}"
             ),
         ];
         let check = format!(
-            "'check', constraint_name, {} FROM {checks} WHERE {of_constraint}",
+            "'check', constraint_name, {} AS as_expression FROM {checks} WHERE {of_constraint}",
             portable("check_clause")
         );
         all.extend((self.wire.version() >= (8, 0, 16)).then_some(check));

@@ -1,8 +1,12 @@
 //! The reads of `conclave verify` on one server. No statement writes, takes a row lock, or is ended by `KILL`.
 
 mod catalog;
+mod column;
+mod layout;
 mod position;
+mod stream;
 mod table;
+mod texts;
 
 use std::{
     collections::HashMap,
@@ -15,8 +19,9 @@ use mysql_async::{Row, Value};
 
 pub(crate) use self::{
     catalog::{Listed, Part, Storage},
+    layout::Layout,
     position::Position,
-    table::{Range, Table},
+    table::{Digest, Range, Table, Values},
 };
 use super::{
     MysqlPort,
@@ -46,6 +51,8 @@ pub(crate) type Sample = HashMap<Key, u64>;
 pub(crate) struct Probe {
     sql: String,
     width: usize,
+    /// The statement returns a hash for each row, and has no time limit.
+    pub is_streamed: bool,
 }
 
 /// A failed read.
@@ -76,6 +83,7 @@ pub(crate) struct Reader {
     dialect: Dialect,
     /// On MySQL with GTIDs: `@@server_uuid`.
     origin: Option<String>,
+    cores: u64,
 }
 
 impl MysqlPort {
@@ -87,7 +95,7 @@ impl MysqlPort {
             Wire::open(&target, SystemClock.after(ANSWER)).await.map_err(|it| lost(it.found()))?;
         let (dialect, release) =
             (Dialect::of(wire.version()).map_err(lost)?, Release::of(wire.version()));
-        let mut reader = Reader { server, wire, dialect, origin: None };
+        let mut reader = Reader { server, wire, dialect, origin: None, cores: 1 };
         // MySQL would store the tables' statistics in its dictionary.
         let own = match reader.is_mariadb() {
             true => "SET SESSION query_cache_type = OFF; SELECT NULL",
@@ -101,6 +109,7 @@ impl MysqlPort {
         reader.origin = Some(first(sets.first())).filter(|it| !it.is_empty());
         let grants: Vec<String> = sets.iter().skip(1).flatten().map(|it| text(it, 0)).collect();
         if privilege::sees_everything(release, &grants) {
+            reader.cores = reader.cores().await?;
             return Ok(reader);
         }
         let account = &place.admin_account;
@@ -136,7 +145,38 @@ impl Reader {
         probe: &Probe,
         times: usize,
     ) -> Result<Vec<Sample>, Trouble> {
-        Ok(probe.samples(&self.run(&probe.repeated(times)).await?, times))
+        match probe.is_streamed {
+            true => Ok(vec![self.stream(&probe.sql).await?]),
+            false => Ok(probe.samples(&self.run(&probe.repeated(times)).await?, times)),
+        }
+    }
+
+    /// MySQL's default resource group has all cores, and MariaDB's thread pool has their number by default.
+    async fn cores(&mut self) -> Result<u64, Trouble> {
+        const USUAL: u64 = 4;
+        let sql = match self.is_mariadb() {
+            true => "SELECT CONCAT('1-', @@thread_pool_size)",
+            false => {
+                "SELECT vcpu_ids FROM information_schema.resource_groups WHERE resource_group_name = 'USR_default'"
+            }
+        };
+        let range = match self.run(sql).await {
+            Err(Trouble { kind: TroubleKind::Error(_) | TroubleKind::Changed, .. }) => {
+                String::new()
+            }
+            other => first(other?.first()),
+        };
+        let ends = range
+            .split_once('-')
+            .and_then(|it| it.0.parse::<u64>().ok().zip(it.1.parse::<u64>().ok()));
+        Ok(ends.map_or(USUAL, |(first, last)| last.saturating_sub(first) + 1))
+    }
+
+    /// The running statements of the applications, and the server's cores.
+    pub(crate) async fn load(&mut self) -> Result<(u64, u64), Trouble> {
+        let sql = "SELECT COUNT(*) FROM information_schema.processlist WHERE command IN ('Query', 'Execute') \
+            AND user NOT IN ('system user', SUBSTRING_INDEX(USER(), '@', 1)) AND IFNULL(state, '') NOT IN ('User sleep', 'User lock')";
+        Ok((first(self.run(sql).await?.first()).parse().unwrap_or(0), self.cores))
     }
 
     pub(crate) async fn close(self) {
@@ -171,8 +211,13 @@ impl Probe {
             for row in sets.iter().flatten() {
                 let mut hasher = DefaultHasher::new();
                 for (at, column) in row.columns_ref().iter().enumerate().skip(self.width) {
-                    if !catalog::VOLATILE.iter().any(|it| it.as_bytes() == column.name_ref()) {
-                        bytes(row, at).hash(&mut hasher);
+                    match column.name_ref() {
+                        b"as_expression" => {
+                            texts::without_introducers(&text(row, at)).hash(&mut hasher)
+                        }
+                        b"as_program" => texts::without_comments(&text(row, at)).hash(&mut hasher),
+                        name if catalog::VOLATILE.iter().any(|it| it.as_bytes() == name) => {}
+                        _ => bytes(row, at).hash(&mut hasher),
                     }
                 }
                 let sum =

@@ -55,6 +55,11 @@ impl Reader {
         &mut self,
         probe: &Probe,
     ) -> Result<(Vec<Sample>, Position), Trouble> {
+        if probe.is_streamed {
+            let samples = self.read(probe, 1).await?;
+            let set = self.run(self.ask_position()).await?.pop();
+            return Ok((samples, self.position(set)));
+        }
         let mut sets = self.run(&format!("{}; {}", probe.sql, self.ask_position())).await?;
         let position = self.position(sets.pop());
         Ok((probe.samples(&sets, 1), position))
@@ -72,6 +77,12 @@ impl Reader {
         probe: &Probe,
         times: usize,
     ) -> Result<Option<(Vec<Sample>, Position)>, Trouble> {
+        if probe.is_streamed {
+            return match self.reaches(position).await? {
+                true => self.read_at(probe).await.map(Some),
+                false => Ok(None),
+            };
+        }
         let sql = format!(
             "{}; {}; {}",
             self.ask_wait(position),

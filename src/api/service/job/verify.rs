@@ -28,20 +28,25 @@ impl<D: Desk> Service<D> {
         ask: &JobRequest,
     ) -> Result<Document, ApiError> {
         self.known(name)?;
-        let running = self.last_pass(name).filter(|it| it.ended_ms.is_none());
-        let change = match (ask.kind(), &running) {
-            (JobKind::Verify, _) => {
-                self.begin_pass(asker, name, &ask.argument, running.as_deref()).await?
+        let passes = self.passes(name);
+        let running: Vec<&Pass> =
+            passes.iter().map(|it| &**it).filter(|it| it.ended_ms.is_none()).collect();
+        let stop = |it: &&Pass| PassChange::Stop {
+            id: it.id,
+            why: format!("cancelled by {}", asker.name),
+        };
+        let (id, changes) = match ask.kind() {
+            JobKind::Verify => {
+                let (id, change) = self.begin_pass(asker, name, &ask.argument, &running).await?;
+                (id, Vec::from_iter(change))
             }
-            (JobKind::VerifyCancel, Some(it)) => {
-                Some(PassChange::Stop { id: it.id, why: format!("cancelled by {}", asker.name) })
-            }
-            (JobKind::VerifyCancel, None) => {
+            JobKind::VerifyCancel if running.is_empty() => {
                 return Err(ApiError::failed_precondition(format!(
                     "no pass of conclave verify is running on {name}"
                 )));
             }
-            _ => None,
+            JobKind::VerifyCancel => (running[0].id, running.iter().map(stop).collect()),
+            _ => (ask.id, Vec::new()),
         };
         let answer = |pass: &Pass| {
             let group = self.desk.group();
@@ -51,43 +56,53 @@ impl<D: Desk> Service<D> {
             );
             document(&report, report.exit_code)
         };
-        match change {
-            Some(PassChange::Begin(pass)) if ask.dry_run => {
-                return answer(&pass);
+        for change in changes {
+            match change {
+                PassChange::Begin(pass) | PassChange::BeginCheck(pass) if ask.dry_run => {
+                    return answer(&pass);
+                }
+                _ if ask.dry_run => {}
+                change => drop(
+                    self.propose(Command::Verify {
+                        cluster: name.clone(),
+                        change,
+                        wall_ms: wall_ms(),
+                    })
+                    .await?,
+                ),
             }
-            Some(change) if !ask.dry_run => {
-                self.propose(Command::Verify { cluster: name.clone(), change, wall_ms: wall_ms() })
-                    .await?;
-            }
-            _ => {}
         }
         // A new leader may not have applied the beginning yet.
-        if self.last_pass(name).is_none_or(|it| it.id < ask.id) {
+        if self.passes(name).iter().all(|it| it.id < id) {
             self.desk.catch_up(PATIENCE).await;
         }
-        let pass = self.last_pass(name).ok_or_else(|| {
-            ApiError::not_found(format!("{name} has had no pass; run `conclave verify {name}`"))
+        let passes = self.passes(name);
+        let pass = passes.iter().find(|it| id == 0 || it.id == id).ok_or_else(|| match passes.is_empty() {
+            true => ApiError::not_found(format!("{name} has had no pass; run `conclave verify {name}`")),
+            false => ApiError::not_found("the pass has ended, and another one has begun; conclave status shows each server's result"),
         })?;
-        if ask.id != 0 && ask.id != pass.id {
-            return Err(ApiError::not_found(
-                "the pass has ended, and another one has begun; conclave status shows each server's result",
-            ));
-        }
-        answer(&pass)
+        answer(pass)
     }
 
-    fn last_pass(&self, name: &ClusterName) -> Option<Shared<Pass>> {
-        self.desk.group().get(name)?.pass.clone()
+    /// The last pass, and then the last check beside a pass.
+    fn passes(&self, name: &ClusterName) -> Vec<Shared<Pass>> {
+        let group = self.desk.group();
+        group
+            .get(name)
+            .into_iter()
+            .flat_map(|it| it.pass.iter().chain(&it.check))
+            .cloned()
+            .collect()
     }
 
-    /// A repeated request follows the running pass, and may change its rate.
+    /// A repeated request follows the running pass, and may change its rate. Returns the pass's id.
     async fn begin_pass(
         &self,
         asker: &Asker,
         name: &ClusterName,
         argument: &str,
-        running: Option<&Pass>,
-    ) -> Result<Option<PassChange>, ApiError> {
+        running: &[&Pass],
+    ) -> Result<(u64, Option<PassChange>), ApiError> {
         let VerifyRequest { server, schema, table, rate } =
             serde_json::from_slice(argument.as_bytes())
                 .map_err(|it| ApiError::invalid_argument(format!("read the argument: {it}")))?;
@@ -101,26 +116,25 @@ impl<D: Desk> Service<D> {
         };
         let refused =
             |why: String| ApiError::failed_precondition(format!("nothing was done: {why}"));
-        match running {
-            Some(it) if it.scope == scope => {
-                Ok(rate.map(|rate| PassChange::Rate { id: it.id, rate }))
-            }
-            Some(_) => Err(refused(format!(
-                "another pass is running; `conclave verify {name} --show` shows it, and `conclave verify {name} --cancel` ends it"
-            ))),
-            None if !self.has_format(GroupState::HEALS_IN_PLACE).await => {
-                Err(refused("a manager runs an older version; upgrade it first".into()))
-            }
-            None => {
-                let pass = verify::plan(
-                    &self.desk.snapshot_of(name).view,
-                    name,
-                    scope,
-                    rate.unwrap_or(Pass::RATE),
-                    asker.actor(),
-                );
-                pass.map(|it| Some(PassChange::Begin(Box::new(it)))).map_err(refused)
-            }
+        if let Some(Pass { id, .. }) = running.iter().find(|it| it.scope == scope) {
+            return Ok((*id, rate.map(|rate| PassChange::Rate { id: *id, rate })));
         }
+        let is_beside = self.desk.group().get(name).is_some_and(|it| it.running_pass().is_some());
+        if is_beside && (scope.is_whole() || running.len() > 1) {
+            return Err(refused(format!(
+                "another pass is running, and only one check of a schema or a table can run beside it; `conclave verify {name} --show` \
+                 shows the pass, and `conclave verify {name} --cancel` ends it"
+            )));
+        }
+        if !self.has_format(GroupState::VERIFIES_BY_TABLE).await {
+            return Err(refused("a manager runs an older version; upgrade it first".into()));
+        }
+        let view = self.desk.snapshot_of(name).view;
+        let pass =
+            Box::new(verify::plan(&view, name, scope, rate, asker.actor()).map_err(refused)?);
+        Ok((
+            pass.id,
+            Some(if is_beside { PassChange::BeginCheck(pass) } else { PassChange::Begin(pass) }),
+        ))
     }
 }

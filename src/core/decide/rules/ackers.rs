@@ -178,8 +178,7 @@ pub fn are_too_few(case: Case<'_>) -> bool {
     let Some(regime) = case.cluster.regime() else { return false };
     let facts = |name: &ServerName| case.facts(name);
     let semi_sync = facts(&regime.primary).and_then(|facts| facts.semi_sync.as_ref());
-    let is_stuck = case.seen.stuck.is_some_and(|since| case.view.now.since(since) >= STUCK);
-    let commits = semi_sync.is_some_and(|it| it.clients >= regime.acks) && !is_stuck;
+    let commits = semi_sync.is_some_and(|it| it.clients >= regime.acks) && !is_stuck(case);
     let is_unknown = |name: &&ServerName| {
         facts(name).is_none() && case.seen.witness(name, case.view.now).is_none()
     };
@@ -281,12 +280,16 @@ fn are_crowded_out(case: Case<'_>) -> bool {
         && (are_too_few(case) || has_lost_acks(case))
 }
 
+/// Whether commits have waited for longer than an acknowledgement usually takes.
+pub(super) fn is_stuck(case: Case<'_>) -> bool {
+    case.seen.stuck.is_some_and(|since| case.view.now.since(since) >= STUCK)
+}
+
 /// Whether sessions wait for acknowledgements that will not come, although enough servers give
 /// some: a receiver was restarted between receiving and acknowledging.
 pub fn has_lost_acks(case: Case<'_>) -> bool {
-    let is_long = case.seen.stuck.is_some_and(|since| case.view.now.since(since) >= STUCK);
     let acks = case.cluster.regime().map_or(0, |regime| regime.acks);
-    is_long && acks > 0 && present(case) >= acks as usize
+    is_stuck(case) && acks > 0 && present(case) >= acks as usize
 }
 
 /// Whether commits wait for ackers whose links are silent. Their receivers count as connected until `replica_net_timeout` ends.

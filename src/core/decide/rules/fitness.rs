@@ -70,7 +70,6 @@ impl Unfit {
             Self::Rows(Unflushed | Unlogged)      => [RanksLast, Allows, Bars, Bars],
             Self::Rows(Crashed) | Self::Unexamined => [RanksLast, Allows, Bars, Bars],
             Self::Rows(OtherRows)                 => [RanksLast, Allows, Bars, Bars],
-            Self::Rows(OtherDefinition)           => [RanksLast, Allows, Bars, Allows],
             Self::CloneUnknown                    => [RanksLast, Allows, Bars, Allows],
             Self::FilterRemoved                   => [RanksLast, Allows, Bars, Allows],
             Self::Rows(Filtered | InexactApplier) => [Allows,    Allows, Bars, Allows],
@@ -80,14 +79,6 @@ impl Unfit {
             Purpose::Acker => acker,
             Purpose::Donor => donor,
             Purpose::Reader => reader,
-        }
-    }
-
-    /// Orders the servers that rank last. Another definition weighs least.
-    pub(crate) fn weight(self) -> u64 {
-        match self {
-            Self::Rows(MissingRows::OtherDefinition) => 1,
-            _ => 10,
         }
     }
 
@@ -267,12 +258,5 @@ impl Fitness {
     /// Whether `conclave verify` has found other rows. The server's promotion is then known to change data.
     pub(crate) fn has_other_rows(&self) -> bool {
         self.has(Unfit::Rows(MissingRows::OtherRows))
-    }
-
-    /// Whether `conclave verify` has found a difference.
-    pub(crate) fn differs(&self) -> bool {
-        [MissingRows::OtherRows, MissingRows::OtherDefinition]
-            .into_iter()
-            .any(|it| self.has(Unfit::Rows(it)))
     }
 }

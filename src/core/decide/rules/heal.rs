@@ -168,15 +168,14 @@ pub(super) fn compare(case: Case<'_>) -> Option<Move> {
     };
     let is_due = cluster.definition.policy.heal
         && cluster.members.values().any(is_doubted)
-        && cluster.members.values().all(|it| !it.compared.differs() && it.rejoin.is_none())
+        && cluster.members.values().all(|it| !it.compared.differs_in_rows() && it.rejoin.is_none())
         && cluster.pause.is_none()
         && cluster.chores.is_empty()
         && !cluster.pass.as_deref().is_some_and(is_recent)
         && is_healed(case)
         && !cluster.members.iter().any(|it| matches!(copy(case, it), Some(Next::Ask(_))));
     let name = &cluster.definition.name;
-    let pass =
-        is_due.then(|| verify::plan(view, name, Scope::default(), Pass::RATE, Actor::Group))?;
+    let pass = is_due.then(|| verify::plan(view, name, Scope::default(), None, Actor::Group))?;
     let change = PassChange::Begin(Box::new(pass.ok()?));
     Some(Move::propose(Command::Verify { cluster: name.clone(), change, wall_ms: view.wall_ms }))
 }

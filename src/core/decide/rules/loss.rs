@@ -121,11 +121,14 @@ fn of_candidate(case: Case<'_>, election: &Election) -> Vec<String> {
         filter::own(case.seen, candidate)
             .map(|it| format!("{candidate}: no replication filters (it has {it})")),
     );
-    let differs = case.cluster.members.get(candidate).filter(|it| it.compared.differs());
-    out.extend(differs.map(|it| {
+    let differing = case.cluster.members.get(candidate).and_then(|it| {
+        let compared = &it.compared;
+        let table = compared.agreed().next().or(compared.lacks_columns()).map(ToString::to_string);
+        compared.differs_in_rows().then(|| compared.summary(true)).or(table)
+    });
+    out.extend(differing.map(|it| {
         format!(
-            "{candidate}: no difference from the primary (conclave verify has found one in {})",
-            it.compared.summary()
+            "{candidate}: no difference from the primary (conclave verify has found one in {it})"
         )
     }));
     out.extend(fitness::of(case, candidate).may_have_lost_rows().then(|| {

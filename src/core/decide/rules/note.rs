@@ -75,6 +75,16 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
     out.extend(refusing.map(|(server, _)| Note::MaintenanceAccount { server }));
     let servers = super::verify::never_compared(case);
     out.extend((!servers.is_empty()).then_some(Note::NeverVerified { servers }));
+    let definitions = grouped(case, |server| {
+        let member = case
+            .cluster
+            .members
+            .get(&server.name)
+            .filter(|_| !case.cluster.is_primary(&server.name));
+        let differing = member.filter(|it| it.compared.differs_in_definitions());
+        differing.map(|it| it.compared.summary(false)).into_iter().collect()
+    });
+    out.extend(definitions.map(|(objects, servers)| Note::DefinitionsDiffer { servers, objects }));
     out
 }
 

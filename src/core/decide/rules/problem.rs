@@ -346,10 +346,11 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         Some(Standing::Member) | None => {}
     }
     let differs =
-        cluster.members.get(name).filter(|it| it.compared.differs() && it.rejoin.is_none());
+        cluster.members.get(name).filter(|it| it.compared.differs_in_rows() && it.rejoin.is_none());
     out.extend(differs.map(|it| Problem::RowsDiffer {
         server: name.clone(),
-        objects: it.compared.summary(),
+        objects: it.compared.summary(true),
+        is_agreed: it.compared.agreed().next().is_some(),
         doubted: cluster.doubted_primary().or(is_primary.then_some(name)).cloned(),
     }));
     let is_drained = cluster.members.get(name).is_some_and(|it| it.left_out.is_some());

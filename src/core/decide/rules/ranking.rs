@@ -121,7 +121,7 @@ const FIT: &[Criterion] = &[
         let marks = || found.with(fitness::Effect::RanksLast, Purpose::Candidate);
         let sentences =
             marks().map(|it| format!("ranked last because {}", it.sentence())).collect();
-        Mark { key: marks().map(fitness::Unfit::weight).sum(), sentences }
+        Mark { key: marks().count() as u64, sentences }
     }),
     by("gives the managers' account its privileges", |it, _| {
         let missing =

@@ -350,7 +350,7 @@ pub(super) fn awaits_consent(case: Case<'_>, server: &ServerName) -> bool {
 fn is_in_doubt(case: Case<'_>, server: &ServerName) -> bool {
     let marks = fitness::of(case, server);
     marks.has(Unfit::Rows(MissingRows::HistoryReplaced))
-        || marks.differs()
+        || marks.has_other_rows()
         || super::history::lacks_rows(case, server)
 }
 
@@ -536,10 +536,13 @@ pub(super) fn may_hold_replaced_rows(case: Case<'_>, server: &ServerName) -> boo
 /// The reason why the server may have rows that its donor lacks, although their GTIDs do not show that.
 fn only_copy(case: Case<'_>, server: &ServerName) -> Option<String> {
     let mut sides = case.cluster.primary().into_iter().chain([server]);
-    let differs = sides.any(|it| fitness::of(case, it).differs());
+    let differs = sides.any(|it| fitness::of(case, it).has_other_rows());
+    let primary = case.cluster.primary().and_then(|it| case.cluster.members.get(it));
+    let narrower = primary.and_then(|it| it.compared.lacks_columns());
     promoted_without_rows(case, server)
         .map(|it| format!("{it} was promoted although it may have lacked rows"))
-        .or(differs.then(|| "conclave verify has found differing rows or definitions".into()))
+        .or(differs.then(|| "conclave verify has found differing rows".into()))
+        .or(narrower.map(|it| format!("the primary was promoted without some columns of {it}")))
 }
 
 /// Another server that was promoted while it may have lacked rows. The GTIDs of a donor do not show that gap.

@@ -132,6 +132,9 @@ policy! {
     skip_checks: BTreeSet<OptionalCheck> = BTreeSet::new(), format 20;
     /// The managers only probe and report. They start no failover, switchover, repair or routine, and take none of MHA's locks.
     watch_only: bool = false, format 20;
+    /// [`conclave verify`](../operating/verify.md#exclude-tables) leaves these schemas and tables out, such as `"scratch"` or
+    /// `"shop.log_*"`.
+    verify_exclude: BTreeSet<String> = BTreeSet::new(), format 22;
 }
 
 impl Policy {

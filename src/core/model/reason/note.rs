@@ -163,4 +163,16 @@ codes! {
         examples: [Self::TooManyAckers { count: 9 }],
         needs_operator: true,
     }
+
+    /// A pass of `conclave verify` has found differences that concern no row.
+    DefinitionsDiffer { servers: Vec<ServerName>, objects: String } => {
+        code: "note.definitions_differ",
+        server: None,
+        sentence: format!("conclave verify has found other definitions on {} than on the primary: {objects}", names(servers)),
+        cause: "An account, an index, a routine or a column differs. That does not count against the server. After a failover, \
+            the applications meet the new primary's definitions. A copy gives a server the definitions of its donor.",
+        remedy: "`conclave verify CLUSTER --show` lists the differences. If one is not intended, repair it and run \
+            `conclave verify CLUSTER`.",
+        examples: [Self::DefinitionsDiffer { servers: vec!["db2".into(), "db3".into()], objects: "the accounts".into() }],
+    }
 }

@@ -823,27 +823,32 @@ codes! {
         is_critical: true,
     }
 
-    /// A pass of `conclave verify` has found a difference on this server. `doubted` is a primary that was promoted with a difference.
-    RowsDiffer { server: ServerName, objects: String, doubted: Option<ServerName> } => {
+    /// A pass of `conclave verify` has found other rows on this server. `doubted` is a primary that may lack rows.
+    /// `is_agreed`: all replicas differ from the primary in the same way.
+    RowsDiffer { server: ServerName, objects: String, doubted: Option<ServerName>, is_agreed: bool } => {
         code: "problem.rows_differ",
         server: Some(server),
         sentence: match doubted {
+            Some(it) if it == server && *is_agreed => format!("the other servers agree against the primary {server} in {objects}"),
             Some(it) if it == server => format!("{server} was promoted although it differed from the old primary in {objects}"),
             Some(it) => format!("{server} has differed from {it} or from the old primary in {objects}"),
+            None if *is_agreed => format!("{server} differs from the primary in {objects}, and the other replicas agree with it"),
             None => format!("{server} differs from the primary in {objects}"),
         },
-        cause: "`conclave verify` has found other rows or other definitions. A skipped transaction or a change without the \
-            binlog does that. The comparison cannot tell which server is right. The replica is promoted last, and is no \
-            donor. With other rows it gets no readers.",
+        cause: "`conclave verify` has found other rows. A skipped transaction or a change without the binlog does that. \
+            The comparison cannot tell which server is right. A replica with other rows is promoted last, is no donor, and \
+            gets no readers.",
         remedy: match doubted {
-            Some(it) if it == server => "Another server may have rows that SERVER lacks. Run `conclave verify CLUSTER`, and repair \
+            Some(it) if it == server => "Another server may have rows that SERVER lacks. `conclave verify CLUSTER` lists them. Repair \
                 SERVER from that server or from a backup. If SERVER is right, run `conclave server accept CLUSTER SERVER`.",
             Some(_) => "SERVER may hold the only copy of rows that the primary lacks. Back up SERVER, and repair the primary first. \
                 Once the primary is right, `conclave server accept` ends the doubt about it.",
+            None if *is_agreed => "`conclave verify CLUSTER --show` lists the differences. Suspect a change on the primary without \
+                the binlog, or replicas from the same faulty backup. Repair the wrong side, and run `conclave verify CLUSTER`.",
             None => "`conclave verify CLUSTER --show` lists the differences. If the primary is right, run `conclave rejoin \
                 CLUSTER SERVER --discard-all`, which replaces the data of SERVER. After a repair by hand, run `conclave verify CLUSTER`.",
         },
-        examples: [Self::RowsDiffer { server: "db2".into(), objects: "shop.orders".into(), doubted: None }],
+        examples: [Self::RowsDiffer { server: "db2".into(), objects: "shop.orders".into(), doubted: None, is_agreed: false }],
     }
 
     /// The primary is read-only, and a server replicates from another one that the managers do not reach.

@@ -168,9 +168,9 @@ pub(super) fn equal_rows(subject: Subject<'_>) -> Option<Need> {
     let (case, name) =
         (subject.member().filter(|it| it.may_be_primary())?.case?, &subject.server.name);
     let Case { cluster, .. } = case;
-    (fitness::of(case, name).differs() && is_at_stake(case, name)).then(|| {
+    (fitness::of(case, name).has_other_rows() && is_at_stake(case, name)).then(|| {
         let why = if cluster.is_primary(name) {
-            "it was promoted with a difference"
+            "another server has other rows, and may be right"
         } else {
             "a failover has no candidate without a difference"
         };

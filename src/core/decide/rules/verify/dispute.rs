@@ -29,9 +29,15 @@ pub struct Dispute {
     /// The two values of the last rounds, and the weight of those rounds.
     streak: Option<((Value, Value), u32)>,
     rounds: u32,
+    is_brief: bool,
 }
 
 impl Dispute {
+    /// For a table that is known to differ in many rows. Its further rows are only counted, so two rounds are enough.
+    pub fn brief() -> Self {
+        Self { is_brief: true, ..Self::default() }
+    }
+
     /// Takes one round. The replica's reads follow its wait for the transactions of the primary's first read. The primary's
     /// last read follows its wait for those of the replica's reads.
     pub fn round(&mut self, primary: &[Value], replica: &[Value], is_idle: bool) -> Option<Ruling> {
@@ -46,7 +52,7 @@ impl Dispute {
         let before = self.streak.take();
         self.streak = only(primary).zip(only(replica)).map(|pair| {
             let earlier = before.filter(|it| it.0 == pair).map_or(0, |it| it.1);
-            (pair, earlier + if is_idle { IDLE } else { 1 })
+            (pair, earlier + if is_idle || self.is_brief { IDLE } else { 1 })
         });
         match self.streak {
             // A value from another round proves nothing: the row may flip, or the replica's counter may run behind.

@@ -2,12 +2,14 @@
 
 mod dispute;
 mod filters;
+mod load;
 
 pub use self::{
     dispute::{Dispute, Ruling},
     filters::Filters,
+    load::Load,
 };
-use super::{aside, chain, member};
+use super::{ackers, aside, chain, member};
 use crate::{
     decide::{case::Case, view::View},
     model::{
@@ -38,6 +40,17 @@ pub enum Turn {
     Stop(String),
 }
 
+/// The seconds for which a pass waits for a replica before it goes on without that replica, and the reason that it then records.
+pub fn patience(pass: &Pass, wait: &Wait) -> Option<(u64, PassStep)> {
+    let (server, why, seconds) = match wait {
+        Wait::Server(server, why) => (server, why.clone(), 10),
+        Wait::Lag(server) => (server, Absence::Behind, 60),
+        Wait::OtherWork | Wait::Primary => return None,
+    };
+    let is_alone = pass.compared().all(|it| it == server);
+    Some((if is_alone { 3600 } else { seconds }, PassStep::Leave(server.clone(), why)))
+}
+
 fn is_supported(facts: &ServerFacts) -> bool {
     facts.family() == Family::MariaDb || facts.release() >= (8, 0)
 }
@@ -47,14 +60,14 @@ pub(super) fn never_compared(case: Case<'_>) -> Vec<ServerName> {
     let Case { view, cluster, seen } = case;
     let primary = cluster.primary().and_then(|it| seen.last_answer(it));
     let is_due = primary.is_some_and(is_supported)
-        && view.group.format >= GroupState::HEALS_IN_PLACE
+        && view.group.format >= GroupState::VERIFIES_BY_TABLE
         && cluster.running_pass().is_none();
     let replicas = cluster.members.iter().filter(|(name, it)| {
         is_due
             && !cluster.is_primary(name)
             && member::is_member(cluster, name)
             && it.compared.last.is_none()
-            && !it.compared.differs()
+            && !it.compared.differs_in_rows()
     });
     replicas.map(|(name, _)| name.clone()).collect()
 }
@@ -79,7 +92,7 @@ fn absence(case: Case<'_>, server: &ServerName) -> Option<Absence> {
         .then_some(Absence::NotReplicating)
 }
 
-/// A new pass.
+/// A new pass. Without a rate, it follows the servers' load.
 ///
 /// # Errors
 /// The reason against it, as a clause.
@@ -87,7 +100,7 @@ pub fn plan(
     view: &View,
     name: &ClusterName,
     scope: Scope,
-    rate: u32,
+    rate: Option<u32>,
     actor: Actor,
 ) -> Result<Pass, String> {
     let case =
@@ -112,12 +125,15 @@ pub fn plan(
     let replicas = replicas
         .map(|(name, it)| (name.clone(), Part { absence: absence(case, name), ..it.part() }))
         .collect();
-    let last = cluster.pass.as_ref().map_or(0, |it| it.id);
+    let last = cluster.passes().map(|it| it.id).max().unwrap_or(0);
+    // An operator who names an excluded schema or table wants it compared.
+    let mut excluded = cluster.definition.policy.verify_exclude.clone();
+    excluded.retain(|it| scope.is_whole() || scope.table.is_none() && it.contains('.'));
     let pass = Pass {
         id: view.wall_ms.max(last + 1),
         actor,
         scope,
-        rate,
+        rate: rate.unwrap_or(0),
         primary: primary.clone(),
         replicas,
         turn: 0,
@@ -127,6 +143,9 @@ pub fn plan(
         wait: None,
         ended_ms: None,
         error: None,
+        is_by_table: true,
+        follows_load: rate.is_none(),
+        excluded,
     };
     no_replica(&pass).map_or(Ok(pass), Err)
 }
@@ -142,11 +161,16 @@ fn no_replica(pass: &Pass) -> Option<String> {
         .then(|| format!("no replica can be compared{}", absent.collect::<String>()))
 }
 
-/// `None`: no pass is running.
-pub fn next(view: &View, name: &ClusterName) -> Option<Turn> {
+/// `None`: that pass is not running.
+pub fn next(view: &View, name: &ClusterName, id: u64) -> Option<Turn> {
     let case = Case::of(view, name)?;
     let Case { cluster, seen, .. } = case;
-    let (pass, primary) = cluster.running_pass().zip(cluster.primary())?;
+    let (pass, primary) = cluster.running_passes().find(|it| it.id == id).zip(cluster.primary())?;
+    if !pass.is_by_table {
+        return Some(Turn::Stop(
+            "the managers are being upgraded; the next pass begins at this table".into(),
+        ));
+    }
     if cluster.attempt.is_some() || cluster.running_routine().is_some() || !seen.running.is_empty()
     {
         return Some(Turn::Wait(Wait::OtherWork));
@@ -155,7 +179,8 @@ pub fn next(view: &View, name: &ClusterName) -> Option<Turn> {
         let was_equal = pass
             .replicas
             .get(primary)
-            .is_some_and(|it| it.verdict() == Verdict::Equal && !it.has_filtered);
+            .is_some_and(|it| it.verdict() == Verdict::Equal && !it.has_filtered)
+            && !pass.has_extra_table(primary);
         return Some(match was_equal {
             true => Turn::Record(PassStep::Rebase),
             false => Turn::Stop(format!(
@@ -164,44 +189,58 @@ pub fn next(view: &View, name: &ClusterName) -> Option<Turn> {
             )),
         });
     }
-    if let Some(why) = no_replica(pass) {
-        return Some(Turn::Stop(why));
-    }
     let is_well = |it: &&ServerFacts| {
-        member::is_itself(cluster, primary, it) && seen.doubt.is_none() && seen.stuck.is_none()
+        member::is_itself(cluster, primary, it) && seen.doubt.is_none() && !ackers::is_stuck(case)
     };
     let Some(source) = case.facts(primary).filter(is_well) else {
         return Some(Turn::Wait(Wait::Primary));
     };
     let mut replicas = Vec::new();
-    for server in pass.compared() {
-        if cluster.members.get(server).is_some_and(|it| it.uuid != pass.replicas[server].uuid) {
-            return Some(Turn::Record(PassStep::Leave(server.clone(), Absence::Replaced)));
-        }
-        match absence(case, server) {
-            Some(Absence::NoMember) => {
-                return Some(Turn::Record(PassStep::Leave(server.clone(), Absence::NoMember)));
+    let mut first_wait = None;
+    for (server, part) in &pass.replicas {
+        let leave = |why| Some(Turn::Record(PassStep::Leave(server.clone(), why)));
+        match (&part.absence, readable(case, source, server)) {
+            (Some(why), _) if !why.is_passing() => {}
+            _ if cluster.members.get(server).is_some_and(|it| it.uuid != part.uuid) => {
+                return leave(Absence::Replaced);
             }
-            Some(why) => return Some(Turn::Wait(Wait::Server(server.clone(), why))),
-            None => {}
+            (_, Err(Wait::Server(_, Absence::NoMember))) => return leave(Absence::NoMember),
+            (Some(_), Ok(_)) => return Some(Turn::Record(PassStep::Return(server.clone()))),
+            (Some(_), Err(_)) => {}
+            (None, Ok(replica)) => replicas.push(replica),
+            (None, Err(wait)) => first_wait = first_wait.or(Some(wait)),
         }
-        let facts = case.facts(server)?;
-        let relays: Vec<&ServerFacts> = chain::relays_in_use(cluster, seen, server)
-            .into_iter()
-            .filter_map(|it| seen.last_answer(it))
-            .collect();
-        let links = || relays.iter().chain([&facts]).filter_map(|it| it.replica.as_ref());
-        let delay: u64 = links().map(|it| it.delay_seconds).sum();
-        if links().any(|it| it.lag_seconds.is_some_and(|lag| lag > delay + LAG_S)) {
-            return Some(Turn::Wait(Wait::Lag(server.clone())));
-        }
-        let logs = relays.iter().chain([&source]).map(|it| it.settings.binlog_filters.as_str());
-        replicas.push(Replica {
-            name: server.clone(),
-            filters: Filters::of(links().map(|it| it.filters.as_str()).chain(logs)),
-            is_delayed: delay > LAG_S,
-            has_other_release: facts.product() != source.product(),
-        });
     }
-    Some(Turn::Read(replicas))
+    Some(
+        no_replica(pass)
+            .map(Turn::Stop)
+            .or(first_wait.map(Turn::Wait))
+            .unwrap_or(Turn::Read(replicas)),
+    )
+}
+
+/// The replica, or the reason why a pass cannot read it now.
+fn readable(case: Case<'_>, source: &ServerFacts, server: &ServerName) -> Result<Replica, Wait> {
+    let Case { cluster, seen, .. } = case;
+    let facts = match absence(case, server) {
+        Some(why) => Err(why),
+        None => case.facts(server).ok_or(Absence::Unreachable),
+    };
+    let facts = facts.map_err(|why| Wait::Server(server.clone(), why))?;
+    let relays: Vec<&ServerFacts> = chain::relays_in_use(cluster, seen, server)
+        .into_iter()
+        .filter_map(|it| seen.last_answer(it))
+        .collect();
+    let links = || relays.iter().chain([&facts]).filter_map(|it| it.replica.as_ref());
+    let delay: u64 = links().map(|it| it.delay_seconds).sum();
+    if links().any(|it| it.lag_seconds.is_some_and(|lag| lag > delay + LAG_S)) {
+        return Err(Wait::Lag(server.clone()));
+    }
+    let logs = relays.iter().chain([&source]).map(|it| it.settings.binlog_filters.as_str());
+    Ok(Replica {
+        name: server.clone(),
+        filters: Filters::of(links().map(|it| it.filters.as_str()).chain(logs)),
+        is_delayed: delay > LAG_S,
+        has_other_release: facts.product() != source.product(),
+    })
 }

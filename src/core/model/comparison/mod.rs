@@ -1,5 +1,8 @@
 //! The record of `conclave verify`: one pass that compares the replicas with the primary.
 
+mod ages;
+mod differences;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -7,7 +10,15 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+pub use self::{
+    ages::Ages,
+    differences::{Differences, Holder, Instance},
+};
 use super::{Actor, ServerName};
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
 
 /// The part of a cluster that a pass compares. The default is all of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +42,7 @@ pub enum ObjectKind {
     Event,
 }
 
-/// A unit of the comparison. A pass takes the objects in this type's order.
+/// A unit of the comparison. A pass takes objects of the same age in this type's order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Object {
     /// Empty for the accounts.
@@ -55,6 +66,8 @@ pub enum Omission {
     OtherRelease,
     /// The passwords of these accounts have different hashes, which different salts may explain.
     Salted(Vec<String>),
+    /// One server has the values of these columns as a dump rounds them, so their last digits were not compared.
+    Rounded(Vec<String>),
     NoKey,
     KeepsChanging,
     TooSlow,
@@ -66,17 +79,25 @@ pub enum Omission {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Found {
-    /// Some of the keys of the differing rows. A table without a key has none.
+    /// Up to format 21: some of the keys of the differing rows.
     Rows(Vec<String>),
-    /// The differing parts of a table whose rows can then not be compared.
+    /// Up to format 21: the differing parts of a table whose rows were not compared.
     Columns(Vec<String>),
-    /// The differing parts of the definition.
+    /// Up to format 21: the differing parts of the definition.
     Definition(Vec<String>),
     /// Only the primary has the object.
     Missing,
     /// Only the replica has it.
     Extra,
     Omitted(Omission),
+    OtherRows(Differences),
+    /// The definitions differ. With other columns, the rows were compared on the shared ones.
+    OtherParts {
+        parts: Differences,
+        has_columns: bool,
+        /// The replica lacks a column of the primary.
+        lacks_columns: bool,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,9 +149,18 @@ pub struct Part {
     /// The same, although no setting of the operator explains it.
     pub has_fault: bool,
     pub has_filtered: bool,
+    /// The number of its differences that concern no row.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub notes: u64,
+    /// [`Pass::findings`] had no room for differing rows or for a gap.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_lost_findings: bool,
+    /// The objects that are done.
+    #[serde(default, skip_serializing_if = "Ages::is_empty")]
+    pub done: Ages,
 }
 
-/// The place from which a pass goes on. All earlier objects are done.
+/// The place from which a pass goes on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
     pub object: Object,
@@ -140,6 +170,31 @@ pub struct Cursor {
     pub rows: u64,
     /// A hash of the table's definition. A changed table is compared from its beginning.
     pub shape: u64,
+    /// The replicas that were compared up to that key.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub servers: BTreeSet<ServerName>,
+}
+
+/// Neighbouring objects that are done on one replica.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Run {
+    pub server: ServerName,
+    pub from: Object,
+    /// The first object after them.
+    pub until: Option<Object>,
+    /// Their rows could not be compared.
+    pub has_gap: bool,
+}
+
+/// The work of a pass since its last record.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    pub cursor: Option<Cursor>,
+    pub runs: Vec<Run>,
+    pub tally: Tally,
+    pub findings: Vec<Finding>,
+    /// The pass is complete.
+    pub is_last: bool,
 }
 
 /// The progress of a pass. The bytes are the servers' estimates of the tables' sizes.
@@ -169,12 +224,21 @@ pub struct Pass {
     pub turn: u64,
     pub cursor: Option<Cursor>,
     pub tally: Tally,
-    /// At most [`Pass::FINDINGS`] differences, as many gaps, and as many intended omissions.
+    /// At most [`Pass::FINDINGS`] each of differing rows, differing definitions, gaps and intended omissions.
     pub findings: Vec<Finding>,
     pub wait: Option<Wait>,
     pub ended_ms: Option<u64>,
     /// The reason why it has ended early.
     pub error: Option<String>,
+    /// It records a result for each table, as every pass does from format 22 on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_by_table: bool,
+    /// It has no fixed rate, and pauses as the servers' load demands.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub follows_load: bool,
+    /// The entries of the policy's `verify_exclude` that apply to it.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub excluded: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -205,6 +269,12 @@ pub struct Compared {
     /// The epoch of the last whole pass in which it has been equal to another server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub equal_in: Option<super::Epoch>,
+    /// The beginning of the last pass over all schemas that has compared each object.
+    #[serde(default, skip_serializing_if = "Ages::is_empty")]
+    pub ages: Ages,
+    /// The last differences that were found, also the accepted ones. At most twice [`Compared::OBJECTS`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<(Object, Found)>,
 }
 
 /// A change of a cluster's pass.
@@ -212,6 +282,8 @@ pub struct Compared {
 #[serde(rename_all = "snake_case")]
 pub enum PassChange {
     Begin(Box<Pass>),
+    /// Begins a pass over one schema or table beside the running pass.
+    BeginCheck(Box<Pass>),
     Rate {
         id: u64,
         rate: u32,
@@ -232,7 +304,7 @@ pub enum PassChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PassStep {
-    /// Without a cursor the pass is complete.
+    /// Up to format 21. Without a cursor the pass is complete.
     Advance {
         cursor: Option<Cursor>,
         tally: Tally,
@@ -242,6 +314,75 @@ pub enum PassStep {
     Leave(ServerName, Absence),
     /// The pass goes on against the new primary, which has been equal to the old one so far.
     Rebase,
+    Progress(Progress),
+    /// A replica whose absence is [`Absence::is_passing`] takes part again.
+    Return(ServerName),
+}
+
+impl PassChange {
+    /// Whether managers of format 21 lack it.
+    pub(crate) fn is_by_table(&self) -> bool {
+        match self {
+            Self::Begin(pass) => pass.is_by_table,
+            Self::BeginCheck(_) => true,
+            Self::Turn { step, .. } => {
+                matches!(**step, PassStep::Progress(_) | PassStep::Return(_))
+            }
+            Self::Rate { .. } | Self::Stop { .. } => false,
+        }
+    }
+}
+
+impl Object {
+    /// The accounts, which come before all other objects.
+    pub const FIRST: Self =
+        Self { schema: String::new(), name: String::new(), kind: ObjectKind::Accounts };
+
+    /// Whether an entry of `verify_exclude` names it. An entry is `SCHEMA` or `SCHEMA.NAME`, and `*` stands for any text.
+    pub fn is_named_by(&self, entry: &str) -> bool {
+        fn fits(text: &str, pattern: &str) -> bool {
+            let Some((first, rest)) = pattern.split_once('*') else { return text == pattern };
+            let Some(tail) = text.strip_prefix(first) else { return false };
+            (0..=tail.len()).filter_map(|at| tail.get(at..)).any(|it| fits(it, rest))
+        }
+        match (self.kind, entry.split_once('.')) {
+            (ObjectKind::Accounts, _) => entry == "mysql",
+            (_, None) => fits(&self.schema, entry),
+            (ObjectKind::Schema, Some(_)) => false,
+            (_, Some((schema, name))) => fits(&self.schema, schema) && fits(&self.name, name),
+        }
+    }
+}
+
+impl Run {
+    pub fn has(&self, object: &Object) -> bool {
+        self.from <= *object && self.until.as_ref().is_none_or(|it| object < it)
+    }
+}
+
+impl Found {
+    /// Whether a reader would get other rows from the replica than from the primary.
+    pub fn is_of_rows(&self, kind: ObjectKind) -> bool {
+        match self {
+            Self::Rows(_) | Self::Columns(_) | Self::OtherRows(_) => true,
+            Self::Missing => kind == ObjectKind::Table,
+            Self::Definition(_) | Self::OtherParts { .. } | Self::Extra | Self::Omitted(_) => false,
+        }
+    }
+
+    pub fn rows(&self) -> Option<&Differences> {
+        match self {
+            Self::OtherRows(rows) => Some(rows),
+            _ => None,
+        }
+    }
+
+    /// Whether a later finding about the same object replaces this one.
+    pub fn is_like(&self, later: &Self) -> bool {
+        let is_rounded = |it: &Self| matches!(it, Self::Omitted(Omission::Rounded(_)));
+        std::mem::discriminant(self) == std::mem::discriminant(later)
+            && is_rounded(self) == is_rounded(later)
+    }
 }
 
 impl Scope {
@@ -297,8 +438,12 @@ impl Omission {
                 "salted",
                 "these passwords have different salted hashes, and may differ; ALTER USER on the primary sets them alike",
             ),
+            Self::Rounded(_) => (
+                "rounded",
+                "one server has these columns as mysqldump rounds them, and only their last digits were left out",
+            ),
             Self::NoKey => {
-                ("no_key", "it has no usable unique key, and cannot be read whole within a second")
+                ("no_key", "it is no InnoDB table, and no index divides it into parts of a second")
             }
             Self::KeepsChanging => ("keeps_changing", "it has changed during every comparison"),
             Self::TooSlow => {
@@ -312,7 +457,12 @@ impl Omission {
     pub fn is_gap(&self) -> bool {
         !matches!(
             self,
-            Self::Filtered | Self::Checksums | Self::Engine | Self::OtherRelease | Self::Salted(_)
+            Self::Filtered
+                | Self::Checksums
+                | Self::Engine
+                | Self::OtherRelease
+                | Self::Salted(_)
+                | Self::Rounded(_)
         )
     }
 }
@@ -322,17 +472,21 @@ impl Finding {
         !matches!(self.found, Found::Omitted(_))
     }
 
-    /// Whether a reader would get other data from the replica than from the primary.
     pub fn is_of_rows(&self) -> bool {
-        match self.found {
-            Found::Rows(_) | Found::Columns(_) => true,
-            Found::Missing => self.object.kind == ObjectKind::Table,
-            Found::Definition(_) | Found::Extra | Found::Omitted(_) => false,
-        }
+        self.found.is_of_rows(self.object.kind)
+    }
+
+    pub fn is_gap(&self) -> bool {
+        matches!(&self.found, Found::Omitted(why) if why.is_gap())
     }
 }
 
 impl Absence {
+    /// Whether the replica's results so far stay valid.
+    pub fn is_passing(&self) -> bool {
+        matches!(self, Self::Unreachable | Self::NotReplicating | Self::Behind)
+    }
+
     /// One clause after the server's name.
     pub fn words(&self) -> &str {
         match self {
@@ -362,8 +516,9 @@ impl fmt::Display for Wait {
 }
 
 impl Part {
+    /// The verdict about its rows.
     pub fn verdict(&self) -> Verdict {
-        match self.differences {
+        match self.differences.saturating_sub(self.notes) {
             0 if self.has_gap || self.absence.is_some() => Verdict::Incomplete,
             0 => Verdict::Equal,
             _ => Verdict::Differs,
@@ -394,8 +549,16 @@ impl Pass {
     pub const FINDINGS: usize = 1000;
     /// The most keys or parts in one finding.
     pub const KEYS: usize = 10;
-    /// The default of [`Pass::rate`].
-    pub const RATE: u32 = 2;
+
+    /// Whether it compares this object.
+    pub fn has(&self, object: &Object) -> bool {
+        self.scope.has(object) && !self.excluded.iter().any(|it| object.is_named_by(it))
+    }
+
+    /// Whether it compares every table. Only such a pass can end a doubt about a server's rows.
+    pub fn is_whole(&self) -> bool {
+        self.scope.is_whole() && self.excluded.iter().all(|it| it == "mysql")
+    }
 
     /// The replicas that it still compares.
     pub fn compared(&self) -> impl Iterator<Item = &ServerName> {
@@ -419,11 +582,31 @@ impl Compared {
         self.more == Some(true) || self.differing.iter().any(|it| it.1)
     }
 
-    /// Names the first objects.
-    pub fn summary(&self) -> String {
-        let named: Vec<String> = self.differing.iter().take(3).map(|it| it.0.to_string()).collect();
-        match self.differing.len() - named.len() {
-            _ if self.more.is_some() => "many objects".into(),
+    pub fn differs_in_definitions(&self) -> bool {
+        self.more == Some(false) || self.differing.iter().any(|it| !it.1)
+    }
+
+    /// The tables in which all replicas have differed from the primary in the same way, and that still differ or are excused.
+    pub fn agreed(&self) -> impl Iterator<Item = &Object> {
+        let agreed = self.details.iter().filter(|it| it.1.rows().is_some_and(|it| it.is_agreed));
+        agreed.map(|it| &it.0).filter(|it| self.excused.contains(it) || self.tables().contains(it))
+    }
+
+    /// A table in which the server has lacked a column of the primary, unless an operator has accepted that.
+    pub fn lacks_columns(&self) -> Option<&Object> {
+        let lacking = self
+            .details
+            .iter()
+            .filter(|it| matches!(it.1, Found::OtherParts { lacks_columns: true, .. }));
+        lacking.map(|it| &it.0).find(|object| self.differing.iter().any(|it| it.0 == **object))
+    }
+
+    /// Names the first objects that differ in their rows, or else those that differ only in their definitions.
+    pub fn summary(&self, is_of_rows: bool) -> String {
+        let all = || self.differing.iter().filter(|it| it.1 == is_of_rows);
+        let named: Vec<String> = all().take(3).map(|it| it.0.to_string()).collect();
+        match all().count() - named.len() {
+            _ if self.more == Some(is_of_rows) => "many objects".into(),
             0 => named.join(", "),
             more => format!("{} and {more} more", named.join(", ")),
         }
@@ -437,6 +620,41 @@ impl Compared {
             None if is_full => self.more = self.more.max(Some(is_of_rows)),
             None => self.differing.push((object.clone(), is_of_rows)),
         }
+    }
+
+    /// [`Self::add`], in which a table with other rows takes the place of another definition.
+    pub(crate) fn mark(&mut self, object: &Object, is_of_rows: bool) {
+        let is_new = self.differing.iter().all(|it| it.0 != *object);
+        if is_of_rows
+            && is_new
+            && self.differing.len() >= Self::OBJECTS
+            && let Some(at) = self.differing.iter().rposition(|it| !it.1)
+        {
+            self.differing.remove(at);
+            self.more = self.more.max(Some(false));
+        }
+        self.add(object, is_of_rows);
+    }
+
+    pub(crate) fn describe(&mut self, object: &Object, found: &Found) {
+        self.details.retain(|it| it.0 != *object || !it.1.is_like(found));
+        let is_of_rows = found.is_of_rows(object.kind);
+        let alike = self.details.iter().filter(|it| it.1.is_of_rows(it.0.kind) == is_of_rows);
+        if alike.count() < Self::OBJECTS {
+            self.details.push((object.clone(), found.clone()));
+        }
+    }
+
+    /// The objects about which a difference is recorded.
+    pub(crate) fn objects(&self) -> impl Iterator<Item = &Object> {
+        let marked = self.differing.iter().map(|it| &it.0);
+        marked.chain(&self.excused).chain(self.details.iter().map(|it| &it.0))
+    }
+
+    pub(crate) fn forget(&mut self, object: &Object) {
+        self.differing.retain(|it| it.0 != *object);
+        self.details.retain(|it| it.0 != *object);
+        self.excused.remove(object);
     }
 
     /// The listed tables whose rows differ.

@@ -1,5 +1,7 @@
 //! The record of `conclave verify`, and its effect on failovers and on status.
 
+mod tables;
+
 use super::{bereft_view, facts_of, ranking, seen};
 use crate::{
     decide::{
@@ -31,7 +33,8 @@ fn change(group: &mut Group, change: PassChange) -> Reply {
 }
 
 fn begin(group: &mut Group, scope: Scope) {
-    let pass = verify::plan(&view(group, healthy()), &"app1".into(), scope, 5, ann()).unwrap();
+    let pass =
+        verify::plan(&view(group, healthy()), &"app1".into(), scope, Some(5), ann()).unwrap();
     assert_eq!(change(group, PassChange::Begin(Box::new(pass))), Reply::Ok);
 }
 
@@ -40,19 +43,25 @@ fn turn_of(group: &Group, step: PassStep) -> PassChange {
     PassChange::Turn { id: pass.id, turn: pass.turn, epoch, step: Box::new(step) }
 }
 
-fn end(group: &mut Group, found: &[(u64, Found)]) {
+fn progress(found: &[(u64, Found)], until: Option<Object>) -> PassStep {
     let finding = |(server, found): &(u64, Found)| Finding {
         server: name(*server),
         object: orders(),
         found: found.clone(),
     };
-    let step = PassStep::Advance {
-        cursor: None,
-        tally: Tally::default(),
-        findings: found.iter().map(finding).collect(),
-    };
+    let run =
+        |it| Run { server: name(it), from: Object::FIRST, until: until.clone(), has_gap: false };
+    let (findings, runs) = (found.iter().map(finding).collect(), (1..=3).map(run).collect());
+    PassStep::Progress(Progress { findings, runs, is_last: until.is_none(), ..Progress::default() })
+}
+
+fn take(group: &mut Group, step: PassStep) {
     let turn = turn_of(group, step);
     assert_eq!(change(group, turn), Reply::Ok);
+}
+
+fn end(group: &mut Group, found: &[(u64, Found)]) {
+    take(group, progress(found, None));
 }
 
 fn passed(mut group: Group, found: &[(u64, Found)]) -> Group {
@@ -62,7 +71,16 @@ fn passed(mut group: Group, found: &[(u64, Found)]) -> Group {
 }
 
 fn rows() -> Found {
-    Found::Rows(vec!["id = 1".into()])
+    Found::OtherRows(Differences { only_primary: 1, fingerprint: 7, ..Differences::default() })
+}
+
+fn index() -> Found {
+    Found::OtherParts { parts: Differences::default(), has_columns: false, lacks_columns: false }
+}
+
+fn has_definition_note(group: &Group) -> bool {
+    let notes = note::list(&view(group, healthy()), &"app1".into());
+    notes.iter().any(|it| matches!(it, Note::DefinitionsDiffer { .. }))
 }
 
 fn doubts(group: &Group) -> Vec<&'static str> {
@@ -174,7 +192,9 @@ fn pass_waits_for_a_lagging_replica_and_not_for_a_delayed_one() {
     let next = |change: fn(&mut View)| {
         let mut view = view(&group, healthy());
         change(&mut view);
-        match verify::next(&view, &"app1".into()).unwrap() {
+        match verify::next(&view, &"app1".into(), group.cluster().running_pass().unwrap().id)
+            .unwrap()
+        {
             Turn::Wait(wait) => Some(wait),
             Turn::Read(_) => None,
             other => panic!("{other:?}"),
@@ -190,22 +210,20 @@ fn pass_waits_for_a_lagging_replica_and_not_for_a_delayed_one() {
     let stopped = Some(Wait::Server(name(2), Absence::NotReplicating));
     assert_eq!(next(|it| link(facts_of(it, 2)).applier = Applier::Off), stopped);
     assert_eq!(next(|it| seen(it).doubt = Some(Micros(1))), Some(Wait::Primary));
+    assert_eq!(next(|it| seen(it).stuck = Some(it.now)), None);
 }
 
 #[test]
 fn replica_with_another_index_is_promoted_before_one_that_lacks_rows() {
-    let group = passed(group(), &[(2, rows()), (3, Found::Definition(Vec::new()))]);
+    let group = passed(group(), &[(2, rows()), (3, index())]);
     assert_eq!(ranking(&bereft_view(&group), None)[0].server, name(3));
     assert!(!fitness::recorded(group.cluster(), &name(3)).may_differ());
 }
 
 #[test]
 fn repaired_rows_leave_only_the_difference_of_the_definition() {
-    let index = || (2, Found::Definition(Vec::new()));
-    assert_eq!(
-        doubts(&passed(passed(group(), &[index(), (2, rows())]), &[index()])),
-        ["other_definition"]
-    );
+    let group = passed(passed(group(), &[(2, index()), (2, rows())]), &[(2, index())]);
+    assert!(doubts(&group).is_empty() && has_definition_note(&group));
 }
 
 #[test]
@@ -253,9 +271,9 @@ fn replica_with_a_harmless_errant_transaction_is_promoted_before_one_that_lacks_
 
 #[test]
 fn difference_stays_if_another_release_keeps_its_object_out_of_the_pass() {
-    let group = passed(group(), &[(2, Found::Definition(Vec::new()))]);
+    let group = passed(group(), &[(2, index())]);
     let group = passed(group, &[(2, Found::Omitted(Omission::OtherRelease))]);
-    assert_eq!(doubts(&group), ["other_definition"]);
+    assert!(has_definition_note(&group) && !has_definition_note(&passed(group, &[])));
 }
 
 fn accept(group: &mut Group, server: u64) {
@@ -280,7 +298,7 @@ fn promoted(found: &[(u64, Found)], before: fn(&mut Group)) -> Group {
 }
 
 fn differing(group: &Group) -> [bool; 3] {
-    [1, 2, 3].map(|it| group.cluster().members[&name(it)].compared.differs())
+    [1, 2, 3].map(|it| group.cluster().members[&name(it)].compared.differs_in_rows())
 }
 
 #[test]
@@ -294,7 +312,7 @@ fn servers_with_the_old_primarys_rows_differ_once_the_accepted_replica_is_the_pr
 
 #[test]
 fn accepted_index_puts_no_server_in_doubt_after_its_promotion() {
-    let group = promoted(&[(2, Found::Definition(Vec::new()))], |it| accept(it, 2));
+    let group = promoted(&[(2, index())], |it| accept(it, 2));
     assert_eq!(differing(&group), [false; 3]);
 }
 
@@ -305,9 +323,12 @@ fn needs_an_operator(group: &Group, server: u64) -> bool {
 }
 
 #[test]
-fn old_primary_is_copied_only_on_an_operators_word_if_the_new_one_lacks_a_routine() {
+fn old_primary_is_copied_only_on_an_operators_word_if_the_new_one_lacks_a_column() {
     assert!(!needs_an_operator(&promoted(&[], |_| {}), 1));
-    assert!(needs_an_operator(&promoted(&[(2, Found::Definition(Vec::new()))], |_| {}), 1));
+    assert!(!needs_an_operator(&promoted(&[(2, index())], |_| {}), 1));
+    let narrower =
+        Found::OtherParts { parts: Differences::default(), has_columns: true, lacks_columns: true };
+    assert!(needs_an_operator(&promoted(&[(2, narrower)], |_| {}), 1));
 }
 
 #[test]
@@ -329,7 +350,7 @@ fn clean_pass_ends_the_doubt_about_an_earlier_promotion_and_about_the_primary() 
         (3, replica_facts(3, 2, run(1, 9))),
     ];
     let view = view(&group, looks.map(|(server, facts)| look(server, facts)));
-    let pass = verify::plan(&view, &"app1".into(), Scope::default(), 5, ann()).unwrap();
+    let pass = verify::plan(&view, &"app1".into(), Scope::default(), Some(5), ann()).unwrap();
     change(&mut group, PassChange::Begin(Box::new(pass)));
     end(&mut group, &[]);
     standing(&mut group, former);
