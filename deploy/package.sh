@@ -100,7 +100,7 @@ gather() {
         echo "package.sh: note: mdbook is missing, so the manual is packaged only as Markdown; run deploy/install-tools.sh --package" >&2
     fi
     cp "$repo"/deploy/samples/*.toml "$repo"/deploy/samples/haproxy.cfg "$repo"/deploy/monitoring/* $doc/examples
-    cp "$repo"/deploy/samples/*.service systemd
+    cp "$repo"/deploy/samples/*.service "$repo"/deploy/samples/*.timer systemd
     install -m 755 "$repo"/deploy/package/*.sh .
 
     bin/conclave install-mha-names mha >/dev/null

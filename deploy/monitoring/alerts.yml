@@ -120,6 +120,25 @@ groups:
           severity: critical
         annotations:
           summary: "Prometheus gets no metrics from any manager."
+      # A cluster without any pass has a note in status, and no alert.
+      - alert: ConclaveVerifyIsOld
+        expr: >-
+          time() - max by (cluster, server) (conclave_server_verified_timestamp_seconds) > 8 * 86400
+          unless on (cluster, server) conclave_server_primary == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The rows of {{ $labels.server }} were last compared more than 8 days ago. Run: conclave verify {{ $labels.cluster }}"
+      - alert: ConclaveVerifyIsIncomplete
+        expr: >-
+          count by (cluster, server) (conclave_server_verified_timestamp_seconds{result="incomplete"})
+          unless on (cluster, server) conclave_server_primary == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last pass could not compare some rows of {{ $labels.server }}. Run: conclave verify {{ $labels.cluster }} --show"
       - alert: ConclaveCertificateExpires
         expr: max by (manager) (conclave_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         for: 10m

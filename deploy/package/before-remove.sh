@@ -5,7 +5,7 @@ set -e
 
 if [ "$1" = remove ] || [ "$1" = 0 ]; then
     if [ -d /run/systemd/system ]; then
-        systemctl stop conclave conclave-witness conclave-guard 'conclave-proxy@*' 'conclave-beacon@*' || true
+        systemctl stop conclave conclave-witness conclave-guard 'conclave-proxy@*' 'conclave-beacon@*' 'conclave-verify@*' || true
     fi
     systemctl --quiet disable conclave conclave-witness conclave-guard 2>/dev/null || true
 fi

@@ -13,7 +13,7 @@ find bin share -type f | while read -r file; do
     install -D -m $mode "$file" "/usr/local/$file"
 done
 if [ -d /etc/systemd/system ]; then
-    for unit in systemd/*.service; do
+    for unit in systemd/*.service systemd/*.timer; do
         sed 's|/usr/bin/conclave|/usr/local/bin/conclave|' "$unit" >"/etc/systemd/system/${unit##*/}"
         chmod 644 "/etc/systemd/system/${unit##*/}"
     done

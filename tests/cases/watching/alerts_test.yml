@@ -98,3 +98,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: paused, code: problem.primary_down}
             exp_annotations: {summary: "paused has problem.primary_down. Run: conclave status paused"}
+
+  - name: an old or an incomplete comparison of a replica warns
+    interval: 1m
+    input_series:
+      - {series: 'conclave_server_verified_timestamp_seconds{cluster="app1",server="db1",result="equal"}', values: -800000x20}
+      - {series: 'conclave_server_primary{cluster="app1",server="db1"}', values: 1x20}
+      - {series: 'conclave_server_verified_timestamp_seconds{cluster="app1",server="db2",result="equal"}', values: -800000x20}
+      - {series: 'conclave_server_verified_timestamp_seconds{cluster="app1",server="db3",result="incomplete"}', values: 0x20}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ConclaveVerifyIsOld
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: app1, server: db2}
+            exp_annotations: {summary: "The rows of db2 were last compared more than 8 days ago. Run: conclave verify app1"}
+      - eval_time: 15m
+        alertname: ConclaveVerifyIsIncomplete
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: app1, server: db3}
+            exp_annotations: {summary: "The last pass could not compare some rows of db3. Run: conclave verify app1 --show"}
