@@ -1,4 +1,4 @@
-//! Times `conclave verify` beside pt-table-checksum, and measures sysbench's throughput during a pass at the default rate.
+//! Times `conclave verify` beside pt-table-checksum, and measures sysbench's throughput during a pass. Both programs have their defaults.
 //!
 //! `CONCLAVE_LAB_MYSQL=8.0 cargo bench --bench verify -- --rows 200000`
 //!
@@ -29,6 +29,12 @@ struct Args {
     /// The length of each run of sysbench; 0: none.
     #[arg(long, default_value_t = 0)]
     sysbench_seconds: u64,
+    /// The clients of sysbench.
+    #[arg(long, default_value_t = 40)]
+    clients: u32,
+    /// The round trip between the servers during sysbench in milliseconds, as a multiple of 4.
+    #[arg(long, default_value_t = 4)]
+    round_trip_ms: u64,
     /// The `conclave` program that is measured, if it is not the one that cargo has built.
     #[arg(long, default_value = env!("CARGO_BIN_EXE_conclave"))]
     program: PathBuf,
@@ -104,9 +110,7 @@ fn main() -> anyhow::Result<()> {
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for _ in 0..args.rounds {
         ours.push(seconds(|| {
-            Ok(group
-                .expect("client", &["verify", "app1", "--schema", "shop", "--rate", "0"])
-                .map(drop)?)
+            Ok(group.expect("client", &["verify", "app1", "--schema", "shop"]).map(drop)?)
         })?);
         theirs.push(seconds(|| checksum(&servers))?);
     }
@@ -117,6 +121,10 @@ fn main() -> anyhow::Result<()> {
     if args.sysbench_seconds > 0 {
         let (sysbench, length) =
             (Sysbench::prepare(&lab, 2, 50_000)?, Duration::from_secs(args.sysbench_seconds));
+        // A packet is delayed as it leaves a host, and as it enters one.
+        for host in servers.iter().filter(|_| args.round_trip_ms > 0) {
+            lab.delay(&host.name(), args.round_trip_ms / 4)?;
+        }
         let (mut alone, mut beside) = (Vec::new(), Vec::new());
         let level = || -> anyhow::Result<()> {
             let executed = servers[0].sql_value("SELECT @@global.gtid_executed")?;
@@ -127,11 +135,11 @@ fn main() -> anyhow::Result<()> {
         };
         for _ in 0..args.rounds {
             level()?;
-            alone.push(sysbench.measure(4, length)?);
+            alone.push(sysbench.measure(args.clients, length)?);
             level()?;
             let _command = group.start_cli("m1", &["verify", "app1", "--schema", "shop"])?;
             group.wait_cluster("the pass", LIMIT, |it| it["verify"].is_object())?;
-            beside.push(sysbench.measure(4, length)?);
+            beside.push(sysbench.measure(args.clients, length)?);
             println!("the pass after that run: {}", group.cluster()?["verify"]);
             group
                 .expect("client", &["verify", "app1", "--cancel"])
