@@ -86,9 +86,9 @@ fn seconds(work: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<f64> {
 }
 
 fn print(name: &str, mut values: Vec<f64>) {
-    println!("{name}: {values:.1?}");
+    println!("{name}: {values:.2?}");
     values.sort_by(f64::total_cmp);
-    println!("  median {:.1}", values[values.len() / 2]);
+    println!("  median {:.2}", values[values.len() / 2]);
 }
 
 fn peak_kb(group: &mut Group<'_>) -> anyhow::Result<String> {

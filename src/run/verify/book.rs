@@ -68,6 +68,8 @@ pub(super) struct Book {
     works_since: Instant,
     /// The rate limit allows the next read at this time.
     due: Instant,
+    /// The first time that only the tables of absent replicas were left.
+    done_at: Option<Instant>,
 }
 
 impl Book {
@@ -91,6 +93,7 @@ impl Book {
             rested_at: now,
             works_since: now,
             due: now,
+            done_at: None,
         }
     }
 
@@ -133,8 +136,8 @@ impl Book {
     pub async fn rest(&mut self, bytes: u64) -> Result<(), Halt> {
         let (rate, follows_load) =
             self.pass().map(|it| (it.rate, it.follows_load)).ok_or(Halt::Interrupted)?;
-        let pause = self.load.pause_after(self.rested_at.elapsed());
-        if follows_load && bytes > 0 && !pause.is_zero() {
+        let pause = self.load.pause_after(self.rested_at.elapsed(), bytes);
+        if follows_load && !pause.is_zero() {
             sleep(pause).await;
         }
         if let Some(micros) = bytes.checked_div(rate.into()) {
@@ -232,6 +235,31 @@ impl Book {
     /// Records the results so far, and the place in the present object.
     pub async fn advance(&mut self, cursor: Option<Cursor>) -> Result<(), Halt> {
         self.record_progress(cursor, false).await
+    }
+
+    /// Waits for a replica that has missed tables. Its return interrupts the walk.
+    pub async fn await_absent(&mut self) -> Result<(), Halt> {
+        loop {
+            let pass = self.last_record().await?;
+            let Some((seconds, wait)) = verify::awaited_at_end(&pass) else { return Ok(()) };
+            let lasted = self.done_at.get_or_insert_with(Instant::now).elapsed();
+            if lasted.as_secs() >= seconds {
+                return Ok(());
+            }
+            let view = self.desk.snapshot_of(&self.cluster).view;
+            if matches!(
+                verify::next(&view, &self.cluster, self.id),
+                None | Some(Turn::Record(_) | Turn::Stop(_))
+            ) {
+                return Err(Halt::Interrupted);
+            }
+            drop(view);
+            if lasted >= NOTABLE && pass.wait.is_none() {
+                self.record(PassStep::Wait(Some(wait))).await?;
+            }
+            sleep(LOOK * 4).await;
+            self.works_since = Instant::now();
+        }
     }
 
     pub async fn finish(&mut self) -> Result<(), Halt> {

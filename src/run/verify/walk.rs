@@ -103,6 +103,7 @@ impl Walk<'_> {
             self.servers.book.advance(None).await?;
             self.forget_recorded();
         }
+        self.servers.book.await_absent().await?;
         self.servers.book.finish().await
     }
 

@@ -138,6 +138,9 @@ fn stopped_applier_a_new_partition_and_a_cancellation_cost_at_most_one_table() {
     stand::wait("the pass to go on without db3", is_absent);
     let without = wait_pass(&group, "the pass", Value::is_object);
     wait_pass(&group, "further rows of db2", |it| rows(it) > rows(&without));
+    wait_pass(&group, "the end of db2's tables", |it| {
+        it["waits_for"].is_string() && it["at"].is_null()
+    });
     sql(&db3, "START REPLICA SQL_THREAD");
     stand::wait("db3's return", || !is_absent());
     let (code, report) = verify(&group, &["--rate", "0"]);

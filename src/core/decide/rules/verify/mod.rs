@@ -51,6 +51,14 @@ pub fn patience(pass: &Pass, wait: &Wait) -> Option<(u64, PassStep)> {
     Some((if is_alone { 3600 } else { seconds }, PassStep::Leave(server.clone(), why)))
 }
 
+/// The absent replica that a pass awaits at its end, and the seconds of that wait. A short pass waits only for the next probes.
+pub fn awaited_at_end(pass: &Pass) -> Option<(u64, Wait)> {
+    let wait = pass.replicas.iter().find_map(|(name, it)| {
+        Some(Wait::Server(name.clone(), it.absence.clone().filter(Absence::is_passing)?))
+    })?;
+    Some(((pass.tally.worked_ms / 1000).clamp(3, 3600), wait))
+}
+
 fn is_supported(facts: &ServerFacts) -> bool {
     facts.family() == Family::MariaDb || facts.release() >= (8, 0)
 }
