@@ -64,7 +64,7 @@ impl Site {
         prepare(&hosts);
         let settings = match product {
             Product::Mysql => "gtid_mode = OFF\\nenforce_gtid_consistency = OFF",
-            Product::MariaDb => "log_bin = binlog\\nrelay_log = relay\\nlog_slave_updates = ON",
+            Product::MariaDb => "log_bin = binlog\\nlog_slave_updates = ON",
         };
         on(
             &hosts.0[0],

@@ -15,7 +15,9 @@ fi
 if [ ! -e "$copy/.clearing" ] && [ ! -e "$copy/.moving" ]; then
   touch "$copy/.prepared" && mv "$copy/.prepared" "$copy/.clearing" && flush "$copy" || exit 1
 fi
-{ read -r binlog && read -r relay_log; } <"$copy/.logs" || exit 1
+# MariaDB names no relay log unless an option does. The relay logs are then in the data directory.
+binlog=$(sed -n 1p "$copy/.logs") && relay_log=$(sed -n 2p "$copy/.logs") || exit 1
+[ -n "$binlog" ] || { echo "swap: $copy/.logs does not name the binary log"; exit 1; }
 if [ -e "$copy/.clearing" ]; then
   find "$data_dir/" -mindepth 1 -maxdepth 1 ! -name .conclave-copy ! -name lost+found ! -name '*.pem' ! -name '*.cnf' \
     ! -name '*.flag' ! -name '*.err' -exec rm -rf {} + || exit 1
