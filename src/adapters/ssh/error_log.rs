@@ -18,7 +18,7 @@ const MARKS: [(&str, LogMark); 9] = [
     (": ready for connections", LogMark::Ready),
     ("Normal shutdown", LogMark::ShutdownAsked),
     ("Timeout waiting for reply of binlog", LogMark::TimedOut),
-    // The files reach back to the failover, although the line of the server's start has been rotated away.
+    // The files or the journal reach back to the failover, although the line of the server's start has been rotated away.
     ("reaches back", LogMark::Ready),
 ];
 

@@ -19,12 +19,22 @@ if [ -n "$since" ] && [ "$present" -ef "$log" ]; then
     awk -v since="$since" -v born="$(stat -Lc %W -- "$log")" '$1 <= since { older = 1 } $2 > since { moved = 1 }
       END { if (older && (moved || born + 0 > 0 && born <= since)) print "reaches back" }'
 fi
+# The journal reaches back if it has mysqld's lines, and any entry from before $since.
+window=--lines=200000
+if [ -n "$since" ] && [ -n "$unit" ] && [ "${log%%:*}" = socket ]; then
+  window=--since=@$((since - 86400))
+  oldest=$(journalctl --quiet --system --output short-unix 2>/dev/null | awk '/^[0-9]+\./ { print int($1); exit }')
+  if [ -n "$oldest" ] && [ "$oldest" -le "$since" ] &&
+    journalctl --quiet --output cat "$window" --unit "$unit" 2>/dev/null | grep -aqF -e "$marks"; then
+    echo "reaches back"
+  fi
+fi
 {
   rotated | while read -r file; do gzip -cdf -- "$file" | tail -c 100000000; done
   if [ -f "$present" ]; then
     tail -c 100000000 -- "$present"
   elif [ -n "$unit" ]; then
-    journalctl --quiet --output cat --lines 200000 --unit "$unit"
+    journalctl --quiet --output cat "$window" --unit "$unit"
   fi
 } 2>/dev/null | grep -aE '^[0-9TZ:.+-]+ [0-9]+ \[[A-Za-z]+\] \[MY-[0-9]+\]|^[0-9 :-]+\[(Note|Warning)\] ' |
   sed -E 's/^([0-9TZ:.+-]+ [0-9]+ \[[A-Za-z]+\] \[MY-[0-9]+\]).*/\1/' | grep -aF -e "$marks" | tail -n 500 | {
