@@ -434,6 +434,10 @@ pub struct Conditions {
     /// MariaDB: it runs with `init_rpl_role = SLAVE`, so crash recovery truncates its binary log.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub truncates_binlog: bool,
+    /// MariaDB: the source has refused the replica's position, because its binlogs of that time have expired.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub is_past_expiry: bool,
     /// [`ServerFacts::boot`] comes from a persisted value, which overrides the option files.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub is_boot_persisted: bool,

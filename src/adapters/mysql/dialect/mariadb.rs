@@ -51,6 +51,9 @@ const DOMAIN_FILTERS: [(&str, &str); 2] = [
     ("IGNORE_DOMAIN_IDS", "Replicate_Ignore_Domain_Ids"),
 ];
 
+/// MariaDB has no `gtid_purged`, and error 1236 has several causes. Only its text names expired binlogs.
+const EXPIRED: &str = "Could not find GTID state requested by";
+
 /// Semi-sync is built in.
 pub(super) const PLUGINS: Plugins = Plugins::both(Naming::Old);
 
@@ -76,6 +79,9 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
     let (rescues, links): (Vec<Row>, Vec<Row>) = replicas.iter().cloned().partition(is_for_rescue);
     let replica = replica(&links, row.flag("workers_idle")?)?;
     let has_default_link = replica.as_ref().is_some_and(|link| link.options.channel.is_empty());
+    let error = replica.as_ref().and_then(|link| link.receiver_error.as_ref());
+    let is_past_expiry =
+        error.is_some_and(|(code, text)| ReplicaFacts::is_fatal(*code) && text.contains(EXPIRED));
     let rescues = rescues.first().map(Named);
     let facts = ServerFacts {
         uuid: server_identity(server_id),
@@ -106,6 +112,7 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
             applier_ids: appliers.split(',').filter_map(|id| id.parse().ok()).collect(),
             truncates_binlog: status("Rpl_status").is_ok_and(|role| role != "AUTH_MASTER"),
             unlogged: applied.minus(&logged),
+            is_past_expiry,
             has_temporary_tables: has_default_link
                 && count("Slave_open_temp_tables").is_ok_and(|open| open > 0),
             rescues_on_own_channel: rescues

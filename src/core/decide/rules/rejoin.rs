@@ -334,8 +334,7 @@ pub(super) fn needs_copy(
         || discard != Discard::Nothing && crash::needs_copy(case, server, facts)
         || discard == Discard::All && (has_drifted(facts) || is_in_doubt(case, server))
         || primary.is_some_and(|it| {
-            !it.purged.is_subset(&facts.received()) && !facts.replica_is_running()
-                || discard == Discard::All && facts.has_nothing_of(it)
+            lacks_purged(it, facts) || discard == Discard::All && facts.has_nothing_of(it)
         })
 }
 
@@ -363,8 +362,13 @@ pub(crate) fn has_drifted(facts: &ServerFacts) -> bool {
 pub(super) fn has_missed_binlogs(case: Case<'_>, facts: &ServerFacts) -> bool {
     let primary =
         case.cluster.primary().and_then(|it| case.facts(it)).filter(|_| !facts.has_no_gtids());
-    primary.is_some_and(|it| !it.purged.is_subset(&facts.received()) && !facts.has_nothing_of(it))
-        && !facts.replica_is_running()
+    primary.is_some_and(|it| lacks_purged(it, facts) && !facts.has_nothing_of(it))
+}
+
+fn lacks_purged(primary: &ServerFacts, facts: &ServerFacts) -> bool {
+    let is_refused = facts.conditions.is_past_expiry
+        && facts.replica.as_ref().is_some_and(|it| it.source_uuid == primary.uuid);
+    (is_refused || !primary.purged.is_subset(&facts.received())) && !facts.replica_is_running()
 }
 
 fn errant_of(case: Case<'_>, server: &ServerName) -> GtidSet {
