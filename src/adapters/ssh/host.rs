@@ -190,6 +190,7 @@ fn read(printed: &str, server: &Whereabouts, defined_dir: &str) -> Option<HostRe
         traits,
         token_epoch: token_epoch.unwrap_or_default(),
         lacks_delay: has("no_delay"),
+        lacks_backup_tool: has("no_backup_tool"),
         updates_itself: has("updates_itself"),
         refuses_maintenance: has("maintenance_refused"),
         launch: traits::launch(&lines),

@@ -309,6 +309,9 @@ pub struct HostReport {
     /// Its unit would not wait for the managers after a crash.
     #[doc(hidden)]
     pub lacks_delay: bool,
+    /// The host lacks a program for a copy with `mariadb-backup`.
+    #[doc(hidden)]
+    pub lacks_backup_tool: bool,
     /// The number and the bytes of the folders in `DATA_DIR.extra` that are older than a week.
     #[doc(hidden)]
     pub old_saves: Option<(u64, u64)>,

@@ -98,6 +98,8 @@ pub enum UnfitDonor {
     NoPlugin { name: ServerName },
     /// The managers' account lacks this privilege on the donor or on the recipient.
     NoPrivilege { name: ServerName, privilege: String },
+    /// The host of the donor or of the recipient lacks `mariadb-backup` or the client.
+    NoBackupTool { name: ServerName },
 }
 
 impl fmt::Display for UnfitDonor {
@@ -133,6 +135,10 @@ impl fmt::Display for UnfitDonor {
                 f,
                 "a copy needs {privilege} for the managers' account on {name}; conclave grants --all \
                  prints the statements"
+            ),
+            Self::NoBackupTool { name } => write!(
+                f,
+                "a copy needs the packages mariadb-backup and mariadb-client; install them on the host of {name}"
             ),
             Self::Ipv6Address { name } => write!(
                 f,

@@ -30,6 +30,9 @@ fi
 for program in flock timeout ${vips:+ip} ${ipv4:+arping} ${ipv6:+ndptool}; do
   command -v "$program" >/dev/null 2>&1 || echo "no_program $program"
 done
+for program in mariadb-backup mbstream mariadb; do
+  PATH=$PATH:/usr/local/mysql/bin command -v "$program" >/dev/null 2>&1 || echo no_backup_tool
+done
 if [ -n "$ipv4" ] && command -v arping >/dev/null 2>&1; then
   case $(arping -V 2>&1) in *iputils*) ;; *) echo "no_program arping of iputils" ;; esac
 fi

@@ -78,6 +78,10 @@ fn unprepared(case: Case<'_>, server: &ServerName, donor: &ServerName) -> Option
         return Some(UnfitDonor::NoPlugin { name: donor.clone() });
     }
     [donor, server].into_iter().find_map(|name| {
+        let host = case.seen.audits.get(name).and_then(|it| it.host.as_ref());
+        if copier == Copier::Backup && host.is_some_and(|it| it.lacks_backup_tool) {
+            return Some(UnfitDonor::NoBackupTool { name: name.clone() });
+        }
         let privilege = setup(case.seen, name)?.lacking_for_copy.first()?.clone();
         Some(UnfitDonor::NoPrivilege { name: name.clone(), privilege })
     })
