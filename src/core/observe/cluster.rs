@@ -122,9 +122,20 @@ impl Watch {
     }
 
     /// Records a probe, unless a newer one of that server has ended first. Returns whether it shows a change.
-    pub(super) fn record(&mut self, state: &ClusterState, look: Observation, now: Mono) -> bool {
+    pub(super) fn record(
+        &mut self,
+        state: &ClusterState,
+        mut look: Observation,
+        now: Mono,
+    ) -> bool {
         if self.view.observations.get(&look.server).is_some_and(|old| look.at < old.at) {
             return false;
+        }
+        // The GTIDs of a restored MariaDB server do not name the earlier primaries, so it would never seem to have caught up.
+        if let Some(facts) =
+            look.seen.as_mut().ok().filter(|it| it.family() == crate::model::Family::MariaDb)
+        {
+            facts.join(&state.logs());
         }
         self.follow_primary(state);
         let stage = (state.epoch, state.attempt.is_some());
