@@ -438,6 +438,11 @@ pub struct Conditions {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub is_past_expiry: bool,
+    /// MariaDB: `gtid_binlog_state` is empty beside a set `gtid_slave_pos`, although the server logs its replicated transactions.
+    /// A restored backup looks like that, and its position is the one that the backup's server has had as a replica.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub looks_restored: bool,
     /// [`ServerFacts::boot`] comes from a persisted value, which overrides the option files.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub is_boot_persisted: bool,

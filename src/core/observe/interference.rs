@@ -115,7 +115,9 @@ fn between(
         true => is_replaced(before, after),
         false => is_loading(after) && after.purged != before.purged,
     };
-    if has_new_history && !earlier.work.history && !later.work.history {
+    let is_restored =
+        !is_same_process && after.conditions.looks_restored && !before.conditions.looks_restored;
+    if (has_new_history || is_restored) && !earlier.work.history && !later.work.history {
         return Some(Interference::HistoryReplaced);
     }
     let has_left = aside::has_own_source(state, server, before)

@@ -100,3 +100,38 @@ fn rebuild_hook_rebuilds_and_adds_servers() {
         managers.map(|it| on(site.host(it), "cat /var/lib/conclave/rebuilt || true")).concat();
     assert!(rebuilt.contains("db3") && rebuilt.contains("db4"), "{rebuilt}");
 }
+
+#[test]
+fn mariadb_replicas_return_after_expired_binlogs_and_after_a_restore_by_hand() {
+    let site = Site::up(Product::MariaDb, 3);
+    let (db1, db2, db3) = (site.host("db1"), site.host("db2"), site.host("db3"));
+    site.replicate("db1", &["db2", "db3"]);
+    site.start_writer();
+    site.start_group_with("--mode quorum --heal");
+    site.manual("conclave cluster harden app1 --apply");
+    site.await_protection();
+    site.manual("conclave switchover app1 --to db2 --yes");
+    site.await_protection();
+
+    on(db1, "systemctl stop mysql");
+    site.await_writes();
+    on(db2, "mysql -e 'FLUSH BINARY LOGS'");
+    stand::wait("the binlogs to be purged", || {
+        on(db2, "mysql -Ne 'PURGE BINARY LOGS BEFORE NOW(); SHOW BINARY LOGS'").lines().count() == 1
+    });
+    on(db1, "systemctl start mysql");
+    site.await_protection();
+
+    on(db3, "set -e; mkdir /srv/b; ssh db2 'mariadb-backup --backup --stream=mbstream -uroot --target-dir=/srv' | mbstream -x -C /srv/b
+        mariadb-backup --prepare --target-dir=/srv/b; systemctl stop mysql; owner=$(stat -c %U: /srv/data)
+        find /srv/data/ -mindepth 1 -delete; cp -r /srv/b/* /srv/data; chown -R $owner /srv/data; systemctl start mysql");
+    stand::wait("status to name the restore", || {
+        site.status().contains("history was reset or replaced")
+    });
+    assert_eq!(on(db3, "mysql -e 'SHOW SLAVE STATUS'").trim(), "");
+    on(db3, "mysql -e \"SET GLOBAL gtid_slave_pos = '$(cut -f 3 /srv/b/*_binlog_info)'\"");
+    site.manual("conclave undrain app1 db3");
+    stand::wait("a clean pass", || try_on(db1, "conclave verify app1").status.success());
+    site.await_protection();
+    site.check_rows(db3);
+}

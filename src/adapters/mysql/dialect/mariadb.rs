@@ -113,6 +113,10 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
             truncates_binlog: status("Rpl_status").is_ok_and(|role| role != "AUTH_MASTER"),
             unlogged: applied.minus(&logged),
             is_past_expiry,
+            looks_restored: logged.is_empty()
+                && !applied.is_empty()
+                && row.flag("log_bin")?
+                && row.flag("log_replica_updates")?,
             has_temporary_tables: has_default_link
                 && count("Slave_open_temp_tables").is_ok_and(|open| open > 0),
             rescues_on_own_channel: rescues

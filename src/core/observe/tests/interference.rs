@@ -46,6 +46,14 @@ fn purge_and_a_power_loss_and_a_step_are_no_changes_by_hand() {
 }
 
 #[test]
+fn mariadb_that_starts_without_its_binlog_state_is_restored_and_a_reset_of_its_binlog_is_not() {
+    let restore =
+        |it: &mut ServerFacts| (it.conditions.looks_restored, it.uptime_seconds) = (true, 1);
+    assert_eq!(found(&mut Manager::new(), restore), Some(Interference::HistoryReplaced));
+    assert_eq!(found(&mut Manager::new(), |it| it.conditions.looks_restored = true), None);
+}
+
+#[test]
 fn manager_that_starts_during_a_load_sees_the_replaced_history() {
     let mut manager = Manager::new();
     manager.probe(2, ServerFacts { purged: run(1, 9), ..primary_facts(2, run(1, 9)) });
