@@ -3,7 +3,7 @@
 use super::{check, coverage, filter, fitness, variables};
 use crate::{
     decide::case::Case,
-    model::{Attempt, Election, GtidSet, Mode},
+    model::{Attempt, Election, Family, GtidSet, Mode},
     state::GroupState,
 };
 
@@ -30,8 +30,14 @@ pub fn describe(
                 false if election.sealed.is_empty() => "the surviving replicas have".to_owned(),
                 false => "the surviving replicas and witnesses have".to_owned(),
             };
+            let candidate = case.seen.last_answer(&election.candidate);
+            let is_mariadb = candidate.is_some_and(|it| it.family() == Family::MariaDb);
             let seen = format!("every transaction that a manager saw committed on {old}");
             match risks.is_empty() {
+                true if is_mariadb => format!(
+                    "{}, unless KILL QUERY has released a waiting commit: {holders} all of them, and {seen}",
+                    Election::NO_LOSS
+                ),
                 true => format!("{}: {holders} all of them, and {seen}", Election::NO_LOSS),
                 false => format!("not ruled out: {holders} {seen}"),
             }
