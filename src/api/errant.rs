@@ -187,7 +187,7 @@ async fn describe(
     (server.gtids, server.count) = (set.to_string(), set.count());
     server.purged = set.common(&facts.purged).to_string();
     let logged = set.common(&facts.executed).minus(&facts.purged);
-    if with_statements && set.is_exact() && !logged.is_empty() {
+    if with_statements && !set.is_of_places() && !logged.is_empty() {
         match mysql.transactions(place, (&logged, SHOWN), SystemClock.after(READ)).await {
             Ok(found) => {
                 let found = found.into_iter().map(|it| ErrantTransaction {
@@ -199,8 +199,9 @@ async fn describe(
                 server.transactions = found.collect();
             }
             Err(error) => {
-                server.trouble =
-                    Some(format!("{error}. On its host, mysqlbinlog --include-gtids shows them"))
+                let tool =
+                    if set.is_exact() { "mysqlbinlog --include-gtids" } else { "mariadb-binlog" };
+                server.trouble = Some(format!("{error}. On its host, {tool} shows them"))
             }
         }
     }

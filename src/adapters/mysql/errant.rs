@@ -1,7 +1,7 @@
-//! Finds transactions in a MySQL server's binary log over SQL, and commits empty transactions.
+//! Finds transactions in a server's binary log over SQL, and commits empty transactions.
 
 use conclave_core::{
-    model::{GtidSet, Mono},
+    model::{GtidSet, Mono, gtid::Origin},
     ports::{Place, PortError, Trouble},
 };
 
@@ -37,22 +37,30 @@ struct Collector<'a> {
     wanted: &'a GtidSet,
     most: usize,
     found: Vec<LoggedTransaction>,
+    /// The GTIDs of `found`. One of MariaDB's stands for the lower numbers of its server too.
+    read: GtidSet,
     /// The events that come now belong to the last of `found`.
     is_inside: bool,
     /// The tables that row events name by number.
     tables: Vec<(String, String)>,
 }
 
-impl Collector<'_> {
+impl<'a> Collector<'a> {
+    fn new(wanted: &'a GtidSet, most: usize) -> Self {
+        let (found, read, tables) = Default::default();
+        Self { wanted, most, found, read, is_inside: false, tables }
+    }
+
     fn add(&mut self, file: &str, position: u64, kind: &str, info: &str) {
         let table_id = || info.split_whitespace().nth(1).unwrap_or_default().to_owned();
         let statement = match kind {
             "Gtid" | "Gtid_tagged" | "Gtid_tagged_log" | "Anonymous_Gtid" => {
-                let gtid = info.split('\'').nth(1).unwrap_or_default();
-                let is_wanted = gtid
-                    .parse::<GtidSet>()
-                    .is_ok_and(|it| !it.is_empty() && it.is_subset(self.wanted));
+                let (gtid, own, with_lower) = named_in(info).unwrap_or_default();
+                let is_wanted = !own.is_empty() && own.is_subset(self.wanted);
                 self.is_inside = is_wanted && self.found.len() < self.most;
+                if self.is_inside {
+                    self.read = self.read.union(&with_lower);
+                }
                 self.tables.clear();
                 let (gtid, file) = (gtid.to_owned(), file.to_owned());
                 self.found.extend(self.is_inside.then(|| LoggedTransaction {
@@ -70,7 +78,8 @@ impl Collector<'_> {
                 self.tables.push((table_id(), name.to_owned()));
                 return;
             }
-            "Query" | "Rows_query" | "Execute_load_query"
+            "Query" | "Query_compressed" | "Rows_query" | "Annotate_rows"
+            | "Execute_load_query"
                 if !["BEGIN", "COMMIT"].contains(&info) =>
             {
                 printable(info)
@@ -93,8 +102,25 @@ impl Collector<'_> {
     }
 
     fn is_done(&self) -> bool {
-        !self.is_inside && self.found.len() as u64 >= self.wanted.count().min(self.most as u64)
+        !self.is_inside && (self.found.len() >= self.most || self.wanted.is_subset(&self.read))
     }
+}
+
+/// The GTID of an event: its text, its set, and that set with the lower numbers that a GTID of MariaDB implies.
+fn named_in(info: &str) -> Option<(&str, GtidSet, GtidSet)> {
+    if info.starts_with("SET ") {
+        let gtid = info.split('\'').nth(1)?;
+        let set: GtidSet = gtid.parse().ok()?;
+        return Some((gtid, set.clone(), set));
+    }
+    let gtid = info.rsplit_once("GTID ")?.1.split(' ').next()?;
+    let mut parts = gtid.split('-');
+    let origin =
+        Origin::Domain { domain: parts.next()?.parse().ok()?, server: parts.next()?.parse().ok()? };
+    let number: u64 = parts.next()?.parse().ok().filter(|it| *it > 0)?;
+    let all = GtidSet::up_to(origin.clone(), number);
+    let own = if number > 1 { all.minus(&GtidSet::up_to(origin, number - 1)) } else { all.clone() };
+    Some((gtid, own, all))
 }
 
 /// One line, without control characters, and without the part that may hold a password or its hash.
@@ -118,12 +144,12 @@ fn odd(odd: Odd) -> Fault {
     Fault::Odd(odd.0)
 }
 
-/// Reads the files that hold some of the wanted transactions, oldest first.
+/// Reads the files that hold some of the wanted transactions, oldest first. Returns whether none of them is purged.
 async fn collect(
     wire: &mut Wire,
     collector: &mut Collector<'_>,
     deadline: Mono,
-) -> Result<(), Fault> {
+) -> Result<bool, Fault> {
     let dialect = Dialect::of(wire.version()).map_err(Fault::Local)?;
     let sets = wire.run(dialect.list_logs(), deadline).await?;
     let (files, _) = dialect.listed_logs(&sets).map_err(odd)?;
@@ -160,7 +186,7 @@ async fn collect(
             }
         }
     }
-    Ok(())
+    Ok(until_end.is_empty())
 }
 
 impl MysqlPort {
@@ -174,15 +200,24 @@ impl MysqlPort {
         (wanted, most): (&GtidSet, usize),
         deadline: Mono,
     ) -> Result<Vec<LoggedTransaction>, PortError> {
+        Ok(self.read_transactions(place, (wanted, most), deadline).await?.0)
+    }
+
+    /// [`MysqlPort::transactions`], and whether these are all of the wanted ones.
+    pub(super) async fn read_transactions(
+        &self,
+        place: &Place,
+        (wanted, most): (&GtidSet, usize),
+        deadline: Mono,
+    ) -> Result<(Vec<LoggedTransaction>, bool), PortError> {
         let target = self.shared.target(place)?;
         let fail =
             |fault: Fault| fault.not_done(&format!("read the binary log of {}", target.label));
         let mut wire = Wire::open(&target, deadline).await.map_err(fail)?;
-        let mut collector =
-            Collector { wanted, most, found: Vec::new(), is_inside: false, tables: Vec::new() };
-        collect(&mut wire, &mut collector, deadline).await.map_err(fail)?;
+        let mut collector = Collector::new(wanted, most);
+        let has_all = collect(&mut wire, &mut collector, deadline).await.map_err(fail)?;
         wire.close(deadline).await;
-        Ok(collector.found)
+        Ok((collector.found, has_all && wanted.is_subset(&collector.read)))
     }
 
     /// Commits an empty transaction for each of these GTIDs on a writable server. Repeating it is harmless.
@@ -227,13 +262,7 @@ mod tests {
     #[test]
     fn only_wanted_transactions_are_collected_and_row_events_name_their_table() {
         let wanted = GtidSet::run(A, 2, 2);
-        let mut collector = Collector {
-            wanted: &wanted,
-            most: 5,
-            found: Vec::new(),
-            is_inside: false,
-            tables: Vec::new(),
-        };
+        let mut collector = Collector::new(&wanted, 5);
         let gtid = |number: u8| format!("SET @@SESSION.GTID_NEXT= '{A}:{number}'");
         let events = [
             ("Gtid", &*gtid(1)),
@@ -259,6 +288,38 @@ mod tests {
         };
         assert!(collector.is_done());
         assert_eq!(collector.found, [expected]);
+    }
+
+    #[test]
+    fn transactions_of_mariadb_are_collected_up_to_the_last_wanted_number() {
+        let wanted = "0-2-17".parse::<GtidSet>().unwrap().minus(&"0-2-5".parse().unwrap());
+        let mut collector = Collector::new(&wanted, 5);
+        let events = [
+            ("Gtid", "GTID 0-2-5"),
+            ("Query", "DROP TABLE a"),
+            ("Gtid", "GTID 0-2-9"),
+            ("Query", "flush privileges"),
+            ("Gtid", "BEGIN GTID 0-1-10 cid=4"),
+            ("Query", "DELETE FROM b"),
+            ("Gtid", "BEGIN GTID 0-2-17"),
+            ("Annotate_rows", "ANALYZE UPDATE w SET n = 1"),
+            ("Table_map", "table_id: 9 (app.w)"),
+            ("Update_rows_v1", "table_id: 9 flags: STMT_END_F"),
+            ("Gtid", "BEGIN GTID 0-1-18"),
+        ];
+        for (kind, info) in events {
+            assert!(!collector.is_done());
+            collector.add("bin.000001", 4, kind, info);
+        }
+        assert!(collector.is_done());
+        let statements: Vec<&str> =
+            collector.found.iter().flat_map(|it| &it.statements).map(|it| &**it).collect();
+        assert_eq!(
+            statements,
+            ["flush privileges", "ANALYZE UPDATE w SET n = 1", "Update_rows_v1 on app.w"]
+        );
+        let is_inert = conclave_core::decide::errant::is_inert_on_mariadb;
+        assert!(is_inert(statements[0]) && !is_inert(statements[1]));
     }
 
     #[test]

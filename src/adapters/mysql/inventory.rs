@@ -12,6 +12,7 @@ use mysql_async::Row;
 use super::{
     MysqlPort,
     dialect::{Dialect, premises},
+    errant::LoggedTransaction,
     fault::Fault,
     reply::{Named, Odd},
 };
@@ -58,14 +59,20 @@ impl MysqlPort {
         errant: &GtidSet,
         deadline: Mono,
     ) -> Result<(GtidSet, GtidSet), PortError> {
+        let (found, is_whole) =
+            self.read_transactions(place, (errant, TRANSACTIONS), deadline).await?;
+        // MariaDB's GTIDs do not name single transactions of a set, so all of them count together.
         if !errant.is_exact() {
-            let is_harmless = self.only_empty_memory_tables(place, errant, deadline).await?;
+            let is_inert = |it: &LoggedTransaction| {
+                !it.statements.is_empty()
+                    && it.statements.iter().all(|it| errant::is_inert_on_mariadb(it))
+            };
+            let is_harmless = is_whole && found.iter().all(is_inert);
             return Ok((
                 if is_harmless { errant.clone() } else { GtidSet::empty() },
                 GtidSet::empty(),
             ));
         }
-        let found = self.transactions(place, (errant, TRANSACTIONS), deadline).await?;
         let with_only = |is_wanted: fn(&str) -> bool| {
             let wanted = found.iter().filter(|it| it.statements.iter().all(|it| is_wanted(it)));
             GtidSet::union_of(wanted.filter_map(|it| it.gtid.parse::<GtidSet>().ok()))

@@ -30,7 +30,6 @@ mod hangup;
 mod home;
 mod inventory;
 mod login;
-mod memory_tables;
 mod moved;
 mod neighbours;
 mod newcomer;

@@ -77,8 +77,10 @@ fn local_statements_are_resolved_without_a_rebuild_and_block_no_switchover_or_fa
     let lab = lab(&[]);
     let group = stand::group(&lab, &[]);
     let [db1, db2, db3] = ["db1", "db2", "db3"].map(|name| server(&lab, name));
-    db2.sql("FLUSH PRIVILEGES").unwrap();
-    db3.sql("FLUSH PRIVILEGES").unwrap();
+    db2.sql("CREATE USER backup").unwrap();
+    db3.sql("FLUSH PRIVILEGES; CREATE USER backup").unwrap();
+    let shown = say(&group, &["errant", "app1"]).1;
+    assert!(shown.contains("CREATE USER backup") && shown.contains("FLUSH PRIVILEGES"), "{shown}");
     let remedy = say(&group, &["errant", "app1", "--inject-empty", "--yes"]).1;
     assert!(remedy.contains("run SET GLOBAL gtid_strict_mode = OFF and START SLAVE"), "{remedy}");
     insert(&db1, "app.t", 1);
@@ -96,6 +98,22 @@ fn local_statements_are_resolved_without_a_rebuild_and_block_no_switchover_or_fa
     let primary = server(&lab, &stand::new_primary(&group, "db2"));
     insert(&primary, "app.t", 3);
     stand::wait("both servers", || rows(&db1) == "1,2,3" && rows(&db3) == "1,2,3");
+}
+
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn flush_and_analyze_on_each_replica_are_resolved_without_a_command() {
+    let lab = lab(&[]);
+    let group = stand::group(&lab, &[]);
+    let [db1, db2, db3] = ["db1", "db2", "db3"].map(|name| server(&lab, name));
+    db2.sql("FLUSH PRIVILEGES; FLUSH BINARY LOGS").unwrap();
+    db3.sql("FLUSH PRIVILEGES; ANALYZE TABLE app.t").unwrap();
+    insert(&db1, "app.t", 1);
+    stand::wait("both replicas", || rows(&db2) == "1" && rows(&db3) == "1");
+    group.wait_healthy(SOON).unwrap();
+    group.expect("client", &["switchover", "app1", "--to", "db3", "--yes"]).unwrap();
+    insert(&db3, "app.t", 2);
+    stand::wait("both servers", || rows(&db1) == "1,2" && rows(&db2) == "1,2");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! most one repair task at a time, and the task is recorded like any other step.
 
 mod discover;
-mod memory_tables;
+mod local_statements;
 mod primary;
 mod replica;
 mod returning;
@@ -61,7 +61,7 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
             moves.extend(
                 cluster.witnesses.keys().filter_map(|name| witness_chore(case, name, term)),
             );
-            moves.extend(memory_tables::accept(case));
+            moves.extend(local_statements::accept(case));
             moves.extend(heal::compare(case));
             moves.extend(heal::end_interval(case));
             moves.extend(discover::adopt_gtids(case));

@@ -8,7 +8,7 @@
 //! 6. its replication
 
 use super::{
-    memory_tables,
+    local_statements,
     primary::primary_goal,
     replica::{drain, repair},
     returning::{down, former, quarantined, second_clone},
@@ -123,7 +123,7 @@ fn repair_of(
         return Next::InService
             .or_run(examination)
             .or_run(|| primary_goal(case, facts))
-            .or_run(|| memory_tables::primary_goal(case, facts))
+            .or_run(|| local_statements::primary_goal(case, facts))
             .or_run(|| publish::reader_goal(case, server))
             .or_run(|| rewind::on_primary(case, server, facts))
             .or_run(|| errant::injection(case, facts));
@@ -142,7 +142,7 @@ fn repair_of(
     }
     if let Some(goal) = examination()
         .or_else(|| durability::goal(cluster, server, facts))
-        .or_else(|| memory_tables::replica_goal(case, server))
+        .or_else(|| local_statements::replica_goal(case, server))
     {
         return Next::Run(goal);
     }

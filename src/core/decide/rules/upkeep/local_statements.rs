@@ -1,5 +1,5 @@
-//! A restarted MariaDB replica logs a local `TRUNCATE` for each MEMORY table that it opens. That statement takes the number of
-//! the primary's next transaction. The managers let replication pass that number, and then accept the statement.
+//! A local `FLUSH` or `ANALYZE TABLE` on a MariaDB replica takes the number of the primary's next transaction. So does the `TRUNCATE`
+//! that a restarted replica logs for each MEMORY table. The managers let replication pass that number, and then accept the statement.
 
 use crate::{
     decide::{
@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// A replica of the primary, if all its errant transactions were read as such statements.
-fn emptied<'a>(case: Case<'a>, server: &ServerName) -> Option<(&'a ServerFacts, GtidSet)> {
+fn with_inert<'a>(case: Case<'a>, server: &ServerName) -> Option<(&'a ServerFacts, GtidSet)> {
     let Case { view, cluster, .. } = case;
     let facts = case.facts(server).filter(|it| it.family() == Family::MariaDb && it.read_only)?;
     let primary = cluster.definition.server(cluster.primary()?)?;
@@ -28,7 +28,7 @@ fn emptied<'a>(case: Case<'a>, server: &ServerName) -> Option<(&'a ServerFacts, 
 
 /// The step for a replica whose applier a restart or the repeated number has stopped. It starts no acker that is not on record.
 pub(super) fn replica_goal(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
-    let (facts, _) = emptied(case, server)?;
+    let (facts, _) = with_inert(case, server)?;
     let is_stopped = match facts.replica.as_ref()?.applier {
         Applier::On => false,
         Applier::Off => !facts.conditions.were_threads_switched,
@@ -50,14 +50,14 @@ pub(super) fn primary_goal(case: Case<'_>, primary: &ServerFacts) -> Option<Step
     case.cluster
         .members
         .keys()
-        .filter_map(|it| emptied(case, it))
+        .filter_map(|it| with_inert(case, it))
         .any(waits)
         .then_some(StepKind::Wake)
 }
 
 pub(super) fn accept(case: Case<'_>) -> Option<Move> {
     let Case { cluster, .. } = case;
-    let mut all = cluster.members.keys().filter_map(|it| emptied(case, it));
+    let mut all = cluster.members.keys().filter_map(|it| with_inert(case, it));
     let (_, errant) = all.find(|(facts, found)| {
         errant::is_overtaken(facts, found) && !found.is_subset(&cluster.accepted)
     })?;
