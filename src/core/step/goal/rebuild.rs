@@ -31,6 +31,7 @@ pub(super) fn rebuild(
         Copier::Clone | Copier::Backup => !facts.conditions.is_emptied && !order.leeway.needs_copy,
     } && !facts.has_nothing_of(primary)
         && !rejoin::has_drifted(facts)
+        && !facts.conditions.is_past_expiry
         && primary.purged.is_subset(&facts.executed);
     if is_whole && facts.executed.common(extra).is_empty() && own.is_subset(&facts.executed) {
         return tidy(facts, run);
