@@ -115,9 +115,14 @@ fn between(
         true => is_replaced(before, after),
         false => is_loading(after) && after.purged != before.purged,
     };
-    let is_restored =
-        !is_same_process && after.conditions.looks_restored && !before.conditions.looks_restored;
-    if (has_new_history || is_restored) && !earlier.work.history && !later.work.history {
+    let is_ours = earlier.work.history || later.work.history;
+    // Only a hook's copy looks like a restore. A person may restore a server whose copy by the managers has failed.
+    let is_restored = !is_same_process
+        && after.conditions.looks_restored
+        && !before.conditions.looks_restored
+        && before.not_logging().is_none()
+        && !(is_ours && state.definition.policy.rebuild_hook.is_some());
+    if has_new_history && !is_ours || is_restored {
         return Some(Interference::HistoryReplaced);
     }
     let has_left = aside::has_own_source(state, server, before)

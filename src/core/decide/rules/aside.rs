@@ -93,7 +93,8 @@ pub(super) fn is_recallable(case: Case<'_>, server: &ServerName) -> bool {
     let mut sources = cluster.members.keys().filter(|it| member::is_member(cluster, it));
     facts.super_read_only
         && !facts.offline
-        && !facts.conditions.looks_restored
+        && !(facts.conditions.looks_restored
+            && cluster.members.get(server).is_some_and(|it| it.has_new_history))
         && facts.conditions.outside_channels.is_empty()
         && (facts.replica.is_none() || has_own_source(cluster, server, facts))
         && cluster.attempt.as_ref().is_none_or(|it| it.opening.cause.switchover().is_none())

@@ -51,6 +51,19 @@ fn mariadb_that_starts_without_its_binlog_state_is_restored_and_a_reset_of_its_b
         |it: &mut ServerFacts| (it.conditions.looks_restored, it.uptime_seconds) = (true, 1);
     assert_eq!(found(&mut Manager::new(), restore), Some(Interference::HistoryReplaced));
     assert_eq!(found(&mut Manager::new(), |it| it.conditions.looks_restored = true), None);
+    let mut copying = Manager::new();
+    copying.group.cluster_mut().members.get_mut(&name(2)).unwrap().way_back.is_copying = true;
+    assert_eq!(found(&mut copying, restore), Some(Interference::HistoryReplaced));
+}
+
+#[test]
+fn mariadb_that_is_restarted_for_log_slave_updates_is_not_restored() {
+    let (mut manager, mut facts) = (Manager::new(), replica_facts(2, 1, run(1, 9)));
+    manager.probe(2, ServerFacts { log_replica_updates: false, ..facts.clone() });
+    manager.pass(500);
+    (facts.conditions.looks_restored, facts.uptime_seconds) = (true, 1);
+    manager.probe(2, facts);
+    assert_eq!(finding(&manager), None);
 }
 
 #[test]

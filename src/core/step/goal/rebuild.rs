@@ -34,6 +34,10 @@ pub(super) fn rebuild(
         && !facts.conditions.is_past_expiry
         && primary.purged.is_subset(&facts.executed);
     if is_whole && facts.executed.common(extra).is_empty() && own.is_subset(&facts.executed) {
+        // The managers' own copy has the donor's binlog state.
+        if order.leeway.copier == Copier::Backup && facts.conditions.looks_restored {
+            return Next::Impossible("it was restored from a backup meanwhile".into());
+        }
         return tidy(facts, run);
     }
     let Some(place) = order.others.get(donor) else {
