@@ -19,15 +19,24 @@ if [ -n "$since" ] && [ "$present" -ef "$log" ]; then
     awk -v since="$since" -v born="$(stat -Lc %W -- "$log")" '$1 <= since { older = 1 } $2 > since { moved = 1 }
       END { if (older && (moved || born + 0 > 0 && born <= since)) print "reaches back" }'
 fi
-# The journal reaches back if it has mysqld's lines, and any entry from before $since.
+# The journal reaches back if it has an entry from before $since, of an earlier run of the unit or of an earlier boot.
+is_older() {
+  limit=$1
+  shift
+  oldest=$(journalctl --quiet --output short-unix "$@" 2>/dev/null | awk '/^[0-9]+\./ { print int($1); exit }')
+  [ -n "$oldest" ] && [ "$oldest" -le "$since" ] && [ "$oldest" -le "$limit" ]
+}
+has_earlier_run() {
+  run=$(journalctl --quiet --output export --unit "$unit" 2>/dev/null | grep -am 1 -E '^(_SYSTEMD_)?INVOCATION_ID=')
+  last=$(systemctl show -p InvocationID -- "$unit" 2>/dev/null)
+  [ -n "$run" ] && [ -n "${last#*=}" ] && [ "${run#*=}" != "${last#*=}" ] && is_older "$since" --unit "$unit"
+}
 window=--lines=200000
-if [ -n "$since" ] && [ -n "$unit" ] && [ "${log%%:*}" = socket ]; then
-  window=--since=@$((since - 86400))
-  oldest=$(journalctl --quiet --system --output short-unix 2>/dev/null | awk '/^[0-9]+\./ { print int($1); exit }')
-  if [ -n "$oldest" ] && [ "$oldest" -le "$since" ] &&
-    journalctl --quiet --output cat "$window" --unit "$unit" 2>/dev/null | grep -aqF -e "$marks"; then
-    echo "reaches back"
-  fi
+if [ -n "$since" ] && [ -n "$unit" ] && [ "${log%%:*}" = socket ] &&
+  { has_earlier_run || is_older "$(awk '$1 == "btime" { print $2 - 60 }' /proc/stat)" --system; } &&
+  journalctl --quiet --output cat --since "@$since" --unit "$unit" 2>/dev/null | grep -aqF -e "$marks"; then
+  window=--since=@$((since - 7 * 86400))
+  echo "reaches back"
 fi
 {
   rotated | while read -r file; do gzip -cdf -- "$file" | tail -c 100000000; done
