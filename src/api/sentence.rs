@@ -277,7 +277,7 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
                 short(&tail.gtids)
             ),
         },
-        StepKind::Overtake => "replicate past the statement that has emptied a MEMORY table".into(),
+        StepKind::Overtake => "replicate past a harmless local statement".into(),
         StepKind::Task { task } => routine::task(target, task),
         StepKind::MakeRoom => {
             format!("raise max_connections on {target} until a semi-sync replica has logged in")

@@ -166,7 +166,7 @@ fn errant_of(cluster: &ClusterState, seen: &ClusterView, server: &ServerName) ->
     let found = primary.zip(seen.answer_if_up(server)).map(|(primary, facts)| {
         errant::of(primary, facts).minus(&primary.received_from_outside()).common(&facts.executed)
     });
-    found.unwrap_or_default()
+    found.unwrap_or_default().minus(&cluster.accepted)
 }
 
 impl Inspector<'_> {

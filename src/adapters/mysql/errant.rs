@@ -129,7 +129,8 @@ fn printable(statement: &str) -> String {
     let secret = ["IDENTIFIED", "PASSWORD"]
         .into_iter()
         .filter_map(|word| Some(upper.find(word)? + word.len()))
-        .min();
+        .min()
+        .filter(|_| !conclave_core::decide::errant::is_inert_on_mariadb(statement));
     let shown =
         secret.map_or_else(|| statement.to_owned(), |end| format!("{} ***", &statement[..end]));
     let mut line: String =
@@ -325,6 +326,7 @@ mod tests {
     #[test]
     fn statement_is_shown_without_password_or_control_characters() {
         assert_eq!(printable("create user a identified by 'hush'"), "create user a identified ***");
+        assert_eq!(printable("ANALYZE TABLE passwords"), "ANALYZE TABLE passwords");
         assert_eq!(printable("SET PASSWORD FOR a = '*AB'"), "SET PASSWORD ***");
         assert_eq!(printable("DO\n'\x1b[2J'"), "DO ' [2J'");
     }
