@@ -116,8 +116,8 @@ pub async fn answer(
     for ((place, set), facts) in
         replicas.iter().zip(&sets).zip(&probes).filter(|((_, set), _)| !set.is_empty())
     {
-        let is_left_behind =
-            !set.is_exact() && !facts.as_ref().is_ok_and(|facts| errant::is_overtaken(facts, set));
+        let is_left_behind = !set.is_exact()
+            && !facts.as_ref().is_ok_and(|facts| errant::has_replicated_past(cluster, facts, set));
         let reason = errant::no_injection(cluster, &theirs, &place.server.name, set);
         let reason = reason.or(is_left_behind.then_some(NoInjection::NotMysqlGtids));
         refusals.extend(reason.map(|reason| sentence(reason, place)));

@@ -30,7 +30,7 @@ pub(super) fn is_tolerable(case: Case<'_>, set: &GtidSet) -> bool {
                 .observations
                 .values()
                 .filter_map(|look| look.seen.as_ref().ok())
-                .any(|facts| is_overtaken(facts, set)))
+                .any(|facts| has_replicated_past(case.cluster, facts, set)))
 }
 
 /// Whether these are local transactions of a MariaDB server that has gone on replicating since.
@@ -38,6 +38,12 @@ pub(super) fn is_tolerable(case: Case<'_>, set: &GtidSet) -> bool {
 pub fn is_overtaken(facts: &ServerFacts, set: &GtidSet) -> bool {
     set.is_subset(&facts.executed.of_origins(&[&facts.uuid]))
         && set.is_overtaken_in(&facts.executed)
+}
+
+/// [`is_overtaken`] for facts that include the accepted GTIDs. Another replica's local statement has overtaken nothing here.
+#[doc(hidden)]
+pub fn has_replicated_past(cluster: &ClusterState, facts: &ServerFacts, set: &GtidSet) -> bool {
+    is_overtaken(facts, set) && set.is_overtaken_in(&facts.executed.minus(&cluster.accepted))
 }
 
 /// Whether a replica must not be quarantined for these local transactions, because no commit could be acknowledged

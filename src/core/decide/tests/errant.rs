@@ -256,3 +256,16 @@ fn empty_transactions_may_resolve_the_quarantine_of_a_former_primary_that_had_re
     assert!(!is_refused(Standing::Member));
     assert!(is_refused(Standing::Former { vips_dropped: true }));
 }
+
+#[test]
+fn accepted_statement_of_another_mariadb_replica_overtakes_no_local_statement() {
+    let set = |text: &str| text.parse::<crate::model::GtidSet>().unwrap();
+    let mut group = Group::adopted();
+    group.cluster_mut().accepted = set("0-3-759");
+    let is_past = |executed: &str| {
+        let mut facts = replica_facts(2, 1, set(executed));
+        facts.uuid = crate::model::gtid::server_identity(2);
+        crate::decide::rules::errant::has_replicated_past(group.cluster(), &facts, &set("0-2-758"))
+    };
+    assert!(!is_past("0-1-757,0-2-758,0-3-759") && is_past("0-1-760,0-2-758,0-3-759"));
+}

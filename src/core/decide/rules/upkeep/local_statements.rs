@@ -44,7 +44,7 @@ pub(super) fn replica_goal(case: Case<'_>, server: &ServerName) -> Option<StepKi
 /// An idle primary commits a marker, so that the replica has a later transaction.
 pub(super) fn primary_goal(case: Case<'_>, primary: &ServerFacts) -> Option<StepKind> {
     let waits = |(facts, found): (&ServerFacts, GtidSet)| {
-        !found.is_overtaken_in(&primary.executed)
+        !found.is_overtaken_in(&primary.executed.minus(&case.cluster.accepted))
             && facts.replica.as_ref().is_some_and(|it| it.receiver == Receiver::On)
     };
     case.cluster
@@ -59,7 +59,7 @@ pub(super) fn accept(case: Case<'_>) -> Option<Move> {
     let Case { cluster, .. } = case;
     let mut all = cluster.members.keys().filter_map(|it| with_inert(case, it));
     let (_, errant) = all.find(|(facts, found)| {
-        errant::is_overtaken(facts, found) && !found.is_subset(&cluster.accepted)
+        errant::has_replicated_past(cluster, facts, found) && !found.is_subset(&cluster.accepted)
     })?;
     Some(Move::propose(Command::AcceptErrant {
         cluster: cluster.definition.name.clone(),
