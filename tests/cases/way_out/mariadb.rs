@@ -78,9 +78,12 @@ fn local_statements_are_resolved_without_a_rebuild_and_block_no_switchover_or_fa
     let group = stand::group(&lab, &[]);
     let [db1, db2, db3] = ["db1", "db2", "db3"].map(|name| server(&lab, name));
     db2.sql("CREATE USER backup").unwrap();
-    db3.sql("FLUSH PRIVILEGES; CREATE USER backup").unwrap();
+    db3.sql("CREATE USER monitor").unwrap();
     let shown = say(&group, &["errant", "app1"]).1;
-    assert!(shown.contains("CREATE USER backup") && shown.contains("FLUSH PRIVILEGES"), "{shown}");
+    assert!(
+        shown.contains("CREATE USER backup") && shown.contains("CREATE USER monitor"),
+        "{shown}"
+    );
     let remedy = say(&group, &["errant", "app1", "--inject-empty", "--yes"]).1;
     assert!(remedy.contains("run SET GLOBAL gtid_strict_mode = OFF and START SLAVE"), "{remedy}");
     insert(&db1, "app.t", 1);
