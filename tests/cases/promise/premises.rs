@@ -92,7 +92,10 @@ fn replica_with_half_of_a_myisam_statement_is_not_promoted_and_is_named() {
     assert_eq!(count(&primary, "app.old"), "5000");
     let loss = stand::report(&group)["loss"].to_string();
     assert!(loss.contains("not ruled out") && loss.contains("MyISAM"), "{loss}");
-    assert!(say(&group, &["status", "app1"]).1.contains("half of a statement"));
+    // Status names an unmet requirement only after the replica's first probe since the failover.
+    stand::wait("status to name db2's half of a statement", || {
+        say(&group, &["status", "app1"]).1.contains("half of a statement")
+    });
 }
 
 #[test]
