@@ -5,7 +5,7 @@ pub(super) mod routine;
 use std::collections::BTreeSet;
 
 use conclave_core::model::{
-    crash,
+    crash, identity,
     rewind::{Rewind, RewindTask},
 };
 use conclave_core::{
@@ -269,10 +269,11 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
                 "rewind {target}: save the commits that no acker received, and cut them from its binary log if they are proved never acknowledged"
             ),
             RewindTask::RenewIdentity { uuid } => {
-                format!("give {target} the new server_uuid {uuid} for its next start")
+                format!("give {target} the new {} for its next start", identity::as_variable(uuid))
             }
             RewindTask::Cut { tail, .. } => format!(
-                "give {target} a new server_uuid, and cut {} from its binary log: {}",
+                "give {target} a new {}, and cut {} from its binary log: {}",
+                if tail.gtids.is_exact() { "server_uuid" } else { "server_id" },
                 tail.gtids.amount(),
                 short(&tail.gtids)
             ),

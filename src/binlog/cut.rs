@@ -1,16 +1,19 @@
 //! Finds the end of a crashed primary's binlog that a rewind may cut.
 
 use conclave_core::model::{
-    Known,
+    GtidSet, Known,
     rewind::{Miss, Tail},
 };
 
 use super::{
-    Chain, Fault, FileFault, Files, Header, Kind, Need, Previous, Scan, Span, Wanted,
+    Chain, Fault, FileFault, Files, Gtid, Header, Kind, Need, Previous, Scan, Span, Wanted,
     event::HEADER,
     head, rollback,
     tail::{beyond, torn},
 };
+
+/// The codes of MariaDB's events `Annotate_rows` and `Table_map`.
+const BEFORE_ROWS: [u8; 2] = [160, 19];
 
 /// The transactions beyond `known`, if crash recovery rolls them back after a cut. `dir` holds the files.
 ///
@@ -49,7 +52,18 @@ pub async fn find(
             it.kind() == Kind::Xid && u64::from(it.len) == xid_len && it.end == transaction.end
         };
         let ending = read(end.saturating_sub(xid_len), HEADER).await?;
-        if ending.first_chunk().map(Header::parse).is_some_and(is_xid) {
+        let has_xid = ending.first_chunk().map(Header::parse).is_some_and(is_xid);
+        if let Gtid::MariaDb(_) = transaction.gtid {
+            // A statement that has changed no row has an XID too, but InnoDB has prepared nothing. Recovery would keep it.
+            let header = async |at| Ok(read(at, HEADER).await?.first_chunk().map(Header::parse));
+            let gtid_len = header(begin).await?.map_or(0, |it| it.len);
+            let second: Option<Header> = header(begin + u64::from(gtid_len)).await?;
+            match has_xid && second.is_some_and(|it| BEFORE_ROWS.contains(&it.code)) {
+                true => continue,
+                false => return Ok(Err(Miss::NotPlain)),
+            }
+        }
+        if has_xid {
             continue;
         }
         let start = read(begin, rollback::START.min(end - begin)).await?;
@@ -77,8 +91,14 @@ async fn is_of_primary(
 ) -> Result<bool, FileFault> {
     for file in chain.files.iter().rev() {
         let head = head(files, file).await?;
-        let has_later =
-            matches!(&head.previous, Previous::MySql(before) if !known.gtids.is_subset(before));
+        let has_later = match &head.previous {
+            Previous::MySql(before) => !known.gtids.is_subset(before),
+            Previous::MariaDb(list) => {
+                let before = list.iter().map(|it| GtidSet::up_to(it.origin(), it.number));
+                !known.gtids.beyond(&GtidSet::union_of(before)).is_empty()
+            }
+            Previous::Unsaid => false,
+        };
         if has_later || known.up_to.as_ref().is_some_and(|it| it.file == file.name) {
             return Ok(true);
         }

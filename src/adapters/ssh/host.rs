@@ -141,8 +141,9 @@ fn script(place: &Place, server: &Whereabouts, scope: Scope<'_>) -> String {
         turnstile::show(&place.cluster)
     );
     format!(
-        "{values}{tokens}{}{FIND_DEVICE}{CHECK}{TOOLS}{PACKAGE}{}{agents}echo end\n",
+        "{values}{tokens}{}{FIND_DEVICE}{CHECK}{TOOLS}{PACKAGE}{}{}{agents}echo end\n",
         unit::FIND,
+        unit::FIND_OPTIONS,
         traits::READ
     )
 }

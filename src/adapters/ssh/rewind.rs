@@ -7,12 +7,14 @@ use conclave_core::{
 
 use super::script::{Script, script};
 use super::{
+    restart::NOTE,
     save,
     shell::assign,
-    unit::{FIND, MYSQLD},
+    unit::{FIND, FIND_OPTIONS, MYSQLD},
 };
 
-const IDENTITY: Script = script!("identity.sh");
+const SERVER_UUID: Script = script!("identity.sh");
+const SERVER_ID: Script = script!("server_id.sh");
 const WAIT_SCRIPT: &str = include_str!("../../../deploy/wait-by-conclave.sh");
 
 /// The note has the base name of the binlog, the error log and mysqld's process id. A killed wait fails the start, so a fence
@@ -25,9 +27,25 @@ const UNSTARTED: Script = script!("require_unstarted.sh");
 
 const REPEATED_CUT: Script = script!("repeat_cut.sh");
 
-/// The fence's file shows that systemd cannot start mysqld meanwhile. Crash recovery clears the flag in byte 21. The new
-/// identity comes first, so no crash leaves a cut binlog with the old one.
+/// The fence's file shows that systemd cannot start mysqld meanwhile. Crash recovery clears the flag in byte 21.
+const UNCUT: Script = script!("require_uncut.sh");
+
+/// The new identity comes first, so no crash leaves a cut binlog with the old one.
 const CUT: Script = script!("cut_binlog.sh");
+
+const AWAIT_RECOVERY: Script = script!("await_recovery.sh");
+
+/// One mariadbd without a port and a socket recovers, and shuts down. `init_rpl_role` is only in the command line of
+/// that process. The process outlives the command, and holds none of the turnstile's locks (8 and 9).
+const START_RECOVERY: Script = script!("start_recovery.sh");
+
+/// Defines the function `renew_identity`, which writes the identity `next`.
+fn renewal(next: &str) -> String {
+    match identity::server_id(next) {
+        Some(id) => format!("next={id}{NOTE}{FIND_OPTIONS}{SERVER_ID}"),
+        None => format!("{}{SERVER_UUID}", assign(&[("next", next)])),
+    }
+}
 
 /// `fence` is the script of a fence.
 pub(super) fn script(
@@ -36,12 +54,15 @@ pub(super) fn script(
     command: &RewindCommand,
 ) -> String {
     let data_dir = data_dir.trim_end_matches('/');
+    let is_mariadb = identity::server_id(uuid).is_some();
     let server = assign(&[
-        ("uuid", uuid),
+        ("uuid", if is_mariadb { "" } else { uuid }),
         ("data_dir", data_dir),
         ("unit", service),
         ("cut", Tail::CUT),
         ("started", Tail::STARTED),
+        ("recovering", Tail::RECOVERING),
+        ("unrecovered", Tail::UNRECOVERED),
     ]);
     let place = |it: &Tail| {
         assign(&[("file", &it.file), ("at", &it.at.to_string()), ("len", &it.len.to_string())])
@@ -49,17 +70,19 @@ pub(super) fn script(
     let body = match command {
         RewindCommand::DelayStart { log_bin } => {
             let values = assign(&[("log_bin", log_bin), ("script", WAIT_SCRIPT)]);
-            format!("{values}{MYSQLD}{FIND}{DELAY_START}")
+            format!("{values}{MYSQLD}{FIND}{NOTE}{DELAY_START}")
         }
         RewindCommand::Hold => format!("{MYSQLD}{FIND}{UNSTARTED}{fence}"),
         RewindCommand::Save { name, tail } => place(tail) + &save::of_tail(data_dir, name, tail),
         RewindCommand::Cut { tail, saved } => {
-            let next = identity::successor(uuid).unwrap_or_default();
-            let values = place(tail) + &assign(&[("saved", &saved.path), ("next", &next)]);
-            format!("{values}{IDENTITY}{MYSQLD}{FIND}{REPEATED_CUT}{UNSTARTED}{CUT}")
+            let renewal = renewal(&identity::successor(uuid).unwrap_or_default());
+            let values = place(tail) + &assign(&[("saved", &saved.path)]);
+            let (repeated, cut) =
+                if is_mariadb { (AWAIT_RECOVERY, START_RECOVERY) } else { (REPEATED_CUT, CUT) };
+            format!("{values}{renewal}{MYSQLD}{FIND}{repeated}{UNSTARTED}{UNCUT}{cut}")
         }
         RewindCommand::RenewIdentity { next } => {
-            format!("{}{IDENTITY}renew_identity\n", assign(&[("next", next)]))
+            format!("{}{MYSQLD}{FIND}renew_identity\n", renewal(next))
         }
     };
     server + &body
@@ -71,6 +94,6 @@ pub(super) fn describe(command: &RewindCommand) -> String {
         RewindCommand::Hold => "keep mysqld from starting".into(),
         RewindCommand::Save { tail, .. } => format!("save the end of {}", tail.file),
         RewindCommand::Cut { tail, .. } => format!("cut {}", tail.file),
-        RewindCommand::RenewIdentity { next } => format!("write server_uuid {next} to auto.cnf"),
+        RewindCommand::RenewIdentity { next } => format!("write {}", identity::as_variable(next)),
     }
 }

@@ -8,13 +8,10 @@ use conclave_core::{
 
 use super::script::{Script, script};
 pub(super) use super::shell::assign;
+use super::unit::FIND_OPTIONS;
 use super::{SshPort, command::MYSQLD, identity, packages, traits, unit};
 use crate::{adapters::secrets::Secrets, turnstile::HOMES};
 
-/// Sets `options` to the managers' option file: the last file in the last folder that the server's option file includes.
-const FIND_OPTIONS: Script = script!("find_options.sh");
-
-/// A later line of the file replaces an earlier one with the same name.
 const WRITE_OPTIONS: Script = script!("write_options.sh");
 
 const DROP_IN: &str = "kill-by-conclave.conf";
@@ -97,7 +94,7 @@ impl SshPort {
     ) -> Result<Option<OwnOptions>, PortError> {
         let server = &place.server;
         let kept = format!(
-            "sync_binlog|innodb_flush_log_at_trx_commit|gtid_strict_mode{}",
+            "sync_binlog|innodb_flush_log_at_trx_commit|gtid_strict_mode|binlog_format{}",
             if is_replica { "|read_only" } else { "" }
         );
         let values = assign(&[

@@ -8,7 +8,7 @@ use conclave_core::model::{Boot, Launch, NontransactionalTables, Supervision, Tr
 /// The server's own program reads the option files, so every `!include` and option group counts as at a start. It runs as
 /// root only if root owns it, because mysqld may have read its files before it changed its user. `--version` ends a release
 /// that does not know `--print-defaults`. A relocatable program finds its libraries through `/proc/self`, which the `/proc` of another
-/// PID namespace lacks, so `LD_ORIGIN_PATH` names its folder.
+/// PID namespace lacks, so `LD_ORIGIN_PATH` names its folder. The script needs [`super::unit::FIND_OPTIONS`].
 pub(super) const READ: Script = script!("read_traits.sh");
 
 /// The traits in the lines that [`READ`] has printed, each as its first word and the rest.
@@ -50,6 +50,7 @@ pub(super) fn of(lines: &[(&str, &str)], needs_super_read_only: bool) -> Traits 
         },
         skips_replica_start: has("options")
             .then(|| is_on(&["skip-slave-start", "skip-replica-start"])),
+        takes_server_id: (has("options") && !needs_super_read_only).then(|| has("own_options")),
         tables: has("engines").then(|| tables(values("file"))),
         supervision: unit.or(has("no_unit").then_some(Supervision::None)),
         ..Traits::default()

@@ -13,6 +13,9 @@ use conclave_core::model::OrderlyStop;
 /// neighbours on the host survive. Where `uuid` is set, the `auto.cnf` there decides. A supervisor that would start it again goes first.
 pub(super) const MYSQLD: Script = script!("find_mysqld.sh");
 
+/// Finds and writes the managers' option file: the last file in the last folder that the server's option file includes.
+pub(super) const FIND_OPTIONS: Script = script!("find_options.sh");
+
 /// Sets `id`, the unit's own name, and `state`, whether systemd has a unit of that name.
 pub(super) const FIND: Script = script!("find_unit.sh");
 

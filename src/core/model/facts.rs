@@ -443,6 +443,10 @@ pub struct Conditions {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub looks_restored: bool,
+    /// MariaDB: the binlog ends behind `gtid_slave_pos`, with transactions of an earlier `server_id`. `gtid_current_pos` omits them.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub has_stale_position: bool,
     /// [`ServerFacts::boot`] comes from a persisted value, which overrides the option files.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub is_boot_persisted: bool,

@@ -366,8 +366,7 @@ impl GtidSet {
         self.only(|origin| identities.iter().any(|identity| origin.is_of(identity)))
     }
 
-    /// Only the transactions that one server has numbered, under this identity or under an earlier one. They all have its
-    /// `server_id`.
+    /// Only the transactions with one server's present `server_id`. On MySQL that includes those of an earlier `server_uuid`.
     #[must_use]
     #[doc(hidden)]
     pub fn of_server(&self, identity: &str) -> Self {
@@ -375,6 +374,24 @@ impl GtidSet {
             Origin::Uuid { uuid, .. } => super::identity::leads_to(uuid, identity),
             Origin::Domain { .. } | Origin::Log { .. } => origin.is_of(identity),
         })
+    }
+
+    /// Only the transactions that one server has numbered, also those with an earlier `server_id`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn of_history(&self, identity: &str) -> Self {
+        let of_ids = self.only(|origin| {
+            matches!(origin, Origin::Domain { server, .. }
+                if super::identity::leads_to(&server_identity(*server), identity))
+        });
+        of_ids.union(&self.of_server(identity))
+    }
+
+    /// Whether `tail` has all these transactions. The numbers below a MariaDB server's tail may stand for no transaction, so
+    /// its last numbers decide.
+    pub(crate) fn is_within(&self, tail: &Self) -> bool {
+        let has = |(domain, server, last)| tail.contains(&Origin::Domain { domain, server }, last);
+        if self.is_exact() { self.is_subset(tail) } else { self.newest().all(has) }
     }
 
     fn only(&self, is_wanted: impl Fn(&Origin) -> bool + Copy) -> Self {

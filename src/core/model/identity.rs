@@ -1,9 +1,15 @@
-//! The `server_uuid` that the managers give to a server whose GTIDs they discard (docs/internals/rewind.md).
+//! The identity that the managers give to a server whose GTIDs they discard (docs/internals/rewind.md). That is MySQL's
+//! `server_uuid`, or MariaDB's `server_id`.
 //!
-//! The new UUID is a function of the old one. Every manager therefore recognizes it without a record, at any moment of the
-//! change. The function adds a constant to the first 48 bits, so the number of changes between two UUIDs can be computed too.
+//! The new identity is a function of the old one. Every manager therefore recognizes it without a record, at any moment of the
+//! change. The function adds a constant, so the number of changes between two identities can be computed too.
 
 use serde::{Deserialize, Serialize};
+
+use super::gtid::server_identity;
+
+/// The step between two `server_id`s of one server. It keeps the last three digits, and is no usual distance between servers.
+const ID_STEP: u32 = 7_919_000;
 
 const BITS: u64 = (1 << 48) - 1;
 
@@ -23,13 +29,13 @@ const INVERSE: u64 = {
 /// UUIDs that are further apart than this belong to different servers.
 const MOST_CHANGES: u64 = 1 << 16;
 
-/// The progress of a change on a server whose mysqld still runs with the old UUID.
+/// The progress of a change on a server whose mysqld still runs with the old identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Renewal {
-    /// `auto.cnf` may have either UUID.
+    /// The server's files may have either identity.
     Begun,
-    /// `auto.cnf` has the new UUID, which mysqld reads at its next start.
+    /// The server's files have the new identity, which mysqld reads at its next start.
     Written,
 }
 
@@ -40,8 +46,21 @@ fn split(uuid: &str) -> Option<(u64, &str)> {
     super::gtid::is_server_uuid(uuid).then_some((number, rest))
 }
 
-/// The UUID that follows this one. `None`: the server has no `server_uuid`.
+/// The `server_id` in the identity of a MariaDB server.
+pub fn server_id(identity: &str) -> Option<u32> {
+    identity.strip_prefix("server_id ")?.parse().ok()
+}
+
+/// The identity as the server's variable and its value.
+pub fn as_variable(identity: &str) -> String {
+    if server_id(identity).is_some() { identity.into() } else { format!("server_uuid {identity}") }
+}
+
+/// The identity that follows this one. `None`: the managers cannot change this kind of identity.
 pub fn successor(uuid: &str) -> Option<String> {
+    if let Some(id) = server_id(uuid) {
+        return Some(id.wrapping_add(ID_STEP)).filter(|it| *it != 0).map(server_identity);
+    }
     let (number, rest) = split(uuid)?;
     let next = (number + STEP) & BITS;
     Some(format!("{:08x}-{:04x}{rest}", next >> 16, next & 0xffff))
@@ -52,7 +71,7 @@ pub fn is_successor(found: &str, known: &str) -> bool {
     changes(known, found) == Some(1)
 }
 
-/// Whether `earlier` is `uuid`, or a UUID that the same server has had before.
+/// Whether `earlier` is `uuid`, or an identity that the same server has had before.
 pub fn leads_to(earlier: &str, uuid: &str) -> bool {
     earlier == uuid || changes(earlier, uuid).is_some()
 }
@@ -63,6 +82,10 @@ pub fn are_related(one: &str, other: &str) -> bool {
 }
 
 fn changes(from: &str, to: &str) -> Option<u64> {
+    if let Some((from, to)) = server_id(from).zip(server_id(to)) {
+        let distance = to.wrapping_sub(from);
+        return distance.is_multiple_of(ID_STEP).then_some((distance / ID_STEP).into());
+    }
     if from.get(13..) != to.get(13..) {
         return None;
     }
@@ -73,14 +96,29 @@ fn changes(from: &str, to: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{GtidSet, gtid::server_identity};
+    use crate::model::GtidSet;
 
     const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
 
     #[test]
     fn successor_is_the_same_in_every_release() {
         assert_eq!(successor(UUID).as_deref(), Some("dc497400-f115-11e1-9e33-c80aa9429562"));
-        assert_eq!(successor(&server_identity(1)), None);
+        assert_eq!(successor(&server_identity(1)), Some(server_identity(7_919_001)));
+    }
+
+    #[test]
+    fn earlier_server_ids_belong_to_the_history_of_a_server_and_are_not_skipped_by_it() {
+        for first in [1, 167_772_161, u32::MAX - 5] {
+            let old = server_identity(first);
+            let new = successor(&old).unwrap();
+            assert!(is_successor(&new, &old) && !leads_to(&new, &old));
+            assert!(leads_to(&old, &successor(&new).unwrap()));
+            assert!((1..5000).all(|it| !are_related(&new, &server_identity(first ^ it))));
+        }
+        let all: GtidSet = "0-1-9,0-2-20,0-7919001-30".parse().unwrap();
+        let renewed = server_identity(7_919_001);
+        assert_eq!(all.of_history(&renewed).to_string(), "0-1-9,0-7919001-30");
+        assert_eq!(all.of_server(&renewed).to_string(), "0-7919001-30");
     }
 
     #[test]

@@ -20,7 +20,7 @@ pub enum MissingRows {
     Unlogged,
     /// `conclave verify` has found other rows than on the primary.
     OtherRows,
-    /// The server has crashed while it did not flush its redo log at each commit.
+    /// The server has crashed while it did not flush its redo log at each commit, or during the recovery of a rewind.
     Crashed,
 }
 
@@ -71,7 +71,9 @@ impl MissingRows {
             }
             Self::Unlogged => "it lacks data that was loaded into a primary without the binary log",
             Self::OtherRows => "conclave verify has found that its rows differ",
-            Self::Crashed => "it has crashed with relaxed flushing, and may lack rows",
+            Self::Crashed => {
+                "it has crashed with relaxed flushing or during a rewind, and may lack rows"
+            }
             Self::Filtered => "it has replicated with filters",
             Self::InexactApplier => {
                 "it has had a setting with which its rows can differ from the primary's"

@@ -167,6 +167,9 @@ pub struct Traits {
     /// It has had another setting that lets a replica's rows differ from the primary's.
     #[serde(skip_serializing_if = "super::is_no")]
     pub was_inexact: bool,
+    /// MariaDB: whether a `server_id` in the managers' option file would take effect, and on this server alone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub takes_server_id: Option<bool>,
 }
 
 impl Traits {
@@ -187,6 +190,7 @@ impl Traits {
             delay_seconds: self.delay_seconds.or(older.delay_seconds),
             had_filters: self.had_filters || older.had_filters,
             was_inexact: self.was_inexact || older.was_inexact,
+            takes_server_id: self.takes_server_id.or(older.takes_server_id),
         }
     }
 
@@ -200,7 +204,7 @@ impl Traits {
         }
         match format {
             22.. => self,
-            20.. => Traits { waits_since: None, ..self },
+            20.. => Traits { waits_since: None, takes_server_id: None, ..self },
             _ => Traits {
                 harmful: None,
                 binlog_filters: None,
@@ -210,6 +214,7 @@ impl Traits {
                 delay_seconds: None,
                 had_filters: false,
                 was_inexact: false,
+                takes_server_id: None,
                 ..self
             },
         }

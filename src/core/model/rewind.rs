@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Epoch, GtidSet, LogPoint, Micros, Saved, ServerName};
+use super::{Epoch, GtidSet, LogPoint, Micros, Saved, ServerName, StepKind};
 
 /// The facts about a failover that the way back of its old primary needs. They outlast the history of failovers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,10 +94,17 @@ pub enum RewindTask {
     NoteSuccession { server: ServerName, succession: Box<Succession> },
     /// The unit is held, and the tail of the binlog is found, proved and saved. The server's files do not change.
     Prepare { received: GtidSet, up_to: Option<LogPoint> },
-    /// `auto.cnf` has the server's next `server_uuid`, and the binlog ends before the tail.
+    /// The server's files have its next identity, and the binlog ends before the tail.
     Cut { tail: Tail, saved: Saved },
-    /// `auto.cnf` has this `server_uuid`. A running mysqld reads it at its next start.
+    /// The server's files have this identity. A running mysqld reads it at its next start.
     RenewIdentity { uuid: String },
+}
+
+impl StepKind {
+    /// Whether the step runs MariaDB's truncating crash recovery. An interrupted one can leave GTIDs without their rows.
+    pub(crate) fn truncates_by_recovery(&self) -> bool {
+        matches!(self, Self::Rewind { task: RewindTask::Cut { tail, .. } } if !tail.gtids.is_exact())
+    }
 }
 
 /// A member's record of its way back.
@@ -149,7 +156,7 @@ impl Miss {
             Self::Started => "its mysqld had started first",
             Self::ShutDown => "a shutdown of its mysqld had begun, which returns OK to waiting commits",
             Self::TimedOut => "its error log shows a semi-sync timeout, which returns OK to waiting commits",
-            Self::NotPlain => "one of its last transactions cannot be cut: an XA transaction, a statement such as CREATE DATABASE, or another server's",
+            Self::NotPlain => "one of its last transactions cannot be cut: an XA transaction, a statement such as CREATE DATABASE, on MariaDB any statement that is not in row format, or another server's",
             Self::NotAtEnd => "its last transactions are not at the end of the binary log that it wrote as the primary",
             Self::Failed(why) => why,
         }
@@ -161,6 +168,9 @@ impl Tail {
     /// The words with which the host reports a cut, and a mysqld that has started first.
     pub const CUT: &str = "rewind: cut";
     pub const STARTED: &str = "rewind: mysqld has started";
+    /// The words with which the host reports that MariaDB's recovery still runs, and the beginning of the line about its failure.
+    pub const RECOVERING: &str = "rewind: the recovery is running";
+    pub const UNRECOVERED: &str = "its truncating crash recovery has failed";
     /// The beginning of the line with which the host reports that the saved files would not fit.
     pub const NO_ROOM: &str = "no room to save its transactions";
 

@@ -407,9 +407,9 @@ pub enum RewindCommand {
     Hold,
     /// As [`RemoteCommand::Save`], for the tail alone.
     Save { name: String, tail: Tail },
-    /// Write the next `server_uuid` and truncate the file, unless mysqld has started on it.
+    /// Write the next identity and truncate the file, unless mysqld has started on it.
     Cut { tail: Tail, saved: crate::model::Saved },
-    /// Write this `server_uuid` to `auto.cnf`.
+    /// Write this `server_uuid` to `auto.cnf`, or this `server_id` to an option file.
     RenewIdentity { next: String },
 }
 

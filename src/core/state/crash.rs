@@ -28,9 +28,14 @@ impl ClusterState {
         let Some(member) = self.members.get_mut(server) else { return };
         (member.relaxed, member.is_unflushed) = (None, false);
         member.way_back.may_lack_binlog |= relaxed.may_lose_binlog(ending);
-        if !relaxed.may_lose_rows(ending) {
-            return;
+        if relaxed.may_lose_rows(ending) {
+            self.doubt_rows(server);
         }
+    }
+
+    /// Notes that a crash may have cost the server rows, although it has their GTIDs.
+    pub(super) fn doubt_rows(&mut self, server: &ServerName) {
+        let Some(member) = self.members.get_mut(server) else { return };
         (member.has_crashed_unflushed, member.compared.last) = (true, None);
         member.compared.ages = Default::default();
         // The rows that a running pass has compared before the crash prove nothing now.

@@ -1,4 +1,4 @@
-//! Follows the managers' own change of a server's `server_uuid`.
+//! Follows the managers' own change of a server's identity.
 
 use super::{ClusterState, Member, Reply, Standing, apply::Applied};
 use crate::model::{
@@ -46,7 +46,7 @@ impl Member {
             (_, _, _) => return,
         };
         let uuid = self.uuid.as_deref().unwrap_or_default();
-        let earlier = proved.of_server(uuid).minus(&proved.of_origins(&[uuid]));
+        let earlier = proved.of_history(uuid).minus(&proved.of_origins(&[uuid]));
         self.discarded = self.discarded.union(&earlier);
     }
 

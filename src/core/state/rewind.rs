@@ -18,6 +18,16 @@ impl ClusterState {
             StepKind::Rewind { task: RewindTask::NoteSuccession { server, .. } } => server,
             _ => target,
         };
+        if goal.truncates_by_recovery() {
+            match evidence {
+                StepEvidence::Rewind { rewind: Rewind::Missed { why: Miss::Failed(_) } } => {
+                    self.doubt_rows(server);
+                }
+                _ => self.members.get_mut(server).into_iter().for_each(|it| {
+                    it.has_crashed_unflushed = false;
+                }),
+            }
+        }
         let Some(Member { way_back, .. }) = self.members.get_mut(server) else { return };
         way_back.is_copying &= !matches!(goal, StepKind::Rebuild { .. } | StepKind::Follow { .. });
         way_back.may_lack_binlog &=
@@ -49,13 +59,13 @@ impl Member {
     pub(super) fn quarantined(&mut self, errant: GtidSet) -> Standing {
         let (mut findings, mut saved) = (None, None);
         match self.way_back.rewind.clone().filter(|_| !self.way_back.has_rejoined) {
-            Some(Rewind::Prepared { tail, saved: files }) if errant.is_subset(&tail.gtids) => {
+            Some(Rewind::Prepared { tail, saved: files }) if errant.is_within(&tail.gtids) => {
                 saved = Some(files)
             }
             Some(Rewind::Cut { tail, saved: files } | Rewind::Kept { tail, saved: files })
                 if !errant.common(&tail.gtids).is_empty() =>
             {
-                if errant.is_subset(&tail.gtids) {
+                if errant.is_within(&tail.gtids) {
                     let doubts = vec![Doubt {
                         set: errant.clone(),
                         why: "InnoDB had committed them before the crash".into(),

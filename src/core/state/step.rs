@@ -68,6 +68,8 @@ impl ClusterState {
         }
         if let Some(member) = self.members.get_mut(&target).filter(|_| is_chore) {
             member.begin_renewal(&goal);
+            // The doubt ends with the step, unless the recovery fails.
+            member.has_crashed_unflushed |= goal.truncates_by_recovery();
             member.is_half_linked |= goal.is_relinking();
             member.has_skipped_unlogged |=
                 matches!(goal, StepKind::Task { task: crate::model::Task::SkipUnlogged(_) });

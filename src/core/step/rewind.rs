@@ -75,7 +75,20 @@ pub(super) async fn perform<P: Ports>(
         }
         RewindTask::Cut { tail, saved } => {
             let cut = RewindCommand::Cut { tail: tail.clone(), saved: saved.clone() };
-            let said = run(cut, ports.clock().now().plus(tail.patience())).await?;
+            // MariaDB's recovery may take hours. Each command waits for a few seconds, so other commands get their turn on the host.
+            let end = ports.clock().now().plus(super::copy::LONGEST);
+            let said = loop {
+                let said = run(cut.clone(), ports.clock().now().plus(tail.patience())).await?;
+                if !said.contains(Tail::RECOVERING) {
+                    break said;
+                }
+                if ports.clock().now() > end {
+                    return Err(PortError::not_done(Trouble::Local, "the recovery does not end"));
+                }
+            };
+            if let Some(line) = said.lines().find(|it| it.starts_with(Tail::UNRECOVERED)) {
+                return missed(Miss::Failed(line.into()));
+            }
             match said.contains(Tail::CUT) {
                 true => Ok(StepEvidence::Rewind {
                     rewind: Rewind::Cut { tail: tail.clone(), saved: saved.clone() },

@@ -83,8 +83,10 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
     let is_past_expiry =
         error.is_some_and(|(code, text)| ReplicaFacts::is_fatal(*code) && text.contains(EXPIRED));
     let rescues = rescues.first().map(Named);
+    let uuid = server_identity(server_id);
+    let of_earlier_ids = logged.of_history(&uuid).minus(&logged.of_origins(&[&uuid]));
     let facts = ServerFacts {
-        uuid: server_identity(server_id),
+        uuid,
         version: row.text("version")?,
         server_id,
         uptime_seconds: parse("Uptime", &status("Uptime")?)?,
@@ -113,6 +115,7 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
             truncates_binlog: status("Rpl_status").is_ok_and(|role| role != "AUTH_MASTER"),
             unlogged: applied.minus(&logged),
             is_past_expiry,
+            has_stale_position: !of_earlier_ids.beyond(&applied).is_empty(),
             looks_restored: logged.is_empty()
                 && !applied.is_empty()
                 && row.flag("log_bin")?

@@ -15,6 +15,7 @@ put() {
 rm -f "$folder/primary-by-conclave.since"
 put wait-by-conclave.sh "$script" && put wait-by-conclave.conf "[Service]
 ExecStartPre=+/bin/sh -c '/bin/sh \"\$\$0\"; exit 0' /etc/systemd/system/%n.d/wait-by-conclave.sh
+" && put command-by-conclave "$(command_of "${found##* }" | tr '\0' '\n')
 " && put primary-by-conclave "$log_bin
 $log
 $found

@@ -17,6 +17,12 @@ read_options() (
          "$program" $files --print-defaults --version 2>/dev/null)
        case $options in *'would have been started'*) ;; *) exit ;; esac ;;
   esac
+  case $given in
+    *--no-defaults* | *--defaults-group-suffix* | *--defaults-extra-file* | *--server[-_]id*) ;;
+    *) (set +f; unset IFS; find_options "$given"; [ -n "$options" ] && [ "$found/root" -ef / ] &&
+      ! later_options 2>/dev/null | grep -qE '^[[:space:]]*((loose[-_])?server[-_]id|!include)' &&
+      ! runs_another_server "$found/cwd" && echo own_options) ;;
+  esac
   case "$options $given" in *--init[-_]file=*) echo scripted ;; esac
 echo options
   printf '%s\n%s\n' "$options" "$given" | tr ' _' '\n-' |

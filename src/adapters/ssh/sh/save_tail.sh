@@ -17,6 +17,8 @@ finish
 if [ "$bytes" -le "$small" ] && find_tool; then
   (
     trap '' HUP
+    # MariaDB's tool has no filter for a set of GTIDs. The copy has only the tail.
+    case $extra in ????????-????-*) ;; *) extra= ;; esac
     mkdir -- "$dir/.decoding" && decode "$dir/.decoding" "$dir/$copy" && mv -- "$dir"/.decoding/* "$dir"
     rm -rf -- "$dir/.decoding"
   ) </dev/null >/dev/null 2>&1 8>&- 9>&- &

@@ -34,14 +34,14 @@ find_tool() {
       [ -x "$tool" ] && return 0
     done
   done
-  tool=$(command -v mysqlbinlog)
+  tool=$(command -v mysqlbinlog || command -v mariadb-binlog)
 }
 
 # decode FOLDER FILE...: writes extra.sql. The readable rows are many times as large, so only a small extra.sql gets them.
 decode() {
   to=$1
   shift
-  "$tool" --no-defaults --include-gtids="$extra" "$@" >"$to/extra.sql" || return 1
+  "$tool" --no-defaults ${extra:+"--include-gtids=$extra"} "$@" >"$to/extra.sql" || return 1
   [ "$(stat -c %s -- "$to/extra.sql")" -le $((2 * small)) ] || return 0
-  "$tool" --no-defaults --include-gtids="$extra" --base64-output=DECODE-ROWS -vv "$@" >"$to/extra.rows.txt"
+  "$tool" --no-defaults ${extra:+"--include-gtids=$extra"} --base64-output=DECODE-ROWS -vv "$@" >"$to/extra.rows.txt"
 }

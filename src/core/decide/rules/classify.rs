@@ -23,7 +23,7 @@ use crate::{
 /// What the record says of `extra`, which `server` has and the primary lacks.
 pub fn by_record(cluster: &ClusterState, server: &ServerName, extra: &GtidSet) -> Suspicion {
     let uuid = known_uuid(cluster, server).unwrap_or_default();
-    let own = extra.of_server(uuid);
+    let own = extra.of_history(uuid);
     let mut doubts = Vec::new();
     let mut doubt = |set: GtidSet, why: String| {
         if !set.is_empty() {
@@ -49,7 +49,7 @@ pub fn by_record(cluster: &ClusterState, server: &ServerName, extra: &GtidSet) -
     let cut = cluster.members.get(server).and_then(|member| member.cut);
     Suspicion {
         unreceived,
-        known: revoked.received.of_server(uuid),
+        known: revoked.received.of_history(uuid),
         was_cut_waiting: cut.is_some_and(|acks| acks >= revoked.acks),
         doubts,
         proved: GtidSet::empty(),
@@ -71,7 +71,7 @@ pub(super) fn by_all_records(case: Case<'_>, server: &ServerName, extra: &GtidSe
             }
             (_, _) => return None,
         };
-        Some(proved.of_server(known_uuid(case.cluster, name)?))
+        Some(proved.of_history(known_uuid(case.cluster, name)?))
     });
     let proofs = proofs.chain([discarded(case.cluster, server)]);
     let is_known = case.view.group.format >= GroupState::HEALS_IN_PLACE;

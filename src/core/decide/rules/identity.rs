@@ -1,6 +1,6 @@
-//! Decides when a server gets a new `server_uuid`, so that no GTID gets a second meaning (docs/internals/rewind.md).
+//! Decides when a server gets a new identity, so that no GTID gets a second meaning (docs/internals/rewind.md).
 
-use super::member;
+use super::{member, traits};
 use crate::{
     decide::case::Case,
     model::{
@@ -11,12 +11,14 @@ use crate::{
     state::{Command, GroupState},
 };
 
-/// The step that writes the server's next UUID. `None`: the server has no `server_uuid`, or the managers cannot change it.
+/// The step that writes the server's next identity. `None`: the managers cannot change it.
 pub(super) fn renewal(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
     let Case { view, cluster, .. } = case;
     let has_ssh = cluster.definition.server(server).is_some_and(|it| it.ssh.is_some());
     let uuid = identity::successor(member::known_uuid(cluster, server)?)?;
-    (has_ssh && view.group.format >= GroupState::RENEWS_IDENTITIES)
+    let is_settable = identity::server_id(&uuid).is_none()
+        || traits::of(case, server).takes_server_id == Some(true);
+    (has_ssh && is_settable && view.group.format >= GroupState::RENEWS_IDENTITIES)
         .then_some(StepKind::Rewind { task: RewindTask::RenewIdentity { uuid } })
 }
 
@@ -40,7 +42,7 @@ pub(super) fn before_copy(
     renewal(case, server).filter(|_| is_due)
 }
 
-/// The same, if the content of `auto.cnf` is in doubt.
+/// The same, if it is unknown which identity the server's files have.
 pub(super) fn unfinished(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
     let is_due = case.cluster.members.get(server)?.renewal == Some(Renewal::Begun);
     renewal(case, server).filter(|_| is_due)
@@ -85,8 +87,13 @@ pub fn refusal(
                     || *name != server && identity::leads_to(known, uuid))
         })
     })?;
+    let remedy = match identity::server_id(uuid) {
+        Some(_) => format!("give {server} a server_id that no server has had"),
+        None => format!("remove auto.cnf on {server}"),
+    };
     Some(format!(
-        "{server} has the server_uuid {uuid}, which belongs to the history of {owner}, so its GTIDs could repeat; remove \
-         auto.cnf on {server}, and restart its mysqld"
+        "{server} has the {}, which belongs to the history of {owner}, so its GTIDs could repeat; {remedy}, and restart its \
+         mysqld",
+        identity::as_variable(uuid)
     ))
 }

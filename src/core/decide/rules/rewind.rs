@@ -4,10 +4,10 @@ use super::{classify, copy, fitness, gate, identity, member, order, traits, vari
 use crate::{
     decide::{case::Case, view::View},
     model::{
-        Assumption, ClusterName, Family, HostFault, Micros, Obstacle, Refusal, Route, ServerFacts,
+        Assumption, ClusterName, GtidSet, HostFault, Micros, Obstacle, Refusal, Route, ServerFacts,
         ServerName, StepKind, StepRecord, Supervision,
         crash::Redo,
-        identity::Renewal,
+        identity::{Renewal, server_id},
         rewind::{Miss, Rewind, RewindTask, Succession},
     },
     state::{GroupState, Standing},
@@ -31,6 +31,9 @@ pub enum Hurdle {
     Unflushed,
     Unsynced,
     Upgrade,
+    ServerId,
+    Statements,
+    Relaxed,
 }
 
 impl Hurdle {
@@ -47,7 +50,7 @@ impl Hurdle {
     pub fn sentence(self) -> &'static str {
         match self {
             Self::Mode => "a rewind needs quorum mode, and repair = true",
-            Self::Release => "a rewind needs MySQL 8.0.26 or newer, with GTIDs",
+            Self::Release => "a rewind needs MariaDB, or MySQL 8.0.26 or newer with GTIDs",
             Self::NoUnit => "a rewind needs the server's ssh and service settings",
             Self::NoControl => "a rewind needs a unit whose main process is mysqld",
             Self::OldSystemd => "a rewind needs systemd 231 or newer",
@@ -58,9 +61,22 @@ impl Hurdle {
                 "a rewind needs a unit that waits for the managers after a crash, which they could not set up"
             }
             Self::Unflushed | Self::Unsynced => "a rewind needs innodb_flush_log_at_trx_commit = 1",
-            Self::Upgrade => "a rewind needs Conclave 0.2.2 on every manager",
+            Self::Upgrade => "a rewind needs this release of Conclave on every manager",
+            Self::ServerId => {
+                "a rewind needs to change the server_id, so the host must run one mysqld, whose option file ends with an !includedir line, and nothing may set server_id after zz-conclave.cnf in that folder"
+            }
+            Self::Statements => {
+                "a rewind needs binlog_format = ROW, which `conclave cluster harden` sets"
+            }
+            Self::Relaxed => {
+                "a rewind needs innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1"
+            }
         }
     }
+}
+
+fn is_mariadb(case: Case<'_>, server: &ServerName) -> bool {
+    member::known_uuid(case.cluster, server).and_then(server_id).is_some()
 }
 
 /// The first hurdle that the record shows. The record also serves while the server is down.
@@ -79,6 +95,9 @@ fn recorded_hurdle(case: Case<'_>, server: &ServerName) -> Option<Hurdle> {
         .map_or(definition.policy.assume.contains(&Assumption::TransactionalTables), |it| {
             it.is_empty()
         });
+    let is_mariadb = is_mariadb(case, server);
+    let format =
+        if is_mariadb { GroupState::RENEWS_IDENTITIES } else { GroupState::HEALS_IN_PLACE };
     let hurdles = [
         (
             !definition.mode.counts_acks()
@@ -87,7 +106,11 @@ fn recorded_hurdle(case: Case<'_>, server: &ServerName) -> Option<Hurdle> {
             Hurdle::Mode,
         ),
         (
-            case.seen.last_answer(server).is_some_and(|it| !it.has_persist() || it.has_no_gtids()),
+            !is_mariadb
+                && case
+                    .seen
+                    .last_answer(server)
+                    .is_some_and(|it| !it.has_persist() || it.has_no_gtids()),
             Hurdle::Release,
         ),
         (!has_unit, Hurdle::NoUnit),
@@ -101,7 +124,8 @@ fn recorded_hurdle(case: Case<'_>, server: &ServerName) -> Option<Hurdle> {
         ),
         (!traits.supervision.as_ref().is_some_and(is_killed), Hurdle::OrderlyStop),
         (!is_transactional, Hurdle::Tables),
-        (case.view.group.format < GroupState::HEALS_IN_PLACE, Hurdle::Upgrade),
+        (case.view.group.format < format, Hurdle::Upgrade),
+        (is_mariadb && identity::renewal(case, server).is_none(), Hurdle::ServerId),
     ];
     hurdles.into_iter().find_map(|(is_so, hurdle)| is_so.then_some(hurdle))
 }
@@ -120,7 +144,27 @@ fn hurdle(case: Case<'_>, server: &ServerName) -> Option<Hurdle> {
         .or_else(|| recorded_hurdle(case, server))
         .or(is_unreadable.then_some(Hurdle::Unreadable))
         .or((is_held_up && !member.way_back.delays_start).then_some(Hurdle::NoDelay))
+        .or(is_relaxed_mariadb(case, server).then_some(Hurdle::Relaxed))
+        .or(variables::mixes_formats(case, server).then_some(Hurdle::Statements))
         .or((redo == Some(Redo::Written)).then_some(Hurdle::Unsynced))
+}
+
+/// MariaDB's recovery takes a commit that InnoDB has lost for a committed one. It then keeps the tail.
+fn is_relaxed_mariadb(case: Case<'_>, server: &ServerName) -> bool {
+    let member = case.cluster.members.get(server);
+    is_mariadb(case, server)
+        && member.is_some_and(|it| it.relaxed.is_some() || it.has_crashed_unflushed)
+}
+
+/// Whether a running server has the transactions that the failover has kept. MariaDB's recovery may also remove the last of those.
+fn is_kept_elsewhere(case: Case<'_>, server: &ServerName, succession: &Succession) -> bool {
+    let base = |name| case.cluster.regime().filter(|it| it.primary == name).map(|it| &it.base);
+    case.cluster.members.keys().filter(|it| *it != server).any(|name| {
+        case.facts(name).is_some_and(|facts| {
+            let has = GtidSet::union_of(base(name.clone()).into_iter().chain([&facts.executed]));
+            succession.received.is_subset(&has)
+        })
+    })
 }
 
 fn step(task: RewindTask) -> StepKind {
@@ -236,7 +280,7 @@ pub(super) fn needs_kill(case: Case<'_>, server: &ServerName, facts: &ServerFact
 }
 
 /// The next step before the start of a server that is down. `None`: mysqld may start.
-pub(super) fn next(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
+pub(in crate::decide) fn next(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
     let Case { cluster, .. } = case;
     let (succession, member) = applies(case, server).zip(cluster.members.get(server))?;
     // A host that does not answer cannot start the server either.
@@ -262,7 +306,14 @@ pub(super) fn next(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
             up_to: succession.up_to,
         })),
         Some(Rewind::Prepared { tail, saved }) => {
-            tail.gtids.common(&kept).is_empty().then(|| step(RewindTask::Cut { tail, saved }))
+            let is_tail = tail.gtids.common(&kept).is_empty();
+            let cut = step(RewindTask::Cut { tail, saved });
+            let has_begun = cluster.chores.get(server).is_some_and(|it| it.goal == cut);
+            let is_safe = !cut.truncates_by_recovery()
+                || has_begun && member.has_crashed_unflushed
+                || is_kept_elsewhere(case, server, &succession)
+                    && !is_relaxed_mariadb(case, server);
+            (is_tail && is_safe).then_some(cut)
         }
         // A reader may have received commits that an unsynced binlog has lost.
         Some(Rewind::Missed { why: Miss::NothingToCut })
@@ -290,7 +341,7 @@ pub fn forecast(view: &View, name: &ClusterName) -> Option<Way> {
     let case = Case::of(view, name).filter(|it| it.cluster.attempt.is_none())?;
     let Case { cluster, seen, .. } = case;
     let primary = cluster.primary()?;
-    let (facts, hurdle) = (case.facts(primary)?, hurdle(case, primary));
+    let hurdle = case.facts(primary).map(|_| hurdle(case, primary))?;
     let person = |why: &str| Some(Way::Person(why.into()));
     if cluster.regime()?.acks == 0 || !cluster.definition.mode.counts_acks() {
         return person(
@@ -333,6 +384,5 @@ pub fn forecast(view: &View, name: &ClusterName) -> Option<Way> {
     if let Some(unfit) = copy::without_donor(case, primary) {
         return person(&unfit.to_string());
     }
-    let hurdle = if facts.family() == Family::MariaDb { Hurdle::Release } else { hurdle };
     Some(Way::Copy(hurdle, seen.audits.get(primary).and_then(|it| it.host.as_ref()?.data_bytes)))
 }

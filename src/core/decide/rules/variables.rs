@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, net::IpAddr};
 use self::Harmful::{Containing, OtherThan, Value};
 use crate::{
     decide::{case::Case, view::ClusterView},
-    model::{Hindrance, Micros, Mono, ServerName, Setup},
+    model::{Family, Hindrance, Micros, Mono, ServerName, Setup},
 };
 
 /// The harmful values of a variable. Case does not matter, and an empty value is harmless.
@@ -271,6 +271,13 @@ pub fn variable_names() -> impl Iterator<Item = &'static str> {
 
 /// It hides the XID event of each transaction, so a rewind cannot cut one.
 pub(super) const COMPRESSION: &str = "binlog_transaction_compression";
+
+/// Whether a MariaDB server has its stock `binlog_format`. A rewind cannot cut a transaction that is logged as a statement.
+pub(super) fn mixes_formats(case: Case<'_>, server: &ServerName) -> bool {
+    let format = setup(case.seen, server).and_then(|it| it.variables.get("binlog_format"));
+    case.seen.last_answer(server).is_some_and(|it| it.family() == Family::MariaDb)
+        && format.is_some_and(|it| it == "MIXED")
+}
 
 /// A harmful value on one server.
 pub(super) struct Found {

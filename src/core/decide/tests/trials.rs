@@ -152,6 +152,74 @@ fn unit_without_control_gets_no_drop_in_and_a_plain_unit_is_printed() {
     assert!(text.contains("User=db\nExecStart=/opt/mysql/bin/mysqld --datadir=/data\n"), "{text}");
 }
 
+/// db3 has crashed as a MariaDB primary, and its tail is saved. db1 runs, and has the transactions that the failover has kept.
+fn crashed_mariadb() -> (Group, StepKind) {
+    use crate::model::rewind::{Rewind, RewindTask, Succession, Tail};
+    let mut group = group();
+    let tail = Tail { gtids: "0-3:8-9".parse().unwrap(), file: "/b.1".into(), at: 4, len: 90 };
+    let saved = Saved::of(&format!("{} {} /extra", Saved::WORD, "00".repeat(32))).unwrap();
+    let member = group.cluster_mut().members.get_mut(&name(3)).unwrap();
+    member.uuid = Some(gtid::server_identity(3));
+    member.standing = crate::state::Standing::Former { vips_dropped: true };
+    (member.traits.supervision, member.traits.takes_server_id) = (unit(false, false), Some(true));
+    member.way_back.delays_start = true;
+    member.way_back.rewind = Some(Rewind::Prepared { tail: tail.clone(), saved: saved.clone() });
+    member.way_back.succession = Some(Box::new(Succession {
+        epoch: Epoch(0),
+        wall_ms: 0,
+        received: run(1, 1),
+        acks: 1,
+        level: BTreeSet::new(),
+        up_to: None,
+        tables: None,
+    }));
+    (group, StepKind::Rewind { task: RewindTask::Cut { tail, saved } })
+}
+
+#[test]
+fn mariadb_is_truncated_only_with_a_new_server_id_and_while_a_running_server_has_the_kept_writes() {
+    let next = |group: &Group, primary: Observation| {
+        let view = view(group, [primary, no_look(2), no_look(3)]);
+        rules::rewind::next(Case::of(&view, &"app1".into()).unwrap(), &name(3))
+    };
+    let running = || healthy().remove(0);
+    let (group, cut) = crashed_mariadb();
+    assert_eq!(next(&group, running()), Some(cut));
+    assert_eq!(next(&group, no_look(1)), None);
+    let faults: [fn(&mut crate::state::Member); 2] =
+        [|it| it.traits.takes_server_id = Some(false), |it| it.has_crashed_unflushed = true];
+    for fault in faults {
+        let (mut group, _) = crashed_mariadb();
+        fault(group.cluster_mut().members.get_mut(&name(3)).unwrap());
+        assert_eq!(next(&group, running()), None);
+    }
+}
+
+#[test]
+fn rows_of_mariadb_stay_in_doubt_unless_its_truncating_recovery_succeeds() {
+    use crate::model::rewind::{Miss, Rewind, RewindTask};
+    let is_doubted_after = |result: fn(&StepKind) -> Option<Rewind>| {
+        let (mut group, goal) = crashed_mariadb();
+        let (epoch, rewind) = (group.cluster().epoch, result(&goal));
+        let planned = crate::state::Planned { target: name(3), goal };
+        group.apply(crate::state::Command::PlanChore { cluster: "app1".into(), epoch, planned });
+        let step = group.cluster().chores[&name(3)].id;
+        group.begin(step);
+        if let Some(rewind) = rewind {
+            group.end(step, StepOutcome::Done { evidence: StepEvidence::Rewind { rewind } });
+        }
+        group.cluster().members[&name(3)].has_crashed_unflushed
+    };
+    assert!(is_doubted_after(|_| None));
+    assert!(is_doubted_after(|_| Some(Rewind::Missed { why: Miss::Failed("killed".into()) })));
+    assert!(!is_doubted_after(|_| Some(Rewind::Missed { why: Miss::Started })));
+    assert!(!is_doubted_after(|goal| match goal.clone() {
+        StepKind::Rewind { task: RewindTask::Cut { tail, saved } } =>
+            Some(Rewind::Cut { tail, saved }),
+        other => panic!("{other:?}"),
+    }));
+}
+
 #[test]
 fn copy_is_forecast_only_if_one_donor_meets_the_conditions_of_the_clone() {
     type Spoil = fn(&mut View, u64);

@@ -515,7 +515,7 @@ codes! {
     RowsMayBeLost { server: ServerName } => {
         code: "problem.rows_may_be_lost",
         server: Some(server),
-        sentence: format!("{server} has crashed with relaxed flushing, so it may lack rows although it has their GTIDs"),
+        sentence: format!("{server} has crashed with relaxed flushing or during a rewind, so it may lack rows although it has their GTIDs"),
         cause: "With innodb_flush_log_at_trx_commit = 0, a crash can lose commits that the binary log has. With the value 2, a \
             power loss can. A failover sets 2 while its candidate applies a large backlog. Such a server takes no readers, is no \
             donor, and is promoted only if no other server can be.",
@@ -712,8 +712,8 @@ codes! {
     AwaitsRestart { server: ServerName } => {
         code: "problem.awaits_restart",
         server: Some(server),
-        sentence: format!("{server} cannot be promoted until its mysqld has restarted with a new server_uuid"),
-        cause: "Before a rebuild discards a server's own GTIDs, the managers write a new server_uuid to its auto.cnf. The rebuild \
+        sentence: format!("{server} cannot be promoted until its mysqld has restarted with its new identity"),
+        cause: "Before a rebuild discards a server's own GTIDs, the managers write a new server_uuid to its auto.cnf, or on MariaDB a new server_id to an option file. The rebuild \
             was cancelled, or the rebuild hook has not restarted mysqld with that file.",
         remedy: "Restart mysqld on SERVER.",
         examples: [Self::AwaitsRestart { server: "db1".into() }],

@@ -162,7 +162,14 @@ impl Repoint<'_> {
         {
             return Some(Next::Act(SqlAction::StopApplier));
         }
-        harmless(facts).map(Next::Act).or_else(|| unrescue(facts, run))
+        let resume = SqlAction::from(Adjustment::ResumeAtBinlog);
+        let is_stopped =
+            |it: &ReplicaFacts| it.receiver == Receiver::Off && it.applier != Applier::On;
+        let is_due = facts.conditions.has_stale_position
+            && facts.replica.as_ref().is_none_or(is_stopped)
+            && run.last.as_ref() != Some(&resume);
+        let prepared = harmless(facts).map(Next::Act).or_else(|| unrescue(facts, run));
+        prepared.or(is_due.then_some(Next::Act(resume)))
     }
 
     /// Checks that the source has every transaction of the replica, and can send those that the replica lacks.
