@@ -102,7 +102,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Hardening> {
     let Case { cluster, .. } = case;
     let of = |server: &ServerDefinition| {
         let facts = case.facts(&server.name);
-        let found = facts.map(|facts| check::warnings(Subject::of(case, server, facts)));
+        let found = facts.map(|facts| check::to_harden(Subject::of(case, server, facts)));
         let needs = found.into_iter().flatten().map(|it| it.need).collect();
         let step = cluster.chores.get(&server.name);
         Hardening {

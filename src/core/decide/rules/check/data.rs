@@ -7,7 +7,7 @@ use crate::{
         rules::{
             errant, filter,
             fitness::{self, Effect, Purpose, Unfit},
-            traits,
+            traits, variables,
         },
     },
     model::{Family, MissingRows, PromotionRule, ServerDefinition, ServerName, Setting},
@@ -59,6 +59,21 @@ pub(super) fn strict_gtids(subject: Subject<'_>) -> Option<Need> {
                 assignments: vec!["gtid_strict_mode = ON".into()],
                 is_of_boot: false,
             },
+        )
+    })
+}
+
+/// A replica with `binlog_format = STATEMENT` could not apply row events.
+pub(super) fn row_format(subject: Subject<'_>) -> Option<Need> {
+    let case = subject.member().filter(|it| it.may_be_primary())?.case?;
+    let mut setups = case.seen.audits.values().filter_map(|it| it.setup.as_ref());
+    let is_due = variables::mixes_formats(case, &subject.server.name)
+        && subject.traits().takes_server_id == Some(true)
+        && setups.all(|(_, it)| it.logs_statements == Some(false));
+    is_due.then(|| {
+        Need::new(
+            "needs binlog_format = ROW (it is MIXED), to return from a crash without a copy; in that format each table should have a primary key",
+            Remedy::Options { assignments: vec!["binlog_format = ROW".into()], is_of_boot: false },
         )
     })
 }

@@ -311,6 +311,11 @@ pub fn warnings(subject: Subject<'_>) -> Vec<Finding> {
     found
 }
 
+/// The findings that `conclave cluster harden` lists.
+pub(super) fn to_harden(subject: Subject<'_>) -> Vec<Finding> {
+    [warnings(subject), unmet(subject, |it| it.code == table::ROW_FORMAT)].concat()
+}
+
 /// The premises that are false or unchecked, by each server's last answer. A dead server counts too.
 pub fn risks(case: Case<'_>) -> Vec<Finding> {
     let all = case.cluster.definition.servers.iter().flat_map(|it| last_warnings(case, it));

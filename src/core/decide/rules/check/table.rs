@@ -35,6 +35,9 @@ const NONE: &[Guarantee] = &[];
 
 pub(super) const QUORUM_SUPPORT: &str = "quorum_support";
 
+/// The code of the one advice that `conclave cluster harden` follows.
+pub(super) const ROW_FORMAT: &str = "row_format";
+
 /// The code of the check on a candidate's errant transactions.
 pub const NO_ERRANT_ROWS: &str = "no_errant_rows";
 
@@ -236,6 +239,8 @@ pub static TABLE: &[Check] = &[
         "each candidate logs the transactions that it replicates"),
     row("reports_writes", ALL, Advises(STRICT), NONE, data::reports_writes,
         "MariaDB has `gtid_strict_mode = ON`"),
+    row(ROW_FORMAT, QUORUM, Advises("run conclave cluster harden --apply"), NONE, data::row_format,
+        "MariaDB has `binlog_format = ROW`, which a [rewind](../operating/rejoin.md#the-rewind) needs"),
     row("auto_position", ALL, Advises(BY_GTID), NONE, link::auto_position,
         "a replica with GTIDs replicates by them"),
     row("kept_relay_logs", ALL, Advises(PURGE), NONE, link::kept_relay_logs,
