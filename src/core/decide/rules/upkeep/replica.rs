@@ -234,7 +234,7 @@ fn awaits_reading(case: Case<'_>, server: &ServerName) -> bool {
 pub fn has_no_place(case: Case<'_>, facts: &ServerFacts) -> Option<String> {
     let Case { cluster, .. } = case;
     if !facts.goes_by_place() {
-        return forgetful::is_stranded(case, facts);
+        return forgetful::is_stranded(case, facts).or_else(|| of_backup(cluster, facts));
     }
     let primary = cluster.primary().filter(|_| cluster.attempt.is_none())?;
     let theirs = case.facts(primary).filter(|theirs| theirs.goes_by_place())?;
@@ -256,6 +256,19 @@ pub fn has_no_place(case: Case<'_>, facts: &ServerFacts) -> Option<String> {
              and make it a replica of {primary} at the backup's binlog position",
             facts.executed
         )
+    })
+}
+
+/// The managers cannot tell whether a person has set `gtid_slave_pos` after a restore, so they leave the first start to that person.
+fn of_backup(cluster: &ClusterState, facts: &ServerFacts) -> Option<String> {
+    let is_restored = |it: &Member| it.has_new_history && it.uuid.as_ref() == Some(&facts.uuid);
+    let is_due = facts.conditions.looks_restored
+        && facts.replica.is_none()
+        && cluster.members.values().any(is_restored);
+    is_due.then(|| {
+        "it has started from a backup, whose gtid_slave_pos is stale; set that variable to the position in the backup's \
+         file *_binlog_info, and start replication from the primary"
+            .into()
     })
 }
 
