@@ -184,7 +184,7 @@ fn my_cnf(server: &Host, prefix: &Path) -> String {
          datadir=/srv/data\nsocket={SOCKET}\npid_file=/run/mysqld/mysqld.pid\n\
          log_error=/srv/error.log\ntmpdir=/srv\nbind_address=0.0.0.0\nport={MYSQL_PORT}\n\
          server_id={id}\nreport_host={ip}\nskip_name_resolve=ON\nmax_connections=500\n\
-         log_bin=binlog\nrelay_log=relay\nlog_slave_updates=ON\n\
+         log_bin=binlog\nlog_slave_updates=ON\n\
          relay_log_recovery={recovery}\nsync_relay_log=1\n\
          sync_binlog=1\ninnodb_flush_log_at_trx_commit=1\nslave_net_timeout=4\n\
          read_only=ON\nskip_slave_start=ON\n\

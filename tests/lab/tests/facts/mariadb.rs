@@ -5,6 +5,7 @@ mod acker;
 mod coverage;
 mod heard;
 mod killed;
+mod rewind;
 mod waiting;
 
 use std::thread;

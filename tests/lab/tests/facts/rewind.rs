@@ -10,7 +10,7 @@ use conclave_lab::{Host, Lab, LabSpec, Result, lossy::Disk};
 
 use crate::SOON;
 
-fn shell(server: &Host, script: &str) -> String {
+pub(crate) fn shell(server: &Host, script: &str) -> String {
     let output = server.run_within(SOON, "sh", &["-c", script], b"").unwrap();
     assert!(output.status.success(), "{script}: {output:?}");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
@@ -25,16 +25,16 @@ fn until(what: &str, is_so: impl Fn() -> bool) {
 }
 
 /// The path and the length of the newest binlog file.
-fn end(server: &Host) -> (String, String) {
+pub(crate) fn end(server: &Host) -> (String, String) {
     let last = server.sql("SHOW BINARY LOGS").unwrap().pop().unwrap();
     (format!("/srv/data/{}", last[0]), last[1].clone())
 }
 
-fn is_in_use(server: &Host, file: &str) -> bool {
+pub(crate) fn is_in_use(server: &Host, file: &str) -> bool {
     shell(server, &format!("od -An -j21 -N1 -tu1 {file}")) == "1"
 }
 
-fn has_creation_time(server: &Host, file: &str) -> bool {
+pub(crate) fn has_creation_time(server: &Host, file: &str) -> bool {
     shell(server, &format!("od -An -j75 -N4 -tu4 {file}")) != "0"
 }
 

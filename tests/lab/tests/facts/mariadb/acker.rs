@@ -38,7 +38,8 @@ struct Kept {
 /// The transactions that the files of the relay log hold.
 fn in_files(acker: &Host) -> Result<usize> {
     let mut count = 0;
-    let index = fs::read_to_string(acker.srv().join("data/relay.index")).expect("it replicates");
+    let index =
+        fs::read_to_string(acker.srv().join("data/mysqld-relay-bin.index")).expect("it replicates");
     for file in index.lines() {
         let file = file.trim_start_matches("./");
         let events = acker.sql_within(SOON, &format!("SHOW RELAYLOG EVENTS IN '{file}'"))?;
