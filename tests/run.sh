@@ -7,7 +7,8 @@
 #   tests/run.sh api      the public Rust API against the released commits
 #   tests/run.sh full     every case with the release program, spread over the servers' releases; and `api`
 #   tests/run.sh soak     long cases, mutants, fresh seeds and chaos
-#   tests/run.sh year     52 ordinary events on one cluster, with the release program; options: --seed N, --witnesses
+#   tests/run.sh year     52 ordinary events on one cluster, with the release program; options: --seed N, --witnesses,
+#                         --mariadb 10.11, --mariadb 11.8
 #   tests/run.sh TEXT     the cases on real servers whose names contain TEXT
 #
 # An interrupted `full` goes on where it stopped, unless the sources have changed. Its options:
@@ -45,7 +46,7 @@ refuse() {
 tier=${1:-default}
 shard=1/1 lanes=1 seed=$((SRANDOM % 1000000)) shape=three_servers keeps_passed=
 case $tier in
--h | --help) exec sed -n '2,19s/^# \?//p' tests/run.sh ;;
+-h | --help) exec sed -n '2,20s/^# \?//p' tests/run.sh ;;
 -*) refuse "unknown option $1; see tests/run.sh --help" ;;
 full) lanes=2 ;;
 year) ;;
@@ -58,6 +59,10 @@ while shift && [ $# -gt 0 ]; do
     full--shard) shard=${2:-} && shift ;;
     year--seed) seed=${2:-} && shift ;;
     year--witnesses) shape=two_servers_with_witnesses ;;
+    year--mariadb)
+        [[ ${2:-} == 10.11 || ${2:-} == 11.8 ]] || refuse "--mariadb ${2:-}: write 10.11 or 11.8"
+        shape=mariadb_servers && export CONCLAVE_LAB_MARIADB=$2 && shift
+        ;;
     *) refuse "unknown option $1; see tests/run.sh --help" ;;
     esac
 done

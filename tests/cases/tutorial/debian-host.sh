@@ -18,8 +18,9 @@ if [ ! -e $root/root/.ssh/id_ed25519 ]; then
     cp "$lab/ssh/known_hosts" $root/root/.ssh/known_hosts
     tr -d - </proc/sys/kernel/random/uuid >$root/etc/machine-id
 fi
-printf '%s\n' 'HostKey /etc/ssh/lab_host_key' 'UsePAM no' 'PerSourcePenalties no' \
-    >$root/etc/ssh/sshd_config.d/lab.conf
+printf '%s\n' 'HostKey /etc/ssh/lab_host_key' 'UsePAM no' >$root/etc/ssh/sshd_config.d/lab.conf
+# Debian 12's sshd lacks this option.
+! grep -qi PerSourcePenalties $root/usr/sbin/sshd || echo 'PerSourcePenalties no' >>$root/etc/ssh/sshd_config.d/lab.conf
 # These units would change the machine's kernel or reach for a mirror.
 for unit in systemd-{sysctl,binfmt,modules-load,firstboot,networkd,networkd-wait-online}.service {apt-daily,apt-daily-upgrade,fstrim,logrotate}.timer \
     console-getty.service getty.target; do

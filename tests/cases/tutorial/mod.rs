@@ -42,11 +42,30 @@ fn stop_sshd(host: &Host) {
     assert!(host.run("sh", &["-ec", stop], b"").unwrap().status.success());
 }
 
-/// Boots a root of Debian unstable, and does so again after each of the first reboots.
-fn boot_debian(lab: &Lab, host: &Host) -> Process {
-    let root = lab.install().cache().join("debian-root");
+#[derive(Clone, Copy, PartialEq)]
+enum Suite {
+    Unstable,
+    Twelve,
+}
+
+impl Suite {
+    /// The suite with the release that `CONCLAVE_LAB_MARIADB` names.
+    fn of_mariadb() -> Self {
+        let is_older = std::env::var("CONCLAVE_LAB_MARIADB").is_ok_and(|it| it == "10.11");
+        if is_older { Self::Twelve } else { Self::Unstable }
+    }
+}
+
+/// Boots a root of Debian, and does so again after each of the first reboots.
+fn boot_debian(lab: &Lab, host: &Host, suite: Suite) -> Process {
+    let (folder, name) = match suite {
+        Suite::Unstable => ("debian-root", "sid"),
+        Suite::Twelve => ("debian-root-12", "bookworm"),
+    };
+    let root = lab.install().cache().join(folder);
     let mut make = Command::new("bash");
-    let made = make.args(["-c", include_str!("debian-root.sh"), "-"]).arg(&root).output().unwrap();
+    make.args(["-c", include_str!("debian-root.sh"), "-"]).arg(&root).arg(name);
+    let made = make.output().unwrap();
     assert!(made.status.success(), "{made:?}");
     stop_sshd(host);
     let boots = "for _ in $(seq 9); do unshare --pid --mount --cgroup --fork --kill-child --mount-proc bash -c \"$0\" - \"$@\"; done";

@@ -5,7 +5,9 @@ use std::{fs, time::Instant};
 use conclave_lab::{Host, Lab, LabSpec, Process, mariadb};
 use serde_json::Value;
 
-use super::{CHECKOUT, Logs, boot, boot_debian, on, on_within, prepare, prepare_on, stand, try_on};
+use super::{
+    CHECKOUT, Logs, Suite, boot, boot_debian, on, on_within, prepare, prepare_on, stand, try_on,
+};
 
 /// Writes through the VIP until `/run/stop` exists, and notes each row that got OK.
 const WRITER: &str = r#"touch /run/acknowledged; (n=0; while [ ! -e /run/stop ]; do n=$((n + 1))
@@ -81,7 +83,8 @@ impl Site {
     pub fn of_packages(product: Product) -> Self {
         let spec = LabSpec { servers: 4, managers: 0, start_mysqld: false, ..LabSpec::default() };
         let lab = Lab::up(spec).unwrap();
-        let systemds = lab.servers().iter().map(|host| boot_debian(&lab, host)).collect();
+        let suite = if product == Product::Mysql { Suite::Unstable } else { Suite::of_mariadb() };
+        let systemds = lab.servers().iter().map(|host| boot_debian(&lab, host, suite)).collect();
         let hosts = Logs(lab.servers());
         prepare_on(&hosts, &hosts.0[3]);
         let (server, client, unit, settings) = match product {

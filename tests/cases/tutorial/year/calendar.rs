@@ -82,9 +82,9 @@ pub fn draw(seed: u64) -> Vec<Entry> {
     shuffled(year)
 }
 
-/// The scripts in the folder `reviews`.
-pub fn reviewed() -> Vec<Entry> {
-    let folder = format!("{}/tests/cases/tutorial/year/reviews", env!("CARGO_MANIFEST_DIR"));
+/// The scripts in a folder beside this file.
+pub fn scripts(folder: &str) -> Vec<Entry> {
+    let folder = format!("{}/tests/cases/tutorial/year/{folder}", env!("CARGO_MANIFEST_DIR"));
     let mut paths: Vec<_> = fs::read_dir(folder).unwrap().map(|it| it.unwrap().path()).collect();
     paths.sort();
     paths.iter().map(|it| Entry::named(it.to_str().unwrap())).collect()

@@ -42,8 +42,11 @@ fn schema_change(hosts: &Hosts) {
 /// A release that Debian lacks is only restarted.
 fn package_upgrade(hosts: &Hosts) {
     let command = match hosts.prefix {
-        None => "DEBIAN_FRONTEND=noninteractive apt-get install -y --reinstall mysql-server",
-        Some(_) => "systemctl restart mysql",
+        None => format!(
+            "DEBIAN_FRONTEND=noninteractive apt-get install -y --reinstall {}-server",
+            hosts.unit()
+        ),
+        Some(_) => "systemctl restart mysql".into(),
     };
     hosts.conclave(&format!(
         "cluster restart app1 --yes --command 'ssh root@$CONCLAVE_HOST {command}'"

@@ -13,9 +13,9 @@ use super::{
 const LENGTH: Duration = Duration::from_secs(10);
 
 pub const ALL: &[Event] = &[
-    ("crash of the primary", |hosts| signal(&hosts.primary(), "KILL mysql")),
-    ("crash of a replica", |hosts| signal(&hosts.replica(), "KILL mysql")),
-    ("crash of the leader", |hosts| signal(&hosts.leader(), "KILL conclave")),
+    ("crash of the primary", |hosts| kill(&hosts.primary(), hosts.unit())),
+    ("crash of a replica", |hosts| kill(&hosts.replica(), hosts.unit())),
+    ("crash of the leader", |hosts| kill(&hosts.leader(), "conclave")),
     ("power cut of the primary", |hosts| power_cut(hosts, &hosts.primary())),
     ("power cut of a replica", |hosts| power_cut(hosts, &hosts.replica())),
     ("pause of the primary", |hosts| pause(&hosts.primary())),
@@ -26,12 +26,12 @@ pub const ALL: &[Event] = &[
     ("full disk of a replica", |hosts| full_disk(&hosts.replica())),
     ("power cut during healing", |hosts| during_healing(hosts, |old| power_cut(hosts, old))),
     ("crash of the leader during healing", |hosts| {
-        during_healing(hosts, |_| signal(&hosts.leader(), "KILL conclave"))
+        during_healing(hosts, |_| kill(&hosts.leader(), "conclave"))
     }),
 ];
 
-fn signal(host: &Host, signal_and_unit: &str) {
-    on(host, &format!("systemctl kill --kill-whom=main --signal={signal_and_unit}"));
+fn kill(host: &Host, unit: &str) {
+    on(host, &format!("systemctl kill --kill-whom=main --signal=KILL {unit}"));
 }
 
 fn power_cut(hosts: &Hosts, host: &Host) {
@@ -65,7 +65,7 @@ fn full_disk(host: &Host) {
 
 fn during_healing(hosts: &Hosts, second: impl Fn(&Host)) {
     let old = hosts.primary();
-    signal(&old, "KILL mysql");
+    kill(&old, hosts.unit());
     hosts.await_failover(&old);
     second(&old);
 }

@@ -3,8 +3,9 @@
 use conclave_lab::now_us;
 
 use super::{
+    super::site::Product,
     calendar::Event,
-    hosts::{Hosts, follow, on, wait},
+    hosts::{Hosts, on, wait},
 };
 
 pub const ALL: &[Event] = &[
@@ -17,8 +18,12 @@ pub const ALL: &[Event] = &[
     ("removed channel", |hosts| {
         drop(hosts.sql(&hosts.replica(), "STOP REPLICA; RESET REPLICA ALL"))
     }),
-    ("restarted primary", |hosts| drop(on(&hosts.primary(), "systemctl restart mysql || true"))),
-    ("stopped primary", |hosts| drop(on(&hosts.primary(), "systemctl stop mysql"))),
+    ("restarted primary", |hosts| {
+        drop(on(&hosts.primary(), &format!("systemctl restart {} || true", hosts.unit())))
+    }),
+    ("stopped primary", |hosts| {
+        drop(on(&hosts.primary(), &format!("systemctl stop {}", hosts.unit())))
+    }),
     ("reload from a dump", reload),
     ("skipped transaction", skipped_transaction),
     ("move by hand", move_by_hand),
@@ -26,6 +31,13 @@ pub const ALL: &[Event] = &[
 
 fn reload(hosts: &Hosts) {
     let (primary, replica) = (hosts.primary().name(), hosts.replica());
+    if hosts.product == Product::MariaDb {
+        on(&replica, &format!(
+            "mysql -e 'STOP REPLICA'; ssh {primary} mysqldump --single-transaction --master-data --gtid --databases app >dump.sql
+            mysql --init-command='SET sql_log_bin = 0' <dump.sql; mysql -e 'START REPLICA'"
+        ));
+        return;
+    }
     let is_old = hosts.sql(&replica, "SELECT @@version").starts_with("8.0");
     let reset = if is_old { "RESET MASTER" } else { "RESET BINARY LOGS AND GTIDS" };
     on(&replica, &format!(
@@ -38,6 +50,14 @@ fn reload(hosts: &Hosts) {
 /// The replica has the row already, so the rows stay equal.
 fn skipped_transaction(hosts: &Hosts) {
     let (replica, row) = (hosts.replica(), format!("INSERT INTO app.notes VALUES ({})", now_us()));
+    if hosts.product == Product::MariaDb {
+        hosts.sql(&replica, &format!("SET sql_log_bin = 0; {row}"));
+        hosts.sql(&hosts.primary(), &row);
+        let ask = r"mysql -e 'SHOW REPLICA STATUS\G'";
+        wait("the applier to fail", || on(&replica, ask).contains("Last_SQL_Errno: 1062"));
+        hosts.sql(&replica, "STOP REPLICA; SET GLOBAL sql_slave_skip_counter = 1; START REPLICA");
+        return;
+    }
     hosts.sql(&replica, &format!("SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; {row}; SET GLOBAL super_read_only = ON"));
     hosts.sql(&hosts.primary(), &row);
     let ask = "SELECT APPLYING_TRANSACTION FROM performance_schema.replication_applier_status_by_worker WHERE LAST_ERROR_NUMBER = 1062";
@@ -48,12 +68,12 @@ fn skipped_transaction(hosts: &Hosts) {
 
 fn move_by_hand(hosts: &Hosts) {
     let (old, new) = (hosts.primary(), hosts.replica());
-    hosts.sql(&old, "SET GLOBAL super_read_only = ON");
+    hosts.sql(&old, hosts.dialect("SET GLOBAL super_read_only = ON", "SET GLOBAL read_only = ON"));
     hosts.level(&old);
     hosts.sql(&new, "STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF");
     // The old primary comes first, because the managers begin their own repairs after the last replica.
     let others = hosts.servers.iter().filter(|it| ![old.name(), new.name()].contains(&it.name()));
     for server in [&old].into_iter().chain(others) {
-        hosts.sql(server, &format!("STOP REPLICA; {}", follow(&new)));
+        hosts.sql(server, &format!("STOP REPLICA; {}", hosts.follow(&new)));
     }
 }

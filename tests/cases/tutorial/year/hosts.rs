@@ -13,7 +13,7 @@ use conclave_lab::{APP_PASSWORD, APP_USER, Host, Lab, LabSpec, Process, WRITER_V
 use serde_json::Value;
 
 use super::{
-    super::{boot_debian, on_within, package, try_on, try_within},
+    super::{Suite, boot_debian, on_within, package, site::Product, try_on, try_within},
     LIMIT,
 };
 
@@ -26,18 +26,20 @@ const PARTS: u32 = 21;
 pub enum Shape {
     ThreeServers,
     Witnesses,
+    MariaDb,
 }
 
 impl Shape {
     pub fn words(self) -> &'static str {
         match self {
-            Self::ThreeServers => "three servers",
+            Self::ThreeServers | Self::MariaDb => "three servers",
             Self::Witnesses => "two servers with witnesses",
         }
     }
 }
 
 pub struct Hosts {
+    pub product: Product,
     pub managers: Vec<Host>,
     pub servers: Vec<Host>,
     pub desk: Host,
@@ -75,10 +77,12 @@ impl Hosts {
         let (all, count) = (lab.servers(), if shape == Shape::Witnesses { 2 } else { 3 });
         let is_packaged = !std::env::var("CONCLAVE_LAB_MYSQL").is_ok_and(|it| it.starts_with('8'));
         let hosts = Self {
+            product: if shape == Shape::MariaDb { Product::MariaDb } else { Product::Mysql },
             managers: all[..3].to_vec(),
             servers: all[..count].to_vec(),
             desk: all[3].clone(),
-            prefix: (!is_packaged).then(|| lab.install().prefix().display().to_string()),
+            prefix: (!is_packaged && shape != Shape::MariaDb)
+                .then(|| lab.install().prefix().display().to_string()),
             turn: AtomicUsize::default(),
             systemds: Mutex::default(),
             lab,
@@ -100,8 +104,20 @@ impl Hosts {
         hosts
     }
 
+    /// The text for MySQL, or that for MariaDB.
+    pub fn dialect<T>(&self, of_mysql: T, of_mariadb: T) -> T {
+        if self.product == Product::Mysql { of_mysql } else { of_mariadb }
+    }
+
+    /// The name of the servers' unit.
+    pub fn unit(&self) -> &'static str {
+        self.dialect("mysql", "mariadb")
+    }
+
     pub fn boot(&self, host: &Host) {
-        self.systemds.lock().unwrap().push((host.name(), boot_debian(&self.lab, host)));
+        let systemd =
+            boot_debian(&self.lab, host, self.dialect(Suite::Unstable, Suite::of_mariadb()));
+        self.systemds.lock().unwrap().push((host.name(), systemd));
         wait("systemd to boot", || try_on(host, "systemctl is-active ssh").status.success());
     }
 
@@ -115,7 +131,7 @@ impl Hosts {
                 &format!(
                     "set -- {}\n{}",
                     self.prefix.as_deref().unwrap_or_default(),
-                    include_str!("install.sh")
+                    self.dialect(include_str!("install.sh"), include_str!("install-mariadb.sh"))
                 ),
             );
         }
@@ -129,10 +145,12 @@ impl Hosts {
              SELECT {part} * 200 + i, REPEAT(LPAD(i, 32, 0), 8192) FROM n;"
             )
         };
+        let redo_log =
+            |verb| self.dialect(format!("ALTER INSTANCE {verb} INNODB REDO_LOG"), "DO 0".into());
         self.sql(server, &format!(
             "SET sql_log_bin = 0; CREATE DATABASE archive; USE archive; CREATE TABLE documents (id INT PRIMARY KEY, body MEDIUMBLOB);
-            ALTER INSTANCE DISABLE INNODB REDO_LOG; {} ALTER INSTANCE ENABLE INNODB REDO_LOG",
-            (0..PARTS).map(part).collect::<String>()
+            {}; {} {}",
+            redo_log("DISABLE"), (0..PARTS).map(part).collect::<String>(), redo_log("ENABLE")
         ));
     }
 
@@ -143,7 +161,10 @@ impl Hosts {
             CREATE USER {APP_USER} IDENTIFIED BY '{APP_PASSWORD}'; GRANT ALL ON app.* TO {APP_USER}"
         ));
         for replica in &self.servers[1..] {
-            self.sql(replica, &format!("SET GLOBAL read_only = ON; {}", follow(&self.servers[0])));
+            self.sql(
+                replica,
+                &format!("SET GLOBAL read_only = ON; {}", self.follow(&self.servers[0])),
+            );
         }
         self.level(&self.servers[0]);
         on(&self.servers[0], &format!("ip address add {WRITER_VIP}/24 dev eth1"));
@@ -155,10 +176,11 @@ impl Hosts {
 
     /// Waits until each server has the present transactions of this one.
     pub fn level(&self, source: &Host) {
-        let all = self.sql(source, "SELECT @@gtid_executed");
-        for server in &self.servers {
-            let waited =
-                self.sql(server, &format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{all}', 120)"));
+        let all =
+            self.sql(source, self.dialect("SELECT @@gtid_executed", "SELECT @@gtid_binlog_pos"));
+        let function = self.dialect("WAIT_FOR_EXECUTED_GTID_SET", "MASTER_GTID_WAIT");
+        for server in self.servers.iter().filter(|it| it.name() != source.name()) {
+            let waited = self.sql(server, &format!("SELECT {function}('{all}', 120)"));
             assert_eq!(waited, "0", "{} does not catch up", server.name());
         }
     }
@@ -219,15 +241,17 @@ impl Hosts {
         host.power_on(false).unwrap();
         self.boot(host);
     }
-}
 
-/// The statements with which the DBA has always started a replica.
-pub fn follow(source: &Host) -> String {
-    format!(
-        "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '{}', SOURCE_USER = 'repl', SOURCE_PASSWORD = 'old-secret', SOURCE_SSL = 1, \
-         SOURCE_AUTO_POSITION = 1; START REPLICA",
-        source.name()
-    )
+    /// The statements with which the DBA has always started a replica.
+    pub fn follow(&self, source: &Host) -> String {
+        let change = self.dialect(
+            "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '@', SOURCE_USER = 'repl', SOURCE_PASSWORD = 'old-secret', \
+             SOURCE_SSL = 1, SOURCE_AUTO_POSITION = 1",
+            "SET GLOBAL gtid_slave_pos = @@gtid_current_pos; CHANGE MASTER TO MASTER_HOST = '@', MASTER_USER = 'repl', \
+             MASTER_PASSWORD = 'old-secret', MASTER_USE_GTID = slave_pos",
+        );
+        change.replace("'@'", &format!("'{}'", source.name())) + "; START REPLICA"
+    }
 }
 
 impl Drop for Hosts {
@@ -245,7 +269,7 @@ impl Drop for Hosts {
         for host in self.managers.iter().filter(|it| it.is_on()) {
             print(
                 host,
-                "journalctl -n 90 -o cat -u 'conclave*' -u mysql | grep -v pids.max; tail -n 20 /var/log/mysql/error.log",
+                "journalctl -n 90 -o cat -u 'conclave*' -u mysql -u mariadb | grep -v pids.max; tail -n 20 /var/log/mysql/error.log",
             );
         }
         print(&self.desk, "conclave status app1");

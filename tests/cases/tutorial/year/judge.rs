@@ -90,10 +90,12 @@ impl<'a> Judge<'a> {
         self.writer.wait_ok_after(now_us(), LIMIT).unwrap();
         for server in &hosts.servers {
             let is_primary = server.name() == primary.name();
-            let side = if is_primary { "source" } else { "replica" };
+            let sides = hosts.dialect(["replica", "source"], ["slave", "master"]);
             let ask = format!(
-                "SELECT @@super_read_only, variable_value FROM performance_schema.global_status \
-                 WHERE variable_name = 'Rpl_semi_sync_{side}_status'"
+                "SELECT CONCAT(@@{}) IN ('1', 'ON'), variable_value FROM {}.global_status WHERE variable_name = 'Rpl_semi_sync_{}_status'",
+                hosts.dialect("super_read_only", "read_only"),
+                hosts.dialect("performance_schema", "information_schema"),
+                sides[usize::from(is_primary)]
             );
             let wanted = if is_primary { "0\tON" } else { "1\tON" };
             assert_eq!(

@@ -46,7 +46,8 @@ fn play_year(shape: Shape) {
 fn play(shape: Shape, calendar: Vec<Entry>, origin: &str) {
     let hosts = Hosts::adopted(shape);
     let version = hosts.sql(&hosts.primary(), "SELECT @@version");
-    let title = format!("MySQL {version}, {}, {origin}", shape.words());
+    let title =
+        format!("{} {version}, {}, {origin}", hosts.dialect("MySQL", "MariaDB"), shape.words());
     println!("{title}");
     let (mut judge, mut weeks, is_over) = (Judge::new(&hosts), Vec::new(), AtomicBool::new(false));
     let unprotected = thread::scope(|scope| {
@@ -78,17 +79,29 @@ fn two_servers_with_witnesses_get_through_a_year() {
 }
 
 #[test]
+#[ignore = "takes up to an hour"]
+fn mariadb_servers_get_through_a_year() {
+    play_year(Shape::MariaDb);
+}
+
+#[test]
+fn crashes_and_restores_of_mariadb_end_protected() {
+    play(Shape::MariaDb, calendar::scripts("mariadb"), "MariaDB's own events");
+}
+
+#[test]
 #[ignore = "takes a quarter of an hour"]
 fn events_in_which_reviews_have_found_faults_end_protected() {
-    play(Shape::Witnesses, calendar::reviewed(), "the reviews' events");
+    play(Shape::Witnesses, calendar::scripts("reviews"), "the reviews' events");
 }
 
 /// Plays each line of the standard input as an event, and keeps the cluster after a failure.
 #[test]
 #[ignore = "reads its events from the standard input"]
 fn events_are_played_one_by_one() {
-    let has_witnesses = std::env::var_os("WITNESSES").is_some();
-    let hosts = Hosts::adopted(if has_witnesses { Shape::Witnesses } else { Shape::ThreeServers });
+    let shapes = [("WITNESSES", Shape::Witnesses), ("CONCLAVE_LAB_MARIADB", Shape::MariaDb)];
+    let shape = shapes.into_iter().find(|it| std::env::var_os(it.0).is_some());
+    let hosts = Hosts::adopted(shape.map_or(Shape::ThreeServers, |it| it.1));
     let (mut judge, mut failed) = (Judge::new(&hosts), Vec::new());
     println!("the cluster is protected");
     for name in std::io::stdin().lines().map(Result::unwrap) {

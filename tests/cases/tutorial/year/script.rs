@@ -25,7 +25,8 @@ fn act(hosts: &Hosts, request: &str) {
 pub fn play(hosts: &Hosts, script: &str) {
     let names = |hosts: &[Host]| hosts.iter().map(Host::name).collect::<Vec<_>>().join(" ");
     let (servers, managers) = (names(&hosts.servers), names(&hosts.managers));
-    let functions = include_str!("script.sh");
+    let functions =
+        include_str!("script.sh").to_owned() + hosts.dialect("", include_str!("script-mariadb.sh"));
     let script = format!("SERVERS='{servers}' MANAGERS='{managers}'\n{functions}\n{script}");
     thread::scope(|scope| {
         let run = scope.spawn(|| print!("{}", on(&hosts.desk, &script)));
