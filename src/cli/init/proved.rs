@@ -31,11 +31,12 @@ impl SetUp {
             && definition.servers.iter().all(|it| it.service.is_some())
             && (has_proxy || writer.is_some())
             && !servers.iter().any(has_filters);
+        let is_mariadb = servers.iter().any(|it| it.family() == Family::MariaDb);
         match () {
-            () if servers.iter().any(|it| it.family() == Family::MariaDb) => Self::Mariadb,
             () if servers.iter().any(|it| it.numbers() < OLDEST) => Self::OlderReleases,
             () if *mode != Mode::Quorum => Self::OtherModes,
-            () if has_options => Self::Standard,
+            () if has_options && !is_mariadb => Self::Standard,
+            () if has_options && policy.witnesses.is_empty() => Self::Mariadb,
             () => Self::OtherOptions,
         }
     }
@@ -43,7 +44,7 @@ impl SetUp {
     fn row(self) -> &'static str {
         match self {
             Self::Standard => "the standard set-up",
-            Self::Mariadb => "MariaDB",
+            Self::Mariadb => "the standard set-up on MariaDB",
             Self::OlderReleases => "older releases",
             Self::OtherModes => "other modes",
             Self::OtherOptions => "other options",
@@ -85,7 +86,8 @@ mod tests {
         for (found, expected) in [
             (row("8.0.26-log", |_| {}), Standard),
             (row("8.0.25", |_| {}), OlderReleases),
-            (row("10.11.6-MariaDB", |_| {}), Mariadb),
+            (row("10.11.18-MariaDB", |_| {}), Mariadb),
+            (row("10.11.18-MariaDB", |it| it.policy.heal = false), OtherOptions),
             (row("8.4.2", |it| it.mode = Mode::Fenced), OtherModes),
             (row("9.7.0", |it| it.policy.heal = false), OtherOptions),
         ] {
