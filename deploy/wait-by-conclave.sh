@@ -5,7 +5,8 @@
 # The managers write the file primary-by-conclave while this server is the primary. They delete it to end the wait.
 note=${0%/*}/primary-by-conclave
 read -r log_bin 2>/dev/null <"$note" || exit 0
-newest=$(printf '%s\n' "$log_bin".[0-9]* | sort -V | tail -n 1)
+# MariaDB 11.4 and newer has a file *.idx beside each binlog file.
+newest=$(printf '%s\n' "$log_bin".[0-9]* | grep '[0-9]$' | sort -V | tail -n 1)
 # Byte 21 has the flag of a binlog file that mysqld has not closed.
 flags=$(od -An -j21 -N1 -tu1 -- "$newest" 2>/dev/null)
 if [ $((${flags:-0} % 2)) = 1 ]; then
