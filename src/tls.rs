@@ -32,7 +32,7 @@ use rcgen::{
 };
 use rustls::{
     CertificateError, RootCertStore, ServerConfig,
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject},
     server::WebPkiClientVerifier,
 };
@@ -140,7 +140,7 @@ impl TlsFiles {
         for root in certificates(&self.ca, ca)? {
             roots.add(root).map_err(|e| rejected(e.to_string()))?;
         }
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(provider());
         let verifier =
             WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
         let verifier = verifier.build().map_err(|e| rejected(e.to_string()))?;
@@ -426,8 +426,17 @@ fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
 fn use_ring() {
     if CryptoProvider::get_default().is_none() {
         // Another thread may have been faster, with the same one.
-        let _ = ring::default_provider().install_default();
+        let _ = provider().install_default();
     }
+}
+
+/// The cryptography of each TLS connection.
+#[expect(
+    deprecated,
+    reason = "rustls prefers a provider with post-quantum algorithms, which would need CMake"
+)]
+pub(crate) fn provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }
 
 #[cfg(test)]

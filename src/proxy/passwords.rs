@@ -8,7 +8,7 @@ use std::{
 
 use mysql_common::scramble::scramble_sha256;
 use rsa::{
-    Oaep, RsaPrivateKey, RsaPublicKey,
+    Oaep, PrivateKey, PublicKey,
     pkcs8::{DecodePublicKey, EncodePublicKey, LineEnding},
 };
 use secrecy::{ExposeSecret, SecretSlice};
@@ -84,7 +84,7 @@ pub(crate) struct Passwords {
     accepted: Mutex<HashMap<Vec<u8>, Secret>>,
     /// The first repeated login of each secret at each place, with its denial.
     repeated: Mutex<HashMap<[u8; 20], Arc<FirstTry>>>,
-    key: OnceCell<(Arc<RsaPrivateKey>, String)>,
+    key: OnceCell<(Arc<PrivateKey>, String)>,
 }
 
 impl Passwords {
@@ -136,10 +136,9 @@ impl Passwords {
     }
 
     /// The key, and its public part in PEM form. The first call makes it.
-    pub(crate) async fn key(&self) -> &(Arc<RsaPrivateKey>, String) {
+    pub(crate) async fn key(&self) -> &(Arc<PrivateKey>, String) {
         let make = || {
-            let key =
-                RsaPrivateKey::new(&mut rand::rng(), 2048).expect("2048 bits are a valid size");
+            let key = PrivateKey::new(&mut rand::rng(), 2048).expect("2048 bits are a valid size");
             let public = key
                 .to_public_key()
                 .to_public_key_pem(LineEnding::LF)
@@ -178,7 +177,7 @@ pub(crate) fn clear_text(password: &Password) -> Vec<u8> {
 /// The password for a server that has sent this public key.
 pub(crate) fn encrypt(password: &Password, nonce: &[u8], key: &[u8]) -> Result<Vec<u8>, Malformed> {
     let key = str::from_utf8(key).map_err(|_| Malformed)?.trim_end_matches('\0');
-    let key = RsaPublicKey::from_public_key_pem(key).map_err(|_| Malformed)?;
+    let key = PublicKey::from_public_key_pem(key).map_err(|_| Malformed)?;
     key.encrypt(&mut rand::rng(), Oaep::<Sha1>::new(), &masked(clear_text(password), nonce))
         .map_err(|_| Malformed)
 }

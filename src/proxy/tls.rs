@@ -9,7 +9,7 @@ use rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_cert_signed_by_trust_anchor, verify_server_name,
     },
-    crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature},
+    crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
     pki_types::{
         CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime, pem::PemObject,
     },
@@ -45,7 +45,7 @@ pub(crate) fn to_clients(
         }
     };
     let fingerprint = chain.first().map(Sha256::digest).unwrap_or_default().into();
-    let builder = ServerConfig::builder_with_provider(ring::default_provider().into())
+    let builder = ServerConfig::builder_with_provider(provider().into())
         .with_safe_default_protocol_versions();
     let config = builder.and_then(|it| it.with_no_client_auth().with_single_cert(chain, key));
     Ok((
@@ -70,7 +70,7 @@ impl ToServers {
 
     /// `authorities` are in PEM form.
     pub(crate) fn of(mode: ServerTls, authorities: &str) -> Self {
-        let (provider, mut roots) = (ring::default_provider(), RootCertStore::empty());
+        let (provider, mut roots) = (provider(), RootCertStore::empty());
         roots.add_parsable_certificates(
             CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten(),
         );
@@ -155,4 +155,13 @@ impl ServerCertVerifier for Verifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
     }
+}
+
+/// The cryptography of each TLS connection.
+#[expect(
+    deprecated,
+    reason = "rustls prefers a provider with post-quantum algorithms, which would need CMake"
+)]
+fn provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }

@@ -218,6 +218,9 @@ impl Forming {
             RaftError::APIError(InitializeError::NotInMembers(e)) => {
                 FormError::Members(e.to_string())
             }
+            RaftError::APIError(InitializeError::InvalidMembership(e)) => {
+                FormError::Members(e.to_string())
+            }
             RaftError::Fatal(e) => FormError::Storage(e.to_string()),
         }
     }

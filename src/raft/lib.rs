@@ -21,6 +21,7 @@ mod form;
 mod golden;
 mod group;
 mod machine;
+mod message;
 mod network;
 mod node;
 mod piggyback;

@@ -20,7 +20,7 @@ use openraft::{
     OptionalSend, RPCTypes, RaftNetworkFactory,
     errors::{NetworkError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::{Backoff, RPCOption, stream_append_sequential, v2::RaftNetworkV2},
-    raft::StreamAppendResult,
+    raft::AppendResult,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::Instant;
@@ -32,11 +32,12 @@ use tonic::{
 use super::{
     MESSAGE_MAX,
     group::GroupId,
+    message::Candidacy,
     pb::{Answer, Packet, raft_client::RaftClient},
     piggyback,
     store::record,
     types::{
-        AppendRequest, AppendResponse, MemberNode, RpcError, Snapshot, SnapshotData,
+        AppendRequest, AppendResponse, LogId, MemberNode, RpcError, Snapshot, SnapshotData,
         SnapshotResponse, State, TransferRequest, TransferResponse, TypeConfig, Vote, VoteRequest,
         VoteResponse,
     },
@@ -293,12 +294,7 @@ impl Peer {
     }
 
     /// Remembers what the peer acknowledged, to hold it against it.
-    fn acked(&self, rpc: &AppendRequest, response: &AppendResponse) {
-        let last = match response {
-            AppendResponse::Success => rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id),
-            AppendResponse::PartialSuccess(last) => *last,
-            AppendResponse::Conflict | AppendResponse::HigherVote(_) => return,
-        };
+    fn acked(&self, rpc: &AppendRequest, last: Option<LogId>) {
         let acked = Acked { term: rpc.vote.leader_id.term, index: last.map_or(0, |id| id.index) };
         let mut link = self.link();
         link.acked = link.acked.max(acked);
@@ -399,7 +395,7 @@ impl Line {
     }
 }
 
-type AppendAnswers<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>;
+type AppendAnswers<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>;
 
 impl RaftNetworkV2<TypeConfig> for Line {
     type SnapshotData = SnapshotData;
@@ -408,16 +404,20 @@ impl RaftNetworkV2<TypeConfig> for Line {
         &mut self,
         rpc: AppendRequest,
         option: RPCOption,
-    ) -> Result<AppendResponse, RpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         let ttl = if rpc.entries.is_empty() {
             option.hard_ttl()
         } else {
             option.soft_ttl() * ENTRIES_TTL
         };
         let peer = self.peer();
-        let response = peer.call(Method::Append, &rpc, ttl).await?;
-        peer.acked(&rpc, &response);
-        Ok(response)
+        let response: AppendResponse = peer.call(Method::Append, &rpc, ttl).await?;
+        let result = response.for_request(&rpc);
+        let result = result.ok_or_else(|| unreachable(&"its answer does not fit the request"))?;
+        if let Ok(last) = result {
+            peer.acked(&rpc, last);
+        }
+        Ok(result)
     }
 
     fn stream_append<'s, S>(
@@ -436,7 +436,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
         rpc: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
-        self.peer().call(Method::Vote, &rpc, option.soft_ttl()).await
+        self.peer().call(Method::Vote, &Candidacy::from(rpc), option.soft_ttl()).await
     }
 
     async fn pre_vote(
@@ -444,7 +444,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
         rpc: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
-        self.peer().call(Method::PreVote, &rpc, option.soft_ttl()).await
+        self.peer().call(Method::PreVote, &Candidacy::from(rpc), option.soft_ttl()).await
     }
 
     async fn transfer_leader(

@@ -25,7 +25,7 @@ use super::{
     group::GroupId,
     pb::{AdoptAnswer, AdoptRequest, Answer, Packet, raft_server},
     store::{Ledger, REMEDY, record},
-    types::{Raft, Snapshot, SnapshotMeta, Vote},
+    types::{AppendRequest, AppendResponse, Raft, Snapshot, SnapshotMeta, Vote},
 };
 
 /// A peer that stays silent this long is pinged, and dropped after as long again.
@@ -197,9 +197,10 @@ fn refuse(why: impl Display) -> Status {
 #[tonic::async_trait]
 impl raft_server::Raft for Service {
     async fn append(&self, request: Request<Packet>) -> Result<Response<Answer>, Status> {
-        let message = self.open(request.get_ref())?;
+        let message: AppendRequest = self.open(request.get_ref())?;
         self.heard.now();
-        self.answer(self.raft.append_entries(message).await)
+        let last = message.last_log_id();
+        self.answer(self.raft.append_entries(message).await.map(|it| AppendResponse::of(it, last)))
     }
 
     async fn vote(&self, request: Request<Packet>) -> Result<Response<Answer>, Status> {

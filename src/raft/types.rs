@@ -54,10 +54,22 @@ pub type SnapshotData = Vec<u8>;
 pub type Snapshot = alias::SnapshotOf<TypeConfig, SnapshotData>;
 pub type Metrics = openraft::RaftMetrics<TypeConfig>;
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-pub type AppendResponse = openraft::raft::AppendEntriesResponse<TypeConfig>;
 pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
 pub type VoteResponse = openraft::raft::VoteResponse<TypeConfig>;
 pub type SnapshotResponse = openraft::raft::SnapshotResponse<TypeConfig>;
 pub type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
 pub type TransferResponse = openraft::raft::TransferLeaderResponse<TypeConfig>;
 pub type RpcError = openraft::errors::RPCError<TypeConfig>;
+
+/// A follower's answer to a request with entries, or to a heartbeat.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AppendResponse {
+    /// The follower has stored every entry.
+    Success,
+    /// The follower has stored the entries up to this one.
+    PartialSuccess(Option<LogId>),
+    /// The follower's log lacks the entry before the request's entries.
+    Conflict,
+    /// The follower knows a later election.
+    HigherVote(Vote),
+}

@@ -8,7 +8,6 @@ use std::{
 
 use rustls::{
     RootCertStore, ServerConfig,
-    crypto::ring,
     pki_types::{PrivateKeyDer, pem::PemObject},
     server::WebPkiClientVerifier,
 };
@@ -109,7 +108,7 @@ fn load(files: &TlsFiles) -> Result<Loaded, TlsError> {
     holder.expires_s = holder.expires_s.min(authority_expires_s.unwrap_or(u64::MAX));
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(authorities);
-    let (roots, provider) = (Arc::new(roots), Arc::new(ring::default_provider()));
+    let (roots, provider) = (Arc::new(roots), Arc::new(super::provider()));
     let acceptor = |listener| {
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
         let (clients, protocol) = match listener {

@@ -183,7 +183,7 @@ fn tls(files: &PublisherTls, is_secure: bool) -> Result<ClientConfig> {
         None => Vec::new(),
     });
     let unusable = |cause| PublisherFault::Failed.because(format!("TLS settings: {cause}"));
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(crate::tls::provider());
     let config =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let config = config.map_err(unusable)?.with_root_certificates(roots);

@@ -193,3 +193,19 @@ fn directory_without_data_says_nothing_of_a_server_that_may_run_elsewhere() {
     std::fs::write(dir.path().join("mysql.ibd"), "").unwrap();
     assert!(is_down().success());
 }
+
+/// Each of these is a feature of the library, and a missing feature compiles without a warning.
+#[test]
+fn ssh_offers_the_algorithms_of_old_hosts_and_of_hosts_in_fips_mode() {
+    let offered = russh::Preferred::default();
+    let exchanges = offered.kex.iter().map(|it| it.as_ref().to_owned());
+    let names: Vec<String> = exchanges.chain(offered.key.iter().map(ToString::to_string)).collect();
+    for name in [
+        "curve25519-sha256",
+        "diffie-hellman-group14-sha256",
+        "ecdsa-sha2-nistp256",
+        "rsa-sha2-256",
+    ] {
+        assert!(names.iter().any(|it| it == name), "{name} is not among {names:?}");
+    }
+}

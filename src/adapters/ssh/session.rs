@@ -234,14 +234,12 @@ impl KeyRing {
             Some(known) => Preferred { key: known.preferred(&default.key).into(), ..default },
             None => default,
         };
-        let config = client::Config {
-            nodelay: true,
-            channel_buffer_size: MESSAGES,
-            keepalive_interval: Some(KEEPALIVE),
-            keepalive_max: 2,
-            preferred,
-            ..client::Config::default()
-        };
+        let mut config = client::Config::default();
+        config.nodelay = true;
+        config.channel_buffer_size = MESSAGES;
+        config.keepalive_interval = Some(KEEPALIVE);
+        config.keepalive_max = 2;
+        config.preferred = preferred;
         let shown = host_keys.shown.clone();
         let connected = match names::resolve(&target.host).await {
             Ok(found) => {

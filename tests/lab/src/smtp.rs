@@ -70,10 +70,9 @@ impl Smtp {
     /// # Panics
     /// The files hold no such things.
     pub fn serve(listener: TcpListener, (cert, key): (&Path, &Path), manner: Manner) -> Smtp {
-        rustls::crypto::ring::default_provider().install_default().ok();
         let cert = CertificateDer::from_pem_file(cert).expect("a certificate");
         let key = PrivateKeyDer::from_pem_file(key).expect("a key");
-        let tls = ServerConfig::builder().with_no_client_auth();
+        let tls = tls_server();
         let tls = Arc::new(tls.with_single_cert(vec![cert], key).expect("they belong together"));
         let address = listener.local_addr().expect("an address");
         listener.set_nonblocking(true).expect("a socket of our own");
@@ -195,4 +194,14 @@ fn hear(wire: &mut Box<dyn Wire>) -> io::Result<String> {
         line.push(byte[0]);
     }
     Ok(String::from_utf8_lossy(&line[..line.len() - 2]).into_owned())
+}
+
+/// The beginning of a mock server's TLS settings. The mock's clients in this process get the same cryptography.
+#[expect(
+    deprecated,
+    reason = "rustls prefers a provider with post-quantum algorithms, which would need CMake"
+)]
+pub(crate) fn tls_server() -> rustls::ConfigBuilder<ServerConfig, rustls::server::WantsServerCert> {
+    rustls::crypto::ring::default_provider().install_default().ok();
+    ServerConfig::builder().with_no_client_auth()
 }

@@ -207,10 +207,14 @@ fn a_manager_that_stops_by_itself_is_found() {
     assert!(found.what.contains("its data was rolled back"), "{found}");
 }
 
+const TALK_MS: u64 = 60_000;
+
 /// Clients go on until the history has so many more entries.
 fn talk(world: &mut World, entries: u64) -> Result<(), Violation> {
     let wanted = world.record.last().unwrap_or(0) + entries;
+    let limit = world.now + TALK_MS;
     while world.record.last() < Some(wanted) {
+        assert!(world.now < limit, "the group agrees on no more entries: {}", world.describe());
         world.chatter();
         world.step()?;
     }
@@ -261,6 +265,7 @@ fn a_proposal_said_again_after_an_unknown_outcome_is_found() {
 /// Leaders are killed just after something was proposed to them.
 fn urged(flaw: Flaw) -> Result<(), Violation> {
     let mut world = World::formed(&Setup { flaw, ..Setup::new(1, 3) })?;
+    world.converge()?;
     for _ in 0..20 {
         let leader = world.leader().expect("it was waited for");
         let command = world.command(&State::default());
@@ -287,6 +292,7 @@ fn an_entry_that_its_leader_discarded_and_others_kept_was_not_refused() {
 /// and it gets their snapshot before it has given up.
 fn discarded(flaw: Flaw) -> Result<(), Violation> {
     let mut world = World::formed(&Setup { flaw, ..Setup::new(1, 3) })?;
+    world.converge()?;
     for _ in 0..5 {
         let first = world.leader().expect("it was waited for");
         let command = world.command(&State::default());
@@ -312,29 +318,22 @@ fn discarded(flaw: Flaw) -> Result<(), Violation> {
     Ok(())
 }
 
-/// The leader is cut off, and the others are started anew at once: they know of no lease.
+/// The leader's virtual machine is suspended, so its clock stands still while the others elect a new leader.
 fn leased(flaw: Flaw) -> Result<(), Violation> {
     let mut world = World::formed(&Setup { flaw, ..Setup::new(1, 3) })?;
-    for _ in 0..10 {
-        let first = world.leader().expect("it was waited for");
-        for id in (1..=3).filter(|id| *id != first) {
-            link(&mut world, first, id, CUT)?;
-            world.strike(&Fault::Kill(id))?;
-            world.strike(&Fault::Start(id))?;
-        }
-        for _ in 0..400 {
-            let read = flaw.read();
-            world.ask(first, read);
-            let command = world.command(&State::default());
-            if world.leader() != Some(first) {
-                world.propose(command);
-            }
-            world.step()?;
-        }
-        world.heal()?;
-        world.converge()?;
+    world.converge()?;
+    let first = world.leader().expect("it was waited for");
+    (1..=3).filter(|id| *id != first).try_for_each(|id| link(&mut world, first, id, CUT))?;
+    world.strike(&Fault::Pause(first))?;
+    talk(&mut world, 5)?;
+    world.hosts.get_mut(&first).expect("it is there").forget_pause();
+    world.strike(&Fault::Continue(first))?;
+    for _ in 0..400 {
+        world.ask(first, flaw.read());
+        world.step()?;
     }
-    Ok(())
+    world.heal()?;
+    world.converge()
 }
 
 #[test]

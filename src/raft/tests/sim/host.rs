@@ -175,6 +175,11 @@ impl Host {
         });
     }
 
+    /// The host's clock has stood still during its pause.
+    pub fn forget_pause(&mut self) {
+        self.behind = 0;
+    }
+
     /// Asks the manager something; the answer comes with that number.
     pub fn ask(&self, number: u64, ask: Ask) {
         let Some(up) = &self.up else { return };

@@ -249,7 +249,7 @@ impl World {
         })
     }
 
-    fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         let status = self.hosts.values().map(|host| match &host.up {
             Some(up) => format!("{:?}", up.node.status()),
             None => format!("manager {} is down", host.id),

@@ -205,10 +205,9 @@ impl Publisher for Proxysql {
 }
 
 fn tls(dir: &Path) -> Arc<ServerConfig> {
-    rustls::crypto::ring::default_provider().install_default().ok();
     let cert = CertificateDer::from_pem_file(dir.join("cert.pem")).expect("a certificate");
     let key = PrivateKeyDer::from_pem_file(dir.join("key.pem")).expect("a key");
-    let config = ServerConfig::builder().with_no_client_auth().with_single_cert(vec![cert], key);
+    let config = crate::smtp::tls_server().with_single_cert(vec![cert], key);
     Arc::new(config.expect("the key belongs to the certificate"))
 }
 
