@@ -10,7 +10,8 @@ play_openapi() {
 check_dependencies() {
     local tools=$target/cargo-deny
     [ -x "$tools/bin/cargo-deny" ] || micromamba create --quiet --yes --prefix "$tools" --channel conda-forge cargo-deny || return 1
-    "$tools/bin/cargo-deny" check licenses bans sources
+    PATH=$tools/bin:$PATH deploy/check-dependencies.sh && return
+    [ $? = 3 ] && touch "$work/no-advisories"
 }
 
 # A checksum of the work tree, and of the program that the user has named.
@@ -59,8 +60,9 @@ play_full() {
     record "the fuzzer compiles" plain_cargo check --quiet --manifest-path tests/fuzz/Cargo.toml --target-dir "$target/checks"
     record "the HTTP API against its OpenAPI document" play_openapi
     record "the documentation builds without warnings" check_documentation
-    record "the dependencies' licences and bans" check_dependencies
+    record "the dependencies' licences, bans and advisories" check_dependencies
     play_api
+    [ ! -e "$work/no-advisories" ] || say "the advisories were NOT checked, because RustSec's list could not be fetched"
 }
 
 # Each title names the seed, so that a failure can be repeated and made a named case.
