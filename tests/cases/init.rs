@@ -25,7 +25,7 @@ fn column(rows: &Value, key: &str) -> Value {
 }
 
 /// Types each answer once the terminal shows one more question, and a password once the echo is off. Returns the screen.
-const DIALOGUE: &str = r#"
+pub(super) const DIALOGUE: &str = r#"
 cd /srv; : >screen; conclave=$1; shift
 is_asked() {
     # The screen is read once, because it may change between two reads. The dot keeps a final line end.
@@ -98,18 +98,21 @@ fn init_finds_the_servers_refuses_wrong_input_and_asks_on_a_terminal() {
     }
     let complete =
         format!("{script} {all} repl {ssh} {known} --vip 10.77.200.100/24 --rack db2=east");
-    assert_eq!(findings(&client, &complete)["bundles"].as_array().unwrap().len(), 3);
+    let found = findings(&client, &complete);
+    assert_eq!(found["bundles"].as_array().unwrap().len(), 3);
+    assert_eq!(found["set_up_lacks"][0], "--heal");
     let definition =
         conclave::config::cluster::load(&client.srv().join("conclave-app1/app1.toml")).unwrap();
     assert_eq!(definition.writer.unwrap().interface, "eth1");
     assert_eq!(definition.servers[1].rack, "east");
     assert_eq!(init(&client, &complete).status.code(), Some(1), "the directory exists");
 
-    // The wrong answers are asked for again: a name, two managers, two modes and a password.
+    // The wrong answers are asked for again: a name, two managers, a mode and a password.
     let answers = [
         "db2",
         "my shop",
         "shop",
+        "no",
         "",
         ADMIN_PASSWORD,
         "db1 db2",
@@ -117,7 +120,6 @@ fn init_finds_the_servers_refuses_wrong_input_and_asks_on_a_terminal() {
         "none",
         "fenced",
         "",
-        "quorum",
         "hunter2",
         REPL_PASSWORD,
         "yes",

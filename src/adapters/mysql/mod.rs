@@ -259,7 +259,7 @@ impl MysqlPort {
     /// `Local`: a TLS file cannot be used.
     pub fn with_tls(secrets: Arc<Secrets>, settings: &TlsSettings) -> Result<Self, PortError> {
         // Only ring is compiled in; said once here, so that nobody has to guess it.
-        rustls::crypto::ring::default_provider().install_default().ok();
+        crate::tls::provider().install_default().ok();
         let tls = Mutex::new(TlsTable::load(settings, &secrets)?);
         let shared = Shared {
             secrets,

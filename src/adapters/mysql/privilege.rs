@@ -78,6 +78,9 @@ impl Purpose {
     /// What only some commands and policies need.
     pub const OPTIONAL: [Purpose; 2] = [Purpose::Accounts, Purpose::Clone];
 
+    /// The purposes of managers that only watch. Their privileges change nothing.
+    pub(crate) const WATCHING: [Purpose; 2] = [Purpose::Watch, Purpose::Positions];
+
     /// The purposes of `conclave grants`, with or without `--all`.
     pub(crate) fn granted(has_optional: bool) -> Vec<Purpose> {
         let optional = Self::OPTIONAL.into_iter().chain([Self::Verify]).filter(|_| has_optional);

@@ -37,13 +37,14 @@ pub(crate) fn create_account(
     version: (u16, u16, u16),
     (user, host): (&str, &str),
     password: &SecretString,
+    purposes: &[Purpose],
 ) -> SecretString {
     let release = Release::of(version);
     let secret = match release {
         Release::MariaDb => format!("PASSWORD {}", quote(&native_hash(password))),
         _ => quote(password.expose_secret()),
     };
-    let grants = grant_all(version, (user, host));
+    let grants = privilege::statements(release, purposes, user, host);
     format!(
         "SET sql_mode = '';\nCREATE USER IF NOT EXISTS {}@{} IDENTIFIED BY {secret};\n{grants}",
         quote(user),

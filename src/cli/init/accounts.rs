@@ -16,7 +16,10 @@ use super::{
     topology::Topology,
 };
 use crate::{
-    adapters::{mysql::PasswordFault, secrets::Secrets},
+    adapters::{
+        mysql::{PasswordFault, privilege::Purpose},
+        secrets::Secrets,
+    },
     cli::Failure,
 };
 
@@ -92,10 +95,11 @@ impl Found {
         ssh: &Ssh,
         host: &str,
         (first, last): (&str, &str),
-        account: (&str, &str),
+        (account, purposes): ((&str, &str), &[Purpose]),
         password: &SecretString,
     ) -> Result<(), String> {
-        let statements = crate::adapters::mysql::create_account(self.version, account, password);
+        let statements =
+            crate::adapters::mysql::create_account(self.version, account, password, purposes);
         let ended = ssh.sql(host, &format!("{first}{}{last}", statements.expose_secret()));
         ended.map(drop).map_err(|why| why.replace(password.expose_secret(), "***"))
     }
@@ -108,6 +112,7 @@ pub(super) fn create(
     primary: &Address,
     account: (&str, &str),
     file: &Path,
+    only_watches: bool,
 ) -> Result<(), Failure> {
     let host = &primary.host;
     let failed = |why: String| {
@@ -136,7 +141,10 @@ pub(super) fn create(
             Failure::refused(format!("cannot write {}: {error}", file.display()))
         })?;
     }
-    found.create(ssh, host, ("", ""), account, &ask::password_file(file)?).map_err(failed)
+    let purposes = if only_watches { Purpose::WATCHING.into() } else { Purpose::granted(true) };
+    found
+        .create(ssh, host, ("", ""), (account, &purposes), &ask::password_file(file)?)
+        .map_err(failed)
 }
 
 /// The account of each server, in the order of the topology.

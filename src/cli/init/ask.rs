@@ -18,6 +18,11 @@ pub(super) fn is_possible() -> bool {
     stdin().is_terminal() && stderr().is_terminal()
 }
 
+/// A default for a person. A script gets none, so it must name the value.
+pub(super) fn proposal(answer: &str) -> Option<&str> {
+    is_possible().then_some(answer)
+}
+
 /// Asks until `parse` accepts the answer. An empty answer stands for `default`.
 pub(super) fn until_valid<T>(
     question: &str,

@@ -84,7 +84,7 @@ impl Ssh {
                 file if in_home(file).is_file() => Ok(answer.to_owned()),
                 _ => Err("answer new, none, or the path of a private key".to_owned()),
             };
-            match &*ask::until_valid("SSH key", None, flags, is_valid)? {
+            match &*ask::until_valid("SSH key", ask::proposal("new"), flags, is_valid)? {
                 "new" => self.new_ssh_key = true,
                 "none" => self.no_ssh = true,
                 file => self.ssh_key = Some(in_home(file)),
@@ -100,6 +100,10 @@ impl Ssh {
                 },
             )?;
         }
+        self.ask_for_user()
+    }
+
+    pub fn ask_for_user(&mut self) -> Result<(), Failure> {
         if !self.no_ssh && self.ssh_user.is_none() {
             let question = "SSH user: root, or a user with sudo";
             self.ssh_user =

@@ -21,6 +21,7 @@ mod output;
 mod protect;
 mod proved;
 mod proxy;
+mod questions;
 mod show;
 #[cfg(test)]
 mod tests;
@@ -29,7 +30,7 @@ pub(super) mod witnesses;
 
 use std::path::PathBuf;
 
-use conclave_core::model::{ClusterDefinition, Mode, Note, ServerFacts};
+use conclave_core::model::{ClusterDefinition, Mode, Note};
 use secrecy::SecretString;
 
 use self::{
@@ -54,23 +55,26 @@ use super::{
     reach::Reach,
     waits::{POLL, SERVER_ANSWER},
 };
-use crate::config::modes::{self, Assessment, Verdict};
-use crate::{adapters::secrets::Secrets, config::mha};
+use crate::config::{
+    mha,
+    modes::{self, Verdict},
+};
 
 /// Set up managers for servers that already replicate
 ///
 /// Finds the primary and its replicas from any one server, and shows which modes they allow. Then
 /// writes the cluster's definition, the certificates and one bundle per manager. conclave join installs
-/// a bundle. Nothing is changed in MySQL, unless you pass --create-account.
+/// a bundle. Nothing is changed in MySQL, unless you let the command create the managers' account.
 ///
 /// If the managers run already, the command adds the cluster to their group instead. They then get
 /// its passwords and host keys directly, and no bundle is needed. If the group has this cluster already,
-/// the command changes its mode, its SSH logins, its VIPs, --heal and --watch-only as the flags say.
+/// the command changes its mode, its SSH logins, its VIPs, --heal, --proxy and --watch-only as the flags say.
 ///
 /// For a cluster of two servers it offers witnesses, which allow quorum mode without a third server.
 ///
-/// On a terminal it asks for each missing value. In a script, give --managers, --mode, the passwords,
-/// and one of --new-ssh-key, --ssh-key and --no-ssh.
+/// On a terminal it asks for each missing value, and its proposals give the standard set-up. In a script,
+/// give --managers, --mode, the passwords, and one of --new-ssh-key, --ssh-key and --no-ssh. The standard
+/// set-up also needs --heal, and --vip or --proxy.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -78,12 +82,12 @@ use crate::{adapters::secrets::Secrets, config::mha};
 Examples:
   conclave init                           ask for everything
   conclave init db1 --check               only assess the cluster
-  conclave init db1 --managers m1,m2,m3 --mode quorum --vip 192.0.2.100/24 --new-ssh-key \\
+  conclave init db1 --managers m1,m2,m3 --mode quorum --heal --vip 192.0.2.100/24 --new-ssh-key \\
       --create-account --replication-password-file repl.password
-  conclave init db1 --managers m1,m2,m3 --witnesses --new-ssh-key --create-account \\
+  conclave init db1 --managers m1,m2,m3 --witnesses --heal --proxy --new-ssh-key --create-account \\
       --replication-password-file repl.password       two servers in quorum mode
-  conclave init db4 --name app2 --mode quorum --new-ssh-key --create-account \\
-      --replication-password-file repl.password       add a cluster to the running group
+  conclave init db4 --name app2 --mode quorum --heal --vip 192.0.2.101/24 --new-ssh-key \\
+      --create-account --replication-password-file repl.password       add a cluster to the running group
   conclave init db1 --orchestrator /etc/orchestrator.conf.json --check
 
 The variable CONCLAVE_MYSQL_<ACCOUNT>_PASSWORD gives the password of one account.
@@ -111,7 +115,7 @@ pub struct Args {
     /// Do not offer witnesses
     #[arg(long, conflicts_with = "witnesses")]
     no_witnesses: bool,
-    /// In quorum mode: start a crashed primary, rebuild it if that loses no write, and then allow the next failover
+    /// In quorum mode: make a crashed primary a replica again, and then allow the next failover
     #[arg(long)]
     heal: bool,
     /// Do not offer healing
@@ -152,7 +156,7 @@ pub struct Args {
     #[arg(long, value_name = "FILE", requires = "mha", default_value = mha::GLOBAL_CONF)]
     global_conf: PathBuf,
     /// The managers only watch and report, and change no server
-    #[arg(long, conflicts_with_all = ["witnesses", "create_account", "new_ssh_key"])]
+    #[arg(long, conflicts_with_all = ["witnesses", "new_ssh_key"])]
     watch_only: bool,
     /// Write a bundle for conclave proxy, which then listens at this address [default: 127.0.0.1:3306]
     #[arg(long, value_name = "IP:PORT", num_args = 0..=1, require_equals = true, default_missing_value = proxy::WRITER)]
@@ -177,7 +181,7 @@ struct Accounts {
     /// A file with the password of that account
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// Create that account over SSH on the first server, which must be the primary. A missing password file gets a new password [default file: NAME.password]
+    /// Create that account over SSH on the first server, which must be the primary. With --watch-only it can only read. A missing password file gets a new password [default file: NAME.password]
     #[arg(long, conflicts_with_all = ["check", "no_ssh"])]
     create_account: bool,
     /// The host pattern of the created account
@@ -235,15 +239,15 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
     let named = draft::manager_addresses(&args.managers.join(",")).unwrap_or_default();
     let is_new = args.check || args.new_group || named.is_empty() && !args.managers.is_empty();
     let group = if is_new { None } else { further::running_group(reach, &named).await? };
-    if group.is_some() && args.proxy.is_some() {
-        return Err(Failure::usage(
-            "--proxy needs a new group; for a running one, make the proxy's certificate with conclave tls add --proxy",
-        ));
-    }
     if let Some(group) = &group
         && let Some(name) = args.known_cluster(group).await?
     {
         return args.amend(group, &name).await;
+    }
+    if group.is_some() && args.proxy.is_some() {
+        return Err(Failure::usage(
+            "--proxy cannot serve a further cluster of a running group; make the proxy's certificate with conclave tls add --proxy",
+        ));
     }
     let takes_alias = import.is_some() && args.name.is_none();
     let mut login = args.ask_for_login()?;
@@ -251,7 +255,7 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
         args.new_dir(&login)?;
     }
     let managers = args.ask_for_managers_and_hosts(group.is_some())?;
-    for Address { host, port } in &managers {
+    for Address { host, port } in managers.iter().flatten() {
         if tokio::net::lookup_host((host.as_str(), *port)).await.is_err() {
             eprintln!("warning: the manager's host {host} has no address here; check its name");
         }
@@ -259,7 +263,9 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
     let common =
         args.accounts.replication_password_file.as_deref().map(ask::password_file).transpose()?;
 
-    let topology = args.discover(&login, !managers.iter().all(Address::is_local)).await?;
+    let is_remote = managers.as_ref().is_none_or(|it| !it.iter().all(Address::is_local));
+    let topology = args.discover(&login, is_remote).await?;
+    let managers = managers.map_or_else(|| questions::managers_beside(&topology), Ok)?;
     if let Some(import) = &mut import {
         import.ask(&login, &topology).await?;
         if let Some(name) = import.name().filter(|_| takes_alias) {
@@ -322,8 +328,10 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
             witnesses::add(&mut definition, &witness_hosts, facts[0].family());
             findings.witnesses = definition.policy.witnesses.clone();
         }
-        definition.mode =
-            choose(args.mode.or(has_witnesses.then_some(Mode::Quorum)), &findings.modes)?;
+        definition.mode = questions::choose(
+            args.mode.or(has_witnesses.then_some(Mode::Quorum)),
+            &findings.modes,
+        )?;
         definition.policy.watch_only = args.watch_only;
         let mistakes = definition.mistakes();
         if !mistakes.is_empty() {
@@ -347,13 +355,14 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
         };
         let set_up = proved::SetUp::of(&definition, &facts, args.proxy.is_some());
         (findings.mode, findings.set_up) = (Some(definition.mode), Some(set_up));
+        findings.set_up_lacks = proved::lacks(&definition, &facts, args.proxy.is_some());
         findings.proxy_bundle = args.proxy.map(|_| dir.join(proxy::NAME));
         match &group {
             None => findings.bundles = plan.write(&dir)?,
             Some(group) => further::add(group, &plan, &dir).await?,
         }
         if is_text {
-            print!("{}{}", set_up.text(), findings.next_steps(&dir, &plan));
+            print!("{}{}", set_up.text(&findings.set_up_lacks), findings.next_steps(&dir, &plan));
         }
     }
     if !is_text {
@@ -387,13 +396,30 @@ impl Args {
             interface: self.interface.as_deref(),
             ssh: &self.ssh,
         };
+        let dir = self.dir.clone().unwrap_or_else(|| format!("conclave-{name}").into());
+        if self.proxy.is_some() && !dir.join("tls/ca.key").is_file() {
+            return Err(Failure::usage(format!(
+                "--proxy needs the group's certificate authority, and {} lacks it; name the directory of the first conclave init with --dir",
+                dir.display()
+            )));
+        }
         let amendment = wishes.plan(group, name).await?;
+        if self.accounts.create_account && !amendment.definition.policy.watch_only {
+            amendment.grant_all(group, &self.ssh).await?;
+        }
         let next = match amendment.definition.policy.watch_only {
             true => format!("It stays watch-only until you run: conclave cluster protect {name}"),
             false => format!("Next, run: conclave cluster harden {name} --apply"),
         };
         amendment.apply(group, &self.ssh).await?;
         eprintln!("The group has {name} already, and its configuration is amended. {next}");
+        if let Some(writer) = self.proxy {
+            let (managers, file) = (further::managers(group).await?, dir.join(proxy::NAME));
+            proxy::ProxyBundle::make(name, writer, &managers, &dir.join("tls"))
+                .and_then(|it| it.write(&file))
+                .map_err(Failure::refused)?;
+            eprintln!("Start a proxy on each application's host: conclave join {}", file.display());
+        }
         Ok(0)
     }
 
@@ -449,126 +475,6 @@ impl Args {
             tokio::time::sleep(POLL).await;
         }
     }
-    /// Whether the operator wants witnesses for two servers. Without a question, a hint names the flag.
-    fn offer_witnesses(&self, facts: &[&ServerFacts]) -> Result<bool, Failure> {
-        if facts.len() != 2 || self.no_witnesses {
-            return Ok(false);
-        }
-        let has_other_mode = self.mode.is_some_and(|mode| mode != Mode::Quorum);
-        if self.check || has_other_mode || !ask::is_possible() {
-            if self.output == Output::Table {
-                println!("With --witnesses, these two servers can use quorum mode.\n");
-            }
-            return Ok(false);
-        }
-        eprintln!(
-            "With a witness beside each of three managers, these two servers can use quorum mode.\n\
-             Each commit then waits for the witnesses, which store its rows unencrypted."
-        );
-        ask::yes_or_no("Use witnesses", "--witnesses")
-    }
-
-    /// A command that names its mode gets no question, because it may be in a script that runs on a terminal.
-    fn wants_healing(&self, mode: Mode) -> Result<bool, Failure> {
-        if mode != Mode::Quorum {
-            return if self.heal { Err(Failure::usage(HEAL_NEEDS_QUORUM)) } else { Ok(false) };
-        }
-        if self.heal || self.no_heal || self.mode.is_some() || self.witnesses || !ask::is_possible()
-        {
-            return Ok(self.heal);
-        }
-        eprintln!(
-            "With healing, the managers start a crashed primary, and rebuild it if that loses no write.\n\
-             They then allow the next failover at once, in place of eight hours later."
-        );
-        ask::yes_or_no("Use healing", "--heal")
-    }
-
-    fn ask_for_login(&mut self) -> Result<Login, Failure> {
-        if self.servers.is_empty() {
-            let question = "Address of any MySQL server of the cluster";
-            self.servers.push(ask::until_valid(question, None, "the address of a server", server)?);
-        }
-        let has_default = self.check || self.orchestrator.is_some();
-        let given = self.name.take().or(has_default.then(|| "app1".to_owned()));
-        let cluster =
-            ask::unless_given(given, "Name for the cluster", Some("app1"), "--name", name)?;
-        if self.accounts.create_account {
-            let Accounts { user, password_file, account_host, .. } = &mut self.accounts;
-            let file = password_file.get_or_insert_with(|| format!("{cluster}.password").into());
-            accounts::create(
-                &self.ssh,
-                &self.servers[0],
-                (user.as_deref().unwrap_or("conclave"), account_host),
-                file,
-            )?;
-        }
-        let cluster = cluster.as_str().into();
-        if let Some((user, password)) = self.accounts.imported.take() {
-            return Ok(Login { cluster, user, password, ssl: self.ssl.clone() });
-        }
-        let Accounts { user, password_file, .. } = &self.accounts;
-        let given = user.clone().or(password_file.as_ref().map(|_| "conclave".to_owned()));
-        if given.is_none() && !self.check && ask::is_possible() {
-            eprintln!(
-                "The managers need their own MySQL account. If it does not exist yet, start again with --create-account."
-            );
-        }
-        let question = "MySQL account for the managers";
-        let user =
-            ask::unless_given(given, question, Some("conclave"), "--user", |it| Ok(it.into()))?;
-        let in_environment =
-            Secrets::load(None).map_err(Failure::usage)?.mysql_password(&cluster, &user);
-        let password = match (password_file, in_environment) {
-            (Some(file), _) => ask::password_file(file)?,
-            (None, Some(password)) => password,
-            (None, None) => ask::password(&format!("Password of {user}"), "--password-file")?,
-        };
-        Ok(Login { cluster, user, password, ssl: self.ssl.clone() })
-    }
-
-    /// Returns the managers' addresses. `--check` asks for none of this, and a running group needs no addresses.
-    fn ask_for_managers_and_hosts(&mut self, has_group: bool) -> Result<Vec<Address>, Failure> {
-        let managers = match self.managers.is_empty() {
-            false => draft::manager_addresses(&self.managers.join(","))
-                .map_err(|why| Failure::usage(format!("--managers: {why}")))?,
-            true if self.check || has_group => Vec::new(),
-            true => ask::until_valid(
-                "Hosts of the three managers",
-                None,
-                "--managers",
-                draft::manager_addresses,
-            )?,
-        };
-        if !self.no_http && managers.iter().any(|it| it.port == self.http_port) {
-            return Err(Failure::usage(
-                "a manager's port is also the HTTP port; change --http-port",
-            ));
-        }
-        let is_chosen = self.ssh.new_ssh_key || self.ssh.ssh_key.is_some();
-        if self.check && !is_chosen {
-            return Ok(managers);
-        }
-        self.ssh.complete()?;
-        if self.ssh.no_ssh && (self.vip.is_some() || !self.reader_vip.is_empty()) {
-            return Err(Failure::usage("the managers need SSH to move a VIP"));
-        }
-        if !self.ssh.no_ssh && self.vip.is_none() && self.proxy.is_none() && !self.check {
-            if !has_group && ask::is_possible() {
-                eprintln!(
-                    "The applications need a route to the primary. Name a VIP, or answer proxy, which works in any network."
-                );
-            }
-            let parse = |answer: &str| match answer {
-                "none" => Ok((None, None)),
-                "proxy" if !has_group => Ok((None, proxy::WRITER.parse().ok())),
-                vip => vip.parse().map(|it| (Some(it), None)),
-            };
-            let question = "VIP for the primary, such as 192.0.2.100/24";
-            (self.vip, self.proxy) = ask::until_valid(question, Some("none"), "--vip", parse)?;
-        }
-        Ok(managers)
-    }
 
     /// The definition except for its mode, and the hosts of its servers.
     async fn draft(
@@ -612,22 +518,4 @@ impl Args {
         definition.readers = self.reader_vip.iter().map(vip).collect::<Result<_, _>>()?;
         Ok((definition, hosts))
     }
-}
-
-/// On a terminal the strongest possible mode is proposed if it is ready. A weaker one is never a default.
-fn choose(given: Option<Mode>, modes: &[Assessment]) -> Result<Mode, Failure> {
-    let possible = |mode: Mode| {
-        let barred = modes.iter().find(|it| it.mode == mode && it.verdict == Verdict::NotPossible);
-        barred.map_or(Ok(mode), |barred| {
-            let needs: Vec<&str> = barred.needs.iter().map(|it| it.text.as_str()).collect();
-            Err(format!("mode {} is not possible; it needs {}", mode.as_str(), needs.join("; ")))
-        })
-    };
-    if let Some(mode) = given {
-        return possible(mode).map_err(Failure::refused);
-    }
-    let strongest = modes.iter().find(|it| it.verdict != Verdict::NotPossible);
-    let ready = strongest.filter(|it| it.verdict == Verdict::Ready && ask::is_possible());
-    let default = ready.map(|it| it.mode.as_str());
-    ask::until_valid("Mode", default, "--mode", |answer| possible(mode(answer)?))
 }

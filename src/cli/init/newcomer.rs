@@ -49,7 +49,7 @@ pub(in crate::cli) async fn admit(
                 &ssh,
                 &server.host,
                 (first, "\nSET GLOBAL read_only = @was;\n"),
-                (user, "%"),
+                ((user, "%"), &crate::adapters::mysql::privilege::Purpose::granted(true)),
                 password,
             )
             .map_err(failed)?;

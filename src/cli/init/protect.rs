@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::DirBuilderExt};
 
-use conclave_core::model::{ClusterDefinition, Mode};
+use conclave_core::model::{ClusterDefinition, Mode, ServerDefinition};
 
 use super::{
     HEAL_NEEDS_QUORUM,
@@ -33,7 +33,7 @@ Examples:
 pub struct Args {
     /// Cluster name
     cluster: String,
-    /// In quorum mode: start a crashed primary, rebuild it if that loses no write, and then allow the next failover
+    /// In quorum mode: make a crashed primary a replica again, and then allow the next failover
     #[arg(long)]
     heal: bool,
     /// The VIP that follows the primary
@@ -93,12 +93,7 @@ pub(in crate::cli) async fn run(reach: &Reach, mut args: Args) -> Done {
         )));
     }
     let amendment = wishes.plan(reach, name).await?;
-    let primary =
-        status.primary.and_then(|it| amendment.definition.server(&it.as_str().into()).cloned());
-    let primary = primary.ok_or_else(|| {
-        Failure::refused(format!("{name} has no known primary; see conclave status"))
-    })?;
-    let account = amendment.definition.admin_account_on(&primary).clone();
+    let account = amendment.definition.admin_account_on(amendment.primary(reach).await?);
     if args.dry_run {
         println!(
             "would: grant {account} its privileges, apply these changes, and harden the servers; nothing was changed"
@@ -107,14 +102,7 @@ pub(in crate::cli) async fn run(reach: &Reach, mut args: Args) -> Done {
     }
     job::confirm(args.yes || !super::ask::is_possible(), name, "protect")?;
     if !args.ssh.no_ssh {
-        let failed = |why: String| {
-            Failure::refused(format!(
-                "cannot grant the privileges on {}: {why}\nRun the output of conclave grants --all there, and repeat this command.",
-                primary.name
-            ))
-        };
-        let found = found_on(&args.ssh, &primary.host, primary.port, &account).map_err(failed)?;
-        found.grant_all(&args.ssh, &primary.host, &account).map_err(failed)?;
+        amendment.grant_all(reach, &args.ssh).await?;
     }
     amendment.apply(reach, &args.ssh).await?;
     harden::apply(reach, name).await
@@ -169,6 +157,27 @@ impl Wishes<'_> {
 }
 
 impl Amendment {
+    async fn primary(&self, reach: &Reach) -> Result<&ServerDefinition, Failure> {
+        let name = self.definition.name.as_str();
+        let primary = stored::status(&reach.managers()?, name).await?.primary;
+        primary.and_then(|it| self.definition.server(&it.as_str().into())).ok_or_else(|| {
+            Failure::refused(format!("{name} has no known primary; see conclave status"))
+        })
+    }
+
+    /// Gives the managers' account every privilege, with the operator's SSH login.
+    pub async fn grant_all(&self, reach: &Reach, ssh: &Ssh) -> Result<(), Failure> {
+        let primary = self.primary(reach).await?;
+        let account = self.definition.admin_account_on(primary);
+        let found = found_on(ssh, &primary.host, primary.port, account);
+        found.and_then(|it| it.grant_all(ssh, &primary.host, account)).map_err(|why| {
+            Failure::refused(format!(
+                "cannot grant the privileges on {}: {why}\nRun the output of conclave grants --all there, and repeat this command.",
+                primary.name
+            ))
+        })
+    }
+
     pub async fn apply(self, reach: &Reach, ssh: &Ssh) -> Result<(), Failure> {
         let name = &self.definition.name;
         if !self.hosts.is_empty() {

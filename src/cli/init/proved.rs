@@ -18,26 +18,54 @@ pub(super) enum SetUp {
     OtherOptions,
 }
 
+/// The differences between a cluster and the standard set-up. Each names the flag that removes it, if there is one.
+pub(super) fn lacks(
+    definition: &ClusterDefinition,
+    servers: &[&ServerFacts],
+    has_proxy: bool,
+) -> Vec<&'static str> {
+    let ClusterDefinition { mode, policy, writer, .. } = definition;
+    let has_witnesses = !policy.witnesses.is_empty();
+    let has_filters = |it: &&ServerFacts| it.replica.iter().any(|it| !it.filters.is_empty());
+    let all = [
+        (is_older(servers), "MySQL 8.0.26 or newer"),
+        (*mode != Mode::Quorum, "--mode quorum"),
+        (!policy.heal, "--heal"),
+        (!has_proxy && writer.is_none(), "--vip or --proxy"),
+        (
+            definition.servers.iter().any(|it| it.service.is_none()),
+            "SSH, and a systemd unit for each mysqld",
+        ),
+        (
+            servers.len() != if has_witnesses { 2 } else { 3 },
+            "three servers, or two servers with --witnesses",
+        ),
+        (has_witnesses && is_mariadb(servers), "three MariaDB servers without witnesses"),
+        (servers.iter().any(has_filters), "replicas without filters"),
+    ];
+    all.into_iter().filter_map(|(is_so, words)| is_so.then_some(words)).collect()
+}
+
+fn is_older(servers: &[&ServerFacts]) -> bool {
+    servers.iter().any(|it| it.numbers() < OLDEST)
+}
+
+fn is_mariadb(servers: &[&ServerFacts]) -> bool {
+    servers.iter().any(|it| it.family() == Family::MariaDb)
+}
+
 impl SetUp {
     pub(super) fn of(
         definition: &ClusterDefinition,
         servers: &[&ServerFacts],
         has_proxy: bool,
     ) -> Self {
-        let ClusterDefinition { mode, policy, writer, .. } = definition;
-        let has_filters = |it: &&ServerFacts| it.replica.iter().any(|it| !it.filters.is_empty());
-        let has_options = policy.heal
-            && servers.len() == if policy.witnesses.is_empty() { 3 } else { 2 }
-            && definition.servers.iter().all(|it| it.service.is_some())
-            && (has_proxy || writer.is_some())
-            && !servers.iter().any(has_filters);
-        let is_mariadb = servers.iter().any(|it| it.family() == Family::MariaDb);
         match () {
-            () if servers.iter().any(|it| it.numbers() < OLDEST) => Self::OlderReleases,
-            () if *mode != Mode::Quorum => Self::OtherModes,
-            () if has_options && !is_mariadb => Self::Standard,
-            () if has_options && policy.witnesses.is_empty() => Self::Mariadb,
-            () => Self::OtherOptions,
+            () if is_older(servers) => Self::OlderReleases,
+            () if definition.mode != Mode::Quorum => Self::OtherModes,
+            () if !lacks(definition, servers, has_proxy).is_empty() => Self::OtherOptions,
+            () if is_mariadb(servers) => Self::Mariadb,
+            () => Self::Standard,
         }
     }
 
@@ -51,9 +79,13 @@ impl SetUp {
         }
     }
 
-    pub(super) fn text(self) -> String {
+    pub(super) fn text(self, lacks: &[&str]) -> String {
+        let verdict = match lacks {
+            [] => "This cluster has the standard set-up.".into(),
+            _ => format!("For the standard set-up, this cluster lacks: {}.", lacks.join("; ")),
+        };
         let sentence = format!(
-            "To see how far this cluster is tested, read the row \"{}\" in docs/reference/proved.md.",
+            "{verdict} To see how far it is tested, read the row \"{}\" in docs/reference/proved.md.",
             self.row()
         );
         wrap("", 0, &sentence) + "\n"

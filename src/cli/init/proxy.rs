@@ -59,6 +59,12 @@ impl ProxyBundle {
         })
     }
 
+    pub fn write(&self, file: &Path) -> Result<(), String> {
+        let text = serde_json::to_vec_pretty(self).map_err(|error| error.to_string())?;
+        crate::durable::replace(file, &text, 0o600, None)
+            .map_err(|error| format!("cannot write {}: {error}", file.display()))
+    }
+
     pub fn parse(text: &[u8]) -> Option<Self> {
         serde_json::from_slice::<Self>(text)
             .ok()
@@ -110,10 +116,6 @@ pub(in crate::cli) fn write_bundle(
     let managers = managers.iter().map(manager).collect::<Result<Vec<_>, String>>()?;
     let writer = WRITER.parse().map_err(|error| format!("{WRITER}: {error}"))?;
     let now = std::time::UNIX_EPOCH.elapsed().map_err(|error| error.to_string())?;
-    let text = serde_json::to_vec_pretty(&ProxyBundle {
-        restored_ms: Some(now.as_secs() * 1000),
-        ..ProxyBundle::make(cluster, writer, &managers, certificates)?
-    });
-    crate::durable::replace(file, &text.map_err(|error| error.to_string())?, 0o600, None)
-        .map_err(|error| format!("cannot write {}: {error}", file.display()))
+    let bundle = ProxyBundle::make(cluster, writer, &managers, certificates)?;
+    ProxyBundle { restored_ms: Some(now.as_secs() * 1000), ..bundle }.write(file)
 }

@@ -40,6 +40,9 @@ pub(super) struct Findings {
     pub mode: Option<Mode>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub set_up: Option<super::proved::SetUp>,
+    /// The differences from the standard set-up.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub set_up_lacks: Vec<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub witnesses: Vec<WitnessDefinition>,
     pub bundles: Vec<PathBuf>,
@@ -99,6 +102,7 @@ impl Findings {
             ignored_keys: Vec::new(),
             mode: None,
             set_up: None,
+            set_up_lacks: Vec::new(),
             witnesses: Vec::new(),
             bundles: Vec::new(),
         }

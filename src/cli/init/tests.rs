@@ -15,6 +15,7 @@ use super::{
     topology::{Fault, LeftOut},
     *,
 };
+use crate::adapters::secrets::Secrets;
 use crate::{
     adapters::mysql::{Neighbours, Registration},
     api::scene,

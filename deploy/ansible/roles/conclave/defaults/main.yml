@@ -14,7 +14,9 @@ conclave_cluster: app1
 conclave_mode: quorum
 # The inventory's name of today's primary.
 conclave_primary: "{{ groups['conclave_servers'] | default([]) | first | default('') }}"
-# The writer's VIP, such as 192.0.2.100/24.
+# In quorum mode: make a crashed primary a replica again, and then allow the next failover.
+conclave_heal: true
+# The writer's VIP, such as 192.0.2.100/24. Without one, the setup directory gets a bundle for Conclave's proxy.
 conclave_vip: ""
 # Run a binlog witness beside three of the managers.
 conclave_witnesses: false
