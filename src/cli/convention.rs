@@ -7,8 +7,9 @@ use super::{Done, Failure, job::Job, reach::Reach, stored};
 use crate::api::pb::JobKind;
 
 /// The commands that only read or print, and the daemons. Every other command counts as changing.
-const UNCHANGING: [&str; 22] = [
+const UNCHANGING: [&str; 23] = [
     "status",
+    "history",
     "explain",
     "report",
     "check ssh",

@@ -92,7 +92,7 @@ Example:
     ///
     /// The file holds the cluster configurations, the epochs and the failover records, but no passwords
     /// or keys. conclave group rebuild and conclave report --from read it. Any manager can write it,
-    /// even without a quorum. It is safe to rebuild from an old export.
+    /// even without a majority. It is safe to rebuild from an old export.
     #[command(
         verbatim_doc_comment,
         after_help = "\

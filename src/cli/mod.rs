@@ -21,6 +21,7 @@ mod group;
 mod guard;
 mod harden;
 mod help;
+mod history;
 mod import;
 mod init;
 mod intervene;
@@ -41,6 +42,7 @@ mod report;
 mod rolling;
 mod routine;
 mod server;
+mod set;
 mod ssl;
 mod status;
 mod stored;
@@ -62,7 +64,7 @@ use crate::config::{ConfigError, ManagerConfig};
 /// What a manager process runs.
 pub type Start = fn(ManagerConfig) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
 
-/// Failover for MySQL replication, decided by a quorum of managers.
+/// Failover for MySQL replication, decided by a majority of managers.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave",
@@ -70,9 +72,9 @@ pub type Start = fn(ManagerConfig) -> Pin<Box<dyn Future<Output = anyhow::Result
     about,
     after_help = "\
 First steps, with replication already running:
-  conclave init db1 --managers m1,m2,m3        find the servers, write one bundle per manager
-  conclave join m1.bundle                      on each manager's host, with its own bundle
-  conclave cluster harden app1 --apply         set the servers up for the mode
+  conclave init                           find the servers, and write one bundle per manager
+  conclave join m1.bundle                 on each manager's host, with its own bundle
+  conclave cluster harden app1 --apply    set the servers up for a failover
   conclave status
 
 Any manager answers a command. The managers' addresses come from --managers, CONCLAVE_MANAGERS or
@@ -99,6 +101,8 @@ enum Command {
     Failover(failover::Args),
     Abandon(intervene::AbandonArgs),
     Report(report::Args),
+    History(history::Args),
+    Set(set::Args),
     Drill(routine::DrillArgs),
     /// Show or cancel the running routine, such as a rolling restart
     #[command(subcommand)]
@@ -116,7 +120,7 @@ enum Command {
     Init(init::Args),
     Join(init::JoinArgs),
     Uninstall(fleet::uninstall::Args),
-    /// Define, list, show and remove database clusters
+    /// Harden, restart, configure, list and remove database clusters
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Add or remove a replica, or accept a restored one
@@ -210,6 +214,10 @@ pub fn main(start: Start) -> ExitCode {
     if let Some(ended) = crate::adapters::hook::run_as_ipmitool().or_else(|| compat::main(start)) {
         return ended;
     }
+    if std::env::args_os().skip(1).eq(["help", "all"]) {
+        let printed = help::grouped(command(), help::Extent::All).print_help();
+        return ExitCode::from(u8::from(printed.is_err()));
+    }
     let matches = command().try_get_matches().unwrap_or_else(|error| {
         conclave_proxy::close_kept_ports();
         error.exit()
@@ -226,7 +234,7 @@ pub fn main(start: Start) -> ExitCode {
 
 /// The whole command line, with the flags of the [`convention`].
 fn command() -> clap::Command {
-    help::grouped(convention::complete(Cli::command(), ""))
+    help::grouped(convention::complete(Cli::command(), ""), help::Extent::Daily)
 }
 
 fn run(cli: Cli, dry_run: Option<convention::DryRun>, start: Start) -> Done {
@@ -252,6 +260,8 @@ fn run(cli: Cli, dry_run: Option<convention::DryRun>, start: Start) -> Done {
             Command::Drill(args) => routine::drill(&reach, args).await,
             Command::Routine(command) => routine::run(&reach, command).await,
             Command::Report(args) => report::run(&reach, args).await,
+            Command::History(args) => history::run(&reach, args).await,
+            Command::Set(args) => set::run(&reach, args).await,
             Command::Check(command) => check::run(&reach, command).await,
             Command::Verify(args) => verify::run(&reach, args).await,
             Command::Rejoin(args) => rejoin::run(&reach, args).await,

@@ -26,7 +26,7 @@ use crate::input::{self, Limit};
 Examples:
   conclave report                   the latest report of any cluster
   conclave report app1              the latest report of app1
-  conclave report app1-7            one report; conclave status shows the latest ID
+  conclave report app1-7            one report; conclave history lists the IDs
   conclave report app1-7 -o json
   conclave report app1-7 --from conclave.json"
 )]

@@ -18,6 +18,7 @@ mod publisher;
 mod reader;
 #[cfg(test)]
 mod reference_tests;
+pub(crate) mod setting;
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]
