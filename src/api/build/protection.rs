@@ -155,7 +155,7 @@ fn why(cluster: &ClusterDocument, reason: Reason) -> String {
         }
         Reason::AwaitsProbes => {
             format!(
-                "the first audit of {} has not ended; this check takes at most 5 min",
+                "the first readiness check of {} has not ended; it takes at most 5 min",
                 cluster.awaited_audits.join(", ")
             )
         }

@@ -128,7 +128,7 @@ const FIT: &[Criterion] = &[
             it.facts.and_then(|facts| requirement::of_managers(it.case.cluster, it.server, facts));
         against(missing.is_some(), "ranked last because the admin account lacks privileges there")
     }),
-    by("has no other finding of an audit", |_, hindrances| {
+    by("has no other finding of a readiness check", |_, hindrances| {
         let sentences =
             hindrances.iter().map(|it| format!("ranked last because {}", it.sentence()));
         Mark { key: (!hindrances.is_empty()).into(), sentences: sentences.collect() }

@@ -49,7 +49,7 @@ pub(super) fn validity<'a>(
     match (audit.read_at(kind), contact) {
         (Some(at), _) if is_current(at) => Validity::Valid,
         (_, Some(it)) if is_overdue(it.since.max(view.leads_since).max(audit.begun_at)) => {
-            Validity::Expired("no audit has ended in time")
+            Validity::Expired("no readiness check has ended in time")
         }
         (None, None) if failure.is_some() => Validity::Awaited(failure.map(|it| it.0)),
         (_, Some(_)) => Validity::Awaited(failure.map(|it| it.0)),
