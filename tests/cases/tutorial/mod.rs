@@ -18,6 +18,7 @@ mod beacon;
 mod copies;
 mod life;
 mod lost_site;
+mod outputs;
 mod package;
 mod patching;
 mod path;
@@ -164,10 +165,16 @@ fn follow_page(hosts: &Logs) -> String {
     let (began, mut printed) = (std::time::Instant::now(), String::new());
     for block in blocks {
         // A reader takes longer to type these than the servers and the managers take to get there.
-        if block.contains("'before'") {
+        if block.contains("'before'") || block.contains("conclave history") {
             stand::wait("status to be OK", || try_on(db1, "conclave status").status.success());
         } else if block.starts_with("conclave report") {
             stand::wait("the end of the failover", || cluster(db1)["attempt"].is_null());
+        }
+        if block.contains("'before'") {
+            outputs::check(db1, 1, "conclave status");
+        } else if block.contains("conclave history") {
+            outputs::check(db1, 2, "conclave status");
+            outputs::check(db1, 3, "conclave report app1");
         }
         let output = on(db1, block);
         println!("[{:.1?}] # {block}{output}", began.elapsed());
@@ -186,6 +193,10 @@ fn tutorial_leads_from_the_debian_package_to_a_failover_and_a_rejoin() {
     let primary = cluster(db1)["primary"].as_str().unwrap().to_owned();
     assert_ne!(primary, "db1");
     assert!(printed.contains(&format!("{primary}\tbefore\n{primary}\tafter\n")));
+    assert!(printed.contains("This cluster has the standard set-up"), "{printed}");
+    assert!(printed.contains(&format!("db1 -> {primary}  none")), "{printed}");
+    let changed = on(db1, "conclave set app1 last_failover_minutes=5; conclave cluster show app1");
+    assert!(changed.contains("last_failover_minutes = 5\n"), "{changed}");
     let rows = "mysql -NBe 'SELECT COUNT(*) FROM shop.orders'";
     stand::wait("db1 to have both rows", || try_on(db1, rows).stdout == b"2\n");
     assert!(on(db1, "conclave cluster show app1").contains("service = \"mysql.service\""));

@@ -103,6 +103,45 @@ fn path_leads_from_a_look_through_a_drill_behind_the_proxy_and_back_out() {
 }
 
 #[test]
+fn watching_account_changes_nothing_and_the_next_pages_lead_to_the_standard_set_up() {
+    let site = site();
+    let db1 = site.host("db1");
+    play(&site, "look", "--watch-only");
+    play(&site, "adopt", "conclave join");
+    let as_watcher = |sql| {
+        try_on(db1, &format!("mysql -h db2 -uconclave -p$(cat app1.password) -e '{sql}'"))
+            .status
+            .success()
+    };
+    assert!(as_watcher("SHOW REPLICA STATUS"));
+    for change in
+        ["STOP REPLICA", "SET GLOBAL read_only = OFF", "CREATE DATABASE conclave", "FLUSH LOGS"]
+    {
+        assert!(!as_watcher(change), "{change}");
+    }
+    play(&site, "adopt", "conclave init db1");
+    assert!(play(&site, "adopt", "harden app1 --apply").contains("app1 is protected"));
+    play(&site, "routing", "proxy.bundle");
+    stand::wait("status to list the proxy", || site.status().contains("proxy db1:4306"));
+    assert!(site.status().contains("the managers rewind it"), "{}", site.status());
+}
+
+#[test]
+fn proposals_of_init_give_the_standard_set_up() {
+    let site = site();
+    let db1 = site.host("db1");
+    let answers = "db1 '' '' '' '' '' '' '' old-secret ''";
+    let screen = on(db1, &format!("set -- conclave {answers}\n{}", crate::cases::init::DIALOGUE));
+    println!("{screen}");
+    assert!(screen.contains("This cluster has the standard set-up"));
+    on(
+        db1,
+        "cd /srv; test -s conclave-app1/proxy.bundle; for n in 1 2 3; do ssh db$n conclave join - <conclave-app1/m$n.bundle; done",
+    );
+    assert!(play(&site, "adopt", "harden app1 --apply").contains("app1 is protected"));
+}
+
+#[test]
 fn managers_that_only_watch_change_no_server() {
     let site = site();
     let (db1, db2) = (site.host("db1"), site.host("db2"));

@@ -67,11 +67,7 @@ fn failovers(rounds: usize) {
         primary,
         "mysql -e \"CREATE USER IF NOT EXISTS shop IDENTIFIED BY 'shop'; ALTER USER shop IDENTIFIED BY 'shop'; GRANT ALL ON shop.* TO shop\"",
     );
-    on(
-        db1,
-        "touch /run/acknowledged; file=/etc/conclave/clusters/app1.toml
-        printf 'last_failover_minutes = 0\\nheal = true\\n' >>$file; conclave cluster apply $file",
-    );
+    on(db1, "touch /run/acknowledged; conclave set app1 last_failover_minutes=0");
     for round in 0..rounds {
         let is_over = AtomicBool::new(round % 2 == 0);
         thread::scope(|scope| {
