@@ -15,4 +15,4 @@ if ! cargo-deny fetch db; then
     exit 3
 fi
 cargo-deny --locked check advisories || exit 1
-echo "RustSec's list of $(date -u +%F) has no advisory for these dependencies, apart from those in SECURITY.md."
+echo "RustSec's list, fetched on $(date -u +%F), has no advisory for these dependencies, apart from those in SECURITY.md."
