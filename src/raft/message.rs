@@ -31,7 +31,8 @@ impl AppendResponse {
     }
 }
 
-/// A request for a vote. A manager of 0.2.2 or older reads only the flag. Its own request counts as an ordinary election.
+/// A request for a vote. A manager of 0.2.2 or older reads only the flag. Its own request counts as an ordinary election,
+/// so a transfer of the leadership to it may fail and cost one election timeout.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Candidacy {
     vote: Vote,

@@ -602,8 +602,7 @@ async fn watch_core(raft: Raft, fatal: Fatal, told: watch::Sender<Leadership>) {
         }
     }
     told.send_replace(Leadership::default());
-    // As a task of its own, for this one may be aborted: where somebody gave up waiting for the
-    // core, openraft panics in whoever waits next.
+    // As a task of its own, because this one may be aborted before the shutdown has ended.
     let ending = tokio::spawn(async move { raft.shutdown().await });
     if let Ok(Err(e)) = ending.await {
         tracing::warn!(error = %e, "Raft did not shut down cleanly");
