@@ -31,6 +31,7 @@ pub fn no_quorum(definition: &ClusterDefinition, facts: &ServerFacts) -> Option<
 
 /// Whether a former primary that is still writable must be fenced, because no statement can demote it safely. `KILL`
 /// ends the wait for an acknowledgement on MariaDB, and the other commits of the same group would then get OK.
+/// `read_only` turns on only after every commit has ended. On a read-only replica, the waiting commit is the applier's.
 pub fn must_be_fenced(cluster: &ClusterState, server: &ServerName, facts: &ServerFacts) -> bool {
     let standing = cluster.members.get(server).map(|member| &member.standing);
     let is_former = matches!(standing, Some(Standing::Former { .. }));
@@ -38,6 +39,7 @@ pub fn must_be_fenced(cluster: &ClusterState, server: &ServerName, facts: &Serve
     let semi_sync = facts.semi_sync.as_ref().filter(|semi_sync| semi_sync.source_enabled);
     facts.family() == Family::MariaDb
         && is_former
+        && !(facts.read_only && facts.replica_is_running())
         && semi_sync.is_some_and(|it| may_wait || it.waiting > 0)
 }
 
