@@ -9,9 +9,10 @@ use secrecy::{ExposeSecret, SecretString};
 use super::ANY_NAME;
 
 /// The days that have begun until a time such as `Jan  5 02:36:29 2027 GMT`; zero: it has passed.
+/// A certificate is valid through its last second, and a login in that second still works.
 pub(super) fn days_left(end: &str, now_s: i64) -> Option<u64> {
     let end = NaiveDateTime::parse_from_str(end, "%b %e %H:%M:%S %Y GMT").ok()?;
-    Some(u64::try_from(end.and_utc().timestamp() - now_s).unwrap_or(0).div_ceil(86_400))
+    Some(u64::try_from(end.and_utc().timestamp() + 1 - now_s).unwrap_or(0).div_ceil(86_400))
 }
 
 /// The contents of a channel's files, from the replica's host. They stay in this manager's memory for one try.
@@ -109,7 +110,7 @@ mod tests {
     #[test]
     fn day_that_has_begun_counts_and_a_past_end_gives_zero() {
         let end = "Jan  5 00:00:00 1970 GMT";
-        let left = [0, 1, 4 * 86_400 - 1, 4 * 86_400, 9 * 86_400].map(|now| days_left(end, now));
+        let left = [1, 2, 4 * 86_400, 4 * 86_400 + 1, 9 * 86_400].map(|now| days_left(end, now));
         assert_eq!(left, [4, 4, 1, 0, 0].map(Some));
         assert_eq!(days_left("", 0), None);
     }
