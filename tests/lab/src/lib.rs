@@ -86,4 +86,4 @@ pub use template::{
     ADMIN_PASSWORD, ADMIN_USER, APP_PASSWORD, APP_USER, MAX_SERVERS, REPL_PASSWORD, repl_user,
 };
 pub use watchdog::Watchdog;
-pub use writer::{Writer, WriterSpec};
+pub use writer::{LEDGER_ROWS, Writer, WriterSpec};

@@ -19,6 +19,7 @@ use crate::error::{Context, Result};
 use crate::history::{Op, Outcome, Table, now_us};
 use crate::spec::MYSQL_PORT;
 use crate::template::{APP_PASSWORD, APP_USER};
+use crate::writer::LEDGER_ROWS;
 
 /// Server errors after which the row certainly does not exist: read-only (1290, 1792, 1836), access
 /// denied (1044, 1045, 1142), duplicate key (1062), lock wait and deadlock (1205, 1213).
@@ -57,6 +58,9 @@ pub struct Args {
     /// Each operation is a transaction of reads and writes rather than one insert
     #[arg(long)]
     pub mixed: bool,
+    /// Each operation also changes 200 rows of `books.ledger`
+    #[arg(long)]
+    pub heavy: bool,
     /// Leaves the machine's cores to everybody else
     #[arg(long)]
     pub humble: bool,
@@ -127,9 +131,11 @@ struct Client {
 }
 
 impl Client {
-    async fn run(mut self, stopped: watch::Receiver<bool>) {
+    async fn run(mut self, mut stopped: watch::Receiver<bool>) {
         let interval = Duration::from_micros(self.args.interval_us);
-        let mut next = Instant::now();
+        // The connections take turns.
+        let mut next = Instant::now() + interval * self.conn / self.args.connections;
+        sleep_until(next).await;
         let mut held: Option<(Conn, u32)> = None;
         while !*stopped.borrow() {
             let Some((mut conn, server_id)) = held.take() else {
@@ -139,7 +145,10 @@ impl Client {
                 }
                 continue;
             };
-            sleep_until(next).await;
+            tokio::select! {
+                () = sleep_until(next) => {}
+                _ = stopped.changed() => return discard(conn),
+            }
             // After a delay the rhythm starts anew; missed beats are not made up for.
             next = (next + interval).max(Instant::now());
             let op = self.insert(&mut conn, server_id).await;
@@ -209,6 +218,9 @@ impl Client {
         let invoked_us = now_us();
         let answer = match self.args.mixed {
             true => timeout(limit, mixed(conn, table, &self.rows, &statement)).await,
+            false if self.args.heavy => {
+                timeout(limit, conn.query_drop(heavy(id, &statement))).await
+            }
             // The proxy moves a connection between two commands, so the command itself must name its server.
             false if self.args.address == crate::proxy::WRITER => {
                 let both = conn.query_first(format!("SELECT @@server_id; {statement}"));
@@ -267,6 +279,14 @@ async fn mixed(
     }
     conn.query_drop(insert).await?;
     conn.query_drop("COMMIT").await
+}
+
+/// The insert that counts, in one transaction with a change of the next 200 rows of the ledger.
+fn heavy(id: u64, insert: &str) -> String {
+    let first = id % (LEDGER_ROWS / 200) * 200;
+    format!(
+        "BEGIN; UPDATE books.ledger SET total = total + 1, last = {id} WHERE id >= {first} AND id < {first} + 200; {insert}; COMMIT"
+    )
 }
 
 fn certainty(err: &mysql_async::Error) -> Outcome {

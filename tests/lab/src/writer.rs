@@ -19,6 +19,9 @@ use crate::keeper::malformed;
 use crate::lab::Lab;
 use crate::spec::WRITER_VIP;
 
+/// A heavy client needs `books.ledger (id, total, last)` with this many rows. Their ids begin at 0.
+pub const LEDGER_ROWS: u64 = 10_000;
+
 /// What a client does.
 #[derive(Debug, Clone)]
 pub struct WriterSpec {
@@ -40,6 +43,8 @@ pub struct WriterSpec {
     pub retry_pause: Duration,
     /// Each operation is a transaction of reads and writes rather than one insert.
     pub is_mixed: bool,
+    /// Each operation also changes 200 rows of the [ledger](LEDGER_ROWS).
+    pub is_heavy: bool,
     /// It gets what everybody else leaves of the machine's cores. For clients that are there for the load
     /// on the servers, and would have machines of their own.
     pub is_humble: bool,
@@ -57,6 +62,7 @@ impl Default for WriterSpec {
             connect_deadline: Duration::from_millis(100),
             retry_pause: Duration::from_millis(5),
             is_mixed: false,
+            is_heavy: false,
             is_humble: false,
         }
     }
@@ -107,6 +113,7 @@ impl Lab {
         let mut command = program(self.bin(), spec.is_humble);
         // The client ends with its input: also when this process is killed while the lab is kept.
         command.args(&args).args(spec.is_mixed.then_some("--mixed"));
+        command.args(spec.is_heavy.then_some("--heavy"));
         command.args(spec.is_humble.then_some("--humble")).stdin(Stdio::piped());
         let process = host.spawn_logged(command, &log)?;
         let history = History { table: spec.table, ops: Vec::new() };
