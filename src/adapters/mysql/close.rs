@@ -109,7 +109,7 @@ impl MysqlSession {
         let list = self.dialect.list_clients(&self.place.admin_account);
         let sets = self.wire.run(&list, deadline).await?;
         let clients = self.dialect.clients(&sets).map_err(|odd| Fault::Odd(odd.0))?;
-        kill_all(&mut self.wire, &clients, deadline).await
+        kill_all(&mut self.wire, self.dialect, &clients, deadline).await
     }
 
     /// Lets go of the lock that kept privileged sessions from writing; `cuts` whoever waits behind it.
@@ -139,7 +139,7 @@ impl MysqlSession {
         let left =
             left.and_then(|sets| self.dialect.clients(&sets).map_err(|odd| Fault::Odd(odd.0)));
         let left = left.map_err(|fault| self.failed(&fault, what))?;
-        let killed = kill_all(&mut self.wire, &left, deadline).await;
+        let killed = kill_all(&mut self.wire, self.dialect, &left, deadline).await;
         killed.map_err(|fault| self.failed(&fault, what))?;
         Ok(told(&clients))
     }
@@ -198,30 +198,36 @@ impl Cutter {
                 killed.retain(|known| batch.iter().all(|it| it.id != known.id));
                 killed.extend(batch);
             }
-            kill(wire, &statements, || self.is_stopped(), deadline).await?;
+            kill(wire, self.dialect, &statements, || self.is_stopped(), deadline).await?;
         }
         Ok(())
     }
 }
 
-async fn kill_all(wire: &mut Wire, clients: &[Client], deadline: Mono) -> Result<(), Fault> {
+async fn kill_all(
+    wire: &mut Wire,
+    dialect: Dialect,
+    clients: &[Client],
+    deadline: Mono,
+) -> Result<(), Fault> {
     for batch in clients.chunks(BATCH) {
         let statements: Vec<String> = batch.iter().map(|it| format!("KILL {}", it.id)).collect();
-        kill(wire, &statements, || false, deadline).await?;
+        kill(wire, dialect, &statements, || false, deadline).await?;
     }
     Ok(())
 }
 
-/// Sends the statements together. The server skips the rest after a session that has ended by itself, so each statement is then
+/// Sends the statements together. MySQL skips the rest after a session that has ended by itself, so each statement is then
 /// sent alone.
 async fn kill(
     wire: &mut Wire,
+    dialect: Dialect,
     statements: &[String],
     is_stopped: impl Fn() -> bool,
     deadline: Mono,
 ) -> Result<(), Fault> {
     let mut send = async |sql: &str| super::wire::optional(wire, sql, &[NO_THREAD], deadline).await;
-    if send(&statements.join("; ")).await?.is_none() && statements.len() > 1 {
+    if send(&dialect.kill_together(statements)).await?.is_none() && statements.len() > 1 {
         for sql in statements {
             if is_stopped() {
                 break;

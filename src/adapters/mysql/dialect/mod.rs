@@ -387,6 +387,17 @@ impl Dialect {
         sessions8::kill(id, lock, holder)
     }
 
+    /// Several `KILL` statements for one round trip. On MariaDB they go on after a session that has ended by itself.
+    pub(super) fn kill_together(self, statements: &[String]) -> String {
+        let all = statements.join("; ");
+        match self {
+            Dialect::Mysql8 { .. } | Dialect::Older(_) => all,
+            Dialect::MariaDb => {
+                format!("BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; {all}; END")
+            }
+        }
+    }
+
     /// Asks what matters before a switchover.
     pub(super) fn survey(self, admin: &str) -> String {
         let more = match self {
