@@ -3,6 +3,9 @@
 PATH=$PATH:/usr/local/bin:/usr/local/mysql/bin
 copy=$data_dir/.conclave-copy
 cd "$copy" || exit 1
+# The program opens the files of all tables.
+# shellcheck disable=SC3045
+ulimit -n "$(ulimit -Hn)"
 if ! said=$(mariadb-backup --defaults-file="$copy/backup-my.cnf" --prepare --target-dir="$copy" 2>&1); then
   echo "$said" | tail -n 5
   cd / && rm -rf "$copy"
