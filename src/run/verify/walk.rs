@@ -29,6 +29,9 @@ use crate::{
 /// The work for one definition, as a number of bytes.
 const DEFINITION: u64 = 200_000;
 
+/// The round trips for one object take as long as the reading of this many bytes. The progress counts them.
+const ROUND_TRIPS: u64 = 2_000_000;
+
 /// An object is begun this many times if its definition changes.
 const TRIES: u32 = 5;
 
@@ -157,7 +160,7 @@ impl Walk<'_> {
             let due: BTreeSet<ServerName> =
                 present.iter().map(|it| &it.replica.name).filter(is_due).cloned().collect();
             let (bytes, tables) =
-                (storage.bytes + DEFINITION, u64::from(object.kind == ObjectKind::Table));
+                (storage.bytes + ROUND_TRIPS, u64::from(object.kind == ObjectKind::Table));
             (tally.all_bytes, tally.all_tables) =
                 (tally.all_bytes + bytes, tally.all_tables + tables);
             if due.is_empty() {
@@ -197,7 +200,7 @@ impl Walk<'_> {
                 }
             }
             let tally = &mut self.servers.book.tally;
-            tally.done_bytes = begins_at + bytes + DEFINITION;
+            tally.done_bytes = begins_at + bytes + ROUND_TRIPS;
             tally.done_tables += u64::from(object.kind == ObjectKind::Table);
         }
         Ok(())
