@@ -56,3 +56,15 @@ fn replicas_show_that_commits_hang_on_a_primary_that_refuses_the_managers() {
     let (first, entries) = told(&view);
     assert_eq!((entries[0].0, &*first), ("problem.last_acker_lost", "Run `START REPLICA` on db2."));
 }
+
+#[test]
+fn headline_names_the_only_unmet_requirement() {
+    let (mut view, cluster) = (view(&Group::adopted(), healthy()), "app1".into());
+    let semi_sync = facts_of(&mut view, 1).semi_sync.as_mut().unwrap();
+    (semi_sync.clients, semi_sync.connected) = (3, Some([uuid(2), uuid(3), uuid(9)].into()));
+    seen(&mut view).unarmed = Some("an unknown replica acknowledges".into());
+    let (problems, forecasts) = (problem::list(&view, &cluster), forecast::list(&view, &cluster));
+    let found = headline::Assessment { problems: &problems, forecasts: &forecasts, refusals: &[] };
+    let cause = headline::of(&view, &cluster, found).headline.unwrap().cause;
+    assert!(cause.contains("no semi-sync clients other than the configured ackers"), "{cause}");
+}

@@ -239,8 +239,13 @@ fn unprotected(cluster: &ClusterState, findings: Assessment<'_>) -> Option<Headl
     if findings.problems.iter().any(is_unmet)
         && (awaits_witnesses || refusals.iter().any(is_of_setup))
     {
-        let cause =
-            format!("its servers are not set up for {} mode", cluster.definition.mode.as_str());
+        let cause = match findings.problems.iter().filter(|it| is_unmet(it)).collect::<Vec<_>>()[..]
+        {
+            [only] if !awaits_witnesses => only.sentence(),
+            _ => {
+                format!("its servers are not set up for {} mode", cluster.definition.mode.as_str())
+            }
+        };
         return Some(commanded(
             Situation::Setup,
             cause,
