@@ -1,7 +1,7 @@
 //! How `quorum` mode differs on MariaDB (docs/internals/safety-argument.md, "On MariaDB").
 
 use crate::{
-    model::{ClusterDefinition, Family, ServerFacts, ServerName},
+    model::{ClusterDefinition, Family, ServerFacts, ServerName, gtid::server_identity, identity},
     state::{ClusterState, Standing},
 };
 
@@ -31,7 +31,7 @@ pub fn no_quorum(definition: &ClusterDefinition, facts: &ServerFacts) -> Option<
 
 /// Whether a former primary that is still writable must be fenced, because no statement can demote it safely. `KILL`
 /// ends the wait for an acknowledgement on MariaDB, and the other commits of the same group would then get OK.
-/// `read_only` turns on only after every commit has ended. On a read-only replica, the waiting commit is the applier's.
+/// `read_only` turns on only after every commit has ended. On a read-only replica, only the applier or a privileged session can begin one.
 pub fn must_be_fenced(cluster: &ClusterState, server: &ServerName, facts: &ServerFacts) -> bool {
     let standing = cluster.members.get(server).map(|member| &member.standing);
     let is_former = matches!(standing, Some(Standing::Former { .. }));
@@ -57,4 +57,14 @@ pub fn in_its_terms(facts: &ServerFacts, text: &str) -> String {
     ];
     let names = NAMES.iter().filter(|_| facts.family() == Family::MariaDb);
     names.fold(text.to_owned(), |text, (mysql, mariadb)| text.replace(mysql, mariadb))
+}
+
+/// The option that keeps a `server_id` which the managers have given to this server. Its GTIDs show an earlier one.
+pub(crate) fn renewed_server_id(facts: &ServerFacts) -> Option<String> {
+    let is_earlier = |id: u32| {
+        id < facts.server_id
+            && identity::leads_to(&server_identity(id), &server_identity(facts.server_id))
+    };
+    let is_renewed = facts.executed.newest().any(|(_, id, _)| is_earlier(id));
+    is_renewed.then(|| format!("server_id = {}", facts.server_id))
 }

@@ -4,7 +4,7 @@ use super::{facts_of, repairs, short};
 use crate::{
     decide::{mariadb, problem, vouch::Vouches},
     fixture::*,
-    model::{Applier, Mono, Observation, Problem, ServerFacts},
+    model::{Applier, Mono, Observation, Problem, Receiver, ServerFacts},
     state::Standing,
 };
 
@@ -78,6 +78,24 @@ fn former_primary_whose_commits_wait_is_fenced_and_never_demoted_by_kill() {
 }
 
 #[test]
+fn former_primary_that_replicates_read_only_is_not_fenced_for_its_waiting_applier() {
+    let is_fenced = |read_only: bool, receiver: Receiver| {
+        let mut group = Group::adopted();
+        let cluster = group.cluster_mut();
+        cluster.members.get_mut(&name(3)).unwrap().standing =
+            Standing::Former { vips_dropped: true };
+        let mut facts = of_mariadb(replica_facts(3, 1, run(1, 9)));
+        (facts.read_only, link(&mut facts).receiver) = (read_only, receiver);
+        let semi_sync = facts.semi_sync.get_or_insert_default();
+        (semi_sync.source_enabled, semi_sync.waiting) = (true, 1);
+        mariadb::must_be_fenced(cluster, &name(3), &facts)
+    };
+    assert!(!is_fenced(true, Receiver::On));
+    assert!(is_fenced(false, Receiver::On));
+    assert!(is_fenced(true, Receiver::Off));
+}
+
+#[test]
 fn restored_replica_has_the_transactions_of_earlier_primaries_once_it_has_replicated_a_later_one() {
     let set = |text: &str| text.parse::<crate::model::GtidSet>().unwrap();
     let completed = |state: &str| set(state).with_restored_past(&set("0-9-10,0-1-12"), 2);
@@ -85,4 +103,15 @@ fn restored_replica_has_the_transactions_of_earlier_primaries_once_it_has_replic
     for unchanged in ["0-1-7", "0-9-4,0-1-11", "0-2-15", "1-1-15"] {
         assert_eq!(completed(unchanged), set(unchanged));
     }
+}
+
+#[test]
+fn server_id_is_the_managers_only_if_the_gtids_show_an_earlier_one() {
+    let option = |server_id, executed: &str| {
+        let executed = executed.parse().unwrap();
+        let facts = ServerFacts { server_id, executed, ..of_mariadb(primary_facts(1, run(1, 9))) };
+        mariadb::renewed_server_id(&facts)
+    };
+    assert_eq!(option(7_919_001, "0-1-5,0-2-9").as_deref(), Some("server_id = 7919001"));
+    assert_eq!(option(10_000_011, "0-10000011-5,0-2-9"), None);
 }

@@ -178,8 +178,9 @@ impl<'a> Planner<'a> {
     }
 
     fn prepare(&mut self) {
-        let list = harden::list(self.case.view, self.name);
-        self.add(list.iter().flat_map(hardening::on_host).flat_map(hardening::optional));
+        let (case, list) = (self.case, harden::list(self.case.view, self.name));
+        let chains = list.iter().flat_map(|it| hardening::on_host(case, it));
+        self.add(chains.flat_map(hardening::optional));
         for server in self.servers() {
             let clone = self
                 .found
