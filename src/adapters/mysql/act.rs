@@ -351,19 +351,24 @@ impl MysqlSession {
         self.end_connections(account, deadline).await
     }
 
+    /// Returns once the account has no connection. `KILL` returns before its connection has ended.
     async fn end_connections(&mut self, account: &str, deadline: Mono) -> Result<(), PortError> {
         let what = format!("end the connections of account {account}");
         let ask = self.dialect.ask_connections(account);
-        let found = self.column(&ask, "id", &what, deadline).await?;
-        for id in found {
-            let Ok(id) = id.parse::<u64>() else { continue };
-            match self.wire.run(&format!("KILL {id}"), deadline).await {
-                Ok(_) => {}
-                Err(fault) if fault.code() == Some(NO_THREAD) => {}
-                Err(fault) => return Err(self.failed(&fault, &what)),
+        loop {
+            let found = self.column(&ask, "id", &what, deadline).await?;
+            if found.is_empty() {
+                return Ok(());
             }
+            for id in found.iter().filter_map(|it| it.parse::<u64>().ok()) {
+                match self.wire.run(&format!("KILL {id}"), deadline).await {
+                    Ok(_) => {}
+                    Err(fault) if fault.code() == Some(NO_THREAD) => {}
+                    Err(fault) => return Err(self.failed(&fault, &what)),
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        Ok(())
     }
 
     async fn unlock_account(&mut self, account: &str, deadline: Mono) -> Result<(), PortError> {
@@ -379,6 +384,9 @@ impl MysqlSession {
     /// A replica is let go of for that moment, as nothing can be altered under `super_read_only`;
     /// applications are kept out by `read_only` all the while. Whether it was on.
     pub(super) async fn let_go(&mut self, what: &str, deadline: Mono) -> Result<bool, PortError> {
+        if self.dialect.closes_by_lock() {
+            return Ok(false);
+        }
         let ask = "SELECT @@GLOBAL.super_read_only AS found";
         let is_super = self.column(ask, "found", what, deadline).await?;
         let is_super = is_super.first().is_some_and(|found| found == "1");

@@ -269,7 +269,7 @@ pub fn next(
         }
         StepKind::LockOut { account, .. } => lock_out(order, facts, account, acts),
         StepKind::LockWitness { account, .. } => setup::lock_witness(order, facts, account, acts),
-        StepKind::LetIn { account, .. } => let_in(facts, account),
+        StepKind::LetIn { account, .. } => let_in(facts, account, acts),
         StepKind::Harden { settings, .. } => harden(facts, settings, run),
         StepKind::Relink { account, heartbeat_ms, acks, ackers, by: _, renews_password } => {
             let link =

@@ -742,6 +742,20 @@ fn lock_out_locks_ends_the_connections_and_commits_a_marker_without_the_one_lock
 }
 
 #[test]
+fn mariadb_locks_and_unlocks_an_account_although_its_probe_reads_no_accounts() {
+    let facts = ServerFacts { inbound: None, ..of_mariadb(primary_facts(1, run(1, 9))) };
+    let turn = |goal, acts| next(&order(1, goal), &facts, &BTreeMap::new(), &after(acts));
+    let account = || "repl3".to_owned();
+    let lock = |acts| turn(StepKind::LockOut { server: name(3), account: account() }, acts);
+    assert_eq!(lock(0), Next::Act(SqlAction::LockAccount { account: account() }));
+    assert!(matches!(lock(1), Next::Act(SqlAction::WriteMarker { .. })));
+    assert_eq!(lock(2), Next::Met);
+    let unlock = |acts| turn(StepKind::LetIn { server: name(3), account: account() }, acts);
+    assert_eq!(unlock(0), Next::Act(SqlAction::UnlockAccount { account: account() }));
+    assert_eq!(unlock(1), Next::Met);
+}
+
+#[test]
 fn let_in_unlocks_and_leaves_a_replica_read_only() {
     let goal = StepKind::LetIn { server: name(3), account: "repl3".into() };
     let mut facts = replica(|_| {});

@@ -9,18 +9,22 @@ use super::{
 };
 use crate::{
     decide::StepOrder,
-    model::{Applier, Duties, Receiver, ServerFacts, ServerName, Setting},
+    model::{Applier, Duties, Family, Receiver, ServerFacts, ServerName, Setting},
     ports::{Adjustment, SqlAction},
 };
 
 /// As in [`super::arm`], the marker shows that the others hold all that was acknowledged with the help of
 /// the one locked out: it is acknowledged without it.
 pub(super) fn lock_out(order: &StepOrder, facts: &ServerFacts, account: &str, acts: usize) -> Next {
-    let Some(inbound) = &facts.inbound else { return blind() };
+    let is_shut = match &facts.inbound {
+        Some(inbound) => inbound.locked.contains(account) && !inbound.connected.contains(account),
+        // A probe of MariaDB reads no accounts. The action succeeds only once the account has no connection.
+        None if facts.family() == Family::MariaDb => true,
+        None => return blind(),
+    };
     if !facts.is_writable() {
         return Next::Impossible("it is not writable".into());
     }
-    let is_shut = inbound.locked.contains(account) && !inbound.connected.contains(account);
     match (acts, is_shut) {
         (0, _) => Next::Act(SqlAction::LockAccount { account: account.into() }),
         (1, true) => Next::Act(SqlAction::WriteMarker { step: order.record.id }),
@@ -46,9 +50,13 @@ pub(super) fn lock_witness(
     }
 }
 
-pub(super) fn let_in(facts: &ServerFacts, account: &str) -> Next {
-    let Some(inbound) = &facts.inbound else { return blind() };
-    if inbound.locked.contains(account) {
+pub(super) fn let_in(facts: &ServerFacts, account: &str, acts: usize) -> Next {
+    let is_locked = match &facts.inbound {
+        Some(inbound) => inbound.locked.contains(account),
+        None if facts.family() == Family::MariaDb => acts == 0,
+        None => return blind(),
+    };
+    if is_locked {
         return Next::Act(SqlAction::UnlockAccount { account: account.into() });
     }
     match facts.read_only && !facts.super_read_only {
