@@ -58,3 +58,17 @@ fn mariadb_shows_a_restarted_applier_and_init_rpl_role() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn mariadb_turns_read_only_on_only_after_the_waiting_commits() -> Result<()> {
+    for statements in ["INSERT", "BEGIN; INSERT; COMMIT"] {
+        assert!(!gets_ok(statements, |db1, _| {
+            let set = db1.sql_within(SOON, "SET lock_wait_timeout = 2; SET GLOBAL read_only = ON");
+            assert!(set.is_err_and(|it| it.to_string().contains("1205")));
+            assert!(["0", "OFF"].contains(&db1.sql_value("SELECT @@read_only")?.as_str()));
+            Ok(())
+        })?);
+    }
+    Ok(())
+}
