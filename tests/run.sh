@@ -8,7 +8,7 @@
 #   tests/run.sh full     every case with the release program, spread over the servers' releases; and `api`
 #   tests/run.sh soak     long cases, mutants, fresh seeds and chaos
 #   tests/run.sh year     52 ordinary events on one cluster, with the release program; options: --seed N, --witnesses,
-#                         --mariadb 10.11, --mariadb 11.8
+#                         --mariadb 10.11, --mariadb 11.8, --obedient
 #   tests/run.sh TEXT     the cases on real servers whose names contain TEXT
 #
 # An interrupted `full` goes on where it stopped, unless the sources have changed. Its options:
@@ -44,7 +44,7 @@ refuse() {
 }
 
 tier=${1:-default}
-shard=1/1 lanes=1 seed=$((SRANDOM % 1000000)) shape=three_servers keeps_passed=
+shard=1/1 lanes=1 seed=$((SRANDOM % 1000000)) shape=three_servers dba=patient keeps_passed=
 case $tier in
 -h | --help) exec sed -n '2,20s/^# \?//p' tests/run.sh ;;
 -*) refuse "unknown option $1; see tests/run.sh --help" ;;
@@ -59,6 +59,7 @@ while shift && [ $# -gt 0 ]; do
     full--shard) shard=${2:-} && shift ;;
     year--seed) seed=${2:-} && shift ;;
     year--witnesses) shape=two_servers_with_witnesses ;;
+    year--obedient) dba=obedient ;;
     year--mariadb)
         [[ ${2:-} == 10.11 || ${2:-} == 11.8 ]] || refuse "--mariadb ${2:-}: write 10.11 or 11.8"
         shape=mariadb_servers && export CONCLAVE_LAB_MARIADB=$2 && shift
@@ -141,7 +142,7 @@ full)
     ;;
 year)
     build --bin=conclave --bin=conclave-lab --test=main "${without_unsafe_checks[@]}"
-    play_year "$shape" "$seed"
+    play_year "$shape" "$seed" "$dba"
     exit
     ;;
 soak)

@@ -85,11 +85,11 @@ play_soak() {
         --seed "$seed" --conclave "$target/debug/conclave"
 }
 
-# play_year SHAPE SEED: prints each week as it begins.
+# play_year SHAPE SEED DBA: prints each week as it begins.
 play_year() {
     [ -n "${CONCLAVE_PROGRAM:-}" ] || build_release
     install_servers
     mkdir -p "$target/year"
     case_limit=7200 one_case tests/main "cases::tutorial::year::$1_get_through_a_year" RUST_TEST_NOCAPTURE=1 \
-        "CONCLAVE_PROGRAM=$CONCLAVE_PROGRAM" "SEED=$2" "REPORT=$target/year/$1-$2.svg"
+        "CONCLAVE_PROGRAM=$CONCLAVE_PROGRAM" "SEED=$2" "DBA=$3" "REPORT=$target/year/$1-$2.svg"
 }

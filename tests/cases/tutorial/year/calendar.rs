@@ -7,7 +7,7 @@ use proptest::{
     test_runner::{RngAlgorithm, TestRng},
 };
 
-use super::{chores, faults, habits, hosts::Hosts, script};
+use super::{LIMIT, chores, faults, habits, hosts::Hosts, losses, mishaps, script};
 
 const WEEKS: usize = 52;
 
@@ -17,9 +17,14 @@ pub enum Kind {
     Fault,
     /// The act of a DBA who has forgotten Conclave. It may need one command that status prints.
     Habit,
+    /// A fault that stays until a person replaces the host.
+    Loss,
+    /// A fault during a chore.
+    Mishap,
 }
 
-pub type Event = (&'static str, fn(&Hosts));
+/// A name, the most seconds without writes, and the act.
+pub type Event = (&'static str, u64, fn(&Hosts));
 
 #[derive(Clone)]
 enum Action {
@@ -31,11 +36,14 @@ enum Action {
 pub struct Entry {
     pub kind: Kind,
     pub name: String,
+    /// The most seconds without writes.
+    pub bound: u64,
     action: Action,
 }
 
 impl Entry {
-    /// An event of the year, or the path of a script. A script has a line such as `# kind: chore`.
+    /// An event of the year, or the path of a script. A script has a line such as `# kind: chore`,
+    /// and may set its bound with a line such as `# seconds without writes: 12`.
     pub fn named(name: &str) -> Self {
         all().into_iter().find(|it| it.name == name).unwrap_or_else(|| {
             let text = fs::read_to_string(name)
@@ -47,7 +55,9 @@ impl Entry {
                 _ => panic!("{name} needs the line `# kind: chore`, or `fault` or `habit`"),
             };
             let name = name.rsplit('/').next().unwrap().into();
-            Self { kind, name, action: Action::Script(text) }
+            let bound = text.lines().find_map(|it| it.strip_prefix("# seconds without writes: "));
+            let bound = bound.map_or(LIMIT.as_secs(), |it| it.parse().unwrap());
+            Self { kind, name, bound, action: Action::Script(text) }
         })
     }
 
@@ -60,13 +70,19 @@ impl Entry {
 }
 
 fn all() -> Vec<Entry> {
-    let kinds =
-        [(Kind::Chore, chores::ALL), (Kind::Fault, faults::ALL), (Kind::Habit, habits::ALL)];
+    let kinds = [
+        (Kind::Chore, chores::ALL),
+        (Kind::Fault, faults::ALL),
+        (Kind::Habit, habits::ALL),
+        (Kind::Loss, losses::ALL),
+        (Kind::Mishap, mishaps::ALL),
+    ];
     let entries = |(kind, events): (Kind, &'static [Event])| {
         events.iter().map(move |it| Entry {
             kind,
             name: it.0.into(),
-            action: Action::Function(it.1),
+            bound: it.1,
+            action: Action::Function(it.2),
         })
     };
     kinds.into_iter().flat_map(entries).collect()

@@ -3,34 +3,37 @@
 use conclave_lab::now_us;
 
 use super::{
+    bounds::{FAILOVER, NONE, SWITCHOVER},
     calendar::Event,
     hosts::{Hosts, on},
+    losses,
 };
 
 pub const ALL: &[Event] = &[
-    ("logrotate", |hosts| {
+    ("logrotate", NONE, |hosts| {
         hosts.managers.iter().for_each(|it| drop(on(it, "logrotate --force /etc/logrotate.conf")))
     }),
-    ("binlog expiry", binlog_expiry),
-    ("dump", |hosts| {
+    ("binlog expiry", NONE, binlog_expiry),
+    ("dump", NONE, |hosts| {
         drop(on(
             &hosts.replica(),
-            "mysqldump --single-transaction --databases app archive >/dev/null",
+            "mysqldump --single-transaction --databases app books archive >/dev/null",
         ))
     }),
-    ("schema change", schema_change),
-    ("package upgrade", package_upgrade),
-    ("reboots", reboots),
-    ("password rotation", |hosts| drop(hosts.conclave("cluster rotate-passwords app1"))),
-    ("drill", |hosts| drop(hosts.conclave("drill app1 --yes"))),
-    ("crash drill", |hosts| drop(hosts.conclave("drill app1 --crash --yes"))),
-    ("verify", |hosts| drop(hosts.conclave("verify app1 --rate 200"))),
-    ("replaced host", replaced_host),
+    ("schema change", NONE, schema_change),
+    ("package upgrade", SWITCHOVER, package_upgrade),
+    ("reboots", SWITCHOVER, reboots),
+    ("password rotation", NONE, |hosts| drop(hosts.conclave("cluster rotate-passwords app1"))),
+    ("drill", SWITCHOVER, |hosts| drop(hosts.conclave("drill app1 --yes"))),
+    ("crash drill", FAILOVER, |hosts| drop(hosts.conclave("drill app1 --crash --yes"))),
+    ("verify", NONE, |hosts| drop(hosts.conclave("verify app1 --rate 200"))),
+    ("replaced host", NONE, |hosts| losses::replace(hosts, &hosts.replica(), || ())),
 ];
 
 fn binlog_expiry(hosts: &Hosts) {
     hosts.servers.iter().for_each(|it| drop(hosts.sql(it, "FLUSH LOCAL BINARY LOGS; DO SLEEP(1)")));
     hosts.level(&hosts.primary());
+    hosts.await_replica(&hosts.desk, &hosts.primary());
     hosts.servers.iter().for_each(|it| drop(hosts.sql(it, "PURGE BINARY LOGS BEFORE NOW()")));
 }
 
@@ -63,30 +66,4 @@ fn reboots(hosts: &Hosts) {
         done
         exit 1'"#,
     );
-}
-
-/// A replica's host is installed anew under its old name, with its manager and its witness.
-fn replaced_host(hosts: &Hosts) {
-    let host = hosts.replica();
-    let (name, id, backup) =
-        (host.name(), hosts.manager_id(&host), format!("conclave-{}.backup", now_us()));
-    hosts.conclave(&format!("group backup {backup}"));
-    // A cluster's only replica cannot be removed, so it stays a member and is refilled.
-    let is_removed = hosts.servers.len() > 2;
-    if is_removed {
-        hosts.conclave(&format!("server remove app1 {name} --anyway --yes"));
-    }
-    hosts.power_off(&host);
-    host.power_on(false).unwrap();
-    assert!(host.run("rm", &["-rf", "/srv/root"], b"").unwrap().status.success());
-    hosts.boot(&host);
-    hosts.install(&host);
-    hosts.conclave(&format!("group restore {backup} --only {id} --yes"));
-    let script = match is_removed {
-        true => format!(
-            "conclave server add app1 {name} --host {name} --rack {name} --create-account --yes"
-        ),
-        false => format!("set -- {name}\n{}", include_str!("refill.sh")),
-    };
-    on(&hosts.primary(), &script);
 }

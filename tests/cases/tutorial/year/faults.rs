@@ -5,36 +5,39 @@ use std::{thread::sleep, time::Duration};
 use conclave_lab::Host;
 
 use super::{
+    bounds::{FAILOVER, FULL_DISK, NONE},
     calendar::Event,
     hosts::{Hosts, on},
 };
 
 /// The length of a fault that needs no failover. It is well above each of the managers' timeouts.
-const LENGTH: Duration = Duration::from_secs(10);
+pub const LENGTH: Duration = Duration::from_secs(10);
 
 pub const ALL: &[Event] = &[
-    ("crash of the primary", |hosts| kill(&hosts.primary(), hosts.unit())),
-    ("crash of a replica", |hosts| kill(&hosts.replica(), hosts.unit())),
-    ("crash of the leader", |hosts| kill(&hosts.leader(), "conclave")),
-    ("power cut of the primary", |hosts| power_cut(hosts, &hosts.primary())),
-    ("power cut of a replica", |hosts| power_cut(hosts, &hosts.replica())),
-    ("pause of the primary", |hosts| pause(&hosts.primary())),
-    ("pause of a replica", |hosts| pause(&hosts.replica())),
-    ("partition of the primary", |hosts| partition(hosts, &hosts.primary())),
-    ("partition of a replica", |hosts| partition(hosts, &hosts.replica())),
-    ("full disk of the primary", |hosts| full_disk(&hosts.primary())),
-    ("full disk of a replica", |hosts| full_disk(&hosts.replica())),
-    ("power cut during healing", |hosts| during_healing(hosts, |old| power_cut(hosts, old))),
-    ("crash of the leader during healing", |hosts| {
+    ("crash of the primary", FAILOVER, |hosts| kill(&hosts.primary(), hosts.unit())),
+    ("crash of a replica", NONE, |hosts| kill(&hosts.replica(), hosts.unit())),
+    ("crash of the leader", NONE, |hosts| kill(&hosts.leader(), "conclave")),
+    ("power cut of the primary", FAILOVER, |hosts| power_cut(hosts, &hosts.primary())),
+    ("power cut of a replica", NONE, |hosts| power_cut(hosts, &hosts.replica())),
+    ("pause of the primary", FAILOVER, |hosts| pause(&hosts.primary())),
+    ("pause of a replica", NONE, |hosts| pause(&hosts.replica())),
+    ("partition of the primary", FAILOVER, |hosts| partition(hosts, &hosts.primary())),
+    ("partition of a replica", NONE, |hosts| partition(hosts, &hosts.replica())),
+    ("full disk of the primary", FULL_DISK, |hosts| full_disk(&hosts.primary())),
+    ("full disk of a replica", NONE, |hosts| full_disk(&hosts.replica())),
+    ("power cut during healing", FAILOVER, |hosts| {
+        during_healing(hosts, |old| power_cut(hosts, old))
+    }),
+    ("crash of the leader during healing", FAILOVER, |hosts| {
         during_healing(hosts, |_| kill(&hosts.leader(), "conclave"))
     }),
 ];
 
-fn kill(host: &Host, unit: &str) {
+pub fn kill(host: &Host, unit: &str) {
     on(host, &format!("systemctl kill --kill-whom=main --signal=KILL {unit}"));
 }
 
-fn power_cut(hosts: &Hosts, host: &Host) {
+pub fn power_cut(hosts: &Hosts, host: &Host) {
     hosts.power_off(host);
     sleep(LENGTH);
     hosts.power_on(host);

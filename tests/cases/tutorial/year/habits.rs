@@ -4,44 +4,44 @@ use conclave_lab::now_us;
 
 use super::{
     super::site::Product,
+    bounds::{FAILOVER, NONE},
     calendar::Event,
     hosts::{Hosts, on, wait},
 };
 
 pub const ALL: &[Event] = &[
-    ("FLUSH on a replica", |hosts| {
+    ("FLUSH on a replica", NONE, |hosts| {
         drop(hosts.sql(&hosts.replica(), "FLUSH PRIVILEGES; FLUSH SLOW LOGS"))
     }),
-    ("stopped replica", |hosts| {
+    ("stopped replica", NONE, |hosts| {
         drop(hosts.sql(&hosts.replica(), "STOP REPLICA; DO SLEEP(5); START REPLICA"))
     }),
-    ("removed channel", |hosts| {
+    ("removed channel", NONE, |hosts| {
         drop(hosts.sql(&hosts.replica(), "STOP REPLICA; RESET REPLICA ALL"))
     }),
-    ("restarted primary", |hosts| {
+    ("restarted primary", FAILOVER, |hosts| {
         drop(on(&hosts.primary(), &format!("systemctl restart {} || true", hosts.unit())))
     }),
-    ("stopped primary", |hosts| {
+    ("stopped primary", FAILOVER, |hosts| {
         drop(on(&hosts.primary(), &format!("systemctl stop {}", hosts.unit())))
     }),
-    ("reload from a dump", reload),
-    ("skipped transaction", skipped_transaction),
-    ("move by hand", move_by_hand),
+    ("reload from a dump", NONE, reload),
+    ("skipped transaction", NONE, skipped_transaction),
+    ("move by hand", FAILOVER, move_by_hand),
 ];
 
 fn reload(hosts: &Hosts) {
     let (primary, replica) = (hosts.primary().name(), hosts.replica());
     if hosts.product == Product::MariaDb {
         on(&replica, &format!(
-            "mysql -e 'STOP REPLICA'; ssh {primary} mysqldump --single-transaction --master-data --gtid --databases app >dump.sql
+            "mysql -e 'STOP REPLICA'; ssh {primary} mysqldump --single-transaction --master-data --gtid --databases app books >dump.sql
             mysql --init-command='SET sql_log_bin = 0' <dump.sql; mysql -e 'START REPLICA'"
         ));
         return;
     }
-    let is_old = hosts.sql(&replica, "SELECT @@version").starts_with("8.0");
-    let reset = if is_old { "RESET MASTER" } else { "RESET BINARY LOGS AND GTIDS" };
+    let reset = hosts.reset_gtids(&replica);
     on(&replica, &format!(
-        "mysql -e 'STOP REPLICA'; ssh {primary} mysqldump --single-transaction --databases app >dump.sql
+        "mysql -e 'STOP REPLICA'; ssh {primary} mysqldump --single-transaction --databases app books >dump.sql
         mysql -e '{reset}; SET GLOBAL super_read_only = OFF'; mysql <dump.sql
         mysql -e 'SET GLOBAL super_read_only = ON; START REPLICA'"
     ));

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use conclave_lab::{APP_PASSWORD, APP_USER, Host, Lab, LabSpec, Process, WRITER_VIP};
+use conclave_lab::{APP_PASSWORD, APP_USER, Host, LEDGER_ROWS, Lab, LabSpec, Process, WRITER_VIP};
 use serde_json::Value;
 
 use super::{
@@ -17,10 +17,16 @@ use super::{
     LIMIT,
 };
 
-const DISK_MB: u32 = 4500;
+const DISK_MB: u32 = 6000;
 
 /// The table `archive.documents` has this many parts of 52 MB.
 const PARTS: u32 = 21;
+
+/// Each of these schemas has 100 tables.
+const TENANTS: u32 = 30;
+
+/// Each packet to or from a manager's host is this late, so a round trip between two of them takes 4 ms.
+const DELAY_MS: u64 = 1;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Shape {
@@ -115,6 +121,9 @@ impl Hosts {
     }
 
     pub fn boot(&self, host: &Host) {
+        if host.name() != self.desk.name() {
+            self.lab.delay(&host.name(), DELAY_MS).unwrap();
+        }
         let systemd =
             boot_debian(&self.lab, host, self.dialect(Suite::Unstable, Suite::of_mariadb()));
         self.systemds.lock().unwrap().push((host.name(), systemd));
@@ -125,7 +134,7 @@ impl Hosts {
         let copy = format!("cp {}/conclave_*.deb /srv/conclave.deb", self.lab.root().display());
         assert!(host.run("sh", &["-c", &copy], b"").unwrap().status.success());
         on(host, "dpkg -i /srv/conclave.deb; rm /srv/conclave.deb");
-        if self.servers.iter().any(|it| it.name() == host.name()) {
+        if self.servers.iter().chain([&self.desk]).any(|it| it.name() == host.name()) {
             on(
                 host,
                 &format!(
@@ -145,6 +154,17 @@ impl Hosts {
              SELECT {part} * 200 + i, REPEAT(LPAD(i, 32, 0), 8192) FROM n;"
             )
         };
+        let tenant = |number| {
+            let tables = (0..100).map(|it| {
+                format!("CREATE TABLE t{it} (id INT PRIMARY KEY, name VARCHAR(20)); INSERT INTO t{it} VALUES (1, 'one');")
+            });
+            format!(
+                "CREATE DATABASE tenant{number}; USE tenant{number}; {}",
+                tables.collect::<String>()
+            )
+        };
+        (0..TENANTS)
+            .for_each(|it| drop(self.sql(server, &format!("SET sql_log_bin = 0; {}", tenant(it)))));
         let redo_log =
             |verb| self.dialect(format!("ALTER INSTANCE {verb} INNODB REDO_LOG"), "DO 0".into());
         self.sql(server, &format!(
@@ -158,7 +178,12 @@ impl Hosts {
         self.sql(&self.servers[0], &format!(
             "CREATE USER repl IDENTIFIED BY 'old-secret'; GRANT REPLICATION SLAVE ON *.* TO repl; CREATE DATABASE app;
             CREATE TABLE app.t (id BIGINT UNSIGNED PRIMARY KEY, v VARCHAR(64), at TIMESTAMP(6)); CREATE TABLE app.notes (id SERIAL);
-            CREATE USER {APP_USER} IDENTIFIED BY '{APP_PASSWORD}'; GRANT ALL ON app.* TO {APP_USER}"
+            CREATE USER {APP_USER} IDENTIFIED BY '{APP_PASSWORD}'; GRANT ALL ON app.* TO {APP_USER};
+            CREATE DATABASE books; GRANT ALL ON books.* TO {APP_USER};
+            CREATE TABLE books.ledger (id INT PRIMARY KEY, total BIGINT, last BIGINT UNSIGNED); USE books;
+            INSERT INTO ledger WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 999)
+            SELECT a.i * 100 + b.i, 0, 0 FROM n a, n b WHERE a.i < {} AND b.i < 100",
+            LEDGER_ROWS / 100
         ));
         for replica in &self.servers[1..] {
             self.sql(
@@ -176,12 +201,34 @@ impl Hosts {
 
     /// Waits until each server has the present transactions of this one.
     pub fn level(&self, source: &Host) {
+        let others = self.servers.iter().filter(|it| it.name() != source.name());
+        others.for_each(|it| self.await_replica(it, source));
+    }
+
+    pub fn await_replica(&self, replica: &Host, source: &Host) {
         let all =
             self.sql(source, self.dialect("SELECT @@gtid_executed", "SELECT @@gtid_binlog_pos"));
         let function = self.dialect("WAIT_FOR_EXECUTED_GTID_SET", "MASTER_GTID_WAIT");
-        for server in self.servers.iter().filter(|it| it.name() != source.name()) {
-            let waited = self.sql(server, &format!("SELECT {function}('{all}', 120)"));
-            assert_eq!(waited, "0", "{} does not catch up", server.name());
+        let waited = self.sql(replica, &format!("SELECT {function}('{all}', 120)"));
+        assert_eq!(waited, "0", "{} does not catch up", replica.name());
+    }
+
+    /// The statement that empties this server's binlog.
+    pub fn reset_gtids(&self, server: &Host) -> &'static str {
+        let is_old = self.sql(server, "SELECT @@version").starts_with("8.0");
+        if is_old || self.product == Product::MariaDb {
+            "RESET MASTER"
+        } else {
+            "RESET BINARY LOGS AND GTIDS"
+        }
+    }
+
+    /// Runs a command that may fail, and prints its last line then.
+    pub fn try_conclave(&self, arguments: &str) {
+        let output = try_within(LIMIT * 2, &self.desk, &format!("conclave {arguments} 2>&1"));
+        if !output.status.success() {
+            let said = String::from_utf8_lossy(&output.stdout);
+            println!("    {}: {}", output.status, said.trim().lines().last().unwrap_or_default());
         }
     }
 
@@ -269,9 +316,12 @@ impl Drop for Hosts {
         for host in self.managers.iter().filter(|it| it.is_on()) {
             print(
                 host,
-                "journalctl -n 90 -o cat -u 'conclave*' -u mysql -u mariadb | grep -v pids.max; tail -n 20 /var/log/mysql/error.log",
+                "journalctl -n 200 -o cat -u 'conclave*' -u mysql -u mariadb | grep -v 'pids.max\\|agreed command' | tail -n 90; tail -n 20 /var/log/mysql/error.log",
             );
         }
-        print(&self.desk, "conclave status app1");
+        print(
+            &self.desk,
+            r"mysql -Ee 'SHOW REPLICA STATUS' | grep -i 'error\|running'; journalctl -n 5 -o cat -u binlog-backup; conclave status app1",
+        );
     }
 }

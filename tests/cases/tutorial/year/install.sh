@@ -6,12 +6,13 @@ set -euo pipefail
 DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq install mysql-server
 systemctl stop mysql
 site=/etc/mysql/mysql.conf.d/site.cnf
-printf '%s\n' '[mysqld]' "server_id = ${HOSTNAME#db}" 'bind_address = 0.0.0.0' 'gtid_mode = ON' 'enforce_gtid_consistency = ON' >$site
+printf '%s\n' '[mysqld]' "server_id = ${HOSTNAME#db}" 'bind_address = 0.0.0.0' 'gtid_mode = ON' 'enforce_gtid_consistency = ON' \
+    'max_connections = 2000' 'max_connect_errors = 100000' >$site
 if [ $# = 1 ]; then
     printf '%s\n' "basedir = $1" 'datadir = /var/lib/mysql' 'socket = /run/mysqld/mysqld.sock' \
         '[client]' 'socket = /run/mysqld/mysqld.sock' >>$site
     ln -sf "$1/bin/mysqld" /usr/sbin/mysqld
-    ln -sf "$1/bin/mysqldump" /usr/bin/mysqldump
+    ln -sf "$1"/bin/mysql{dump,binlog} /usr/bin/
     find /var/lib/mysql -mindepth 1 -delete
     mysqld --initialize-insecure
     printf '[client]\nuser = root\n' >/etc/mysql/debian.cnf

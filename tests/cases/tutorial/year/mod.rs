@@ -1,11 +1,17 @@
 //! A year of ordinary events on one cluster of the standard set-up, which is never reset. `tests/run.sh year` plays it.
 
+mod application;
+mod bounds;
 mod calendar;
 mod chores;
+mod dba;
 mod faults;
 mod habits;
 mod hosts;
 mod judge;
+mod losses;
+mod mishaps;
+mod outside;
 mod report;
 mod script;
 
@@ -13,16 +19,15 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::atomic::{AtomicBool, Ordering},
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
-
-use conclave_lab::now_us;
 
 use self::{
     calendar::Entry,
+    dba::Dba,
     hosts::{Hosts, Shape},
     judge::Judge,
-    report::{Report, Week},
+    report::Report,
 };
 
 /// The longest time for a command, and for the way back to "protected".
@@ -40,7 +45,8 @@ fn play_year(shape: Shape) {
     let seed = std::env::var("SEED").map_or(1, |it| it.parse().unwrap());
     let calendar = std::env::var("EVENTS")
         .map_or_else(|_| calendar::draw(seed), |it| it.split(',').map(Entry::named).collect());
-    play(shape, calendar, &format!("seed {seed}"));
+    let dba = if Dba::chosen() == Dba::Obedient { ", an obedient DBA" } else { "" };
+    play(shape, calendar, &format!("seed {seed}{dba}"));
 }
 
 fn play(shape: Shape, calendar: Vec<Entry>, origin: &str) {
@@ -49,21 +55,24 @@ fn play(shape: Shape, calendar: Vec<Entry>, origin: &str) {
     let title =
         format!("{} {version}, {}, {origin}", hosts.dialect("MySQL", "MariaDB"), shape.words());
     println!("{title}");
-    let (mut judge, mut weeks, is_over) = (Judge::new(&hosts), Vec::new(), AtomicBool::new(false));
+    let (mut judge, mut weeks, is_over) =
+        (Judge::new(&hosts, Dba::chosen()), Vec::new(), AtomicBool::new(false));
     let unprotected = thread::scope(|scope| {
         let (watch, ends) = (scope.spawn(|| judge::watch(&hosts, &is_over)), Ends(&is_over));
         for (number, entry) in (1..).zip(calendar) {
             println!("week {number}: {}", entry.name);
-            let began = now_us();
-            entry.play(&hosts);
-            judge.end_week(entry.kind);
-            weeks.push(Week { kind: entry.kind, name: entry.name, span: began..now_us() });
+            let week = judge.play_week(entry);
+            println!("    {}", week.summary());
+            weeks.push(week);
         }
         drop(ends);
         watch.join().unwrap()
     });
-    let history = judge.end_year();
-    Report::new(title, weeks, &history, unprotected).write();
+    let report = Report { title, weeks, unprotected, acknowledged: judge.end_year() };
+    report.write();
+    let beyond = report.weeks.iter().filter(|it| !it.keeps_its_bound());
+    let beyond: Vec<_> = beyond.map(|it| format!("{}: {}", it.entry.name, it.summary())).collect();
+    assert_eq!(beyond, [""; 0]);
 }
 
 #[test]
@@ -90,7 +99,7 @@ fn crashes_and_restores_of_mariadb_end_protected() {
 }
 
 #[test]
-#[ignore = "takes a quarter of an hour"]
+#[ignore = "takes half an hour"]
 fn events_in_which_reviews_have_found_faults_end_protected() {
     play(Shape::Witnesses, calendar::scripts("reviews"), "the reviews' events");
 }
@@ -102,18 +111,14 @@ fn events_are_played_one_by_one() {
     let shapes = [("WITNESSES", Shape::Witnesses), ("CONCLAVE_LAB_MARIADB", Shape::MariaDb)];
     let shape = shapes.into_iter().find(|it| std::env::var_os(it.0).is_some());
     let hosts = Hosts::adopted(shape.map_or(Shape::ThreeServers, |it| it.1));
-    let (mut judge, mut failed) = (Judge::new(&hosts), Vec::new());
+    let (mut judge, mut failed) = (Judge::new(&hosts, Dba::chosen()), Vec::new());
     println!("the cluster is protected");
     for name in std::io::stdin().lines().map(Result::unwrap) {
-        let began = Instant::now();
-        let outcome = catch_unwind(AssertUnwindSafe(|| {
-            let entry = Entry::named(&name);
-            entry.play(&hosts);
-            judge.end_week(entry.kind);
-        }));
-        let verdict = if outcome.is_ok() { "passed" } else { "FAILED" };
-        println!("{verdict} in {} s: {name}", began.elapsed().as_secs());
-        failed.extend(outcome.is_err().then_some(name));
+        let week = catch_unwind(AssertUnwindSafe(|| judge.play_week(Entry::named(&name))));
+        let has_passed = week.as_ref().is_ok_and(|it| it.keeps_its_bound());
+        let summary = week.map_or("no end".into(), |it| it.summary());
+        println!("{} ({summary}): {name}", if has_passed { "passed" } else { "FAILED" });
+        failed.extend((!has_passed).then_some(name));
     }
     judge.end_year();
     assert_eq!(failed, [""; 0]);

@@ -2,32 +2,39 @@
 
 use std::ops::Range;
 
-use conclave_lab::History;
-
-use super::calendar::Kind;
-
-/// A longer time between two acknowledged writes counts as a time without writes.
-const GAP_US: u64 = 500_000;
+use super::calendar::Entry;
 
 const ROW: usize = 17;
 /// The left end and the greatest width of a week's bar.
-const BARS: (f64, f64) = (290.0, 420.0);
+const BARS: (f64, f64) = (350.0, 360.0);
 
 pub struct Week {
-    pub kind: Kind,
-    pub name: String,
+    pub entry: Entry,
     pub span: Range<u64>,
+    /// The spans without writes.
+    pub pauses: Vec<Range<u64>>,
+}
+
+impl Week {
+    pub fn keeps_its_bound(&self) -> bool {
+        seconds(&self.pauses) <= self.entry.bound as f64
+    }
+
+    pub fn summary(&self) -> String {
+        let (all, paused) = (seconds(std::slice::from_ref(&self.span)), seconds(&self.pauses));
+        format!("{all:.0} s, {paused:.1} s without writes, bound {} s", self.entry.bound)
+    }
 }
 
 pub struct Report {
-    title: String,
-    weeks: Vec<Week>,
-    /// The spans without protection, and those without writes.
-    spans: [Vec<Range<u64>>; 2],
-    acknowledged: usize,
+    pub title: String,
+    pub weeks: Vec<Week>,
+    /// The spans without protection.
+    pub unprotected: Vec<Range<u64>>,
+    pub acknowledged: usize,
 }
 
-fn within(spans: &[Range<u64>], week: &Range<u64>) -> Vec<Range<u64>> {
+pub fn within(spans: &[Range<u64>], week: &Range<u64>) -> Vec<Range<u64>> {
     spans
         .iter()
         .map(|it| it.start.max(week.start)..it.end.min(week.end))
@@ -40,22 +47,12 @@ fn seconds(spans: &[Range<u64>]) -> f64 {
 }
 
 impl Report {
-    pub fn new(
-        title: String,
-        weeks: Vec<Week>,
-        history: &History,
-        unprotected: Vec<Range<u64>>,
-    ) -> Self {
-        let mut times: Vec<u64> = history.acked().map(|it| it.completed_us).collect();
-        times.sort_unstable();
-        let gaps =
-            times.windows(2).filter(|it| it[1] - it[0] > GAP_US).map(|it| it[0]..it[1]).collect();
-        Self { title, weeks, spans: [unprotected, gaps], acknowledged: times.len() }
-    }
-
     fn summary(&self) -> String {
         let all = seconds(&self.weeks.iter().map(|it| it.span.clone()).collect::<Vec<_>>());
-        let [unprotected, silent] = self.spans.each_ref().map(|it| seconds(it));
+        let (unprotected, silent) = (
+            seconds(&self.unprotected),
+            self.weeks.iter().map(|it| seconds(&it.pauses)).sum::<f64>(),
+        );
         format!(
             "{} events in {all:.0} s: {silent:.0} s without writes (pauses over 0.5 s), {unprotected:.0} s without protection; all {} acknowledged writes are kept",
             self.weeks.len(),
@@ -75,13 +72,17 @@ impl Report {
                 y - 10
             )
         };
-        let kind = format!("{:?}", week.kind).to_lowercase();
+        let kind = format!("{:?}", week.entry.kind).to_lowercase();
         let mut out = format!(
-            r#"<text x="10" y="{y}">{number}</text><text x="34" y="{y}">{kind}</text><text x="76" y="{y}">{}</text>"#,
-            week.name
+            r#"<text x="10" y="{y}">{number}</text><text x="34" y="{y}">{kind}</text><text x="82" y="{y}">{}</text>"#,
+            week.entry.name
         );
         out += &bar(&week.span, "#cfe3d4");
-        for ((spans, colour), x) in self.spans.iter().zip(["#e8b04a", "#b3261e"]).zip([800, 890]) {
+        for ((spans, colour), x) in [&self.unprotected, &week.pauses]
+            .into_iter()
+            .zip(["#e8b04a", "#b3261e"])
+            .zip([800, 890])
+        {
             let spans = within(spans, &week.span);
             out.extend(spans.iter().map(|it| bar(it, colour)));
             out += &format!(

@@ -1,0 +1,101 @@
+//! The DBA reads status, and runs the commands that it prints.
+
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use super::{
+    calendar::Kind,
+    hosts::{Hosts, wait},
+};
+
+/// Status must stay the same for this long before the DBA believes it. That covers a probe and an audit.
+const STEADY: Duration = Duration::from_secs(3);
+
+/// The time that a patient DBA takes to read a remedy.
+const READING: Duration = Duration::from_secs(8);
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Dba {
+    /// Runs one command after an own mistake, and none after other events.
+    Patient,
+    /// Runs each command as soon as status prints it, also in the middle of a fault.
+    Obedient,
+}
+
+pub fn is_protected(cluster: &Value) -> bool {
+    cluster["protection"]["level"] == "full"
+}
+
+/// The first command in the remedies of status. A first pass of `verify` is a chore of its own.
+fn printed_command(cluster: &Value) -> Option<String> {
+    let all = ["problems", "notes"].into_iter().filter_map(|it| cluster[it].as_array()).flatten();
+    let remedies =
+        all.filter(|it| it["code"] != "note.never_verified").filter_map(|it| it["remedy"].as_str());
+    remedies
+        .flat_map(|it| it.split('`'))
+        .find_map(|it| it.strip_prefix("conclave "))
+        .map(Into::into)
+}
+
+impl Dba {
+    pub fn chosen() -> Self {
+        if std::env::var("DBA").is_ok_and(|it| it == "obedient") {
+            Self::Obedient
+        } else {
+            Self::Patient
+        }
+    }
+
+    /// A command that follows status at once can meet a changed cluster, so the managers may refuse it.
+    fn run(self, hosts: &Hosts, command: &str) {
+        // The default rate would take minutes.
+        let rate = if command.starts_with("verify") { " --rate 200" } else { "" };
+        let asks = hosts.conclave(&format!("{command} --help")).contains("--yes");
+        let line = format!("{command}{rate}{}", if asks { " --yes" } else { "" });
+        println!("    conclave {command}");
+        match self {
+            Self::Patient => drop(hosts.conclave(&line)),
+            Self::Obedient => hosts.try_conclave(&line),
+        }
+    }
+
+    /// Watches status during an event. A DBA who is busy with own work reads no status.
+    pub fn attend(self, hosts: &Hosts, kind: Kind, is_over: impl Fn() -> bool) {
+        let mut last = None;
+        while (self, kind) == (Self::Obedient, Kind::Fault) && !is_over() {
+            let command = printed_command(&hosts.cluster());
+            command.iter().filter(|_| command != last).for_each(|it| self.run(hosts, it));
+            last = command;
+            std::thread::sleep(Duration::from_millis(250));
+        }
+    }
+
+    pub fn await_protection(self, hosts: &Hosts, kind: Kind) {
+        let (mut commands, reading) = match self {
+            Self::Patient => (usize::from(kind == Kind::Habit), READING),
+            Self::Obedient => (usize::MAX, Duration::ZERO),
+        };
+        let (mut seen, mut has_obeyed) = ((None, Instant::now()), false);
+        wait("protection", || {
+            let status = hosts.status();
+            let cluster = &status["clusters"][0];
+            let is_well =
+                is_protected(cluster) && status["exit_code"] == 0 && cluster["chores"][0].is_null();
+            let now = Some((is_well, printed_command(cluster)));
+            if seen.0 != now {
+                (seen, has_obeyed) = ((now, Instant::now()), false);
+            }
+            match &seen.0 {
+                Some((_, Some(command)))
+                    if commands > 0 && !has_obeyed && seen.1.elapsed() >= reading =>
+                {
+                    self.run(hosts, command);
+                    (commands, has_obeyed) = (commands - 1, true);
+                    false
+                }
+                state => *state == Some((true, None)) && seen.1.elapsed() >= STEADY,
+            }
+        });
+    }
+}

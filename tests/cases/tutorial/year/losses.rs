@@ -1,0 +1,56 @@
+//! A host is lost for good. The cluster must take writes without it, until a person replaces the host.
+
+use conclave_lab::{Host, now_us};
+
+use super::{
+    bounds::{FAILOVER, NONE},
+    calendar::Event,
+    faults::LENGTH,
+    hosts::{Hosts, on, wait},
+};
+
+pub const ALL: &[Event] = &[
+    ("lost host of the primary", FAILOVER, |hosts| lose(hosts, &hosts.primary())),
+    ("lost host of a replica", NONE, |hosts| lose(hosts, &hosts.replica())),
+];
+
+fn lose(hosts: &Hosts, host: &Host) {
+    replace(hosts, host, || {
+        hosts.power_off(host);
+        hosts.await_failover(host);
+        std::thread::sleep(LENGTH);
+        wait("status to miss the host", || {
+            hosts.status()["exit_code"].as_u64().is_some_and(|it| it > 0)
+        });
+    });
+}
+
+/// After a backup of the group and the loss, the host is installed anew under its old name, with its manager and its witness.
+pub fn replace(hosts: &Hosts, host: &Host, loss: impl FnOnce()) {
+    let (name, manager_id) = (host.name(), hosts.manager_id(host));
+    let backup = format!("conclave-{}.backup", now_us());
+    hosts.conclave(&format!("group backup {backup}"));
+    loss();
+    // A cluster's only replica cannot be removed, so it stays a member and is refilled.
+    let is_removed = hosts.servers.len() > 2;
+    if is_removed {
+        let said = hosts.conclave(&format!("server remove app1 {name} --anyway --yes"));
+        let locked = said.split_once(" stays locked").and_then(|it| it.0.rsplit(' ').next());
+        locked.inspect(|it| {
+            drop(hosts.sql(&hosts.primary(), &format!("ALTER USER {it} ACCOUNT UNLOCK")))
+        });
+    }
+    hosts.power_off(host);
+    host.power_on(false).unwrap();
+    assert!(host.run("rm", &["-rf", "/srv/root"], b"").unwrap().status.success());
+    hosts.boot(host);
+    hosts.install(host);
+    hosts.conclave(&format!("group restore {backup} --only {manager_id} --yes"));
+    let script = match is_removed {
+        true => format!(
+            "conclave server add app1 {name} --host {name} --rack {name} --create-account --yes"
+        ),
+        false => format!("set -- {name}\n{}", include_str!("refill.sh")),
+    };
+    on(&hosts.primary(), &script);
+}
