@@ -8,7 +8,8 @@ ssh "$host" bash -s "$source" <<'END'
 set -euo pipefail
 data=$(mysql -NBe 'SELECT @@datadir')
 mkdir /root/backup
-ssh -n "$1" 'mariadb-backup --backup --stream=mbstream -uroot --target-dir=/root 2>/dev/null' | mbstream -x -C /root/backup
+ulimit -n 8192
+ssh -n "$1" 'ulimit -n 8192; mariadb-backup --backup --stream=mbstream -uroot --target-dir=/root 2>/dev/null' | mbstream -x -C /root/backup
 mariadb-backup --prepare --target-dir=/root/backup 2>/dev/null
 systemctl stop mariadb
 find "$data" -mindepth 1 -delete
