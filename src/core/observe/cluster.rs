@@ -200,6 +200,7 @@ impl Watch {
                 self.view.committed,
                 self.view.paired,
                 self.view.writable_start,
+                self.view.killed_at,
             ) = Default::default();
         }
         let silent = state.primary().filter(|it| self.view.answer_if_up(it).is_none());

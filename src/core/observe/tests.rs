@@ -245,3 +245,20 @@ fn vote_for_a_healthy_primary_calls_for_a_decision_while_a_replica_is_silent() {
     vote.hearing.insert(name(2), Hearing::Silent { age: Micros(5_000_000) });
     assert!(manager.observer.is_notable(&manager.cluster(), &vote));
 }
+
+#[test]
+fn kill_during_a_waiting_commit_says_nothing_about_the_next_primary() {
+    let mut manager = Manager::new();
+    let killed_at = |it: &Manager| it.observer.seen(&it.cluster()).unwrap().killed_at;
+    let mut waiting = primary_facts(1, run(1, 9));
+    waiting.semi_sync.as_mut().unwrap().waiting = 1;
+    for kills in [0, 0, 1] {
+        manager.pass(500);
+        waiting.conditions.kills = Some(kills);
+        manager.probe(1, waiting.clone());
+    }
+    assert_eq!(killed_at(&manager), Some(manager.now));
+    manager.group = Group::repointing();
+    manager.probe(2, primary_facts(2, run(1, 9)));
+    assert_eq!(killed_at(&manager), None);
+}
