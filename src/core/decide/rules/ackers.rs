@@ -382,6 +382,18 @@ pub fn wanted(case: Case<'_>) -> u32 {
     }
 }
 
+/// Whether a lock on this acker's account would also hit the managers or another replica. A replica may log in with
+/// another account than its configured one.
+pub(super) fn shares_account(case: Case<'_>, acker: &ServerName) -> bool {
+    let definition = &case.cluster.definition;
+    let Some(account) = case.cluster.account_of(acker) else { return false };
+    let others = definition.servers.iter().filter(|it| it.name != *acker);
+    let mut links = others.filter_map(|it| case.facts(&it.name)?.replica.as_ref());
+    definition.is_for_managers(account)
+        || !definition.sharing_account(acker).is_empty()
+        || links.any(|it| it.account == *account)
+}
+
 /// An acker that was dead for long: as long as others are enough, it is taken out of the set.
 fn lock_out(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
     let Case { cluster, seen, .. } = case;
@@ -407,8 +419,7 @@ fn lock_out(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
             && !asks(case, &regime.primary, name)
             // A witness that answers would be let in again at once.
             && seen.witness(name, case.view.now).is_none()
-            && !account.is_some_and(|account| cluster.definition.is_for_managers(account))
-            && cluster.definition.sharing_account(name).is_empty()
+            && !shares_account(case, name)
     };
     let server = regime.ackers.iter().find(is_dead)?;
     let is_enough = others >= regime.acks as usize && regime.ackers.len() > regime.acks as usize;

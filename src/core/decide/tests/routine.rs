@@ -43,6 +43,20 @@ fn drain_ends_protection_unless_a_candidate_and_its_acker_remain() {
 }
 
 #[test]
+fn lost_replica_stays_while_another_replica_logs_in_with_its_account() {
+    let group = Group::adopted();
+    let plan = |user: u64| {
+        let mut view = view(&group, healthy().into_iter().take(2).chain([no_look(3)]));
+        let account = group.cluster().account_of(&name(user)).unwrap().clone();
+        link(facts_of(&mut view, 2)).account = account;
+        let kind = Kind::Remove { server: name(3), anyway: true };
+        routine::plan(&view, &"app1".into(), (&kind, ann()), &Default::default()).map(drop)
+    };
+    assert_eq!(plan(2), Ok(()));
+    assert!(plan(3).unwrap_err().concat().contains("is shared, so it cannot be locked"));
+}
+
+#[test]
 fn refusal_to_remove_the_only_replica_names_the_commands_that_replace_it() {
     let group = Group::with(definition(2));
     let view = view(&group, healthy().into_iter().take(2));

@@ -236,9 +236,7 @@ impl Planner<'_> {
             );
             if !ackers::acknowledges(case, server) {
                 let account = defined.replication_account.clone();
-                let is_shared = !cluster.definition.sharing_account(server).is_empty()
-                    || cluster.definition.is_for_managers(&account);
-                self.refuse(is_shared, format!("{server} may still acknowledge commits, and its account {account} is shared, so it cannot be locked"));
+                self.refuse(ackers::shares_account(case, server), format!("{server} may still acknowledge commits, and its account {account} is shared, so it cannot be locked"));
                 self.note(format!("the account {account} stays locked; before you add {server} again, run ALTER USER ... ACCOUNT UNLOCK on the primary"));
                 self.add([Item::Step(
                     self.primary.clone(),
