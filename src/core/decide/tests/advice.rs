@@ -58,7 +58,7 @@ fn replicas_show_that_commits_hang_on_a_primary_that_refuses_the_managers() {
 }
 
 #[test]
-fn headline_names_the_only_unmet_requirement() {
+fn headline_names_the_refusal_if_one_requirement_is_unmet() {
     let (mut view, cluster) = (view(&Group::adopted(), healthy()), "app1".into());
     let semi_sync = facts_of(&mut view, 1).semi_sync.as_mut().unwrap();
     (semi_sync.clients, semi_sync.connected) = (3, Some([uuid(2), uuid(3), uuid(9)].into()));
@@ -66,5 +66,5 @@ fn headline_names_the_only_unmet_requirement() {
     let (problems, forecasts) = (problem::list(&view, &cluster), forecast::list(&view, &cluster));
     let found = headline::Assessment { problems: &problems, forecasts: &forecasts, refusals: &[] };
     let cause = headline::of(&view, &cluster, found).headline.unwrap().cause;
-    assert!(cause.contains("no semi-sync clients other than the configured ackers"), "{cause}");
+    assert!(cause.ends_with("an unknown replica acknowledges"), "{cause}");
 }

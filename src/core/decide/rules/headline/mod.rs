@@ -239,9 +239,9 @@ fn unprotected(cluster: &ClusterState, findings: Assessment<'_>) -> Option<Headl
     if findings.problems.iter().any(is_unmet)
         && (awaits_witnesses || refusals.iter().any(is_of_setup))
     {
-        let cause = match findings.problems.iter().filter(|it| is_unmet(it)).collect::<Vec<_>>()[..]
-        {
-            [only] if !awaits_witnesses => only.sentence(),
+        let is_alone = findings.problems.iter().filter(|it| is_unmet(it)).count() == 1;
+        let cause = match refusals.iter().find(|it| is_of_setup(it)) {
+            Some(refusal) if is_alone && !awaits_witnesses => refusal.sentence(),
             _ => {
                 format!("its servers are not set up for {} mode", cluster.definition.mode.as_str())
             }
