@@ -26,7 +26,9 @@ pub(super) fn on_host(case: Case<'_>, each: &Hardening) -> Vec<Chain> {
     let chain = |remedy: Remedy| match remedy {
         Remedy::Options { mut assignments, is_of_boot } => {
             // The managers' option file may have been deleted, with the `server_id` in it.
-            let facts = case.facts(&each.server).filter(|_| is_of_boot);
+            let member = case.cluster.members.get(&each.server);
+            let is_settled = member.is_some_and(|it| it.renewal.is_none());
+            let facts = case.facts(&each.server).filter(|_| is_of_boot && is_settled);
             assignments.extend(facts.and_then(mariadb::renewed_server_id));
             Some(vec![task(Task::Options { assignments, is_of_boot })])
         }
