@@ -27,15 +27,14 @@ pub fn is_protected(cluster: &Value) -> bool {
     cluster["protection"]["level"] == "full"
 }
 
-/// The first command in the remedies of status. A first pass of `verify` is a chore of its own.
+/// The command at the top of status, or else the first one in its remedies. A first pass of `verify` is a chore of its own.
 fn printed_command(cluster: &Value) -> Option<String> {
     let all = ["problems", "notes"].into_iter().filter_map(|it| cluster[it].as_array()).flatten();
     let remedies =
         all.filter(|it| it["code"] != "note.never_verified").filter_map(|it| it["remedy"].as_str());
-    remedies
-        .flat_map(|it| it.split('`'))
-        .find_map(|it| it.strip_prefix("conclave "))
-        .map(Into::into)
+    let top = cluster["headline"]["command"].as_str().into_iter();
+    let mut parts = top.chain(remedies.flat_map(|it| it.split('`')));
+    parts.find_map(|it| it.strip_prefix("conclave ")).map(Into::into)
 }
 
 impl Dba {

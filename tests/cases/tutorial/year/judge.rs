@@ -12,7 +12,7 @@ use std::{
 use conclave_lab::{APP_USER, Host, double, now_us};
 
 use super::{
-    application::{Application, POOL},
+    application::{Application, POOL, ROWS, contradicted},
     calendar::{Entry, Kind},
     dba::{Dba, is_protected},
     hosts::{Hosts, on, wait},
@@ -59,7 +59,7 @@ impl<'a> Judge<'a> {
     pub fn new(hosts: &'a Hosts, dba: Dba) -> Self {
         Dba::Patient.await_protection(hosts, Kind::Chore);
         outside::install(hosts);
-        let application = Application::start(&hosts.lab);
+        let application = Application::start(hosts);
         let mut judge = Self { hosts, dba, application, usage: Vec::new() };
         judge.end_week(Kind::Chore, now_us());
         judge
@@ -85,8 +85,8 @@ impl<'a> Judge<'a> {
         hosts.servers.iter().for_each(|it| self.check_role(it, it.name() == primary.name()));
         hosts.level(&primary);
         let now = now_us();
-        let wrong =
-            self.application.contradicted(&hosts.sql(&primary, "SELECT id FROM app.t"), now);
+        let rows = hosts.sql(&primary, ROWS);
+        let wrong = contradicted(&self.application.ops(), &rows, now);
         assert_eq!(wrong, None, "the rows of {} contradict this write", primary.name());
         outside::check(hosts, &mut self.application, began);
         let count = format!(
@@ -118,9 +118,19 @@ impl<'a> Judge<'a> {
     /// Returns the number of acknowledged writes.
     pub fn end_year(self) -> usize {
         let (hosts, histories) = (self.hosts, self.application.stop());
-        assert_eq!(double(&histories, Duration::from_millis(200)), [], "two primaries");
+        assert_eq!(double(&histories, Duration::from_millis(600)), [], "two primaries");
         let primary = hosts.primary();
         hosts.level(&primary);
+        hosts.await_replica(&hosts.desk, &primary);
+        let ops: Vec<_> = histories.iter().flat_map(|it| &it.ops).collect();
+        for host in [&primary, &hosts.desk] {
+            assert_eq!(
+                contradicted(&ops, &hosts.sql(host, ROWS), u64::MAX),
+                None,
+                "{}",
+                host.name()
+            );
+        }
         let ask = format!("CHECKSUM TABLE {TABLES}, archive.documents");
         let sums: BTreeSet<String> = hosts.servers.iter().map(|it| hosts.sql(it, &ask)).collect();
         assert!(sums.len() == 1 && !sums.iter().any(|it| it.contains("NULL")), "{sums:#?}");

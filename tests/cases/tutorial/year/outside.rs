@@ -7,11 +7,9 @@ use conclave_lab::{WRITER_VIP, now_us};
 
 use super::{
     super::site::Product,
-    application::Application,
+    application::{Application, ROWS, contradicted},
     hosts::{Hosts, on, wait},
 };
-
-const ROWS: &str = "SELECT id FROM app.t";
 
 pub fn install(hosts: &Hosts) {
     hosts.sql(
@@ -62,7 +60,7 @@ fn is_discarded(hosts: &Hosts, position: &str) -> bool {
 }
 
 /// Waits until both have caught up, and compares their rows with the application's writes.
-/// A reader that has stopped must have the writes from before the week.
+/// A reader that has stopped must have the writes from before the week, and no gap after them.
 pub fn check(hosts: &Hosts, application: &mut Application, week_began: u64) {
     let (desk, is_mariadb) = (&hosts.desk, hosts.product == Product::MariaDb);
     let now = now_us();
@@ -76,7 +74,8 @@ pub fn check(hosts: &Hosts, application: &mut Application, week_began: u64) {
         has_stopped || hosts.sql(desk, &format!("{ROWS} WHERE id = {newest}")) == newest
     });
     let due = if has_stopped { week_began } else { now };
-    assert_eq!(application.contradicted(&hosts.sql(desk, ROWS), due), None, "the outside replica");
+    let rows = hosts.sql(desk, ROWS);
+    assert_eq!(contradicted(&application.ops(), &rows, due), None, "the outside replica");
     if has_stopped {
         println!("    the outside replica has discarded commits, and is loaded again");
         load_replica(hosts);
@@ -89,17 +88,16 @@ pub fn check(hosts: &Hosts, application: &mut Application, week_began: u64) {
         has_stopped || rows.contains(&newest)
     });
     let due = if has_stopped { week_began } else { now };
-    assert_eq!(application.contradicted(&rows, due), None, "the binlog backup");
+    assert_eq!(contradicted(&application.ops(), &rows, due), None, "the binlog backup");
     if has_stopped {
         println!("    the binlog backup has discarded commits, and begins anew");
         new_backup(hosts);
     }
 }
 
-/// The outside replica's checksums, without the rows that a failover has discarded. No client may write any more.
+/// The outside replica's checksums, without the rows that a failover has discarded. It must have caught up for good.
 pub fn checksums(hosts: &Hosts, tables: &str) -> String {
     let primary = hosts.primary();
-    hosts.await_replica(&hosts.desk, &primary);
     let discarded = on(
         &hosts.desk,
         &format!(
