@@ -57,6 +57,22 @@ fn lost_replica_stays_while_another_replica_logs_in_with_its_account() {
 }
 
 #[test]
+fn server_that_would_boot_writable_gets_read_only_before_its_clone() {
+    use crate::model::{Boot, Discard, GtidSet, StepKind, routine::Item};
+    let hardens = |boot| {
+        let mut view = view(&Group::adopted(), healthy());
+        let facts = facts_of(&mut view, 3);
+        (facts.boot, facts.executed, facts.replica) = (boot, GtidSet::empty(), None);
+        let kind =
+            Kind::Rebuild { server: name(3), discard: Discard::All, extra: GtidSet::empty() };
+        let planned = routine::plan(&view, &"app1".into(), (&kind, ann()), &Default::default());
+        let todo = planned.unwrap().todo;
+        todo.iter().any(|it| matches!(it.item, Item::Step(_, StepKind::Harden { .. })))
+    };
+    assert_eq!([Boot::Open, Boot::ReadOnly].map(hardens), [true, false]);
+}
+
+#[test]
 fn refusal_to_remove_the_only_replica_names_the_commands_that_replace_it() {
     let group = Group::with(definition(2));
     let view = view(&group, healthy().into_iter().take(2));

@@ -108,6 +108,7 @@ pub fn plan(
             planner.refusals.extend(rejoin::plan(view, name, server, *discard).refusals);
             let clones = crate::decide::rules::traits::copier(planner.case, server)
                 == Ok(crate::model::Copier::Clone);
+            planner.add(planner.boot_read_only(server).filter(|_| clones).map(Item::optional));
             planner.add(clones.then(|| Item::WayBack(vec![Item::task(server, Task::StopClone)])));
             let is_asked = rejoin::is_copied_on_request(planner.case, server, *discard);
             planner.add(is_asked.then(|| Item::AskForCopy(server.clone())));

@@ -10,8 +10,8 @@ use crate::{
         rejoin, traits,
     },
     model::{
-        Assumption, Copier, GtidSet, Millis, ServerDefinition, ServerFacts, ServerName, Setting,
-        StepKind, Task, not_cloned,
+        Assumption, Boot, Copier, GtidSet, Millis, ServerDefinition, ServerFacts, ServerName,
+        Setting, StepKind, Task, not_cloned,
         routine::{Ending, Guest, Item, Kind},
     },
     state::{Command, GroupState, Reply},
@@ -124,6 +124,14 @@ impl Planner<'_> {
 
     fn harden(&self, server: &ServerName, settings: BTreeSet<Setting>) -> Item {
         Item::Step(server.clone(), StepKind::Harden { settings, by: self.routine.actor.clone() })
+    }
+
+    /// A clone restarts mysqld with the applications' accounts. A newly installed server would take their writes then.
+    pub(super) fn boot_read_only(&self, server: &ServerName) -> Option<Item> {
+        let is_open =
+            self.case.facts(server).is_some_and(|it| it.has_persist() && it.boot == Boot::Open);
+        (is_open && self.case.cluster.definition.mode.counts_acks())
+            .then(|| self.harden(server, [Setting::BootReadOnly].into()))
     }
 
     fn copy(
