@@ -1,5 +1,7 @@
 //! Planned work, done as the manual says.
 
+use std::collections::BTreeSet;
+
 use conclave_lab::now_us;
 
 use super::{
@@ -23,7 +25,7 @@ pub const ALL: &[Event] = &[
     ("schema change", NONE, schema_change),
     ("package upgrade", SWITCHOVER, package_upgrade),
     ("reboots", SWITCHOVER, reboots),
-    ("password rotation", NONE, |hosts| drop(hosts.conclave("cluster rotate-passwords app1"))),
+    ("password rotation", NONE, password_rotation),
     ("drill", SWITCHOVER, |hosts| drop(hosts.conclave("drill app1 --yes"))),
     ("crash drill", FAILOVER, |hosts| drop(hosts.conclave("drill app1 --crash --yes"))),
     ("verify", NONE, |hosts| drop(hosts.conclave("verify app1 --rate 200"))),
@@ -35,6 +37,15 @@ fn binlog_expiry(hosts: &Hosts) {
     hosts.level(&hosts.primary());
     hosts.await_replica(&hosts.desk, &hosts.primary());
     hosts.servers.iter().for_each(|it| drop(hosts.sql(it, "PURGE BINARY LOGS BEFORE NOW()")));
+}
+
+/// With an outside replica, the DBA must name the accounts.
+fn password_rotation(hosts: &Hosts) {
+    let configuration = hosts.conclave("cluster show app1");
+    let accounts = configuration.lines().filter_map(|it| it.split_once("_account = "));
+    let flags: BTreeSet<_> = accounts.map(|it| format!(" --account {}", it.1)).collect();
+    assert!(flags.len() > 1, "{configuration}");
+    hosts.conclave(&format!("cluster rotate-passwords app1{}", String::from_iter(flags)));
 }
 
 fn schema_change(hosts: &Hosts) {

@@ -50,7 +50,9 @@ impl Dba {
     fn run(self, hosts: &Hosts, command: &str) {
         // The default rate would take minutes.
         let rate = if command.starts_with("verify") { " --rate 200" } else { "" };
-        let asks = hosts.conclave(&format!("{command} --help")).contains("--yes");
+        // `errant` takes that flag only for a change.
+        let asks = command != "errant app1"
+            && hosts.conclave(&format!("{command} --help")).contains("--yes");
         let line = format!("{command}{rate}{}", if asks { " --yes" } else { "" });
         println!("    conclave {command}");
         match self {
