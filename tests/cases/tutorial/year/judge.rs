@@ -1,4 +1,4 @@
-//! Judges a year by the servers' own answers and by an application that writes throughout. It has no exception.
+//! Judges a year by the servers' own answers and by an application that writes throughout.
 
 use std::{
     collections::BTreeSet,
