@@ -6,9 +6,6 @@ use conclave_lab::{History, Op, Outcome, Writer, WriterSpec, now_us};
 
 use super::{LIMIT, hosts::Hosts};
 
-/// The connections of the application's pool.
-pub const POOL: u32 = 1000;
-
 pub const ROWS: &str = "SELECT id FROM app.t";
 
 /// A longer time between two acknowledged writes counts as a time without writes.
@@ -45,15 +42,20 @@ impl Application {
             ..WriterSpec::default()
         };
         let pool = WriterSpec {
-            connections: POOL,
+            connections: hosts.load.pool,
             interval: 10 * second,
             op_deadline: 10 * second,
             connect_deadline: 5 * second,
             retry_pause: 3 * second,
             ..light.clone()
         };
-        let heavy =
-            WriterSpec { connections: 2, op_deadline: 5 * second, is_heavy: true, ..light.clone() };
+        let heavy = WriterSpec {
+            connections: 2,
+            interval: hosts.load.heavy_interval,
+            op_deadline: 5 * second,
+            is_heavy: true,
+            ..light.clone()
+        };
         let start = |spec: WriterSpec| hosts.lab.write(&spec).unwrap();
         let direct = hosts.servers.iter().map(|it| {
             start(WriterSpec {

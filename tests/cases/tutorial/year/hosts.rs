@@ -1,6 +1,7 @@
 //! Three hosts with Debian's packages and a manager each, and an operator's host. Each host has a disk of its own in memory.
 
 use std::{
+    ops::Range,
     sync::{
         Mutex,
         atomic::{AtomicUsize, Ordering},
@@ -15,15 +16,13 @@ use serde_json::Value;
 use super::{
     super::{Suite, boot_debian, on_within, package, site::Product, try_on, try_within},
     LIMIT,
+    load::Load,
 };
 
 const DISK_MB: u32 = 6000;
 
 /// The table `archive.documents` has this many parts of 52 MB.
 const PARTS: u32 = 21;
-
-/// Each of these schemas has 100 tables.
-const TENANTS: u32 = 30;
 
 /// Each packet to or from a manager's host is this late, so a round trip between two of them takes 4 ms.
 const DELAY_MS: u64 = 1;
@@ -46,6 +45,7 @@ impl Shape {
 
 pub struct Hosts {
     pub product: Product,
+    pub load: Load,
     pub managers: Vec<Host>,
     pub servers: Vec<Host>,
     pub desk: Host,
@@ -71,7 +71,7 @@ fn on_each(hosts: &[Host], work: impl Fn(&Host) + Sync) {
 
 impl Hosts {
     /// Stock servers that replicate asynchronously, and then get Conclave as the manual says.
-    pub fn adopted(shape: Shape) -> Self {
+    pub fn adopted(shape: Shape, load: Load) -> Self {
         let spec = LabSpec {
             servers: 4,
             managers: 0,
@@ -84,6 +84,7 @@ impl Hosts {
         let is_packaged = !std::env::var("CONCLAVE_LAB_MYSQL").is_ok_and(|it| it.starts_with('8'));
         let hosts = Self {
             product: if shape == Shape::MariaDb { Product::MariaDb } else { Product::Mysql },
+            load,
             managers: all[..3].to_vec(),
             servers: all[..count].to_vec(),
             desk: all[3].clone(),
@@ -163,7 +164,7 @@ impl Hosts {
                 tables.collect::<String>()
             )
         };
-        (0..TENANTS)
+        (0..self.load.tenants)
             .for_each(|it| drop(self.sql(server, &format!("SET sql_log_bin = 0; {}", tenant(it)))));
         let redo_log =
             |verb| self.dialect(format!("ALTER INSTANCE {verb} INNODB REDO_LOG"), "DO 0".into());
@@ -287,6 +288,14 @@ impl Hosts {
     pub fn power_on(&self, host: &Host) {
         host.power_on(false).unwrap();
         self.boot(host);
+    }
+
+    /// Prints the journals of the managers and the witnesses for this span.
+    pub fn print_journals(&self, span: &Range<u64>) {
+        let (since, until) = (span.start / 1_000_000 - 2, span.end / 1_000_000 + 2);
+        let script =
+            format!("journalctl -o short-unix -u 'conclave*' -S @{since} -U @{until} | tail -n 60");
+        self.managers.iter().for_each(|it| println!("--- {}\n{}", it.name(), on(it, &script)));
     }
 
     /// The statements with which the DBA has always started a replica.

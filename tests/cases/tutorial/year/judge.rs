@@ -12,7 +12,7 @@ use std::{
 use conclave_lab::{APP_USER, Host, double, now_us};
 
 use super::{
-    application::{Application, POOL, ROWS, contradicted},
+    application::{Application, ROWS, contradicted},
     calendar::{Entry, Kind},
     dba::{Dba, is_protected},
     hosts::{Hosts, on, wait},
@@ -74,7 +74,12 @@ impl<'a> Judge<'a> {
         });
         self.end_week(entry.kind, began);
         let span = began..now_us();
-        Week { pauses: within(&self.application.pauses(), &span), entry, span }
+        let week = Week { pauses: within(&self.application.pauses(), &span), entry, span };
+        for pause in week.pauses.iter().filter(|_| !week.keeps_its_bound()) {
+            println!("    no writes in the microseconds {pause:?}");
+            self.hosts.print_journals(pause);
+        }
+        week
     }
 
     fn end_week(&mut self, kind: Kind, began: u64) {
@@ -93,7 +98,7 @@ impl<'a> Judge<'a> {
             "SELECT COUNT(*) FROM information_schema.processlist WHERE user = '{APP_USER}'"
         );
         wait("the pool to reconnect", || {
-            hosts.sql(&primary, &count).parse::<u32>().unwrap() >= POOL
+            hosts.sql(&primary, &count).parse::<u32>().unwrap() >= hosts.load.pool
         });
         self.usage.push(RESOURCES.map(|(_, count, _)| {
             let script = format!("pid=$(systemctl show --value -p MainPID conclave); {count}");

@@ -9,6 +9,7 @@ mod faults;
 mod habits;
 mod hosts;
 mod judge;
+mod load;
 mod losses;
 mod mishaps;
 mod outside;
@@ -27,6 +28,7 @@ use self::{
     dba::Dba,
     hosts::{Hosts, Shape},
     judge::Judge,
+    load::Load,
     report::Report,
 };
 
@@ -46,11 +48,11 @@ fn play_year(shape: Shape) {
     let calendar = std::env::var("EVENTS")
         .map_or_else(|_| calendar::draw(seed), |it| it.split(',').map(Entry::named).collect());
     let dba = if Dba::chosen() == Dba::Obedient { ", an obedient DBA" } else { "" };
-    play(shape, calendar, &format!("seed {seed}{dba}"));
+    play(shape, Load::HEAVY, calendar, &format!("seed {seed}{dba}"));
 }
 
-fn play(shape: Shape, calendar: Vec<Entry>, origin: &str) {
-    let hosts = Hosts::adopted(shape);
+fn play(shape: Shape, load: Load, calendar: Vec<Entry>, origin: &str) {
+    let hosts = Hosts::adopted(shape, load);
     let version = hosts.sql(&hosts.primary(), "SELECT @@version");
     let title =
         format!("{} {version}, {}, {origin}", hosts.dialect("MySQL", "MariaDB"), shape.words());
@@ -95,13 +97,13 @@ fn mariadb_servers_get_through_a_year() {
 
 #[test]
 fn crashes_and_restores_of_mariadb_end_protected() {
-    play(Shape::MariaDb, calendar::scripts("mariadb"), "MariaDB's own events");
+    play(Shape::MariaDb, Load::LIGHT, calendar::scripts("mariadb"), "MariaDB's own events");
 }
 
 #[test]
-#[ignore = "takes half an hour"]
+#[ignore = "takes a quarter of an hour"]
 fn events_in_which_reviews_have_found_faults_end_protected() {
-    play(Shape::Witnesses, calendar::scripts("reviews"), "the reviews' events");
+    play(Shape::Witnesses, Load::LIGHT, calendar::scripts("reviews"), "the reviews' events");
 }
 
 /// Plays each line of the standard input as an event, and keeps the cluster after a failure.
@@ -110,7 +112,7 @@ fn events_in_which_reviews_have_found_faults_end_protected() {
 fn events_are_played_one_by_one() {
     let shapes = [("WITNESSES", Shape::Witnesses), ("CONCLAVE_LAB_MARIADB", Shape::MariaDb)];
     let shape = shapes.into_iter().find(|it| std::env::var_os(it.0).is_some());
-    let hosts = Hosts::adopted(shape.map_or(Shape::ThreeServers, |it| it.1));
+    let hosts = Hosts::adopted(shape.map_or(Shape::ThreeServers, |it| it.1), Load::HEAVY);
     let (mut judge, mut failed) = (Judge::new(&hosts, Dba::chosen()), Vec::new());
     println!("the cluster is protected");
     for name in std::io::stdin().lines().map(Result::unwrap) {
