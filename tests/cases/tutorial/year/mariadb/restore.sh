@@ -2,6 +2,11 @@
 # kind: chore
 # A DBA restores a drained replica from a backup, and ends the drain too early. The managers wait for gtid_slave_pos.
 names_position() { grep -q gtid_slave_pos <<<"$(conclave status app1)"; }
+# A primary that has never been a replica has no gtid_slave_pos, so its backup looks like an empty server.
+if is "$(primary)" 'SELECT @@gtid_slave_pos' ''; then
+    conclave switchover app1 --to "$(replica)" --yes
+    await is_protected
+fi
 host=$(replica) source=$(primary)
 conclave drain app1 "$host" --yes
 ssh "$host" bash -s "$source" <<'END'
