@@ -4,10 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::{
-    calendar::Kind,
-    hosts::{Hosts, wait},
-};
+use super::{LIMIT, calendar::Kind, hosts::Hosts};
 
 /// Status must stay the same for this long before the DBA believes it. That covers a probe and an audit.
 const STEADY: Duration = Duration::from_secs(3);
@@ -78,7 +75,10 @@ impl Dba {
             Self::Obedient => (usize::MAX, Duration::ZERO),
         };
         let (mut seen, mut has_obeyed) = ((None, Instant::now()), false);
-        wait("protection", || {
+        // A pass over 3,000 tables takes five minutes. Only that time does not count.
+        let mut deadline = Instant::now() + LIMIT;
+        conclave_lab::wait("the passes of verify", LIMIT * 4, Duration::from_millis(250), || {
+            assert!(Instant::now() < deadline, "the cluster has not become protected in {LIMIT:?}");
             let status = hosts.status();
             let cluster = &status["clusters"][0];
             let is_well =
@@ -91,7 +91,11 @@ impl Dba {
                 Some((_, Some(command)))
                     if commands > 0 && !has_obeyed && seen.1.elapsed() >= reading =>
                 {
+                    let began = Instant::now();
                     self.run(hosts, command);
+                    if command.starts_with("verify") {
+                        deadline += began.elapsed();
+                    }
                     (commands, has_obeyed) = (commands - 1, true);
                     false
                 }
