@@ -28,9 +28,16 @@ pub const ALL: &[Event] = &[
     ("password rotation", NONE, password_rotation),
     ("drill", SWITCHOVER, |hosts| drop(hosts.conclave("drill app1 --yes"))),
     ("crash drill", FAILOVER, |hosts| drop(hosts.conclave("drill app1 --crash --yes"))),
-    ("verify", NONE, |hosts| drop(hosts.conclave("verify app1 --rate 200"))),
+    ("verify", NONE, verify),
     ("replaced host", NONE, |hosts| losses::replace(hosts, &hosts.replica(), || ())),
 ];
+
+/// A pass over all tenants would take five minutes. Status asks for such a pass after a reload.
+fn verify(hosts: &Hosts) {
+    for schema in ["app", "books", "archive", "tenant0"] {
+        hosts.conclave(&format!("verify app1 --schema {schema} --rate 200"));
+    }
+}
 
 fn binlog_expiry(hosts: &Hosts) {
     hosts.servers.iter().for_each(|it| drop(hosts.sql(it, "FLUSH LOCAL BINARY LOGS; DO SLEEP(1)")));
