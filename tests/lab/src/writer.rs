@@ -48,6 +48,8 @@ pub struct WriterSpec {
     /// It gets what everybody else leaves of the machine's cores. For clients that are there for the load
     /// on the servers, and would have machines of their own.
     pub is_humble: bool,
+    /// The client runs in a session of its own. The kernel shares the cores by sessions, so a busy test cannot starve it.
+    pub is_apart: bool,
 }
 
 impl Default for WriterSpec {
@@ -64,6 +66,7 @@ impl Default for WriterSpec {
             is_mixed: false,
             is_heavy: false,
             is_humble: false,
+            is_apart: false,
         }
     }
 }
@@ -110,7 +113,7 @@ impl Lab {
             format!("--connect-ms={}", spec.connect_deadline.as_millis()),
             format!("--pause-ms={}", spec.retry_pause.as_millis()),
         ];
-        let mut command = program(self.bin(), spec.is_humble);
+        let mut command = program(self.bin(), spec);
         // The client ends with its input: also when this process is killed while the lab is kept.
         command.args(&args).args(spec.is_mixed.then_some("--mixed"));
         command.args(spec.is_heavy.then_some("--heavy"));
@@ -140,11 +143,13 @@ impl Lab {
 
 /// The lab's program in a process group of its own; or in a session of its own, as nice values count
 /// within a session only where those are scheduled as groups.
-fn program(bin: &Path, is_humble: bool) -> Command {
-    let mut command = Command::new(if is_humble { Path::new("setsid") } else { bin });
-    match is_humble {
-        true => command.args(["nice", "-n", "19"]).arg(bin),
-        false => command.process_group(0),
+fn program(bin: &Path, spec: &WriterSpec) -> Command {
+    let has_session = spec.is_humble || spec.is_apart;
+    let mut command = Command::new(if has_session { Path::new("setsid") } else { bin });
+    match (spec.is_humble, spec.is_apart) {
+        (true, _) => command.args(["nice", "-n", "19"]).arg(bin),
+        (false, true) => command.arg(bin),
+        (false, false) => command.process_group(0),
     };
     command
 }

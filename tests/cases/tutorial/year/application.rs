@@ -65,7 +65,10 @@ impl Application {
                 ..light.clone()
             })
         });
-        Self { direct: direct.collect(), clients: [light, pool, heavy].map(start) }
+        Self {
+            direct: direct.collect(),
+            clients: [WriterSpec { is_apart: true, ..light.clone() }, pool, heavy].map(start),
+        }
     }
 
     /// Waits for a further acknowledged write of each client, and returns the row of the last one.

@@ -10,7 +10,9 @@ use std::{
     time::Duration,
 };
 
-use conclave_lab::{APP_PASSWORD, APP_USER, Host, LEDGER_ROWS, Lab, LabSpec, Process, WRITER_VIP};
+use conclave_lab::{
+    APP_PASSWORD, APP_USER, Host, LEDGER_ROWS, Lab, LabSpec, Process, WRITER_VIP, now_us,
+};
 use serde_json::Value;
 
 use super::{
@@ -292,9 +294,12 @@ impl Hosts {
 
     /// Prints the journals of the managers and the witnesses for this span.
     pub fn print_journals(&self, span: &Range<u64>) {
-        let (since, until) = (span.start / 1_000_000 - 2, span.end / 1_000_000 + 2);
-        let script =
-            format!("journalctl -o short-unix -u 'conclave*' -S @{since} -U @{until} | tail -n 60");
+        let [since, until] = [span.start, span.end].map(|it| (now_us() - it) / 1_000_000);
+        let script = format!(
+            "journalctl -o cat -u 'conclave*' -S -{}s -U -{}s | tail -n 60",
+            since + 3,
+            until.saturating_sub(2)
+        );
         self.managers.iter().for_each(|it| println!("--- {}\n{}", it.name(), on(it, &script)));
     }
 

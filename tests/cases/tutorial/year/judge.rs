@@ -76,7 +76,8 @@ impl<'a> Judge<'a> {
         let span = began..now_us();
         let week = Week { pauses: within(&self.application.pauses(), &span), entry, span };
         for pause in week.pauses.iter().filter(|_| !week.keeps_its_bound()) {
-            println!("    no writes in the microseconds {pause:?}");
+            let [from, until] = [pause.start, pause.end].map(|it| (it - began) / 1000);
+            println!("    no writes from {from} ms until {until} ms after the week's start");
             self.hosts.print_journals(pause);
         }
         week

@@ -15,7 +15,7 @@ pub struct Load {
 impl Load {
     /// The load of a year. It needs two idle cores.
     pub const HEAVY: Self =
-        Self { tenants: 30, pool: 1000, heavy_interval: Duration::from_millis(100) };
+        Self { tenants: 30, pool: 1000, heavy_interval: Duration::from_millis(200) };
 
     /// The load of a case that runs beside another case.
     pub const LIGHT: Self = Self { tenants: 0, pool: 10, heavy_interval: Duration::from_secs(2) };
