@@ -69,7 +69,7 @@ fn server_that_would_boot_writable_gets_read_only_before_its_clone() {
         let todo = planned.unwrap().todo;
         todo.iter().any(|it| matches!(it.item, Item::Step(_, StepKind::Harden { .. })))
     };
-    assert_eq!([Boot::Open, Boot::ReadOnly].map(hardens), [true, false]);
+    assert_eq!([Boot::Open, Boot::Unknown, Boot::ReadOnly].map(hardens), [true, true, false]);
 }
 
 #[test]

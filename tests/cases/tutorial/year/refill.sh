@@ -9,5 +9,8 @@ mysql -NBr -e 'SET print_identified_with_as_hex = ON; SHOW CREATE USER conclave;
 # The command ends with an error while status has a problem.
 until grep -q "server accept app1 $1" <<<"$(conclave status app1 -o json)"; do sleep 1; done
 conclave server accept app1 "$1"
+# A DBA is slower than the managers, which make the server read-only.
+until [ "$(ssh -n "$1" 'mysql -NBe "SELECT @@read_only"')" = 1 ]; do sleep 1; done
+sleep 2
 conclave rejoin app1 "$1" --discard-all --yes
 conclave cluster harden app1 --apply

@@ -106,9 +106,11 @@ pub fn plan(
         }
         Kind::Rebuild { server, discard, extra } => {
             planner.refusals.extend(rejoin::plan(view, name, server, *discard).refusals);
-            let clones = crate::decide::rules::traits::copier(planner.case, server)
-                == Ok(crate::model::Copier::Clone);
-            planner.add(planner.boot_read_only(server).filter(|_| clones).map(Item::optional));
+            let copier = crate::decide::rules::traits::copier(planner.case, server).ok();
+            let closing = planner.case.facts(server).zip(copier.as_ref());
+            let closing = closing.and_then(|(facts, it)| planner.boot_read_only(server, facts, it));
+            planner.add(closing.map(Item::optional));
+            let clones = copier == Some(crate::model::Copier::Clone);
             planner.add(clones.then(|| Item::WayBack(vec![Item::task(server, Task::StopClone)])));
             let is_asked = rejoin::is_copied_on_request(planner.case, server, *discard);
             planner.add(is_asked.then(|| Item::AskForCopy(server.clone())));

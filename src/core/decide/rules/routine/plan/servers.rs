@@ -11,7 +11,7 @@ use crate::{
     },
     model::{
         Assumption, Boot, Copier, GtidSet, Millis, ServerDefinition, ServerFacts, ServerName,
-        Setting, StepKind, Task, not_cloned,
+        Setting, StepKind, Syntax, Task, not_cloned,
         routine::{Ending, Guest, Item, Kind},
     },
     state::{Command, GroupState, Reply},
@@ -126,12 +126,27 @@ impl Planner<'_> {
         Item::Step(server.clone(), StepKind::Harden { settings, by: self.routine.actor.clone() })
     }
 
-    /// A clone restarts mysqld with the applications' accounts. A newly installed server would take their writes then.
-    pub(super) fn boot_read_only(&self, server: &ServerName) -> Option<Item> {
-        let is_open =
-            self.case.facts(server).is_some_and(|it| it.has_persist() && it.boot == Boot::Open);
-        (is_open && self.case.cluster.definition.mode.counts_acks())
-            .then(|| self.harden(server, [Setting::BootReadOnly].into()))
+    /// A copy restarts mysqld with the applications' accounts. A newly installed server would take their writes then.
+    pub(super) fn boot_read_only(
+        &self,
+        server: &ServerName,
+        facts: &ServerFacts,
+        copier: &Copier,
+    ) -> Option<Item> {
+        // The record of an empty server may be that of its former host.
+        let is_new = self.case.facts(self.primary).is_some_and(|it| facts.has_nothing_of(it));
+        let is_known = facts.boot == Boot::ReadOnly
+            || facts.boot == Boot::Unknown
+                && !is_new
+                && traits::of(self.case, server).boot == Boot::ReadOnly;
+        let assignments = Syntax::of(facts).assignments(Setting::BootReadOnly);
+        let item = match copier {
+            _ if is_known || !self.case.cluster.definition.mode.counts_acks() => return None,
+            Copier::Clone => self.harden(server, [Setting::BootReadOnly].into()),
+            Copier::Backup => Item::task(server, Task::Options { assignments, is_of_boot: true }),
+            Copier::Hook(_) => return None,
+        };
+        Some(item)
     }
 
     fn copy(
@@ -172,6 +187,9 @@ impl Planner<'_> {
         let settings: BTreeSet<Setting> =
             settings.into_iter().filter(|it| !it.is_met(&new.facts)).collect();
         self.add((!settings.is_empty()).then(|| self.harden(name, settings)));
+        let of_backup =
+            self.boot_read_only(name, &new.facts, &copier).filter(|_| copier == Copier::Backup);
+        self.add(of_backup.map(Item::optional));
         // A complete copy is recognised by the primary's transactions.
         self.add(primary.executed.is_empty().then_some(Item::Mark));
         let stop = (copier == Copier::Clone).then(|| Item::task(name, Task::StopClone));
