@@ -1,6 +1,6 @@
 //! The reader VIP stays on a healthy replica, and the writer VIP moves without needless waits.
 
-use conclave_lab::{Group, Host, Lab, READER_VIP, WRITER_VIP};
+use conclave_lab::{Group, Lab, READER_VIP, WRITER_VIP};
 use serde_json::Value;
 
 use super::stand::{self, SOON};
@@ -70,8 +70,8 @@ fn readers_address_leaves_a_replica_that_was_made_primary() {
     assert_eq!(carriers(&lab), [reader_home(&moved).unwrap()]);
 }
 
-/// A lab whose hosts record each call of `arping`.
-fn recording_lab() -> Lab {
+#[test]
+fn new_primary_announces_the_vip_and_asks_for_no_other_holder_after_a_fence() {
     // The mount exists only in the host's own mount namespace.
     const RECORD_ARPING: &str = "real=$(command -v arping); mount -t tmpfs tmpfs /usr/local/sbin; cd /usr/local/sbin
         printf '#!/bin/sh\\necho \"$*\" >>/srv/arping\\nexec %s \"$@\"\\n' \"$real\" >arping; chmod 755 arping";
@@ -79,45 +79,14 @@ fn recording_lab() -> Lab {
     for server in lab.servers() {
         assert!(server.run("sh", &["-ec", RECORD_ARPING], b"").unwrap().status.success());
     }
-    lab
-}
-
-/// The host's calls of `arping` for the writer VIP with this flag.
-fn arpings(host: &Host, flag: &str) -> usize {
-    let calls = std::fs::read_to_string(host.srv().join("arping")).unwrap_or_default();
-    calls.lines().filter(|it| it.contains(flag) && it.ends_with(&WRITER_VIP.to_string())).count()
-}
-
-#[test]
-fn new_primary_announces_the_vip_and_asks_for_no_other_holder_after_a_fence() {
-    let lab = recording_lab();
     // The failover waits for the fence in this mode.
     let group = stand::group_in(&lab, "fenced", &[]);
     lab.host("db1").unwrap().kill_mysqld().unwrap();
     let primary = lab.host(&stand::new_primary(&group, "db1")).unwrap();
-    let was_sent = |flag| arpings(&primary, flag) > 0;
+    let was_sent = |flag: &str| {
+        let calls = std::fs::read_to_string(primary.srv().join("arping")).unwrap_or_default();
+        calls.lines().any(|it| it.contains(flag) && it.ends_with(&WRITER_VIP.to_string()))
+    };
     stand::wait("both announcements", || was_sent("-U") && was_sent("-A"));
     assert!(!was_sent("-D"));
-}
-
-/// The returning host sends ARP requests from the VIP, and they redirect the clients.
-#[test]
-fn primary_announces_the_vip_again_after_a_cut_off_host_has_given_it_up() {
-    /// The number of requests in one announcement.
-    const REQUESTS: usize = 6;
-    let lab = recording_lab();
-    let group = stand::group(&lab, &[]);
-    lab.isolate("db1").unwrap();
-    let primary = lab.host(&stand::new_primary(&group, "db1")).unwrap();
-    stand::wait("the end of the first announcement", || arpings(&primary, "-U") >= REQUESTS);
-    let (old, before) = (lab.host("db1").unwrap(), arpings(&primary, "-U"));
-    assert!(old.has_address(WRITER_VIP).unwrap());
-    // The managers' probes must not see the old host at the VIP, because that is another reason to announce it.
-    let mute = format!(
-        "add table arp mute; add chain arp mute out {{ type filter hook output priority 0; }}; add rule arp mute out arp saddr ip {WRITER_VIP} drop"
-    );
-    assert!(old.run("nft", &[&mute], b"").unwrap().status.success());
-    lab.heal().unwrap();
-    stand::wait("the old host to give the VIP up", || !old.has_address(WRITER_VIP).unwrap());
-    stand::wait("a second announcement", || arpings(&primary, "-U") > before);
 }

@@ -13,8 +13,6 @@ pub struct VipHistory {
     rival: Option<Rival>,
     /// The right server has answered at least once.
     has_worked: bool,
-    /// Another host has given the VIP up since its last announcement. That host's ARP requests may have led clients to it.
-    needs_announcement: bool,
 }
 
 /// A server that has answered in place of the right one.
@@ -47,21 +45,6 @@ impl VipHistory {
         if let Some(rival) = &mut self.rival {
             rival.repaired_at.get_or_insert(at);
         }
-    }
-
-    /// A step on another host has printed this output. `drop_vip.sh` prints the line only if the host had the address.
-    pub(crate) fn note_release(&mut self, address: &str, output: &str) {
-        let line = format!("vip {address} dropped from ");
-        self.needs_announcement |= output.lines().any(|it| it.starts_with(&line));
-    }
-
-    /// A step has tried to announce the VIP. One try is enough, because a client's ARP cache also expires by itself.
-    pub(crate) fn note_announcement(&mut self) {
-        self.needs_announcement = false;
-    }
-
-    pub(crate) fn needs_announcement(&self) -> bool {
-        self.needs_announcement
     }
 
     /// A server has answered at the VIP with an error, which does not show its identity.

@@ -22,8 +22,7 @@ use crate::{
     model::{
         AccountChange, Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId,
         GtidSet, Hearing, ManagerId, MhaScript, Micros, Mono, Observation, Outcome, Receiver,
-        Route, ServerDefinition, ServerFacts, ServerName, StepEvidence, StepId, StepKind,
-        StepOutcome, StepRecord, Tally,
+        Route, ServerDefinition, ServerFacts, ServerName, StepId, StepKind, Tally,
     },
     state::ClusterState,
 };
@@ -289,30 +288,6 @@ impl Watch {
         let may_move = self.view.running.keys().any(|it| !self.lasting.contains(it));
         if !may_move && self.view.ended.values().all(|ended| *ended < began) {
             self.view.vips.insert(address.to_owned(), holder);
-        }
-    }
-
-    /// Takes the end of a step that may have moved a VIP.
-    pub(super) fn note_vip_step(&mut self, step: &StepRecord, outcome: &StepOutcome, now: Mono) {
-        let ClusterView { vip_histories, audits, .. } = &mut self.view;
-        match (&step.goal, outcome.evidence()) {
-            (StepKind::TakeVip { vip }, evidence) => {
-                let history = vip_histories.entry(vip.address.clone()).or_default();
-                history.note_announcement();
-                if evidence.is_some() {
-                    history.note_repair(now);
-                }
-            }
-            (StepKind::DropVips { vips } | StepKind::Fence { vips }, Some(evidence)) => {
-                if let Some(host) = audits.get_mut(&step.target).and_then(|it| it.host.as_mut()) {
-                    host.addresses
-                        .retain(|it| vips.iter().all(|vip| vip.address.parse() != Ok(*it)));
-                }
-                if let (StepEvidence::Host { text }, Some((writer, _))) = (evidence, &self.writer) {
-                    vip_histories.entry(writer.clone()).or_default().note_release(writer, text);
-                }
-            }
-            _ => {}
         }
     }
 

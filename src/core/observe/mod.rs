@@ -32,7 +32,7 @@ use crate::{
     },
     model::{
         ClusterName, FailoverId, ManagerId, Micros, Millis, Mono, Observation, Policy, ServerName,
-        StepId, StepOutcome, Term,
+        StepId, StepKind, StepOutcome, Term,
     },
     state::{ClusterState, GroupState},
 };
@@ -303,7 +303,16 @@ impl Observer {
     ) {
         if let Some(watch) = self.clusters.get_mut(&order.place.cluster) {
             watch.vouches.followed(order, outcome, began, now);
-            watch.note_vip_step(&order.record, outcome, now);
+            if let (StepKind::TakeVip { vip }, Some(_)) = (&order.record.goal, outcome.evidence()) {
+                watch.view.vip_histories.entry(vip.address.clone()).or_default().note_repair(now);
+            }
+            if let (StepKind::DropVips { vips } | StepKind::Fence { vips }, Some(_)) =
+                (&order.record.goal, outcome.evidence())
+                && let Some(audit) = watch.view.audits.get_mut(&order.record.target)
+                && let Some(host) = &mut audit.host
+            {
+                host.addresses.retain(|it| vips.iter().all(|vip| vip.address.parse() != Ok(*it)));
+            }
         }
     }
 

@@ -187,13 +187,8 @@ impl World {
                 format!("{} {} /data.extra/{name}", Saved::WORD, "00".repeat(32))
             }
             RemoteCommand::DropVip { vip } => {
-                let was_here = self.hosts[at].vips.contains(&vip.address);
                 self.drop_vip(at, &vip.address);
-                format!(
-                    "vip {} {}\n",
-                    vip.address,
-                    if was_here { "dropped from eth0" } else { "is not here" }
-                )
+                format!("does not hold {}", vip.address)
             }
             RemoteCommand::PutRescued { upload, .. } => {
                 self.put_rescued(at, upload)?;

@@ -8,10 +8,7 @@ use super::{
 };
 use crate::{
     decide::{case::Case, view::ClusterView},
-    model::{
-        Applier, Attempt, Destination, Micros, Receiver, ServerFacts, ServerName, StepKind,
-        VipHistory,
-    },
+    model::{Applier, Attempt, Destination, Micros, Receiver, ServerFacts, ServerName, StepKind},
     state::{ClusterState, Planned},
 };
 
@@ -167,20 +164,15 @@ fn writer_steps(
     [take].into_iter().chain(drops).collect()
 }
 
-/// The step that brings the writer address back to a writable primary, or announces it again after another host has given it up.
-/// The leader's own probe cannot show that need, because each client has its own ARP cache.
+/// The step that brings the writer address back to a writable primary.
 pub(super) fn writer_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
     let Case { cluster, seen, .. } = case;
     let primary = cluster.primary()?;
     // A suspected primary may be dying. The failover then moves the address.
     let vip = cluster.definition.writer.as_ref().filter(|_| !super::verdict::is_in_doubt(case))?;
-    let holder = seen.vips.get(&vip.address);
-    let is_elsewhere =
-        holder.is_some_and(|it| it.as_deref().ok() != member::known_uuid(cluster, primary));
-    let was_released = vip.agent.is_none()
-        && seen.vip_histories.get(&vip.address).is_some_and(VipHistory::needs_announcement);
-    let is_due =
-        (is_elsewhere || was_released) && facts.is_writable() && can_hold(cluster, primary);
+    let holder = seen.vips.get(&vip.address)?;
+    let is_elsewhere = holder.as_deref().ok() != member::known_uuid(cluster, primary);
+    let is_due = is_elsewhere && facts.is_writable() && can_hold(cluster, primary);
     is_due.then(|| StepKind::TakeVip { vip: vip.clone() })
 }
 

@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::{
-    decide::{problem, upkeep},
+    decide::problem,
     fixture::{healthy, uuid, view, vip},
-    model::{Epoch, StepEvidence, StepKind, StepOutcome, Term},
+    model::{Epoch, StepKind},
     state::{Command, Planned},
 };
 
@@ -82,35 +82,5 @@ fn manager_reports_a_writer_vip_that_has_missed_two_probes() {
     for misses_vip in [false, true] {
         probe_and_repair(&mut manager, Err("no answer".into()));
         assert_eq!(manager.vote(1, Nonce(1)).misses_vip, misses_vip);
-    }
-}
-
-#[test]
-fn primary_announces_the_writer_vip_once_after_another_host_has_given_it_up() {
-    let mut manager = Manager::new();
-    let mut is_announced_after = |target, goal, outcome: StepOutcome| {
-        let (cluster, planned) = (manager.cluster(), Planned { target: name(target), goal });
-        manager.group.apply(Command::PlanChore {
-            cluster: cluster.clone(),
-            epoch: Epoch(0),
-            planned,
-        });
-        let step = manager.group.cluster().chores[&name(target)].clone();
-        let watch = manager.observer.clusters.get_mut(&cluster).unwrap();
-        watch.note_vip_step(&step, &outcome, manager.now);
-        let mut view = view(&crate::fixture::Group::adopted(), healthy());
-        view.clusters.get_mut(&cluster).unwrap().vip_histories = watch.view.vip_histories.clone();
-        let (state, seen) = (view.group.get(&cluster).unwrap(), &view.clusters[&cluster]);
-        !upkeep::next(&view, state, seen, Term(crate::fixture::TERM)).is_empty()
-    };
-    let said = |words| {
-        let text = format!("vip {} {words}\n", vip().address);
-        StepOutcome::Done { evidence: StepEvidence::Host { text } }
-    };
-    let (drop, take) = (StepKind::DropVips { vips: vec![vip()] }, StepKind::TakeVip { vip: vip() });
-    assert!(!is_announced_after(3, drop.clone(), said("is not here")));
-    for end in [said("announced"), StepOutcome::failed("no SSH".into())] {
-        assert!(is_announced_after(3, drop.clone(), said("dropped from eth0")));
-        assert!(!is_announced_after(1, take.clone(), end));
     }
 }
