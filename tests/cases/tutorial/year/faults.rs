@@ -17,11 +17,17 @@ pub const ALL: &[Event] = &[
     ("crash of the primary", FAILOVER, |hosts| kill(&hosts.primary(), hosts.unit())),
     ("crash of a replica", NONE, |hosts| kill(&hosts.replica(), hosts.unit())),
     ("crash of the leader", NONE, |hosts| kill(&hosts.leader(), "conclave")),
-    ("power cut of the primary", FAILOVER, |hosts| power_cut(hosts, &hosts.primary())),
+    ("power cut of the primary", FAILOVER, |hosts| {
+        replace(hosts, |old| power_cut(hosts, old));
+    }),
     ("power cut of a replica", NONE, |hosts| power_cut(hosts, &hosts.replica())),
-    ("pause of the primary", FAILOVER, |hosts| pause(&hosts.primary())),
+    ("pause of the primary", FAILOVER, |hosts| {
+        replace(hosts, pause);
+    }),
     ("pause of a replica", NONE, |hosts| pause(&hosts.replica())),
-    ("partition of the primary", FAILOVER, |hosts| partition(hosts, &hosts.primary())),
+    ("partition of the primary", FAILOVER, |hosts| {
+        replace(hosts, |old| partition(hosts, old));
+    }),
     ("partition of a replica", NONE, |hosts| partition(hosts, &hosts.replica())),
     ("full disk of the primary", FULL_DISK, |hosts| full_disk(&hosts.primary())),
     ("full disk of a replica", NONE, |hosts| full_disk(&hosts.replica())),
@@ -66,9 +72,14 @@ fn full_disk(host: &Host) {
     host.free_disk().unwrap();
 }
 
-fn during_healing(hosts: &Hosts, second: impl Fn(&Host)) {
+/// Strikes the primary, and demands a failover. The bound cannot show a missing one, because the fault ends before the bound.
+fn replace(hosts: &Hosts, fault: impl Fn(&Host)) -> Host {
     let old = hosts.primary();
-    kill(&old, hosts.unit());
+    fault(&old);
     hosts.await_failover(&old);
-    second(&old);
+    old
+}
+
+fn during_healing(hosts: &Hosts, second: impl Fn(&Host)) {
+    second(&replace(hosts, |old| kill(old, hosts.unit())));
 }
