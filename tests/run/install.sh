@@ -51,5 +51,5 @@ check_scripts() {
         deploy/ansible/roles/conclave/files/*.sh src/config/orchestrator/hook.sh
     shellcheck --source-path=SCRIPTDIR src/adapters/ssh/sh/*.sh
     # These scripts expand the variables of a remote command on the local host.
-    shellcheck --exclude=SC2029 tests/cases/tutorial/year/{reviews,mariadb}/*.sh
+    shellcheck --exclude=SC2029 tests/cases/tutorial/year/{reviews,mariadb/*}/*.sh
 }

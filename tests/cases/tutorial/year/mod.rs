@@ -96,8 +96,13 @@ fn mariadb_servers_get_through_a_year() {
 }
 
 #[test]
-fn crashes_and_restores_of_mariadb_end_protected() {
-    play(Shape::MariaDb, Load::LIGHT, calendar::scripts("mariadb"), "MariaDB's own events");
+fn mariadb_ends_protected_after_each_crash_recovery() {
+    play(Shape::MariaDb, Load::LIGHT, calendar::scripts("mariadb/recoveries"), "crash recoveries");
+}
+
+#[test]
+fn mariadb_ends_protected_after_each_operation() {
+    play(Shape::MariaDb, Load::LIGHT, calendar::scripts("mariadb/operations"), "operations");
 }
 
 #[test]

@@ -15,6 +15,12 @@ block_dumps() {
     done
 }
 
+# reconnect HOST: the replicas and the application reach the host again.
+reconnect() {
+    ssh -n "$1" 'while ip rule delete priority 77 2>/dev/null; do :; done'
+    lab heal
+}
+
 # deafen PRIMARY: the application's next commits become the tail.
 deafen() {
     block_dumps "$1"
@@ -23,7 +29,7 @@ deafen() {
 
 # wait_alone PRIMARY STATEMENT: the application is cut off, and this statement becomes the whole tail.
 wait_alone() {
-    ssh -n "$1" ip rule add from 10.77.200.100 blackhole priority 77
+    lab split client "$1"
     sleep 1
     block_dumps "$1"
     sql "$1" "$2" &>/dev/null &
@@ -34,7 +40,7 @@ wait_alone() {
 crash() {
     ssh -n "$1" systemctl kill --kill-whom=main --signal=KILL mariadb
     await has_failed_over "$1"
-    ssh -n "$1" 'while ip rule delete priority 77 2>/dev/null; do :; done'
+    reconnect "$1"
 }
 
 # The file is new after a copy.

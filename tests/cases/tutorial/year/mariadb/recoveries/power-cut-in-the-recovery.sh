@@ -40,7 +40,7 @@ lab power-off "$old"
 kill "${clients[@]}" 2>/dev/null || true
 await has_failed_over "$old"
 lab power-on "$old"
-ssh -n "$old" 'while ip rule delete priority 77 2>/dev/null; do :; done'
+reconnect "$old"
 within 120 "$old does not return" is_protected
 conclave report app1 -o json | jq -c .way_back
 rows='SELECT GROUP_CONCAT(n ORDER BY id) FROM counters.c'

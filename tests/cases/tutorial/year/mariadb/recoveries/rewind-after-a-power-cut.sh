@@ -6,5 +6,5 @@ deafen "$old"
 lab power-off "$old"
 await has_failed_over "$old"
 lab power-on "$old"
-ssh -n "$old" 'while ip rule delete priority 77 2>/dev/null; do :; done'
+reconnect "$old"
 returns_by rewind

@@ -13,6 +13,6 @@ ssh -n "$old" "file=\$(mysql -NBe 'SELECT @@datadir')$file; systemctl kill --kil
 lab power-off "$old"
 await has_failed_over "$old"
 lab power-on "$old"
-ssh -n "$old" 'while ip rule delete priority 77 2>/dev/null; do :; done'
+reconnect "$old"
 await is_protected
 is "$old" 'SELECT @@server_id' "$((id + 7919000))" || fail "$old has its old server_id"
