@@ -85,6 +85,18 @@ mod tests {
         }
     }
 
+    #[test]
+    fn check_of_the_tools_blames_only_the_broken_tool() {
+        for broken in ["truncate() { false; }", "truncate() { true; }"] {
+            let script = format!("{broken}{}", script!("check_tools.sh"));
+            let output = Command::new("sh").args(["-c", &script]).output().unwrap();
+            assert_eq!(
+                String::from_utf8(output.stdout).unwrap(),
+                "bad_tool truncate -s 8 -- file\n"
+            );
+        }
+    }
+
     /// The `sync` of coreutils 8.22 refuses every option, and flushes all disks otherwise.
     #[test]
     fn flush_needs_no_sync_with_gnu_coreutils_and_fails_for_a_missing_file() {

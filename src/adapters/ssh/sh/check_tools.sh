@@ -11,7 +11,9 @@ try_tools() (
   trap 'rm -rf -- "$trial"' EXIT
   cd "$trial" && printf 0123456789 2>/dev/null >file || exit 0
   flush file . 2>/dev/null || echo "bad_tool dd conv=fsync"
-  gives '' truncate -s 8 -- file
+  { truncate -s 8 -- file && [ "$(cat file)" = 01234567 ]; } 2>/dev/null || echo "bad_tool truncate -s 8 -- file"
+  # The other calls must not depend on that result.
+  printf 01234567 2>/dev/null >file || exit 0
   gives 8 stat -Lc %s -- file
   gives 51 od -An -j3 -N1 -tu1 -- file
   gives 012 head -c 3 -- file
