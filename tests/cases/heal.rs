@@ -50,6 +50,12 @@ fn shell(server: &Host, script: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// Puts a script before the host's own program of that name.
+fn install(server: &Host, name: &str, body: &str) {
+    let script = format!("cat >/usr/local/sbin/{name}; chmod 755 /usr/local/sbin/{name}");
+    server.run("sh", &["-ec", &script], format!("#!/bin/sh\n{body}\n").as_bytes()).unwrap();
+}
+
 /// Cuts the primary off from its replicas, lets a statement wait for an acknowledgement, and then strikes.
 fn with_waiting(lab: &Lab, primary: &Host, statement: &str, blow: impl FnOnce()) {
     stand::wait("the delay of its start", || {

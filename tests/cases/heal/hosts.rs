@@ -1,14 +1,9 @@
 //! Healing on hosts with other tools, other units and automatic updates.
 
-use conclave_lab::{Group, Host, healing};
+use conclave_lab::{Group, healing};
 
-use super::{insert, kill, replaced, shell, stand, with_cluster, with_waiting};
+use super::{insert, install, kill, replaced, shell, stand, with_cluster, with_waiting};
 use crate::cases::stand::SOON;
-
-fn install(server: &Host, name: &str, body: &str) {
-    let script = format!("cat >/usr/local/sbin/{name}; chmod 755 /usr/local/sbin/{name}");
-    server.run("sh", &["-ec", &script], format!("#!/bin/sh\n{body}\n").as_bytes()).unwrap();
-}
 
 fn wait_way_back(group: &Group<'_>, words: &str) {
     group

@@ -72,7 +72,8 @@ fn server_that_starts_between_its_new_uuid_and_the_cut_is_rebuilt_without_an_ope
     with_cluster(&[], |lab, group, _| {
         let db1 = lab.host("db1").unwrap();
         let before = uuid(&db1);
-        shell(&db1, "mount --bind /bin/false /usr/bin/truncate");
+        // Only the cut fails. The managers' check of the tool passes.
+        install(&db1, "truncate", r#"[ "$4" = file ] && exec /usr/bin/truncate "$@""#);
         with_waiting(lab, &db1, &insert(2), || kill(&db1));
         replaced(lab, group, "db1");
         healed_by(lab, group, "copy");
