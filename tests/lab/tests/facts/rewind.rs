@@ -133,10 +133,14 @@ fn cut_rolls_waiting_commits_back_after_a_power_cut_that_drops_unsynced_writes()
         // On ext4 and XFS the sync of a new file also makes its name durable. This disk needs a sync of the folder.
         shell(db1, "find /srv/data -type d -exec sync {} +");
         // MySQL 8.0.33 does not start if a power cut has dropped the header of its newest redo log file.
-        shell(db1, "sync /srv/data/#innodb_redo/*");
+        let synced = shell(db1, "cd /srv/data/#innodb_redo; ls; sync *");
         let mut before = String::new();
         let tail = strike(db1, seed * 10, || {
             before = contents(db1);
+            shell(
+                db1,
+                &format!("cd /srv/data/#innodb_redo; ls | grep -vxF '{synced}' | xargs -r sync"),
+            );
             db1.power_off().unwrap();
         });
         db1.power_on(false)?;
