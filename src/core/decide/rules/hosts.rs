@@ -34,9 +34,11 @@ pub(super) fn is_silent(case: Case<'_>, server: &ServerName) -> bool {
     let Case { view, cluster, seen } = case;
     let hangs = cluster.chores.get(server).is_some_and(|task| {
         let is_short = matches!(task.goal, StepKind::DropVips { .. } | StepKind::Unfence);
+        // A rewind also meets that obstacle on a host that answers, for example with a full disk.
+        let is_rewind = matches!(task.goal, StepKind::Rewind { .. });
         let last = task.runs.iter().rfind(|it| it.outcome.is_some());
         is_short && seen.running.get(&task.id).is_some_and(|since| view.now.since(*since) >= SHORT)
-            || last.is_some_and(|it| it.obstacle() == Some(Obstacle::Host))
+            || !is_rewind && last.is_some_and(|it| it.obstacle() == Some(Obstacle::Host))
     });
     case.facts(server).is_none() && (hangs || matches!(seen.logins.get(server), Some(Err(_))))
 }

@@ -196,6 +196,40 @@ fn mariadb_is_truncated_only_with_a_new_server_id_and_while_a_running_server_has
 }
 
 #[test]
+fn rewind_that_fails_on_a_host_that_answers_is_a_problem_with_its_reason() {
+    let (mut group, goal) = crashed_mariadb();
+    let failure = StepRun {
+        term: Term(1),
+        begun: 1,
+        outcome: Some(failed_at(Obstacle::Host)),
+        took_us: Micros(1),
+        ended_at_us: None,
+    };
+    let task = StepRecord {
+        id: StepId { epoch: Epoch(1), seq: 1 },
+        target: name(3),
+        goal,
+        runs: vec![failure; 3],
+    };
+    group.cluster_mut().chores.insert(name(3), task);
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().rejoin = Some(Rejoin {
+        actor: Actor::Group,
+        discard: Discard::Nothing,
+        extra: GtidSet::default(),
+        is_started: false,
+    });
+    let mut view = view(&group, [healthy().remove(0), healthy().remove(1), no_look(3)]);
+    let is_named = |view: &View| {
+        let problems = rules::problem::list(view, &"app1".into());
+        problems.iter().any(|it| matches!(it, Problem::Unhealed { why, .. } if why == "a test"))
+    };
+    seen(&mut view).logins.insert(name(3), Ok(()));
+    assert!(is_named(&view));
+    seen(&mut view).logins.insert(name(3), Err("no route".into()));
+    assert!(!is_named(&view));
+}
+
+#[test]
 fn rows_of_mariadb_stay_in_doubt_unless_its_truncating_recovery_succeeds() {
     use crate::model::rewind::{Miss, Rewind, RewindTask};
     let is_doubted_after = |result: fn(&StepKind) -> Option<Rewind>| {
