@@ -102,6 +102,17 @@ mod tests {
     }
 
     #[test]
+    fn process_that_ends_during_the_check_is_reported_as_missing() {
+        let is_missed = |before: &str| {
+            let script = format!("{before}; unit= scans_tables={READ}");
+            let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+            String::from_utf8(output.stdout).unwrap().lines().any(|it| it == "other_host")
+        };
+        assert!(is_missed("true & found=/proc/$!; wait"));
+        assert!(!is_missed("found=/proc/$$"));
+    }
+
+    #[test]
     fn last_option_decides_and_similar_names_do_not_count() {
         assert_eq!(boot(&["read-only"], false), Boot::ReadOnly);
         assert_eq!(boot(&["read-only=ON"], true), Boot::Open);

@@ -63,4 +63,6 @@ if [ -n "$found" ]; then
   read_options
   read_unit
   [ -z "$scans_tables" ] || read_engines
+  # A mysqld that has ended meanwhile gives wrong findings. The managers repeat a check that misses mysqld.
+  [ -e "$found/exe" ] || echo other_host
 fi
