@@ -10,6 +10,7 @@ use super::{
 const HOOK: &str = r#"#!/bin/bash
 set -eo pipefail
 on() { ssh -i /etc/conclave/ssh/key -o UserKnownHostsFile=/var/lib/conclave/hook_hosts -o StrictHostKeyChecking=accept-new "root@$1" "$2"; }
+on "$CONCLAVE_SERVER_HOST" 'systemctl restart mysql'
 on "$CONCLAVE_SERVER_HOST" "mysql -e 'SET GLOBAL super_read_only = OFF; DROP DATABASE IF EXISTS shop; DO SLEEP(2); RESET BINARY LOGS AND GTIDS'"
 on "$CONCLAVE_DONOR_HOST" 'mysqldump --all-databases --single-transaction --flush-privileges' | on "$CONCLAVE_SERVER_HOST" mysql
 on "$CONCLAVE_SERVER_HOST" "mysql -e 'SET GLOBAL super_read_only = ON'"
@@ -129,7 +130,8 @@ fn mariadb_replicas_return_after_expired_binlogs_and_after_a_restore_by_hand() {
         site.status().contains("history was reset or replaced")
     });
     assert_eq!(on(db3, "mysql -e 'SHOW SLAVE STATUS'").trim(), "");
-    on(db3, "mysql -e \"SET GLOBAL gtid_slave_pos = '$(cut -f 3 /srv/b/*_binlog_info)'\"");
+    on(db3, "mysql -e \"SET GLOBAL gtid_slave_pos = '$(cut -f 3 /srv/b/*_binlog_info)';
+        CHANGE MASTER TO MASTER_HOST = 'db2', MASTER_USER = 'repl', MASTER_PASSWORD = 'old-secret', MASTER_USE_GTID = slave_pos; START SLAVE\"");
     site.manual("conclave undrain app1 db3");
     stand::wait("a clean pass", || try_on(db1, "conclave verify app1").status.success());
     site.await_protection();
