@@ -23,7 +23,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::libc;
-use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
+use nix::sys::socket::{AddressFamily, SockFlag, SockType, setsockopt, socket, sockopt};
 
 use crate::error::{Context, Result};
 use crate::host::Host;
@@ -33,8 +33,9 @@ use crate::spec::Place;
 
 /// The longest delay that makes sense: beyond it, connections break.
 const MAX_MS: u64 = 60_000;
-/// Frames under way in one direction; more are lost, as in a router's full queue.
-const QUEUE: usize = 4096;
+/// Frames under way in one direction; more are lost, as in a router's full queue. The relay is slower than a switch,
+/// so each of its queues must hold the packets that wake a host's clients.
+const QUEUE: usize = 32_000;
 /// A frame with segmentation hints can be this long, its header included.
 const FRAME: usize = 65_536 + 64;
 /// From linux/if_packet.h; the libc crate has no names for them.
@@ -154,7 +155,9 @@ fn plug(port: &str, bridge: &str) -> io::Result<(OwnedFd, OwnedFd)> {
          link set dev {port} name {wire_name}\nlink set dev {wire_name} arp off promisc on up\n"
     ))?;
     let tap = open_tap(port)?;
-    ip(&format!("link set dev {port} master {bridge}\nlink set dev {port} up\n"))?;
+    ip(&format!(
+        "link set dev {port} master {bridge}\nlink set dev {port} txqueuelen {QUEUE} up\n"
+    ))?;
     Ok((tap, open_wire(&wire_name)?))
 }
 
@@ -185,6 +188,8 @@ fn open_tap(name: &str) -> io::Result<OwnedFd> {
 /// A packet socket on one interface, with the same hints, deaf to what it sends itself.
 fn open_wire(name: &str) -> io::Result<OwnedFd> {
     let wire = socket(AddressFamily::Packet, SockType::Raw, SockFlag::SOCK_CLOEXEC, None)?;
+    // The kernel doubles this size, and charges about 1 kB for a small frame.
+    setsockopt(&wire, sockopt::RcvBufForce, &(QUEUE * 512))?;
     for option in [PACKET_VNET_HDR, PACKET_IGNORE_OUTGOING] {
         let on: i32 = 1;
         // SAFETY: the kernel reads an int of that length.
