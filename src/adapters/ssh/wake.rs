@@ -29,13 +29,14 @@ bind($raw, $is_v6 ? pack_sockaddr_in6(0, $own) : pack_sockaddr_in(0, $own)) or d
 # SO_SNDBUFFORCE: the packets for absent hosts wait in their neighbour queues, and must not block the others.
 setsockopt($raw, SOL_SOCKET, 32, 128 << 20);
 my (@clients, $sent);
+my $per_millisecond = 128;
 sub wake {
   my ($client, $to) = @_;
   my $sum = $client->{sum} + $to;
   $sum = ($sum & 0xffff) + ($sum >> 16) while $sum >> 16;
   my $segment = pack("nnNNnnnn", $port, $to, 0, 0, 0x5010, 0xffff, ~$sum & 0xffff, 0);
   send($raw, $client->{header} . $segment, MSG_DONTWAIT, $client->{address});
-  select(undef, undef, undef, 0.001) unless ++$sent % 128;
+  select(undef, undef, undef, 0.001) unless ++$sent % $per_millisecond;
 }
 # With connection tracking, each packet takes an entry. The clients need room in that table to reconnect.
 sub is_tracking_full {
@@ -56,10 +57,23 @@ while (<STDIN>) {
   }
 }
 # A client may not have heard the announcement yet, and Linux answers such an ACK only twice a second.
-for my $pause (0.05, 0.55, 2) {
+# A child process repeats the known ports, so that a sweep does not delay them.
+my $child = fork // die "fork: $!\n";
+if (!$child) {
+  alarm $limit;
+  for my $pause (0.05, 0.55, 2) {
+    select(undef, undef, undef, $pause);
+    wake_known(@clients);
+  }
+  exit;
+}
+# The sweeps share the link with the clients and with replication. They run slowly, unless one would take over half a minute.
+my $ports = 0;
+$ports += 65536 - $_->{least} for @clients;
+my $needed = int($ports / 30000);
+$per_millisecond = $needed < 16 ? 16 : $needed > 128 ? 128 : $needed;
+for my $pause ((0.05, 0.55)[0 .. $sweeps - 1]) {
   select(undef, undef, undef, $pause);
-  wake_known(@clients);
-  next if $sweeps-- <= 0;
   for my $step (1 .. 64511) {
     last if $step % 16 == 1 && is_tracking_full();
     for my $client (@clients) {
@@ -68,6 +82,8 @@ for my $pause (0.05, 0.55, 2) {
     }
   }
 }
+waitpid($child, 0);
+die "the repeat of the known ports ended with status $?\n" if $?;
 "#;
 
 impl SshPort {
@@ -94,6 +110,7 @@ impl SshPort {
         };
         let why = match timeout(LIMIT.into(), run).await {
             Ok(exit) if exit.status == Some(0) => return Ok(()),
+            Ok(exit) if exit.text.trim().is_empty() => "the program ended without a message".into(),
             Ok(exit) => exit.text,
             Err(_) => "the program has not ended in time".into(),
         };
