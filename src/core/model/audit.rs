@@ -60,6 +60,11 @@ pub enum Blockage {
 }
 
 impl Blockage {
+    /// Whether it keeps an application from writing.
+    pub(crate) fn stops_clients(&self) -> bool {
+        self.stops_commits() || *self == Self::Connections
+    }
+
     /// One clause.
     pub fn sentence(&self) -> String {
         match self {
@@ -351,6 +356,8 @@ pub struct Audit {
     at: Mono,
     /// Those blockages, each with the time since which every audit has found it.
     blockages: BTreeMap<Blockage, Mono>,
+    /// A blockage has stopped the clients' writes for long, and each later audit has found one that stops them.
+    is_stalled: bool,
     /// The newest setup, and when it was asked for.
     pub setup: Option<(Mono, Setup)>,
     /// The error of the newest audit of the setup, if that audit has failed.
@@ -379,6 +386,12 @@ pub struct Audit {
 impl Audit {
     /// Blockages older than this may have ended.
     pub(crate) const FRESH: Micros = Micros(3_500_000);
+    /// Three audits in a row span this time.
+    pub(crate) const THRICE: Micros = Micros(1_500_000);
+    /// A commit of a gigabyte takes some seconds on a healthy disk.
+    const LONG_COMMIT: Micros = Micros(6_000_000);
+    /// A stalled server answers audits late or not at all, so a stall outlasts a gap of this length.
+    const STALL_GAP: Micros = Micros(15_000_000);
 
     /// Takes the blockages that were asked for at `at`.
     pub fn record(&mut self, at: Mono, found: impl IntoIterator<Item = Blockage>) {
@@ -386,8 +399,26 @@ impl Audit {
         let is_unbroken = at.since(self.at) <= Self::FRESH;
         let since = |it: &Blockage| before.get(it).copied().filter(|_| is_unbroken).unwrap_or(at);
         self.blockages = found.into_iter().map(|it| (it.clone(), since(&it))).collect();
+        let goes_on = self.is_stalled && at.since(self.at) <= Self::STALL_GAP;
+        self.is_stalled = self.blockages.iter().any(|(it, since)| {
+            let is_commit = matches!(it, Blockage::Commit { .. });
+            let long = if is_commit { Self::LONG_COMMIT } else { Self::THRICE };
+            it.stops_clients() && (goes_on || at.since(*since) >= long)
+        });
         self.at = at;
         self.succeed(AuditKind::Activity);
+    }
+
+    /// The newest blockages of a stall whose end no audit has found, each with its start. A server that does not answer its
+    /// probes may be down, so only a fresh audit counts for it.
+    pub(crate) fn stall(
+        &self,
+        now: Mono,
+        is_answering: bool,
+    ) -> impl Iterator<Item = (&Blockage, &Mono)> {
+        let most = if is_answering { Self::STALL_GAP } else { Self::FRESH };
+        let goes_on = self.is_stalled && now.since(self.at) <= most;
+        self.blockages.iter().filter(move |_| goes_on)
     }
 
     /// Takes the setup that was asked for at `began`, unless a newer one is known.

@@ -19,9 +19,9 @@ use crate::{
         view::{ClusterView, View},
     },
     model::{
-        Applier, Blockage, ClusterName, Discard, Hearing, Hindrance, ManagerId, Micros, Millis,
-        MissingRows, Policy, Problem, Receiver, Regime, ServerDefinition, ServerFacts, ServerName,
-        StallPolicy, rewind::WayOut,
+        Applier, ClusterName, Discard, Hearing, Hindrance, ManagerId, Micros, Millis, MissingRows,
+        Policy, Problem, Receiver, Regime, ServerDefinition, ServerFacts, ServerName,
+        rewind::WayOut,
     },
     state::{ClusterState, Standing},
 };
@@ -217,9 +217,6 @@ fn of_attempt(case: Case<'_>) -> Option<Problem> {
     Some(Problem::AttemptStuck { server: step.target.clone(), step: step.goal.code().into(), why })
 }
 
-/// A commit of a gigabyte takes some seconds on a healthy disk.
-const LONG_COMMIT: Micros = Micros(6_000_000);
-
 /// Whether the primary commits, and what would stay behind if it were replaced.
 fn of_role(case: Case<'_>, name: &ServerName) -> Vec<Problem> {
     let Case { cluster, .. } = case;
@@ -227,19 +224,7 @@ fn of_role(case: Case<'_>, name: &ServerName) -> Vec<Problem> {
         return Vec::new();
     }
     let primary = || name.clone();
-    let blockage = readiness::cannot_commit(case.seen, name, case.view.now).cloned();
-    let blockage = blockage.filter(|it| {
-        let mut lasting = case
-            .seen
-            .audits
-            .get(name)
-            .into_iter()
-            .flat_map(|audit| audit.lasting(LONG_COMMIT, case.view.now));
-        // With that policy, the operator must hear of the cause before the failover.
-        !matches!(it, Blockage::Commit { .. })
-            || cluster.definition.policy.stalled_primary == StallPolicy::Failover
-            || lasting.any(|found| found == it)
-    });
+    let blockage = readiness::reported_stall(cluster, case.seen, name, case.view.now).cloned();
     let mut out: Vec<Problem> = blockage
         .map(|blockage| Problem::CannotCommit { primary: primary(), blockage })
         .into_iter()

@@ -9,8 +9,8 @@ use super::variables::setup;
 use crate::{
     decide::{case::Case, view::ClusterView},
     model::{
-        Account, Applier, Blockage, ClusterDefinition, Family, GtidSet, Hindrance, HostFault,
-        LoginFault, Micros, Mode, Mono, Password, Receiver, Rehearsal, RouteTrial,
+        Account, Applier, Audit, Blockage, ClusterDefinition, Family, GtidSet, Hindrance,
+        HostFault, LoginFault, Micros, Mode, Mono, Password, Receiver, Rehearsal, RouteTrial,
         ServerDefinition, ServerFacts, ServerName, StallPolicy, StepEvidence,
     },
     state::{ClusterState, Standing},
@@ -18,8 +18,6 @@ use crate::{
 
 /// A blockage counts once two audits in a row have found it.
 const TWICE: Micros = Micros(500_000);
-/// The primary counts as unable to commit once three audits in a row have found that.
-const THRICE: Micros = Micros(1_500_000);
 
 /// The locks and waits that would hold a candidate.
 pub(super) fn blocked(case: Case<'_>, name: &ServerName) -> Vec<Hindrance> {
@@ -281,7 +279,21 @@ pub fn cannot_commit<'a>(
     primary: &ServerName,
     now: Mono,
 ) -> Option<&'a Blockage> {
-    stalls(seen, primary, THRICE, now).next()
+    stalls(seen, primary, Audit::THRICE, now).next()
+}
+
+/// The oldest cause of the stall that status reports. It may rest on an older audit, so no decision uses it.
+pub(super) fn reported_stall<'a>(
+    cluster: &ClusterState,
+    seen: &'a ClusterView,
+    primary: &ServerName,
+    now: Mono,
+) -> Option<&'a Blockage> {
+    let stall = seen.audits.get(primary)?.stall(now, seen.answer_if_up(primary).is_some());
+    let oldest = stall.filter(|it| is_stall(seen, primary, it.0)).min_by_key(|it| it.1);
+    // With that policy, the operator must hear of the cause before the failover.
+    let is_urgent = cluster.definition.policy.stalled_primary == StallPolicy::Failover;
+    oldest.map(|it| it.0).or_else(|| cannot_commit(seen, primary, now).filter(|_| is_urgent))
 }
 
 /// Whether this manager's ballot asks to replace the primary because it cannot commit. A lock is a person's
@@ -298,23 +310,22 @@ pub fn votes_to_replace(
         && stalls.any(|it| !matches!(it, Blockage::Locked { .. }))
 }
 
-/// Commits that wait for acknowledgements are a matter of the ackers, and have problems of their own.
-fn stalls<'a>(
+fn stalls<'a, 'b>(
     seen: &'a ClusterView,
-    primary: &ServerName,
+    primary: &'b ServerName,
     span: Micros,
     now: Mono,
-) -> impl Iterator<Item = &'a Blockage> + use<'a> {
-    let semi_sync = seen.answer_if_up(primary).and_then(|facts| facts.semi_sync.as_ref());
-    let waits_for_acks = semi_sync.is_some_and(|semi_sync| semi_sync.waiting > 0);
+) -> impl Iterator<Item = &'a Blockage> + use<'a, 'b> {
     let lasting =
         seen.audits.get(primary).into_iter().flat_map(move |audit| audit.lasting(span, now));
-    lasting.filter(move |blockage| match blockage {
-        Blockage::Commit { .. } => !waits_for_acks,
-        Blockage::Locked { .. } => blockage.stops_commits(),
-        Blockage::Connections => true,
-        Blockage::Applier { .. } => false,
-    })
+    lasting.filter(move |it| is_stall(seen, primary, it))
+}
+
+/// Commits that wait for acknowledgements are a matter of the ackers, and have problems of their own.
+fn is_stall(seen: &ClusterView, primary: &ServerName, blockage: &Blockage) -> bool {
+    let semi_sync = seen.answer_if_up(primary).and_then(|facts| facts.semi_sync.as_ref());
+    let waits_for_acks = semi_sync.is_some_and(|semi_sync| semi_sync.waiting > 0);
+    blockage.stops_clients() && !(waits_for_acks && matches!(blockage, Blockage::Commit { .. }))
 }
 
 /// The replicas that would have to follow `candidate`. A server that is set aside counts if it may become an acker.

@@ -102,6 +102,32 @@ fn ballot_asks_to_replace_a_stalled_primary_only_by_policy_and_never_for_a_lock(
 }
 
 #[test]
+fn status_names_a_stall_until_an_audit_finds_its_end() {
+    let hung = [Blockage::Commit { connection: 7, state: "waiting for handler commit".into() }];
+    let full = [Blockage::Connections];
+    // Each audit has its age in seconds, and its findings.
+    let is_named = |audits: &[(u64, &[Blockage])]| {
+        let mut view = view(&Group::adopted(), healthy());
+        let audit = seen(&mut view).audits.entry(name(1)).or_default();
+        for (age, found) in audits {
+            audit.record(Mono(NOW.0 - age * 1_000_000), found.to_vec());
+        }
+        codes(&view).contains(&"problem.cannot_commit")
+    };
+    let stall = |age| [(age + 6, &hung[..]), (age + 3, &hung[..]), (age, &hung[..])];
+    let after = |age, later: &[(u64, &[Blockage])]| is_named(&[&stall(age), later].concat());
+    assert!(after(1, &[(0, &full)]), "the hanging commits have taken the last connection");
+    assert!(after(2, &[(1, &full), (0, &hung)]));
+    assert!(after(5, &[]), "the audits get no answer in time");
+    assert!(after(5, &[(0, &hung)]));
+    assert!(!after(1, &[(0, &[])]));
+    assert!(!after(2, &[(1, &[]), (0, &hung)]), "a later commit has not hung for long");
+    assert!(!after(20, &[]), "the evidence is too old");
+    assert!(!after(20, &[(0, &hung)]));
+    assert!(!is_named(&[(1, &hung), (0, &full)]));
+}
+
+#[test]
 fn missing_route_and_rotated_password_end_the_forecast_of_a_failover() {
     let faults = |view: &View| -> Vec<LoginFault> {
         let login = |it: &Refusal| match it {
