@@ -134,6 +134,7 @@ fn mariadb_replicas_return_after_expired_binlogs_and_after_a_restore_by_hand() {
         CHANGE MASTER TO MASTER_HOST = 'db2', MASTER_USER = 'repl', MASTER_PASSWORD = 'old-secret', MASTER_USE_GTID = slave_pos; START SLAVE\"");
     site.manual("conclave undrain app1 db3");
     stand::wait("a clean pass", || try_on(db1, "conclave verify app1").status.success());
+    site.manual("conclave cluster harden app1 --apply");
     site.await_protection();
     site.check_rows(db3);
 }
