@@ -386,6 +386,7 @@ impl Eye {
                     dialect.tell_cause(&mut facts, &sets).map_err(odd)?;
                 }
                 self.note_hazards(wire, dialect, &mut facts, deadline).await?;
+                note_commits(wire, &mut facts, deadline).await?;
                 past::note_clone(wire, &mut facts, self.earliest(now), deadline).await?;
                 return Ok(facts);
             }
@@ -411,9 +412,7 @@ impl Eye {
             && link.read_to.is_beyond(&link.applied_to)
             && link.is_applied(&facts.executed);
         if may_be_partial && !is_routine && facts.changes_links() && facts.gtid_mode {
-            let sets = wire.run(premises::ASK_OWNED, deadline).await?;
-            let owned = sets.iter().flatten().find_map(|row| Named(row).text("owned").ok());
-            let owned = owned_gtids(&owned.unwrap_or_default()).of_origins(&[&link.source_uuid]);
+            let owned = ask_owned(wire, deadline).await?.of_origins(&[&link.source_uuid]);
             facts.conditions.has_partial_transaction = !owned.is_subset(&facts.received());
         }
         if dialect == Dialect::Older(Age::Five7) && facts.has_no_gtids() {
@@ -428,6 +427,27 @@ impl Eye {
     pub(super) fn forget_settled(&mut self) {
         self.settled = None;
     }
+}
+
+/// Asks a server that takes no writes for its waiting commits. A replica may have received them already.
+async fn note_commits(
+    wire: &mut Wire,
+    facts: &mut ServerFacts,
+    deadline: Mono,
+) -> Result<(), Fault> {
+    let do_commits_wait = facts.semi_sync.as_ref().is_some_and(|it| it.waiting > 0);
+    let has_owners = facts.family() == Family::Mysql && facts.gtid_mode;
+    if do_commits_wait && has_owners && !facts.is_writable() {
+        facts.conditions.committing = ask_owned(wire, deadline).await?.of_origins(&[&facts.uuid]);
+    }
+    Ok(())
+}
+
+/// The transactions that have a GTID and are not committed yet.
+async fn ask_owned(wire: &mut Wire, deadline: Mono) -> Result<GtidSet, Fault> {
+    let sets = wire.run(premises::ASK_OWNED, deadline).await?;
+    let owned = sets.iter().flatten().find_map(|row| Named(row).text("owned").ok());
+    Ok(owned_gtids(&owned.unwrap_or_default()))
 }
 
 /// The GTIDs in `gtid_owned`, which puts `#` and a thread's id behind each number.

@@ -490,6 +490,11 @@ pub struct Conditions {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub purged_in_first_binlog: bool,
+    /// MySQL: its own transactions that are in the binlog and wait for an acknowledgement. `gtid_executed` lacks them.
+    /// A probe asks only a server that takes no writes.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
+    pub committing: GtidSet,
 }
 
 impl Conditions {

@@ -112,6 +112,33 @@ fn guard_keeps_clients_off_an_isolated_primary_in_quorum_mode_and_releases_no_co
 }
 
 #[test]
+fn primary_that_its_guard_set_offline_takes_writes_again_while_a_received_commit_waits() {
+    let lab = stand::lab();
+    let mut group = stand::group(&lab, &[]);
+    let [db1, db2] = ["db1", "db2"].map(|name| lab.host(name).unwrap());
+    let _guard = group.guard("db1", &["--lease", "10", "--state-dir", "/srv/guard"]).unwrap();
+    let log = group.guard_log("db1");
+    stand::wait("a lease", || {
+        std::fs::read_to_string(&log).unwrap_or_default().contains("the lease is granted")
+    });
+
+    // The replicas receive the commit, and their acknowledgements are lost.
+    group.names().iter().for_each(|name| group.kill(name).unwrap());
+    ["db2", "db3"].iter().for_each(|name| lab.cut(name, "db1").unwrap());
+    assert!(db1.sql_within(SOON, "INSERT INTO app.t VALUES (1, 'root', NOW())").is_err());
+    assert_eq!(db1.sql_value("SELECT @@offline_mode").unwrap(), "1");
+    stand::wait("db2 to apply the commit", || count(&db2, "app.t") == "1");
+    assert_eq!(count(&db1, "app.t"), "0");
+    lab.heal().unwrap();
+
+    group.names().iter().for_each(|name| group.start(name).unwrap());
+    stand::wait("db1 to finish the commit", || count(&db1, "app.t") == "1");
+    group.wait_healthy(SOON).unwrap();
+    assert_eq!(stand::writable(&lab), ["db1"]);
+    db1.sql("INSERT INTO app.t VALUES (2, 'root', NOW())").unwrap();
+}
+
+#[test]
 #[ignore = "needs MariaDB: run it by hand"]
 fn mariadb_guard_in_quorum_mode_answers_no_waiting_commit_and_ends_the_isolated_primary() {
     let lab = conclave_lab::mariadb::up_semi_sync(conclave_lab::LabSpec::default()).unwrap();

@@ -58,7 +58,12 @@ pub(super) fn lacks_base(case: Case<'_>, facts: &ServerFacts) -> bool {
     // Binlog positions cannot be compared once the server uses GTIDs.
     let base = case.cluster.regime().map(|regime| &regime.base);
     let base = base.filter(|base| base.is_of_places() == facts.has_no_gtids());
-    base.is_some_and(|base| !base.is_subset(&facts.executed))
+    base.is_some_and(|base| lacks(facts, base))
+}
+
+/// A commit that waits for an acknowledgement is in the server's binlog, so the server does not lack it.
+fn lacks(facts: &ServerFacts, set: &GtidSet) -> bool {
+    !set.is_subset(&facts.executed.union(&facts.conditions.committing))
 }
 
 /// Whether a server lacks transactions that originated on it and that a reachable server has. Replication cannot return
@@ -71,8 +76,7 @@ pub fn has_lost_its_own(case: Case<'_>, facts: &ServerFacts) -> bool {
     let mut theirs = others.map(|other| originated_on(case, facts, &other.received()));
     let witnesses = super::witness::holdings(case, super::fault::Fault::Present).into_values();
     let mut witnessed = witnesses.map(|it| originated_on(case, facts, &it.received));
-    theirs.any(|set| !set.is_subset(&facts.executed))
-        || witnessed.any(|set| !set.is_subset(&facts.executed))
+    theirs.any(|set| lacks(facts, &set)) || witnessed.any(|set| lacks(facts, &set))
 }
 
 /// The transactions in `set` that have this server's `server_id`, and that the cluster needs. Those of an earlier `server_uuid`

@@ -125,6 +125,21 @@ fn primary_that_its_guard_has_closed_is_opened_once_the_group_is_there_again() {
     }
 }
 
+#[test]
+fn waiting_commit_that_a_replica_has_received_does_not_keep_the_primary_offline() {
+    let group = guarded(Some(Guard { has_closed: true, ..guard(true) }));
+    let is_reopened = |committing| {
+        let mut facts = primary_facts(1, run(1, 8));
+        (facts.offline, facts.conditions.committing) = (true, committing);
+        let mut view = view(&group, healthy());
+        seen(&mut view).observations.insert(name(1), look(1, facts));
+        let (cluster, seen) = parts(&view);
+        short(&upkeep::next(&view, cluster, seen, Term(TERM))).contains(&"plan reopen db1".into())
+    };
+    assert!(is_reopened(run(1, 9).minus(&run(1, 8))));
+    assert!(!is_reopened(Default::default()), "the primary has lost its ninth transaction");
+}
+
 /// The guard has stopped since, and is no longer on record.
 #[test]
 fn planned_reopen_outlasts_the_guard_and_ends_once_the_primary_is_writable() {
