@@ -166,7 +166,7 @@ pub struct ClusterView {
     pub awaits_lock_check: bool,
     /// The UUID of the server that answers at each VIP, or why no server answers; missing: not probed.
     pub vips: BTreeMap<String, Result<String, String>>,
-    /// The earlier probes of each VIP. Each step empties `vips`, and leaves these.
+    /// The earlier probes of each VIP. A step that may move a VIP empties `vips`, and leaves these.
     #[doc(hidden)]
     pub vip_histories: BTreeMap<String, crate::model::VipHistory>,
     /// The leader's comparisons of each publisher's destination; missing: not compared yet.

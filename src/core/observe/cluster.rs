@@ -14,7 +14,7 @@ use crate::{
         ClusterView,
         ackers::Attendance,
         hear::Tracker,
-        rules::member,
+        rules::{harden, member},
         suspect::PingHistory,
         view::{FRESH, WitnessProbe},
         vouch::Vouches,
@@ -60,6 +60,10 @@ pub(super) struct Watch {
     accounts: BTreeSet<String>,
     /// The repair tasks on record that may run for long, and that move no VIP.
     lasting: BTreeSet<StepId>,
+    /// The tasks of `harden` that are on record or still run. They change only settings, so each probe of a VIP stays valid.
+    hardening: BTreeSet<StepId>,
+    /// When the last other step ended.
+    vips_moved_at: Option<Mono>,
 }
 
 /// The replicated record of attempts, as far as a change of it counts as progress.
@@ -285,9 +289,17 @@ impl Watch {
             let history = self.view.vip_histories.entry(address.to_owned()).or_default();
             history.record(began, &holder, home);
         }
-        let may_move = self.view.running.keys().any(|it| !self.lasting.contains(it));
-        if !may_move && self.view.ended.values().all(|ended| *ended < began) {
+        let may_move = |it| !self.lasting.contains(it) && !self.hardening.contains(it);
+        if !self.view.running.keys().any(may_move) && self.vips_moved_at < Some(began) {
             self.view.vips.insert(address.to_owned(), holder);
+        }
+    }
+
+    /// Drops the probes of the VIPs, if the step that has ended may have moved one.
+    pub(super) fn doubt_vips(&mut self, step: StepId, now: Mono) {
+        if !self.hardening.contains(&step) {
+            self.vips_moved_at = Some(now);
+            self.view.vips.clear();
         }
     }
 
@@ -413,6 +425,10 @@ impl Watch {
             )
         });
         self.lasting = lasting.map(|it| it.id).collect();
+        // A task leaves the record a moment before its run ends.
+        self.hardening.retain(|it| self.view.running.contains_key(it));
+        let hardening = cluster.chores.values().filter(|it| harden::is_asked_for(&it.goal));
+        self.hardening.extend(hardening.map(|it| it.id));
         // An undrain may come before the server's next probe, and the change must not be recorded again then.
         self.view.interferences.retain(|server, (change, _)| {
             cluster.members.get(server).is_some_and(|it| !it.allows_for(*change))

@@ -318,15 +318,15 @@ impl Observer {
 
     /// A step has ended on this leader.
     pub fn step_ended(&mut self, cluster: &ClusterName, step: StepId, now: Mono) {
-        let Some(seen) = self.seen_mut(cluster) else { return };
+        let Some(watch) = self.clusters.get_mut(cluster) else { return };
+        watch.doubt_vips(step, now);
+        let seen = &mut watch.view;
         seen.running.remove(&step);
         seen.amounts.remove(&step);
         seen.ended.insert(step, now);
         while seen.ended.len() > ENDED {
             seen.ended.pop_first();
         }
-        // The step may have moved an address.
-        seen.vips.clear();
     }
 
     /// Takes an operator's request. Only votes that are asked for from now on count for it.

@@ -77,6 +77,30 @@ fn writer_vip_is_probed_while_a_replica_is_repaired_and_not_while_a_step_moves_i
 }
 
 #[test]
+fn probe_of_the_writer_vip_outlasts_a_task_of_harden_and_no_other_task() {
+    let outlasts = |goal| {
+        let mut manager = Manager::new();
+        let (cluster, planned) = (manager.cluster(), Planned { target: name(3), goal });
+        manager.group.apply(Command::PlanChore {
+            cluster: cluster.clone(),
+            epoch: Epoch(0),
+            planned,
+        });
+        let step = manager.group.cluster().chores[&name(3)].id;
+        manager.observer.agreed(&manager.group.state, manager.now);
+        manager.observer.seen_mut(&cluster).unwrap().running.insert(step, manager.now);
+        manager.pass(2_000);
+        manager.observer.saw_vip(&cluster, &vip().address, manager.now, Ok(uuid(2)));
+        manager.group.apply(Command::DropChore { cluster: cluster.clone(), step });
+        manager.observer.agreed(&manager.group.state, manager.now);
+        manager.observer.step_ended(&cluster, step, manager.now);
+        !manager.observer.seen(&cluster).unwrap().vips.is_empty()
+    };
+    assert!(outlasts(StepKind::Harden { settings: Default::default(), by: crate::fixture::ann() }));
+    assert!(!outlasts(StepKind::StartServer));
+}
+
+#[test]
 fn manager_reports_a_writer_vip_that_has_missed_two_probes() {
     let mut manager = Manager::new();
     for misses_vip in [false, true] {
