@@ -450,13 +450,16 @@ async fn ask_owned(wire: &mut Wire, deadline: Mono) -> Result<GtidSet, Fault> {
     Ok(owned_gtids(&owned.unwrap_or_default()))
 }
 
-/// The GTIDs in `gtid_owned`, which puts `#` and a thread's id behind each number.
+/// The GTIDs in `gtid_owned`. It puts `#` and a thread's id behind each number, and the next UUID follows that id without a comma.
+/// **Source:** MySQL, `Owned_gtids::to_string` in `sql/rpl_gtid.h`.
 fn owned_gtids(owned: &str) -> GtidSet {
-    let without_threads = |origin: &str| {
-        let words = origin.split(':').map(|word| word.split('#').next().unwrap_or_default());
-        words.collect::<Vec<_>>().join(":")
+    const UUID_LENGTH: usize = 36;
+    let without_thread = |word: &str| {
+        let Some((number, rest)) = word.split_once('#') else { return word.to_owned() };
+        let next_uuid = rest.len().checked_sub(UUID_LENGTH).and_then(|at| rest.get(at..));
+        next_uuid.map_or_else(|| number.to_owned(), |uuid| format!("{number},{uuid}"))
     };
-    owned.split(',').map(without_threads).collect::<Vec<_>>().join(",").parse().unwrap_or_default()
+    owned.split(':').map(without_thread).collect::<Vec<_>>().join(":").parse().unwrap_or_default()
 }
 
 /// Puts the rows of `SHOW GLOBAL STATUS` that mean the same on all releases into the facts.
@@ -517,6 +520,16 @@ fn odd(odd: Odd) -> Fault {
 #[cfg(test)]
 mod tests {
     use super::{super::dialect::other_tests::rows, *};
+
+    #[test]
+    fn owned_gtids_of_two_origins_are_told_apart() {
+        let [a, b] = ["1", "2"].map(|it| format!("{it}e11fa47-71ca-11e1-9e33-c80aa9429562"));
+        let expected: GtidSet = format!("{a}:5-6,{b}:7").parse().unwrap();
+        for separator in ["", ",", ",\n"] {
+            assert_eq!(owned_gtids(&format!("{a}:6#12:5#130{separator}{b}:7#13")), expected);
+        }
+        assert!(owned_gtids("").is_empty());
+    }
 
     #[test]
     fn old_heartbeats_and_sessions_serve_only_an_awaited_poll_of_a_disconnected_replica() {
