@@ -3,7 +3,13 @@
 #
 #   install.sh [PREFIX]
 set -euo pipefail
-DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq install mysql-server
+export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+# The package's script sometimes fails without a message while it creates the data directory. No manager runs on the host yet.
+if ! apt-get -qq install mysql-server; then
+    tail /var/log/mysql/error.log >&2
+    find /var/lib/mysql -mindepth 1 -delete
+    dpkg --configure --pending
+fi
 systemctl stop mysql
 site=/etc/mysql/mysql.conf.d/site.cnf
 printf '%s\n' '[mysqld]' "server_id = ${HOSTNAME#db}" 'bind_address = 0.0.0.0' 'gtid_mode = ON' 'enforce_gtid_consistency = ON' \
