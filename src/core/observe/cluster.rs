@@ -60,7 +60,7 @@ pub(super) struct Watch {
     accounts: BTreeSet<String>,
     /// The repair tasks on record that may run for long, and that move no VIP.
     lasting: BTreeSet<StepId>,
-    /// The tasks of `harden` that are on record or still run. They change only settings, so each probe of a VIP stays valid.
+    /// The requested changes of settings and accounts that are on record or still run. Each probe of a VIP outlasts them.
     hardening: BTreeSet<StepId>,
     /// When the last other step ended.
     vips_moved_at: Option<Mono>,
