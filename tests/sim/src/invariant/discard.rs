@@ -1,9 +1,9 @@
 //! Invariant 11: data is replaced only on an operator's word on record, of a server in quarantine,
 //! once what it has extra is saved, and if it was proved unless the word says all; and no GTID
-//! that it discards gets a second meaning.
+//! that it discards gets a second meaning. Healing may also copy a server that is not quarantined, if the copy discards no transaction.
 
 use conclave_core::{
-    model::{Discard, Findings, rewind::Tail},
+    model::{Actor, Discard, Findings, GtidSet, rewind::Tail},
     ports::{RemoteCommand, RewindCommand, SqlAction},
     state::{GroupState, Standing},
 };
@@ -39,10 +39,16 @@ impl Invariant for Discarded {
         let Some(wish) = &member.rejoin else {
             return Err(format!("{name} is replaced, and nobody wanted that"));
         };
-        let Standing::Quarantined { errant, findings, saved: Some(_) } = &member.standing else {
-            return Err(format!("{name} is replaced as {:?}", member.standing));
+        let none = GtidSet::empty();
+        let (errant, is_proved) = match &member.standing {
+            Standing::Quarantined { errant, findings, saved: Some(_) } => {
+                (errant, findings.as_ref().is_some_and(Findings::is_all_proved))
+            }
+            Standing::Member | Standing::Former { .. } if wish.actor == Actor::Group => {
+                (&none, true)
+            }
+            standing => return Err(format!("{name} is replaced as {standing:?}")),
         };
-        let is_proved = findings.as_ref().is_some_and(Findings::is_all_proved);
         if wish.discard == Discard::Nothing || wish.discard == Discard::Proved && !is_proved {
             return Err(format!("{name} is replaced for {:?}", wish.discard));
         }

@@ -432,3 +432,10 @@ fn returning_server_that_has_not_caught_up_does_not_prevent_the_next_failover() 
         assert_eq!(holds(&format!("quorum+heal+units {story}")).promotions, 2, "{story}");
     }
 }
+
+#[test]
+fn old_primary_that_crashed_with_relaxed_flushing_is_copied_and_loses_no_transaction() {
+    holds(
+        "quorum+heal+witnesses+two seed 1001220; given unflushed_commits on db1; while restart on db2 for 2474; then storm_power_off",
+    );
+}
