@@ -26,12 +26,19 @@ stop_mariadb() {
     socket=$(readlink /proc/"$pid"/fd/* | tr -d '[]' | awk '
         FILENAME != "/proc/net/unix" { own[$1]; next }
         ("socket:" $7) in own && $4 == "00010000" && $8 ~ /^\// { print $8; exit }' - /proc/net/unix)
-    [ -n "$socket" ] && HOME=/root timeout 2 mariadb --user=root --host=localhost --protocol=socket --socket="$socket" \
-        --skip-force --delimiter=// --execute="
+    [ -n "$socket" ] || return 1
+    said=$(HOME=/root timeout 2 mariadb --user=root --host=localhost --protocol=socket --socket="$socket" \
+        --skip-force --batch --unbuffered --skip-column-names --delimiter=// --execute="
         IF @@read_only AND NOT @@rpl_semi_sync_master_enabled
-        THEN SHUTDOWN;
-        ELSE SIGNAL SQLSTATE '45000';
-        END IF" >/dev/null 2>&1
+        THEN SELECT CONCAT('proved', '_replica'); SHUTDOWN;
+        END IF" 2>&1)
+    # The shutdown can end the connection before the answer, so the client's exit status proves nothing.
+    # Error 1227: root lacks the privilege. The client may echo the statement, so CONCAT keeps the word out of its text.
+    case $said in
+    *"ERROR 1227"*) return 1 ;;
+    *proved_replica*) return 0 ;;
+    *) return 1 ;;
+    esac
 }
 
 if ! stop_mysql && ! stop_mariadb; then
