@@ -61,7 +61,7 @@ pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mo
         let done = super::rewind::perform(ports, order, task, deadline).await;
         let done = done.or_else(|error| super::rewind::give_up(order, task, &error).ok_or(error));
         outcome = Some(
-            done.map_or_else(|error| on_host(&error), |evidence| StepOutcome::Done { evidence }),
+            done.map_or_else(|error| of_rewind(&error), |evidence| StepOutcome::Done { evidence }),
         );
     }
     if outcome.is_none() {
@@ -219,9 +219,35 @@ fn on_host(error: &PortError) -> StepOutcome {
     }
 }
 
+/// A move of a VIP can raise the host's fencing token in the middle of a rewind. The obstacle keeps that run from counting
+/// as a failed try, because the server starts without a cut after a few of those.
+fn of_rewind(error: &PortError) -> StepOutcome {
+    match error.trouble {
+        Trouble::Superseded => {
+            StepOutcome::Failed { why: error.to_string(), obstacle: Some(Obstacle::Host) }
+        }
+        _ => on_host(error),
+    }
+}
+
 fn outcome_of(error: &PortError) -> StepOutcome {
     match error.certainty {
         Certainty::NotDone | Certainty::Done => StepOutcome::failed(error.to_string()),
         Certainty::Unknown => StepOutcome::Unknown { why: error.to_string() },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_fencing_token_is_no_failed_try_of_a_rewind() {
+        let obstacle = |trouble| match of_rewind(&PortError::not_done(trouble, "refused")) {
+            StepOutcome::Failed { obstacle, .. } => obstacle,
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(obstacle(Trouble::Superseded), Some(Obstacle::Host));
+        assert_eq!(obstacle(Trouble::Answered), None);
     }
 }
