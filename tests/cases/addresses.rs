@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::stand::{self, SOON};
 
 /// The server that status names for the readers' address.
-fn reader_home(cluster: &Value) -> Option<String> {
+pub(super) fn reader_home(cluster: &Value) -> Option<String> {
     let vips = cluster["vips"].as_array().into_iter().flatten();
     let mut readers = vips.filter(|vip| vip["role"] == "reader");
     readers.next().and_then(|vip| vip["at"].as_str()).map(str::to_owned)

@@ -22,7 +22,8 @@ use crate::{
     model::{
         AccountChange, Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId,
         GtidSet, Hearing, ManagerId, MhaScript, Micros, Mono, Observation, Outcome, Receiver,
-        Route, ServerDefinition, ServerFacts, ServerName, StepId, StepKind, Tally,
+        Route, ServerDefinition, ServerFacts, ServerName, StepId, StepKind, StepRecord, Tally,
+        rewind::RewindTask,
     },
     state::ClusterState,
 };
@@ -60,8 +61,8 @@ pub(super) struct Watch {
     accounts: BTreeSet<String>,
     /// The repair tasks on record that may run for long, and that move no VIP.
     lasting: BTreeSet<StepId>,
-    /// The requested changes of settings and accounts that are on record or still run. Each probe of a VIP outlasts them.
-    hardening: BTreeSet<StepId>,
+    /// The tasks of [`is_in_series`] that are on record or still run. Each probe of a VIP outlasts them.
+    in_series: BTreeSet<StepId>,
     /// When the last other step ended.
     vips_moved_at: Option<Mono>,
 }
@@ -72,6 +73,14 @@ struct Record {
     epoch: u64,
     progress: usize,
     is_open: bool,
+}
+
+/// Whether a repair task gives no host a VIP, and its runs follow each other faster than a dead VIP can be probed. That holds
+/// for the changes of `harden`, and for the further tries of a rewind's preparation, which may wait for disk space.
+fn is_in_series(task: &StepRecord) -> bool {
+    let is_retried = task.runs.len() > 1 || task.has_failed();
+    harden::is_asked_for(&task.goal)
+        || is_retried && matches!(task.goal, StepKind::Rewind { task: RewindTask::Prepare { .. } })
 }
 
 impl Watch {
@@ -289,7 +298,7 @@ impl Watch {
             let history = self.view.vip_histories.entry(address.to_owned()).or_default();
             history.record(began, &holder, home);
         }
-        let may_move = |it| !self.lasting.contains(it) && !self.hardening.contains(it);
+        let may_move = |it| !self.lasting.contains(it) && !self.in_series.contains(it);
         if !self.view.running.keys().any(may_move) && self.vips_moved_at < Some(began) {
             self.view.vips.insert(address.to_owned(), holder);
         }
@@ -297,7 +306,7 @@ impl Watch {
 
     /// Drops the probes of the VIPs, if the step that has ended may have moved one.
     pub(super) fn doubt_vips(&mut self, step: StepId, now: Mono) {
-        if !self.hardening.contains(&step) {
+        if !self.in_series.contains(&step) {
             self.vips_moved_at = Some(now);
             self.view.vips.clear();
         }
@@ -426,9 +435,9 @@ impl Watch {
         });
         self.lasting = lasting.map(|it| it.id).collect();
         // A task leaves the record a moment before its run ends.
-        self.hardening.retain(|it| self.view.running.contains_key(it));
-        let hardening = cluster.chores.values().filter(|it| harden::is_asked_for(&it.goal));
-        self.hardening.extend(hardening.map(|it| it.id));
+        self.in_series.retain(|it| self.view.running.contains_key(it));
+        self.in_series
+            .extend(cluster.chores.values().filter(|it| is_in_series(it)).map(|it| it.id));
         // An undrain may come before the server's next probe, and the change must not be recorded again then.
         self.view.interferences.retain(|server, (change, _)| {
             cluster.members.get(server).is_some_and(|it| !it.allows_for(*change))

@@ -1,6 +1,7 @@
 //! The kinds of tail that a rewind cuts, and their saved files.
 
 use super::*;
+use crate::cases::addresses::reader_home;
 
 #[test]
 fn compressed_transaction_and_ddl_are_rewound_and_a_compressed_xa_transaction_is_not() {
@@ -51,11 +52,17 @@ fn rewind_waits_for_room_and_for_no_decoding_and_status_names_old_saved_files() 
             kill(&db1)
         });
         replaced(lab, group, "db1");
-        let problems = stand::wait_problem(group, "problem.unhealed")["problems"].to_string();
-        assert!(
-            problems.contains("no room") && problems.contains("/srv/data.extra needs"),
-            "{problems}"
-        );
+        // The tries of the rewind must not keep the reader VIP from moving. That move reaches db1, and may fail one try.
+        let is_on_replica =
+            |it: &Value| reader_home(it).is_some_and(|home| stand::role(it, &home) == "replica");
+        group.wait_cluster("the reader VIP on the replica", SOON, is_on_replica).unwrap();
+        let lacks_room = |it: &Value| {
+            let problems = it["problems"].to_string();
+            ["problem.unhealed", "no room", "/srv/data.extra needs"]
+                .iter()
+                .all(|text| problems.contains(text))
+        };
+        group.wait_cluster("the lack of room", SOON, lacks_room).unwrap();
         let said = stand::say(group, "client", &["rejoin", "app1", "db1"]);
         assert!(String::from_utf8_lossy(&said.stderr).contains("no room"), "{said:?}");
         assert!(db1.sql("DO 1").is_err(), "a start would spoil the rewind");

@@ -3,8 +3,8 @@
 use super::*;
 use crate::{
     decide::problem,
-    fixture::{healthy, uuid, view, vip},
-    model::{Epoch, StepKind},
+    fixture::{failed, healthy, uuid, view, vip},
+    model::{Epoch, StepKind, rewind::RewindTask},
     state::{Command, Planned},
 };
 
@@ -51,23 +51,40 @@ fn server_that_takes_the_writer_vip_back_is_named_for_a_minute() {
     assert_eq!(probe_and_repair(&mut manager, Ok(uuid(1))), []);
 }
 
+/// Runs a repair task on db3 that has failed so many times, and probes the VIP meanwhile.
+fn probe_during(goal: StepKind, failures: usize) -> (Manager, StepId) {
+    let mut manager = Manager::new();
+    let (cluster, planned) = (manager.cluster(), Planned { target: name(3), goal });
+    manager.group.apply(Command::PlanChore { cluster: cluster.clone(), epoch: Epoch(0), planned });
+    let step = manager.group.cluster().chores[&name(3)].id;
+    for _ in 0..failures {
+        manager.group.begin(step);
+        manager.group.end(step, failed());
+    }
+    manager.group.begin(step);
+    manager.observer.agreed(&manager.group.state, manager.now);
+    manager.observer.seen_mut(&cluster).unwrap().running.insert(step, manager.now);
+    manager.pass(2_000);
+    manager.observer.saw_vip(&cluster, &vip().address, manager.now, Err("no answer".into()));
+    (manager, step)
+}
+
+fn knows_vip(manager: &Manager) -> bool {
+    !manager.observer.seen(&manager.cluster()).unwrap().vips.is_empty()
+}
+
+fn probe_outlasts(goal: StepKind, failures: usize) -> bool {
+    let (mut manager, step) = probe_during(goal, failures);
+    let cluster = manager.cluster();
+    manager.group.apply(Command::DropChore { cluster: cluster.clone(), step });
+    manager.observer.agreed(&manager.group.state, manager.now);
+    manager.observer.step_ended(&cluster, step, manager.now);
+    knows_vip(&manager)
+}
+
 #[test]
 fn writer_vip_is_probed_while_a_replica_is_repaired_and_not_while_a_step_moves_it() {
-    let is_known = |goal| {
-        let mut manager = Manager::new();
-        let (cluster, planned) = (manager.cluster(), Planned { target: name(3), goal });
-        manager.group.apply(Command::PlanChore {
-            cluster: cluster.clone(),
-            epoch: Epoch(0),
-            planned,
-        });
-        let step = manager.group.cluster().chores[&name(3)].id;
-        manager.observer.agreed(&manager.group.state, manager.now);
-        manager.observer.seen_mut(&cluster).unwrap().running.insert(step, manager.now);
-        manager.pass(2_000);
-        manager.observer.saw_vip(&cluster, &vip().address, manager.now, Err("no answer".into()));
-        !manager.observer.seen(&cluster).unwrap().vips.is_empty()
-    };
+    let is_known = |goal| knows_vip(&probe_during(goal, 0).0);
     assert!(is_known(StepKind::Follow {
         source: name(1),
         acker: true,
@@ -77,27 +94,18 @@ fn writer_vip_is_probed_while_a_replica_is_repaired_and_not_while_a_step_moves_i
 }
 
 #[test]
-fn probe_of_the_writer_vip_outlasts_a_task_of_harden_and_no_other_task() {
-    let outlasts = |goal| {
-        let mut manager = Manager::new();
-        let (cluster, planned) = (manager.cluster(), Planned { target: name(3), goal });
-        manager.group.apply(Command::PlanChore {
-            cluster: cluster.clone(),
-            epoch: Epoch(0),
-            planned,
-        });
-        let step = manager.group.cluster().chores[&name(3)].id;
-        manager.observer.agreed(&manager.group.state, manager.now);
-        manager.observer.seen_mut(&cluster).unwrap().running.insert(step, manager.now);
-        manager.pass(2_000);
-        manager.observer.saw_vip(&cluster, &vip().address, manager.now, Ok(uuid(2)));
-        manager.group.apply(Command::DropChore { cluster: cluster.clone(), step });
-        manager.observer.agreed(&manager.group.state, manager.now);
-        manager.observer.step_ended(&cluster, step, manager.now);
-        !manager.observer.seen(&cluster).unwrap().vips.is_empty()
-    };
-    assert!(outlasts(StepKind::Harden { settings: Default::default(), by: crate::fixture::ann() }));
-    assert!(!outlasts(StepKind::StartServer));
+fn probe_of_the_writer_vip_outlasts_a_task_of_harden() {
+    let harden = StepKind::Harden { settings: Default::default(), by: crate::fixture::ann() };
+    assert!(probe_outlasts(harden, 0));
+    assert!(!probe_outlasts(StepKind::StartServer, 0));
+}
+
+#[test]
+fn probe_of_the_writer_vip_outlasts_the_further_tries_of_a_rewind_and_no_move_of_a_vip() {
+    let task = RewindTask::Prepare { received: run(1, 9), up_to: None };
+    let outlasts = |failures| probe_outlasts(StepKind::Rewind { task: task.clone() }, failures);
+    assert_eq!([0, 1, 2].map(outlasts), [false, true, true]);
+    assert!(!probe_outlasts(StepKind::TakeVip { vip: vip() }, 2));
 }
 
 #[test]
