@@ -242,15 +242,11 @@ async fn purge(conn: &mut Conn, state: &State) -> Result<(), PurgeError> {
 
 async fn look(conn: &mut Conn) -> Result<State, PurgeError> {
     let what = "read relay_log_purge and relay_log_basename";
-    let asked = conn.query_first("SELECT @@GLOBAL.relay_log_purge, @@GLOBAL.relay_log_basename");
-    let row: Option<(bool, Option<String>)> = within(SQL_LIMIT, what, asked).await?;
-    let (is_purging, path) = match row {
-        Some((is_purging, Some(path))) => (is_purging, PathBuf::from(path)),
-        Some((_, None)) | None => return Err(PurgeError::Odd { what, wanted: "a path" }),
-    };
-    let (Some(dir), Some(base)) = (path.parent(), path.file_name()) else {
-        return Err(PurgeError::Odd { what, wanted: "a path" });
-    };
+    let asked =
+        conn.query_first("SELECT @@GLOBAL.relay_log_purge, @@GLOBAL.relay_log_basename, @@datadir");
+    let row: Option<(bool, Option<String>, String)> = within(SQL_LIMIT, what, asked).await?;
+    let no_path = || PurgeError::Odd { what, wanted: "a path" };
+    let (is_purging, named, data_dir) = row.ok_or_else(no_path)?;
     let rows = status(conn).await?;
     let [row] = &rows[..] else { return Err(PurgeError::NoReplica { found: rows.len() }) };
     let text = |names: [&str; 2]| -> Option<String> {
@@ -263,6 +259,9 @@ async fn look(conn: &mut Conn) -> Result<State, PurgeError> {
     let file = text(["Relay_Log_File", "Relay_Log_File"]).unwrap_or_default();
     let what = "read the replica's status";
     let name = log_name(&file).ok_or(PurgeError::Odd { what, wanted: "a relay log's name" })?;
+    // Without `relay_log`, MariaDB shows no base name, and keeps its relay logs in the data directory.
+    let path = named.map_or_else(|| PathBuf::from(data_dir).join(&name.base), PathBuf::from);
+    let (dir, base) = path.parent().zip(path.file_name()).ok_or_else(no_path)?;
     Ok(State {
         is_purging,
         disk: Disk::new(dir),

@@ -39,6 +39,11 @@ fn applied(kind: Kind, host: &Host) -> [String; 3] {
     [9, 21, 7].map(|column| status[column].clone())
 }
 
+/// The base name of the relay logs. The lab's MariaDB has no `relay_log`, like Debian's package.
+fn relay_name(kind: Kind) -> &'static str {
+    if kind.0 == Product::MariaDb { "mysqld-relay-bin" } else { "relay" }
+}
+
 /// As its family writes it.
 fn executed(kind: Kind, host: &Host) -> String {
     let name = if kind.0 == Product::MariaDb { "gtid_current_pos" } else { "gtid_executed" };
@@ -80,7 +85,8 @@ pub fn replicas_are_brought_level_by_hand_from_relay_logs_and_the_dead_primary(k
     let behind = ["--target_mlf", &file, "--target_rmlp", &position];
     let relay = ["--relay-dir", "/srv/data", "--current-relay-log", &relay_log];
     let find = [&["apply-diff-relay-logs", "--command", "find"][..], &relay, &behind].concat();
-    assert!(must(&db2, &find).starts_with("the difference begins in relay."), "it is there");
+    let said = must(&db2, &find);
+    assert!(said.starts_with(&format!("the difference begins in {}.", relay_name(kind))), "{said}");
     let test = |socket| {
         let test = ["apply_diff_relay_logs", "--command=test", "--client_bindir", &bindir];
         node(&db2, &[&test[..], &relay, &["--socket", socket]].concat()).0
@@ -165,7 +171,7 @@ pub fn relay_logs_that_are_applied_are_purged_and_replication_goes_on(kind: Kind
     let relay_logs = || {
         let names = fs::read_dir(db2.srv().join("data")).unwrap();
         let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        names.filter(|name| name.starts_with("relay.0")).count()
+        names.filter(|name| name.starts_with(&format!("{}.0", relay_name(kind)))).count()
     };
     assert!(relay_logs() > 4, "{} relay logs", relay_logs());
     let purge = ["purge_relay_logs", "--socket", SOCKET, "--workdir", "/srv"];
