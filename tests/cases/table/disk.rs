@@ -99,7 +99,8 @@ pub fn candidate_that_is_behind_gets_it_all_with_workers_mixed_format_and_other_
             &["slave_parallel_threads=4", "log_bin_compress=ON", "log_bin_compress_min_len=10"]
         }
     };
-    let all = ["binlog_format=MIXED", "relay_log_index=received.index"];
+    // Without `relay_log`, MariaDB does not show its `relay_log_index` (docs/reference/limits.md).
+    let all = ["binlog_format=MIXED", "relay_log=relay", "relay_log_index=received.index"];
     candidate_is_behind(kind, with(&[own, &all].concat()), None);
 }
 
