@@ -103,10 +103,12 @@ impl Site {
             Product::MariaDb => "log_bin = binlog\\nlog_slave_updates = ON\\n",
         };
         let install = "DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq install";
+        // The script of MySQL's package sometimes fails without a message. No manager runs on the host yet.
+        let again = "tail /var/log/mysql/error.log; find /var/lib/mysql -mindepth 1 -delete; dpkg --configure --pending";
         let link = "command -v mysql || ln -s mariadb /usr/bin/mysql";
         let script = format!(
             "echo old-secret >repl.password; for n in 1 2 3; do
-                ssh db$n \"{install} {server} && {{ {link}; }} &&
+                ssh db$n \"{{ {install} {server} || {{ {again}; }}; }} && {{ {link}; }} &&
                     printf '[mysqld]\\nserver_id = $n\\nbind_address = 0.0.0.0\\n{logs}' >/etc/mysql/{settings} &&
                     systemctl restart {unit}\" & jobs=\"$jobs $!\"
             done
