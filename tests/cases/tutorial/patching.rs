@@ -154,12 +154,24 @@ fn managers_and_witnesses_and_proxies_start_again_after_all_their_disks_were_ful
     }
     for host in servers {
         let log = || on(host, "journalctl -u conclave");
-        stand::wait("the manager to meet the full disk", || log().contains("no space is left"));
+        // A follower can start without a write, so the group gets entries for its log.
+        let entries = "for n in $(seq 10); do
+            timeout 2 conclave pause app1 --reason $(printf %0200d $n) && timeout 2 conclave resume app1; done";
+        stand::wait("the manager to meet the full disk", || {
+            let has_met_it = log().contains("no space is left");
+            if !has_met_it {
+                try_on(host, entries);
+            }
+            has_met_it
+        });
     }
     site.await_writes();
     for host in servers {
         on(host, "rm /disk/filler; mount -o remount,size=4g /disk");
     }
+    stand::wait("the end of the pause", || {
+        try_on(site.desk(), "conclave resume app1").status.success()
+    });
     site.await_protection();
     let old = site.primary();
     on(old, "systemctl kill --signal=KILL mysql");
