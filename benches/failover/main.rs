@@ -334,14 +334,9 @@ fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> an
         serde_json::from_str(&group.expect("client", &["report", &id, "-o", "json"])?)?;
     match fault {
         Fault::Poweroff => host.power_on(true)?,
-        Fault::Kill | Fault::Stop | Fault::Leader | Fault::Midway | Fault::Backlog => {
-            if host.mysqld_pid()?.is_some() {
-                // Stopped, and the fence did not reach it.
-                host.kill_mysqld()?;
-            }
-            host.start_mysqld()?;
-        }
-        Fault::Noise | Fault::Idle => {}
+        Fault::Kill | Fault::Leader | Fault::Midway | Fault::Backlog => host.start_mysqld()?,
+        // The managers start a mysqld that their fence has killed.
+        Fault::Stop | Fault::Noise | Fault::Idle => {}
     }
     let to = report["new_primary"].as_str().context("a new primary")?.to_owned();
     readmit(group, &host, &lab.host(&to)?, &from)?;
@@ -358,10 +353,23 @@ fn readmit(group: &Group<'_>, host: &Host, donor: &Host, name: &str) -> anyhow::
     };
     let is_judged = |cluster: &Value| matches!(&*role(cluster), "replica" | "quarantined");
     let cluster = group.wait_cluster("the old primary to be judged", SOON, is_judged)?;
+    if host.mysqld_pid()?.is_none() {
+        restart_as_service(host)?;
+    }
     if role(&cluster) == "quarantined" {
         host.rebuild_mysqld(donor)?;
     }
     Ok(())
+}
+
+/// Restarts a mysqld that the managers have started. The lab can signal and rebuild only a mysqld that it has started.
+fn restart_as_service(host: &Host) -> anyhow::Result<()> {
+    let stop = "pid=$(cat /run/mysqld/mysqld.pid); kill $pid; tail -s 0.1 --pid=$pid -f /dev/null";
+    let output = host.run_within(SOON, "sh", &["-ec", stop], b"")?;
+    if !output.status.success() {
+        bail!("stop mysqld on {}: {output:?}", host.name());
+    }
+    Ok(host.start_mysqld()?)
 }
 
 fn parts(report: &Value, wall: u64, total_ms: f64, from: String, to: String) -> Run {
