@@ -274,7 +274,12 @@ fn fill_binlogs(lab: &Lab, primary: &str, mb: usize) -> anyhow::Result<()> {
     let insert = "INSERT INTO filler.t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n \
         WHERE i < 1000) SELECT REPEAT('x', 1000) FROM n;";
     host.sql_within(SOON, &insert.repeat(mb))?;
-    let executed = host.sql_value("SELECT @@global.gtid_executed")?;
+    await_replicas(lab, primary)
+}
+
+/// Waits until each replica has executed the transactions that the primary has now.
+fn await_replicas(lab: &Lab, primary: &str) -> anyhow::Result<()> {
+    let executed = lab.host(primary)?.sql_value("SELECT @@global.gtid_executed")?;
     for server in lab.servers() {
         server.sql_within(SOON, &format!("DO WAIT_FOR_EXECUTED_GTID_SET('{executed}')"))?;
     }
@@ -289,6 +294,8 @@ fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> an
     let epoch = healthy["epoch"].as_u64().context("an epoch")?;
     let leader = group.leader()?.context("a leader")?;
     writer.wait_ok_after(now_us(), SOON)?;
+    // The cluster is healthy before the last primary has caught up. The fault `backlog` measures lagging replicas.
+    await_replicas(lab, &from)?;
     if args.binlog_mb > 0 {
         fill_binlogs(lab, &from, args.binlog_mb)?;
         group.wait_healthy(SOON)?;
