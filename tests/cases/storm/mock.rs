@@ -17,7 +17,7 @@ use tokio::{
 };
 
 use super::{
-    packet::{self, Reply, rows},
+    packet::{self, Reply, Request, rows},
     statement::{clauses, is_on, names, number},
 };
 
@@ -245,22 +245,20 @@ async fn talk(
     if !is_silent() {
         packet::greet(&mut stream, id, FIXED[0].1).await?;
     }
-    while let Some(sql) = packet::query(&mut stream).await? {
+    while let Some(request) = packet::request(&mut stream).await? {
         if is_silent() {
             continue;
         }
         let replies = {
             let mut cluster = lock(cluster);
             cluster.flow();
-            let mut replies = Vec::new();
-            for statement in sql.split("; ") {
-                let reply = cluster.answer(at, id, statement.trim());
-                let is_over = matches!(reply, Reply::Error { .. });
-                replies.push(reply);
-                if is_over {
-                    break;
+            let replies = match request {
+                Request::Query(sql) => cluster.answer_all(at, id, &sql),
+                Request::Ping => {
+                    cluster.servers[at].note_ping(id);
+                    vec![Reply::Ok]
                 }
-            }
+            };
             if cluster.servers[at].killed.contains(&id) {
                 return Ok(());
             }
@@ -406,6 +404,18 @@ impl Cluster {
             let link = server.link.as_ref().filter(|link| link.receives && link.port() == port);
             server.died.is_none() && link.is_some()
         })
+    }
+
+    /// Answers the statements of one query, up to the first error.
+    fn answer_all(&mut self, at: usize, id: u32, sql: &str) -> Vec<Reply> {
+        let mut replies = Vec::new();
+        for statement in sql.split("; ") {
+            replies.push(self.answer(at, id, statement.trim()));
+            if matches!(replies.last(), Some(Reply::Error { .. })) {
+                break;
+            }
+        }
+        replies
     }
 
     /// One statement of a connection.

@@ -15,10 +15,17 @@ pub type Stream = BufReader<TcpStream>;
 const CAPABILITIES: u32 = 0x001f_a20d;
 const MORE_RESULTS: u16 = 8;
 const AUTOCOMMIT: u16 = 2;
+const PING: u8 = 14;
 const QUERY: u8 = 3;
 const QUIT: u8 = 1;
 /// A text column.
 const VAR_STRING: u8 = 0xfd;
+
+/// A command of a client.
+pub enum Request {
+    Query(String),
+    Ping,
+}
 
 /// The answer to one statement.
 pub enum Reply {
@@ -81,11 +88,12 @@ pub async fn greet(stream: &mut Stream, id: u32, version: &str) -> io::Result<()
     stream.write_all(&out).await
 }
 
-/// The next query; `None`: the client says goodbye.
-pub async fn query(stream: &mut Stream) -> io::Result<Option<String>> {
+/// The next command, or `None` if the client ends the connection.
+pub async fn request(stream: &mut Stream) -> io::Result<Option<Request>> {
     let (_, body) = read(stream).await?;
     match body.split_first() {
-        Some((&QUERY, sql)) => Ok(Some(String::from_utf8_lossy(sql).into_owned())),
+        Some((&QUERY, sql)) => Ok(Some(Request::Query(String::from_utf8_lossy(sql).into_owned()))),
+        Some((&PING, _)) => Ok(Some(Request::Ping)),
         Some((&QUIT, _)) | None => Ok(None),
         Some((other, _)) => Err(io::Error::other(format!("command {other} is not known"))),
     }
