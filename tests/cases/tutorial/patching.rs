@@ -152,19 +152,20 @@ fn managers_and_witnesses_and_proxies_start_again_after_all_their_disks_were_ful
     for host in servers.into_iter().cycle().take(6) {
         try_on(host, &format!("timeout 5 systemctl restart {UNITS}"));
     }
-    for host in servers {
-        let log = || on(host, "journalctl -u conclave");
-        // A follower can start without a write, so the group gets entries for its log.
-        let entries = "for n in $(seq 10); do
-            timeout 2 conclave pause app1 --reason $(printf %0200d $n) && timeout 2 conclave resume app1; done";
-        stand::wait("the manager to meet the full disk", || {
-            let has_met_it = log().contains("no space is left");
-            if !has_met_it {
-                try_on(host, entries);
-            }
-            has_met_it
-        });
-    }
+    // A follower can start without a write, so the group gets entries for its log. Once two managers have stopped, the
+    // third receives no entry, and may never write.
+    let entries = "for n in $(seq 10); do
+        timeout 2 conclave pause app1 --reason $(printf %0200d $n) && timeout 2 conclave resume app1; done";
+    stand::wait("a majority of the managers to meet the full disk", || {
+        let running: Vec<_> = servers
+            .into_iter()
+            .filter(|host| !on(host, "journalctl -u conclave").contains("no space is left"))
+            .collect();
+        if running.len() > 1 {
+            try_on(running[0], entries);
+        }
+        running.len() <= 1
+    });
     site.await_writes();
     for host in servers {
         on(host, "rm /disk/filler; mount -o remount,size=4g /disk");
