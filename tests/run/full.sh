@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154
-# The tiers `full`, `soak` and `year`. Sourced by tests/run.sh, which sets $work and $target.
+# The tiers `full`, `soak` and `year`. Sourced by tests/run.sh, which sets $work, $results and $target.
 
 play_openapi() {
     python3 -m venv "$target/schemathesis"
@@ -7,11 +7,13 @@ play_openapi() {
     as_root unshare --net tests/run/openapi.sh "$CONCLAVE_PROGRAM" "$target/schemathesis/bin/schemathesis"
 }
 
+# The mark "no-advisories" lies beside the results, so a run that goes on after an interruption still has it.
 check_dependencies() {
     local tools=$target/cargo-deny
+    rm -f "$results/no-advisories"
     [ -x "$tools/bin/cargo-deny" ] || micromamba create --quiet --yes --prefix "$tools" --channel conda-forge cargo-deny || return 1
     PATH=$tools/bin:$PATH deploy/check-dependencies.sh && return
-    [ $? = 3 ] && touch "$work/no-advisories"
+    [ $? = 3 ] && touch "$results/no-advisories"
 }
 
 # A checksum of the work tree, and of the program that the user has named.
@@ -62,7 +64,7 @@ play_full() {
     record "the documentation builds without warnings" check_documentation
     record "the dependencies' licences, bans and advisories" check_dependencies
     play_api
-    [ ! -e "$work/no-advisories" ] || say "the advisories were NOT checked, because RustSec's list could not be fetched"
+    [ ! -e "$results/no-advisories" ] || say "the advisories were NOT checked, because RustSec's list could not be fetched"
 }
 
 # Each title names the seed, so that a failure can be repeated and made a named case.
