@@ -152,24 +152,31 @@ fn managers_and_witnesses_and_proxies_start_again_after_all_their_disks_were_ful
     for host in servers.into_iter().cycle().take(6) {
         try_on(host, &format!("timeout 5 systemctl restart {UNITS}"));
     }
-    // A follower can start without a write, so the group gets entries for its log. Once two managers have stopped, the
-    // third receives no entry, and may never write.
+    // A follower can start without a write, so the group gets entries for its log.
     let entries = "for n in $(seq 10); do
         timeout 2 conclave pause app1 --reason $(printf %0200d $n) && timeout 2 conclave resume app1; done";
-    stand::wait("a majority of the managers to meet the full disk", || {
-        let running: Vec<_> = servers
-            .into_iter()
-            .filter(|host| !on(host, "journalctl -u conclave").contains("no space is left"))
-            .collect();
-        if running.len() > 1 {
-            try_on(running[0], entries);
-        }
-        running.len() <= 1
-    });
+    let has_met_it = |host| on(host, "journalctl -u conclave").contains("no space is left");
+    let await_full_disks = |count: usize| {
+        stand::wait(&format!("{count} managers to meet the full disk"), || {
+            let spared: Vec<_> = servers.into_iter().filter(|it| !has_met_it(*it)).collect();
+            let is_done = servers.len() - spared.len() >= count;
+            if !is_done {
+                try_on(spared[0], entries);
+            }
+            is_done
+        });
+    };
+    let free = |host| on(host, "rm /disk/filler; mount -o remount,size=4g /disk");
+    await_full_disks(2);
     site.await_writes();
-    for host in servers {
-        on(host, "rm /disk/filler; mount -o remount,size=4g /disk");
-    }
+    // The third manager receives an entry only from a majority, so the other two get their disk space back first.
+    let mut in_order = servers;
+    in_order.sort_by_cached_key(|it| !has_met_it(*it));
+    free(in_order[0]);
+    free(in_order[1]);
+    await_full_disks(3);
+    site.await_writes();
+    free(in_order[2]);
     stand::wait("the end of the pause", || {
         try_on(site.desk(), "conclave resume app1").status.success()
     });
