@@ -3,7 +3,7 @@
 #
 #   deploy/release.sh TAG [OPTION...]
 #
-#   TAG      a git tag such as v0.2.3, whose version Cargo.toml has
+#   TAG      a git tag such as v0.3.0, whose version Cargo.toml has
 #   OPTION   passed on to deploy/package.sh, such as --maintainer, --key or a kind of package
 #
 # Only the tag's files count. It needs cargo-deny, and the tools of deploy/install-tools.sh --package.

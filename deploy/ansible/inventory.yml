@@ -3,7 +3,7 @@
 all:
   vars:
     ansible_pipelining: true
-    conclave_package: conclave_0.2.3-1_amd64.deb
+    conclave_package: conclave_0.3.0-1_amd64.deb
     conclave_cluster: app1
     conclave_mode: quorum
     conclave_primary: db1

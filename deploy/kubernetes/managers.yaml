@@ -110,7 +110,7 @@ spec:
       initContainers:
         # The group may read a mounted Secret, and the manager refuses such files. The copy holds only this pod's key.
         - name: copy-secrets
-          image: registry.example.com/conclave:0.2.3
+          image: registry.example.com/conclave:0.3.0
           command:
             - sh
             - -ec
@@ -130,7 +130,7 @@ spec:
             - { name: private, mountPath: /run/conclave/private }
       containers:
         - name: manager
-          image: registry.example.com/conclave:0.2.3
+          image: registry.example.com/conclave:0.3.0
           command: [conclave, manager, --config, /run/conclave/config/$(POD).toml]
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
