@@ -431,7 +431,7 @@ impl Story {
                 group: Arc::new(self.group.clone()),
                 now: NOW,
                 stalled: None,
-                advanced_at: NOW,
+                intervals: Default::default(),
                 leads_since: NOW,
                 handed_at: None,
                 wall_ms: 1_767_323_100_000,

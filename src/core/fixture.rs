@@ -16,6 +16,7 @@ use crate::{
         ServerDefinition, ServerFacts, ServerName, SshTarget, StepEvidence, StepId, StepOutcome,
         Tally, Term, Vip, WitnessDefinition,
     },
+    observe::{Frame, Observer},
     state::{ClusterState, Command, GroupState, Planned, Reply},
 };
 
@@ -514,19 +515,21 @@ pub fn view(group: &Group, looks: impl IntoIterator<Item = Observation>) -> View
         progress_at: NOW,
         ..ClusterView::default()
     };
-    View {
-        me: ManagerId(1),
-        term: Some(Term(TERM)),
+    let mut observer = Observer::new(ManagerId(1), NOW);
+    observer.lead(Some(Term(TERM)), NOW);
+    let mut view = observer.empty_view(frame(group, NOW));
+    view.clusters.insert("app1".into(), seen);
+    view
+}
+
+/// A group of three managers at that time.
+pub fn frame(group: &Group, now: Mono) -> Frame {
+    Frame {
         voters: (1..=3).map(ManagerId).collect(),
         format: group.state.format,
         group: Arc::new(group.state.clone()),
-        now: NOW,
-        stalled: None,
-        advanced_at: NOW,
-        leads_since: NOW,
-        handed_at: None,
+        now,
         wall_ms: 1_700_000_000_000,
-        clusters: BTreeMap::from([("app1".into(), seen)]),
     }
 }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use conclave_core::{
     balancer::CutOff,
     decide::{ClusterView, Wish, awaits_probes, harden::Admission, view::place},
-    model::{ClusterName, Epoch, ManagerId, Mono, ProxyReport, Refusal, ServerName, Term},
+    model::{ClusterName, Epoch, Mono, ProxyReport, Refusal, ServerName, Term},
     ports::{Clock, ProposeError, Trouble},
     state::{Command, GroupState, Reply, Word},
 };
@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use super::{
     certificates::Certificates,
     inspect::Inspector,
-    live::{Frame, Live},
+    live::{self, Frame, Live},
     ports,
     takeover::Takeover,
 };
@@ -25,7 +25,6 @@ use crate::{
         admission::{self, Entries},
         desk::{Desk, ManagerCertificate, Pacing, ProxyPort, Snapshot, Told, Tried},
     },
-    clock::wall_ms,
     config::manager::CUT_OFF,
     raft::{Change, FormError, Leader, MemberNode, Node},
 };
@@ -95,19 +94,7 @@ impl Office {
     }
 
     fn frame(&self, raft: &crate::raft::Status) -> Frame {
-        let now = SystemClock.now();
-        let leadership = self.node.leadership().borrow().clone();
-        Frame {
-            term: leadership.is_me.then_some(Term(leadership.term)),
-            voters: raft.voters.keys().map(|id| ManagerId(*id)).collect(),
-            format: raft.common_format(),
-            group: self.group(),
-            now,
-            advanced_at: now,
-            leads_since: now,
-            handed_at: None,
-            wall_ms: wall_ms(),
-        }
+        live::frame(raft, self.group())
     }
 
     /// A majority has confirmed this leader since then. Whoever asks while a round goes on shares the next.

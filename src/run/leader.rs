@@ -26,13 +26,12 @@ use super::{
     agenda::{Agenda, SOON},
     ballot::Booths,
     changes::changed,
-    live::{Frame, Live, Question},
+    live::{self, Frame, Live, Question},
     ports::{self, World},
     rejected::Rejected,
 };
 use crate::{
     adapters::{clock::SystemClock, ssh::turnstile::Wait},
-    clock::wall_ms,
     contain,
     raft::{Leadership, Node},
 };
@@ -61,7 +60,6 @@ pub struct Loop {
     live: Live,
     booths: Booths,
     world: World,
-    leading: Option<Leading>,
     /// The agreed state that [`Live`] has been told of: what a tick looks at is not newer, or it
     /// would begin steps of a record that is yet to be noticed, and begin them again then.
     group: Arc<GroupState>,
@@ -74,21 +72,12 @@ pub struct Loop {
     said: BTreeMap<ClusterName, String>,
     /// Those of this tick.
     questions: Vec<Question>,
-    handed_at: Option<Mono>,
     agenda: Agenda,
     /// The clusters in which another manager reaches a route that this one has lost.
     out_of_reach: BTreeSet<ClusterName>,
     /// When the rules for the whole group are due, and when the rule for a transfer of leadership is.
     group_due: Mono,
     transfer_due: Mono,
-}
-
-/// This manager leads, confirmed by a majority at the beginning of the term.
-struct Leading {
-    term: Term,
-    since: Mono,
-    advanced_at: Mono,
-    clock_ms: u64,
 }
 
 enum Done {
@@ -109,14 +98,12 @@ impl Loop {
             live,
             booths,
             world,
-            leading: None,
             proposing: BTreeSet::new(),
             rejected: Rejected::default(),
             tasks: JoinSet::new(),
             steps: BTreeMap::new(),
             said: BTreeMap::new(),
             questions: Vec::new(),
-            handed_at: None,
             agenda: Agenda::default(),
             out_of_reach: BTreeSet::new(),
             group_due: Mono::default(),
@@ -185,23 +172,22 @@ impl Loop {
     /// A new leader acts only once a majority has confirmed it and its state is the newest.
     async fn follow_leadership(&mut self, now: &Leadership) {
         if !now.is_me {
-            if self.leading.take().is_some() {
+            if self.live.lead(None, SystemClock.now()).is_some() {
                 tracing::info!(term = now.term, "this manager is no longer the leader");
             }
             return;
         }
         let term = Term(now.term);
-        if self.leading.as_ref().is_some_and(|leading| leading.term == term) {
+        if self.live.term() == Some(term) {
             return;
         }
-        self.leading = None;
+        self.live.lead(None, SystemClock.now());
         match timeout(CONFIRM, self.node.confirm_leadership(CONFIRM)).await {
             Ok(Ok(confirmed)) if confirmed == now.term => {
                 tracing::info!(term = now.term, "this manager is now the leader");
                 self.absorb(self.node.state().borrow().clone());
-                let (at, clock_ms) = (SystemClock.now(), self.group.clock_ms);
-                // What moved while another one led was told to that one.
-                self.group.clusters.keys().for_each(|cluster| self.live.progressed(cluster, at));
+                let at = SystemClock.now();
+                self.live.lead(Some(term), at);
                 // Suspected clusters are not kept waiting behind the others.
                 for name in self.group.clusters.keys() {
                     match self.live.trouble(name, at) {
@@ -210,45 +196,19 @@ impl Loop {
                     }
                 }
                 self.group_due = at;
-                self.leading = Some(Leading { term, since: at, advanced_at: at, clock_ms });
             }
             Ok(Ok(_)) | Ok(Err(_)) | Err(_) => {}
         }
     }
 
-    /// What decisions may look at now, apart from the observations.
-    fn frame(&mut self) -> Frame {
-        let now = SystemClock.now();
-        let group = self.group.clone();
-        let (mut advanced_at, mut leads_since) = (now, now);
-        if let Some(leading) = &mut self.leading {
-            if leading.clock_ms != group.clock_ms {
-                leading.clock_ms = group.clock_ms;
-                leading.advanced_at = now;
-            }
-            (advanced_at, leads_since) = (leading.advanced_at, leading.since);
-        }
-        let raft = self.node.status();
-        let voters = raft.voters.keys().map(|id| ManagerId(*id)).collect();
-        let term = self.leading.as_ref().map(|leading| leading.term);
-        let (handed_at, wall_ms) = (self.handed_at, wall_ms());
-        Frame {
-            term,
-            voters,
-            format: raft.common_format(),
-            group,
-            now,
-            advanced_at,
-            leads_since,
-            handed_at,
-            wall_ms,
-        }
+    fn frame(&self) -> Frame {
+        live::frame(&self.node.status(), self.group.clone())
     }
 
     /// One tick; returns how long to wait for the next one at most.
     fn tick(&mut self) -> Micros {
         let changed = self.live.take_changed(SystemClock.now());
-        if self.leading.is_none() {
+        if self.live.term().is_none() {
             return SOON;
         }
         changed.into_iter().for_each(|(name, is_urgent)| self.agenda.add_as(name, is_urgent));
@@ -350,7 +310,7 @@ impl Loop {
 
     /// Another manager is made leader. Whatever runs here is taken over by it, as if this one had died.
     fn hand_over(&mut self, to: ManagerId, why: &str) {
-        self.handed_at = Some(SystemClock.now());
+        self.live.hand_over(SystemClock.now());
         tracing::info!(%to, "transferring leadership: {why}");
         let node = self.node.clone();
         self.tasks.spawn(async move {

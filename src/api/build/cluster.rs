@@ -31,7 +31,7 @@ pub(super) fn document(
     let cluster = view.group.clusters.get(name)?;
     let nothing_seen = ClusterView::default();
     let seen = view.clusters.get(name).unwrap_or(&nothing_seen);
-    let left_ms = cluster.interval_left_ms(view.group.clock_ms);
+    let left_ms = conclave_core::decide::interval::left_ms(view, cluster);
     let primary = cluster.primary();
     let regime_acks = cluster.regime().map_or(0, |regime| regime.acks);
     let step = |record| sentence::live_step(record, seen, view.now);

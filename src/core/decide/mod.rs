@@ -17,7 +17,6 @@ pub use public::{
     rejoin, replace, requirement, rescue, stage, stuck, suspect, switchover, upkeep, verdict,
     vouch,
 };
-pub use rules::newcomer;
 #[doc(hidden)]
 pub use rules::publish::may_leave_clients_hanging;
 pub use rules::{abandon, errant, listing, mariadb, request::awaits_probes};
@@ -26,5 +25,6 @@ pub use rules::{
     assess, headline, identity, note, protection, remedy, rewind, routine, successor, verify,
     witness::report as witness,
 };
+pub use rules::{interval, newcomer};
 pub use tick::{CALM_ASK, refusals_of_wish, tick, tick_clusters, tick_group, tick_one};
 pub use view::{ClusterView, LastWrites, Leeway, Move, StepOrder, View, Wish};

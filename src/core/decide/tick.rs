@@ -3,9 +3,9 @@
 use super::rules::routine;
 use super::{
     rules::{
-        abandon, aside, crash, first_commit, gate, handover, learn, mail, progress, prospect,
-        publisher, reconnect, relief, replace, request, reroute, stage, successor, switchover,
-        upkeep,
+        abandon, aside, crash, first_commit, gate, handover, interval, learn, mail, progress,
+        prospect, publisher, reconnect, relief, replace, request, reroute, stage, successor,
+        switchover, upkeep,
     },
     view,
 };
@@ -24,9 +24,6 @@ use crate::{
 /// Pause between two rounds of votes while the primary is healthy. Status shows these votes.
 pub const CALM_ASK: Micros = Micros(2_000_000);
 
-/// Group time is advanced this often while a last-failover interval runs.
-const TIME_STEP: Micros = Micros(60_000_000);
-
 /// One pass of the loop: returns the moves to make now. Only the leader gets any.
 pub fn tick(view: &View) -> Vec<Move> {
     let mut moves = tick_group(view);
@@ -43,7 +40,8 @@ pub fn tick_group(view: &View) -> Vec<Move> {
     let ends = expired.map(|(name, _)| {
         Move::propose(Command::EndExpired { cluster: name.clone(), wall_ms: view.wall_ms })
     });
-    let moves = upgrade(view).into_iter().chain(advance_time(view)).chain(ends);
+    let intervals = view.group.iter().filter_map(|(_, cluster)| interval::next(view, cluster));
+    let moves = upgrade(view).into_iter().chain(intervals).chain(ends);
     known_to_all(view, moves.filter(|_| view.term.is_some()).collect())
 }
 
@@ -249,7 +247,7 @@ fn opening(case: Case<'_>, tally: &Tally, cause: Cause, wish: Option<&Wish>) -> 
         }
         (_, _) => stage::leaves_read_only(cluster, wish),
     };
-    let is_recent = cluster.interval_left_ms(view.group.clock_ms) > 0;
+    let is_recent = interval::left_ms(view, cluster) > 0;
     let group = || Actor::Group;
     let opening = Opening {
         interval_waived: wish.is_some_and(|wish| wish.interval_waived)
@@ -369,21 +367,4 @@ fn refused_wish(case: Case<'_>) -> Option<Vec<Refusal>> {
     let is_final =
         is_busy || (all_voted && is_surveyed && is_probed) || asked_for >= gate::PATIENCE;
     (is_final && !refusals.is_empty()).then_some(refusals)
-}
-
-/// Group time advances only during a last-failover interval, so that an idle group writes nothing.
-fn advance_time(view: &View) -> Option<Move> {
-    let clock_ms = view.group.clock_ms;
-    let shortest = view
-        .group
-        .clusters
-        .values()
-        .map(|cluster| cluster.interval_left_ms(clock_ms))
-        .filter(|left| *left > 0)
-        .min()?;
-    let passed = view.now.since(view.advanced_at);
-    let due = TIME_STEP.0.min(shortest.saturating_mul(1000)).max(1_000_000);
-    (passed.0 >= due).then(|| Move::Propose {
-        command: Box::new(Command::AdvanceTime { from_ms: clock_ms, by_ms: passed.0 / 1000 }),
-    })
 }

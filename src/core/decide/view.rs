@@ -236,13 +236,13 @@ pub struct View {
     pub now: Mono,
     /// When this manager's own loop last stalled, and for how long.
     pub stalled: Option<(Mono, Micros)>,
-    /// When this manager began to lead or last saw group time advance, whichever is later.
-    pub advanced_at: Mono,
-    /// When this manager began to lead, or later.
+    /// This manager's timing of the last-failover intervals.
+    pub intervals: crate::model::Stopwatches,
+    /// When this manager began to lead. On a follower: when it ceased to lead, or started.
     pub leads_since: Mono,
     /// When this manager last transferred leadership, or tried to.
     pub handed_at: Option<Mono>,
-    /// Milliseconds since 1970, for display only.
+    /// Milliseconds since 1970. No proof of safety reads this clock.
     pub wall_ms: u64,
     /// This manager's observations of each cluster.
     pub clusters: BTreeMap<ClusterName, ClusterView>,

@@ -53,6 +53,7 @@ pub use task::{GtidMode, Rotation, Task};
 pub mod setting;
 pub(crate) mod sql;
 mod step;
+mod stopwatch;
 pub mod switchover;
 mod syntax;
 #[cfg(test)]
@@ -134,6 +135,7 @@ pub use retry::Retry;
 #[doc(hidden)]
 pub use route_trial::{ChannelTls, RouteLogin, RouteTrial, Unproved};
 pub use setting::Setting;
+pub use stopwatch::Stopwatches;
 pub use switchover::{Busy, Closing, Survey, Switchover, Work};
 pub use syntax::Syntax;
 pub use time::{Micros, Millis, Mono};

@@ -6,6 +6,7 @@ mod catch_up;
 pub mod change;
 mod cluster;
 mod interference;
+mod leadership;
 #[doc(hidden)]
 pub mod monitor_lock;
 pub mod rest;
@@ -23,7 +24,7 @@ use std::{
 };
 
 pub use self::ballot::Question;
-use self::cluster::Watch;
+use self::{cluster::Watch, leadership::Leadership};
 use crate::{
     decide::{
         ClusterView, StepOrder, View, Wish,
@@ -32,7 +33,7 @@ use crate::{
     },
     model::{
         ClusterName, FailoverId, ManagerId, Micros, Millis, Mono, Observation, Policy, ServerName,
-        StepId, StepKind, StepOutcome, Term,
+        StepId, StepKind, StepOutcome, Stopwatches,
     },
     state::{ClusterState, GroupState},
 };
@@ -46,10 +47,8 @@ const STALL: Micros = Micros(250_000);
 /// How many ended steps are remembered for each cluster.
 const ENDED: usize = 256;
 
-/// What a view needs that this manager does not see by itself.
+/// What a view needs from the Raft log and the clocks.
 pub struct Frame {
-    /// The term in which it leads, confirmed.
-    pub term: Option<Term>,
     /// All Raft voters.
     pub voters: BTreeSet<ManagerId>,
     /// The newest format of the log that all managers are known to read.
@@ -58,13 +57,7 @@ pub struct Frame {
     pub group: Arc<GroupState>,
     /// Now.
     pub now: Mono,
-    /// When group time moved last, or leading began.
-    pub advanced_at: Mono,
-    /// When leading began.
-    pub leads_since: Mono,
-    /// When this manager last handed leadership over, or tried to.
-    pub handed_at: Option<Mono>,
-    /// For people.
+    /// Milliseconds since 1970.
     pub wall_ms: u64,
 }
 
@@ -86,6 +79,8 @@ pub struct Observer {
     stalled: Option<(Mono, Micros)>,
     patience: Micros,
     nonce: u64,
+    leadership: Leadership,
+    intervals: Stopwatches,
     /// Every probe looks its cluster up here. No result depends on the order, and the hasher has no random key.
     clusters: HashMap<ClusterName, Box<Watch>, BuildHasherDefault<DefaultHasher>>,
 }
@@ -99,6 +94,8 @@ impl Observer {
             stalled: None,
             patience: STALL,
             nonce: 0,
+            leadership: Leadership::none(now),
+            intervals: Stopwatches::default(),
             clusters: HashMap::default(),
         }
     }
@@ -243,12 +240,12 @@ impl Observer {
     }
 
     /// Whether the cluster is [at rest](rest::is_at_rest), by the observations as they are. It copies none of them.
-    pub fn is_at_rest(&self, state: &ClusterState, leads_since: Mono, now: Mono) -> bool {
+    pub fn is_at_rest(&self, state: &ClusterState, now: Mono) -> bool {
         let watch = self.clusters.get(&state.definition.name);
         watch.zip(state.primary()).is_some_and(|(watch, primary)| {
             let hearing = watch.hearing(&state.definition, primary, now);
             watch.trouble(now).is_none()
-                && rest::is_at_rest(state, (&watch.view, &hearing), leads_since, now)
+                && rest::is_at_rest(state, (&watch.view, &hearing), self.leadership.since, now)
         })
     }
 
@@ -359,6 +356,12 @@ impl Observer {
         self.beat(now);
         let mut started = Vec::new();
         for name in changed {
+            let last = group.get(name).and_then(|it| it.last_failover.as_ref());
+            self.intervals.follow(
+                name,
+                last.map(|it| (it.epoch, it.passed_ms(group.clock_ms))),
+                now,
+            );
             match group.get(name) {
                 Some(cluster) => started.extend(self.watch(name, now).follow_record(cluster, now)),
                 None => drop(self.clusters.remove(name)),
@@ -391,33 +394,21 @@ impl Observer {
 
     /// A view without the observations of any cluster.
     pub fn empty_view(&mut self, frame: Frame) -> View {
-        let Frame {
-            term,
-            voters,
-            format,
-            group,
-            now,
-            advanced_at,
-            leads_since,
-            handed_at,
-            wall_ms,
-        } = frame;
+        let Frame { voters, format, group, now, wall_ms } = frame;
         self.beat(now);
-        let clusters = BTreeMap::new();
-        let (me, stalled) = (self.me, self.stalled);
         View {
-            me,
-            term,
+            me: self.me,
+            term: self.leadership.term,
             voters,
             format,
             group,
             now,
-            stalled,
-            advanced_at,
-            leads_since,
-            handed_at,
+            stalled: self.stalled,
+            intervals: self.intervals.clone(),
+            leads_since: self.leadership.since,
+            handed_at: self.leadership.handed_at,
             wall_ms,
-            clusters,
+            clusters: BTreeMap::new(),
         }
     }
 

@@ -90,6 +90,9 @@ impl GroupState {
                 self.cluster_mut(&cluster)?.last_failover = None;
                 Ok(Reply::Ok)
             }
+            Command::NoteInterval { cluster, epoch, passed_ms } => {
+                self.cluster_mut(&cluster)?.note_interval(epoch, passed_ms, clock_ms)
+            }
             Command::AcceptIdentity { cluster, server, uuid } => {
                 self.cluster_mut(&cluster)?.accept_identity(&server, uuid, format)
             }
@@ -177,7 +180,13 @@ impl GroupState {
             if self.format >= 20 {
                 cluster.check_witness_addresses(&new)?;
             }
-            return cluster.redefine(new, replaces);
+            let has_ended = cluster.interval_left_ms(self.clock_ms) == 0;
+            let reply = cluster.redefine(new, replaces)?;
+            // A higher setting must not bring the interval back before the leader has ended it.
+            if has_ended && self.format >= Self::OUTLASTS_QUIET {
+                cluster.last_failover = None;
+            }
+            return Ok(reply);
         }
         if let Some(version) = replaces {
             let why = format!(

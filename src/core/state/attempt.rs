@@ -193,7 +193,7 @@ impl ClusterState {
         }
         self.regimes.push(new);
         if !is_planned {
-            self.last_failover = Some(LastFailover { epoch, at_ms: clock_ms });
+            self.last_failover = Some(LastFailover::begun(epoch, clock_ms));
         }
         self.plan(steps)
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::{HeldDuties, lease::Runs, shared::Shared};
+use super::{HeldDuties, LastFailover, lease::Runs, shared::Shared};
 use crate::model::{
     Actor, Attempt, Cause, ClusterDefinition, Discard, Election, Epoch, Files, Findings, GtidSet,
     Guard, Joint, MissingRows, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind,
@@ -163,15 +163,6 @@ pub struct Pause {
     pub reason: String,
 }
 
-/// When the last failover was, for the last-failover interval.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LastFailover {
-    /// Its epoch.
-    pub epoch: Epoch,
-    /// Group time of the point of no return.
-    pub at_ms: u64,
-}
-
 /// One database cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClusterState {
@@ -195,7 +186,7 @@ pub struct ClusterState {
     /// The end of that pause, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause_ends_ms: Option<u64>,
-    /// Start of the last-failover interval.
+    /// The running last-failover interval.
     pub last_failover: Option<LastFailover>,
     /// The open attempt.
     pub attempt: Option<Attempt>,
@@ -392,13 +383,6 @@ impl ClusterState {
     /// How the newest primary was chosen; `None`: it was adopted, or that is on record no more.
     pub fn election(&self) -> Option<&Election> {
         Some(&self.attempt_of(self.regimes.last()?.epoch)?.stage.point_of_no_return()?.election)
-    }
-
-    /// Milliseconds of group time left of the last-failover interval; zero: over.
-    pub fn interval_left_ms(&self, clock_ms: u64) -> u64 {
-        let whole = self.definition.policy.last_failover_minutes.saturating_mul(60_000);
-        let passed = |last: &LastFailover| clock_ms.saturating_sub(last.at_ms);
-        self.last_failover.as_ref().map_or(0, |last| whole.saturating_sub(passed(last)))
     }
 }
 

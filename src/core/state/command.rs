@@ -290,6 +290,15 @@ pub enum Command {
         /// The cluster.
         cluster: ClusterName,
     },
+    /// Records the progress of the running last-failover interval.
+    NoteInterval {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The failover that has begun the interval.
+        epoch: Epoch,
+        /// At least this time has passed since its point of no return.
+        passed_ms: u64,
+    },
     /// Accepts another server under the name of a replica.
     AcceptIdentity {
         /// The cluster.
@@ -392,7 +401,7 @@ pub enum Command {
         /// [`GroupState::format`] from now on.
         format: u32,
     },
-    /// Time has passed, by the leader's monotonic clock.
+    /// Adds to [`GroupState::clock_ms`]. Only logs of formats up to 22 have this command.
     AdvanceTime {
         /// Group time from which it was measured: what waited in a log does not count twice.
         from_ms: u64,
@@ -524,6 +533,7 @@ impl Command {
             | Command::Rejoin { cluster, .. }
             | Command::Abandon { cluster, .. }
             | Command::EndInterval { cluster }
+            | Command::NoteInterval { cluster, .. }
             | Command::AcceptIdentity { cluster, .. }
             | Command::AcceptErrant { cluster, .. }
             | Command::Tolerate { cluster, .. }
@@ -618,6 +628,7 @@ impl Command {
             Command::RenewIdentity { .. }
             | Command::NoteFlushing { .. }
             | Command::NoteEntrant { .. } => GroupState::RENEWS_IDENTITIES,
+            Command::NoteInterval { .. } => GroupState::OUTLASTS_QUIET,
             // An upgrade itself says that all managers know its format.
             Command::Upgrade { .. }
             | Command::RemoveCluster { .. }
@@ -672,6 +683,7 @@ impl Command {
             Command::LeaveOut { .. } => "leave_out",
             Command::Abandon { .. } => "abandon",
             Command::EndInterval { .. } => "end_interval",
+            Command::NoteInterval { .. } => "note_interval",
             Command::AcceptIdentity { .. } => "accept_identity",
             Command::AcceptErrant { .. } => "accept_errant",
             Command::Tolerate { .. } => "tolerate",

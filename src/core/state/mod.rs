@@ -14,6 +14,7 @@ mod crash;
 #[cfg(test)]
 mod golden;
 mod identity;
+mod interval;
 mod intervention;
 mod invariant;
 mod joint;
@@ -34,8 +35,9 @@ mod witness;
 use std::collections::BTreeMap;
 
 pub use access::{Access, AccessChange, ApiToken, AuditEntry, Role};
-pub use cluster::{ClusterState, LastFailover, Member, Pause, Standing};
+pub use cluster::{ClusterState, Member, Pause, Standing};
 pub use command::{Command, Planned, Reply};
+pub use interval::LastFailover;
 pub use learn::HeldDuties;
 pub use lease::{Runs, Word};
 #[doc(hidden)]
@@ -56,8 +58,8 @@ pub struct GroupState {
     /// what they mean. It rises once all managers know the next one ([`Command::Upgrade`]), so that
     /// managers of two versions get on, and come to the same state.
     pub format: u32,
-    /// Replicated time: milliseconds the group has been led. Never runs back; downtime of the
-    /// group does not count as passed (safety invariant 12).
+    /// The milliseconds by which formats up to 22 have measured every last-failover interval. Only their
+    /// [`Command::AdvanceTime`] changes it.
     pub clock_ms: u64,
     /// The clusters that the group looks after.
     pub clusters: BTreeMap<ClusterName, Shared<ClusterState>>,
@@ -112,8 +114,10 @@ impl GroupState {
     /// [`Self::RELAXES_FLUSHING`], 14 [`Self::CHECKS_PREMISES`], 15 [`Self::HAS_INTERVENTIONS`], 16 [`Self::HAS_ROUTINES`], 17
     /// [`crate::model::StepKind::Hold`] and the policy for clients, 18 binlog witnesses, 19 fence agents, address agents and
     /// the Kubernetes publisher, 20 [`Command::Cede`], [`crate::model::OptionalCheck`] and further traits, 21
-    /// [`Self::HEALS_IN_PLACE`], 22 [`Self::RENEWS_IDENTITIES`].
-    pub const FORMAT: u32 = 22;
+    /// [`Self::HEALS_IN_PLACE`], 22 [`Self::RENEWS_IDENTITIES`], 23 [`Self::OUTLASTS_QUIET`].
+    pub const FORMAT: u32 = 23;
+    /// From this format on, each cluster has its own measure of the last-failover interval, and an archive of attempts.
+    pub const OUTLASTS_QUIET: u32 = 23;
     /// From this format on, the record follows a server's change of its `server_uuid`, and its relaxed flushing.
     #[doc(hidden)]
     pub const RENEWS_IDENTITIES: u32 = 22;

@@ -633,7 +633,7 @@ fn point_of_no_return_closes_the_old_regime_and_logs_the_new_one_before_it_can_a
     assert_eq!(group.cluster().regimes, [old, new]);
     let entry = PointOfNoReturn { election: election(), executed: run(1, 9) };
     assert_eq!(group.attempt().stage, Stage::Promote { entry });
-    let last = LastFailover { epoch: Epoch(1), at_ms: 0 };
+    let last = LastFailover::begun(Epoch(1), 0);
     assert_eq!(group.cluster().last_failover, Some(last));
 }
 

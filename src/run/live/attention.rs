@@ -285,8 +285,7 @@ impl Live {
     ) -> Option<Question> {
         let (state, now) = (frame.group.get(cluster)?, frame.now);
         let observer = &mut self.lock(now).observer;
-        let primary =
-            state.primary().filter(|_| observer.is_at_rest(state, frame.leads_since, now))?;
+        let primary = state.primary().filter(|_| observer.is_at_rest(state, now))?;
         Some(observer.question(state, primary, &frame.voters, now))
     }
 

@@ -3,6 +3,7 @@
 
 mod attention;
 mod clients;
+mod leadership;
 
 pub use conclave_core::observe::{Frame, PULSE, Question};
 
@@ -33,6 +34,7 @@ use conclave_core::{
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use self::attention::{Bells, Vote};
+pub(super) use self::leadership::frame;
 use crate::{
     adapters::{clock::SystemClock, mysql::MhaLock},
     api::desk::Pacing,

@@ -594,7 +594,7 @@ impl State {
             group: Arc::new(self.group.state.clone()),
             now: NOW,
             stalled: None,
-            advanced_at: NOW,
+            intervals: Default::default(),
             leads_since: NOW,
             handed_at: None,
             wall_ms: 0,

@@ -552,6 +552,7 @@ fn told(command: &Command) -> String {
         | Command::RenewIdentity { .. }
         | Command::NoteFlushing { .. }
         | Command::NoteEntrant { .. }
+        | Command::NoteInterval { .. }
         | Command::AdvanceTime { .. } => String::new(),
     };
     format!("{command}{detail}")

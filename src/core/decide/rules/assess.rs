@@ -15,6 +15,7 @@ use crate::{
         ClusterDefinition, ClusterName, ManagerId, Mode, Mono, Observation, Problem, ServerFacts,
         ServerName,
     },
+    observe::{Frame, Observer},
     state::{ClusterState, GroupState},
 };
 
@@ -51,24 +52,12 @@ pub fn view(
         cluster.identify(identities.collect()).ok();
     }
     let clusters = BTreeMap::from([(name.clone(), cluster.into())]);
-    View {
-        me: ManagerId(1),
-        term: None,
-        voters: BTreeSet::from([ManagerId(1)]),
-        format: GroupState::FORMAT,
-        group: Arc::new(GroupState {
-            format: GroupState::FORMAT,
-            clusters,
-            ..GroupState::default()
-        }),
-        now,
-        stalled: None,
-        advanced_at: now,
-        leads_since: now,
-        handed_at: None,
-        wall_ms: 0,
-        clusters: BTreeMap::from([(name, seen)]),
-    }
+    let format = GroupState::FORMAT;
+    let group = Arc::new(GroupState { format, clusters, ..GroupState::default() });
+    let frame = Frame { voters: BTreeSet::from([ManagerId(1)]), format, group, now, wall_ms: 0 };
+    let mut view = Observer::new(ManagerId(1), now).empty_view(frame);
+    view.clusters.insert(name, seen);
+    view
 }
 
 /// Records the primary that a manager would find.

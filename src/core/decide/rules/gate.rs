@@ -162,7 +162,7 @@ pub(super) fn agreed(case: Case<'_>, wish: Option<&Wish>) -> Vec<Refusal> {
     let is_waived = wish.is_some_and(|wish| wish.asserted_dead);
     let rival = super::owner::rival(case).filter(|_| !is_waived || cluster.ceded_to.is_some());
     out.extend(rival.map(|who| Refusal::OtherManager { who: who.clone() }));
-    let left_ms = cluster.interval_left_ms(view.group.clock_ms);
+    let left_ms = super::interval::left_ms(view, cluster);
     if left_ms > 0 && !wish.is_some_and(|wish| wish.interval_waived) {
         let minutes = cluster.definition.policy.last_failover_minutes;
         out.push(Refusal::LastFailoverInterval { left_s: left_ms.div_ceil(1000), minutes });

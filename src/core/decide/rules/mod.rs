@@ -36,6 +36,7 @@ pub mod hear;
 mod history;
 mod hosts;
 pub mod identity;
+pub mod interval;
 pub mod lag;
 pub mod learn;
 pub mod lease;

@@ -122,8 +122,7 @@ fn open_attempt() {
 fn last_failover_interval_unless_waived() {
     let mut group = Group::adopted();
     group.cluster_mut().definition.policy.last_failover_minutes = 10;
-    group.cluster_mut().last_failover =
-        Some(crate::state::LastFailover { epoch: Epoch(0), at_ms: 0 });
+    group.cluster_mut().last_failover = Some(crate::state::LastFailover::begun(Epoch(0), 0));
     group.state.clock_ms = 9 * 60_000 + 1;
     let view = bereft_view(&group);
     let refusal = Refusal::LastFailoverInterval { left_s: 60, minutes: 10 };

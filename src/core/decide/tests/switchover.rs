@@ -58,7 +58,7 @@ fn three_servers_that_are_well_are_refused_by_nothing_whatever_the_interval_and_
     let mut group = Group::adopted();
     assert_eq!(all(&well(&group)), []);
     group.cluster_mut().definition.policy.last_failover_minutes = 480;
-    group.cluster_mut().last_failover = Some(LastFailover { epoch: Epoch(0), at_ms: 0 });
+    group.cluster_mut().last_failover = Some(LastFailover::begun(Epoch(0), 0));
     group.apply(Command::Pause { cluster: "app1".into(), actor: ann(), reason: String::new() });
     assert_eq!(all(&well(&group)), []);
     let moves = tick(&well(&group));

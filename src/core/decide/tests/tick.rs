@@ -8,7 +8,7 @@ use crate::{
         Answer, Cause, Epoch, Hearing, LastAckerPolicy, Micros, Millis, Receiver, RestartPolicy,
         StepId, StepKind,
     },
-    state::{Command, LastFailover, Planned, Reply},
+    state::{Command, Planned, Reply},
 };
 
 fn moves(view: &View) -> Vec<String> {
@@ -197,27 +197,6 @@ fn lost_candidate_is_superseded_by_the_next_epoch() {
     let Command::OpenAttempt { opening, expected, .. } = &**command else { panic!("an opening") };
     let superseded = group.attempt().id.clone();
     assert_eq!((&opening.cause, *expected), (&Cause::CandidateLost { superseded }, Epoch(1)));
-}
-
-#[test]
-fn group_time_advances_only_while_an_interval_runs() {
-    let mut group = Group::adopted();
-    let with = |group: &Group, passed: u64| {
-        let mut view = view(group, healthy());
-        view.advanced_at = NOW.minus(Millis(passed));
-        moves(&view)
-    };
-    assert_eq!(with(&group, 90_000), [""; 0]);
-    group.cluster_mut().definition.policy.last_failover_minutes = 10;
-    group.cluster_mut().last_failover = Some(LastFailover { epoch: Epoch(0), at_ms: 0 });
-    assert_eq!(with(&group, 59_999), [""; 0]);
-    assert_eq!(with(&group, 60_000), ["propose advance_time"]);
-    // Near its end it is told in time, but not more than once a second.
-    group.state.clock_ms = 599_500;
-    assert_eq!(with(&group, 999), [""; 0]);
-    assert_eq!(with(&group, 1000), ["propose advance_time"]);
-    group.state.clock_ms = 600_000;
-    assert_eq!(with(&group, 90_000), [""; 0]);
 }
 
 #[test]

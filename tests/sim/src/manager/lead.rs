@@ -119,7 +119,7 @@ impl Ctx {
             let (mut world, now) = (self.world(), self.sim.now());
             world.note(|_| format!("m{id} hands leadership to m{to}: {why}"));
             let Some(manager) = world.managers.get_mut(&id) else { return };
-            manager.view.handed_at = Some(Mono(now + manager.ahead));
+            manager.observer.hand_over(Mono(now + manager.ahead));
         }
         self.let_lead(id, to);
     }

@@ -77,27 +77,18 @@ impl Manager {
     /// A process that has just started.
     pub fn new(id: u64, owner: Owner, ahead: Micros, managers: u64) -> Self {
         let now = Mono(ahead);
+        let (mut observer, voters) =
+            (Observer::new(ManagerId(id), now), (1..=managers).map(ManagerId).collect());
+        let frame =
+            Frame { voters, format: GroupState::FORMAT, group: Arc::default(), now, wall_ms: 0 };
         Self {
             id,
             owner,
             is_alive: true,
             ahead,
-            view: View {
-                me: ManagerId(id),
-                term: None,
-                voters: (1..=managers).map(ManagerId).collect(),
-                format: GroupState::FORMAT,
-                group: Arc::default(),
-                now,
-                stalled: None,
-                advanced_at: now,
-                leads_since: now,
-                handed_at: None,
-                wall_ms: 0,
-                clusters: BTreeMap::new(),
-            },
+            view: observer.empty_view(frame),
             said: Vec::new(),
-            observer: Observer::new(ManagerId(id), now),
+            observer,
             closed: None,
             bells: alarm::Bells::default(),
             applied: 0,
@@ -134,36 +125,31 @@ impl Manager {
             self.applied = applied;
             self.absorb(now, name, group);
         }
-        if self.view.term != term {
-            (self.view.term, self.is_at_rest) = (term, false);
+        if self.observer.term() != term {
+            self.observer.lead(term, now);
+            self.is_at_rest = false;
             self.bells.ring(alarm::Bell::Leading);
-            (self.view.advanced_at, self.view.leads_since) = (now, now);
-            self.progressed(now);
+            self.view = self.observer.empty_view(self.frame());
+        }
+    }
+
+    fn frame(&self) -> Frame {
+        let View { format, now, wall_ms, .. } = self.view;
+        Frame {
+            voters: self.view.voters.clone(),
+            format,
+            group: self.view.group.clone(),
+            now,
+            wall_ms,
         }
     }
 
     /// Copies the observations into the view.
     fn snapshot(&mut self) {
-        let View { term, format, now, advanced_at, leads_since, handed_at, wall_ms, .. } =
-            self.view;
-        let (voters, group) = (std::mem::take(&mut self.view.voters), self.view.group.clone());
-        self.view = self.observer.view(Frame {
-            term,
-            voters,
-            format,
-            group,
-            now,
-            advanced_at,
-            leads_since,
-            handed_at,
-            wall_ms,
-        });
+        self.view = self.observer.view(self.frame());
     }
 
     fn absorb(&mut self, now: Mono, name: &ClusterName, group: Arc<GroupState>) {
-        if group.clock_ms != self.view.group.clock_ms {
-            self.view.advanced_at = now;
-        }
         let was_asked = self.observer.seen(name).is_some_and(|seen| seen.wish.is_some());
         let opened = self.observer.agreed(&group, now);
         self.said.extend(opened.iter().filter(|_| was_asked).map(|id| format!("opened {id}")));

@@ -1,6 +1,9 @@
 //! A real leader makes no decision on a cluster at rest. The simulated one does, and must find no work there.
 
-use conclave_core::{decide::Move, observe::rest};
+use conclave_core::{
+    decide::{self, Move},
+    observe::rest,
+};
 
 use crate::world::World;
 
@@ -14,9 +17,10 @@ impl World {
             return;
         };
         let (leads_since, now) = (view.leads_since, view.now);
-        let is_skipped =
-            manager.is_at_rest && manager.observer.is_at_rest(cluster, leads_since, now);
-        let work = moves.iter().find(|each| is_work(each));
+        let is_skipped = manager.is_at_rest && manager.observer.is_at_rest(cluster, now);
+        // A real leader applies the rules for the whole group at rest too.
+        let of_group = decide::tick_group(view);
+        let work = moves.iter().find(|each| is_work(each) && !of_group.contains(each));
         manager.is_at_rest =
             work.is_none() && rest::is_at_rest(cluster, (seen, &seen.hearing), leads_since, now);
         if let Some(work) = work.filter(|_| is_skipped) {
@@ -26,13 +30,7 @@ impl World {
     }
 }
 
-/// Votes are asked for at rest too, and the rules for the whole group have their own timers.
+/// Votes are asked for at rest too.
 fn is_work(each: &Move) -> bool {
-    match each {
-        Move::Ask { .. } | Move::HandOver { .. } => false,
-        Move::Propose { command } => command.cluster().is_some(),
-        Move::ProposeInTurn { .. } | Move::Run { .. } | Move::Survey { .. } | Move::Say { .. } => {
-            true
-        }
-    }
+    !matches!(each, Move::Ask { .. } | Move::HandOver { .. })
 }

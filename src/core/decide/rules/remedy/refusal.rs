@@ -102,7 +102,7 @@ impl Failover {
 /// The mildest `conclave failover` that the gate would accept. `None`: no flag is enough.
 pub(in crate::decide::rules) fn failover(case: Case<'_>) -> Option<Failover> {
     let Case { view, cluster, .. } = case;
-    let ignores_interval = cluster.interval_left_ms(view.group.clock_ms) > 0;
+    let ignores_interval = crate::decide::interval::left_ms(view, cluster) > 0;
     let is_accepted = |it: &Failover| {
         let wish = Wish {
             interval_waived: it.ignores_interval,
