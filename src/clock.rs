@@ -57,7 +57,7 @@ fn boot_time() -> Duration {
     now.expect("Linux has this clock since 2.6.39").into()
 }
 
-/// Milliseconds since 1970. No failover decision reads this clock.
+/// Milliseconds since 1970. No proof of safety reads this clock.
 #[allow(clippy::disallowed_methods)]
 pub(crate) fn wall_ms() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);

@@ -5,9 +5,7 @@
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    model::{
-        Attempt, HookEvent, LogPoint, Outcome, ServerName, StepEvidence, StepKind, StepRecord,
-    },
+    model::{Attempt, HookEvent, LogPoint, ServerName, StepEvidence, StepKind, StepRecord},
     ports::HookOrder,
     state::{ClusterState, GroupState},
 };
@@ -108,13 +106,12 @@ fn is_retry(cluster: &ClusterState, attempt: &Attempt, order: &HookOrder) -> boo
     let runs = attempt.step(order.step).into_iter().flat_map(|step| &step.runs);
     let mut outcomes = runs.filter_map(|run| run.outcome.as_ref());
     let is_same_failure = |earlier: &Attempt| {
-        matches!(earlier.outcome, Some(Outcome::Aborted { .. }))
+        earlier.was_undone_within(SAME_FAILURE_MS, attempt.opening.wall_ms)
             && [earlier, attempt].iter().all(|it| it.opening.cause.switchover().is_none())
             && earlier.old_primary == attempt.old_primary
-            && attempt.opening.at_ms.saturating_sub(earlier.opening.at_ms) < SAME_FAILURE_MS
     };
     outcomes.any(|outcome| outcome.evidence().is_none())
-        || cluster.closed().next_back().is_some_and(is_same_failure)
+        || cluster.last_closed().is_some_and(is_same_failure)
 }
 
 /// Whether every hook that can undo the attempt has succeeded.

@@ -89,7 +89,7 @@ impl Attempts {
             for attempt in cluster.closed() {
                 if attempt.epoch() > *last {
                     *last = attempt.epoch();
-                    if ended_ms(attempt) >= self.started_ms {
+                    if attempt.ended_ms() >= self.started_ms {
                         self.count(attempt);
                     }
                 }
@@ -125,12 +125,6 @@ impl Attempts {
             }
         }
     }
-}
-
-/// The time of the attempt's last measured mark, in milliseconds since 1970.
-fn ended_ms(attempt: &Attempt) -> u64 {
-    let took_us = attempt.marks.iter().filter_map(|mark| Some(mark.at_us?.0)).max();
-    attempt.opening.wall_ms + took_us.unwrap_or(0) / 1000
 }
 
 const STAGES: [&str; 5] = ["freeze", "recover", "promote", "repoint", "undo"];

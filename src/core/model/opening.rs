@@ -96,8 +96,8 @@ pub struct Opening {
     pub detected_us: Micros,
     /// From the leader's first request for votes on this suspicion to the start of the attempt. Part of `detected_us`.
     pub verdict_us: Micros,
-    /// Group time when the attempt began.
+    /// [`crate::state::GroupState::clock_ms`] when the attempt began. No rule reads it.
     pub at_ms: u64,
-    /// The leader's wall clock when the attempt began, in milliseconds since 1970; for display only.
+    /// The leader's wall clock when the attempt began, in milliseconds since 1970.
     pub wall_ms: u64,
 }

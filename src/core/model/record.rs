@@ -281,6 +281,19 @@ impl Attempt {
         vip.or(publishers.next().filter(|_| have_all_failed)).filter(|it| it.has_failed())
     }
 
+    /// The time of the last measured mark, in milliseconds since 1970.
+    pub fn ended_ms(&self) -> u64 {
+        let took_us = self.marks.iter().filter_map(|mark| Some(mark.at_us?.0)).max();
+        self.opening.wall_ms + took_us.unwrap_or(0) / 1000
+    }
+
+    /// Whether the attempt was undone at most `span_ms` before `wall_ms`. The leaders' clocks may differ in either direction.
+    pub fn was_undone_within(&self, span_ms: u64, wall_ms: u64) -> bool {
+        matches!(self.outcome, Some(Outcome::Aborted { .. }))
+            && (self.opening.wall_ms.saturating_sub(span_ms)..=self.ended_ms() + span_ms)
+                .contains(&wall_ms)
+    }
+
     /// The cluster.
     pub fn cluster(&self) -> &ClusterName {
         &self.id.cluster

@@ -300,7 +300,7 @@ fn unrevoked(case: Case<'_>, reached: &BTreeSet<ServerName>) -> Option<Refusal> 
 fn missing_replicas(case: Case<'_>) -> Vec<Refusal> {
     let Case { cluster, .. } = case;
     let is_begun =
-        cluster.attempt.is_some() || rescue::is_to_be_repeated(cluster, case.view.group.clock_ms);
+        cluster.attempt.is_some() || rescue::is_to_be_repeated(cluster, case.view.wall_ms);
     if !cluster.definition.policy.needs_all_replicas || is_begun {
         return Vec::new();
     }

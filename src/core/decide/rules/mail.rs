@@ -7,10 +7,7 @@ use std::collections::BTreeSet;
 use super::order;
 use crate::{
     decide::{case::Case, view::Move},
-    model::{
-        Attempt, HookCall, HookEvent, Micros, Outcome, ServerName, Stage, StepKind, StepRecord,
-        Term,
-    },
+    model::{Attempt, HookCall, HookEvent, Micros, ServerName, Stage, StepKind, StepRecord, Term},
     state::{ClusterState, Planned},
 };
 
@@ -52,13 +49,10 @@ pub fn plan(
 
 /// A recent attempt was undone at the same steps, and its mail was sent.
 fn has_told(before: &Attempt, attempt: &Attempt) -> bool {
-    let is_undone = matches!(before.outcome, Some(Outcome::Aborted { .. }));
-    let ago = attempt.opening.wall_ms.saturating_sub(before.opening.wall_ms);
     let is_told = |step: &StepRecord| step.goal.is_mail() && step.met().is_some();
-    is_undone
+    before.was_undone_within(AGAIN_MS, attempt.opening.wall_ms)
         && stopped_at(before) == stopped_at(attempt)
         && before.old_primary == attempt.old_primary
-        && ago < AGAIN_MS
         && before.steps.iter().any(is_told)
 }
 

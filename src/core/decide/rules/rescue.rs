@@ -104,22 +104,20 @@ fn exceeds(policy: &Policy, rescues: &[Rescue]) -> bool {
         || policy.max_loss_bytes.is_some_and(|most| bytes > most)
 }
 
-/// The last attempt was undone for that, a short while before this replicated time.
-pub fn is_to_be_repeated(cluster: &ClusterState, now_ms: u64) -> bool {
+/// The last attempt was undone for that, a short while before this time.
+pub fn is_to_be_repeated(cluster: &ClusterState, wall_ms: u64) -> bool {
     cluster.last_closed().is_some_and(|last| {
         matches!(&last.outcome, Some(Outcome::Aborted { why, .. }) if Retry::of(why).is_some())
-            && now_ms.saturating_sub(last.opening.at_ms) <= RECENT_MS
+            && last.was_undone_within(RECENT_MS, wall_ms)
     })
 }
 
 /// The open attempt, and those that were undone in the last minutes before it.
 pub fn recent(cluster: &ClusterState) -> impl Iterator<Item = &Attempt> {
     cluster.attempt.iter().flat_map(|open| {
-        let mut next_ms = open.opening.at_ms;
+        let mut next_ms = open.opening.wall_ms;
         let is_of_this = move |it: &&Attempt| {
-            let age_ms = next_ms.saturating_sub(it.opening.at_ms);
-            next_ms = it.opening.at_ms;
-            matches!(it.outcome, Some(Outcome::Aborted { .. })) && age_ms <= RECENT_MS
+            it.was_undone_within(RECENT_MS, std::mem::replace(&mut next_ms, it.opening.wall_ms))
         };
         cluster.closed().rev().take_while(is_of_this).chain([open])
     })

@@ -599,3 +599,28 @@ fn without_semi_sync_a_replica_that_is_slow_to_stop_and_to_be_seen_is_waited_for
         assert_eq!(short(&next(&view)), expected);
     }
 }
+
+#[test]
+fn undone_attempt_gets_old_by_the_real_clock_and_from_its_end() {
+    use crate::model::{Epoch, Micros, Outcome, retry::Retry};
+    const MINUTE: u64 = 60_000;
+    let is_recent = |took_minutes: u64, pause_minutes: u64| {
+        let mut group = Group::undoing();
+        let why = Retry::OtherDonor.stored(&name(2));
+        let outcome = Outcome::Aborted { why, unfinished: Vec::new() };
+        let at_us = Some(Micros(took_minutes * MINUTE * 1000));
+        group.apply(Command::CloseAttempt {
+            cluster: "app1".into(),
+            epoch: Epoch(1),
+            outcome,
+            at_us,
+        });
+        let now_ms = opening(Epoch(0)).wall_ms + (took_minutes + pause_minutes) * MINUTE;
+        let is_repeated = crate::decide::rules::rescue::is_to_be_repeated(group.cluster(), now_ms);
+        group.open();
+        group.cluster_mut().attempt.as_mut().unwrap().opening.wall_ms = now_ms;
+        (is_repeated, crate::decide::rules::rescue::recent(group.cluster()).count())
+    };
+    assert_eq!([is_recent(0, 1), is_recent(90, 1)], [(true, 2); 2]);
+    assert_eq!([is_recent(0, 11), is_recent(0, 90 * 24 * 60)], [(false, 1); 2]);
+}
