@@ -245,6 +245,7 @@ impl Observer {
         watch.zip(state.primary()).is_some_and(|(watch, primary)| {
             let hearing = watch.hearing(&state.definition, primary, now);
             watch.trouble(now).is_none()
+                && !rest::is_interrupted(&watch.view, now)
                 && rest::is_at_rest(state, (&watch.view, &hearing), self.leadership.since, now)
         })
     }

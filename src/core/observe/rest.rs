@@ -1,7 +1,7 @@
 //! Tells when a cluster is at rest: no timer of the rules runs in it, so only a change can call for a decision.
 //!
 //! A rule that waits for time to pass needs a condition here. The simulator reports a rule that acts on a cluster at
-//! rest.
+//! rest. Such a rule is still at most [`LONGEST`] late.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,20 @@ use super::change::{self, Due};
 use crate::{
     decide::{
         ClusterView,
-        rules::{learn, lease, listing, mail, witness},
+        rules::{heal, learn, lease, listing, mail, witness},
         view::FRESH,
     },
-    model::{Applier, Hearing, Mono, Receiver, Regime, ServerDefinition, ServerName},
+    model::{Applier, Hearing, Micros, Mono, Receiver, Regime, ServerDefinition, ServerName},
     state::{ClusterState, Member, Standing},
 };
+
+/// The leader decides on a cluster at rest this often.
+const LONGEST: Micros = Micros(60_000_000);
+
+/// Whether the next round of votes is the first of its minute.
+pub(super) fn is_interrupted(seen: &ClusterView, now: Mono) -> bool {
+    seen.last_ask.is_some_and(|asked| asked.0 / LONGEST.0 != now.0 / LONGEST.0)
+}
 
 /// Whether a decision that finds no work now would find none later either, while nothing changes. `hearing` tells
 /// which servers receive from the primary.
@@ -60,6 +68,7 @@ fn has_no_work_on_record(cluster: &ClusterState) -> bool {
     cluster.chores.is_empty()
         && cluster.running_routine().is_none()
         && cluster.owed_calls.is_empty()
+        && !heal::awaits_pass(cluster)
         && cluster.locks.values().all(|locked| locked.is_empty())
         && cluster.members.values().all(is_settled)
         && listing::pending_steps(cluster).next().is_none()
@@ -90,7 +99,7 @@ mod tests {
     use super::*;
     use crate::{
         fixture::*,
-        model::{Audit, Micros, Mode, Route, ServerFacts, Setup},
+        model::{Audit, Mode, Route, ServerFacts, Setup},
     };
 
     const LONG_AGO: Mono = Mono(1_000_000);
@@ -136,6 +145,24 @@ mod tests {
         for (number, fault) in faults.into_iter().enumerate() {
             assert!(!rests(fault), "fault {number}");
         }
+    }
+
+    #[test]
+    fn cluster_does_not_rest_while_the_next_pass_of_verify_is_awaited() {
+        assert!(!rests(|cluster, _| {
+            cluster.definition.policy.heal = true;
+            cluster.members.get_mut(&name(1)).unwrap().has_crashed_unflushed = true;
+        }));
+    }
+
+    #[test]
+    fn one_round_of_votes_in_each_minute_is_a_decision() {
+        let rounds = (0..300).map(|round| NOW.plus(Micros(round * crate::decide::CALM_ASK.0)));
+        let decisions = rounds.filter(|asked| {
+            let seen = ClusterView { last_ask: Some(*asked), ..Default::default() };
+            is_interrupted(&seen, asked.plus(crate::decide::CALM_ASK))
+        });
+        assert_eq!(decisions.count(), 10);
     }
 
     #[test]

@@ -152,22 +152,26 @@ fn is_in_doubt(case: Case<'_>, server: &ServerName, member: &Member) -> bool {
 /// The managers repeat a pass that has ended without a verdict after this time.
 const PASS_PAUSE_MS: u64 = 3_600_000;
 
+/// Whether a server has a doubt that the managers' own pass is to end.
+pub fn awaits_pass(cluster: &ClusterState) -> bool {
+    let is_doubted = |it: &Member| {
+        it.has_crashed_unflushed && it.standing == Standing::Member && it.compared.last.is_none()
+    };
+    cluster.definition.policy.heal && cluster.members.values().any(is_doubted)
+}
+
 /// Begins a pass of `conclave verify` for the doubts that no copy ends: that of the primary, and that of a replica which the
 /// cluster cannot spare or the managers cannot copy.
 pub(super) fn compare(case: Case<'_>) -> Option<Move> {
     let Case { view, cluster, .. } = case;
-    let is_doubted = |it: &Member| {
-        it.has_crashed_unflushed && it.standing == Standing::Member && it.compared.last.is_none()
-    };
     let is_recent = |it: &Pass| {
         let has_verdict =
             it.error.is_none() && it.replicas.values().all(|it| it.verdict() == Verdict::Equal);
         it.ended_ms.is_none_or(|at| {
-            it.actor == Actor::Group && !has_verdict && view.wall_ms < at + PASS_PAUSE_MS
+            it.actor == Actor::Group && !has_verdict && view.wall_ms.abs_diff(at) < PASS_PAUSE_MS
         })
     };
-    let is_due = cluster.definition.policy.heal
-        && cluster.members.values().any(is_doubted)
+    let is_due = awaits_pass(cluster)
         && cluster.members.values().all(|it| !it.compared.differs_in_rows() && it.rejoin.is_none())
         && cluster.pause.is_none()
         && cluster.chores.is_empty()
