@@ -43,10 +43,7 @@ pub(super) fn forecast(view: &View, name: &ClusterName) -> Option<WayBackDocumen
 /// `None`: the old primary has not returned, or the record is of a later time as the primary.
 pub(in crate::api) fn taken(cluster: &ClusterState, attempt: &Attempt) -> Option<WayBackDocument> {
     let server = &attempt.old_primary;
-    let last = cluster
-        .closed()
-        .rev()
-        .find(|it| it.old_primary == *server && it.stage.point_of_no_return().is_some())?;
+    let last = cluster.replacement_of(server)?;
     let record = &cluster.members.get(server).filter(|_| last.id == attempt.id)?.way_back;
     let why = record.rewind.as_ref().map(sentence::rewound);
     let (way, why) = match &record.rewind {

@@ -39,7 +39,7 @@ impl Knowledge<'_> {
             last_loss: cluster
                 .closed()
                 .chain(&cluster.attempt)
-                .filter(|it| may_have_lost(it))
+                .filter(|it| it.may_have_lost())
                 .map(Attempt::epoch)
                 .max(),
             hold_ms: cluster.definition.policy.proxy_hold_ms.0,
@@ -92,15 +92,6 @@ fn is_about_to_hold(attempt: &Attempt) -> bool {
 
 fn asks_for_hold(attempt: &Attempt) -> bool {
     attempt.steps.iter().any(|it| matches!(it.goal, StepKind::Hold { .. }) && !it.runs.is_empty())
-}
-
-fn may_have_lost(attempt: &Attempt) -> bool {
-    let is_lossy = !attempt.mode.keeps_every_write()
-        || attempt.opening.accepts_loss
-        || !attempt.rules_loss_out();
-    is_lossy
-        && attempt.opening.cause.switchover().is_none()
-        && attempt.stage.point_of_no_return().is_some()
 }
 
 #[cfg(test)]

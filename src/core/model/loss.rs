@@ -8,6 +8,15 @@ impl Election {
 }
 
 impl Attempt {
+    /// Whether this is a failover whose new primary may lack acknowledged writes.
+    pub fn may_have_lost(&self) -> bool {
+        let is_lossy =
+            !self.mode.keeps_every_write() || self.opening.accepts_loss || !self.rules_loss_out();
+        is_lossy
+            && self.opening.cause.switchover().is_none()
+            && self.stage.point_of_no_return().is_some()
+    }
+
     /// Whether the new primary certainly has every acknowledged write.
     #[doc(hidden)]
     pub fn rules_loss_out(&self) -> bool {

@@ -140,6 +140,9 @@ pub struct WayBack {
     /// An operator's request has taken the server out of service for a copy, and no copy has ended since.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub awaits_copy: bool,
+    /// The server was out of service when the archive of attempts began, and has followed no primary since.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub may_have_left_unrecorded: bool,
 }
 
 impl WayBack {

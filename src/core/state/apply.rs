@@ -150,6 +150,9 @@ impl GroupState {
                     let compared = self.clusters.values_mut().filter(|it| it.pass.is_some());
                     compared.for_each(|it| it.convert_results());
                 }
+                if (self.format + 1..=format).contains(&Self::OUTLASTS_QUIET) {
+                    self.clusters.values_mut().for_each(|it| it.begin_archive());
+                }
                 self.format = format;
                 Ok(Reply::Ok)
             }
@@ -204,6 +207,7 @@ impl GroupState {
         }
         let before = self.retired.remove(&new.name);
         let mut cluster = ClusterState::new(new);
+        cluster.archive = (self.format >= Self::OUTLASTS_QUIET).then(Vec::new);
         if let Some(Retired { epoch, next_seq, .. }) = before {
             // A command of the removed cluster's last attempt may still be in flight.
             (cluster.epoch, cluster.next_seq) = (epoch.next(), next_seq);

@@ -340,17 +340,6 @@ impl ClusterState {
         }
         Ok(reply)
     }
-
-    /// Puts a closed attempt on record.
-    pub(crate) fn remember(&mut self, attempt: Attempt) {
-        self.history.push_back(attempt.into());
-        while self.history.len() > Self::HISTORY {
-            let oldest = self.history.front().map(|attempt| attempt.epoch());
-            let stays = oldest == self.regimes.last().map(|regime| regime.epoch)
-                && self.election().is_some_and(|election| election.link.is_some());
-            self.history.remove(usize::from(stays));
-        }
-    }
 }
 
 impl Attempt {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::{HeldDuties, LastFailover, lease::Runs, shared::Shared};
+use super::{HeldDuties, LastFailover, history::Archive, lease::Runs, shared::Shared};
 use crate::model::{
     Actor, Attempt, Cause, ClusterDefinition, Discard, Election, Epoch, Files, Findings, GtidSet,
     Guard, Joint, MissingRows, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind,
@@ -200,9 +200,11 @@ pub struct ClusterState {
     /// one primary only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joints: Vec<Joint>,
-    /// Closed attempts, newest last; [`ClusterState::HISTORY`] are kept, among them the primary's promotion, which
-    /// tells what no server does; unless it is of a format without [`Election::link`].
+    /// The last [`ClusterState::HISTORY`] closed attempts, the newest last.
     pub history: VecDeque<Shared<Attempt>>,
+    /// Older attempts that a rule still needs. `None`: the group's format has no archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<Archive>,
     /// What moves with the primary's role; `None` if there is nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duties: Option<HeldDuties>,
@@ -231,9 +233,6 @@ pub struct ClusterState {
 }
 
 impl ClusterState {
-    /// How many closed attempts are kept.
-    pub const HISTORY: usize = 20;
-
     /// Most steps of one attempt.
     pub const STEPS: usize = 1000;
 
@@ -255,6 +254,7 @@ impl ClusterState {
             locks: BTreeMap::new(),
             joints: Vec::new(),
             history: VecDeque::new(),
+            archive: None,
             duties: None,
             accepted: GtidSet::empty(),
             ceded_to: None,
@@ -357,27 +357,12 @@ impl ClusterState {
         self.definition.writer.iter().chain(&self.definition.readers).cloned().collect()
     }
 
-    /// Closed attempts, the newest last.
-    pub fn closed(&self) -> impl DoubleEndedIterator<Item = &Attempt> + Clone {
-        self.history.iter().map(|attempt| &**attempt)
-    }
-
-    /// The attempt that was closed last.
-    pub fn last_closed(&self) -> Option<&Attempt> {
-        self.closed().next_back()
-    }
-
     /// A step of the open attempt, a chore, or a step that outlives its closed attempt.
     pub fn step(&self, id: StepId) -> Option<&StepRecord> {
         let planned = self.attempt.iter().flat_map(|attempt| &attempt.steps);
         let closed = self.history.iter().rev().flat_map(|attempt| &attempt.steps);
         let late = closed.filter(|step| step.goal.outlives_attempt());
         planned.chain(self.chores.values()).chain(late).find(|step| step.id == id)
-    }
-
-    /// The attempt of that epoch, open or closed and still kept.
-    pub fn attempt_of(&self, epoch: Epoch) -> Option<&Attempt> {
-        self.attempt.iter().chain(self.closed()).find(|attempt| attempt.epoch() == epoch)
     }
 
     /// How the newest primary was chosen; `None`: it was adopted, or that is on record no more.

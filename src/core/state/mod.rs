@@ -13,6 +13,7 @@ mod comparison;
 mod crash;
 #[cfg(test)]
 mod golden;
+mod history;
 mod identity;
 mod interval;
 mod intervention;

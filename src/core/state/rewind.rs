@@ -32,6 +32,7 @@ impl ClusterState {
         way_back.is_copying &= !matches!(goal, StepKind::Rebuild { .. } | StepKind::Follow { .. });
         way_back.may_lack_binlog &=
             !matches!(goal, StepKind::Rebuild { .. } | StepKind::Follow { .. });
+        way_back.may_have_left_unrecorded &= !matches!(goal, StepKind::Follow { .. });
         match (goal, evidence) {
             (_, StepEvidence::Rewind { rewind }) => way_back.rewind = Some(rewind.clone()),
             (_, StepEvidence::Succession { succession }) => {

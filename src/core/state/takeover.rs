@@ -22,6 +22,7 @@ impl ClusterState {
                 pause: self.pause.take(),
                 pause_ends_ms: self.pause_ends_ms,
                 history: std::mem::take(&mut self.history),
+                archive: self.archive.take(),
                 accepted: std::mem::take(&mut self.accepted),
                 locks: std::mem::take(&mut self.locks),
                 next_seq: self.next_seq,

@@ -423,19 +423,22 @@ fn readers(
     candidate: &ServerName,
     received: &BTreeMap<ServerName, GtidSet>,
 ) -> Option<String> {
-    let attempts = &cluster.history;
-    let was_primary = attempts.len() >= ClusterState::HISTORY
-        || attempts.iter().any(|attempt| attempt.old_primary == *candidate);
-    if !cluster.definition.mode.counts_acks() || !was_primary {
+    if !cluster.definition.mode.counts_acks() {
         return None;
     }
     let is_apart = |(name, member): &(&ServerName, &Member)| {
-        member.standing != Standing::Member && !received.contains_key(*name)
+        member.standing != Standing::Member && !received.contains_key(*name) && *name != candidate
     };
     let mut apart = cluster.members.iter().filter(is_apart).map(|(name, _)| name);
-    let reader = apart.find(|name| *name != candidate)?;
+    if cluster.was_primary(candidate) {
+        let reader = apart.next()?;
+        return Some(format!(
+            "it is a former primary, and {reader}, which may still replicate from it, is unreachable"
+        ));
+    }
+    let reader = apart.find(|name| cluster.may_have_left_unrecorded(name))?;
     Some(format!(
-        "it is a former primary, and {reader}, which may still replicate from it, is unreachable"
+        "{reader} is unreachable, and the history does not rule out that it replicates from this server"
     ))
 }
 

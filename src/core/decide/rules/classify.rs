@@ -91,7 +91,7 @@ fn discarded(cluster: &ClusterState, server: &ServerName) -> GtidSet {
 }
 
 /// The record of the failover that replaced a server; the error says what is missing for a proof.
-pub(super) fn succession(
+pub(in crate::decide) fn succession(
     cluster: &ClusterState,
     server: &ServerName,
 ) -> Result<Succession, String> {

@@ -297,13 +297,16 @@ pub(super) fn lasting(
 }
 
 /// Whether a server's errant transactions may be clients' commits from its time as the primary. That ends when it rejoins.
-pub(super) fn has_writes_of_a_primary(cluster: &ClusterState, server: &ServerName) -> bool {
+pub(in crate::decide) fn has_writes_of_a_primary(
+    cluster: &ClusterState,
+    server: &ServerName,
+) -> bool {
     let is_out = cluster.members.get(server).is_some_and(|it| match it.standing {
         Standing::Member => false,
         Standing::Quarantined { .. } => !it.way_back.was_replica,
         Standing::Former { .. } => true,
     });
-    is_out && cluster.closed().any(|it| it.old_primary == *server)
+    is_out && (cluster.was_primary(server) || cluster.may_have_left_unrecorded(server))
 }
 
 /// Why empty transactions on the primary may not take the place of `errant` on `server`; `None`: they may.

@@ -15,7 +15,7 @@ use crate::{
         ReplicaFacts, Route, ServerFacts, ServerName, StepKind,
         comparison::{Pass, PassChange, Scope, Verdict},
     },
-    state::{Command, GroupState, Member, Standing},
+    state::{ClusterState, Command, GroupState, Member, Standing},
 };
 
 pub(super) fn request(case: Case<'_>, server: &ServerName, rejoin: Rejoin) -> Move {
@@ -248,11 +248,7 @@ fn is_start_wanted(case: Case<'_>, server: &ServerName) -> bool {
 
 /// Whether an operator has stopped the unit of this former primary. It stays down until its next start, which the fence turns into a request.
 fn was_stopped(case: Case<'_>, server: &ServerName) -> bool {
-    let last = case
-        .cluster
-        .closed()
-        .rev()
-        .find(|it| it.old_primary == *server && it.stage.point_of_no_return().is_some());
+    let last = case.cluster.replacement_of(server);
     last.is_some_and(|it| it.orderly_stop() == Some(OrderlyStop::Stop))
         && !(case.cluster.definition.policy.heal && case.seen.skipped_starts.contains(server))
 }

@@ -204,7 +204,7 @@ fn of_primary(case: Case<'_>, regime: &Regime) -> Vec<Problem> {
 /// Why the managers have ended the promotion of a primary that has not been writable yet.
 fn unfinished_promotion<'a>(cluster: &'a ClusterState, regime: &Regime) -> Option<&'a String> {
     // A failover that was to replace this server may have been undone.
-    let last = cluster.attempt_of(regime.epoch).and(cluster.closed().next_back())?;
+    let last = cluster.attempt_of(regime.epoch).and(cluster.last_closed())?;
     let crate::model::Outcome::Aborted { why, .. } = last.outcome.as_ref()? else {
         return None;
     };

@@ -521,7 +521,7 @@ pub(super) fn donor_among(
 
 /// Whether a primary was promoted with errant transactions that may change rows, and this server is not known to have them.
 /// It may then hold the only copy of those rows, so it rejoins or is rebuilt only with `--discard-all`.
-pub(super) fn may_hold_replaced_rows(case: Case<'_>, server: &ServerName) -> bool {
+pub(in crate::decide) fn may_hold_replaced_rows(case: Case<'_>, server: &ServerName) -> bool {
     let executed = case.seen.last_answer(server).map(|it| it.executed.clone()).unwrap_or_default();
     let has_promoted = |attempt: &&Attempt| attempt.stage.point_of_no_return().is_some();
     let mut promotions =
@@ -538,7 +538,7 @@ pub(super) fn may_hold_replaced_rows(case: Case<'_>, server: &ServerName) -> boo
 }
 
 /// The reason why the server may have rows that its donor lacks, although their GTIDs do not show that.
-fn only_copy(case: Case<'_>, server: &ServerName) -> Option<String> {
+pub(in crate::decide) fn only_copy(case: Case<'_>, server: &ServerName) -> Option<String> {
     let mut sides = case.cluster.primary().into_iter().chain([server]);
     let differs = sides.any(|it| fitness::of(case, it).has_other_rows());
     let primary = case.cluster.primary().and_then(|it| case.cluster.members.get(it));

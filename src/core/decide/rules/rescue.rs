@@ -140,7 +140,7 @@ pub fn failures_on(cluster: &ClusterState, server: &ServerName) -> usize {
 
 /// The candidate of the last attempt and its donor, if that attempt was undone because the donor's logs could not pass on
 /// its transactions. Only the donor's own promotion keeps them.
-pub(super) fn sole_holder(cluster: &ClusterState) -> Option<(&ServerName, &ServerName)> {
+pub(in crate::decide) fn sole_holder(cluster: &ClusterState) -> Option<(&ServerName, &ServerName)> {
     let is_undone = |it: &&Attempt| matches!(it.stage, Stage::Undo { .. });
     let open = cluster.attempt.iter().filter(is_undone);
     let mut undone =

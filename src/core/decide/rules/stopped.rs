@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// Whether no step of the managers can have stopped the server's receiver, and policy respects an operator's stop.
-pub(super) fn is_not_ours(cluster: &ClusterState, server: &ServerName) -> bool {
+pub(in crate::decide) fn is_not_ours(cluster: &ClusterState, server: &ServerName) -> bool {
     let was_stopped = has_acted(cluster, server, |attempt, goal| {
         matches!(goal, StepKind::StopReceiver | StepKind::CatchUp { .. })
             || attempt.moves_ahead(goal)

@@ -3,7 +3,7 @@
 use super::{hosts, member, publish};
 use crate::{
     decide::case::Case,
-    model::{Attempt, Micros, Problem, ServerFacts, ServerName, StepKind, Vip, VipHistory},
+    model::{Micros, Problem, ServerFacts, ServerName, StepKind, Vip, VipHistory},
     state::ClusterState,
 };
 
@@ -59,10 +59,8 @@ pub(super) fn left_behind(case: Case<'_>, server: &ServerName) -> Option<StepKin
     let vip = cluster.definition.writer.as_ref().filter(|it| it.agent.is_none())?;
     let addresses = |name| Some(&seen.audits.get(name)?.host.as_ref()?.addresses);
     let (own, primary) = (addresses(server)?, cluster.primary().filter(|it| *it != server)?);
-    let was_primary =
-        |it: &Attempt| it.old_primary == *server && it.stage.point_of_no_return().is_some();
     let is_due = own.contains(&vip.address.parse().ok()?)
-        && cluster.closed().any(was_primary)
+        && cluster.replacement_of(server).is_some()
         && addresses(primary) != Some(own)
         && !hosts::is_lost_with(case, primary, server)
         && matches!(seen.logins.get(server), Some(Ok(())))

@@ -332,7 +332,7 @@ fn tail_of_an_earlier_primary_is_not_errant_even_if_its_successor_was_never_seen
 fn former_primary_is_no_candidate_while_somebody_may_still_read_from_it() {
     let apart = |old_primary: u64, standing| {
         let mut group = Group::adopted();
-        let mut closed = super::freezing().attempt().clone();
+        let mut closed = Group::passed().attempt().clone();
         closed.old_primary = name(old_primary);
         let cluster = group.cluster_mut();
         cluster.history.push_back(closed.into());

@@ -25,6 +25,7 @@ mod lease;
 mod mail;
 mod mariadb;
 mod note;
+mod old_cluster;
 mod people;
 mod places;
 mod postponement;

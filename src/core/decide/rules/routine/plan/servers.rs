@@ -245,11 +245,9 @@ impl Planner<'_> {
             facts.is_some_and(|it| !it.read_only),
             format!("{server} is writable; wait until the managers have made it read-only"),
         );
-        let is_fenced = cluster
-            .closed()
-            .rev()
-            .find(|it| it.old_primary == *server)
-            .is_none_or(|it| it.is_fenced(server));
+        let is_by_hand = member.way_back.was_replaced_by_hand;
+        let is_fenced =
+            !is_by_hand && cluster.replacement_of(server).is_none_or(|it| it.is_fenced(server));
         self.refuse(facts.is_none() && cluster.formers().contains(server) && !is_fenced && !anyway,
  format!("the former primary {server} may still run, and the managers would no longer demote it; power its host off, and pass --anyway"));
         self.add(
