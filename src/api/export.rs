@@ -19,7 +19,7 @@ pub struct Export {
     pub group: String,
     /// The manager that wrote it.
     pub manager: u64,
-    /// When, by its clock: milliseconds since 1970, for people only.
+    /// When, by its clock: milliseconds since 1970.
     pub wall_ms: u64,
     /// Its managers, by their ids.
     pub managers: BTreeMap<u64, MemberNode>,

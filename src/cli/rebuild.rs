@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use conclave_core::{
     model::{ClusterDefinition, Epoch},
-    state::{Pause, Shared},
+    state::{Inheritance, Shared},
 };
 
 use super::{
     Done, Failure,
     members::{self, Member},
-    reach::{Reach, caller, ensure, read, tell},
+    reach::{Reach, caller, read, tell},
     stored,
     takeover::take_over,
 };
@@ -19,7 +19,7 @@ use crate::{
         document::StatusDocument,
         export::Export,
         pb::{
-            ClusterRequest, GroupExportRequest, PauseRequest, StatusRequest,
+            ClusterApplyRequest, ClusterRequest, GroupExportRequest, StatusRequest,
             admin_client::AdminClient,
         },
         text::safe,
@@ -41,11 +41,15 @@ pub struct Args {
     pub(super) anyway: bool,
 }
 
+/// The clock of the manager that has written an export may be this far behind this host's.
+const CLOCK_ERROR_MS: u64 = 15_000;
+
 /// A cluster as the files have it.
 #[derive(Debug, PartialEq)]
 struct Lost {
     definition: ClusterDefinition,
-    pause: Option<Pause>,
+    /// `None`: the file is a configuration, and has no record.
+    inheritance: Option<Inheritance>,
     epoch: u64,
 }
 
@@ -103,17 +107,19 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
 fn clusters(file: &Path) -> Result<Vec<Lost>, Failure> {
     if file.extension().is_some_and(|kind| kind == "toml") {
         let definition = config::cluster::load(file).map_err(Failure::refused)?;
-        return Ok(vec![Lost { definition, pause: None, epoch: 0 }]);
+        return Ok(vec![Lost { definition, inheritance: None, epoch: 0 }]);
     }
     let wrong = |why: String| Failure::refused(format!("{}: {why}", file.display()));
     let text =
         input::read_text(file, Limit::Export).map_err(|error| wrong(input::reason(&error)))?;
     let export = Export::parse(&text).map_err(wrong)?;
+    let age_ms =
+        crate::clock::wall_ms().saturating_sub(export.wall_ms).saturating_sub(CLOCK_ERROR_MS);
     let clusters = export.state.clusters.into_values().map(Shared::into_inner);
     let lost = clusters.map(|cluster| Lost {
-        definition: cluster.definition,
-        pause: cluster.pause,
+        inheritance: Some(Inheritance::of(&cluster, export.state.clock_ms, age_ms)),
         epoch: cluster.epoch.0,
+        definition: cluster.definition,
     });
     Ok(lost.collect())
 }
@@ -129,9 +135,24 @@ async fn is_empty(reach: &Reach) -> Result<bool, Failure> {
 async fn bring_back(reach: &Reach, lost: &Lost, anyway: bool) -> Result<(), Failure> {
     let cluster = lost.definition.name.to_string();
     let is_new = !stored::has_cluster(reach, &cluster).await?;
-    stored::send(reach, &lost.definition, None).await?;
+    let inheritance = lost.inheritance.as_ref().filter(|_| is_new).map(serde_json::to_string);
+    let inheritance = inheritance.transpose().map_err(Failure::refused)?.unwrap_or_default();
+    let is_sent = !inheritance.is_empty();
+    let terms = ClusterApplyRequest { inheritance, ..Default::default() };
+    let reply = stored::deliver(reach, &lost.definition, terms).await?;
+    stored::tell_version(&lost.definition, &reply);
+    if lost.inheritance.is_some() && !is_new {
+        println!(
+            "note: these managers already have {cluster}, so they keep their own record of its pause, its drains and \
+             its last failover; to use the file's, run conclave cluster remove {cluster}, and this command again"
+        );
+    }
     let before = generation(reach, &cluster).await?;
-    let taken = pause_and_take_over(reach, lost, anyway).await;
+    let taken = if is_sent && !reply.has_read_inheritance {
+        Err(Failure::refused("the managers run an older version than this command; upgrade them"))
+    } else {
+        take_over(reach, &cluster, lost.epoch, anyway).await
+    };
     if let Err(failure) = &taken
         && is_new
         // The take-over may have happened although its reply was lost.
@@ -159,16 +180,6 @@ async fn generation(reach: &Reach, cluster: &str) -> Result<Option<u64>, Failure
     Ok(found.map(|it| Epoch(it.epoch).generation()))
 }
 
-async fn pause_and_take_over(reach: &Reach, lost: &Lost, anyway: bool) -> Result<(), Failure> {
-    let cluster = lost.definition.name.to_string();
-    if let Some(pause) = &lost.pause {
-        let reason = format!("restored from the export; paused by {}", pause.by());
-        let ask = PauseRequest { caller: caller(), cluster: cluster.clone(), reason };
-        ensure(&reach.managers()?, ask, AdminClient::pause).await?;
-    }
-    take_over(reach, &cluster, lost.epoch, anyway).await
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -176,7 +187,7 @@ mod tests {
     #[test]
     fn clusters_are_read_from_exports_and_definitions() {
         let definition = config::cluster::load(Path::new("deploy/samples/app1.toml")).unwrap();
-        let wanted = vec![Lost { definition, pause: None, epoch: 0 }];
+        let wanted = vec![Lost { definition, inheritance: None, epoch: 0 }];
         assert_eq!(clusters(Path::new("deploy/samples/app1.toml")).ok(), Some(wanted));
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("conclave.json");

@@ -67,12 +67,18 @@ pub(super) async fn send_with(
     definition: &ClusterDefinition,
     terms: ClusterApplyRequest,
 ) -> Done {
-    let reply = deliver(reach, definition, terms).await?;
-    for warning in reply.warnings {
-        println!("note: {}", crate::api::text::safe(&warning));
+    tell_version(definition, &deliver(reach, definition, terms).await?);
+    Ok(0)
+}
+
+pub(super) fn tell_version(
+    definition: &ClusterDefinition,
+    reply: &crate::api::pb::ClusterApplyReply,
+) {
+    for warning in &reply.warnings {
+        println!("note: {}", crate::api::text::safe(warning));
     }
     println!("cluster {}: version {} is in force", definition.name, reply.version);
-    Ok(0)
 }
 
 pub(super) async fn deliver(

@@ -101,17 +101,26 @@ impl<D: Desk> Service<D> {
             };
             amendments.retain(|(server, _)| definition.server(server).is_some());
         }
-        let command = Command::ApplyDefinition {
-            definition: Box::new(definition),
-            replaces: ask.replaces,
-            actor: asker.actor(),
+        let (definition, has_read_inheritance) =
+            (Box::new(definition), !ask.inheritance.is_empty());
+        let command = if has_read_inheritance {
+            let inheritance =
+                serde_json::from_slice(ask.inheritance.as_bytes()).map_err(|error| {
+                    ApiError::invalid_argument(format!(
+                        "this manager's version cannot read the export: {error}"
+                    ))
+                })?;
+            self.has_format(GroupState::OUTLASTS_QUIET).await;
+            Command::Restore { definition, inheritance }
+        } else {
+            Command::ApplyDefinition { definition, replaces: ask.replaces, actor: asker.actor() }
         };
         match self.propose(command).await? {
             Reply::Version { version } => {
                 for (server, amendment) in amendments {
                     self.amend(&name, server, amendment).await?;
                 }
-                Ok(ClusterApplyReply { version, warnings })
+                Ok(ClusterApplyReply { version, warnings, has_read_inheritance })
             }
             other @ (Reply::Ok | Reply::Opened { .. } | Reply::Rejected { .. }) => {
                 Err(ApiError::internal(format!(

@@ -143,6 +143,9 @@ pub struct WayBack {
     /// The server was out of service when the archive of attempts began, and has followed no primary since.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub may_have_left_unrecorded: bool,
+    /// The record is from before a restore or a take-over. The server may have been the primary since then.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub is_inherited: bool,
 }
 
 impl WayBack {

@@ -14,8 +14,19 @@ impl GroupState {
             Command::ApplyDefinition { definition, replaces, actor: _ } => {
                 self.apply_definition(*definition, replaces)
             }
+            Command::Restore { definition, inheritance } => {
+                let (name, is_new) =
+                    (definition.name.clone(), self.get(&definition.name).is_none());
+                let reply = self.apply_definition(*definition, None)?;
+                if is_new {
+                    self.cluster_mut(&name)?.inherit(*inheritance, clock_ms);
+                }
+                Ok(reply)
+            }
             Command::RemoveCluster { cluster } => self.remove_cluster(&cluster),
-            Command::TakeOver { cluster, epoch } => self.cluster_mut(&cluster)?.take_over(epoch),
+            Command::TakeOver { cluster, epoch } => {
+                self.cluster_mut(&cluster)?.take_over(epoch, clock_ms)
+            }
             Command::Pause { cluster, actor, reason } => {
                 let cluster = self.cluster_mut(&cluster)?;
                 (cluster.pause, cluster.pause_ends_ms) = (Some(Pause { actor, reason }), None);

@@ -36,6 +36,13 @@ pub enum Command {
         /// Who.
         actor: Actor,
     },
+    /// Defines a cluster that a lost group has managed. A cluster that exists keeps its own record.
+    Restore {
+        /// The definition.
+        definition: Box<ClusterDefinition>,
+        /// The part of the lost group's record that still counts.
+        inheritance: Box<super::Inheritance>,
+    },
     /// Look after a cluster no more.
     RemoveCluster {
         /// The cluster.
@@ -507,7 +514,9 @@ impl Command {
     /// The cluster that the command changes; `None`: it changes the group.
     pub fn cluster(&self) -> Option<&ClusterName> {
         match self {
-            Command::ApplyDefinition { definition, .. } => Some(&definition.name),
+            Command::ApplyDefinition { definition, .. } | Command::Restore { definition, .. } => {
+                Some(&definition.name)
+            }
             Command::RemoveCluster { cluster }
             | Command::TakeOver { cluster, .. }
             | Command::Pause { cluster, .. }
@@ -628,7 +637,7 @@ impl Command {
             Command::RenewIdentity { .. }
             | Command::NoteFlushing { .. }
             | Command::NoteEntrant { .. } => GroupState::RENEWS_IDENTITIES,
-            Command::NoteInterval { .. } => GroupState::OUTLASTS_QUIET,
+            Command::NoteInterval { .. } | Command::Restore { .. } => GroupState::OUTLASTS_QUIET,
             // An upgrade itself says that all managers know its format.
             Command::Upgrade { .. }
             | Command::RemoveCluster { .. }
@@ -657,6 +666,7 @@ impl Command {
     pub fn code(&self) -> &'static str {
         match self {
             Command::ApplyDefinition { .. } => "apply_definition",
+            Command::Restore { .. } => "restore",
             Command::RemoveCluster { .. } => "remove_cluster",
             Command::TakeOver { .. } => "take_over",
             Command::Pause { .. } => "pause",

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ClusterState, Shared, Standing};
+use super::{ClusterState, Shared};
 use crate::model::{Attempt, Epoch, GtidSet, Obstacle, Outcome, ServerName, Stage};
 
 /// What an attempt shows about the present. The newest attempt with each fact stays on record.
@@ -99,8 +99,7 @@ impl ClusterState {
     pub(super) fn begin_archive(&mut self) {
         let has_gaps = self.history.len() >= Self::HISTORY;
         for member in self.members.values_mut() {
-            let is_out = member.standing != Standing::Member || member.left_out.is_some();
-            member.way_back.may_have_left_unrecorded = has_gaps && is_out;
+            member.way_back.may_have_left_unrecorded = has_gaps && !member.is_in_service();
         }
         self.archive = Some(Vec::new());
     }

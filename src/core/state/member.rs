@@ -92,6 +92,7 @@ impl ClusterState {
             return Err(Rejection::NotNow { why });
         }
         self.identify(uuids)?;
+        self.return_to_service(&primary);
         let quorum = self.definition.ack_quorum(&primary);
         let (ackers, acks) = (quorum.ackers.into_owned(), quorum.acks);
         let mut regime = Regime {

@@ -1,12 +1,12 @@
 //! A group leaves a cluster to another group, or takes it over from one.
 
-use super::{ClusterState, Reply};
+use super::{ClusterState, Inheritance, Reply};
 use crate::model::{Epoch, Refusal, Rejection};
 
 impl ClusterState {
     /// Epochs go on in a later generation, which the servers and hosts were told of before: whoever acts
     /// in an older one is refused there (safety invariant 6).
-    pub(super) fn take_over(&mut self, epoch: Epoch) -> Result<Reply, Rejection> {
+    pub(super) fn take_over(&mut self, epoch: Epoch, clock_ms: u64) -> Result<Reply, Rejection> {
         self.no_attempt("taking over the cluster")?;
         if epoch.generation() <= self.epoch.generation() {
             let why = format!(
@@ -17,6 +17,7 @@ impl ClusterState {
         }
         if self.ceded_to.is_some() {
             // The other group may have replaced the primary, so this group detects the servers' roles again.
+            let inheritance = self.archive.is_some().then(|| Inheritance::of(self, clock_ms, 0));
             *self = Self {
                 version: self.version,
                 pause: self.pause.take(),
@@ -28,6 +29,9 @@ impl ClusterState {
                 next_seq: self.next_seq,
                 ..Self::new(self.definition.clone())
             };
+            if let Some(inheritance) = inheritance {
+                self.inherit(inheritance, clock_ms);
+            }
         }
         self.chores.clear();
         self.epoch = epoch;

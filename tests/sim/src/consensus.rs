@@ -553,6 +553,7 @@ fn told(command: &Command) -> String {
         | Command::NoteFlushing { .. }
         | Command::NoteEntrant { .. }
         | Command::NoteInterval { .. }
+        | Command::Restore { .. }
         | Command::AdvanceTime { .. } => String::new(),
     };
     format!("{command}{detail}")

@@ -91,12 +91,17 @@ fn discarded(cluster: &ClusterState, server: &ServerName) -> GtidSet {
 }
 
 /// The record of the failover that replaced a server; the error says what is missing for a proof.
-pub(in crate::decide) fn succession(
+pub(crate) fn succession(
     cluster: &ClusterState,
     server: &ServerName,
 ) -> Result<Succession, String> {
     if cluster.members.get(server).is_some_and(|it| it.way_back.was_replaced_by_hand) {
         return Err(format!("{server} was replaced as primary without a failover of the managers"));
+    }
+    if cluster.members.get(server).is_some_and(|it| it.way_back.is_inherited) {
+        return Err(format!(
+            "these managers have taken the cluster over, and have not seen {server} as its primary since"
+        ));
     }
     if let Some(recorded) =
         cluster.members.get(server).and_then(|it| it.way_back.succession.as_deref())
