@@ -156,6 +156,45 @@ fn new_group_goes_on_with_the_clusters_of_a_lost_one_which_can_do_nothing_when_i
     stand::nothing_lost(&lab, writer, &third);
 }
 
+#[test]
+fn new_group_keeps_the_interval_the_drain_and_the_end_of_the_pause() {
+    let lab = stand::lab();
+    let mut group = stand::group(&lab, &[]);
+    stand::nothing_lost(&lab, stand::writer(&lab), "db1");
+    lab.host("db1").unwrap().kill_mysqld().unwrap();
+    let second = stand::new_primary(&group, "db1");
+    lab.host("db1").unwrap().start_mysqld().unwrap();
+    group.wait_healthy(SOON).expect("db1 rejoins");
+    group.expect("m1", &["drain", "app1", "db1", "--yes"]).unwrap();
+    group.expect("m1", &["pause", "app1", "--for", "2h"]).unwrap();
+    let file = group.dir().join("export.json").display().to_string();
+    let exported = || serde_json::from_str::<Value>(&fs::read_to_string(&file).unwrap()).unwrap();
+    let pause_ends = || exported()["state"]["clusters"]["app1"]["pause_ends_ms"].as_u64();
+    stand::wait("an export with the pause's end", || {
+        group.expect("m1", &["group", "export", &file]).is_ok() && pause_ends().is_some()
+    });
+    let end = pause_ends();
+    for name in group.names() {
+        group.kill(&name).unwrap();
+    }
+
+    let heirs = Heirs::start(&lab, &group);
+    stand::wait("the new group to take over", || heirs.rebuild(&group, &file).0 == Some(0));
+    stand::wait("the primary", || heirs.cluster(&group)["primary"] == *second);
+    assert_eq!(heirs.say(&group, &["group", "export", &file]).0, Some(0));
+    assert_eq!(pause_ends(), end);
+    assert_eq!(stand::role(&heirs.cluster(&group), "db1"), "drained");
+
+    assert_eq!(heirs.say(&group, &["resume", "app1"]).0, Some(0));
+    lab.host(&second).unwrap().kill_mysqld().unwrap();
+    stand::wait("the refusal of a second failover", || {
+        let cluster = heirs.cluster(&group);
+        stand::problems(&cluster).contains(&"problem.primary_down".into())
+            && cluster.to_string().contains("gate.last_failover_interval")
+    });
+    assert_eq!(heirs.cluster(&group)["primary"], *second);
+}
+
 /// Two hosts of three are set up anew: what the third knows decides nothing, and no file of it was kept.
 #[test]
 fn new_group_takes_a_cluster_over_by_its_definition_alone() {
