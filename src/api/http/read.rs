@@ -149,7 +149,7 @@ pub(super) async fn reports<D: Desk>(
     let cluster = group
         .cluster(&names.cluster.as_str().into())
         .map_err(|error| ApiError::not_found(error.to_string()))?;
-    let attempts = cluster.attempt.iter().chain(cluster.closed().rev());
+    let attempts = cluster.attempt.iter().chain(cluster.history.iter().rev().map(|it| &**it));
     Ok(Json(ReportList {
         format: FORMAT,
         reports: attempts.map(|it| report::document(cluster, it)).collect(),

@@ -32,7 +32,7 @@ policy! {
     watch_interval_ms: Millis = Millis(500), format 1, 50..=60_000;
     /// The heartbeat period of replication. A replica counts as silent after two periods without data.
     heartbeat_ms: Millis = Millis(500), format 1, 50..=60_000;
-    /// The minimum time between two failovers. Time without a leader does not count. `conclave cluster end-interval`
+    /// The minimum time between two failovers. Time in which no manager runs does not count. `conclave cluster end-interval`
     /// ends the running interval.
     last_failover_minutes: u64 = 480, format 1, 0..=525_600;
     /// Replicas that lag by more than this are promoted last. 0 disables the check.

@@ -55,8 +55,8 @@ codes! {
             super::left(*left_s)
         ),
         cause: "A second failure soon after a failover often has a cause that another failover does \
-            not fix. last_failover_minutes in [policy] sets the interval. Only time during which \
-            the managers have a leader counts.",
+            not fix. last_failover_minutes in [policy] sets the interval. Time in which no \
+            manager runs does not count.",
         remedy: "Wait. If the primary is down, run `conclave failover CLUSTER \
             --ignore-last-failover`. If the cluster is healthy again, run \
             `conclave cluster end-interval CLUSTER`.",
