@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{
-    decide::{ClusterView, assess, check, view::place},
+    decide::{ClusterView, check, view::place},
     model::{Account, ClusterDefinition, Mono, Password, ServerDefinition, ServerName, Setup},
+    observe::unwatched,
     ports::Trouble,
     state::ClusterState,
 };
@@ -75,7 +76,7 @@ pub fn findings(
             }),
         }
     }
-    let view = assess::view(definition.clone(), seen, primary);
+    let view = unwatched::view(definition.clone(), seen, primary);
     out.extend(
         check::named(&view, &definition.name, &[check::REPLICATION_ACCOUNTS])
             .iter()

@@ -13,6 +13,7 @@ use std::{
 use conclave_core::{
     decide::{ClusterView, View, assess as rules, view::place},
     model::{Actor, ClusterDefinition, Micros, ServerFacts, SshTarget, gtid},
+    observe::unwatched,
     ports::{Clock, HookOrder, Mysql, Place},
     state::{Command, GroupState},
 };
@@ -187,10 +188,10 @@ pub(super) async fn look(application: &Application, with_hosts: bool) -> Result<
     let seen = ClusterView {
         logins: logins.iter().map(|(name, trial)| (name.clone(), login(trial))).collect(),
         disks: disks.into_iter().flatten().collect(),
-        ..rules::observations(SystemClock.now(), names.zip(answers))
+        ..unwatched::observations(SystemClock.now(), names.zip(answers))
     };
     let name = made.definition.name.clone();
-    let mut view = rules::view(made.definition.clone(), seen, None);
+    let mut view = unwatched::view(made.definition.clone(), seen, None);
     let trouble = topology.err().or_else(|| rules::adopt(&mut view, &name).err());
     let astray = astray(&mysql, application, &view).await;
     let mut reached = view.group.clusters.get(&name).cloned();

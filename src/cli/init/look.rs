@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use conclave_core::{
     decide::{View, assess, check::Effect},
     model::{ClusterDefinition, ClusterName, Mode, Mono, ServerFacts, Setting},
+    observe::unwatched,
 };
 use serde::Serialize;
 
@@ -41,11 +42,11 @@ pub(super) struct Look {
 /// The servers as a manager would see them, without its audits.
 pub(super) fn view(topology: &Topology, definition: &ClusterDefinition) -> View {
     let names = definition.servers.iter().map(|it| it.name.clone());
-    let seen = assess::observations(
+    let seen = unwatched::observations(
         Mono::default(),
         names.zip(topology.servers.iter().map(|it| Ok(it.seen.facts.clone()))),
     );
-    assess::view(definition.clone(), seen, definition.servers.first().map(|it| &it.name))
+    unwatched::view(definition.clone(), seen, definition.servers.first().map(|it| &it.name))
 }
 
 /// [`view`], with the audits that need only SQL.

@@ -2,8 +2,8 @@
 //! after now.
 
 use conclave_core::{
-    decide::assess,
     model::{ClusterDefinition, Mode, Mono},
+    observe::unwatched,
 };
 
 use super::Found;
@@ -26,7 +26,7 @@ pub struct Outlook {
 pub fn outlooks(definition: &ClusterDefinition, found: &[(String, Found)]) -> Vec<Outlook> {
     let all =
         || definition.servers.iter().map(|it| it.name.clone()).zip(found.iter().map(|it| &it.1));
-    let mut seen = assess::observations(
+    let mut seen = unwatched::observations(
         Mono::default(),
         all().map(|(name, it)| (name, it.facts.clone().ok_or_else(String::new))),
     );
@@ -38,7 +38,7 @@ pub fn outlooks(definition: &ClusterDefinition, found: &[(String, Found)]) -> Ve
         .or_else(|| all().find(|(_, it)| it.facts.is_none()))
         .or_else(|| all().next())
         .map(|it| it.0);
-    let view = assess::view(definition.clone(), seen, primary.as_ref());
+    let view = unwatched::view(definition.clone(), seen, primary.as_ref());
     let silent: Vec<String> =
         all().filter(|(_, it)| it.facts.is_none()).map(|it| it.0.to_string()).collect();
     let unreached = (!silent.is_empty())

@@ -287,10 +287,10 @@ impl Attempt {
         self.opening.wall_ms + took_us.unwrap_or(0) / 1000
     }
 
-    /// Whether the attempt was undone at most `span_ms` before `wall_ms`. The leaders' clocks may differ in either direction.
+    /// Whether the attempt was undone less than `span_ms` before `wall_ms`. The leaders' clocks may differ in either direction.
     pub fn was_undone_within(&self, span_ms: u64, wall_ms: u64) -> bool {
         matches!(self.outcome, Some(Outcome::Aborted { .. }))
-            && (self.opening.wall_ms.saturating_sub(span_ms)..=self.ended_ms() + span_ms)
+            && (self.opening.wall_ms.saturating_sub(span_ms)..self.ended_ms() + span_ms)
                 .contains(&wall_ms)
     }
 

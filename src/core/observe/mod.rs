@@ -15,6 +15,7 @@ pub mod schedule;
 mod surplus;
 #[cfg(test)]
 mod tests;
+pub mod unwatched;
 pub mod yielding;
 
 use std::{

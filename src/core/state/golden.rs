@@ -615,3 +615,24 @@ fn commands_of_a_comparison_by_table_are_written_as_they_were_and_read_back() {
     assert!(commands.iter().all(|command| command.since() == 22));
     assert_eq!(compared(&path, &commands), commands);
 }
+
+#[test]
+fn commands_and_state_of_format_23_are_written_as_they_were_and_read_back() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/format_23.json");
+    let mut lost = calm();
+    lost.cluster_mut().definition.policy.last_failover_minutes = 10;
+    let commands = vec![
+        Command::Restore {
+            definition: Box::new(lost.cluster().definition.clone()),
+            inheritance: Box::new(Inheritance::of(lost.cluster(), 0, 7)),
+        },
+        Command::NoteInterval { cluster: "app1".into(), epoch: Epoch(1), passed_ms: 45_000 },
+    ];
+    assert!(commands.iter().all(|command| command.since() == 23));
+    let mut group = Group::empty();
+    for command in [Command::Upgrade { format: 23 }].into_iter().chain(commands.clone()) {
+        assert!(!matches!(group.apply(command), Reply::Rejected { .. }));
+    }
+    let stored = (commands, group.state);
+    assert_eq!(compared(&path, &stored), stored);
+}
