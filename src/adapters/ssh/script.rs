@@ -1,7 +1,7 @@
 //! The shell that runs on hosts. It lives in the files of `sh/`, which shellcheck reads.
 //!
 //! A script fails with `exit 1`, and then prints the name and the line of that place. A script that calls `fail`, or sets
-//! `unproved=1`, names the line of that call. The line `. ./flush.sh` stands for the text of that file.
+//! `unproved=1`, names the line of that call. The lines `. ./flush.sh` and `. ./auto_cnf.sh` stand for the text of those files.
 
 use std::fmt;
 
@@ -25,11 +25,15 @@ pub(crate) use script;
 /// Defines the function `flush`.
 pub(crate) const FLUSH: Script = script!("flush.sh");
 
+/// Defines the functions that read `auto.cnf`.
+const AUTO_CNF: Script = script!("auto_cnf.sh");
+
 impl fmt::Display for Script {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (number, line) in (1_u32..).zip(self.text.lines()) {
             match line.trim_start() {
                 ". ./flush.sh" => write!(out, "{FLUSH}")?,
+                ". ./auto_cnf.sh" => write!(out, "{AUTO_CNF}")?,
                 comment if comment.starts_with("# ") => {}
                 _ if ["exit 1", "fail", "unproved=1"].iter().any(|it| line.contains(it)) => {
                     write!(out, "\n{}", marked(line, &format!("{}:{number}", self.name)))?;
@@ -67,6 +71,37 @@ mod tests {
         assert_eq!(errors(plain), "failed at step.sh:4\n");
         let by_function = "fail() { exit 1; }\ntrue || fail one\nfalse || fail two\n";
         assert_eq!(errors(by_function), "failed at step.sh:3\n");
+    }
+
+    #[test]
+    fn auto_cnf_is_read_as_mysqld_reads_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let answer = |text: &str| {
+            fs::write(dir.path().join("auto.cnf"), text).unwrap();
+            let script =
+                format!("{AUTO_CNF}has_uuid . U && printf has; has_or_had_uuid . U && printf had");
+            let output = Command::new("sh").args(["-c", &script]).current_dir(dir.path()).output();
+            String::from_utf8(output.unwrap().stdout).unwrap()
+        };
+        for named in [
+            "[auto]\nserver-uuid=U\n",
+            "[auto]\nserver-uuid=U",
+            "[auto]\r\nserver-uuid=U\r\n",
+            "[auto]\n  server-uuid\t= U \n",
+            "[auto]\nserver_uuid = \"U\" # restored\n",
+            "[auto]\nserver-uuid=V\nserver-uuid='U'# restored\n",
+        ] {
+            assert_eq!(answer(named), "hashad", "{named:?}");
+        }
+        assert_eq!(answer("[auto]\r\nserver-uuid=V\r\n#former server-uuid=U\r\n"), "had");
+        for other in [
+            "",
+            "[auto]\nserver-uuid=U\nserver-uuid=V\n",
+            "[auto]\n#server-uuid=U\n",
+            "[auto]\nserver-uuid=UU\n",
+        ] {
+            assert_eq!(answer(other), "", "{other:?}");
+        }
     }
 
     #[test]

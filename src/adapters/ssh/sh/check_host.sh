@@ -1,10 +1,11 @@
 # shellcheck shell=sh disable=SC2154,SC3013,SC2034
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
+. ./auto_cnf.sh
 found=
 for path in /proc/[0-9]*; do
   read -r name 2>/dev/null <"$path/comm" || continue
   case $name in mysqld|mariadbd) ;; *) continue ;; esac
-  if [ -n "$uuid" ] && grep -qsxE "(#former )?server-uuid=$uuid" "$path/cwd/auto.cnf"; then found=$path; break; fi
+  if has_or_had_uuid "$path/cwd" "$uuid"; then found=$path; break; fi
   [ "$path/cwd" -ef "$path/root$own_dir" ] || [ "$path/cwd" -ef "$own_dir" ] || continue
   if grep -qs "$connection" "$path/net/tcp" "$path/net/tcp6"; then found=$path; break; fi
 done

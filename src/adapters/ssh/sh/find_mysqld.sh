@@ -1,11 +1,7 @@
 # shellcheck shell=sh disable=SC2154,SC1007,SC3013
+. ./auto_cnf.sh
 real=$(readlink -f -- "$data_dir")
-is_its_data() {
-  while read -r line; do
-    [ "${line#?former }" = "server-uuid=$uuid" ] && return 0
-  done 2>/dev/null <"$1/auto.cnf"
-  return 1
-}
+is_its_data() { has_or_had_uuid "$1" "$uuid"; }
 ours() {
   if [ -n "${uuid:-}" ] && [ -s "/proc/$1/cwd/auto.cnf" ]; then is_its_data "/proc/$1/cwd"; return; fi
   [ -n "$data_dir" ] || return 1

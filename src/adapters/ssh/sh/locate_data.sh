@@ -1,5 +1,6 @@
 # shellcheck shell=sh disable=SC2154
-names_it() { grep -qsx "server-uuid=$uuid" "$1/auto.cnf"; }
+. ./auto_cnf.sh
+names_it() { has_uuid "$1" "$uuid"; }
 for dir do names_it "$dir" && { printf '%s\n' "$dir"; exit 0; }; done
 for dir do
   above=${dir%/*}
