@@ -29,7 +29,7 @@ stop_mariadb() {
     [ -n "$socket" ] || return 1
     said=$(HOME=/root timeout 2 mariadb --user=root --host=localhost --protocol=socket --socket="$socket" \
         --skip-force --batch --unbuffered --skip-column-names --delimiter=// --execute="
-        IF @@read_only AND NOT @@rpl_semi_sync_master_enabled
+        IF @@read_only NOT IN ('0', 'OFF') AND NOT @@rpl_semi_sync_master_enabled
         THEN SELECT CONCAT('proved', '_replica'); SHUTDOWN;
         END IF" 2>&1)
     # The shutdown can end the connection before the answer, so the client's exit status proves nothing.

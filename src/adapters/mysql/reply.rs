@@ -118,7 +118,10 @@ impl Named<'_> {
     /// `1`, `ON` or `Yes` in any case; everything else is no.
     pub(super) fn flag(&self, column: &str) -> Result<bool, Odd> {
         let text = self.borrowed(column)?.unwrap_or_default();
-        Ok(["1", "ON", "YES"].iter().any(|yes| text.eq_ignore_ascii_case(yes)))
+        // The last two are further kinds of read_only in MariaDB 12.
+        Ok(["1", "ON", "YES", "NO_LOCK", "NO_LOCK_NO_ADMIN"]
+            .iter()
+            .any(|yes| text.eq_ignore_ascii_case(yes)))
     }
 }
 

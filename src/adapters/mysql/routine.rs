@@ -468,7 +468,7 @@ impl MysqlPort {
         let mut wire = Wire::open(&target, deadline).await.map_err(fail)?;
         let guard = match Dialect::of(wire.version()) {
             Ok(Dialect::MariaDb) => {
-                "IF @@read_only THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'the server is read-only'; END IF; "
+                "IF @@read_only NOT IN ('0', 'OFF') THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'the server is read-only'; END IF; "
             }
             _ => "",
         };

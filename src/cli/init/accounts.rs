@@ -43,7 +43,7 @@ pub(super) struct Found {
 impl Found {
     pub fn on(ssh: &Ssh, server: &Address, user: &str) -> Result<Self, String> {
         let ask = format!(
-            "SELECT @@version, @@port, @@read_only + 0, @@pid_file, (SELECT COUNT(*) FROM mysql.user WHERE User = {}), (SELECT COUNT(*) \
+            "SELECT @@version, @@port, @@read_only NOT IN ('0', 'OFF'), @@pid_file, (SELECT COUNT(*) FROM mysql.user WHERE User = {}), (SELECT COUNT(*) \
              FROM information_schema.SCHEMATA WHERE SCHEMA_NAME NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema'))",
             crate::adapters::mysql::quote(user)
         );

@@ -26,7 +26,7 @@ read_options() (
   case "$options $given" in *--init[-_]file=*) echo scripted ;; esac
 echo options
   printf '%s\n%s\n' "$options" "$given" | tr ' _' '\n-' |
-    grep -iE '^--[a-z-]*(read-only|skip-(slave|replica)-start)(=[a-z0-9]*)?$' | sed 's/^--/option /'
+    grep -iE '^--[a-z-]*(read-only|skip-(slave|replica)-start)(=[a-z0-9-]*)?$' | sed 's/^--/option /'
   printf '%s\n%s\n' "$options" "$given" | tr ' ' '\n' | grep -iE '^--.*(semi.?sync|clone)' | cut -c 1-100 | sed 's/^--/plugin_option /'
 )
 read_unit() {
