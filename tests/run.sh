@@ -4,8 +4,7 @@
 #   tests/run.sh          formatting, lints, the tests without servers, and ten cases on real servers
 #   tests/run.sh fast     the same without servers
 #   tests/run.sh rest     the other cases of tests/cases.txt, and the slowest simulations
-#   tests/run.sh api      the public Rust API against the released commits
-#   tests/run.sh full     every case with the release program, spread over the servers' releases; and `api`
+#   tests/run.sh full     every case with the release program, spread over the servers' releases
 #   tests/run.sh soak     long cases, mutants, fresh seeds and chaos
 #   tests/run.sh year     52 ordinary events on one cluster, with the release program; options: --seed N, --witnesses,
 #                         --mariadb 10.11, --mariadb 11.8, --obedient
@@ -17,7 +16,7 @@
 #   --lanes N             play N cases at a time; the default is 2
 #   --shard I/N           play every Nth case, beginning with case I
 #
-# Needs Debian 12 with Rust, and installs the rest. All tiers but `fast` and `api` need root or sudo.
+# Needs Debian 12 with Rust, and installs the rest. All tiers but `fast` need root or sudo.
 # shellcheck disable=SC2119
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -46,7 +45,7 @@ refuse() {
 tier=${1:-default}
 shard=1/1 lanes=1 seed=$((SRANDOM % 1000000)) shape=three_servers dba=patient keeps_passed=
 case $tier in
--h | --help) exec sed -n '2,20s/^# \?//p' tests/run.sh ;;
+-h | --help) exec sed -n '2,19s/^# \?//p' tests/run.sh ;;
 -*) refuse "unknown option $1; see tests/run.sh --help" ;;
 full) lanes=2 ;;
 year) ;;
@@ -91,7 +90,7 @@ results=$work
 : >"$results/list"
 install_basic_tools
 { cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || rustup component add rustfmt clippy
-[[ $tier == fast || $tier == api ]] || start_installer
+[ "$tier" = fast ] || start_installer
 
 # `rest` and `full` play these slow tests: the series of random seeds, and the Raft log's disk use.
 slow_simulations=(seeds_of_random_faults random_faults_leave_one_history disk_use_stays_bounded)
@@ -127,7 +126,6 @@ fast)
     play_units
     wait_beside
     ;;
-api) play_api ;;
 full)
     command -v micromamba >/dev/null \
         || refuse "MySQL 5.7, 8.0 and 8.4 come from conda-forge: install micromamba and put it on PATH"

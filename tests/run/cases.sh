@@ -12,7 +12,7 @@ listed_cases() {
         say "skipping the cases on MySQL 5.7: install micromamba to play them" >&2
         left_out+='|five_seven'
     fi
-    if ! has_commit "${api_releases[-1]}" && [ -z "${CONCLAVE_SKIP_NOTHING:-}" ]; then
+    if ! has_commit "$last_release" && [ -z "${CONCLAVE_SKIP_NOTHING:-}" ]; then
         say "skipping the upgrade: it needs a clone with the whole history" >&2
         left_out+='|cases::upgrade::'
     fi

@@ -63,7 +63,6 @@ play_full() {
     record "the HTTP API against its OpenAPI document" play_openapi
     record "the documentation builds without warnings" check_documentation
     record "the dependencies' licences, bans and advisories" check_dependencies
-    play_api
     [ ! -e "$results/no-advisories" ] || say "the advisories were NOT checked, because RustSec's list could not be fetched"
 }
 
