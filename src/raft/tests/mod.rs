@@ -3,9 +3,11 @@
 mod certificate;
 mod format;
 mod group;
+mod record;
 mod released;
 pub mod sim;
 mod store;
+mod story;
 mod suite;
 
 use conclave_core::model::{
