@@ -2,9 +2,9 @@
 # Builds the programs of the released commits. Sourced by tests/run.sh, which sets $work and $target.
 
 # The upgrades begin with this release, except in `full`.
-last_release=3d66bb3
+last_release=4472b27a
 # A run names a released program by its commit.
-released_variable='CONCLAVE_BEFORE=([0-9a-f]{7})$'
+released_variable='CONCLAVE_BEFORE=([0-9a-f]{7,8})$'
 
 has_commit() { git cat-file -e "$1^{commit}" 2>/dev/null; }
 
