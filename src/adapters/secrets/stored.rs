@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn secrets_of_each_release_open_whole_and_give_the_password_that_a_witness_had() {
-        ["6dd8e95", "a6fe361", "3d66bb3"].into_iter().for_each(open_whole);
+        ["6dd8e95", "a6fe361", "3d66bb3", "4472b27a"].into_iter().for_each(open_whole);
     }
 
     fn open_whole(commit: &str) {

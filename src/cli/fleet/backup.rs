@@ -331,6 +331,7 @@ mod tests {
         opens_whole("6dd8e95", 19);
         opens_whole("a6fe361", 20);
         opens_whole("3d66bb3", 21);
+        opens_whole("4472b27a", 22);
     }
 
     fn opens_whole(commit: &str, format: u32) {

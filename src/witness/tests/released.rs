@@ -33,7 +33,7 @@ fn copy_of_6dd8e95_opens_whole_and_gains_only_a_version_and_a_checksum() {
 
 #[test]
 fn copy_of_each_later_release_opens_whole_and_is_written_back_unchanged() {
-    ["a6fe361", "3d66bb3"].into_iter().for_each(opens_whole);
+    ["a6fe361", "3d66bb3", "4472b27a"].into_iter().for_each(opens_whole);
 }
 
 fn opens_whole(commit: &str) {

@@ -36,7 +36,7 @@ namespace = "mysql"
 
 /// The files in the archives of a folder. Digests and numbers in their names are left out.
 fn kinds(folder: &Path) -> BTreeSet<String> {
-    let list = "for it in *.tar.gz; do tar -tf $it; done | grep -v ^manager/log/ | sed -E 's/[0-9a-f]{6,}$//'";
+    let list = "for it in manager witness; do tar -tf $it.tar.gz; done | grep -v ^manager/log/ | sed -E 's/[0-9a-f]{6,}$//'";
     let output = Command::new("sh").args(["-c", list]).current_dir(folder).output().unwrap();
     String::from_utf8(output.stdout).unwrap().lines().map(String::from).collect()
 }
@@ -85,5 +85,5 @@ fn every_kind_of_stored_file_has_a_golden_file() {
     }
     let found = kinds(&written);
     assert!(found.contains("manager/snapshot"), "{found:?}");
-    assert_eq!(found, kinds(&Path::new(CHECKOUT).join("tests/golden/released/3d66bb3")));
+    assert_eq!(found, kinds(&Path::new(CHECKOUT).join("tests/golden/released/4472b27a")));
 }
