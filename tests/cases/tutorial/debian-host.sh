@@ -32,6 +32,11 @@ ip -o -4 address show to 10.77.200.100 | while read -r _ link _ address _; do ip
 mount --bind /srv $root/srv
 # The other releases of MySQL lie beside the root.
 mount --mkdir --bind -o ro "${lower%/*}" "$root${lower%/*}"
+# A lab that can age has a library for the clocks.
+if [ -d "$lab/clock" ]; then
+    mount --mkdir --bind "$lab/clock" $root/opt/clock
+    echo /opt/clock/libage.so >$root/etc/ld.so.preload
+fi
 mount -t proc proc $root/proc
 mount -t sysfs -o ro sysfs $root/sys
 mount -t tmpfs -o mode=755 tmpfs $root/dev

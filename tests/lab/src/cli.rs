@@ -58,6 +58,15 @@ enum Command {
         /// Give the servers the defaults of their release, and asynchronous replication
         #[arg(long)]
         stock: bool,
+        /// Prepare the hosts for `age`; each one gets a /var/tmp of its own
+        #[arg(long)]
+        can_age: bool,
+    },
+    /// Let a quiet time pass: move the clocks, rotate the logs, clean /var/tmp (needs `up --can-age`)
+    Age {
+        /// A number with s, m, h, d, w or y, such as 8h
+        #[arg(value_parser = parse_span)]
+        span: Duration,
     },
     /// Take a lab down and remove every trace of it
     Down,
@@ -195,7 +204,16 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Install => {
             say(format!("MySQL is in {}", Install::ensure()?.prefix().display()));
         }
-        Command::Up { keep, servers, managers, performance_schema, srv_mb, bare, stock } => {
+        Command::Up {
+            keep,
+            servers,
+            managers,
+            performance_schema,
+            srv_mb,
+            bare,
+            stock,
+            can_age,
+        } => {
             let defaults = LabSpec {
                 name: name.clone(),
                 keep,
@@ -203,10 +221,12 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
                 managers,
                 srv_mb,
                 is_stock: stock,
+                can_age,
                 ..LabSpec::default()
             };
             up(LabSpec { performance_schema, ..defaults }, bare)?;
         }
+        Command::Age { span } => lab()?.age(span)?,
         Command::Down => {
             let lab = lab()?;
             let name = lab.name().to_owned();
@@ -395,6 +415,15 @@ fn parse_signal(name: &str) -> Result<Signal> {
         wanted: "a name as KILL, STOP, CONT, TERM".into(),
         found: name.into(),
     })
+}
+
+fn parse_span(text: &str) -> Result<Duration, &'static str> {
+    const DAY: u64 = 86_400;
+    let units = [('s', 1), ('m', 60), ('h', 3600), ('d', DAY), ('w', 7 * DAY), ('y', 365 * DAY)];
+    let seconds =
+        |(unit, length)| text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(length);
+    let span = units.into_iter().find_map(seconds).filter(|it| *it <= 100 * 365 * DAY);
+    span.map(Duration::from_secs).ok_or("write a whole number with s, m, h, d, w or y, up to 100y")
 }
 
 fn parse_pause(seconds: &str) -> Result<Option<Duration>> {

@@ -132,7 +132,7 @@ pub fn init(root: &Path, host: &str) -> Result<()> {
         .context(|| "make the host's namespaces".into())?;
     println!("namespaces");
     nix::unistd::sethostname(host).context(|| "set the host's name".into())?;
-    mounts(&files, place)?;
+    mounts(&files, place, spec.can_age)?;
     wait_for_cables()?;
     network(place)?;
     if place.role == Role::Server {
@@ -160,13 +160,16 @@ fn wait_for_cables() -> Result<()> {
     Ok(())
 }
 
-fn mounts(files: &Files, place: Place) -> Result<()> {
+fn mounts(files: &Files, place: Place, can_age: bool) -> Result<()> {
     own_mounts()?;
     let none: Option<&str> = None;
     mount(Some("tmpfs"), "/run", Some("tmpfs"), MsFlags::empty(), Some("mode=755"))
         .context(|| "mount /run".into())?;
     for dir in ["/run/sshd", "/run/mysqld"] {
         fs::DirBuilder::new().mode(0o755).create(dir).context(|| format!("make {dir}"))?;
+    }
+    if can_age {
+        crate::age::mounts(files)?;
     }
     // Files of the host's own that outlive a power-off, such as a turnstile's.
     let state = files.host(&place.name()).join("var-lib");

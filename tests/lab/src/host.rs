@@ -39,11 +39,18 @@ const FILLER: &str = "/srv/filler";
 pub struct Host {
     shared: Arc<Shared>,
     place: Place,
+    /// The namespaces in which programs and statements run; `None`: those of the host's init.
+    inner: Option<Namespaces>,
 }
 
 impl Host {
     pub(crate) fn new(shared: Arc<Shared>, place: Place) -> Host {
-        Host { shared, place }
+        Host { shared, place, inner: None }
+    }
+
+    /// The host with other namespaces for its programs and statements.
+    pub(crate) fn seen_from(&self, inner: Option<Namespaces>) -> Host {
+        Host { inner, ..self.clone() }
     }
 
     /// The host's name: `db1`, `m1`, `client`.
@@ -135,6 +142,9 @@ impl Host {
 
     /// The namespaces of the host, by the process that listens on its init's socket.
     pub(crate) fn namespaces(&self) -> Result<Namespaces> {
+        if let Some(inner) = self.inner {
+            return Ok(inner);
+        }
         let stream = self.connect()?;
         let peer = getsockopt(&stream, PeerCredentials).context(|| "find the init".into())?;
         Ok(Namespaces { pid: peer.pid() })

@@ -207,6 +207,9 @@ impl Lab {
     fn furnish(&self) -> Result<()> {
         crate::host::write_etc_hosts(&self.shared)?;
         crate::ssh::make_client_key(&self.shared)?;
+        if self.spec().can_age {
+            crate::age::furnish(self.files())?;
+        }
         let hosts = self.hosts();
         in_parallel(&hosts, |host| host.furnish())?;
         crate::ssh::write_known_hosts(&self.shared)?;

@@ -17,6 +17,7 @@
 // Real hosts take real time: here the clock is what is tested.
 #![allow(clippy::disallowed_methods)]
 
+mod age;
 mod application;
 mod cores;
 pub mod drivers;

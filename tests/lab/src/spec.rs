@@ -64,6 +64,9 @@ pub struct LabSpec {
     /// The servers' release, such as `8.4` or `10.11`; `None`: the environment chooses it.
     #[serde(default)]
     pub release: Option<String>,
+    /// [`crate::Lab::age`] works. Each host then has a `/var/tmp` of its own.
+    #[serde(default)]
+    pub can_age: bool,
 }
 
 impl LabSpec {
@@ -112,6 +115,7 @@ impl Default for LabSpec {
             is_stock: false,
             release: None,
             hardened: None,
+            can_age: false,
         }
     }
 }
