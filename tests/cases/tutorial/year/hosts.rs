@@ -73,8 +73,9 @@ fn on_each(hosts: &[Host], work: impl Fn(&Host) + Sync) {
 
 impl Hosts {
     /// Stock servers that replicate asynchronously, and then get Conclave as the manual says.
-    pub fn adopted(shape: Shape, load: Load) -> Self {
+    pub fn adopted(shape: Shape, load: Load, can_age: bool) -> Self {
         let spec = LabSpec {
+            can_age,
             servers: 4,
             managers: 0,
             start_mysqld: false,

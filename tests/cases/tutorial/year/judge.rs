@@ -65,7 +65,18 @@ impl<'a> Judge<'a> {
         judge
     }
 
-    pub fn play_week(&mut self, entry: Entry) -> Week {
+    /// The quiet time passes first. It must not cause an attempt, or need a command.
+    pub fn play_week(&mut self, quiet: Option<Duration>, entry: Entry) -> Week {
+        if let Some(span) = quiet {
+            let epoch = self.hosts.cluster()["epoch"].take();
+            self.hosts.lab.age(span).unwrap();
+            Dba::Patient.await_protection(self.hosts, Kind::Chore);
+            assert_eq!(
+                self.hosts.cluster()["epoch"],
+                epoch,
+                "an attempt has begun in a quiet time"
+            );
+        }
         let began = now_us();
         thread::scope(|scope| {
             let event = scope.spawn(|| entry.play(self.hosts));

@@ -35,6 +35,9 @@ use self::{
 /// The longest time for a command, and for the way back to "protected".
 const LIMIT: Duration = Duration::from_secs(240);
 
+/// The quiet times before the events of a year, in turn. They are a week on average.
+const QUIET_HOURS: [u64; 4] = [2, 7 * 24, 10, 21 * 24 - 12];
+
 struct Ends<'a>(&'a AtomicBool);
 
 impl Drop for Ends<'_> {
@@ -48,11 +51,11 @@ fn play_year(shape: Shape) {
     let calendar = std::env::var("EVENTS")
         .map_or_else(|_| calendar::draw(seed), |it| it.split(',').map(Entry::named).collect());
     let dba = if Dba::chosen() == Dba::Obedient { ", an obedient DBA" } else { "" };
-    play(shape, Load::HEAVY, calendar, &format!("seed {seed}{dba}"));
+    play(shape, Load::HEAVY, calendar, &QUIET_HOURS, &format!("seed {seed}{dba}"));
 }
 
-fn play(shape: Shape, load: Load, calendar: Vec<Entry>, origin: &str) {
-    let hosts = Hosts::adopted(shape, load);
+fn play(shape: Shape, load: Load, calendar: Vec<Entry>, quiet_hours: &[u64], origin: &str) {
+    let hosts = Hosts::adopted(shape, load, !quiet_hours.is_empty());
     let version = hosts.sql(&hosts.primary(), "SELECT @@version");
     let title =
         format!("{} {version}, {}, {origin}", hosts.dialect("MySQL", "MariaDB"), shape.words());
@@ -61,9 +64,10 @@ fn play(shape: Shape, load: Load, calendar: Vec<Entry>, origin: &str) {
         (Judge::new(&hosts, Dba::chosen()), Vec::new(), AtomicBool::new(false));
     let unprotected = thread::scope(|scope| {
         let (watch, ends) = (scope.spawn(|| judge::watch(&hosts, &is_over)), Ends(&is_over));
+        let mut quiet = quiet_hours.iter().cycle().map(|it| Duration::from_secs(it * 3600));
         for (number, entry) in (1..).zip(calendar) {
             println!("week {number}: {}", entry.name);
-            let week = judge.play_week(entry);
+            let week = judge.play_week(quiet.next(), entry);
             println!("    {}", week.summary());
             weeks.push(week);
         }
@@ -97,18 +101,24 @@ fn mariadb_servers_get_through_a_year() {
 
 #[test]
 fn mariadb_ends_protected_after_each_crash_recovery() {
-    play(Shape::MariaDb, Load::LIGHT, calendar::scripts("mariadb/recoveries"), "crash recoveries");
+    play(
+        Shape::MariaDb,
+        Load::LIGHT,
+        calendar::scripts("mariadb/recoveries"),
+        &[],
+        "crash recoveries",
+    );
 }
 
 #[test]
 fn mariadb_ends_protected_after_each_operation() {
-    play(Shape::MariaDb, Load::LIGHT, calendar::scripts("mariadb/operations"), "operations");
+    play(Shape::MariaDb, Load::LIGHT, calendar::scripts("mariadb/operations"), &[], "operations");
 }
 
 #[test]
 #[ignore = "takes a quarter of an hour"]
 fn events_in_which_reviews_have_found_faults_end_protected() {
-    play(Shape::Witnesses, Load::LIGHT, calendar::scripts("reviews"), "the reviews' events");
+    play(Shape::Witnesses, Load::LIGHT, calendar::scripts("reviews"), &[], "the reviews' events");
 }
 
 /// Plays each line of the standard input as an event, and keeps the cluster after a failure.
@@ -117,11 +127,11 @@ fn events_in_which_reviews_have_found_faults_end_protected() {
 fn events_are_played_one_by_one() {
     let shapes = [("WITNESSES", Shape::Witnesses), ("CONCLAVE_LAB_MARIADB", Shape::MariaDb)];
     let shape = shapes.into_iter().find(|it| std::env::var_os(it.0).is_some());
-    let hosts = Hosts::adopted(shape.map_or(Shape::ThreeServers, |it| it.1), Load::HEAVY);
+    let hosts = Hosts::adopted(shape.map_or(Shape::ThreeServers, |it| it.1), Load::HEAVY, false);
     let (mut judge, mut failed) = (Judge::new(&hosts, Dba::chosen()), Vec::new());
     println!("the cluster is protected");
     for name in std::io::stdin().lines().map(Result::unwrap) {
-        let week = catch_unwind(AssertUnwindSafe(|| judge.play_week(Entry::named(&name))));
+        let week = catch_unwind(AssertUnwindSafe(|| judge.play_week(None, Entry::named(&name))));
         let has_passed = week.as_ref().is_ok_and(|it| it.keeps_its_bound());
         let summary = week.map_or("no end".into(), |it| it.summary());
         println!("{} ({summary}): {name}", if has_passed { "passed" } else { "FAILED" });
