@@ -9,6 +9,7 @@ mod cases {
     mod adapters;
     mod add_server;
     mod addresses;
+    mod age;
     mod agents;
     mod application;
     mod backlog;
