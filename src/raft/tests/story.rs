@@ -12,7 +12,7 @@ const FORMATS: [u32; 7] = [1, 8, 13, 19, 20, 21, 22];
 type Scene = fn(&mut Story);
 
 /// Each scene, with the format that it needs.
-const SCENES: [(&str, u32, Scene); 17] = [
+const SCENES: [(&str, u32, Scene); 18] = [
     ("failover", 1, failover_and_rebuild),
     ("undo", 1, undone_failover),
     ("switchover", 1, unfinished_switchover),
@@ -30,6 +30,7 @@ const SCENES: [(&str, u32, Scene); 17] = [
     ("by-hand", 21, changes_by_hand),
     ("verify", 21, verify),
     ("identity", 22, identity_and_flushing),
+    ("interval", 23, interval_and_restore),
 ];
 
 /// The log index of the first command. The members and the leader's blank entry come before it.
@@ -578,6 +579,24 @@ fn identity_and_flushing(story: &mut Story) {
         server_evidence(),
     );
     story.put("note_entrant", json!({"server": "db3", "started_at": 1_700_000_000}));
+}
+
+fn interval_and_restore(story: &mut Story) {
+    story.fail_over();
+    story.put("note_interval", json!({"passed_ms": 60_000}));
+    let inheritance = json!({
+        "pause": {"actor": ann(), "reason": "disks"}, "interval": [1, 60_000], "members": story.now()["members"],
+        "attempts": story.now()["history"], "accepted": "", "locks": {},
+    });
+    story.cluster += "-restored";
+    let definition = story.definition("quorum", json!({}));
+    story.put("restore", json!({"definition": definition, "inheritance": inheritance}));
+
+    // A higher setting meets an interval that has ended.
+    story.cluster += "-again";
+    story.fail_over();
+    story.put("note_interval", json!({"passed_ms": 480 * 60_000}));
+    story.define(story.definition("quorum", json!({"last_failover_minutes": 600})));
 }
 
 /// Each number of the policy with its format, its least value and its greatest value.
