@@ -51,6 +51,14 @@ struct Book {
     waiting: Vec<Done>,
 }
 
+/// A sync that has begun. It covers what was written until then.
+pub struct Flush {
+    pages: Pages,
+    waiting: Vec<Done>,
+    /// It makes a new vote durable.
+    pub has_vote: bool,
+}
+
 /// The content of a log. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Pages {
@@ -85,12 +93,21 @@ impl MemoryStore {
 
     /// Makes all that was written durable and tells those who wait for it.
     pub fn sync(&self) {
-        let waiting = {
-            let mut book = self.book();
-            book.durable = book.written.clone();
-            std::mem::take(&mut book.waiting)
-        };
-        for done in waiting {
+        self.end_sync(self.begin_sync());
+    }
+
+    /// The first half of [`Self::sync`], for a disk that takes its time.
+    #[must_use]
+    pub fn begin_sync(&self) -> Flush {
+        let mut book = self.book();
+        let has_vote = book.written.vote != book.durable.vote;
+        Flush { pages: book.written.clone(), waiting: std::mem::take(&mut book.waiting), has_vote }
+    }
+
+    /// The second half.
+    pub fn end_sync(&self, flush: Flush) {
+        self.book().durable = flush.pages;
+        for done in flush.waiting {
             done();
         }
     }

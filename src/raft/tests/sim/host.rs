@@ -82,7 +82,10 @@ pub struct Host {
     pub shelf: Shelf,
     /// How long the disk takes to make a write durable, in ms, at most.
     pub disk_ms: Arc<AtomicU64>,
+    /// How long each flush takes, in ms. With 0, `disk_ms` applies.
+    pub flush_ms: Arc<AtomicU64>,
     pub up: Option<Up>,
+    timings: Timings,
     compaction: Compaction,
     net: Net,
     rng: Rng,
@@ -104,10 +107,23 @@ pub fn member(id: u64) -> MemberNode {
 }
 
 impl Host {
-    pub fn new(id: u64, net: &Net, compaction: Compaction, rng: Rng) -> Self {
+    pub fn new(id: u64, net: &Net, timings: Timings, compaction: Compaction, rng: Rng) -> Self {
         let (log, shelf) = (MemoryStore::on_disk(Pages::default()), Shelf::memory());
         let (disk_ms, net) = (Arc::new(AtomicU64::new(DISK_MS)), net.clone());
-        Self { id, log, shelf, disk_ms, up: None, compaction, net, rng, behind: 0 }
+        let flush_ms = Arc::default();
+        Self {
+            id,
+            log,
+            shelf,
+            disk_ms,
+            flush_ms,
+            up: None,
+            timings,
+            compaction,
+            net,
+            rng,
+            behind: 0,
+        }
     }
 
     /// Starts the manager on what `pages` and the shelf hold.
@@ -121,7 +137,7 @@ impl Host {
         let runtime = builder.enable_time().start_paused(true).build().expect("a runtime");
         let fatal = Fatal::default();
         let machine = Machine::open(self.shelf.clone(), &fatal).expect("the snapshot opens");
-        let timings = Timings::default();
+        let timings = self.timings;
         let parts = Parts {
             id: self.id,
             timings,
@@ -133,7 +149,8 @@ impl Host {
             wire: wire(self.net.clone(), self.id),
             format: State::FORMAT,
         };
-        let disk = spin(self.log.clone(), self.disk_ms.clone(), self.rng.fork());
+        let disk =
+            spin(self.log.clone(), self.disk_ms.clone(), self.flush_ms.clone(), self.rng.fork());
         let mut incoming = self.net.listen(self.id);
         let start = async move {
             tokio::spawn(disk);
@@ -240,14 +257,37 @@ fn accepted(stream: Option<Stream>) -> Option<io::Result<Stream>> {
 }
 
 /// The disk: makes durable what was written, after a while.
-async fn spin(log: MemoryStore, longest_ms: Arc<AtomicU64>, mut rng: Rng) {
+async fn spin(
+    log: MemoryStore,
+    longest_ms: Arc<AtomicU64>,
+    flush_ms: Arc<AtomicU64>,
+    mut rng: Rng,
+) {
     loop {
         log.wanted().await;
+        if let ms @ 1.. = flush_ms.load(Ordering::Relaxed) {
+            sync_with_floor(&log, Duration::from_millis(ms)).await;
+            continue;
+        }
         let ms = rng.between(0, longest_ms.load(Ordering::Relaxed));
         if ms > 0 {
             time::sleep(Duration::from_millis(ms)).await;
         }
         log.sync();
+    }
+}
+
+/// Flushes the log and then the floor, as the real store does. Only a vote waits for the second flush.
+async fn sync_with_floor(log: &MemoryStore, each: Duration) {
+    let flush = || time::sleep(each);
+    let sync = log.begin_sync();
+    flush().await;
+    if sync.has_vote {
+        flush().await;
+        log.end_sync(sync);
+    } else {
+        log.end_sync(sync);
+        flush().await;
     }
 }
 

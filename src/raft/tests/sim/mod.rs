@@ -18,6 +18,7 @@
 
 mod check;
 mod client;
+mod election;
 mod flaw;
 mod host;
 mod net;
@@ -36,6 +37,7 @@ use self::{
     violation::Violation,
     world::{COMPACTION, Summary, World},
 };
+use crate::Timings;
 
 /// What is played.
 #[derive(Clone, Debug)]
@@ -44,6 +46,7 @@ pub struct Setup {
     pub managers: u64,
     /// How long things go wrong, in ms.
     pub trouble_ms: u64,
+    pub timings: Timings,
     pub flaw: Flaw,
     /// Each fault, and each change of a manager, is printed.
     pub is_told: bool,
@@ -52,7 +55,8 @@ pub struct Setup {
 impl Setup {
     fn new(seed: u64, managers: u64) -> Self {
         let is_told = std::env::var_os("CONCLAVE_GLUE_TRACE").is_some();
-        Self { seed, managers, trouble_ms: 12_000, flaw: Flaw::None, is_told }
+        let timings = Timings::default();
+        Self { seed, managers, trouble_ms: 12_000, timings, flaw: Flaw::None, is_told }
     }
 }
 

@@ -67,7 +67,8 @@ impl World {
             compaction.snapshot_after = 1 << 40;
         }
         let ids: Vec<u64> = (1..=setup.managers).collect();
-        let made = ids.iter().map(|id| (*id, Host::new(*id, &net, compaction, rng.fork())));
+        let made =
+            ids.iter().map(|id| (*id, Host::new(*id, &net, setup.timings, compaction, rng.fork())));
         let hosts: BTreeMap<u64, Host> = made.collect();
         let (record, summary, clients) = Default::default();
         let (setup, stopped, to_come) = (setup.clone(), BTreeSet::new(), vec![]);
