@@ -208,6 +208,9 @@ pub struct ManagerDocument {
     /// Microseconds by which its routine probes are late although they are stretched; missing: it keeps up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probe_delay_us: Option<u64>,
+    /// Microseconds that its disk takes to flush the Raft log; missing: less than 50 ms, or this is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_flush_us: Option<u64>,
 }
 
 /// A reason, with its code and its remedy.

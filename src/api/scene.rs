@@ -534,7 +534,11 @@ pub fn tally(answer: Answer) -> Tally {
 
 fn raft() -> Status {
     let node = |id: u64| MemberNode { addr: format!("192.0.2.1{id}:7300"), rack: format!("r{id}") };
-    let follower = |ms| Follower { matched: Some(119), last_ack: Some(Duration::from_millis(ms)) };
+    let follower = |ms| Follower {
+        matched: Some(119),
+        last_ack: Some(Duration::from_millis(ms)),
+        uncalled: Duration::ZERO,
+    };
     Status {
         id: 1,
         group: Some("0123456789abcdef0123456789abcdef".parse().unwrap()),
@@ -552,6 +556,7 @@ fn raft() -> Status {
         quorum_ack: Some(Duration::from_millis(31)),
         refusals: BTreeMap::new(),
         formats: (1..=3).map(|id| (id, GroupState::FORMAT)).collect(),
+        slow_disks: BTreeMap::new(),
         fatal: None,
     }
 }

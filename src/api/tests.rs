@@ -3,7 +3,10 @@
 mod fields;
 pub(super) mod witness;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use conclave_core::{
     decide::{ClusterView, Wish, harden},
@@ -169,6 +172,37 @@ fn manager_of_an_older_version_is_named() {
     assert!(!warns(&snapshot));
     snapshot.raft.formats.insert(3, 1);
     assert!(warns(&snapshot));
+}
+
+#[test]
+fn slow_disk_is_named_while_its_manager_answers() {
+    let mut snapshot = Story::adopted().seen(healthy());
+    // Manager 3 has not answered for 4.2 s.
+    snapshot.raft.followers.get_mut(&3).unwrap().last_ack = Some(Duration::from_millis(4_200));
+    let text = |snapshot: &Snapshot| print::status(&status(snapshot), Paint::Plain);
+    assert!(!text(&snapshot).contains("slow disk"));
+    snapshot.raft.slow_disks =
+        [(1, 100), (2, 500), (3, 70)].map(|(id, ms)| (id, Duration::from_millis(ms))).into();
+    let json = serde_json::to_value(status(&snapshot)).unwrap();
+    let flush = |at: usize| json["group"]["managers"][at]["slow_flush_us"].as_u64();
+    assert_eq!([0, 1, 2].map(flush), [Some(100_000), Some(500_000), None]);
+    let text = text(&snapshot);
+    for (id, took) in [(1, Micros(100_000)), (2, Micros(500_000))] {
+        let line = format!("manager {id} has a slow disk: a flush of its Raft log takes {took}");
+        assert!(text.contains(&line), "{text}");
+    }
+    assert!(!text.contains("manager 3 has a slow disk"), "{text}");
+}
+
+#[test]
+fn manager_that_the_leader_did_not_call_is_not_silent() {
+    for (uncalled_ms, role) in [(0, "silent"), (1_200, "follower")] {
+        let mut snapshot = Story::adopted().seen(healthy());
+        let follower = snapshot.raft.followers.get_mut(&2).unwrap();
+        follower.last_ack = Some(Duration::from_millis(1_400));
+        follower.uncalled = Duration::from_millis(uncalled_ms);
+        assert_eq!(status(&snapshot).group.managers[1].role, role);
+    }
 }
 
 #[test]

@@ -247,7 +247,7 @@ impl Forming {
             .group()
             .ok_or_else(|| FormError::Members(format!("manager {me} is not part of a group")))?;
         let seen = metrics(raft);
-        let status = Status::new(&seen, Some(group));
+        let status = Status::new(&seen, Some(group), &peers.pace);
         change.is_resumed |= seen.membership_config.membership().get_joint_config().len() > 1;
         let change = change.rest(&status.voters);
         let others = status.followers.iter();

@@ -24,6 +24,7 @@ mod machine;
 mod message;
 mod network;
 mod node;
+mod pace;
 mod piggyback;
 mod service;
 mod status;

@@ -33,6 +33,7 @@ use super::{
     MESSAGE_MAX,
     group::GroupId,
     message::Candidacy,
+    pace::{Pace, VOTE_ALLOWANCE},
     pb::{Answer, Packet, raft_client::RaftClient},
     piggyback,
     store::record,
@@ -53,7 +54,7 @@ const CONNECT: Duration = Duration::from_millis(500);
 const KEEPALIVE: Duration = Duration::from_secs(2);
 
 /// A follower answers new entries when they are on its disk. A disk that is slow for a moment must
-/// not make us send them again: this many times openraft's limit for a heartbeat.
+/// not make us send them again: this many times openraft's limit for a heartbeat, plus the allowance for slow disks.
 const ENTRIES_TTL: u32 = 4;
 
 /// Waits between tries to reach a peer that is not there, in ms. The last one repeats.
@@ -107,6 +108,7 @@ pub struct Peers {
     group: Arc<OnceLock<GroupId>>,
     tls: Arc<Mutex<Option<ClientTlsConfig>>>,
     wire: Wire,
+    pub(super) pace: Pace,
     table: Arc<Mutex<BTreeMap<u64, Arc<Peer>>>>,
 }
 
@@ -117,8 +119,9 @@ impl Peers {
         group: Arc<OnceLock<GroupId>>,
         tls: Option<ClientTlsConfig>,
         wire: Wire,
+        pace: Pace,
     ) -> Self {
-        Self { me, group, tls: Arc::new(Mutex::new(tls)), wire, table: Arc::default() }
+        Self { me, group, tls: Arc::new(Mutex::new(tls)), wire, pace, table: Arc::default() }
     }
 
     /// Closes the connections to all managers, and makes the next ones with these settings.
@@ -193,6 +196,7 @@ pub struct Peer {
     /// The manager's certificate may have been renewed since `endpoint` was made.
     tls: Arc<Mutex<Option<ClientTlsConfig>>>,
     wire: Wire,
+    pace: Pace,
     link: Mutex<Link>,
 }
 
@@ -220,8 +224,8 @@ impl Peer {
         let link =
             Link { client, failing: None, refusal: None, acked: Acked::default(), format: None };
         let (me, group, addr) = (peers.me, peers.group.clone(), addr.to_owned());
-        let wire = peers.wire.clone();
-        Self { me, id, addr, group, endpoint, tls: peers.tls.clone(), wire, link: Mutex::new(link) }
+        let (tls, wire, pace) = (peers.tls.clone(), peers.wire.clone(), peers.pace.clone());
+        Self { me, id, addr, group, endpoint, tls, wire, pace, link: Mutex::new(link) }
     }
 
     fn link(&self) -> MutexGuard<'_, Link> {
@@ -327,6 +331,7 @@ impl Peer {
 
     fn read<A: DeserializeOwned>(&self, answer: &Answer) -> Result<A, RpcError> {
         self.link().format = Some(answer.format.max(State::OLDEST));
+        self.pace.note_report(self.id, Duration::from_micros(answer.slow_flush_us));
         serde_json::from_slice(&answer.payload).map_err(|e| NetworkError::new(&e).into())
     }
 }
@@ -376,12 +381,21 @@ impl Line {
         self.peers.known(self.first.id).unwrap_or_else(|| self.first.clone())
     }
 
+    /// Fails while this leader has no majority and leaves room for an election.
+    fn may_send(&self, vote: &Vote) -> Result<(), RpcError> {
+        match self.peers.pace.is_quiet(vote.leader_id.term) {
+            true => Err(unreachable(&"not called: this leader has no majority, and pauses")),
+            false => Ok(()),
+        }
+    }
+
     async fn send_snapshot(
         &self,
         vote: Vote,
         snapshot: Snapshot,
         ttl: Duration,
     ) -> Result<SnapshotResponse, RpcError> {
+        self.may_send(&vote)?;
         let peer = self.peer();
         let mut client = peer.client().map_err(|e| unreachable(&e))?;
         let head = peer.packet(record::json(&(vote, &snapshot.meta)));
@@ -405,10 +419,11 @@ impl RaftNetworkV2<TypeConfig> for Line {
         rpc: AppendRequest,
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RpcError> {
+        self.may_send(&rpc.vote)?;
         let ttl = if rpc.entries.is_empty() {
             option.hard_ttl()
         } else {
-            option.soft_ttl() * ENTRIES_TTL
+            option.soft_ttl() * ENTRIES_TTL + self.peers.pace.allowance()
         };
         let peer = self.peer();
         let response: AppendResponse = peer.call(Method::Append, &rpc, ttl).await?;
@@ -436,7 +451,8 @@ impl RaftNetworkV2<TypeConfig> for Line {
         rpc: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
-        self.peer().call(Method::Vote, &Candidacy::from(rpc), option.soft_ttl()).await
+        let ttl = option.soft_ttl() + VOTE_ALLOWANCE;
+        self.peer().call(Method::Vote, &Candidacy::from(rpc), ttl).await
     }
 
     async fn pre_vote(
@@ -444,7 +460,10 @@ impl RaftNetworkV2<TypeConfig> for Line {
         rpc: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
-        self.peer().call(Method::PreVote, &Candidacy::from(rpc), option.soft_ttl()).await
+        // A pre-vote needs no disk. Its short limit keeps a manager with slow links from being elected.
+        let answer =
+            self.peer().call(Method::PreVote, &Candidacy::from(rpc), option.soft_ttl()).await;
+        answer.map(|answer| self.peers.pace.restrain(answer))
     }
 
     async fn transfer_leader(

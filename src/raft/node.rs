@@ -1,14 +1,17 @@
 //! One manager's place in the group: start it, propose to it, watch what is agreed.
 
+mod canvass;
 mod current;
 
 use std::{
     collections::BTreeMap,
     path::PathBuf,
+    pin::pin,
     sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
 
+use futures::future::select;
 use openraft::{
     Config, ReadPolicy, SnapshotPolicy,
     async_runtime::WatchReceiver,
@@ -29,6 +32,7 @@ use super::{
     group::GroupId,
     machine::Machine,
     network::{self, Peers, Wire},
+    pace::Pace,
     service::{Heard, RaftServer, Service},
     status::{Leader, Role, Status, metrics},
     store::{self, Ledger, StoreError, engine::Kind, record},
@@ -47,7 +51,7 @@ pub struct Timings {
     /// Default 150 to 300 ms.
     pub election_min: Duration,
     pub election_max: Duration,
-    /// How long a proposal may take until its outcome counts as unknown. Default 3 s.
+    /// How long a proposal may take until its outcome counts as unknown. Default 3 s; slow disks lengthen it.
     pub propose: Duration,
 }
 
@@ -256,14 +260,20 @@ impl Node {
     {
         let Parts { id, timings, config, log, machine, fatal, tls, wire, format } = parts;
         let group = Arc::new(log.group().map_or_else(OnceLock::new, |(id, _)| OnceLock::from(id)));
-        let peers = Peers::new(id, group.clone(), tls, wire);
+        let pace = Pace::new(timings, log.meter().clone());
+        let peers = Peers::new(id, group.clone(), tls, wire, pace.clone());
         let state = machine.watch();
         let raft = Raft::new(id, config, peers.clone(), log.clone(), machine).await;
         let raft = raft.map_err(|e| StartError::Core(e.to_string()))?;
         let log: Arc<dyn Ledger> = Arc::new(log);
         let forming = Arc::new(Forming::new(id, log.clone(), group.clone()));
         let (told, leadership) = watch::channel(Leadership::default());
-        let watcher = tokio::spawn(watch_core(raft.clone(), fatal.clone(), told));
+        let watching = watch_core(raft.clone(), fatal.clone(), pace, told);
+        let canvassing =
+            canvass::run(raft.clone(), log.clone(), peers.clone(), timings.election_min);
+        let watcher = tokio::spawn(async {
+            select(pin!(watching), pin!(canvassing)).await;
+        });
         let watcher = Mutex::new(Some(watcher));
         let inner = Inner {
             id,
@@ -286,12 +296,12 @@ impl Node {
     /// The service that the other managers call.
     #[must_use]
     pub fn service(&self) -> RaftServer {
-        let Inner { id, raft, log, forming, fatal, heard, format, .. } = &*self.inner;
+        let Inner { id, raft, log, forming, fatal, heard, format, peers, .. } = &*self.inner;
         let refused = Mutex::default();
         let (raft, log, forming) = (raft.clone(), log.clone(), forming.clone());
         let (fatal, heard) = (fatal.clone(), heard.clone());
-        let format = *format;
-        Service { me: *id, raft, log, forming, fatal, heard, format, refused }.into_server()
+        let (pace, format) = (peers.pace.clone(), *format);
+        Service { me: *id, raft, log, forming, fatal, heard, pace, format, refused }.into_server()
     }
 
     /// The TLS settings for new connections to other managers.
@@ -351,7 +361,7 @@ impl Node {
     pub fn status(&self) -> Status {
         let inner = &*self.inner;
         let metrics = metrics(&inner.raft);
-        let status = Status::new(&metrics, self.group());
+        let status = Status::new(&metrics, self.group(), &inner.peers.pace);
         let is_known = status.role == Role::Leader || !self.is_forsaken();
         let mut formats = inner.peers.formats();
         formats.insert(inner.id, inner.format);
@@ -374,7 +384,7 @@ impl Node {
         if bytes > COMMAND_MAX {
             return Err(ProposeError::TooLarge { bytes });
         }
-        let within = self.inner.timings.propose;
+        let within = self.inner.timings.propose + self.inner.peers.pace.allowance();
         let write = timeout(within, self.inner.raft.client_write(command)).await;
         let unknown = |why: String| ProposeError::Unknown { why };
         let result = write.map_err(|_| {
@@ -505,7 +515,8 @@ impl Node {
         }
         let asked = self.inner.raft.trigger().transfer_leader(to).await;
         asked.map_err(|e| TransferError::Fatal { why: self.why(&e) })?;
-        let within = self.inner.timings.election_max * 3;
+        // The election saves its votes in six flushes.
+        let within = self.inner.timings.election_max * 3 + self.inner.peers.pace.allowance() * 2;
         let mut watch = self.leadership();
         let taken = watch.wait_for(|seen| seen.leader.as_ref().is_some_and(|l| l.id == to));
         let is_taken = matches!(timeout(within, taken).await, Ok(Ok(_)));
@@ -575,10 +586,11 @@ fn leader(to: &ForwardToLeader<TypeConfig>) -> Option<Leader> {
 }
 
 /// Tells who leads, until the core stops; says why it did, and stops it when it must.
-async fn watch_core(raft: Raft, fatal: Fatal, told: watch::Sender<Leadership>) {
+async fn watch_core(raft: Raft, fatal: Fatal, pace: Pace, told: watch::Sender<Leadership>) {
     let mut changes = raft.metrics();
     loop {
         let seen = changes.borrow_watched().clone();
+        pace.note_metrics(&seen);
         match &seen.running_state {
             Ok(()) | Err(CoreFatal::Stopped) => {}
             Err(e @ (CoreFatal::StorageError(_) | CoreFatal::Panicked)) => {

@@ -23,6 +23,7 @@ use super::{
     fatal::Fatal,
     form::{Call, Forming},
     group::GroupId,
+    pace::Pace,
     pb::{AdoptAnswer, AdoptRequest, Answer, Packet, raft_server},
     store::{Ledger, REMEDY, record},
     types::{AppendRequest, AppendResponse, Raft, Snapshot, SnapshotMeta, Vote},
@@ -75,6 +76,7 @@ pub struct Service {
     pub(super) forming: Arc<Forming>,
     pub(super) fatal: Fatal,
     pub(super) heard: Heard,
+    pub(super) pace: Pace,
     /// The newest format of the log that this manager reads.
     pub(super) format: u32,
     /// Why each caller was refused last: logged when it changes, not at every call.
@@ -158,7 +160,13 @@ impl Service {
     ) -> Result<Response<Answer>, Status> {
         // The core answers with an error only when it has stopped.
         let value = result.map_err(|e| Status::unavailable(e.to_string()))?;
-        Ok(Response::new(Answer { payload: record::json(&value), format: self.format }))
+        let flush = self.log.meter().slow_flush().unwrap_or_default();
+        let slow_flush_us = u64::try_from(flush.as_micros()).unwrap_or(u64::MAX);
+        Ok(Response::new(Answer {
+            payload: record::json(&value),
+            format: self.format,
+            slow_flush_us,
+        }))
     }
 
     fn open<T: DeserializeOwned>(&self, packet: &Packet) -> Result<T, Status> {
@@ -208,7 +216,8 @@ impl raft_server::Raft for Service {
     }
 
     async fn pre_vote(&self, request: Request<Packet>) -> Result<Response<Answer>, Status> {
-        self.answer(self.raft.pre_vote(self.open(request.get_ref())?).await)
+        let answer = self.raft.pre_vote(self.open(request.get_ref())?).await;
+        self.answer(answer.map(|answer| self.pace.restrain(answer)))
     }
 
     async fn transfer_leader(&self, request: Request<Packet>) -> Result<Response<Answer>, Status> {

@@ -6,6 +6,7 @@ use openraft::{Instant, ServerState, async_runtime::WatchReceiver};
 
 use super::{
     group::GroupId,
+    pace::Pace,
     types::{LogId, MemberNode, Metrics, Raft, State},
 };
 
@@ -43,6 +44,8 @@ pub struct Follower {
     pub matched: Option<u64>,
     /// How long ago it answered last; `None`: never in this term.
     pub last_ack: Option<Duration>,
+    /// For how much of that time the leader did not call it, to leave room for an election.
+    pub uncalled: Duration,
 }
 
 /// How the group is. Log positions are indexes; `None`: there is no such entry.
@@ -71,13 +74,15 @@ pub struct Status {
     pub refusals: BTreeMap<u64, String>,
     /// The newest format of the log that each manager reads, as far as it has answered this one.
     pub formats: BTreeMap<u64, u32>,
+    /// The time for a flush of each manager whose disk is slow: this one, and those that have recently answered it.
+    pub slow_disks: BTreeMap<u64, Duration>,
     /// Why this manager must stop, if it must.
     pub fatal: Option<String>,
 }
 
 impl Status {
     /// As the Raft core says; what peers said is to be added.
-    pub(super) fn new(metrics: &Metrics, group: Option<GroupId>) -> Self {
+    pub(super) fn new(metrics: &Metrics, group: Option<GroupId>, pace: &Pace) -> Self {
         let membership = metrics.membership_config.membership();
         let voter_ids: Vec<u64> = membership.voter_ids().collect();
         let nodes = membership.nodes().map(|(id, node)| (*id, node.clone()));
@@ -96,10 +101,11 @@ impl Status {
             purged: index(metrics.purged),
             voters,
             learners,
-            followers: followers(metrics),
+            followers: followers(metrics, pace),
             quorum_ack: metrics.last_quorum_acked.map(|at| at.elapsed()),
             refusals: BTreeMap::new(),
             formats: BTreeMap::new(),
+            slow_disks: pace.slow_disks(metrics.id),
             fatal: None,
         }
     }
@@ -113,14 +119,16 @@ impl Status {
     }
 }
 
-fn followers(metrics: &Metrics) -> BTreeMap<u64, Follower> {
+fn followers(metrics: &Metrics, pace: &Pace) -> BTreeMap<u64, Follower> {
     let Some(replication) = &metrics.replication else { return BTreeMap::new() };
     let heartbeat = metrics.heartbeat.as_ref();
     let others = replication.iter().filter(|(id, _)| **id != metrics.id);
     let seen = others.map(|(id, matched)| {
         let acked = heartbeat.and_then(|beats| beats.get(id).copied().flatten());
         let matched = matched.map(|id| id.index);
-        (*id, Follower { matched, last_ack: acked.map(|at| at.elapsed()) })
+        let last_ack = acked.map(|at| at.elapsed());
+        let uncalled = pace.quiet_within(metrics.current_term, last_ack.unwrap_or_default());
+        (*id, Follower { matched, last_ack, uncalled })
     });
     seen.collect()
 }

@@ -48,13 +48,13 @@ pub(super) fn document(raft: &Status) -> GroupDocument {
 fn manager(raft: &Status, id: u64, node: &MemberNode, is_voter: bool) -> ManagerDocument {
     let follower = raft.followers.get(&id);
     let heard = follower.and_then(|follower| follower.last_ack);
+    let unanswered = follower.and_then(|it| Some(it.last_ack?.saturating_sub(it.uncalled)));
+    let is_answering = unanswered.is_some_and(|span| span <= SILENT);
     let is_leader = raft.leader.as_ref().is_some_and(|leader| leader.id == id);
     let role = match (is_leader, id == raft.id, raft.role) {
         (true, _, _) => ManagerRole::Leader,
         (false, true, role) => own_role(role),
-        (false, false, Role::Leader) if heard.is_none_or(|heard| heard > SILENT) => {
-            ManagerRole::Silent
-        }
+        (false, false, Role::Leader) if !is_answering => ManagerRole::Silent,
         (false, false, Role::Leader) if is_voter => ManagerRole::Follower,
         (false, false, Role::Leader) => ManagerRole::Learner,
         (false, false, Role::Follower | Role::Candidate | Role::Learner | Role::Stopped) => {
@@ -75,6 +75,13 @@ fn manager(raft: &Status, id: u64, node: &MemberNode, is_voter: bool) -> Manager
         certificate_expires_s: None,
         probe_stretch: None,
         probe_delay_us: None,
+        // Another manager's report is current only while that manager answers.
+        slow_flush_us: raft
+            .slow_disks
+            .get(&id)
+            .filter(|_| id == raft.id || is_answering)
+            .copied()
+            .map(micros),
         heard_us: heard.map(micros),
     }
 }
@@ -125,6 +132,7 @@ fn warnings(
             None => format!("manager {} has not answered this leader yet", manager.id),
         })
         .collect();
+    warnings.extend(managers.iter().filter_map(slow_disk));
     warnings.extend(crowded_rack(voters().map(|manager| manager.rack.as_str())));
     let refused = |(id, why): (&u64, &String)| {
         format!("manager {id} rejects requests from this manager: {why}")
@@ -134,6 +142,15 @@ fn warnings(
     warnings.extend(raft.refusals.iter().filter(|(id, _)| is_member(id)).map(refused));
     warnings.extend(mixed_versions(raft));
     (critical, warnings)
+}
+
+fn slow_disk(manager: &ManagerDocument) -> Option<String> {
+    Some(format!(
+        "manager {} has a slow disk: a flush of its Raft log takes {}, which can delay elections \
+         and failovers; give its data_dir a faster or less busy disk",
+        manager.id,
+        Micros(manager.slow_flush_us?)
+    ))
 }
 
 /// An upgrade that is under way, or was forgotten half way.

@@ -25,6 +25,7 @@ use super::{
     Ledger, Points, REMEDY, StoreError, disk,
     engine::{Change, Engine, Kind},
     floor::{Ballot, Floor, FloorFile, Point},
+    meter::Meter,
     record::{self, Assembler, Flaw, log_key, name_key},
     sync::{Done, Effect, Job, Syncer},
 };
@@ -66,6 +67,7 @@ struct Inner {
     group: OnceLock<(GroupId, u64)>,
     points: Mutex<Points>,
     jobs: mpsc::Sender<Job>,
+    meter: Meter,
     fatal: Fatal,
     _lock: Arc<File>,
 }
@@ -111,10 +113,12 @@ impl LogStore {
             make_directories_durable(dir, &path)?;
             let (identity, points) = check(dir, &*engine, manager, &floor.floor)?;
             let (jobs, queue) = mpsc::channel();
+            let meter = Meter::default();
             let syncer = Syncer {
                 engine: engine.clone(),
                 path: data,
                 floor,
+                meter: meter.clone(),
                 fatal: fatal.clone(),
                 _lock: lock.clone(),
             };
@@ -128,6 +132,7 @@ impl LogStore {
                 group: identity.group.map_or_else(OnceLock::new, OnceLock::from),
                 points: Mutex::new(points),
                 jobs,
+                meter,
                 fatal: fatal.clone(),
                 _lock: lock,
             };
@@ -217,6 +222,10 @@ impl Ledger for LogStore {
         *self.inner.points.lock().expect("no panic while held")
     }
 
+    fn meter(&self) -> &Meter {
+        &self.inner.meter
+    }
+
     fn group(&self) -> Option<(GroupId, u64)> {
         self.inner.group.get().copied()
     }
@@ -268,7 +277,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.insert(VOTE, vote)?;
         self.change(|points| points.vote = Some(*vote));
-        self.durable(Effect::Vote(Ballot::from(*vote))).await
+        self.inner.meter.vote(self.durable(Effect::Vote(Ballot::from(*vote)))).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {

@@ -21,7 +21,7 @@ use openraft::{
 };
 use tokio::sync::{Notify, oneshot};
 
-use super::{Ledger, Points};
+use super::{Ledger, Points, meter::Meter};
 use crate::{
     group::GroupId,
     types::{Entry, LogId, TypeConfig, Vote},
@@ -40,6 +40,7 @@ pub struct MemoryStore {
 struct Inner {
     book: Mutex<Book>,
     wanted: Notify,
+    meter: Meter,
     /// True if durable is only what was [synced](MemoryStore::sync).
     has_disk: bool,
 }
@@ -83,7 +84,7 @@ impl MemoryStore {
     pub fn on_disk(pages: Pages) -> Self {
         let book = Book { written: pages.clone(), durable: pages, waiting: vec![] };
         let (book, wanted) = (Mutex::new(book), Notify::new());
-        Self { inner: Arc::new(Inner { book, wanted, has_disk: true }) }
+        Self { inner: Arc::new(Inner { book, wanted, meter: Meter::default(), has_disk: true }) }
     }
 
     /// Waits until there is something to make durable.
@@ -154,6 +155,10 @@ impl Ledger for MemoryStore {
         Points { vote, last: book.written.last(), purged }
     }
 
+    fn meter(&self) -> &Meter {
+        &self.inner.meter
+    }
+
     fn group(&self) -> Option<(GroupId, u64)> {
         self.book().written.group
     }
@@ -194,7 +199,7 @@ impl RaftLogStorage<TypeConfig> for MemoryStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.book().written.vote = Some(*vote);
-        self.settled().await
+        self.inner.meter.vote(self.settled()).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {

@@ -14,6 +14,7 @@ pub mod engine;
 pub mod floor;
 pub mod log;
 pub mod memory;
+pub mod meter;
 pub mod record;
 mod redb;
 mod sled;
@@ -32,7 +33,7 @@ use std::{
 
 use futures::future::BoxFuture;
 
-use self::{engine::Kind, record::Flaw};
+use self::{engine::Kind, meter::Meter, record::Flaw};
 use crate::{
     fatal::Fatal,
     group::GroupId,
@@ -146,6 +147,9 @@ pub struct Points {
 pub trait Ledger: Send + Sync {
     /// Where the log stands; what was just written counts, durable or not.
     fn points(&self) -> Points;
+
+    /// How fast its disk is.
+    fn meter(&self) -> &Meter;
 
     /// The group this manager belongs to, and the manager that minted its id.
     fn group(&self) -> Option<(GroupId, u64)>;

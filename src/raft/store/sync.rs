@@ -5,7 +5,8 @@
 //! ```
 //!
 //! A vote waits for the floor too, since a lost vote can elect two leaders; an append does not, so it
-//! costs one fdatasync, not two.
+//! costs one fdatasync, not two. A log at rest writes its floor again now and then, which keeps the
+//! [`Meter`] current.
 
 use std::{
     fs::File,
@@ -22,11 +23,16 @@ use super::{
     disk,
     engine::Engine,
     floor::{Ballot, FloorFile, Point},
+    meter::Meter,
 };
 use crate::{fatal::Fatal, group::GroupId};
 
 /// The longest time that the floor may trail what was acknowledged, while the disk keeps up.
 const FLOOR_LAG: Duration = Duration::from_millis(5);
+
+/// The pause between two writes of the floor at rest, and the same after a slow flush.
+const REST: Duration = Duration::from_secs(5);
+const SHORT_REST: Duration = Duration::from_secs(1);
 
 /// Called once the job is durable, or can never be.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
@@ -65,6 +71,7 @@ pub struct Syncer {
     /// The engine's file.
     pub path: PathBuf,
     pub floor: FloorFile,
+    pub meter: Meter,
     pub fatal: Fatal,
     pub _lock: Arc<File>,
 }
@@ -72,19 +79,18 @@ pub struct Syncer {
 impl Syncer {
     /// Runs until all senders are gone.
     pub fn run(mut self, jobs: &Receiver<Job>) {
-        let mut due: Option<Instant> = None;
+        let mut due = self.after_rest();
         loop {
-            let wait = due.map(|due| due.saturating_duration_since(Instant::now()));
-            let first = match wait {
-                None => jobs.recv().map_err(|_| RecvTimeoutError::Disconnected),
-                Some(wait) => jobs.recv_timeout(wait),
-            };
-            match first {
+            match jobs.recv_timeout(due.saturating_duration_since(Instant::now())) {
                 Ok(first) => {
                     let batch = std::iter::once(first).chain(jobs.try_iter()).collect();
-                    if self.commit(batch) {
-                        due.get_or_insert_with(|| Instant::now() + FLOOR_LAG);
-                    }
+                    // On a slow disk the next batch goes first, so no two batches in a row wait for the floor.
+                    due = match self.commit(batch) {
+                        true => {
+                            due.min(Instant::now() + self.meter.slow_flush().unwrap_or(FLOOR_LAG))
+                        }
+                        false => self.after_rest(),
+                    };
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {
@@ -96,22 +102,36 @@ impl Syncer {
                     return;
                 }
             }
-            if due.is_some_and(|due| due <= Instant::now()) {
+            if due <= Instant::now() {
                 self.write_floor();
-                due = None;
+                due = self.after_rest();
             }
         }
     }
 
+    fn after_rest(&self) -> Instant {
+        Instant::now() + if self.meter.is_suspect() { SHORT_REST } else { REST }
+    }
+
+    fn flush_log(&self) -> io::Result<()> {
+        let _flushing = self.meter.flushing();
+        self.engine.flush()
+    }
+
+    fn flush_floor(&mut self) -> io::Result<()> {
+        let _flushing = self.meter.flushing();
+        self.floor.write()
+    }
+
     /// Makes a batch durable and answers it; true if the floor is to be written soon.
     fn commit(&mut self, batch: Vec<Job>) -> bool {
-        let mut result = self.fatal.check().and_then(|()| self.engine.flush());
+        let mut result = self.fatal.check().and_then(|()| self.flush_log());
         let waits = batch.iter().any(|job| job.effect.waits_for_floor());
         for job in &batch {
             self.note(&job.effect);
         }
         if result.is_ok() && waits {
-            result = self.floor.write();
+            result = self.flush_floor();
         }
         if let Err(e) = &result {
             let (path, why) = (self.path.display(), disk(e));
@@ -138,7 +158,7 @@ impl Syncer {
         if self.fatal.check().is_err() {
             return;
         }
-        if let Err(e) = self.floor.write() {
+        if let Err(e) = self.flush_floor() {
             let (path, why) = (self.path.display(), disk(&e));
             self.fatal.raise(&format!("write the high-water mark file beside {path}: {why}"));
         }

@@ -5,6 +5,8 @@ use std::{
     os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
     process::Command as Process,
+    thread::sleep,
+    time::{Duration, Instant},
 };
 
 use openraft::{
@@ -496,4 +498,19 @@ async fn format_that_this_program_does_not_know_stops_it_and_is_told() {
     drop(machine);
     settle(dir.path());
     assert!(matches!(error(dir.path()), StoreError::Version { .. }));
+}
+
+#[test]
+fn log_at_rest_measures_its_disk_again() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let log = opened(dir.path()).log;
+    for _ in 0..3 {
+        let _flushing = log.meter().flushing();
+        sleep(Duration::from_millis(60));
+    }
+    let (before, began) = (log.meter().slow_flush().expect("it is slow"), Instant::now());
+    while log.meter().slow_flush() == Some(before) {
+        assert!(began.elapsed() < Duration::from_secs(60), "no new reading");
+        sleep(Duration::from_millis(50));
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! `CONCLAVE_ELECTION_SEEDS=N` plays each story with N seeds. `--nocapture` shows how long the elections took.
 
-use std::{fmt::Debug, sync::atomic::Ordering, time::Duration};
+use std::{collections::BTreeMap, fmt::Debug, sync::atomic::Ordering, time::Duration};
 
 use super::{
     Setup,
@@ -235,5 +235,56 @@ fn leader_that_sends_but_receives_nothing_is_replaced() {
         let inward = group.ids[1..].iter().map(|from| (*from, group.ids[0])).collect();
         group.strike(&Fault::Weather("deaf", inward, CUT));
         group.commit(4_000, &"deaf")
+    });
+}
+
+#[test]
+fn leader_without_a_majority_knows_who_answers_and_resumes_when_one_returns() {
+    let mut group = Group::new(0, 5);
+    let (leader, reached, lost) = (group.ids[0], group.ids[1], group.ids[2]);
+    for id in group.ids.clone().split_off(2) {
+        group.strike(&Fault::Kill(id));
+    }
+    group.wait(1_000);
+    for _ in 0..100 {
+        group.wait(50);
+        let followers = group.world.hosts[&leader].status().followers;
+        let unanswered = |id| followers[id].last_ack.expect("it answered") - followers[id].uncalled;
+        assert!(unanswered(&reached) < Duration::from_millis(500), "{followers:?}");
+        assert!(unanswered(&lost) > Duration::from_secs(1), "{followers:?}");
+    }
+    group.strike(&Fault::Start(lost));
+    group.commit(2_500, &"return");
+}
+
+#[test]
+fn leader_knows_each_slow_disk_until_it_is_fast_again() {
+    let mut group = Group::new(0, 3);
+    let ms = Duration::from_millis;
+    let (leader, follower) = (group.ids[0], group.ids[2]);
+    for (flush_ms, slow) in [
+        ([100, 1, 500], [(leader, ms(100)), (follower, ms(500))].into()),
+        ([1, 1, 1], BTreeMap::new()),
+    ] {
+        group.slow_down(&flush_ms);
+        group.commit(1_000, &flush_ms);
+        group.wait(1_500);
+        assert_eq!(group.world.hosts[&leader].status().slow_disks, slow);
+    }
+}
+
+#[test]
+fn leadership_is_handed_over_on_slow_disks() {
+    times(2, &"handover", |seed| {
+        let mut group = Group::new(seed, 3);
+        group.slow_down(&[500; 3]);
+        group.commit(2_000, &"handover");
+        group.wait(2_000);
+        group.strike(&Fault::HandOver(group.ids[1]));
+        group.wait(10);
+        let took = group.commit(20_000, &"handover");
+        group.assert_steady(&"handover");
+        assert_eq!(group.world.leader(), Some(group.ids[1]), "seed {seed}");
+        took
     });
 }

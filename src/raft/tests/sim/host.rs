@@ -30,12 +30,16 @@ use super::{
     stream::Stream,
 };
 use crate::{
-    Compaction, ConfirmError, Fatal, MemberNode, Node, ProposeError, Reply, StartError, Timings,
+    Compaction, ConfirmError, Fatal, MemberNode, Node, ProposeError, Reply, StartError, Status,
+    Timings,
     machine::{Machine, Shelf},
     network::Wire,
     node::{Parts, config},
     server,
-    store::memory::{MemoryStore, Pages},
+    store::{
+        Ledger,
+        memory::{MemoryStore, Pages},
+    },
     types::{Command, LogId, State},
 };
 
@@ -233,6 +237,13 @@ impl Host {
         });
     }
 
+    /// What the running manager says about the group, by its own clock.
+    pub fn status(&self) -> Status {
+        let up = self.up.as_ref().expect("it runs");
+        let _clock = up.runtime.enter();
+        up.node.status()
+    }
+
     /// The answers since the last call.
     pub fn answers(&self) -> Vec<(u64, Answer)> {
         let answers = self.up.as_ref().map(|up| up.answers.lock().expect("no panic while held"));
@@ -279,7 +290,10 @@ async fn spin(
 
 /// Flushes the log and then the floor, as the real store does. Only a vote waits for the second flush.
 async fn sync_with_floor(log: &MemoryStore, each: Duration) {
-    let flush = || time::sleep(each);
+    let flush = async || {
+        let _flushing = log.meter().flushing();
+        time::sleep(each).await;
+    };
     let sync = log.begin_sync();
     flush().await;
     if sync.has_vote {

@@ -252,7 +252,7 @@ impl World {
 
     pub fn describe(&self) -> String {
         let status = self.hosts.values().map(|host| match &host.up {
-            Some(up) => format!("{:?}", up.node.status()),
+            Some(_) => format!("{:?}", host.status()),
             None => format!("manager {} is down", host.id),
         });
         let all: Vec<String> = status.collect();
