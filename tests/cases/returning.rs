@@ -99,6 +99,42 @@ fn verdict(extra: &serde_json::Value) -> (u64, u64) {
     (proved.unwrap(), doubtful)
 }
 
+/// Kills a primary whose only commit after many rotations of its binlog waits. `damage` is a script that gets the name of one of
+/// those files. Returns what the managers find.
+fn examined_after_rotations(damage: &str) -> serde_json::Value {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    stand::nothing_lost(&lab, stand::writer(&lab), "db1");
+    let db1 = lab.host("db1").unwrap();
+    let rotate = || db1.sql(&"FLUSH LOCAL BINARY LOGS;".repeat(40)).unwrap();
+    rotate();
+    let [idle, _] = stand::log_status(&db1);
+    rotate();
+    group.wait_healthy(SOON).unwrap();
+    let _client = waiting_alone(&lab);
+    db1.kill_mysqld().unwrap();
+    stand::new_primary(&group, "db1");
+    let damaged = db1.run("sh", &["-ec", &format!("cd /srv/data; {damage}"), "sh", &idle], b"");
+    assert!(damaged.unwrap().status.success());
+    db1.start_mysqld().unwrap();
+    lab.heal().unwrap();
+    stand::examined(&group, "db1")
+}
+
+#[test]
+fn commit_that_waited_on_an_idle_primary_is_proved_after_many_rotations() {
+    assert_eq!(verdict(&examined_after_rotations("")), (1, 0));
+}
+
+#[test]
+fn commit_that_waited_on_an_idle_primary_is_not_proved_across_a_missing_binlog_file() {
+    for damage in ["rm \"$1\"", "rm \"$1\"; sed -i \"/$1/d\" binlog.index"] {
+        let extra = examined_after_rotations(damage);
+        assert_eq!(verdict(&extra), (0, 1), "{damage}");
+        assert!(extra["doubts"].to_string().contains("do not reach back"), "{extra}");
+    }
+}
+
 #[test]
 fn writes_that_waited_on_a_killed_primary_are_proved_and_one_made_by_hand_is_not() {
     let lab = stand::lab();

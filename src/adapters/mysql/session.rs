@@ -252,8 +252,13 @@ impl Session for MysqlSession {
         self.known.clone()
     }
 
-    async fn trail(&mut self, wanted: &GtidSet, deadline: Mono) -> Result<Trail, PortError> {
-        let read = trail::read(&mut self.wire, self.dialect, wanted, deadline).await;
+    async fn trail(
+        &mut self,
+        wanted: &GtidSet,
+        known: &GtidSet,
+        deadline: Mono,
+    ) -> Result<Trail, PortError> {
+        let read = trail::read(&mut self.wire, self.dialect, (wanted, known), deadline).await;
         let what = || format!("read the logs of {}", self.place.server.name);
         read.map_err(|fault| fault.not_done(&what()))
     }

@@ -692,13 +692,15 @@ pub trait Session: Send {
     /// lock was held all the time, over the end of the step that looked.
     fn known(&self) -> Option<(Mono, ServerFacts)>;
 
-    /// Reads the server's own logs, as far back as `wanted` was written and a file further.
+    /// Reads the server's own logs, as far back as `wanted` was written and a file further. It goes on until the mysqld
+    /// process that wrote the first of them has begun, or has written one of `known`. Each file gets the time up to `deadline`.
     ///
     /// # Errors
     /// Nothing was done.
     fn trail(
         &mut self,
         wanted: &GtidSet,
+        known: &GtidSet,
         deadline: Mono,
     ) -> impl Future<Output = Result<Trail, PortError>> + Send;
 

@@ -26,7 +26,7 @@ pub(super) async fn crash<P: Ports, S: Session>(
         return StepOutcome::failed(why);
     }
     let is_last_try = order.record.runs.len() >= 2;
-    let mut trail = match session.trail(&facts.executed, deadline()).await {
+    let mut trail = match session.trail(&facts.executed, &GtidSet::empty(), deadline()).await {
         Err(error) if error.trouble != Trouble::Answered && !is_last_try => {
             return broken(0, &error);
         }
@@ -50,8 +50,8 @@ pub(super) async fn run<P: Ports, S: Session>(
     mut session: S,
     (extra, suspicion): (&GtidSet, &Suspicion),
 ) -> StepOutcome {
-    let deadline = ports.clock().now().plus(order.deadline);
-    let facts = match session.look(deadline).await {
+    let deadline = || ports.clock().now().plus(order.deadline);
+    let facts = match session.look(deadline()).await {
         Ok(facts) => facts,
         Err(error) => return broken(0, &error),
     };
@@ -63,14 +63,14 @@ pub(super) async fn run<P: Ports, S: Session>(
         let why = format!("{unapplied} is not in its binary logs: received and not applied");
         return StepOutcome::failed(why);
     }
-    match session.trail(extra, deadline).await {
+    match session.trail(extra, &suspicion.known, deadline()).await {
         Ok(trail) => {
             let mut trail = trail.since(order.leeway.waits_since);
             let mut findings = classify::judge(extra, suspicion, &facts.executed, &trail);
             // SQL shows no error log on MariaDB, and no rotated file on MySQL.
             if !findings.is_all_proved() && !suspicion.unreceived.is_empty() {
                 let since_ms = order.leeway.succession.as_ref().map(|it| it.wall_ms);
-                let of_host = ports.log_marks(&order.place, since_ms, deadline).await;
+                let of_host = ports.log_marks(&order.place, since_ms, deadline()).await;
                 let of_host = of_host.and_then(|it| it.since(order.leeway.waits_since).marks);
                 if let Some(marks) = of_host.filter(|it| tells_more(it, trail.marks.as_deref())) {
                     trail.marks = Some(marks);

@@ -291,7 +291,12 @@ impl Session for SimSession {
         self.known.clone()
     }
 
-    async fn trail(&mut self, _: &GtidSet, deadline: Mono) -> Result<Trail, PortError> {
+    async fn trail(
+        &mut self,
+        _: &GtidSet,
+        _: &GtidSet,
+        deadline: Mono,
+    ) -> Result<Trail, PortError> {
         let until = self.ports.until(deadline);
         self.ports.ctx.trail_over(self.ports.manager, self.handle, until).await
     }

@@ -67,12 +67,12 @@ pub(super) fn previous(sets: &[Vec<Row>]) -> Result<GtidSet, Odd> {
     Err(Odd("a binary log file does not list the GTIDs that precede it".into()))
 }
 
-/// The kind of the event, if it is the last one of a file of that size.
-pub(super) fn last_event(sets: &[Vec<Row>], size: u64) -> Result<Option<String>, Odd> {
+/// The kind of the event and its description, if it is the last one of a file of that size.
+pub(super) fn last_event(sets: &[Vec<Row>], size: u64) -> Result<Option<[String; 2]>, Odd> {
     let Some(row) = sets.first().and_then(|rows| rows.first()).map(Named) else { return Ok(None) };
     let is_last = row.value::<u64>("End_log_pos")? == size;
-    let kind = row.text("Event_type")?;
-    Ok(is_last.then_some(kind))
+    let event = [row.text("Event_type")?, row.text("Info").unwrap_or_default()];
+    Ok(is_last.then_some(event))
 }
 
 pub(super) fn marks(sets: &[Vec<Row>]) -> Result<Vec<LogMark>, Odd> {

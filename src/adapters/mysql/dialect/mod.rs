@@ -498,8 +498,12 @@ impl Dialect {
         logs8::event_at(file, at)
     }
 
-    /// The kind of that event, if it is the last of a file of that size.
-    pub(super) fn last_event(self, sets: &[Vec<Row>], size: u64) -> Result<Option<String>, Odd> {
+    /// The kind of that event and its description, if it is the last of a file of that size.
+    pub(super) fn last_event(
+        self,
+        sets: &[Vec<Row>],
+        size: u64,
+    ) -> Result<Option<[String; 2]>, Odd> {
         logs8::last_event(sets, size)
     }
 

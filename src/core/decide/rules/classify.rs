@@ -232,6 +232,8 @@ struct Run {
     files: Vec<(String, GtidSet)>,
     content: GtidSet,
     end: FileEnd,
+    /// No earlier transaction of it can be missing.
+    has_beginning: bool,
 }
 
 /// The files by the runs of mysqld that wrote them. A file begins with what was logged before it.
@@ -247,7 +249,10 @@ fn runs(executed: &GtidSet, trail: &Trail) -> Vec<Run> {
                 run.content = run.content.union(&content);
                 run.end = file.end;
             }
-            None => out.push(Run { files: vec![of_file], content, end: file.end }),
+            None => {
+                let has_beginning = at > 0 || file.previous.is_empty();
+                out.push(Run { files: vec![of_file], content, end: file.end, has_beginning });
+            }
         }
     }
     out
@@ -256,9 +261,14 @@ fn runs(executed: &GtidSet, trail: &Trail) -> Vec<Run> {
 /// Why nothing that this run wrote and nobody received is proved; `later` runs came after it.
 fn why_not(run: &Run, later: usize, suspicion: &Suspicion, trail: &Trail) -> Option<&'static str> {
     if run.content.common(&suspicion.known).is_empty() {
-        return Some(
-            "they were written by a different mysqld process than the one that was the primary",
-        );
+        return Some(match run.has_beginning {
+            true => {
+                "they were written by a different mysqld process than the one that was the primary"
+            }
+            false => {
+                "its binary logs do not reach back to an acknowledged commit of the mysqld process that wrote them"
+            }
+        });
     }
     match run.end {
         FileEnd::Stopped => {

@@ -186,8 +186,8 @@ fn what_a_later_run_wrote_is_not_proved_beside_what_the_primary_wrote() {
 #[test]
 fn what_its_binary_logs_do_not_hold_is_not_proved() {
     let files = vec![file(2, 11, FileEnd::Current)];
-    let why = "0 proved they were written by a different mysqld process than the one that was the \
-         primary; its binary logs no longer contain them";
+    let why = "0 proved its binary logs do not reach back to an acknowledged commit of the mysqld \
+         process that wrote them; its binary logs no longer contain them";
     assert_eq!(verdict(true, files, Some(&[Starting, Ready])), why);
 }
 
