@@ -94,6 +94,9 @@ pub enum SecretsError {
         /// What the parser wanted.
         why: String,
     },
+    /// A text that stands in for the file has a mistake.
+    #[error("these passwords cannot be stored in a secrets file")]
+    Text,
 }
 
 /// How to log in to hosts.
@@ -139,6 +142,8 @@ pub struct Secrets {
 #[derive(Clone)]
 struct Origin {
     file: Option<PathBuf>,
+    /// Stands in for the file.
+    text: Option<SecretString>,
     environment: BTreeMap<String, SecretString>,
     credentials: Option<PathBuf>,
 }
@@ -160,6 +165,7 @@ impl Origin {
     fn read(&self) -> Result<Content, SecretsError> {
         let mut notes = Vec::new();
         let file = self.file.as_deref().map(|path| read_file(path, &mut notes));
+        let file = file.or_else(|| self.text.as_ref().map(parse_text));
         let file = file.transpose()?.unwrap_or_default();
         read_directory(self.directory().as_deref(), &mut notes)?;
         let credentials = self.credentials.as_deref().map(|it| read_credentials(it, &mut notes));
@@ -250,11 +256,20 @@ impl Secrets {
     /// # Errors
     /// The file is missing, malformed, or readable by its group or by all.
     pub fn load(path: Option<&Path>) -> Result<Self, SecretsError> {
+        Self::of_process(path, None)
+    }
+
+    /// As [`Self::load`], with the text of a file that is on no disk.
+    pub(crate) fn load_text(text: &str) -> Result<Self, SecretsError> {
+        Self::of_process(None, Some(text.into()))
+    }
+
+    fn of_process(path: Option<&Path>, text: Option<SecretString>) -> Result<Self, SecretsError> {
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .filter(|(name, _)| name.starts_with("CONCLAVE_"));
         let credentials = std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from);
-        Self::assemble(path, environment, credentials.as_deref())
+        Self::assemble((path, text), environment, credentials.as_deref())
     }
 
     /// One password only, for a command that asks servers by itself.
@@ -268,9 +283,7 @@ impl Secrets {
     /// # Errors
     /// It is no such text. What is wrong with it is not told, as it holds secrets.
     pub fn of_text(text: &SecretString) -> Result<Self, String> {
-        let (file, _) = file::parse(text.expose_secret())
-            .map_err(|_| "these passwords cannot be stored in a secrets file".to_owned())?;
-        Ok(Self::of_file(file))
+        parse_text(text).map(Self::of_file).map_err(|error| error.to_string())
     }
 
     fn of_file(file: File) -> Self {
@@ -288,12 +301,13 @@ impl Secrets {
     }
 
     fn assemble(
-        path: Option<&Path>,
+        (path, text): (Option<&Path>, Option<SecretString>),
         environment: impl Iterator<Item = (String, String)>,
         credentials: Option<&Path>,
     ) -> Result<Self, SecretsError> {
         let origin = Origin {
             file: path.map(input::expand_home),
+            text,
             environment: environment.map(|(name, value)| (name, value.into())).collect(),
             credentials: credentials.map(Path::to_owned),
         };
@@ -450,6 +464,10 @@ impl Secrets {
         }
         ssh
     }
+}
+
+fn parse_text(text: &SecretString) -> Result<File, SecretsError> {
+    file::parse(text.expose_secret()).map(|(file, _)| file).map_err(|_| SecretsError::Text)
 }
 
 fn read_file(path: &Path, notes: &mut Vec<String>) -> Result<File, SecretsError> {

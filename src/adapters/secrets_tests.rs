@@ -36,7 +36,7 @@ fn nothing() -> std::iter::Empty<(String, String)> {
 fn an_entry_of_the_cluster_goes_before_a_general_one() {
     let directory = tempfile::tempdir().unwrap();
     let path = write(directory.path(), "s", FILE, 0o600);
-    let secrets = Secrets::assemble(Some(&path), nothing(), None).unwrap();
+    let secrets = Secrets::assemble((Some(&path), None), nothing(), None).unwrap();
     assert_eq!(password(&secrets, "app1", "admin").as_deref(), Some("own"));
     assert_eq!(password(&secrets, "app2", "admin").as_deref(), Some("general"));
     assert_eq!(password(&secrets, "app1", "other"), None);
@@ -50,7 +50,7 @@ fn managers_may_have_another_password_on_one_server() {
     let path = write(directory.path(), "s", file, 0o600);
     let environment =
         [("CONCLAVE_CLUSTER_APP1_SERVER_DB3_MYSQL_ADMIN_PASSWORD".into(), "env".into())];
-    let secrets = Secrets::assemble(Some(&path), environment.into_iter(), None).unwrap();
+    let secrets = Secrets::assemble((Some(&path), None), environment.into_iter(), None).unwrap();
     let on = |server: usize| {
         let text = include_str!("../../deploy/samples/app1.toml");
         let definition = crate::config::cluster::parse("app1.toml", text).unwrap();
@@ -73,7 +73,8 @@ fn environment_goes_before_credentials_before_file() {
     write(credentials.path(), "ssh.passphrase", "credential\n", 0o600);
     let environment = [("CONCLAVE_CLUSTER_APP_2_MYSQL_ADMIN_PASSWORD".into(), "env".into())];
     let secrets =
-        Secrets::assemble(Some(&path), environment.into_iter(), Some(credentials.path())).unwrap();
+        Secrets::assemble((Some(&path), None), environment.into_iter(), Some(credentials.path()))
+            .unwrap();
     assert_eq!(password(&secrets, "app-2", "admin").as_deref(), Some("env"));
     assert_eq!(password(&secrets, "app1", "admin").as_deref(), Some("credential"));
     let passphrase = secrets.ssh().passphrase.as_ref().unwrap();
@@ -85,7 +86,7 @@ fn a_file_that_others_may_read_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     for mode in [0o640, 0o604, 0o644] {
         let path = write(directory.path(), &format!("s{mode:o}"), FILE, mode);
-        let error = Secrets::assemble(Some(&path), nothing(), None).unwrap_err();
+        let error = Secrets::assemble((Some(&path), None), nothing(), None).unwrap_err();
         assert!(matches!(error, SecretsError::Open { mode: found, .. } if found == mode));
     }
 }
@@ -95,7 +96,7 @@ fn a_malformed_file_is_refused_without_quoting_it() {
     let directory = tempfile::tempdir().unwrap();
     let text = "[mysql.admin]\npassword = hush\n";
     let path = write(directory.path(), "s", text, 0o600);
-    let error = Secrets::assemble(Some(&path), nothing(), None).unwrap_err();
+    let error = Secrets::assemble((Some(&path), None), nothing(), None).unwrap_err();
     assert!(!format!("{error} {error:?}").contains("hush"), "{error}");
     assert!(matches!(error, SecretsError::Parse { line: 2, .. }), "{error}");
 }
@@ -104,7 +105,7 @@ fn a_malformed_file_is_refused_without_quoting_it() {
 fn an_unknown_key_is_refused_by_name() {
     let directory = tempfile::tempdir().unwrap();
     let path = write(directory.path(), "s", "[mysql.admin]\npasword = \"hush\"\n", 0o600);
-    let error = Secrets::assemble(Some(&path), nothing(), None).unwrap_err();
+    let error = Secrets::assemble((Some(&path), None), nothing(), None).unwrap_err();
     assert!(error.to_string().contains("unknown key pasword; did you mean password?"), "{error}");
     assert!(!error.to_string().contains("hush"), "{error}");
 }
@@ -114,7 +115,7 @@ fn debug_shows_no_secret() {
     let directory = tempfile::tempdir().unwrap();
     let path = write(directory.path(), "s", FILE, 0o600);
     let environment = [("CONCLAVE_MYSQL_X_PASSWORD".into(), "from env".into())];
-    let secrets = Secrets::assemble(Some(&path), environment.into_iter(), None).unwrap();
+    let secrets = Secrets::assemble((Some(&path), None), environment.into_iter(), None).unwrap();
     let shown = format!("{secrets:?}");
     for secret in ["general", "own\"", "from file", "from env"] {
         assert!(!shown.contains(secret), "{shown}");
@@ -125,7 +126,7 @@ fn debug_shows_no_secret() {
 fn password_that_is_put_into_the_directory_later_is_found_and_an_open_file_is_told() {
     let home = tempfile::tempdir().unwrap();
     let path = write(home.path(), "secrets.toml", FILE, 0o600);
-    let secrets = Secrets::assemble(Some(&path), nothing(), None).unwrap();
+    let secrets = Secrets::assemble((Some(&path), None), nothing(), None).unwrap();
     assert_eq!(password(&secrets, "app2", "repl"), None);
     let directory = home.path().join("secrets.d");
     fs::create_dir(&directory).unwrap();
@@ -137,7 +138,7 @@ fn password_that_is_put_into_the_directory_later_is_found_and_an_open_file_is_to
     fs::set_permissions(&late, fs::Permissions::from_mode(0o644)).unwrap();
     assert_eq!(password(&secrets, "app2", "repl"), None);
     assert!(secrets.trouble().unwrap().contains("chmod 600"));
-    Secrets::assemble(Some(&path), nothing(), None).unwrap_err();
+    Secrets::assemble((Some(&path), None), nothing(), None).unwrap_err();
 }
 
 #[test]
@@ -167,7 +168,8 @@ fn reload_takes_new_secrets_and_keeps_all_old_ones_after_a_mistake() {
     let (home, credentials) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let path = write(home.path(), "s", FILE, 0o600);
     let credential = write(credentials.path(), "mysql.repl", "first", 0o600);
-    let secrets = Secrets::assemble(Some(&path), nothing(), Some(credentials.path())).unwrap();
+    let secrets =
+        Secrets::assemble((Some(&path), None), nothing(), Some(credentials.path())).unwrap();
     let clone = secrets.clone();
     let in_use = || {
         let key = clone.current_ssh().key_file.as_ref().map(|key| key.display().to_string());
@@ -191,7 +193,7 @@ fn file_from_windows_is_read_and_a_pasted_password_gets_a_note() {
     let path = write(home.path(), "s", "", 0o600);
     let text = "\u{FEFF}[mysql.admin]\r\npassword\u{A0}= \"hush\u{200B}\"\r\n[ssh]\r\nkey_file = '~/k'\r\n";
     fs::write(&path, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap();
-    let secrets = Secrets::assemble(Some(&path), nothing(), None).unwrap();
+    let secrets = Secrets::assemble((Some(&path), None), nothing(), None).unwrap();
     assert_eq!(password(&secrets, "app1", "admin").as_deref(), Some("hush\u{200B}"));
     assert_eq!(secrets.ssh().key_file, input::home().map(|home| home.join("k")));
     let [note] = &secrets.notes()[..] else { panic!("{:?}", secrets.notes()) };
@@ -206,7 +208,7 @@ fn secrets_from_a_pipe_survive_a_reload() {
     writer.write_all(FILE.as_bytes()).unwrap();
     drop(writer);
     let path = format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&reader));
-    let secrets = Secrets::assemble(Some(Path::new(&path)), nothing(), None).unwrap();
+    let secrets = Secrets::assemble((Some(Path::new(&path)), None), nothing(), None).unwrap();
     secrets.reload().unwrap_err();
     assert_eq!(password(&secrets, "app2", "admin").as_deref(), Some("general"));
 }

@@ -176,7 +176,7 @@ fn place(application: &Application, server: &Server) -> Place {
 }
 
 /// Writes the passwords and the scripts of an application of MHA.
-pub(super) fn write_files(dir: &Path, name: &str, made: &Translation) -> io::Result<()> {
+fn write_files(dir: &Path, name: &str, made: &Translation) -> io::Result<()> {
     let scripts = made.scripts.iter().map(|script| {
         let text = format!(
             "#!/bin/sh\n# {}_script of {name}, as MHA called it\n{}",

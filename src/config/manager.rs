@@ -59,6 +59,21 @@ pub struct HttpConfig {
     pub is_cut_off_set: bool,
 }
 
+/// What a command gives to the manager inside it, in place of files.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Part {
+    /// The text of a secrets file.
+    pub secrets: String,
+    /// The shell text of each hook.
+    pub hooks: BTreeMap<String, String>,
+}
+
+impl std::fmt::Debug for Part {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Part(***)")
+    }
+}
+
 /// A checked `manager.toml`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManagerConfig {
@@ -76,8 +91,9 @@ pub struct ManagerConfig {
     pub data_engine: Option<Kind>,
     /// File with this manager's secrets.
     pub secrets: PathBuf,
-    /// It runs inside another command, which hears signals and has the scripts' environment.
-    pub is_part: bool,
+    /// It runs inside another command, which hears signals and has the scripts' environment. `secrets` and `hooks_dir` are
+    /// then not read.
+    pub part: Option<Part>,
     /// Where the scripts are that definitions name as hooks.
     pub hooks_dir: PathBuf,
     /// Mutual TLS, or plain text by choice.
@@ -152,7 +168,7 @@ fn manager(top: &Section<'_, '_>) -> ManagerConfig {
         data_dir: top.need("data_dir", directory(top)),
         data_engine: top.choice("data_engine", &Kind::ALL.map(|kind| (kind.name(), kind))),
         secrets: top.need("secrets", top.text("secrets")).into(),
-        is_part: false,
+        part: None,
         hooks_dir: top.local_path("hooks_dir").unwrap_or_else(|| HOOKS_DIR.into()),
         http: http(top, &security, address),
         security,

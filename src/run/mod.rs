@@ -93,7 +93,11 @@ const FILES: u64 = 65_536;
 /// It could not start, or its storage failed: one sentence with what to do.
 pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     allow_many_files();
-    let secrets = Arc::new(Secrets::load(Some(&config.secrets))?);
+    let is_part = config.part.is_some();
+    let secrets = Arc::new(match &config.part {
+        Some(part) => Secrets::load_text(&part.secrets)?,
+        None => Secrets::load(Some(&config.secrets))?,
+    });
     let keyring = match &config.security {
         Security::Insecure => None,
         Security::Tls(files) => Some(Keyring::open(files)?),
@@ -101,7 +105,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let listener = raft::listen(config.listen)?;
     let http = config.http.as_ref().map(api::http::listen).transpose()?;
     // A manager inside another command leaves the signals to that command.
-    let hangups = (!config.is_part).then(|| signal(SignalKind::hangup()));
+    let hangups = (!is_part).then(|| signal(SignalKind::hangup()));
     let hangups = hangups.transpose().context("listen for SIGHUP")?;
     let node = Node::start(NodeOptions {
         id: config.id.0,
@@ -128,7 +132,10 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let hooks = hooks.with_variables(Arc::new(move |order| {
         crate::adapters::hook::orchestrator::variables(&state.borrow(), order)
     }));
-    let hooks = if config.is_part { hooks.with_environment() } else { hooks };
+    let hooks = match config.part {
+        Some(part) => hooks.with_commands(part.hooks).with_environment(),
+        None => hooks,
+    };
     let live = live::Live::new(ManagerId(node.id()), SystemClock.now());
     let booths = ballot::Booths::new(node.clone(), node.tls());
     let world =
@@ -192,7 +199,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     tracing::info!(manager = node.id(), rack = %config.rack, listen = %config.listen, "running");
 
     let unit = notify::Service::ready();
-    let end = until_told(&node, config.is_part).await;
+    let end = until_told(&node, is_part).await;
     unit.stopping();
     tracing::info!("stopping");
     stopper.send_replace(true);

@@ -1,43 +1,52 @@
 //! One process that does it all, as MHA did: a group of one manager inside this process, for one
 //! application, as long as the process runs.
 //!
-//! ```text
-//!   DIR/app1.conclave/   lock     held by this process
-//!                        tls/     its certificates: only who can read them can tell it anything
-//!                        data/    what it agreed with itself; a failover cut short goes on from it
-//!                        acting   something is under way that the next process should finish
-//!                        epoch    the newest: commands of an earlier life must not outrank it
-//! ```
+//! Its passwords and scripts are only in memory. [`Folder`] has its files.
 //! It listens on the loopback interface only.
 
 // It starts within milliseconds, for which somebody waits.
 #![allow(clippy::disallowed_methods)]
 
 use std::{
-    fs::{self, DirBuilder, File},
-    io,
+    fs, io,
     net::{SocketAddr, TcpListener},
-    os::unix::fs::{DirBuilderExt, MetadataExt},
-    path::{Path, PathBuf},
+    path::Path,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
-use conclave_core::model::{ClusterDefinition, ManagerId};
+use conclave_core::{
+    decide::view::place,
+    model::{ClusterDefinition, ManagerId},
+};
+use futures::future::join_all;
+use secrecy::ExposeSecret;
 
-use super::{journal::Journal, look::Look, options::Given, signals, site};
+use super::{
+    folder::{self, Folder, absent},
+    journal::Journal,
+    look::Look,
+    options::Given,
+    signals, site,
+};
 use crate::{
+    adapters::{
+        clock::SystemClock,
+        secrets::Secrets,
+        ssh::{SshPort, SshPortOptions},
+    },
     api::pb::{
         ClusterApplyRequest, ClusterRequest, GroupInitRequest, GroupMember,
         admin_client::AdminClient,
     },
-    cli::waits::QUICK_POLL,
+    cli::waits::{QUICK_POLL, SERVER_ANSWER},
     cli::{
-        Failure, Start, import,
+        Failure, Start,
         reach::{Managers, Reach, caller, ensure, tell},
     },
     config::{
         ManagerConfig, Security,
-        manager::{LogFormat, RaftTimings},
+        manager::{LogFormat, Part, RaftTimings},
     },
     tls::{self, TlsFiles},
 };
@@ -46,15 +55,18 @@ use crate::{
 const ME: &str = "m1";
 /// How long it may take to be ready.
 const READY: Duration = Duration::from_secs(30);
-/// A failover that was cut short longer ago is somebody else's by now.
-const LEFT_OVER: Duration = Duration::from_secs(600);
+/// The pause between two renewals of its files.
+const KEEP: Duration = Duration::from_secs(1);
+/// How long a host may take to show its fencing token. The master's host may be dead.
+const TOKEN: Duration = Duration::from_secs(1);
+/// The manager counts up to an epoch one by one, so it ignores a host's token beyond this one.
+const MOST_EPOCHS: u64 = 1_000;
 
 /// Where it lives.
 pub(super) struct House {
-    dir: PathBuf,
+    pub(super) folder: Folder,
     address: SocketAddr,
-    /// Held as long as this is.
-    _lock: File,
+    part: Part,
 }
 
 impl House {
@@ -63,52 +75,44 @@ impl House {
     /// # Errors
     /// Another process looks after the application, the directory cannot be used, or the manager would not
     /// find a server that was looked at.
-    pub(super) fn open(workdir: &Path, app: &str, look: &Look) -> Result<Self, Failure> {
+    pub(super) async fn open(workdir: &Path, app: &str, look: &Look) -> Result<Self, Failure> {
         if !look.astray.is_empty() {
             return Err(Failure::refused(look.astray.join("\n")));
         }
-        let dir = dir(workdir, app);
-        fs::create_dir_all(workdir)
-            .map_err(|error| Failure::refused(format!("make {}: {error}", workdir.display())))?;
+        let folder = Folder::open(workdir, app)?;
         let failed = |what: &str| {
-            let dir = dir.display().to_string();
-            let what = what.to_owned();
-            move |error: io::Error| Failure::refused(format!("{what} {dir}: {error}"))
+            let what = format!("{what} {}", folder.path().display());
+            move |error: io::Error| Failure::refused(format!("{what}: {error}"))
         };
-        private(&dir).map_err(failed("use"))?;
-        let lock = File::options().create(true).append(true).open(dir.join("lock"));
-        let lock = lock.map_err(failed("lock"))?;
-        if lock.try_lock().is_err() {
-            return Err(Failure::refused(format!(
-                "{app} is looked after by another process on this host, which has locked {}. \
-                 masterha_check_status shows it, masterha_stop ends it.",
-                dir.display()
-            )));
-        }
-        let tls = dir.join("tls");
-        if !tls.join("admin.key").exists() {
-            if tls.exists() {
-                fs::remove_dir_all(&tls).map_err(failed("clear"))?;
-            }
+        let clear = |name: &str| {
+            fs::remove_dir_all(folder.path().join(name)).or_else(absent).map_err(failed("clear"))
+        };
+        let tls = folder.path().join("tls");
+        if [ME, "admin"].iter().any(|name| TlsFiles::of(&tls, name).load().is_err()) {
+            clear("tls")?;
             let name = (ME.to_owned(), vec!["127.0.0.1".to_owned()]);
             tls::init(&tls, &[name]).map_err(Failure::refused)?;
         }
-        for stale in ["secrets.d", "hooks"] {
-            // Of another day's file.
-            let _ = fs::remove_dir_all(dir.join(stale));
-        }
-        let name = look.made.definition.name.as_str();
-        import::write_files(&dir, name, &look.made).map_err(failed("write to"))?;
-        import::write(&dir.join("secrets.toml"), &look.ssh, 0o600).map_err(failed("write to"))?;
-        if !is_cut_short(workdir, app) {
+        // Version 0.2 has left passwords and scripts there.
+        ["secrets.d", "hooks"].into_iter().try_for_each(clear)?;
+        if !folder::is_cut_short(workdir, app) {
             // With an earlier process's state the manager would act on an old file and an old primary. The epochs are
             // counted up again to where they were.
-            fs::remove_dir_all(dir.join("data")).or_else(absent).map_err(failed("clear"))?;
-            fs::remove_file(dir.join("acting")).or_else(absent).map_err(failed("clear"))?;
+            clear("data")?;
+            folder.note_acting(false);
+        }
+        let part = Part {
+            secrets: format!("{}\n{}", look.made.secrets.expose_secret(), look.ssh),
+            hooks: look.made.scripts.iter().map(|it| (it.name.clone(), it.text())).collect(),
+        };
+        if folder.epoch().is_none()
+            && let Some(epoch) = epoch_of_hosts(look, &part).await?
+        {
+            folder.note_epoch(epoch)?;
         }
         let port = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
         let address = port.map_err(failed("find a port for"))?;
-        Ok(Self { dir, address, _lock: lock })
+        Ok(Self { folder, address, part })
     }
 
     /// Runs the manager beside `work`, which is handed how to ask it, until that is done.
@@ -126,14 +130,30 @@ impl House {
             ended = manager => Err(match ended { Ok(()) => signals::ended(), Err(error) => Failure::refused(format!(
                     "the manager inside this process ended: {error:#}. If it does so again, remove {}: that is \
                      made anew then",
-                    self.dir.join("data").display()
+                    self.folder.path().join("data").display()
                 )), }),
             done = work(&managers) => done,
+            never = self.keep_files() => match never {},
+        }
+    }
+
+    async fn keep_files(&self) -> std::convert::Infallible {
+        let mut has_failed = false;
+        loop {
+            tokio::time::sleep(KEEP).await;
+            let kept = self.folder.keep();
+            if let (Err(error), false) = (&kept, has_failed) {
+                tracing::warn!(
+                    "cannot keep the files in {}: {error}",
+                    self.folder.path().display()
+                );
+            }
+            has_failed = kept.is_err();
         }
     }
 
     fn files(&self, name: &str) -> TlsFiles {
-        TlsFiles::of(&self.dir.join("tls"), name)
+        TlsFiles::of(&self.folder.path().join("tls"), name)
     }
 
     fn config(&self) -> ManagerConfig {
@@ -142,11 +162,11 @@ impl House {
             rack: "local".into(),
             listen: self.address,
             advertise: self.address.to_string(),
-            data_dir: self.dir.join("data"),
+            data_dir: self.folder.path().join("data"),
             data_engine: None,
-            is_part: true,
-            secrets: self.dir.join("secrets.toml"),
-            hooks_dir: self.dir.join("hooks"),
+            part: Some(self.part.clone()),
+            secrets: Default::default(),
+            hooks_dir: Default::default(),
             security: Security::Tls(self.files(ME)),
             mysql_tls: Default::default(),
             mysql_clusters: Default::default(),
@@ -209,7 +229,7 @@ impl House {
         }
         // What an earlier process knew of the servers may be wrong by now: it is looked at anew.
         let mut is_known = known.is_some();
-        let newest = self.epoch();
+        let newest = self.folder.epoch();
         // No failover may begin while the epoch is counted up.
         let mut idle = definition.clone();
         idle.policy.automatic = false;
@@ -223,8 +243,8 @@ impl House {
             let status = site::status(managers).await?;
             let epoch = site::cluster(&status, name).map_or(0, |cluster| cluster.epoch);
             if newest.is_none_or(|newest| epoch > newest) {
-                self.note_epoch(epoch)?;
-                self.note_acting(false);
+                self.folder.note_epoch(epoch)?;
+                self.folder.note_acting(false);
                 self.apply(managers, definition).await?;
                 return Ok(false);
             }
@@ -241,35 +261,6 @@ impl House {
         let ask = ClusterApplyRequest { caller: caller(), definition, ..Default::default() };
         ensure(managers, ask, AdminClient::cluster_apply).await.map(drop)
     }
-
-    fn epoch(&self) -> Option<u64> {
-        fs::read_to_string(self.dir.join("epoch")).ok()?.trim().parse().ok()
-    }
-
-    /// Keeps the newest epoch: hosts remember it, and refuse whoever comes with an older one.
-    pub(super) fn note_epoch(&self, epoch: u64) -> Result<(), Failure> {
-        if self.epoch() == Some(epoch) {
-            return Ok(());
-        }
-        let file = self.dir.join("epoch");
-        let wrong = |error| Failure::refused(format!("write {}: {error}", file.display()));
-        fs::write(&file, epoch.to_string()).map_err(wrong)
-    }
-
-    /// Something is under way.
-    pub(super) fn is_acting(&self) -> bool {
-        self.dir.join("acting").exists()
-    }
-
-    /// Marks that something is under way that the next process should finish, or that all is over.
-    pub(super) fn note_acting(&self, is_acting: bool) {
-        let file = self.dir.join("acting");
-        // It is a hint for the next process; without it that one looks at everything anew.
-        let _ = match is_acting {
-            true => File::create(&file).map(drop),
-            false => fs::remove_file(&file),
-        };
-    }
 }
 
 /// The definition for one process: it changes no server before a failover or a switch, and makes MHA's choices.
@@ -285,54 +276,19 @@ pub(super) fn definition(look: &Look, given: &Given) -> ClusterDefinition {
     definition
 }
 
-fn dir(workdir: &Path, app: &str) -> PathBuf {
-    workdir.join(format!("{app}.conclave"))
-}
-
-/// An earlier process was killed in the middle of a failover a short while ago.
-pub(super) fn is_cut_short(workdir: &Path, app: &str) -> bool {
-    let at = fs::metadata(dir(workdir, app).join("acting")).and_then(|about| about.modified());
-    at.is_ok_and(|at| at.elapsed().is_ok_and(|age: Duration| age < LEFT_OVER))
-}
-
-fn absent(error: io::Error) -> io::Result<()> {
-    if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) }
-}
-
-/// A directory of one's own, in a place where others may write, too.
-fn private(dir: &Path) -> io::Result<()> {
-    match DirBuilder::new().mode(0o700).create(dir) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-        made => return made,
-    }
-    let about = dir.symlink_metadata()?;
-    let me = nix::unistd::geteuid().as_raw();
-    match about.is_dir() && about.uid() == me && about.mode() & 0o077 == 0 {
-        true => Ok(()),
-        false => Err(io::Error::other(format!(
-            "this must be a directory that only user {me} can enter; remove it, or name another \
-             manager_workdir"
-        ))),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::fs::{PermissionsExt, symlink};
-
-    use super::*;
-
-    #[test]
-    fn a_directory_that_others_can_enter_or_lead_elsewhere_is_not_used() {
-        let base = tempfile::tempdir().unwrap();
-        let dir = base.path().join("app1.conclave");
-        private(&dir).unwrap();
-        private(&dir).unwrap();
-        fs::set_permissions(&dir, fs::Permissions::from_mode(0o755)).unwrap();
-        assert!(private(&dir).is_err());
-        let link = base.path().join("link");
-        fs::set_permissions(&dir, fs::Permissions::from_mode(0o700)).unwrap();
-        symlink(&dir, &link).unwrap();
-        assert!(private(&link).is_err());
-    }
+/// The highest epoch among the hosts' fencing tokens; `None`: no host has shown one. The hosts refuse the commands of a lower epoch,
+/// also after a clean-up has removed the manager's own record.
+async fn epoch_of_hosts(look: &Look, part: &Part) -> Result<Option<u64>, Failure> {
+    let secrets = Arc::new(Secrets::load_text(&part.secrets).map_err(Failure::refused)?);
+    let remote = &SshPort::new(secrets, &SshPortOptions::default());
+    let clusters = look.view.group.clusters.values();
+    let places = clusters.flat_map(|it| it.definition.hosts().filter_map(|host| place(it, host)));
+    let asked = places.map(|at| async move {
+        let is_alive = look.facts(at.server.name.as_str()).is_some();
+        remote
+            .seen_epoch(&at, SystemClock.after(if is_alive { SERVER_ANSWER } else { TOKEN }))
+            .await
+    });
+    let epochs = join_all(asked).await.into_iter().flatten().map(|it| it.0);
+    Ok(epochs.filter(|it| (1..=MOST_EPOCHS).contains(it)).max())
 }

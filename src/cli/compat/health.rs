@@ -261,6 +261,7 @@ impl StatusFile {
         if !master.is_empty() {
             text += &format!("\tmaster:{master}");
         }
+        self.path.parent().map_or(Ok(()), fs::create_dir_all)?;
         let mut file = File::options().create(true).write(true).truncate(false).open(&self.path)?;
         // Whoever reads it holds the lock, too.
         file.lock()?;

@@ -21,6 +21,7 @@ use super::{
     conf_host::in_force,
     faces::Faces,
     files::{Hindrance, Marks},
+    folder,
     health::{self, State, StatusFile},
     journal::Journal,
     look::{self, Look},
@@ -268,7 +269,7 @@ impl Watch<'_> {
             false => (look, 0),
         };
         // The servers are as a failover left them that is to be finished.
-        let is_cut_short = alone::is_cut_short(&self.site.workdir, app);
+        let is_cut_short = folder::is_cut_short(&self.site.workdir, app);
         if !is_cut_short {
             self.check_start(&look)?;
         }
@@ -279,7 +280,7 @@ impl Watch<'_> {
             return Ok(0);
         }
 
-        let house = House::open(&self.site.workdir, app, &look)?;
+        let house = House::open(&self.site.workdir, app, &look).await?;
         let work = house.beside(start, async |managers: &Managers| {
             let is_resumed = house.settle(managers, &definition, self.journal).await?;
             if is_cut_short && !is_resumed {
@@ -289,7 +290,7 @@ impl Watch<'_> {
             let alone = Alone { house, marks, definition, is_resumed };
             self.follow(managers, Some(&alone)).await
         });
-        let code = signals::unless_ended(self.journal, || house.is_acting(), work).await?;
+        let code = signals::unless_ended(self.journal, || house.folder.is_acting(), work).await?;
         // Somebody was left out from the start.
         Ok(if code == 0 && missing > 0 { 10 } else { code })
     }
@@ -339,7 +340,7 @@ impl Watch<'_> {
         let cluster = cluster.ok_or_else(|| Failure::refused("the group knows it no more"))?;
         let faces = Faces { application: &self.site.application, cluster };
         if let Some(alone) = alone {
-            alone.house.note_epoch(cluster.epoch)?;
+            alone.house.folder.note_epoch(cluster.epoch)?;
         }
         let (report, is_replaced) = match ending {
             Ending::Well => return Ok(0),
@@ -442,7 +443,7 @@ impl Watch<'_> {
             };
             let faces = Faces { application: &self.site.application, cluster };
             if let Some(alone) = alone {
-                alone.house.note_acting(cluster.attempt.is_some());
+                alone.house.folder.note_acting(cluster.attempt.is_some());
                 held = self.hold(managers, alone, cluster, held).await?;
             }
             let newest = cluster.last_attempt.as_ref().map(|attempt| attempt.id.clone());
@@ -469,6 +470,9 @@ impl Watch<'_> {
                 self.tell_state(state, &notes, &faces, (is_first, ping));
                 seen = Some(state);
                 (since, touched) = (Instant::now(), Instant::now());
+            } else if !self.file.path().exists() {
+                // A clean-up has removed it. A failure was logged with the last change of the state.
+                let _ = self.file.write(state, master.as_deref().unwrap_or_default());
             } else if state == State::PingOk && touched.elapsed() >= interval {
                 touched = Instant::now();
                 // It is written again when the state changes.

@@ -14,6 +14,7 @@ mod check;
 mod conf_host;
 mod faces;
 mod files;
+mod folder;
 mod health;
 mod journal;
 mod links;

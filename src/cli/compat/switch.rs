@@ -19,6 +19,7 @@ use super::{
     conf_host::in_force,
     faces::Faces,
     files::Marks,
+    folder,
     health::{self, State, StatusFile},
     journal::Journal,
     look,
@@ -149,7 +150,7 @@ impl Switch<'_> {
             self.journal.warning(warning);
         }
         // The servers are as a switch left them that is to be finished.
-        let is_cut_short = alone::is_cut_short(&self.site.workdir, self.site.name());
+        let is_cut_short = folder::is_cut_short(&self.site.workdir, self.site.name());
         if look.primary().is_none() && !is_cut_short {
             return Err(check::no_master(self.site, &look));
         }
@@ -159,19 +160,19 @@ impl Switch<'_> {
         }
         let mut definition = alone::definition(&look, self.given);
         definition.policy.automatic = false;
-        let house = House::open(&self.site.workdir, self.site.name(), &look)?;
+        let house = House::open(&self.site.workdir, self.site.name(), &look).await?;
 
         let done = house.beside(start, async |managers: &Managers| {
             let is_resumed = house.settle(managers, &definition, self.journal).await?;
             if look.primary().is_none() && !is_resumed {
                 return Err(check::no_master(self.site, &look));
             }
-            house.note_acting(true);
+            house.folder.note_acting(true);
             let done = work(managers).await;
             let status = site::status(managers).await?;
             if let Some(cluster) = site::cluster(&status, &self.site.cluster) {
-                house.note_epoch(cluster.epoch)?;
-                house.note_acting(cluster.attempt.is_some());
+                house.folder.note_epoch(cluster.epoch)?;
+                house.folder.note_acting(cluster.attempt.is_some());
             }
             done
         });

@@ -68,7 +68,9 @@ impl Script {
     /// `CONCLAVE_OLD_PRIMARY` where servers differ.
     pub fn text(&self) -> String {
         let quoted = |dir: &PathBuf| escape::for_mysql(&dir.display().to_string());
-        let enter = self.dir.as_ref().map(|dir| format!("cd {} || exit 1\n", quoted(dir)));
+        // The host's clean-up may have removed the directory, and a script with an absolute path does not need it.
+        let enter =
+            self.dir.as_ref().map(|dir| format!("cd {} 2>/dev/null || cd /\n", quoted(dir)));
         let set = |options: &String| format!("more={}", options.trim_start());
         let has_options = self.options.iter().any(|(_, options)| !options.is_empty());
         let prepare =

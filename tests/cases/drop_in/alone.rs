@@ -68,6 +68,45 @@ fn manager_changes_nothing_and_after_its_restart_replaces_a_dead_master_among_er
 }
 
 #[test]
+fn manager_fails_over_after_a_clean_up_has_removed_its_workdir() {
+    let lab = names::lab();
+    let [db1, db2, db3] = hosts(&lab);
+    let [workdir, calls, script] = ["work", "calls", "move.sh"].map(|it| lab.root().join(it));
+    fs::write(&script, format!("echo \"$1\" >>{}\n", calls.display())).unwrap();
+    let file = conf(&lab, &format!("master_ip_failover_script=sh {}", script.display()));
+    // An earlier process has left this token, and a clean-up has removed its own record.
+    let token = "mkdir -p /run/conclave; echo 5 1 1 >/run/conclave/turnstile.app1";
+    assert!(db1.run("sh", &["-ec", token], b"").unwrap().status.success());
+    // Its current directory is removed too.
+    let start = "mkdir -p \"$1/start\"; cd \"$1/start\"; exec \"$0\" masterha_manager --workdir=\"$1\" --conf=\"$2\"";
+    let args = ["-ec", start, crate::program(), workdir.to_str().unwrap(), file.to_str().unwrap()];
+    let screen = file.with_file_name("screen.log");
+    let mut manager = lab.host("m1").unwrap().spawn("sh", &args, &[], &screen).unwrap();
+    let is_watching = || {
+        let health = fs::read_to_string(workdir.join("app1.master_status.health"));
+        health.is_ok_and(|it| it.contains("PING_OK"))
+            && workdir.join("app1.conclave/epoch").exists()
+    };
+    stand::wait("a good ping", is_watching);
+    // The manager may write a file into a directory that is being removed.
+    stand::wait("the clean-up", || fs::remove_dir_all(&workdir).is_ok());
+    stand::wait("its files to be back", is_watching);
+
+    // Only a command that the old master's host accepts can bring this row.
+    for replica in [&db2, &db3] {
+        replica.sql("STOP REPLICA IO_THREAD").unwrap();
+    }
+    insert(&db1, 1);
+    db1.kill_mysqld().unwrap();
+    let ended = manager.wait(SOON).unwrap();
+    let log = fs::read_to_string(file.with_file_name("manager.log")).unwrap();
+    assert_eq!(ended.code(), Some(0), "{log}");
+    assert!(fs::read_to_string(calls).unwrap().contains("--command=start"), "{log}");
+    assert!(workdir.join("app1.failover.complete").exists());
+    wait_rows(&[&db2, &db3], "1");
+}
+
+#[test]
 fn binlog_server_stands_in_for_a_master_that_was_lost_before_the_command() {
     let lab = names::lab();
     let [db1, db2, db3] = hosts(&lab);
