@@ -16,6 +16,7 @@ use super::{
     certificates::Certificates,
     inspect::Inspector,
     live::{self, Frame, Live},
+    logins::Logins,
     ports,
     takeover::Takeover,
 };
@@ -37,9 +38,6 @@ const ASKED: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// How long a majority may take to confirm a leader that a lease is asked of.
 const CONFIRMED: std::time::Duration = std::time::Duration::from_millis(500);
-
-/// How long a login may take that is tried out.
-const LOGIN: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// The desk of a running manager.
 pub struct Office {
@@ -302,8 +300,10 @@ impl Desk for Office {
         let group = self.group();
         let Some(cluster) = group.clusters.get(cluster) else { return Tried::default() };
         let places = cluster.definition.hosts().filter_map(|host| place(cluster, host));
+        let (remote, node, live) = (self.remote.clone(), self.node.clone(), self.live.clone());
+        let logins = &Logins { remote, node, live };
         let tries = places.map(|place| async move {
-            let trial = self.remote.try_login(&place, SystemClock.after(LOGIN)).await;
+            let trial = logins.try_out(&place).await;
             (place.server.name, trial)
         });
         let hooks = cluster.definition.hooks.iter();

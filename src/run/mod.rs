@@ -22,6 +22,7 @@ mod inspect;
 pub mod leader;
 pub mod live;
 mod load;
+mod logins;
 pub mod mail;
 pub mod notify;
 pub mod pace;
@@ -173,8 +174,9 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let leader = tokio::spawn(leader.run(stop.clone()));
     let apart = apart::Apart::start("probes").context("start the threads for probes")?;
     let probes = apart.spawn(probes.run(node.state(), stop.clone()));
-    let stock = tokio::spawn(stock.watch(node.state(), live.clone(), stop.clone()));
-    let warmer = tokio::spawn(warm(remote.clone(), node.clone(), live.clone(), stop.clone()));
+    let stock = tokio::spawn(stock.watch(node.clone(), live.clone(), stop.clone()));
+    let logins = logins::Logins { remote, node: node.clone(), live: live.clone() };
+    let warmer = tokio::spawn(warm(logins.clone(), stop.clone()));
     let pulse = tokio::spawn(pulse(live.clone(), stop.clone()));
     let identity = tokio::spawn(guard_identity(node.clone(), stop.clone()));
 
@@ -183,6 +185,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     background.spawn(certificates.clone().collect(node.clone(), booths.clone()));
     background.spawn(certificates::log_expiry(keyring.clone()));
     background.spawn(publish::Publishers { port, node: node.clone(), live: live.clone() }.run());
+    background.spawn(logins.run());
     background.spawn(verify::run(node.clone(), desk));
     if let Some(hangups) = hangups {
         let (keyring, node, mysql) = (keyring.clone(), node.clone(), mysql.clone());
@@ -261,21 +264,21 @@ async fn guard_identity(node: Node, mut stop: watch::Receiver<bool>) {
 
 /// Keeps sessions to the hosts open, so that a failover finds them open, and tells in advance where
 /// it would not.
-async fn warm(remote: Arc<SshPort>, node: Node, live: live::Live, mut stop: watch::Receiver<bool>) {
+async fn warm(logins: logins::Logins, mut stop: watch::Receiver<bool>) {
     let mut warming = JoinSet::new();
     loop {
-        let group = node.state().borrow().clone();
+        let group = logins.node.state().borrow().clone();
         for cluster in group.clusters.values().filter(|it| !it.is_leaving()) {
             for host in cluster.definition.hosts() {
                 let at = conclave_core::decide::view::place(cluster, host);
                 if let Some(at) = at {
-                    let (remote, live) = (remote.clone(), live.clone());
+                    let logins = logins.clone();
                     let delay = WARM_PAUSE * (warming.len() / WARM_BATCH) as u32;
                     warming.spawn(async move {
                         tokio::time::sleep(delay).await;
-                        let warmed = Box::pin(warm_host(&remote, &live, &at));
+                        let warmed = Box::pin(warm_host(&logins, &at));
                         if let Err(panic) = contain::future(warmed).await {
-                            live.panicked(&at.cluster, Some(&at.server.name), &panic);
+                            logins.live.panicked(&at.cluster, Some(&at.server.name), &panic);
                         }
                     });
                 }
@@ -296,7 +299,8 @@ async fn warm(remote: Arc<SshPort>, node: Node, live: live::Live, mut stop: watc
 const COPY_CHECK: Micros = Micros(4_000_000);
 
 /// Logs in to one host, and checks the prerequisites of binlog recovery there if that is due.
-async fn warm_host(remote: &SshPort, live: &live::Live, at: &Place) {
+async fn warm_host(logins: &logins::Logins, at: &Place) {
+    let logins::Logins { remote, live, .. } = logins;
     let (cluster, server) = (&at.cluster, &at.server.name);
     let login = remote.warm(at, SystemClock.now().plus(WARM)).await;
     let login = login.map_err(|error| error.to_string());
@@ -305,6 +309,7 @@ async fn warm_host(remote: &SshPort, live: &live::Live, at: &Place) {
     }
     let is_in = login.is_ok();
     live.saw_host(cluster, server, login, SystemClock.now());
+    logins.report(at);
     let is_located = at.server.is_copy() || !at.server.data_dir.is_empty();
     let is_due = || match at.server.is_copy() {
         true => {

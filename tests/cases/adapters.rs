@@ -44,6 +44,12 @@ const RELEASE: &str = "CONCLAVE_LAB_MYSQL";
 /// A scene creates this file beside the secrets to ask for its fault. The test removes it after the fault.
 const FAULT_REQUEST: &str = "fault-request";
 const STEP_LIMIT: Duration = Duration::from_secs(10);
+/// Stops the processes of sshd's sessions for a second. sshd goes on answering new logins.
+const PAUSE_SESSIONS: &str = r#"children() { grep -ls "^PPid:\s*$1$" /proc/[0-9]*/status | cut -d/ -f3; }
+    sessions=$(for pid in $(children "$(cat /run/sshd.pid)"); do echo "$pid"; children "$pid"; done)
+    [ -n "$sessions" ]
+    kill -STOP $sessions || true
+    setsid -f sh -c 'sleep 1; kill -CONT "$@"' sh $sessions </dev/null >/dev/null 2>&1"#;
 
 // ---- Outside: the tests ------------------------------------------------------------------
 
@@ -105,6 +111,11 @@ fn commands_on_hosts_are_carried_out_by_the_newest_actor_only() {
     assert!(lab.host("db2").unwrap().mysqld_pid().unwrap().is_some());
     let db3 = lab.host("db3").unwrap();
     play_with_fault(&lab, "standing_session_to_a_dead_host", || db3.power_off().unwrap());
+    play_with_fault(&lab, "slow_session_without_a_key", || {
+        std::fs::write(lab.ssh_key().with_extension("pub"), "").unwrap();
+        let paused = lab.host("db2").unwrap().run("sh", &["-ec", PAUSE_SESSIONS], b"").unwrap();
+        assert!(paused.status.success(), "{paused:?}");
+    });
     lab.down().unwrap();
 }
 
@@ -210,6 +221,7 @@ fn inside() {
             "vips" => vips(&world).await,
             "fence" => fence(&world).await,
             "standing_session_to_a_dead_host" => standing_session_to_a_dead_host(&world).await,
+            "slow_session_without_a_key" => slow_session_without_a_key(&world).await,
             other => panic!("no scene {other:?}"),
         }
     });
@@ -732,6 +744,19 @@ async fn fence(world: &World) {
     assert!(said.contains("no mysqld was running in /srv/data"), "{said}");
     let late = world.on_host("db1", token(2, 9, 9), fence("/srv/data", None)).await.unwrap_err();
     assert_eq!(late.trouble, Trouble::Superseded);
+}
+
+async fn slow_session_without_a_key(world: &World) {
+    world.ssh.warm(&place("db2"), soon_enough()).await.unwrap();
+    fault().await;
+    let drop = RemoteCommand::DropVip { vip: vip() };
+    // On a loaded machine the first command may begin too late for the host. A step is repeated too.
+    if let Err(error) = world.on_host("db2", token(4, 1, 1), drop.clone()).await {
+        assert_eq!(error.trouble, Trouble::Answered, "{error}");
+    }
+    let refused = world.ssh.try_login(&place("db2"), soon_enough()).await.ended.unwrap_err();
+    assert_eq!(refused.trouble, Trouble::Denied, "{refused}");
+    world.on_host("db2", token(4, 1, 2), drop).await.unwrap();
 }
 
 async fn standing_session_to_a_dead_host(world: &World) {

@@ -140,12 +140,18 @@ async fn key_files(scene: &Scene) {
     let named = scene.write("my key", &pasted);
     scene.reload("[ssh]\nkey_file = '~/my key'\nknown_hosts = '~/.ssh/known_hosts'\n");
     assert_eq!(scene.as_root().await, Ok(named.clone()));
-    // A reload reads the key file again, although the old key still works.
+    // A trial uses the file as it is. A session also gets the former key, until a reload.
+    let session = async |port: u16| {
+        let place = place(&format!("host = '{}', user = 'root', port = {port}", scene.ip));
+        scene.port.warm(&place, SystemClock.after(Duration::from_secs(10))).await
+    };
     fs::remove_file(&named).unwrap();
+    assert!(scene.as_root().await.unwrap_err().contains("cannot read SSH key"));
     keygen(&named);
-    assert_eq!(scene.as_root().await, Ok(named));
-    scene.secrets.reload().unwrap();
     assert!(scene.as_root().await.unwrap_err().contains("the host refused"));
+    session(22).await.unwrap();
+    scene.secrets.reload().unwrap();
+    assert!(session(2222).await.unwrap_err().why.contains("the host refused"));
     scene.reload("");
 }
 

@@ -62,3 +62,38 @@ fn wrong_password_and_unknown_host_key_are_told_beforehand_without_the_password(
     }
     stand::nothing_lost(&lab, writer, "db1");
 }
+
+#[test]
+fn withdrawn_ssh_key_is_named_until_it_is_back_and_the_open_session_still_fences() {
+    let lab = super::modes::without_semi_sync(stand::prepared_lab());
+    let group = stand::group_in(&lab, "fenced", &[]);
+    // The lab's sshd reads this file as authorized_keys.
+    let authorized = lab.ssh_key().with_extension("pub");
+    let key = fs::read_to_string(&authorized).unwrap();
+    // Each manager opens its sessions by itself, and only the leader's are in status.
+    stand::wait("each manager's session to each host", || {
+        lab.servers().iter().all(|server| {
+            let open = server.run("ss", &["-Htn", "state", "established", "sport", "22"], b"");
+            String::from_utf8_lossy(&open.unwrap().stdout).lines().count() >= group.names().len()
+        })
+    });
+    let check = || group.cli("m1", &["check", "ssh", "app1"]).unwrap().status.code();
+    assert_eq!(check(), Some(0));
+    let withdraw = || {
+        fs::write(&authorized, "").unwrap();
+        assert_eq!(check(), Some(2));
+    };
+    let refused = |cluster: &Value| {
+        let told = sentences(cluster, "problem.manager_lacks");
+        told.iter().filter(|it| it.matches("the host refused").count() == 3).count()
+    };
+    withdraw();
+    group.wait_cluster("each manager's refused logins", SOON, |it| refused(it) == 3).unwrap();
+    fs::write(&authorized, key).unwrap();
+    group.wait_healthy(SOON).expect("the managers log in again by themselves");
+
+    withdraw();
+    lab.host("db1").unwrap().stop_mysqld().unwrap();
+    stand::new_primary(&group, "db1");
+    stand::wait("the end of db1", || lab.host("db1").unwrap().mysqld_pid().unwrap().is_none());
+}

@@ -120,7 +120,7 @@ impl SshPort {
         let values = values.map(|(name, value)| format!("{name}={}\n", quote(&value))).concat();
         let opened = async {
             let target = target(place)?;
-            let login = ring.log_in(target).await?;
+            let login = ring.log_in(target, super::identity::Keys::AlsoFormer).await?;
             let channel = login
                 .begin(&target.user, super::command::in_sh(&format!("{values}{LOGIN}{body}")))
                 .await?;

@@ -25,7 +25,7 @@ use tokio::time::timeout;
 
 use super::user_config::LocalUser;
 use crate::{
-    adapters::secrets::SshSecrets,
+    adapters::secrets::{SshSecrets, stored::digest},
     contain::Unpoisoned,
     input::{self, Limit},
 };
@@ -39,6 +39,15 @@ const AGENT_LIMIT: Duration = Duration::from_secs(1);
 /// Stands in place of a file name for a key of the agent.
 const AGENT: &str = "ssh-agent";
 
+/// The keys that a login offers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Keys {
+    /// Those that the files have now, as after a restart of the manager.
+    Present,
+    /// Also the last key of a file that has been replaced or removed since the secrets were read.
+    AlsoFormer,
+}
+
 /// Decoded keys by file, and the settings that they were read with. A passphrase costs a good part of a second.
 #[derive(Default)]
 pub(super) struct KeyCache(Mutex<Cached>);
@@ -46,29 +55,45 @@ pub(super) struct KeyCache(Mutex<Cached>);
 #[derive(Default)]
 struct Cached {
     settings: Arc<SshSecrets>,
-    keys: BTreeMap<PathBuf, Arc<PrivateKey>>,
+    files: BTreeMap<PathBuf, KeyFile>,
+}
+
+#[derive(Default)]
+struct KeyFile {
+    /// The digest of the file's text at the last reading, and its key. `None`: that reading has failed.
+    present: Option<(String, Arc<PrivateKey>)>,
+    former: Option<Arc<PrivateKey>>,
 }
 
 impl KeyCache {
-    pub(super) fn clear(&self) {
-        self.0.lock().unpoisoned().keys.clear();
-    }
-
-    fn get(&self, path: &Path, settings: &Arc<SshSecrets>) -> Result<Arc<PrivateKey>, String> {
+    /// Reads a file, and decodes it if it has changed. Returns its key, and the one that it had before.
+    fn read(
+        &self,
+        path: &Path,
+        settings: &Arc<SshSecrets>,
+    ) -> (Result<Arc<PrivateKey>, String>, Option<Arc<PrivateKey>>) {
         let cached = || {
             let mut cached = self.0.lock().unpoisoned();
             // Each reload of the secrets makes new settings.
             if !Arc::ptr_eq(&cached.settings, settings) {
-                *cached = Cached { settings: settings.clone(), keys: BTreeMap::new() };
+                *cached = Cached { settings: settings.clone(), files: BTreeMap::new() };
             }
             cached
         };
-        if let Some(key) = cached().keys.get(path) {
-            return Ok(key.clone());
+        let found = read_key(path).and_then(|text| {
+            let known = cached().files.get(path).and_then(|it| it.present.clone());
+            match known.filter(|it| it.0 == digest(&text)) {
+                Some(known) => Ok(known),
+                None => Ok((digest(&text), Arc::new(decode_key(path, &text, settings)?))),
+            }
+        });
+        let mut cached = cached();
+        let file = cached.files.entry(path.to_owned()).or_default();
+        let last = std::mem::replace(&mut file.present, found.clone().ok());
+        if let Some((_, key)) = last.filter(|last| file.present.as_ref() != Some(last)) {
+            file.former = Some(key);
         }
-        let key = Arc::new(load_key(path, settings)?);
-        cached().keys.insert(path.to_owned(), key.clone());
-        Ok(key)
+        (found.map(|it| it.1), file.former.clone())
     }
 }
 
@@ -99,7 +124,7 @@ impl Identities {
         settings: &Arc<SshSecrets>,
         identity_files: &[PathBuf],
         local: &LocalUser,
-        cache: &KeyCache,
+        (cache, keys): (&KeyCache, Keys),
     ) -> Result<Self, String> {
         let named = settings.key_file.iter().chain(&settings.more_key_files).chain(identity_files);
         let mut paths: Vec<PathBuf> = named.cloned().collect();
@@ -109,16 +134,20 @@ impl Identities {
         let agent = std::env::var_os("SSH_AUTH_SOCK").filter(|it| !it.is_empty()).map(Into::into);
         let mut all =
             Self { files: Vec::new(), preferred: Vec::new(), troubles: Vec::new(), agent };
+        let mut formers = Vec::new();
         for path in paths {
-            match cache.get(&path, settings) {
-                Ok(_) if all.files.iter().any(|(other, _)| *other == path) => {}
-                Ok(key) => all.files.push((path, key)),
+            let (present, former) = cache.read(&path, settings);
+            formers
+                .extend(former.filter(|_| keys == Keys::AlsoFormer).map(|it| (path.clone(), it)));
+            match present {
+                Ok(key) => all.add(path, key),
                 Err(why) => {
                     all.preferred.extend(public_half(&path));
                     all.troubles.push(why);
                 }
             }
         }
+        formers.into_iter().for_each(|(path, key)| all.add(path, key));
         match (all.files.is_empty() && all.agent.is_none(), all.troubles.is_empty()) {
             (false, _) => Ok(all),
             (true, false) => Err(all.troubles.join("; ")),
@@ -127,6 +156,13 @@ impl Identities {
                  {}, or set SSH_AUTH_SOCK to an ssh-agent",
                 local.ssh_file(USUAL[0]).display()
             )),
+        }
+    }
+
+    /// sshd counts each offer against `MaxAuthTries`.
+    fn add(&mut self, path: PathBuf, key: Arc<PrivateKey>) {
+        if self.files.iter().all(|(_, other)| *other != key) {
+            self.files.push((path, key));
         }
     }
 
@@ -154,6 +190,7 @@ impl Identities {
                 Err(why) => self.troubles.push(format!("{AGENT} at {}: {why}", socket.display())),
             }
         }
+        refused.dedup();
         let refused = (!refused.is_empty()).then(|| {
             format!(
                 "the host refused {}. Add the public key to ~{user}/.ssh/authorized_keys on that host",
@@ -206,6 +243,10 @@ impl Identities {
 
 /// Reads and decodes a private key. It blocks.
 pub(super) fn load_key(path: &Path, settings: &SshSecrets) -> Result<PrivateKey, String> {
+    decode_key(path, &read_key(path)?, settings)
+}
+
+fn read_key(path: &Path) -> Result<String, String> {
     let shown = path.display();
     let unread = |error| format!("cannot read SSH key {shown}: {}", input::reason(&error));
     let text = input::read_plain(path, Limit::Config).map_err(unread)?;
@@ -218,8 +259,13 @@ pub(super) fn load_key(path: &Path, settings: &SshSecrets) -> Result<PrivateKey,
             "other users have access to SSH key {shown} (mode {mode:04o}); run chmod 600 {shown}"
         ));
     }
+    Ok(text)
+}
+
+fn decode_key(path: &Path, text: &str, settings: &SshSecrets) -> Result<PrivateKey, String> {
+    let shown = path.display();
     let passphrase = settings.passphrase.as_ref().map(|secret| secret.expose_secret());
-    decode_secret_key(&text, passphrase).map_err(|error| {
+    decode_secret_key(text, passphrase).map_err(|error| {
         let remedy = match passphrase {
             None => "If it has a passphrase, set passphrase under [ssh] in the secrets file",
             Some(_) => "Check passphrase under [ssh] in the secrets file",

@@ -114,16 +114,8 @@ impl Shared {
         patience: Micros,
     ) -> Result<Channel, PortError> {
         let deadline = SystemClock.after(seconds(patience));
-        let (login, _) = self.login(target, deadline).await?;
-        let begun = login.begin(&target.user, command::in_sh(script));
-        match timeout(SystemClock.left(deadline), begun).await {
-            Ok(begun) => begun.inspect_err(|_| self.forget(target, &login)),
-            Err(_) => {
-                self.forget(target, &login);
-                let why = format!("open a shell on {}: no answer", session::label(target));
-                Err(PortError::not_done(Trouble::Silent, why))
-            }
-        }
+        let found = self.login(target, deadline).await?;
+        Ok(self.begin((target, found), command::in_sh(script), Duration::MAX, deadline).await?.1)
     }
 
     /// The log files of a server.

@@ -18,6 +18,7 @@ mod host;
 mod identity;
 mod known_hosts;
 mod logs;
+mod new_login;
 mod node;
 mod packages;
 mod pattern;
@@ -31,6 +32,7 @@ mod save;
 pub(crate) mod script;
 mod session;
 pub(crate) mod shell;
+mod standing;
 mod traits;
 pub(crate) mod turnstile;
 mod unit;
@@ -51,11 +53,15 @@ use conclave_core::{
 };
 use tokio::time::timeout;
 
-use self::session::{Exit, KeyRing, Login};
 pub(crate) use self::{
     command::{is_down, script},
     host::Scope,
     routine::{OwnOptions, public_keys},
+};
+use self::{
+    identity::Keys,
+    session::{Exit, KeyRing},
+    standing::Slot,
 };
 use super::{clock::SystemClock, secrets::Secrets};
 use crate::{
@@ -96,23 +102,16 @@ pub struct SshPort {
 struct Shared {
     ring: Arc<KeyRing>,
     /// One per host that was ever named; bounded by the definitions.
-    slots: Mutex<BTreeMap<Key, Slot>>,
+    slots: Mutex<BTreeMap<Key, Arc<Slot>>>,
     starts: address_agent::Starts,
 }
 
 /// Host, port, user.
 type Key = (String, u16, String);
-/// Locked while somebody connects, so that others wait for that rather than connect as well.
-type Slot = Arc<tokio::sync::Mutex<Option<Arc<Login>>>>;
 
 /// A command that has not begun on the host by then is refused there: whoever sent it may have been
 /// overtaken by somebody who never came by.
 const START: Duration = Duration::from_secs(2);
-/// A host that does not let us in for so long is not waited for: a fence is tried three times, and all
-/// of that within the time that an attempt has.
-const LOGIN_LIMIT: Duration = Duration::from_secs(5);
-/// A standing session that does not open a channel in this time is given up for a new one.
-const STANDING_LIMIT: Duration = Duration::from_millis(500);
 
 impl SshPort {
     /// Prepares for sessions; opens none.
@@ -149,8 +148,8 @@ impl SshPort {
     /// A keepalive over the standing session, which ends with its answer or with the session. `None`: no session is
     /// open.
     pub(crate) fn keepalive(&self, place: &Place) -> Option<impl Future<Output = ()> + use<>> {
-        let login = self.shared.slot(place.server.ssh.as_ref()?).try_lock().ok()?.clone()?;
-        Some(async move { login.keepalive().await })
+        let login = self.shared.slot(place.server.ssh.as_ref()?).session()?;
+        Some(async move { _ = login.keepalive().await })
     }
 
     /// Opens a shell for a command that may come within seconds and must not lose time then. It is
@@ -261,7 +260,8 @@ impl SshPort {
         self.pass(place, token, ("store a newer fencing token", ":"), deadline).await.map(drop)
     }
 
-    /// Logs in over a session of its own that is closed again.
+    /// Logs in with the present key files and runs a command as root, over a session of its own that is closed again. The
+    /// standing session stays.
     pub async fn try_login(&self, place: &Place, deadline: Mono) -> Trial {
         let began = SystemClock.now();
         let ring = &self.shared.ring;
@@ -270,7 +270,7 @@ impl SshPort {
         let trying = async {
             let target = target(place)?;
             login = session::label(target);
-            match timeout(SystemClock.left(deadline), ring.log_in(target)).await {
+            match timeout(SystemClock.left(deadline), ring.log_in(target, Keys::Present)).await {
                 Ok(session) => {
                     let session = session?;
                     (login, key_file) = (session.label.clone(), Some(session.key_file.clone()));
@@ -299,6 +299,9 @@ impl SshPort {
             }
         };
         let ended = trying.await;
+        if let Some(slot) = place.server.ssh.as_ref().map(|it| self.shared.slot(it)) {
+            slot.new_logins.lock().unpoisoned().note(ended.as_ref().err(), SystemClock.now());
+        }
         Trial { login, key_file, host_key, took: SystemClock.now().since(began), ended }
     }
 }
@@ -320,83 +323,6 @@ fn target(place: &Place) -> Result<&SshTarget, PortError> {
         );
         PortError::not_done(Trouble::Local, why)
     })
-}
-
-impl Shared {
-    fn slot(&self, target: &SshTarget) -> Slot {
-        let key = (target.host.clone(), target.port, target.user.clone());
-        self.slots.lock().unpoisoned().entry(key).or_default().clone()
-    }
-
-    /// The standing session, opened if need be, and whether it stood before.
-    async fn login(
-        &self,
-        target: &SshTarget,
-        deadline: Mono,
-    ) -> Result<(Arc<Login>, bool), PortError> {
-        let slot = self.slot(target);
-        let opening = async {
-            let mut slot = slot.lock().await;
-            if let Some(login) = slot.as_ref().filter(|login| login.is_open()) {
-                return Ok((login.clone(), true));
-            }
-            *slot = None;
-            let login = Arc::new(self.ring.log_in(target).await?);
-            *slot = Some(login.clone());
-            Ok((login, false))
-        };
-        match timeout(LOGIN_LIMIT.min(SystemClock.left(deadline)), opening).await {
-            Ok(login) => login,
-            Err(_) => {
-                let why = format!("log in to {}: no answer in time", session::label(target));
-                Err(PortError::not_done(Trouble::Silent, why))
-            }
-        }
-    }
-
-    /// Gives a session up, unless somebody has replaced it already or is about to.
-    fn forget(&self, target: &SshTarget, login: &Arc<Login>) {
-        let slot = self.slot(target);
-        let Ok(mut slot) = slot.try_lock() else { return };
-        if slot.as_ref().is_some_and(|found| Arc::ptr_eq(found, login)) {
-            *slot = None;
-        }
-    }
-
-    /// The shell that stands by, one of the standing session, or of a new one if that does not give
-    /// one soon. Nothing has been run until then, so trying again is harmless.
-    async fn shell(
-        &self,
-        target: &SshTarget,
-        deadline: Mono,
-    ) -> Result<(Arc<Login>, session::Channel), PortError> {
-        let (login, stood) = self.login(target, deadline).await?;
-        if let Some(shell) = login.take_standby() {
-            return Ok((login, shell));
-        }
-        let left = SystemClock.left(deadline);
-        let limit = if stood { STANDING_LIMIT.min(left / 2) } else { left };
-        let why = match timeout(limit, login.shell(&target.user)).await {
-            Ok(Ok(channel)) => return Ok((login, channel)),
-            Ok(Err(error)) => error,
-            Err(_) => PortError::not_done(
-                Trouble::Silent,
-                format!("open a shell on {}: no answer in time", session::label(target)),
-            ),
-        };
-        self.forget(target, &login);
-        if !stood {
-            return Err(why);
-        }
-        let (login, _) = self.login(target, deadline).await?;
-        match timeout(SystemClock.left(deadline), login.shell(&target.user)).await {
-            Ok(channel) => Ok((login, channel?)),
-            Err(_) => {
-                self.forget(target, &login);
-                Err(why)
-            }
-        }
-    }
 }
 
 impl Remote for SshPort {
@@ -460,11 +386,11 @@ impl SshPort {
         match timeout(left, session::execute(shell, &turnstile::wrap(&request))).await {
             Ok(Ok(exit)) => judge(&what, exit),
             Ok(Err(error)) => {
-                self.shared.forget(target, &login);
+                login.doubt();
                 Err(error)
             }
             Err(_) => {
-                self.shared.forget(target, &login);
+                login.doubt();
                 Err(PortError::unknown(
                     Trouble::Silent,
                     format!("{what}: the command did not end in time"),

@@ -4,7 +4,10 @@ use std::{
     net::SocketAddr,
     ops::{Deref, DerefMut},
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -19,7 +22,7 @@ use russh::{
 };
 
 use super::{
-    identity::{Identities, KeyCache, NotIn},
+    identity::{Identities, KeyCache, Keys, NotIn},
     known_hosts::{self, Known, Verdict},
     turnstile::{self, Wait},
     user_config::{self, Destination, LocalUser},
@@ -108,6 +111,8 @@ pub(super) struct Login {
     clock: Mutex<HostClock>,
     /// A shell that waits for the next script, and since when.
     standby: Mutex<Option<(Mono, Channel)>>,
+    /// It has failed or been slow since its last answered keepalive.
+    is_doubted: AtomicBool,
 }
 
 /// A shell that has waited for longer is not used: nothing would tell that its host is gone.
@@ -117,7 +122,6 @@ const STANDBY_AGE: Micros = Micros(5_000_000);
 pub(super) struct KeyRing {
     pub(super) secrets: Arc<Secrets>,
     accept_any_host_key: bool,
-    /// Cleared when a host refuses the keys.
     cache: KeyCache,
 }
 
@@ -161,25 +165,46 @@ impl Login {
         !self.handle.is_closed()
     }
 
-    /// Returns when the host has answered a keepalive, or the session has ended.
-    pub(super) async fn keepalive(&self) {
-        drop(self.handle.send_ping().await);
+    pub(super) fn doubt(&self) {
+        self.is_doubted.store(true, Ordering::Relaxed);
     }
 
-    /// A shell as root that runs nothing until it has been given a whole script.
-    pub(super) async fn shell(&self, user: &str) -> Result<Channel, PortError> {
-        // All of it is read before any of it runs, and nothing of it shows in the host's ps.
-        self.begin(user, turnstile::waiting_shell(Wait::None)).await
+    pub(super) fn is_doubted(&self) -> bool {
+        self.is_doubted.load(Ordering::Relaxed)
+    }
+
+    /// Returns `true` when the host has answered a keepalive, and `false` when the session has ended.
+    pub(super) async fn keepalive(&self) -> bool {
+        let has_answered = self.handle.send_ping().await.is_ok() && self.is_open();
+        self.is_doubted.store(!has_answered, Ordering::Relaxed);
+        has_answered
     }
 
     /// Begins a command as root. `user` is the definition's, and may be empty.
     pub(super) async fn begin(&self, user: &str, shell: String) -> Result<Channel, PortError> {
-        let failed = |error| failed(&format!("open a shell on {}", self.label), &error);
-        let channel = self.handle.channel_open_session().await.map_err(failed)?;
+        let channel = self.channel().await?;
+        self.execute(&channel, user, shell).await.map(|()| channel)
+    }
+
+    /// A channel that runs nothing yet.
+    pub(super) async fn channel(&self) -> Result<Channel, PortError> {
+        self.handle.channel_open_session().await.map_err(|error| self.no_shell(&error))
+    }
+
+    /// The second half of [`Self::begin`].
+    pub(super) async fn execute(
+        &self,
+        channel: &Channel,
+        user: &str,
+        shell: String,
+    ) -> Result<(), PortError> {
         let user = if user.is_empty() { &self.user } else { user };
         let command = if user == "root" { shell } else { format!("sudo -n {shell}") };
-        channel.exec(false, command).await.map_err(failed)?;
-        Ok(channel)
+        channel.exec(false, command).await.map_err(|error| self.no_shell(&error))
+    }
+
+    fn no_shell(&self, error: &russh::Error) -> PortError {
+        failed(&format!("open a shell on {}", self.label), error)
     }
 
     /// The shell that stands by, if it has not done so for long.
@@ -221,9 +246,13 @@ impl KeyRing {
     }
 
     /// Connects and logs in. Has no deadline of its own.
-    pub(super) async fn log_in(self: &Arc<Self>, defined: &SshTarget) -> Result<Login, PortError> {
+    pub(super) async fn log_in(
+        self: &Arc<Self>,
+        defined: &SshTarget,
+        keys: Keys,
+    ) -> Result<Login, PortError> {
         let (ring, defined) = (self.clone(), defined.clone());
-        let prepared = tokio::task::spawn_blocking(move || ring.prepare(&defined)).await;
+        let prepared = tokio::task::spawn_blocking(move || ring.prepare(&defined, keys)).await;
         let prepared = prepared.unwrap_or_else(|error| Err(format!("read the SSH key: {error}")));
         let (destination, identities, host_keys) =
             prepared.map_err(|why| PortError::not_done(Trouble::Local, why))?;
@@ -262,22 +291,29 @@ impl KeyRing {
         let key_file = offered.map_err(|error| match error {
             NotIn::Broken(error) => failed(&format!("log in to {label}"), &error),
             NotIn::Refused(why) => {
-                self.cache.clear();
                 PortError::not_done(Trouble::Denied, format!("log in to {label}: {why}"))
             }
         })?;
         let clock = Mutex::new(read_clock(&handle, &label).await?);
         let host_key = shown.lock().unpoisoned().clone();
-        let (user, standby) = (target.user, Mutex::default());
-        Ok(Login { handle, label, user, key_file, host_key, clock, standby })
+        let (user, standby, is_doubted) = (target.user, Mutex::default(), AtomicBool::new(false));
+        Ok(Login { handle, label, user, key_file, host_key, clock, standby, is_doubted })
     }
 
     /// Reads every file that a login needs. It blocks.
-    fn prepare(&self, defined: &SshTarget) -> Result<(Destination, Identities, HostKeys), String> {
+    fn prepare(
+        &self,
+        defined: &SshTarget,
+        keys: Keys,
+    ) -> Result<(Destination, Identities, HostKeys), String> {
         let (settings, local) = (self.secrets.current_ssh(), LocalUser::of_process());
         let destination = user_config::resolve(defined, &local)?;
-        let identities =
-            Identities::gather(&settings, &destination.identity_files, &local, &self.cache)?;
+        let identities = Identities::gather(
+            &settings,
+            &destination.identity_files,
+            &local,
+            (&self.cache, keys),
+        )?;
         let (host, port) = (destination.target.host.clone(), destination.target.port);
         let (file, known) = match self.accept_any_host_key || settings.accept_any_host_key {
             true => (String::new(), None),

@@ -80,6 +80,10 @@ struct Signals {
     rivals: BTreeMap<MhaLock, String>,
     /// The publishers that refuse this follower's secret.
     denying: BTreeSet<String>,
+    /// The passwords and scripts that this manager lacks.
+    lacks: BTreeSet<String>,
+    /// The new SSH logins that it lacks.
+    lacked_logins: BTreeMap<ServerName, String>,
     /// The clients of each VIP.
     clients: BTreeMap<String, clients::Clients>,
     requester: Option<Requester>,
@@ -103,6 +107,15 @@ impl Inner {
             self.signals.insert(cluster.clone(), Signals::default());
         }
         self.signals.get_mut(cluster).expect("it was just inserted")
+    }
+
+    fn show_lacks(&mut self, cluster: &ClusterName) {
+        if let Some((seen, signals)) =
+            self.observer.seen_mut(cluster).zip(self.signals.get(cluster))
+        {
+            seen.lacks =
+                signals.lacks.iter().chain(signals.lacked_logins.values()).cloned().collect();
+        }
     }
 
     /// Calls for a decision on a cluster.
@@ -406,8 +419,27 @@ impl Live {
     }
 
     /// Records the passwords and scripts that this manager lacks for a cluster.
-    pub fn lacks(&self, cluster: &ClusterName, lacks: BTreeSet<String>) {
-        self.with(cluster, |seen| seen.lacks = lacks);
+    pub fn lacks(&self, cluster: &ClusterState, lacks: BTreeSet<String>) {
+        let (definition, mut inner) = (&cluster.definition, self.held());
+        let signals = inner.signals(&definition.name);
+        signals.lacks = lacks;
+        signals.lacked_logins.retain(|server, _| definition.hosts().any(|it| it == server));
+        inner.show_lacks(&definition.name);
+    }
+
+    /// Records whether this manager lacks a new SSH login to a server's host. Returns whether that has changed.
+    pub(super) fn lacks_login(
+        &self,
+        cluster: &ClusterName,
+        server: &ServerName,
+        lack: Option<String>,
+    ) -> bool {
+        let mut inner = self.held();
+        let lacked = &mut inner.signals(cluster).lacked_logins;
+        let has_changed = lacked.remove(server).is_some() != lack.is_some();
+        lacked.extend(lack.map(|it| (server.clone(), it)));
+        inner.show_lacks(cluster);
+        has_changed
     }
 
     /// Records whether a publisher refuses this follower's secret.
