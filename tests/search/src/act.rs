@@ -102,6 +102,11 @@ pub enum Act {
     Mend,
     /// Enough time passes for every periodic check of the managers.
     Weeks,
+    /// Nothing happens for a long time. Only the simulator performs that.
+    Quiet {
+        /// For how long.
+        hours: u64,
+    },
     /// So many milliseconds pass.
     Wait(u64),
     /// At most so many milliseconds pass. The story's seed chooses the time.

@@ -9,6 +9,7 @@ mod conditions;
 mod jobs;
 mod judge;
 mod operations;
+mod past;
 mod play;
 mod remedy;
 mod shrink;
@@ -24,9 +25,10 @@ pub use self::{
     jobs::{JOBS, Job},
     judge::{Statement, Violation},
     operations::Operation,
+    past::{Event, PASTS, Past},
     play::{Outcome, play},
     shrink::shrink,
     site::{Forecast, Reason, Report, Site, Status, Write},
     story::{Cluster, Mode, Story},
-    triggers::{LASTING, SLOW, TRIGGERS, Trigger},
+    triggers::{LASTING, QUIET, SLOW, TRIGGERS, Trigger},
 };

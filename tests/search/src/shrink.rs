@@ -18,6 +18,9 @@ fn simpler(story: &Story) -> Vec<Story> {
         change(&mut next);
         out.push(next);
     };
+    for at in 0..story.past.len() {
+        with(&|it| _ = it.past.remove(at));
+    }
     for at in 0..story.conditions.len() {
         with(&|it| drop(it.conditions.remove(at)));
     }

@@ -3,8 +3,8 @@
 use std::{fmt, str::FromStr};
 
 use crate::{
-    Act, CONDITIONS, Condition, JOBS, Job, LASTING, Operation, Reach, SLOW, TRIGGERS, Trigger,
-    conditions::On,
+    Act, CONDITIONS, Condition, JOBS, Job, LASTING, Operation, PASTS, Past, QUIET, Reach, SLOW,
+    TRIGGERS, Trigger, conditions::On,
 };
 
 /// A cluster's mode.
@@ -56,6 +56,8 @@ pub struct Story {
     pub cluster: Cluster,
     /// The source of the simulator's timing.
     pub seed: u64,
+    /// What the cluster has been through, in order.
+    pub past: Vec<&'static Past>,
     /// Each condition, and the servers that have it.
     pub conditions: Vec<(&'static Condition, Vec<String>)>,
     /// The job, its first server, and the number of stages that are done before the triggers.
@@ -156,7 +158,7 @@ impl Story {
             _ => {}
         }
         let triggers = vec![&LASTING[pick(LASTING.len())]];
-        Self { cluster, seed, conditions: Vec::new(), job, operation, triggers }
+        Self { cluster, seed, past: Vec::new(), conditions: Vec::new(), job, operation, triggers }
     }
 
     /// A story of the standard set-up, with or without healing, in which a DBA obeys status.
@@ -181,6 +183,23 @@ impl Story {
         let table = &tables[below(3) as usize];
         let triggers = vec![table[below(table.len() as u64) as usize]];
         Self { cluster, job: None, operation: None, triggers, ..lasting }
+    }
+
+    /// A story of any of those kinds, on a cluster with a past. A quiet span may separate its fault from a second one.
+    pub fn random_aged(seed: u64, mut below: impl FnMut(u64) -> u64) -> Self {
+        let kind = below(6);
+        let mut story = match kind {
+            0..3 => Self::random(seed, Reach::Simulator, &mut below),
+            3 => Self::random_with_witnesses(seed, Reach::Simulator, &mut below),
+            4 => Self::random_lasting(seed, &mut below),
+            _ => Self::random_obeyed(seed, &mut below),
+        };
+        story.past = crate::past::random(&mut below);
+        if kind < 4 && story.triggers.len() == 1 && below(3) == 0 {
+            story.triggers.push(&QUIET[below(QUIET.len() as u64) as usize]);
+            story.triggers.extend(TRIGGERS.iter().find(|it| it.name == "kill"));
+        }
+        story
     }
 
     fn random_in(
@@ -238,7 +257,7 @@ impl Story {
             _ => 2,
         };
         let triggers = (0..count).map(|_| weighted[pick(weighted.len())]).collect();
-        Self { cluster, seed, conditions, job, operation, triggers }
+        Self { cluster, seed, past: Vec::new(), conditions, job, operation, triggers }
     }
 
     /// Each condition that a site can perform on such a cluster, alone with one trigger.
@@ -249,6 +268,7 @@ impl Story {
             Self {
                 cluster,
                 seed: 1,
+                past: Vec::new(),
                 conditions,
                 job: None,
                 operation: None,
@@ -265,6 +285,7 @@ impl Story {
         conditions
             .chain(self.triggers.iter().map(|it| it.reach))
             .chain(self.operation.iter().map(|it| it.0.reach()))
+            .chain(self.past.iter().map(|_| Reach::Simulator))
             .chain(self.cluster.has_proxy.then_some(Reach::Servers))
             .chain(
                 (self.cluster.has_units || self.cluster.is_upgrading).then_some(Reach::Simulator),
@@ -285,6 +306,7 @@ impl Story {
         let Cluster { is_mariadb, servers, .. } = self.cluster;
         let product = if is_mariadb { "MariaDB" } else { "MySQL" };
         let mut out = vec![format!("{servers} {product} servers run as {}.", self.cluster)];
+        out.extend(self.past.iter().map(|it| format!("Earlier, {}.", it.tells)));
         for (condition, servers) in &self.conditions {
             let told = servers.iter().map(|server| condition.tells.replace("SERVER", server));
             out.extend(told.map(|it| format!("For weeks, {it}.")));
@@ -369,6 +391,7 @@ impl FromStr for Cluster {
 impl fmt::Display for Story {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} seed {}", self.cluster, self.seed)?;
+        self.past.iter().try_for_each(|it| write!(f, "; after {}", it.name))?;
         for (condition, servers) in &self.conditions {
             write!(f, "; given {} on {}", condition.name, servers.join(" "))?;
         }
@@ -398,6 +421,7 @@ impl FromStr for Story {
         let mut story = Self {
             cluster,
             seed,
+            past: Vec::new(),
             conditions: Vec::new(),
             job: None,
             operation: None,
@@ -405,6 +429,7 @@ impl FromStr for Story {
         };
         for part in parts {
             match part[..] {
+                ["after", name] => story.past.push(named(PASTS, name, |it| it.name)?),
                 ["given", name, "on", ref servers @ ..] if !servers.is_empty() => {
                     let servers = servers.iter().map(|it| server(it)).collect::<Result<_, _>>()?;
                     story.conditions.push((named(CONDITIONS, name, |it| it.name)?, servers));
@@ -424,13 +449,14 @@ impl FromStr for Story {
                     ));
                 }
                 ["then", name] => {
-                    let all: Vec<&Trigger> = TRIGGERS.iter().chain(LASTING).chain(SLOW).collect();
+                    let all: Vec<&Trigger> =
+                        TRIGGERS.iter().chain(LASTING).chain(SLOW).chain(QUIET).collect();
                     story.triggers.push(named(&all, name, |it| it.name)?);
                 }
                 _ => {
                     return Err(format!(
                         "cannot read {:?}; write \"given CONDITION on SERVER\", \"during JOB on SERVER \
-                         after STAGES\", \"while COMMAND on SERVER for MILLISECONDS\" or \"then TRIGGER\"",
+                         after STAGES\", \"while COMMAND on SERVER for MILLISECONDS\", \"after PAST\" or \"then TRIGGER\"",
                         part.join(" ")
                     ));
                 }

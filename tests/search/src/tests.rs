@@ -5,7 +5,7 @@ use crate::{
     *,
 };
 
-const STORY: &str = "quorum+heal seed 7; given filter on db2 db3; given no_ssh on db1; \
+const STORY: &str = "quorum+heal seed 7; after full_history; after quiet_year; given filter on db2 db3; given no_ssh on db1; \
     during rolling_restart on db3 after 4; then pause; then kill";
 
 #[test]

@@ -185,7 +185,7 @@ pub static LASTING: &[Trigger] = &[
 ];
 
 macro_rules! slow {
-    ($name:literal, $class:expr, $tells:literal, $($step:expr),+ $(,)?) => {
+    ($name:literal, $class:expr, $tells:expr, $($step:expr),+ $(,)?) => {
         Trigger { reach: Reach::Simulator, ..trigger(($name, 1), $class, $tells, &[$($step),+]) }
     };
 }
@@ -207,4 +207,25 @@ pub static SLOW: &[Trigger] = &[
         (Other, Sql("STOP REPLICA")), (Here, WaitUpTo(500)), (Here, Stop)),
     slow!("second_stop", Disaster, "the primary's host is lost for good, and mysqld stops on its successor",
         (Here, LoseHost), (Here, AwaitPromotion), (Here, Wait(5000)), (Primary, Stop)),
+];
+
+macro_rules! quiet {
+    ($name:literal, $span:literal, $hours:expr) => {
+        slow!(
+            $name,
+            Passing,
+            concat!("every fault that can end ends, and nothing happens for ", $span),
+            (Here, Wait(10_000)),
+            (Here, Mend),
+            (Here, Wait(10_000)),
+            (Here, Quiet { hours: $hours })
+        )
+    };
+}
+
+/// Quiet spans between two faults.
+pub static QUIET: &[Trigger] = &[
+    quiet!("quiet_hours", "3 hours", 3),
+    quiet!("quiet_weeks", "50 days", 50 * 24),
+    quiet!("quiet_year", "a year", 365 * 24),
 ];

@@ -34,6 +34,8 @@ const LONGEST_LOG: u64 = 10_000;
 pub struct Entry {
     term: u64,
     command: Option<Command>,
+    /// When the leader made it, on the world's clock.
+    proposed: Micros,
 }
 
 type Told = Slot<Result<Reply, ProposeError>>;
@@ -141,6 +143,12 @@ impl World {
             && terms.max().unwrap_or(0) <= voter.term
     }
 
+    /// The leader, if it runs and a majority follows it.
+    pub fn working_leader(&self) -> Option<u64> {
+        let is_working = |id: &u64| self.managers[id].is_awake(&self.sim) && self.confirms(*id);
+        self.consensus.leader().filter(is_working)
+    }
+
     /// The manager died: what it wrote stays.
     pub fn leave_group(&mut self, id: u64) {
         if let Some(voter) = self.consensus.voters.get_mut(&id) {
@@ -178,11 +186,18 @@ impl World {
                 self.goals.entry(step.id).or_insert_with(|| step.goal.clone());
             }
         }
+        match before.get(&self.cluster).zip(state.get(&self.cluster)) {
+            Some((old, new)) => {
+                let dropped = old.closed().filter(|it| new.attempt_of(it.epoch()).is_none());
+                self.forgotten.extend(dropped.cloned());
+            }
+            None => self.forgotten.clear(),
+        }
         self.consensus.replies.push(reply.clone());
         if let Some(command) = &entry.command {
             self.note(|_| format!("log {index} term {}: {} -> {reply}", entry.term, told(command)));
-            let (term, command) = (entry.term, command.clone());
-            self.emit(Event::Committed { index, term, command, reply, before, state });
+            let (term, proposed, command) = (entry.term, entry.proposed, command.clone());
+            self.emit(Event::Committed { index, term, proposed, command, reply, before, state });
         }
     }
 
@@ -235,11 +250,12 @@ impl World {
         for vote in votes {
             self.step_down(vote, term);
         }
+        let proposed = self.clock();
         if let Some(voter) = self.consensus.voters.get_mut(&id) {
             voter.is_leader = true;
             voter.matched.clear();
             voter.alone_since = None;
-            voter.log.push(Arc::new(Entry { term, command: None }));
+            voter.log.push(Arc::new(Entry { term, command: None, proposed }));
         }
         self.consensus.elections += 1;
         self.note(|_| format!("m{id} leads in term {term}"));
@@ -365,12 +381,13 @@ impl Ctx {
         let told: Told = Slot::default();
         let sync = {
             let mut world = self.world();
+            let proposed = world.clock();
             let Some(voter) = world.consensus.voters.get_mut(&manager).filter(|v| v.is_leader)
             else {
                 return Err(ProposeError::NotLeader);
             };
             let term = voter.term;
-            voter.log.push(Arc::new(Entry { term, command: Some(command) }));
+            voter.log.push(Arc::new(Entry { term, command: Some(command), proposed }));
             let index = voter.log.len();
             world.consensus.waiting.push((manager, index, term, told.clone()));
             world.spread(manager);

@@ -356,6 +356,7 @@ impl World {
     pub(crate) fn operate(&mut self, command: Command) {
         let Some(leader) = self.consensus.leader() else { return };
         self.note(|_| format!("FAULT operator says {command} to m{leader}"));
+        self.orders.push(command.clone());
         let ctx = self.ctx();
         self.sim.spawn(Owner::WORLD, async move {
             // Refused or lost, the operator leaves it at that.

@@ -14,6 +14,7 @@
 //! ```
 
 pub mod administrator;
+pub mod age;
 pub mod ambush;
 pub mod client;
 pub mod clock;
@@ -31,6 +32,7 @@ pub mod mariadb;
 pub mod mutant;
 pub mod network;
 pub mod obstacle;
+mod past;
 pub mod places;
 pub mod ports;
 pub mod power;

@@ -10,6 +10,7 @@
 //! With `--mariadb` the servers are MariaDB. With `--search` each seed is a story of conditions, a job and triggers.
 //! With `--fence-agents` the cluster is in `fenced` mode, and each server has a fence agent.
 //! With `--witnesses` two or three servers have binlog witnesses. The stories have witnesses from seed 1000000 on.
+//! Quiet spans pass from seed 1000000 on, and in the stories from seed 4000000 on.
 //! With `--totals FILE` the same command continues after a stop.
 
 use std::{collections::BTreeMap, hash::Hasher, process::ExitCode, sync::Mutex, time::Instant};

@@ -86,6 +86,11 @@ impl Network {
         one == other || (self.reaches(one, other) && self.reaches(other, one))
     }
 
+    /// Whether a manager's packets are late.
+    pub fn is_slow_among_managers(&self) -> bool {
+        self.slow.iter().any(|(node, by)| matches!(node, Node::Manager(_)) && *by > 0)
+    }
+
     /// The extra delay between two hosts.
     pub fn extra(&self, from: Node, to: Node) -> Micros {
         let of = |node| self.slow.get(&node).copied().unwrap_or(0);

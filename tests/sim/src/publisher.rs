@@ -250,11 +250,13 @@ impl World {
     }
 }
 
-async fn watch(ports: SimPorts, destination: Destination) {
-    let (ctx, id, name) = (&ports.ctx, ports.manager, &destination.name);
+async fn watch(mut ports: SimPorts, destination: Destination) {
+    let (ctx, id, name) = (&ports.ctx.clone(), ports.manager, &destination.name);
     let (mut status, mut term) = (PublisherStatus::default(), None);
     loop {
         ctx.sim.sleep(PAUSE).await;
+        // A quiet span moves the manager's clock.
+        ports.ahead = ctx.world().managers[&id].ahead;
         let order = ctx.world().repair_order(id, &destination);
         let Some(order) = order else { continue };
         if term.replace(order.token.term) != Some(order.token.term) {

@@ -10,7 +10,15 @@ use conclave_core::model::{
 };
 use serde::Serialize;
 
-use crate::{fault::Fault, rng::Rng, run::Run, search, setup::Setup};
+use crate::{
+    age::{HOUR, MINUTE, SECOND, WEEK, YEAR},
+    fault::Fault,
+    rng::Rng,
+    run::Run,
+    search,
+    setup::Setup,
+    world::World,
+};
 use conclave_core::observe::schedule::Load;
 
 /// How long everything may take to come right after the last fault.
@@ -18,6 +26,12 @@ const PATIENCE_MS: u64 = 400_000;
 
 /// From this seed on, eight of eleven runs have `adaptive_silence`. The named seeds are lower, and keep their runs.
 pub const FIRST_ADAPTIVE: u64 = 100_000;
+
+/// From this seed on, a run may have a past, quiet spans between its faults, and changes of the last-failover interval.
+pub const FIRST_AGED: u64 = 1_000_000;
+
+/// The values of `last_failover_minutes` in those runs.
+const INTERVALS: [u64; 6] = [0, 1, 2, 5, 60, 480];
 
 /// How the words begin that say what did not come right once everything was healed.
 pub const UNSETTLED: &str = "it did not come right";
@@ -31,6 +45,8 @@ pub struct Report {
     pub violations: Vec<String>,
     /// Virtual time.
     pub simulated_us: u64,
+    /// The quiet spans, which come on top of that time.
+    pub quiet_us: u64,
     /// Faults by kind.
     pub faults: BTreeMap<&'static str, u64>,
     /// Attempts that promoted a server.
@@ -187,17 +203,75 @@ impl Kind {
     }
 }
 
+/// The choices of a run that lets time pass. They have their own stream of chance.
+struct Ageing(Rng);
+
+impl Ageing {
+    fn interval(&mut self) -> u64 {
+        self.0.pick(&INTERVALS).copied().unwrap_or(0)
+    }
+
+    fn age(&mut self, run: &mut Run) {
+        let interval = run.state().definition.policy.last_failover_minutes * MINUTE;
+        let span = match self.0.below(6) {
+            // A timer then ends while the managers work, and not during their stall.
+            0 | 1 => interval.max(MINUTE) - self.0.range(5, 55) * SECOND,
+            2 => HOUR - self.0.range(5, 55) * SECOND,
+            3 => self.0.range(HOUR, 12 * HOUR),
+            4 => self.0.range(WEEK, 8 * WEEK),
+            _ => YEAR,
+        };
+        // Working managers would not leave for hours what they can do at once.
+        if run.comes(15_000, World::is_quiet) {
+            let elections = run.world(|world| world.consensus.elections);
+            run.pass(2_000);
+            if run.world(|world| world.is_quiet() && world.consensus.elections == elections) {
+                run.age(span);
+            }
+        }
+    }
+
+    fn before_storm(&mut self, run: &mut Run) {
+        for event in [Run::fill_history, Run::fail_over_and_back, Run::undo_a_failover] {
+            if self.0.chance(33) {
+                event(run);
+            }
+            if self.0.chance(40) {
+                self.age(run);
+            }
+        }
+    }
+
+    /// A storm of any pace has about two quiet spans and one new setting.
+    fn between_faults(&mut self, run: &mut Run, pace_ms: u64) {
+        if self.0.below(20_000) < pace_ms {
+            self.age(run);
+        }
+        if self.0.below(40_000) < pace_ms {
+            let minutes = self.interval();
+            run.world(|world| world.set_interval(minutes));
+        }
+    }
+}
+
 /// Plays one seed.
 pub fn play(seed: u64, kind: Kind, trace: bool) -> (Report, Run) {
     let mut rng = Rng::new(seed ^ 0x5EED);
     let mut setup = kind.fit(setup(&mut rng, seed));
     setup.trace = trace;
+    let mut ageing = (seed >= FIRST_AGED).then(|| Ageing(Rng::new(seed ^ 0xA6ED)));
+    if let Some(ageing) = &mut ageing {
+        setup.definition.policy.last_failover_minutes = ageing.interval();
+    }
     let mut run = Run::new(&setup);
+    run.world(|world| world.knows_hosts = seed % 4 < 2 || kind == Kind::FenceAgents);
+    ageing.iter_mut().for_each(|it| it.before_storm(&mut run));
+    let earlier = run.world(|world| world.epoch());
     run.world(|world| {
         world.hook_trouble = (10, 5);
-        world.trouble_publishers(seed, 60_000_000);
+        let began = if ageing.is_some() { world.sim.now() } else { 0 };
+        world.trouble_publishers(seed, began + 60_000_000);
         world.scripts_open = seed % 5 < 2;
-        world.knows_hosts = seed % 4 < 2 || kind == Kind::FenceAgents;
         world.switches.delay_us = seed % 5 * 2_000_000;
         // As in a group with a thousand clusters.
         if seed % 13 == 12 {
@@ -224,17 +298,23 @@ pub fn play(seed: u64, kind: Kind, trace: bool) -> (Report, Run) {
         kinds.extend(Fault::OF_WITNESSES.into_iter().filter(|_| rng.chance(share.max(30))));
         kinds.push(Fault::KillPrimary);
     }
-    let end = run.executor.sim().now() + rng.range(20, 60) * 1_000_000;
+    let mut end = run.executor.sim().now() + rng.range(20, 60) * 1_000_000;
     while run.executor.sim().now() < end && run.is_sound() {
         let fault = *rng.pick(&kinds).unwrap_or(&Fault::KillPrimary);
         run.world(|world| world.inject(fault));
         *faults.entry(fault.code()).or_default() += 1;
         run.pass(rng.range(pace / 10, pace * 2));
+        if let Some(ageing) = &mut ageing {
+            let before = run.executor.sim().now();
+            ageing.between_faults(&mut run, pace);
+            // Waiting takes only half of its time from the storm.
+            end += (run.executor.sim().now() - before) / 2;
+        }
     }
     run.world(|world| world.heal());
     let healed = run.executor.sim().now();
     let mut settled_ms = PATIENCE_MS;
-    let mut entries = 0;
+    let (mut entries, mut waits_until) = (0, healed + 60_000_000);
     while run.is_sound() && run.executor.sim().now() < healed + PATIENCE_MS * 1000 {
         run.pass(500);
         // What was still to come strikes, is healed again, and leaves nothing behind.
@@ -248,6 +328,11 @@ pub fn play(seed: u64, kind: Kind, trace: bool) -> (Report, Run) {
             world.return_restored();
             world.unlock_witnesses();
         });
+        // The cluster may need a failover that the interval holds up.
+        if ageing.is_some() && run.executor.sim().now() > waits_until {
+            waits_until += 100_000_000;
+            run.age(9 * HOUR);
+        }
         let is_calm = run.executor.sim().now() > healed + 40_000_000;
         // Managers that plan something and take it back for ever are not at rest, either.
         let before = std::mem::replace(&mut entries, run.world(|world| world.consensus.entries()));
@@ -256,7 +341,7 @@ pub fn play(seed: u64, kind: Kind, trace: bool) -> (Report, Run) {
             break;
         }
     }
-    let report = run.report(seed, faults, settled_ms);
+    let report = run.report(seed, faults, settled_ms, earlier);
     (report, run)
 }
 
@@ -327,7 +412,14 @@ impl Run {
         self.world(|world| world.checker.violations.is_empty())
     }
 
-    fn report(&self, seed: u64, faults: BTreeMap<&'static str, u64>, settled_ms: u64) -> Report {
+    /// The attempts up to the epoch `earlier` belong to the run's past, and are not counted.
+    fn report(
+        &self,
+        seed: u64,
+        faults: BTreeMap<&'static str, u64>,
+        settled_ms: u64,
+        earlier: u64,
+    ) -> Report {
         self.world(|world| {
             let mut violations = world.checker.violations.clone();
             let restless = || "the managers' log grows and grows".to_owned();
@@ -341,15 +433,16 @@ impl Run {
             if world.definition.mode == Mode::Quorum && violations.is_empty() {
                 violations.extend(crate::invariant::lost(world, world.primary()).err());
             }
+            let attempts = world.attempts();
             let ended = |is_so: fn(&Outcome) -> bool| {
-                let state = world.state();
-                let history = state.iter().flat_map(|state| &state.history);
-                history.filter(|a| a.outcome.as_ref().is_some_and(is_so)).count() as u64
+                let own = attempts.iter().filter(|it| it.epoch().0 > earlier);
+                own.filter(|a| a.outcome.as_ref().is_some_and(is_so)).count() as u64
             };
             Report {
                 seed,
                 violations,
                 simulated_us: world.sim.now(),
+                quiet_us: world.quiet,
                 faults,
                 promoted: ended(|outcome| matches!(outcome, Outcome::Promoted { .. })),
                 aborted: ended(|outcome| matches!(outcome, Outcome::Aborted { .. })),

@@ -128,6 +128,7 @@ impl Run {
         let (ctx, slot) = (self.ctx.clone(), answer.clone());
         let leader = self.world(|world| world.consensus.leader());
         let Some(leader) = leader else { return Err(ProposeError::NotLeader) };
+        self.world(|world| world.orders.push(command.clone()));
         self.executor.sim().spawn(Owner::WORLD, async move {
             slot.put(ctx.operate(leader, command).await);
         });

@@ -6,9 +6,10 @@ use std::{
 };
 
 use conclave_core::{
-    model::{ClusterDefinition, ClusterName, ServerName, StepId, StepKind},
+    decide::Wish,
+    model::{Attempt, ClusterDefinition, ClusterName, ServerName, StepId, StepKind},
     observe::schedule::Load,
-    state::ClusterState,
+    state::{ClusterState, Command},
 };
 
 use crate::{
@@ -51,6 +52,16 @@ impl Ctx {
 
 /// By how much the clocks of two managers differ at the start.
 const HOURS: Micros = 5 * 3_600_000_000;
+
+/// One manager's answer that a primary is down.
+pub struct DownVote {
+    /// The manager that answered.
+    pub voter: u64,
+    /// The server.
+    pub primary: ServerName,
+    /// When the leader sent its question, on the world's clock.
+    pub asked: Micros,
+}
 
 /// The simulated world.
 pub struct World {
@@ -106,6 +117,16 @@ pub struct World {
     pub keeps_applied: bool,
     /// How often weeks have passed, after which every audit is due.
     pub weeks: u64,
+    /// The sum of all quiet spans, by which [`World::clock`] is ahead of the executor's time.
+    pub quiet: Micros,
+    /// The failovers and switchovers that operators have asked for.
+    pub wishes: Vec<Wish>,
+    /// The commands that operators have given.
+    pub orders: Vec<Command>,
+    /// The votes that a primary is down.
+    pub down_votes: Vec<DownVote>,
+    /// The closed attempts that the cluster's history has dropped.
+    pub forgotten: Vec<Attempt>,
     /// A fault that waits for its moment.
     pub ambush: Option<Ambush>,
     /// A statement that one server never completes.
@@ -172,6 +193,11 @@ impl World {
             load: Load::default(),
             keeps_applied: false,
             weeks: 0,
+            quiet: 0,
+            wishes: Vec::new(),
+            orders: Vec::new(),
+            down_votes: Vec::new(),
+            forgotten: Vec::new(),
             ambush: None,
             obstacle: None,
             statements: None,
@@ -225,6 +251,15 @@ impl World {
     /// The newest agreed state of the cluster.
     pub fn state(&self) -> Option<ClusterState> {
         self.consensus.newest().get(&self.cluster).cloned()
+    }
+
+    /// Every attempt on the cluster, oldest first, also those that its history has dropped.
+    pub fn attempts(&self) -> Vec<Attempt> {
+        let state = self.state();
+        let kept = state.iter().flat_map(|it| it.closed().chain(&it.attempt));
+        let mut all: Vec<Attempt> = self.forgotten.iter().chain(kept).cloned().collect();
+        all.sort_by_key(Attempt::epoch);
+        all
     }
 
     fn look_at<T>(&self, look: impl FnOnce(&ClusterState) -> T) -> Option<T> {

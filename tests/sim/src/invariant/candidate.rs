@@ -59,8 +59,13 @@ impl Invariant for Candidate {
             && (is_needed
                 || is_last_resort && standing != Some(&Standing::Member)
                 || attempt.is_some_and(|it| it.mode != Mode::Quorum));
+        let has_errant = |server| {
+            let written = world.servers.iter().flat_map(|it| &it.past_read_only);
+            let mut all = world.errant.iter().chain(written).chain(world.tables.deletes.keys());
+            world.ix(server).is_some_and(|ix| all.any(|it| world.servers[ix].has_received(*it)))
+        };
         if election.errant.contains_key(name)
-            && (is_chosen || eligible.all(|it| election.errant.contains_key(&it.server)))
+            && (is_chosen || eligible.all(|it| has_errant(&it.server)))
         {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use conclave_core::{
 };
 
 use super::{Event, Invariant, of};
-use crate::world::World;
+use crate::{server::Trx, world::World};
 
 /// Looks at each copy of a server.
 pub struct Discarded;
@@ -58,6 +58,16 @@ impl Invariant for Discarded {
         let lost = here.executed().minus(&source.logged()).minus(errant);
         if !lost.is_empty() {
             return Err(format!("{name} loses {lost}, which nobody agreed to"));
+        }
+        let gone = |trx: &Trx| here.executed.has(*trx) && !source.has_logged(*trx);
+        if let Some(trx) =
+            here.binlog.iter().find(|it| gone(it) && !world.tables.saved.contains(it))
+        {
+            return Err(format!("{name} loses {trx:?}, which is in no saved file"));
+        }
+        let acknowledged = world.ledger.acknowledged().filter(|_| wish.discard != Discard::All);
+        if let Some(trx) = acknowledged.filter_map(|write| write.trx).find(gone) {
+            return Err(format!("{name} loses the acknowledged {trx:?} for {:?}", wish.discard));
         }
         let own = errant.of_origins(&[&here.uuid]);
         if here.next_uuid.is_some() || own.is_empty() {

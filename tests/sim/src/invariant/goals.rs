@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{
     model::{
-        Attempt, Receiver, ServerName, Stage, StepId, StepKind, StepRecord, Token, WitnessDuty,
-        WitnessTask,
+        Attempt, Epoch, Receiver, ServerName, Stage, StepId, StepKind, StepRecord, Token,
+        WitnessDuty, WitnessTask,
     },
     ports::{Adjustment, SqlAction},
     state::{Command, Reply},
@@ -26,6 +26,8 @@ pub struct Goals {
     closers: BTreeSet<Token>,
     /// How much the candidate has, and since when.
     moved: Option<(u64, Micros)>,
+    /// The last epoch during whose attempt the old primary has answered.
+    answered_in: Option<Epoch>,
 }
 
 /// For how long what was looked at in such a moment may still be acted on.
@@ -52,6 +54,10 @@ impl Goals {
     fn follow_candidate(&mut self, world: &World) {
         let group = world.consensus.newest();
         let attempt = of(&group, &world.cluster).and_then(|cluster| cluster.attempt.as_ref());
+        let answers = |it: &&Attempt| {
+            world.ix(&it.old_primary).is_some_and(|ix| world.servers[ix].is_serving())
+        };
+        self.answered_in = attempt.filter(answers).map(Attempt::epoch).or(self.answered_in);
         let candidate = attempt.and_then(|attempt| match &attempt.stage {
             Stage::Recover { election } => world.ix(&election.candidate),
             Stage::Freeze | Stage::Promote { .. } | Stage::Repoint { .. } | Stage::Undo { .. } => {
@@ -264,12 +270,18 @@ impl Invariant for Goals {
                 }
             }
             Event::Committed {
-                command: Command::Undo { why, .. },
+                command: command @ Command::Undo { why, .. },
                 reply: Reply::Opened { .. },
                 before,
                 ..
-            } if why != "the primary answers again" && why != "abandoned" => {
+            } => {
                 let Some(cluster) = of(before, &world.cluster) else { return Ok(()) };
+                let has_answered = self.answered_in == Some(cluster.epoch);
+                if why == "the primary answers again" && has_answered
+                    || world.orders.contains(command)
+                {
+                    return Ok(());
+                }
                 let budget = cluster.definition.policy.progress_budget_ms.0 * 1000;
                 let open = cluster.attempt.as_ref();
                 let open = open.filter(|open| matches!(open.stage, Stage::Recover { .. }));

@@ -6,6 +6,7 @@ mod ackers;
 mod agreed;
 mod applied;
 mod candidate;
+mod consent;
 mod coverage;
 mod discard;
 mod establish;
@@ -47,6 +48,8 @@ pub enum Event {
         index: u64,
         /// Its term.
         term: u64,
+        /// When the leader proposed it, on the world's clock.
+        proposed: Micros,
         /// The command.
         command: Command,
         /// What `apply` answered.
@@ -146,6 +149,7 @@ impl Checker {
             Box::new(one_attempt::OneAttempt::default()),
             Box::new(intent::Intent::default()),
             Box::new(two_keys::TwoKeys::default()),
+            Box::new(consent::Consent::default()),
             Box::new(recruited::Recruited),
             Box::new(candidate::Candidate),
             Box::new(identity::Identity),

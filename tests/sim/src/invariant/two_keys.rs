@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{
-    model::{
-        Answer, Attempt, Cause, Epoch, Opening, Policy, Stage, StepKind, StepRecord, Term, Token,
-    },
+    model::{Attempt, Cause, Epoch, Opening, Policy, Stage, StepKind, StepRecord, Term, Token},
     state::{Command, Reply},
 };
 
@@ -55,14 +53,19 @@ impl TwoKeys {
         }
     }
 
-    fn judge(&self, opening: &Opening, policy: &Policy) -> Result<(), String> {
-        let tally = &opening.tally;
-        let limit = policy.ballot_age_ms.into();
-        let down = tally.ballots.iter().filter(|(id, counted)| {
-            let is_down = counted.ballot.answer == Answer::Down;
-            tally.voters.contains(id) && counted.age <= limit && is_down
-        });
-        let (down, voters) = (down.count(), tally.voters.len());
+    /// Counts the votes that the managers have really given, with their real ages when the leader decided.
+    fn judge(
+        world: &World,
+        opening: &Opening,
+        policy: &Policy,
+        decided: Micros,
+    ) -> Result<(), String> {
+        let fresh = decided.saturating_sub(policy.ballot_age_ms.0 * 1000)..=decided;
+        let votes = world.down_votes.iter();
+        let votes =
+            votes.filter(|it| it.primary == opening.tally.primary && fresh.contains(&it.asked));
+        let down: BTreeSet<u64> = votes.map(|it| it.voter).collect();
+        let (down, voters) = (down.len(), world.managers.len());
         if down <= voters / 2 && !opening.asserted_dead {
             return Err(format!("opened on {down} of {voters} ballots"));
         }
@@ -111,6 +114,16 @@ impl TwoKeys {
         let heard = self.heard_since.get(&ix).map_or(0, |since| world.sim.now() - since);
         match heard > SLACK {
             true => Err(format!("{} is left, heard by replicas for {heard} us", world.names[ix])),
+            false => Ok(()),
+        }
+    }
+
+    /// It is replaced because it has restarted.
+    fn has_restarted(world: &World, opening: &Opening) -> Result<(), String> {
+        let Some(ix) = world.ix(&opening.tally.primary) else { return Ok(()) };
+        let server = &world.servers[ix];
+        match server.started == 0 {
+            true => Err(format!("{} is replaced for a restart, and has had none", world.names[ix])),
             false => Ok(()),
         }
     }
@@ -206,18 +219,24 @@ impl Invariant for TwoKeys {
                 reply: Reply::Opened { .. },
                 before,
                 state,
+                proposed,
                 ..
             } if is_of_death(&opening.cause)
                 && !super::restarts_failover(opening, of(before, &world.cluster)) =>
             {
                 let Some(cluster) = of(state, &world.cluster) else { return Ok(()) };
-                self.judge(opening, &cluster.definition.policy)
+                Self::judge(world, opening, &cluster.definition.policy, *proposed)
             }
             Event::Committed {
                 command: Command::OpenAttempt { opening, .. },
                 reply: Reply::Opened { .. },
                 ..
             } if opening.cause == Cause::AckersLost => self.is_deserted(world, opening),
+            Event::Committed {
+                command: Command::OpenAttempt { opening, .. },
+                reply: Reply::Opened { .. },
+                ..
+            } if opening.cause == Cause::PrimaryRestarted => Self::has_restarted(world, opening),
             Event::Committed {
                 command: Command::Elect { .. },
                 reply: Reply::Opened { .. },

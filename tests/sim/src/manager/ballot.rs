@@ -2,15 +2,15 @@
 //! answered from what that manager knows then, and travels back; its age counts from its sending.
 
 use conclave_core::{
-    model::{Ballot, Mono, ServerName},
+    model::{Answer, Ballot, Mono, ServerName},
     observe::Question,
 };
 
 use super::Manager;
 use crate::{
-    clock::Owner,
+    clock::{Micros, Owner},
     network::Node,
-    world::{Ctx, World},
+    world::{Ctx, DownVote, World},
 };
 
 /// How long a question or an answer may be on its way.
@@ -29,14 +29,14 @@ impl World {
 
     /// Sends a fresh nonce to all managers.
     pub(super) fn ask(&mut self, id: u64, primary: &ServerName) {
-        let ctx = self.ctx();
+        let (ctx, sent) = (self.ctx(), self.clock());
         let voters: Vec<u64> = self.managers.keys().copied().collect();
         let Some(manager) = self.managers.get_mut(&id) else { return };
         let view = &manager.view;
         let Some(state) = view.group.get(&self.cluster) else { return };
         let asked = manager.observer.question(state, primary, &view.voters, view.now);
         for voter in voters {
-            let question = Letter { from: id, to: voter, asked: asked.clone() };
+            let question = Letter { from: id, to: voter, asked: asked.clone(), sent };
             self.sim.spawn(Owner::WORLD, question.carry(ctx.clone()));
         }
     }
@@ -65,6 +65,8 @@ struct Letter {
     from: u64,
     to: u64,
     asked: Question,
+    /// On the world's clock.
+    sent: Micros,
 }
 
 impl Letter {
@@ -79,6 +81,10 @@ impl Letter {
             let Some(ballot) = again.world().vote(self.to, &self.asked) else {
                 return;
             };
+            if ballot.answer == Answer::Down {
+                let (primary, mut world) = (self.asked.primary.clone(), again.world());
+                world.down_votes.push(DownVote { voter: self.to, primary, asked: self.sent });
+            }
             let ctx = again.clone();
             again.sim.spawn(Owner::WORLD, async move {
                 if !ctx.travel(there, here, ctx.sim.now() + POST).await {

@@ -260,6 +260,7 @@ impl World {
     pub fn wish(&mut self, operator: &str, wish: Wish) {
         let name = self.cluster.clone();
         let Some(leader) = self.consensus.leader() else { return };
+        self.wishes.push(wish.clone());
         let actor = Actor::Operator { name: operator.into() };
         if let Some(manager) = self.managers.get_mut(&leader) {
             let now = Mono(self.sim.now() + manager.ahead);

@@ -53,7 +53,8 @@ pub struct Manager {
     /// What a primary had executed when that step had closed it for writes.
     pub(crate) closed: Option<(StepId, GtidSet)>,
     bells: alarm::Bells,
-    applied: usize,
+    /// How many entries of the log it has taken in.
+    pub(crate) applied: usize,
     is_proposing: bool,
     /// The cluster was at rest at the last decision, and nothing has changed that wakes a real leader.
     is_at_rest: bool,
@@ -224,7 +225,7 @@ impl World {
         let voters = self.managers.len() as u64;
         let owner = self.sim.process();
         // Its host may have been started anew, hours ago or just now.
-        let ahead = self.rng.below(10 * 3_600_000_000);
+        let ahead = self.quiet + self.rng.below(10 * 3_600_000_000);
         let Some(manager) = self.managers.get_mut(&id).filter(|manager| !manager.is_alive) else {
             return;
         };

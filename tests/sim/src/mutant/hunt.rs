@@ -143,7 +143,9 @@ impl Den {
         ];
         let kind: Vec<&str> = kinds.iter().filter(|it| it.0).map(|it| it.1).collect();
         let with: Vec<&str> = mutant.with.iter().flat_map(|word| ["--with", word]).collect();
-        let end = self.play(&mutant.name, &[&kind[..], &with].concat(), hunt)?;
+        let first = if mutant.aged { crate::random::FIRST_AGED } else { 0 }.to_string();
+        let end =
+            self.play(&mutant.name, &[&kind[..], &with, &["--from", &first]].concat(), hunt)?;
         // A seed that fails without the mutant proves nothing about it.
         if let End::Seed { seed, .. } = end {
             let (from, one) = (seed.to_string(), Hunt { seeds: 1, ..hunt.clone() });

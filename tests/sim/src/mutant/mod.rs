@@ -37,6 +37,9 @@ pub struct Mutant {
     /// It is shown to seeds whose clusters have witnesses.
     #[serde(default)]
     pub witnesses: bool,
+    /// It is shown to seeds in which time passes.
+    #[serde(default)]
+    pub aged: bool,
     /// It is a fault that users had. The stories of [`crate::search`] hunt it, and no scenario does.
     #[serde(default)]
     pub by_stories: bool,

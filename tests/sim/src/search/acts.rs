@@ -10,6 +10,7 @@ use conclave_search::{Act, Client, Fate, Peer};
 
 use super::{Simulated, TRY_EVERY, commands::operator};
 use crate::{
+    age::{HOUR, WEEK},
     client::Door,
     fault::Fault,
     network::{Ix, Node},
@@ -29,8 +30,12 @@ impl Simulated {
         match act {
             Act::Weeks => {
                 self.run.world(|world| world.weeks += 1);
+                if self.has_past {
+                    self.run.age(3 * WEEK);
+                }
                 self.run.pass(WEEKS_MS);
             }
+            Act::Quiet { hours } => _ = self.run.age(hours * HOUR),
             Act::Start => {
                 self.run.pass(START_MS);
                 self.run.world(|world| world.start_server(ix));

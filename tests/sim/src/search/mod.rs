@@ -9,13 +9,15 @@ use std::collections::BTreeSet;
 
 use conclave_core::{
     decide::{check, forecast, gate, headline, problem, protection, remedy},
-    model::{Mode, Policy, Problem, Refusal, ServerName},
+    model::{Attempt, Epoch, Mode, Policy, Problem, Refusal, ServerName},
 };
 use conclave_search::{
-    Act, Forecast, Outcome, Reach, Reason, Report, Site, Statement, Status, Story, Violation, Write,
+    Act, Event, Forecast, Outcome, Reach, Reason, Report, Site, Statement, Status, Story,
+    Violation, Write,
 };
 
 use crate::{
+    age::HOUR,
     client::{self, Door},
     random,
     rng::Rng,
@@ -40,9 +42,15 @@ pub const FIRST_LASTING: u64 = 2_000_000;
 /// From this seed on, a DBA obeys status.
 pub const FIRST_OBEYED: u64 = 3_000_000;
 
+/// From this seed on, a story of any of those kinds has a past.
+pub const FIRST_AGED: u64 = 4_000_000;
+
 /// The story of a seed.
 pub fn story(seed: u64) -> Story {
     let mut rng = Rng::new(seed ^ 0x5EA2C4);
+    if seed >= FIRST_AGED {
+        return Story::random_aged(seed, |limit| rng.below(limit));
+    }
     if seed >= FIRST_OBEYED {
         return Story::random_obeyed(seed, |limit| rng.below(limit));
     }
@@ -100,6 +108,7 @@ pub(crate) fn report(seed: u64) -> random::Report {
         seed,
         violations,
         simulated_us: run.ctx.sim.now(),
+        quiet_us: run.world(|world| world.quiet),
         faults: story.triggers.iter().map(|it| (it.name, 1)).collect(),
         promoted: outcome.promotions as u64,
         acknowledged: outcome.writes as u64,
@@ -124,6 +133,10 @@ struct Simulated {
     /// The command line of a rolling restart runs.
     has_terminal: bool,
     plant: fn(&mut Status),
+    /// The attempts of the story's past, by their epochs and wall times.
+    earlier: BTreeSet<(Epoch, u64)>,
+    /// The weeks of a standing condition pass on the managers' clocks too.
+    has_past: bool,
 }
 
 impl Simulated {
@@ -148,7 +161,10 @@ impl Simulated {
         run.world(|world| (world.knows_hosts, world.keeps_applied) = (true, true));
         (0..story.cluster.servers).for_each(|ix| run.ctx.run_client(Door::Server(ix), TRY_EVERY));
         run.pass(1_000 + story.seed % 1_000);
-        Self { run, retired: None, has_terminal: false, plant: |_| {} }
+        story.past.iter().for_each(|it| live_through(&mut run, it.event));
+        let earlier = run.world(|world| world.attempts().iter().map(identity).collect());
+        let has_past = !story.past.is_empty();
+        Self { run, retired: None, has_terminal: false, plant: |_| {}, earlier, has_past }
     }
 
     fn rows_where(&self, server: &str, are_in_memory: bool) -> Option<BTreeSet<u64>> {
@@ -158,6 +174,29 @@ impl Simulated {
             let rows = rows.filter(|row| (world.tables.memory == Some(*row)) == are_in_memory);
             Some(rows.map(|trx| trx.row()).collect())
         })
+    }
+}
+
+/// The epochs of a rebuilt group begin again.
+fn identity(attempt: &Attempt) -> (Epoch, u64) {
+    (attempt.epoch(), attempt.opening.wall_ms)
+}
+
+fn live_through(run: &mut Run, event: Event) {
+    run.world(|world| world.note(|_| format!("STORY {event:?}")));
+    match event {
+        Event::FullHistory => run.fill_history(),
+        Event::Failover => run.fail_over_and_back(),
+        Event::UndoneFailover => run.undo_a_failover(),
+        Event::Quiet { hours } => {
+            run.age(hours * HOUR);
+            // Status relies on the slower audits too.
+            run.pass(10_000);
+        }
+        Event::Interval { minutes } => {
+            run.world(|world| world.set_interval(minutes));
+            run.pass(1_000);
+        }
     }
 }
 
@@ -195,9 +234,9 @@ impl Site for Simulated {
     }
 
     fn reports(&mut self) -> Vec<Report> {
-        let state = self.run.state();
-        let attempts = state.closed().chain(&state.attempt);
-        let chosen = attempts.filter_map(|it| Some((it, it.stage.point_of_no_return()?)));
+        let attempts = self.run.world(|world| world.attempts());
+        let own = attempts.iter().filter(|it| !self.earlier.contains(&identity(it)));
+        let chosen = own.filter_map(|it| Some((it, it.stage.point_of_no_return()?)));
         chosen
             .map(|(it, entry)| Report {
                 new_primary: entry.election.candidate.to_string(),

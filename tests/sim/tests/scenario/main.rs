@@ -1,6 +1,7 @@
 //! Scenarios: one story each, told in virtual time, ended by the checks of every invariant.
 
 mod ackers;
+mod age;
 mod backlog;
 mod chain;
 mod fault;

@@ -3,25 +3,29 @@
 use std::sync::Mutex;
 
 use conclave_sim::{
+    age::WEEK,
     clock::lock,
-    random::{self, Kind, Many},
+    random::{self, Kind, Many, Report},
 };
+
+/// Plays the seeds on all cores, and checks that each comes right.
+fn played(first: u64, count: u64, kind: Kind) -> Vec<Report> {
+    let jobs = std::thread::available_parallelism().map_or(1, |jobs| jobs.get());
+    let reports = Mutex::new(Vec::new());
+    Many { first, count, kind, jobs, until_broken: false }.play(|it| lock(&reports).push(it));
+    let reports = reports.into_inner().unwrap();
+    let broken = reports.iter().filter(|it| !it.violations.is_empty());
+    assert_eq!(broken.map(|it| (it.seed, &it.violations)).collect::<Vec<_>>(), []);
+    reports
+}
 
 #[test]
 fn five_hundred_seeds_of_random_faults_come_right() {
-    let jobs = std::thread::available_parallelism().map_or(1, |jobs| jobs.get());
-    println!("seeds 0 to 499");
-    let violations = Mutex::new(Vec::new());
-    let promoted = Mutex::new(0);
-    let many = Many { first: 0, count: 500, kind: Kind::ByGtid, jobs, until_broken: false };
-    many.play(|report| {
-        *lock(&promoted) += report.promoted;
-        if !report.violations.is_empty() {
-            lock(&violations).push((report.seed, report.violations));
-        }
-    });
-    assert_eq!(*lock(&violations), []);
-    assert!(*lock(&promoted) > 150, "the storms did not bite");
+    let young = played(0, 420, Kind::ByGtid);
+    let aged = played(random::FIRST_AGED, 80, Kind::ByGtid);
+    let promoted = |reports: &[Report]| reports.iter().map(|it| it.promoted).sum::<u64>();
+    assert!(promoted(&young) > 130 && promoted(&aged) > 15, "the storms did not bite");
+    assert!(aged.iter().filter(|it| it.quiet_us >= WEEK).count() > 30, "too little time passed");
 }
 
 /// 20999: a failover that took over a switchover elected the server that a replica followed already, and did
@@ -38,16 +42,8 @@ fn seeds_beyond_these_that_once_broke_an_invariant_come_right() {
 
 #[test]
 fn seeds_of_random_faults_without_gtids_come_right() {
-    let jobs = std::thread::available_parallelism().map_or(1, |jobs| jobs.get());
-    println!("seeds 0 to 119, without GTIDs");
-    let violations = Mutex::new(Vec::new());
-    let many = Many { first: 0, count: 120, kind: Kind::ByPlace, jobs, until_broken: false };
-    many.play(|report| {
-        if !report.violations.is_empty() {
-            lock(&violations).push((report.seed, report.violations));
-        }
-    });
-    assert_eq!(*lock(&violations), []);
+    played(0, 110, Kind::ByPlace);
+    played(random::FIRST_AGED, 10, Kind::ByPlace);
 }
 
 /// What went wrong there once: 125, 133: what was rescued for one log was executed as if it were of another.

@@ -40,6 +40,27 @@ fn seeds_of_random_faults_in_clusters_with_witnesses_break_no_statement() {
 }
 
 #[test]
+fn seeds_of_random_faults_in_clusters_with_a_past_break_no_statement() {
+    let seeds = (search::FIRST_AGED..).take(40);
+    let promotions: usize = seeds.map(|seed| played(&search::story(seed)).promotions).sum();
+    assert!(promotions >= 12, "only {promotions} promotions");
+}
+
+#[test]
+fn cluster_with_any_past_is_protected_once_its_interval_has_ended() {
+    for past in [
+        "full_history; after undone_failover; after quiet_year",
+        "quiet_weeks; after short_interval; after failover; after quiet_hours; after default_interval",
+    ] {
+        let outcome = holds(&format!("quorum; after {past}; then lost_host"));
+        assert_eq!((outcome.was_protected, outcome.promotions), (true, 1), "{past}");
+    }
+    assert!(!holds("quorum; after quiet_year; after failover; after quiet_hours").was_protected);
+    let twice = holds("quorum; then kill; then quiet_weeks; then kill");
+    assert_eq!((twice.promotions, twice.remedies.len()), (2, 0));
+}
+
+#[test]
 fn two_servers_stay_protected_without_one_witness_and_not_without_two() {
     for condition in ["stopped_witness", "paused_witness", "full_witness", "lost_witness"] {
         let with =
