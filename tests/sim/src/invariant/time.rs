@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use conclave_core::{
     decide::gate,
     model::{Cause, Outcome, Refusal, Rejection, Term},
-    state::{ClusterState, Command, Reply},
+    state::{ClusterState, Command, GroupState, Reply},
 };
 
 use super::{Event, Invariant, of};
@@ -72,7 +72,9 @@ impl Interval {
             return;
         }
         self.unrecorded += passed;
-        if steady_for >= GRACE {
+        // An older format has no command with which this release could record the progress.
+        let is_recorded = world.consensus.newest().format >= GroupState::OUTLASTS_QUIET;
+        if steady_for >= GRACE && is_recorded {
             self.led += std::mem::take(&mut self.unrecorded);
         }
     }
