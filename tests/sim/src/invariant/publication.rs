@@ -1,7 +1,11 @@
 //! Invariant 14: the writer's address is given to the primary in force only, and comes back to it where
 //! nothing is in the way.
 
-use conclave_core::{ports::RemoteCommand, state::ClusterState};
+use conclave_core::{
+    model::{HookEvent, StepKind},
+    ports::RemoteCommand,
+    state::ClusterState,
+};
 
 use super::{Event, Invariant, of};
 use crate::{
@@ -81,7 +85,14 @@ fn is_quiet(world: &World, cluster: &ClusterState, primary: Ix) -> bool {
         let mut others = nodes.iter();
         others.all(|it| world.network.talk(*one, *it) && world.network.extra(*one, *it) == 0)
     };
+    // A `promoting` hook that an abandoned failover still owes comes before the address, and the script may hang or fail.
+    let awaits_script = world.hook_trouble != (0, 0)
+        && cluster.chores.get(&world.names[primary]).is_some_and(|it| {
+            matches!(&it.goal, StepKind::Hook { call } if call.event == HookEvent::Promoting)
+                && world.calls.contains_key(&it.id)
+        });
     cluster.attempt.is_none()
+        && !awaits_script
         && cluster.pause.is_none()
         && server.is_serving()
         && server.is_writable()
