@@ -174,7 +174,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let leader = tokio::spawn(leader.run(stop.clone()));
     let apart = apart::Apart::start("probes").context("start the threads for probes")?;
     let probes = apart.spawn(probes.run(node.state(), stop.clone()));
-    let stock = tokio::spawn(stock.watch(node.clone(), live.clone(), stop.clone()));
+    let stock = tokio::spawn(stock.watch(node.state(), live.clone(), stop.clone()));
     let logins = logins::Logins { remote, node: node.clone(), live: live.clone() };
     let warmer = tokio::spawn(warm(logins.clone(), stop.clone()));
     let pulse = tokio::spawn(pulse(live.clone(), stop.clone()));

@@ -2,7 +2,7 @@
 //!
 //! Passwords and scripts, which are no part of the agreed state; of scripts that were written for MHA also
 //! their own word for whether they would work (`--command=status`), which MHA's managers ask for when
-//! they start. A script is asked again each hour, because a program that it calls may have been removed.
+//! they start.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,27 +14,22 @@ use conclave_core::{
     decide::view::place,
     model::{ClusterName, HookDefinition, Micros, Mono, ServerName},
     ports::Clock,
-    state::ClusterState,
+    state::{ClusterState, GroupState},
 };
 use tokio::sync::watch;
 
 use super::live::Live;
-use crate::{
-    adapters::{
-        clock::SystemClock,
-        hook::HookPort,
-        mysql::{MysqlPort, PasswordFault},
-        secrets::Secrets,
-    },
-    raft::Node,
+use crate::adapters::{
+    clock::SystemClock,
+    hook::HookPort,
+    mysql::{MysqlPort, PasswordFault},
+    secrets::Secrets,
 };
 
 /// Pause between two looks at what there is.
 const PAUSE: Duration = Duration::from_secs(5);
 /// A script that would not work is asked again after so long.
 const AGAIN: Micros = Micros(60_000_000);
-/// And one that would work.
-const HOURLY: Micros = Micros(3_600_000_000);
 
 /// What there is.
 pub struct Stock {
@@ -53,19 +48,6 @@ struct Word {
     found: Result<(), String>,
 }
 
-impl Word {
-    /// Whether the script need not be asked again. Many scripts also put the VIP on the server that they are asked about, so a
-    /// good word stays while that server is not certainly the primary.
-    fn holds(&self, about: &(u64, ServerName), is_certain: bool, now: Mono) -> bool {
-        let age = now.since(self.at);
-        self.about == *about
-            && match self.found {
-                Ok(()) => age < HOURLY || !is_certain,
-                Err(_) => age < AGAIN,
-            }
-    }
-}
-
 /// By cluster and script.
 type Words = BTreeMap<(ClusterName, String), Word>;
 
@@ -79,20 +61,14 @@ fn broken_fence_agents(cluster: &ClusterState, live: &Live) -> Vec<String> {
     })
 }
 
-/// A manager without a leader may have missed a failover, and an operator may move the VIP during a pause.
-fn is_primary_certain(cluster: &ClusterState, node: &Node, live: &Live) -> bool {
-    cluster.pause.is_none()
-        && node.leadership().borrow().leader.is_some()
-        && live.with_probes(&cluster.definition.name, |seen| {
-            let facts = cluster.primary().and_then(|it| seen.answer_if_up(it));
-            seen.doubt.is_none() && facts.is_some_and(|it| it.is_writable())
-        })
-}
-
 impl Stock {
     /// Tells what is missing, until `stop` changes.
-    pub async fn watch(self, node: Node, live: Live, mut stop: watch::Receiver<bool>) {
-        let state = node.state();
+    pub async fn watch(
+        self,
+        state: watch::Receiver<Arc<GroupState>>,
+        live: Live,
+        mut stop: watch::Receiver<bool>,
+    ) {
         let mut words = Words::new();
         loop {
             let round = async {
@@ -111,13 +87,8 @@ impl Stock {
                     tokio::task::coop::consume_budget().await;
                 }
                 let mut heard = Vec::new();
-                for name in group.clusters.keys() {
-                    // The scripts of other clusters may have taken long.
-                    let Some(cluster) = state.borrow().clusters.get(name).cloned() else {
-                        continue;
-                    };
-                    let is_certain = is_primary_certain(&cluster, &node, &live);
-                    heard.extend(self.ask(&cluster, &words, is_certain).await);
+                for cluster in group.clusters.values() {
+                    heard.extend(self.ask(cluster, &words).await);
                 }
                 if !heard.is_empty() {
                     words.extend(heard);
@@ -205,12 +176,11 @@ impl Stock {
     }
 
     /// Asks the scripts of a cluster that were not asked yet about this definition and this primary, or
-    /// have answered a while ago. Not during an attempt: they may be at work.
+    /// said no a while ago. Not during an attempt: they may be at work.
     async fn ask(
         &self,
         cluster: &ClusterState,
         words: &Words,
-        is_certain: bool,
     ) -> Vec<((ClusterName, String), Word)> {
         let definition = &cluster.definition;
         let Some(primary) = cluster.primary().filter(|_| cluster.attempt.is_none()) else {
@@ -219,36 +189,18 @@ impl Stock {
         let about = (cluster.version, primary.clone());
         let is_due = |hook: &&HookDefinition| {
             let word = words.get(&(definition.name.clone(), hook.name.clone()));
-            let is_known = word.is_some_and(|it| it.holds(&about, is_certain, SystemClock.now()));
+            let is_known = word.is_some_and(|word| {
+                let is_young = SystemClock.now().since(word.at) < AGAIN;
+                word.about == about && (word.found.is_ok() || is_young)
+            });
             hook.mha.is_some() && !is_known && self.hooks.find(&hook.name).is_ok()
         };
         let mut heard = Vec::new();
         for hook in definition.hooks.iter().filter(is_due) {
             let found = self.hooks.try_out(hook, place(cluster, primary).as_ref()).await;
-            let last = words.get(&(definition.name.clone(), hook.name.clone()));
-            if let (Some(Word { found: Ok(()), .. }), Err(why)) = (last, &found) {
-                tracing::warn!(cluster = %definition.name, "hook {} no longer works: {why}", hook.name);
-            }
             let word = Word { about: about.clone(), at: SystemClock.now(), found };
             heard.push(((definition.name.clone(), hook.name.clone()), word));
         }
         heard
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn script_is_asked_again_each_hour_while_the_primary_is_certain() {
-        let about = (1, ServerName::from("db1"));
-        let holds = |found: Result<(), String>, is_certain, minutes: u64| {
-            let word = Word { about: about.clone(), at: Mono(0), found };
-            word.holds(&about, is_certain, Mono(minutes * 60_000_000))
-        };
-        assert_eq!([59, 60].map(|minutes| holds(Ok(()), true, minutes)), [true, false]);
-        assert!(holds(Ok(()), false, 600));
-        assert_eq!([0, 1].map(|minutes| holds(Err("no".into()), false, minutes)), [true, false]);
     }
 }
