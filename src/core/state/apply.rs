@@ -19,7 +19,9 @@ impl GroupState {
                     (definition.name.clone(), self.get(&definition.name).is_none());
                 let reply = self.apply_definition(*definition, None)?;
                 if is_new {
-                    self.cluster_mut(&name)?.inherit(*inheritance, clock_ms);
+                    let cluster = self.cluster_mut(&name)?;
+                    cluster.inherit(*inheritance, clock_ms);
+                    cluster.awaits_take_over = true;
                 }
                 Ok(reply)
             }

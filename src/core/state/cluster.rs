@@ -214,6 +214,9 @@ pub struct ClusterState {
     /// Another group was seen to manage the cluster, over this session. Only a take-over ends that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ceded_to: Option<String>,
+    /// The cluster is restored, and this group has not taken it over from the lost one yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_take_over: bool,
     /// The hooks that an abandoned promotion has not called. They are called once its candidate is writable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub owed_calls: Vec<crate::model::HookCall>,
@@ -258,6 +261,7 @@ impl ClusterState {
             duties: None,
             accepted: GtidSet::empty(),
             ceded_to: None,
+            awaits_take_over: false,
             routine: None,
             pass: None,
             check: None,

@@ -118,13 +118,18 @@ impl ClusterState {
         if self.closed().next().is_none() {
             self.archive = Some(attempts);
         }
-        // The primary's epoch must not be that of an inherited promotion.
-        while self.attempt_of(self.epoch).is_some() {
-            self.epoch = self.epoch.next();
-        }
         for (name, member) in &mut self.members {
             *member = members.get(name).cloned().unwrap_or_else(Member::unseen);
         }
+    }
+
+    /// Why the cluster may get no primary yet. Without one, the managers change no server. After the take-over, each epoch is
+    /// also later than all inherited ones.
+    pub(crate) fn missing_take_over(&self) -> Option<String> {
+        let name = &self.definition.name;
+        self.awaits_take_over.then(|| {
+            format!("the restore has not taken the cluster over yet; if it has failed, run: conclave cluster take-over {name}")
+        })
     }
 
     /// An inherited record may be older than the promotion of the primary that the managers have found.
@@ -187,7 +192,7 @@ mod tests {
         }
     }
 
-    fn restored(lost: &Group, age_ms: u64, primary: u64) -> Group {
+    fn defined(lost: &Group, age_ms: u64) -> Group {
         let mut group = Group::empty();
         group.apply(Command::Upgrade { format: GroupState::FORMAT });
         let stored = serde_json::to_string(&restore(lost, age_ms)).unwrap();
@@ -195,16 +200,36 @@ mod tests {
             group.apply(serde_json::from_str(&stored).unwrap()),
             Reply::Version { version: 1 }
         );
-        adopt(&mut group, primary);
         group
     }
 
-    fn adopt(group: &mut Group, primary: u64) {
+    fn restored(lost: &Group, age_ms: u64, primary: u64) -> Group {
+        let mut group = defined(lost, age_ms);
+        take_over(&mut group, primary);
+        group
+    }
+
+    fn adoption(primary: u64) -> Command {
         let (primary, executed, uuids) = (name(primary), run(1, 9), BTreeMap::new());
-        assert_eq!(
-            group.apply(Command::Adopt { cluster: "app1".into(), primary, executed, uuids }),
-            Reply::Ok
-        );
+        Command::Adopt { cluster: "app1".into(), primary, executed, uuids }
+    }
+
+    fn take_over(group: &mut Group, primary: u64) {
+        group.apply(Command::TakeOver { cluster: "app1".into(), epoch: Epoch::first_of(1) });
+        assert_eq!(group.apply(adoption(primary)), Reply::Ok);
+    }
+
+    #[test]
+    fn restored_cluster_gets_no_primary_and_no_repair_before_its_take_over() {
+        let mut group = defined(&lost(), 0);
+        let has_work = |group: &Group| {
+            let moves = crate::decide::tick_clusters(&view(group, healthy()));
+            moves.iter().any(|it| matches!(it, crate::decide::Move::Propose { command } if command.code() == "adopt"))
+        };
+        assert!(!has_work(&group));
+        assert!(matches!(group.apply(adoption(1)), Reply::Rejected { .. }));
+        group.apply(Command::TakeOver { cluster: "app1".into(), epoch: Epoch::first_of(1) });
+        assert!(has_work(&group));
     }
 
     fn check(cluster: &ClusterState, left_ms: u64) {
@@ -234,8 +259,7 @@ mod tests {
             epoch: Epoch(1),
             to: "connection 7".into(),
         });
-        group.apply(Command::TakeOver { cluster: "app1".into(), epoch: Epoch::first_of(1) });
-        adopt(&mut group, 2);
+        take_over(&mut group, 2);
         check(group.cluster(), 600_000);
     }
 

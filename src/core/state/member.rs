@@ -87,6 +87,9 @@ impl ClusterState {
             let why = format!("{known} is already the primary");
             return Err(Rejection::NotNow { why });
         }
+        if let Some(why) = self.missing_take_over() {
+            return Err(Rejection::NotNow { why });
+        }
         if self.definition.server(&primary).is_none() {
             let why = format!("server {primary} is not defined");
             return Err(Rejection::NotNow { why });

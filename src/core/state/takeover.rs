@@ -34,7 +34,7 @@ impl ClusterState {
             }
         }
         self.chores.clear();
-        self.epoch = epoch;
+        (self.epoch, self.awaits_take_over) = (epoch, false);
         Ok(Reply::Ok)
     }
 

@@ -18,6 +18,9 @@ pub fn discover(case: Case<'_>) -> Result<ServerName, String> {
     if let Some(who) = &case.seen.rival {
         return Err(format!("another manager monitors the cluster: {who}"));
     }
+    if let Some(why) = cluster.missing_take_over() {
+        return Err(why);
+    }
     if let Some(dead) = dead_primary(case) {
         return Ok(dead.clone());
     }
