@@ -146,6 +146,9 @@ pub struct WayBack {
     /// The record is from before a restore or a take-over. The server may have been the primary since then.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub is_inherited: bool,
+    /// A doubt after a crash rests on such a record, so the managers compare the server and do not copy it.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub has_inherited_doubt: bool,
 }
 
 impl WayBack {

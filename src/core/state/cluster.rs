@@ -409,7 +409,10 @@ impl Member {
                 MissingRows::InexactApplier => &mut self.traits.was_inexact,
                 MissingRows::HistoryReplaced => &mut self.has_new_history,
                 MissingRows::Unlogged => &mut self.has_skipped_unlogged,
-                MissingRows::Crashed => &mut self.has_crashed_unflushed,
+                MissingRows::Crashed => {
+                    self.way_back.has_inherited_doubt &= !self.has_crashed_unflushed;
+                    &mut self.has_crashed_unflushed
+                }
                 MissingRows::OtherRows => {
                     self.compared.forget_differences();
                     continue;

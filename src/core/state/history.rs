@@ -36,7 +36,7 @@ pub(super) enum Fact<'a> {
 }
 
 impl Fact<'_> {
-    /// Whether the fact only forbids. Such a fact does no harm if the record is out of date.
+    /// Whether the fact forbids an action, so that a restore must keep it.
     pub(super) fn is_doubt(&self) -> bool {
         match self {
             Self::Replaced(_)

@@ -1,6 +1,7 @@
 //! What a group takes from an earlier record of a cluster: after a restore, or after another group has managed the cluster.
 //!
-//! That record may be out of date. The group therefore takes everything that forbids an action, and no proof.
+//! That record may be out of date. The group therefore takes everything that forbids an action. It marks each member, so that
+//! the record proves nothing, and healing neither starts nor copies a server because of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,6 +85,7 @@ impl Member {
                 is_copying,
                 was_replaced_by_hand,
                 is_inherited: true,
+                has_inherited_doubt: self.has_crashed_unflushed || self.relaxed.is_some(),
                 ..WayBack::default()
             },
             compared: Compared { ages: Default::default(), ..self.compared.clone() },

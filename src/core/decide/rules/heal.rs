@@ -132,11 +132,12 @@ fn is_stranded(case: Case<'_>, server: &ServerName, member: &Member) -> bool {
 }
 
 /// Whether a copy would end the doubt that a crash has left. A server whose acknowledgements the commits need rejoins first.
-fn is_in_doubt(case: Case<'_>, server: &ServerName, member: &Member) -> bool {
+pub(in crate::decide) fn is_in_doubt(case: Case<'_>, server: &ServerName, member: &Member) -> bool {
     let both = case.facts(server).zip(case.cluster.primary().and_then(|it| case.facts(it)));
     both.is_some_and(|(facts, primary)| {
         let is_plain = |it: &ReplicaFacts| it.delay_seconds == 0 && it.filters.is_empty();
         crash::needs_copy(case, server, facts)
+            && !member.way_back.has_inherited_doubt
             && !matches!(member.standing, Standing::Quarantined { .. })
             && primary.is_writable()
             && !ackers::are_too_few(case)
@@ -187,8 +188,9 @@ pub(super) fn compare(case: Case<'_>) -> Option<Move> {
 /// Whether the server has not been a member since a failover replaced it. An operator may have stopped a replica that missed one.
 fn was_primary(case: Case<'_>, server: &ServerName) -> bool {
     let last = case.cluster.closed().rev().find(|it| it.stage.point_of_no_return().is_some());
-    last.is_some_and(|it| it.revokes.iter().any(|regime| regime.primary == *server))
-        || case.cluster.members.get(server).is_some_and(|it| it.way_back.succession.is_some())
+    let is_last = last.is_some_and(|it| it.revokes.iter().any(|regime| regime.primary == *server));
+    let way_back = case.cluster.members.get(server).map(|it| &it.way_back);
+    way_back.is_some_and(|it| !it.is_inherited && (is_last || it.succession.is_some()))
 }
 
 /// The start of an isolated primary finds its old mysqld running. A fence is about to kill that one, so the start is due again.

@@ -43,6 +43,44 @@ fn request(view: &View) -> Option<Discard> {
 }
 
 #[test]
+fn inherited_record_starts_no_server_and_copies_none() {
+    let restored = |mut group: Group| {
+        group.apply(Command::Upgrade { format: crate::state::GroupState::FORMAT });
+        let (cluster, epoch) = (|| "app1".into(), Epoch::first_of(1));
+        group.apply(Command::Cede {
+            cluster: cluster(),
+            epoch: Epoch(1),
+            to: "connection 7".into(),
+        });
+        group.apply(Command::TakeOver { cluster: cluster(), epoch });
+        let uuids = (1..=3).map(|it| (name(it), uuid(it))).collect();
+        group.apply(Command::Adopt {
+            cluster: cluster(),
+            primary: name(2),
+            executed: run(1, 9),
+            uuids,
+        });
+        group
+    };
+    assert_eq!(request(&view_of(&restored(replaced()))), None);
+
+    let mut group = replaced();
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().has_crashed_unflushed = true;
+    let mut group = restored(group);
+    group.cluster_mut().members.get_mut(&name(1)).unwrap().standing = Standing::Member;
+    let wants_copy = |group: &Group| {
+        let mut view = view_of(group);
+        seen(&mut view).observations.insert(name(1), look(1, replica_facts(1, 2, run(1, 9))));
+        let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
+        crate::decide::rules::heal::is_in_doubt(case, &name(3), &case.cluster.members[&name(3)])
+    };
+    assert!(!wants_copy(&group));
+    assert!(crate::decide::rules::heal::awaits_pass(group.cluster()));
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().way_back.has_inherited_doubt = false;
+    assert!(wants_copy(&group));
+}
+
+#[test]
 fn replaced_primary_is_started_unless_that_is_unsafe_or_unwanted() {
     assert_eq!(request(&view_of(&replaced())), Some(Discard::Nothing));
     let in_state: [fn(&mut Group); 4] = [
