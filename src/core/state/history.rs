@@ -23,8 +23,6 @@ pub(super) enum Fact<'a> {
     PromotedInDoubt(&'a ServerName),
     /// It has promoted this server with these errant transactions.
     PromotedWithErrant(&'a ServerName, String),
-    /// It has promoted a server that had no transaction.
-    PromotedEmpty,
     /// Its votes show these discarded transactions as committed again.
     CommittedAgain(String),
     /// It was undone because only one server had some transactions.
@@ -45,7 +43,6 @@ impl Fact<'_> {
             | Self::PromotedWithErrant(..) => true,
             Self::Promotion
             | Self::MayHaveLost
-            | Self::PromotedEmpty
             | Self::CommittedAgain(_)
             | Self::SoleHolder
             | Self::UnfinishedUndo
@@ -159,7 +156,6 @@ impl ClusterState {
                 attempt.may_have_lost().then_some(Fact::MayHaveLost),
                 election.may_lack_rows.then_some(Fact::PromotedInDoubt(&election.candidate)),
                 errant.map(|it| Fact::PromotedWithErrant(&election.candidate, it.to_string())),
-                election.target.is_empty().then_some(Fact::PromotedEmpty),
             ]);
         }
         if let Some(Outcome::Aborted { unfinished, .. }) = &attempt.outcome {

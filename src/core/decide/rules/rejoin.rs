@@ -310,12 +310,16 @@ fn privileged_writers(case: Case<'_>, server: &ServerName) -> Option<String> {
 
 /// Whether the server looks newly installed. The binlog may be younger than some tables, so only a copy fills it. After a failover
 /// of a cluster without any transaction, its former primary looks the same.
-pub(super) fn is_blank(case: Case<'_>, facts: &ServerFacts) -> bool {
+pub(super) fn is_blank(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> bool {
     let primary = case.cluster.primary().and_then(|it| case.facts(it));
     facts.replica.is_none()
         && !facts.has_no_gtids()
         && primary.is_some_and(|it| facts.has_nothing_of(it))
-        && case.cluster.closed().filter_map(Attempt::election).all(|it| !it.target.is_empty())
+        && case
+            .cluster
+            .replacement_of(server)
+            .and_then(Attempt::election)
+            .is_none_or(|it| !it.target.is_empty())
 }
 
 /// Whether replication cannot fill the server. A server without any of the primary's transactions may lack tables that are older
@@ -329,7 +333,7 @@ pub(super) fn needs_copy(
         case.cluster.primary().and_then(|it| case.facts(it)).filter(|_| !facts.has_no_gtids());
     fitness::of(case, server).is_half_copied()
         || facts.has_clone() && !facts.has_no_gtids() && member::has_lost_its_own(case, facts)
-        || is_blank(case, facts)
+        || is_blank(case, server, facts)
         || case.cluster.members.get(server).is_some_and(Member::awaits_copy)
         || discard != Discard::Nothing && crash::needs_copy(case, server, facts)
         || discard == Discard::All && (has_drifted(facts) || is_in_doubt(case, server))

@@ -209,7 +209,7 @@ pub(super) fn follow_or_quarantine(
         false if awaits_reading(case, server) => Next::Wait(Awaited::Probe),
         false => Next::Quarantine(errant),
         true if marks.is_half_copied() => Next::NeedsOperator(Cause::NoRequest),
-        true if rejoin::is_blank(case, facts) && !is_half_linked(case.cluster, server) => {
+        true if rejoin::is_blank(case, server, facts) && !is_half_linked(case.cluster, server) => {
             Next::NeedsOperator(Cause::NoRequest)
         }
         true => {
