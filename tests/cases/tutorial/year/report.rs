@@ -50,7 +50,7 @@ impl Report {
     fn summary(&self) -> String {
         let all = seconds(&self.weeks.iter().map(|it| it.span.clone()).collect::<Vec<_>>());
         let (unprotected, silent) = (
-            seconds(&self.unprotected),
+            self.weeks.iter().map(|it| seconds(&within(&self.unprotected, &it.span))).sum::<f64>(),
             self.weeks.iter().map(|it| seconds(&it.pauses)).sum::<f64>(),
         );
         format!(
