@@ -112,9 +112,15 @@ fn times(seeds: u64, story: &impl Debug, play: impl Fn(u64) -> u64) -> Vec<u64> 
     times
 }
 
+/// Most elections take at most `usual_ms`. `play` gets the seed and a limit that leaves time for split votes.
+fn assert_usually_within(usual_ms: u64, story: &impl Debug, play: impl Fn(u64, u64) -> u64) {
+    let times = times(2, story, |seed| play(seed, 4 * usual_ms));
+    assert!(times[times.len() / 2] <= usual_ms, "{story:?}: {times:?}");
+}
+
 /// The leader's host loses its power. Even seeds have the slow disks before that, odd ones from that moment on.
-fn replace_leader(flush_ms: &[u64], limit_ms: u64) {
-    times(2, &flush_ms, |seed| {
+fn replace_leader(flush_ms: &[u64], usual_ms: u64) {
+    assert_usually_within(usual_ms, &flush_ms, |seed, limit_ms| {
         let mut group = Group::new(seed, flush_ms.len() as u64);
         if seed % 2 == 0 {
             group.slow_down(flush_ms);
@@ -132,27 +138,27 @@ fn replace_leader(flush_ms: &[u64], limit_ms: u64) {
 
 #[test]
 fn leader_is_replaced_with_flushes_of_100_ms() {
-    replace_leader(&[100; 3], 6_000);
-    replace_leader(&[100; 5], 6_000);
+    replace_leader(&[100; 3], 2_500);
+    replace_leader(&[100; 5], 2_500);
 }
 
 #[test]
 fn leader_is_replaced_with_flushes_of_500_ms() {
-    replace_leader(&[500; 3], 20_000);
-    replace_leader(&[500; 5], 20_000);
+    replace_leader(&[500; 3], 8_000);
+    replace_leader(&[500; 5], 8_000);
 }
 
 #[test]
 fn leader_is_replaced_with_disks_of_mixed_speeds() {
     for flush_ms in [&[0, 0, 500][..], &[0, 500, 100], &[0, 0, 0, 500, 500], &[0, 500, 100, 250, 0]]
     {
-        replace_leader(flush_ms, 20_000);
+        replace_leader(flush_ms, 6_000);
     }
 }
 
 #[test]
 fn one_very_slow_disk_does_not_delay_a_fast_majority() {
-    replace_leader(&[0, 0, 0, 0, 5_000], 2_000);
+    replace_leader(&[0, 0, 0, 0, 5_000], 1_500);
 }
 
 #[test]
@@ -184,9 +190,9 @@ fn leader_that_stalls_for_less_than_the_lease_stays() {
 }
 
 /// Managers 1, 2 and 3 reach each other. The leader is 0, and has no majority.
-fn partition(links: &[(usize, usize)], flush_ms: u64, limit_ms: u64) {
+fn partition(links: &[(usize, usize)], flush_ms: u64, usual_ms: u64) {
     let story = (links, flush_ms);
-    times(2, &story, |seed| {
+    assert_usually_within(usual_ms, &story, |seed, limit_ms| {
         let mut group = Group::new(seed, 5);
         group.slow_down(&[flush_ms; 5]);
         group.keep_only(&[&[(1, 2), (1, 3), (2, 3)], links].concat());
@@ -200,17 +206,17 @@ fn partition(links: &[(usize, usize)], flush_ms: u64, limit_ms: u64) {
 
 #[test]
 fn three_of_five_elect_a_leader_while_the_old_one_reaches_one_of_them() {
-    partition(&[(0, 1)], 0, 6_000);
-    partition(&[(0, 1), (4, 2)], 0, 6_000);
-    partition(&[(0, 1), (4, 1)], 0, 6_000);
-    partition(&[(0, 1), (4, 2), (4, 3)], 0, 6_000);
-    partition(&[(0, 4), (4, 1)], 0, 6_000);
+    partition(&[(0, 1)], 0, 2_500);
+    partition(&[(0, 1), (4, 2)], 0, 2_500);
+    partition(&[(0, 1), (4, 1)], 0, 2_500);
+    partition(&[(0, 1), (4, 2), (4, 3)], 0, 2_500);
+    partition(&[(0, 4), (4, 1)], 0, 2_500);
 }
 
 #[test]
 fn three_of_five_elect_a_leader_in_a_partial_partition_with_slow_disks() {
-    partition(&[(0, 1)], 100, 12_000);
-    partition(&[(0, 1)], 500, 30_000);
+    partition(&[(0, 1)], 100, 4_000);
+    partition(&[(0, 1)], 500, 10_000);
 }
 
 #[test]
