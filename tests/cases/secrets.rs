@@ -1,8 +1,10 @@
 //! Wrong passwords and unknown host keys are shown as what they are, and never the password.
 
-use std::fs;
+use std::{fs, time::Duration};
 
-use conclave_lab::{ADMIN_PASSWORD, ADMIN_USER, Group, GroupSpec, Host, REPL_PASSWORD};
+use conclave_lab::{
+    ADMIN_PASSWORD, ADMIN_USER, Group, GroupSpec, Host, Lab, LabSpec, REPL_PASSWORD,
+};
 use serde_json::Value;
 
 use super::stand::{self, SOON};
@@ -63,6 +65,16 @@ fn wrong_password_and_unknown_host_key_are_told_beforehand_without_the_password(
     stand::nothing_lost(&lab, writer, "db1");
 }
 
+/// Each manager opens its sessions by itself, and only the leader's are in status.
+fn wait_sessions(lab: &Lab, group: &Group<'_>) {
+    stand::wait("each manager's session to each host", || {
+        lab.servers().iter().all(|server| {
+            let open = server.run("ss", &["-Htn", "state", "established", "sport", "22"], b"");
+            String::from_utf8_lossy(&open.unwrap().stdout).lines().count() >= group.names().len()
+        })
+    });
+}
+
 #[test]
 fn withdrawn_ssh_key_is_named_until_it_is_back_and_the_open_session_still_fences() {
     let lab = super::modes::without_semi_sync(stand::prepared_lab());
@@ -70,13 +82,7 @@ fn withdrawn_ssh_key_is_named_until_it_is_back_and_the_open_session_still_fences
     // The lab's sshd reads this file as authorized_keys.
     let authorized = lab.ssh_key().with_extension("pub");
     let key = fs::read_to_string(&authorized).unwrap();
-    // Each manager opens its sessions by itself, and only the leader's are in status.
-    stand::wait("each manager's session to each host", || {
-        lab.servers().iter().all(|server| {
-            let open = server.run("ss", &["-Htn", "state", "established", "sport", "22"], b"");
-            String::from_utf8_lossy(&open.unwrap().stdout).lines().count() >= group.names().len()
-        })
-    });
+    wait_sessions(&lab, &group);
     let check = || group.cli("m1", &["check", "ssh", "app1"]).unwrap().status.code();
     assert_eq!(check(), Some(0));
     let withdraw = || {
@@ -96,4 +102,22 @@ fn withdrawn_ssh_key_is_named_until_it_is_back_and_the_open_session_still_fences
     lab.host("db1").unwrap().stop_mysqld().unwrap();
     stand::new_primary(&group, "db1");
     stand::wait("the end of db1", || lab.host("db1").unwrap().mysqld_pid().unwrap().is_none());
+}
+
+#[test]
+fn changed_host_key_is_named_after_an_hour() {
+    let lab = stand::lab_of(LabSpec { can_age: true, ..LabSpec::default() });
+    let group = stand::group(&lab, &[]);
+    wait_sessions(&lab, &group);
+
+    let [db1, db2] = ["db1", "db2"].map(|it| format!(",{},", lab.host(it).unwrap().ip()));
+    let known = fs::read_to_string(lab.known_hosts()).unwrap();
+    let changed = known.replace(&db1, ",").replace(&db2, &format!("{db2}{}", &db1[1..]));
+    fs::write(lab.known_hosts(), changed).unwrap();
+    lab.age(Duration::from_secs(3600)).unwrap();
+    let is_named = |cluster: &Value| {
+        let told = sentences(cluster, "problem.manager_lacks");
+        told.iter().filter(|it| it.contains("has a different key")).count() == group.names().len()
+    };
+    group.wait_cluster("each manager's findings", SOON, is_named).unwrap();
 }
