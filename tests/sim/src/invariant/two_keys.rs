@@ -9,6 +9,7 @@ use conclave_core::{
 
 use super::{Event, Invariant, of};
 use crate::{
+    age::MINUTE,
     clock::Micros,
     guard::Warden,
     network::{Ix, Node},
@@ -122,7 +123,9 @@ impl TwoKeys {
     fn has_restarted(world: &World, opening: &Opening) -> Result<(), String> {
         let Some(ix) = world.ix(&opening.tally.primary) else { return Ok(()) };
         let server = &world.servers[ix];
-        match server.started == 0 {
+        // A manager that has never seen it writable cannot tell its first start from a later one.
+        let is_new = server.read_only && server.age + world.sim.now() < 10 * MINUTE;
+        match server.started == 0 && !is_new {
             true => Err(format!("{} is replaced for a restart, and has had none", world.names[ix])),
             false => Ok(()),
         }
