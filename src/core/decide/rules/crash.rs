@@ -112,9 +112,18 @@ pub(in crate::decide) fn is_to_be_replaced(case: Case<'_>) -> bool {
     primary.is_some_and(|(name, facts)| {
         let is_examined =
             || case.cluster.members.keys().all(|it| !fitness::of(case, it).has(Unfit::Unexamined));
-        !facts.is_writable() && member::has_lost(case, facts)
+        !facts.is_writable() && member::has_lost(case, facts) && !is_probed_as_replica(case, name)
             || yields(case, name, facts) && is_examined()
     })
+}
+
+/// Whether the newest probe of the primary began before its promotion had ended. It may show a read-only server that lags.
+fn is_probed_as_replica(case: Case<'_>, primary: &ServerName) -> bool {
+    let Case { cluster, seen, .. } = case;
+    let promotion = cluster.regime().and_then(|it| cluster.attempt_of(it.epoch));
+    let steps = promotion.into_iter().flat_map(|it| &it.steps).filter(|it| it.target == *primary);
+    let ended = steps.filter_map(|it| seen.ended.get(&it.id)).max();
+    ended.zip(seen.observations.get(primary)).is_some_and(|(ended, probe)| probe.at < *ended)
 }
 
 /// Whether such a primary has its whole binlog, so that a switchover can replace it.

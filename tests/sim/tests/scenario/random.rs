@@ -149,6 +149,11 @@ fn new_leader_removes_the_recovery_channel_of_a_finished_catch_up() {
 }
 
 #[test]
+fn operators_failover_right_after_a_switchover_does_not_replace_the_healthy_new_primary() {
+    comes_right(395);
+}
+
+#[test]
 fn one_seed_replays_exactly() {
     let [one, other] = [7, 7].map(|seed| {
         let (report, run) = random::play(seed, Kind::ByGtid, true);
