@@ -278,10 +278,12 @@ impl ClusterState {
                 self.establish(left_behind);
             }
             Outcome::Aborted { .. } | Outcome::Superseded { .. } => {
-                if self.regimes.len() > 1 {
-                    // The failover that this attempt was to supersede was not completed.
-                    self.last_failover = None;
-                }
+                // The failover that this attempt was to supersede was not completed. Formats without an archive also end the
+                // interval of an earlier failover, after a superseded switchover.
+                let mut superseded = self.regimes.iter().skip(1);
+                let is_older = self.archive.is_none();
+                self.last_failover
+                    .take_if(|last| superseded.any(|it| is_older || it.epoch == last.epoch));
                 self.establish(&BTreeSet::new());
             }
         }

@@ -754,6 +754,20 @@ fn aborted_supersession_ends_the_older_regime_and_the_interval() {
 }
 
 #[test]
+fn aborted_supersession_of_a_switchover_keeps_the_interval_of_an_earlier_failover() {
+    let mut group = Group::passed();
+    group.apply(Command::Upgrade { format: GroupState::FORMAT });
+    let earlier = Some(LastFailover::begun(Epoch(0), 0));
+    group.cluster_mut().last_failover.clone_from(&earlier);
+    let superseded = group.attempt().id.clone();
+    group.apply(open_as(1, |opening| opening.cause = Cause::CandidateLost { superseded }));
+    let (cluster, epoch, why) = (app1(), Epoch(2), "a test".to_owned());
+    group.apply(Command::Undo { cluster, epoch, why, steps: Vec::new(), at_us: None });
+    assert_eq!(group.apply(close(2, aborted())), Reply::Ok);
+    assert_eq!(group.cluster().last_failover, earlier);
+}
+
+#[test]
 fn promotion_leaves_one_regime_and_the_others_wait_for_readmission() {
     let mut group = Group::repointing();
     assert_eq!(group.apply(close(1, promoted(&[3]))), Reply::Ok);
