@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2034,SC2154
 # Builds the programs of the released commits. Sourced by tests/run.sh, which sets $work and $target.
 
 # The upgrades begin with this release, except in `full`.
