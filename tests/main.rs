@@ -71,6 +71,7 @@ mod cases {
     mod storm;
     mod switchover;
     mod table;
+    mod tail;
     mod turnstile;
     mod tutorial;
     mod upgrade;

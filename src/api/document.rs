@@ -368,6 +368,9 @@ pub struct ClusterDocument {
     /// Whether the report of the failover at `failed_over_wall_ms` rules the loss of an acknowledged write out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_loss_ruled_out: Option<bool>,
+    /// The `loss_form` of that report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_form: Option<String>,
     /// The repair tasks: steps outside a failover or switchover.
     pub chores: Vec<StepDocument>,
     /// The expected result of each kind of fault, if it happened now.

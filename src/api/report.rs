@@ -115,6 +115,7 @@ pub fn document(cluster: &ClusterState, attempt: &Attempt) -> ReportDocument {
         rescued: rescued(attempt),
         loss: attempt.loss(),
         is_loss_ruled_out: Some(attempt.rules_loss_out()),
+        loss_form: Some(attempt.loss_form().code().into()),
         write_block: write_block(attempt),
         extra: build::extra::of_attempt(cluster, attempt),
         way_back: build::way_back::taken(cluster, attempt),

@@ -186,6 +186,7 @@ impl Story {
             sealed: BTreeSet::new(),
             levels_all: false,
             may_lack_rows: false,
+            tails: Default::default(),
             errant: Default::default(),
             link: None,
         };
@@ -331,6 +332,7 @@ impl Story {
             sealed: BTreeSet::new(),
             levels_all: false,
             may_lack_rows: false,
+            tails: Default::default(),
             errant: Default::default(),
             link: None,
         };

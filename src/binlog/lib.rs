@@ -31,6 +31,7 @@ mod gtid;
 pub mod index;
 mod mariadb;
 mod name;
+pub mod recovered;
 pub mod relay;
 mod rollback;
 mod select;

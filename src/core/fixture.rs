@@ -8,6 +8,7 @@ use std::{
 
 use crate::{
     decide::{ClusterView, View},
+    model::process::{Process, ProcessWatch, Signs},
     model::{
         Actor, Answer, Applier, Attempt, Backing, Ballot, BinlogServer, Boot, Cause,
         ClusterDefinition, CountedBallot, Election, Epoch, Evidence, GtidSet, Guard, Hearing,
@@ -327,6 +328,7 @@ pub fn election() -> Election {
         rescues: Vec::new(),
         levels_all: false,
         may_lack_rows: false,
+        tails: Default::default(),
         link: None,
         errant: BTreeMap::new(),
     }
@@ -513,6 +515,7 @@ pub fn view(group: &Group, looks: impl IntoIterator<Item = Observation>) -> View
         vouched: group.cluster().regimes.iter().flat_map(|regime| regime.ackers.clone()).collect(),
         vips: BTreeMap::from([(vip().address, Ok(uuid(1)))]),
         progress_at: NOW,
+        process: group.cluster().primary().map(|it| host_says(it, Process::Killed)),
         ..ClusterView::default()
     };
     let mut observer = Observer::new(ManagerId(1), NOW);
@@ -520,6 +523,13 @@ pub fn view(group: &Group, looks: impl IntoIterator<Item = Observation>) -> View
     let mut view = observer.empty_view(frame(group, NOW));
     view.clusters.insert("app1".into(), seen);
     view
+}
+
+/// The answer of a server's host, directly after the server's last answer.
+pub fn host_says(server: &ServerName, answer: Process) -> ProcessWatch {
+    let mut watch = ProcessWatch::new(server.clone(), NOW);
+    watch.record(Some(answer), Signs { answered_at: Some(NOW), ..Signs::default() }, NOW);
+    watch
 }
 
 /// A group of three managers at that time.

@@ -292,6 +292,7 @@ impl Loop {
                 self.questions.push(self.live.question(state, &primary, &view.voters, now));
             }
             Move::Survey { place } => self.survey(*place),
+            Move::AskHost { place } => self.ask_host(*place),
             Move::Propose { command } => self.propose(vec![*command]),
             Move::ProposeInTurn { commands } => self.propose(commands),
             Move::Run { order } => self.run_step(*order),
@@ -333,6 +334,23 @@ impl Loop {
                     Err(panic) => Err(panic.to_string()),
                 };
             live.surveyed(&place.cluster, began, answer);
+            Done::Survey
+        });
+    }
+
+    fn ask_host(&mut self, place: Place) {
+        let began = SystemClock.now();
+        self.live.asks_host(&place, began);
+        let (world, live, node) = (self.world.clone(), self.live.clone(), self.node.clone());
+        self.tasks.spawn(async move {
+            let asking = world.remote().process(&place, began.plus(decide::HOST_DEADLINE));
+            let answer = contain::future(Box::pin(asking)).await;
+            let (cluster, server) = (&place.cluster, &place.server.name);
+            tracing::debug!(%cluster, %server, "the host has answered: {:?}", answer.as_ref().ok());
+            let group = node.state().borrow().clone();
+            if let Some(state) = group.get(cluster) {
+                live.host_answered(state, began, answer.ok().and_then(Result::ok));
+            }
             Done::Survey
         });
     }
@@ -438,7 +456,11 @@ fn worked_on(next: &Move) -> Option<&ClusterName> {
         Move::Propose { command } => command.cluster(),
         Move::ProposeInTurn { commands } => commands.first()?.cluster(),
         Move::Run { order } => Some(&order.place.cluster),
-        Move::Ask { .. } | Move::Survey { .. } | Move::Say { .. } | Move::HandOver { .. } => None,
+        Move::Ask { .. }
+        | Move::AskHost { .. }
+        | Move::Survey { .. }
+        | Move::Say { .. }
+        | Move::HandOver { .. } => None,
     }
 }
 

@@ -258,6 +258,10 @@ impl Ports for World {
         self.remote.log_marks(place, since_ms, deadline).await.ok().filter(|it| it.marks.is_some())
     }
 
+    async fn logged_by_recovery(&self, place: &Place, path: &str, patience: Micros) -> GtidSet {
+        self.remote.logged_by_recovery(place, path, patience).await.unwrap_or_default()
+    }
+
     async fn booted_at(&self, place: &Place, deadline: Mono) -> Option<u64> {
         self.remote.booted_at(place, deadline).await
     }

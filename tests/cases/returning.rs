@@ -65,9 +65,9 @@ fn killed_primary_that_a_service_manager_restarts_rejoins_as_a_replica() {
     stand::nothing_lost(&lab, writer, &primary);
 }
 
-/// db1, cut off from all but a client of its own, has that one waiting for an acknowledgement.
-fn waiting_alone(lab: &conclave_lab::Lab) -> conclave_lab::Process {
-    lab.isolate("db1").unwrap();
+/// db1, cut off from its replicas, has a client of its own waiting for an acknowledgement.
+pub(super) fn waiting_alone(lab: &conclave_lab::Lab) -> conclave_lab::Process {
+    ["db2", "db3"].iter().for_each(|replica| lab.split("db1", replica).unwrap());
     let db1 = lab.host("db1").unwrap();
     let logged = || stand::log_status(&db1)[1].parse::<u64>().unwrap();
     let before = logged();
@@ -231,6 +231,7 @@ fn nothing_is_proved_of_a_primary_that_was_shut_down_in_order_while_clients_wait
     let lab = stand::lab();
     let group = stand::group(&lab, &[]);
     let db1 = lab.host("db1").unwrap();
+    lab.isolate("db1").unwrap();
     let client = waiting_alone(&lab);
     db1.signal_mysqld(conclave_lab::Signal::SIGTERM).unwrap();
     stand::wait("the shutdown", || db1.mysqld_pid().unwrap().is_none());

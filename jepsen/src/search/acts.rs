@@ -153,6 +153,7 @@ impl Servers<'_> {
             }
             Act::KillManagers(_)
             | Act::FreezeManagers(_)
+            | Act::ThawManagers
             | Act::WipeManager
             | Act::RenewManager => {
                 self.act_on_managers(act)?;
@@ -244,6 +245,13 @@ impl Servers<'_> {
                 for name in self.managers(peer) {
                     if self.group.manager(&name)?.signal(Signal::SIGSTOP).is_ok() {
                         self.faults.frozen.insert(name);
+                    }
+                }
+            }
+            Act::ThawManagers => {
+                for name in self.group.names() {
+                    if self.faults.frozen.remove(&name) {
+                        self.group.manager(&name)?.signal(Signal::SIGCONT)?;
                     }
                 }
             }

@@ -109,6 +109,7 @@ impl Site for Servers<'_> {
                 new_primary: it["new_primary"].as_str()?.into(),
                 loss: text(&it["loss"]),
                 denies_loss: it["is_loss_ruled_out"] == true,
+                is_unexamined: it["loss_form"] == "not_examined",
             })
         };
         reports.filter_map(report).collect()

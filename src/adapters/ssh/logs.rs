@@ -321,6 +321,22 @@ impl SshPort {
         }
     }
 
+    /// See [`conclave_core::ports::Ports::logged_by_recovery`].
+    pub(crate) async fn logged_by_recovery(
+        &self,
+        place: &Place,
+        path: &str,
+        patience: Micros,
+    ) -> Result<GtidSet, PortError> {
+        let label = session::label(target(place)?);
+        let (dir, chain) = find(&self.shared, place, Mysqld::Any, patience, &|_| {}).await?;
+        let reader = self.shared.reader(place, (&dir, &chain.files), patience, &|_| {}).await?;
+        let name = path.rsplit('/').next().unwrap_or_default();
+        let found =
+            async { crate::binlog::recovered::find(&reader, &chain, chain.index_of(name)?).await };
+        found.await.map_err(|fault| unreadable(&label, &fault))
+    }
+
     /// See [`conclave_core::ports::Ports::read_tail`].
     pub(crate) async fn read_tail(
         &self,

@@ -22,6 +22,7 @@ mod new_login;
 mod node;
 mod packages;
 mod pattern;
+mod process;
 mod reader;
 mod rescue;
 mod restart;

@@ -97,6 +97,7 @@ pub(super) fn document(
         protection: None,
         failed_over_wall_ms: failover.map(|it| it.opening.wall_ms),
         is_loss_ruled_out: failover.map(Attempt::rules_loss_out),
+        loss_form: failover.map(|it| it.loss_form().code().into()),
         ends_interval_when_healed: cluster.definition.policy.end_interval_when_healed,
         primary_down_s: primary
             .filter(|_| {

@@ -75,6 +75,10 @@ pub struct ReportDocument {
     /// Whether no acknowledged write is lost for certain. Managers before 0.2.1 leave it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_loss_ruled_out: Option<bool>,
+    /// `none`; `not_examined`, while nothing shows that all commits of the old primary have waited for their ackers; `possible`; or
+    /// `lost`, if `loss` names transactions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_form: Option<String>,
     /// How writes were stopped, in a planned switchover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_block: Option<WriteBlockDocument>,

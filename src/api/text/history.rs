@@ -17,7 +17,12 @@ pub(crate) fn history(reports: &[ReportDocument]) -> String {
             (None, _) => (format!("{} ({})", it.old_primary, it.outcome), ""),
             (Some(new), is_ruled_out) => (
                 format!("{} -> {new}", it.old_primary),
-                if is_ruled_out == Some(true) { "none" } else { "see report" },
+                match (is_ruled_out, it.loss_form.as_deref()) {
+                    (Some(true), _) => "none",
+                    (_, Some("not_examined")) => "not examined",
+                    (_, Some("lost")) => "named in report",
+                    (_, _) => "see report",
+                },
             ),
         };
         let cells = [&it.id, &utc(it.opened_wall_ms), &primary, lost, &cut(&it.cause, CAUSE_WIDTH)];

@@ -136,10 +136,14 @@ fn recent_failover(cluster: &ClusterDocument, wall_ms: u64) -> String {
     let primary = cluster.primary.as_deref().unwrap_or_default();
     age_s
         .map(|it| {
-            let loss = match cluster.is_loss_ruled_out {
-                Some(true) => ", and lost no acknowledged write",
-                Some(false) => ", and may have lost writes (see `conclave report`)",
-                None => "",
+            let loss = match (cluster.is_loss_ruled_out, cluster.loss_form.as_deref()) {
+                (Some(true), _) => ", and lost no acknowledged write",
+                (_, Some("not_examined")) => {
+                    ", and has not yet examined the old primary's last commits"
+                }
+                (_, Some("lost")) => ", and may have lost writes (`conclave report` names them)",
+                (Some(false), _) => ", and may have lost writes (see `conclave report`)",
+                (None, _) => "",
             };
             format!(
                 "; failed over to {primary} {} ago{loss}",

@@ -25,6 +25,6 @@ pub use rules::{
     assess, headline, identity, note, protection, remedy, rewind, routine, successor, verify,
     witness::report as witness,
 };
-pub use rules::{interval, newcomer};
+pub use rules::{interval, newcomer, tail::DEADLINE as HOST_DEADLINE};
 pub use tick::{CALM_ASK, refusals_of_wish, tick, tick_clusters, tick_group, tick_one};
 pub use view::{ClusterView, LastWrites, Leeway, Move, StepOrder, View, Wish};

@@ -5,7 +5,7 @@ use super::{
     rules::{
         abandon, aside, crash, first_commit, gate, handover, interval, learn, mail, progress,
         prospect, publisher, reconnect, relief, replace, request, reroute, stage, successor,
-        switchover, upkeep,
+        switchover, tail, upkeep,
     },
     view,
 };
@@ -66,6 +66,7 @@ fn known_to_all(view: &View, mut moves: Vec<Move>) -> Vec<Move> {
         Move::Ask { .. }
         | Move::Run { .. }
         | Move::Survey { .. }
+        | Move::AskHost { .. }
         | Move::Say { .. }
         | Move::HandOver { .. } => true,
     });
@@ -91,6 +92,7 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
     let wish = seen.wish.as_ref().or(own_wish.as_ref());
     if let Some(primary) = cluster.primary() {
         moves.extend(ask(case, primary, wish));
+        moves.extend(tail::question(case));
         if let Some(successor) = successor::find(case) {
             moves.extend(successor.adoption(case).map(Move::propose));
             moves.extend(answer_wish(case));

@@ -13,6 +13,7 @@ use crate::{
         ManagerId, Micros, Mono, Observation, PowerAudit, Progress, PublishOrder, PublisherStatus,
         ReceiveRate, Receiver, Route, ServerFacts, ServerName, StepId, StepRecord, Survey,
         Switchover, Tally, Term, Token, WitnessCommand, WitnessDefinition, WitnessFacts,
+        process::ProcessWatch,
     },
     ports::Place,
     state::{ClusterState, Command, GroupState},
@@ -102,6 +103,10 @@ pub struct ClusterView {
     pub stage: Option<((crate::model::Epoch, bool), Mono)>,
     /// The last answer of each server whose newest probe has failed.
     pub last_answers: BTreeMap<ServerName, ServerFacts>,
+    /// When the last answered probe of each server began.
+    pub answered_at: BTreeMap<ServerName, Mono>,
+    /// What the primary's host has told this leader since the primary's last answer.
+    pub process: Option<ProcessWatch>,
     /// When this manager last saw that a client had run `KILL` on a MariaDB primary.
     pub killed_at: Option<Mono>,
     /// Since when each server was not seen to acknowledge the primary's commits.
@@ -317,7 +322,7 @@ pub struct Leeway {
     pub errant: GtidSet,
     /// The tool that rebuilds the server.
     pub copier: crate::model::Copier,
-    /// The failover that has replaced the server as the primary, for its examination and its rebuild.
+    /// The failover that has replaced the server as the primary, for its demotion, its examination and its rebuild.
     #[doc(hidden)]
     pub succession: Option<Box<crate::model::rewind::Succession>>,
     /// See [`crate::model::Traits::waits_since`].
@@ -387,6 +392,11 @@ pub enum Move {
     /// Check the sessions on the primary.
     Survey {
         /// The primary's endpoint.
+        place: Box<Place>,
+    },
+    /// Ask the host of a silent primary about its mysqld.
+    AskHost {
+        /// The primary.
         place: Box<Place>,
     },
     /// Commit a command.
@@ -537,6 +547,8 @@ impl ClusterView {
         self.tried(Route::Server(server.clone()), look.seen.is_ok(), now);
         let since = self.contacts.remove(&server).map_or(now, |contact| contact.since);
         if look.seen.is_ok() {
+            self.answered_at.insert(server.clone(), look.at);
+            self.process.take_if(|it| it.server == server && it.since <= look.at);
             self.contacts.insert(server.clone(), Contact { since, took: now.since(look.at) });
         }
         self.apply_rates.entry(server.clone()).or_default().record(&look);

@@ -23,9 +23,9 @@ pub struct Suspicion {
     /// What it numbered as primary and those ackers did receive: tells the run of mysqld that was
     /// primary from others.
     pub known: GtidSet,
-    /// It was found running and still waiting for acknowledgements as agreed when a manager cut it
-    /// off from its clients.
-    pub was_cut_waiting: bool,
+    /// The managers saw its commits wait as agreed until its mysqld ended, or until they disconnected its clients.
+    #[serde(rename = "was_cut_waiting")]
+    pub was_seen_waiting: bool,
     /// The rest, with the reason.
     pub doubts: Vec<Doubt>,
     /// Numbered by a former primary, and proved never acknowledged on that server.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ClusterName, DiskLog, Epoch, FailoverId, GtidSet, Holding, LinkOptions, Micros, Mode, Rescue,
-    ServerName, StepId, Term, step::StageName,
+    ServerName, StepId, Term, loss::TailFate, step::StageName,
 };
 
 /// A primary that may acknowledge writes, and the ackers that a failover must stop to revoke it.
@@ -89,6 +89,9 @@ pub struct Election {
     pub ranking: Vec<Ranked>,
     /// Describes the transactions that were or may have been lost; empty: no acknowledged write was lost.
     pub loss: String,
+    /// What is known of the last commits of each revoked primary. The managers correct it when that server returns.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tails: BTreeMap<ServerName, TailFate>,
     /// The transactions that exist only on witnesses or on dead servers' disks. They are executed in addition to `target`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rescues: Vec<Rescue>,

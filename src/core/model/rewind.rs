@@ -61,7 +61,7 @@ pub enum Miss {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum Rewind {
-    /// The tail is proved never acknowledged, and is saved.
+    /// No log shows a release of the tail, and the tail is saved.
     Prepared {
         tail: Tail,
         saved: Saved,
@@ -107,6 +107,18 @@ impl StepKind {
     }
 }
 
+/// A replaced primary that has not rejoined, and whose data no copy has replaced.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenTail {
+    /// The last attempt that has revoked it.
+    pub epoch: Epoch,
+    /// Its identity then.
+    pub uuid: String,
+    /// That attempt saw its commits wait until its mysqld ended. The field outlasts a correction of the attempt.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub has_ended_waiting: bool,
+}
+
 /// A member's record of its way back.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WayBack {
@@ -116,6 +128,9 @@ pub struct WayBack {
     /// The failover that has replaced the server, until the server is a member again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succession: Option<Box<Succession>>,
+    /// The failover whose line on loss the server's return corrects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tail: Option<OpenTail>,
     /// The last rewind. It stays for the report until the server is a primary again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rewind: Option<Rewind>,

@@ -9,6 +9,7 @@ mod interference;
 mod leadership;
 #[doc(hidden)]
 pub mod monitor_lock;
+mod process;
 pub mod rest;
 #[doc(hidden)]
 pub mod schedule;

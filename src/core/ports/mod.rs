@@ -844,6 +844,17 @@ pub trait Ports: Send + Sync {
         std::future::ready(None)
     }
 
+    /// MariaDB's GTIDs up to the last statement that crash recovery has logged at the beginning of this binlog file. The set is
+    /// empty if there is none, or if the host does not show the file.
+    fn logged_by_recovery(
+        &self,
+        _place: &Place,
+        _path: &str,
+        _patience: Micros,
+    ) -> impl Future<Output = GtidSet> + Send {
+        std::future::ready(GtidSet::empty())
+    }
+
     /// When a server's host has started, in seconds since 1970 by its own clock. `None`: the host does not answer.
     #[doc(hidden)]
     fn booted_at(

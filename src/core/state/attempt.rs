@@ -181,7 +181,9 @@ impl ClusterState {
         }
         let ackers = self.members.iter_mut().filter(|(name, _)| election.ackers.contains(*name));
         ackers.for_each(|(_, member)| member.recall());
+        self.open_tails(&election);
         // A server may be promoted before it has rejoined.
+        self.close_tail(&new.primary, Some(&covered));
         if let Some(member) = self.members.get_mut(&new.primary)
             && member.standing != Standing::Member
         {

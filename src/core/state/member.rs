@@ -200,6 +200,7 @@ impl ClusterState {
             }
         }
         self.chores.remove(server);
+        self.note_examined(server);
         Ok(Reply::Ok)
     }
 

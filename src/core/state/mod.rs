@@ -29,6 +29,7 @@ mod routine_record;
 mod shared;
 mod step;
 mod table_results;
+mod tail;
 mod takeover;
 #[cfg(test)]
 mod tests;

@@ -60,6 +60,12 @@ impl ClusterState {
         if is_chore && may_discard && self.regime().is_some_and(|it| it.ackers.contains(&target)) {
             self.members.get_mut(&target).into_iter().for_each(|it| it.entrant = None);
         }
+        if is_chore && matches!(goal, StepKind::Rebuild { .. }) {
+            // The managers copy a server by themselves only after they have compared its transactions with the primary's.
+            let wish = self.members.get(&target).and_then(|it| it.rejoin.as_ref());
+            let is_compared = wish.is_some_and(|it| it.actor == crate::model::Actor::Group);
+            self.close_tail(&target, is_compared.then(GtidSet::empty).as_ref());
+        }
         if is_chore {
             self.admit_before_enabling(&target, &goal);
             if let StepKind::Witness { task } = &goal {
@@ -252,6 +258,11 @@ impl ClusterState {
         if is_rebuilt && format >= super::GroupState::HEALS_IN_PLACE {
             self.note_replacement(&target);
         }
+        if let (StepKind::Follow { .. }, Some(StepEvidence::Server { executed, .. })) =
+            (&goal, &evidence)
+        {
+            self.close_tail(&target, Some(executed));
+        }
         if let Some(evidence) = &evidence {
             self.note_way_back(&target, &goal, evidence);
         }
@@ -292,6 +303,9 @@ impl ClusterState {
                     member.follow_renewal(&goal);
                 }
                 member.chore_done(&goal, evidence.as_ref());
+            }
+            if matches!(goal, StepKind::Examine { .. }) {
+                self.note_examined(&target);
             }
         }
         Ok(Reply::Ok)

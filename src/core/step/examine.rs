@@ -4,7 +4,7 @@ use super::journal::{broken, wrong_identity};
 use crate::{
     decide::{StepOrder, classify},
     model::{
-        GtidSet, LogMark, StepEvidence, StepOutcome, Suspicion,
+        FileEnd, GtidSet, LogMark, StepEvidence, StepOutcome, Suspicion, Trail,
         crash::{Ending, Relaxed},
     },
     ports::{Clock, Ports, Session, Trouble},
@@ -65,6 +65,7 @@ pub(super) async fn run<P: Ports, S: Session>(
     }
     match session.trail(extra, &suspicion.known, deadline()).await {
         Ok(trail) => {
+            let suspicion = &with_recovered(ports, order, suspicion, &trail).await;
             let mut trail = trail.since(order.leeway.waits_since);
             let mut findings = classify::judge(extra, suspicion, &facts.executed, &trail);
             // SQL shows no error log on MariaDB, and no rotated file on MySQL.
@@ -81,6 +82,24 @@ pub(super) async fn run<P: Ports, S: Session>(
         }
         Err(error) => broken(0, &error),
     }
+}
+
+/// MariaDB's crash recovery completes an interrupted statement such as `ALTER TABLE`, and logs it. No client has got OK for that one.
+async fn with_recovered<P: Ports>(
+    ports: &P,
+    order: &StepOrder,
+    suspicion: &Suspicion,
+    trail: &Trail,
+) -> Suspicion {
+    let mut out = suspicion.clone();
+    let after_crashes = trail.files.windows(2).filter(|it| it[0].end == FileEnd::Torn);
+    for file in after_crashes.map(|it| &it[1]).filter(|_| !suspicion.unreceived.is_exact()) {
+        let logged = ports.logged_by_recovery(&order.place, &file.path, order.deadline).await;
+        let recovered = logged.minus(&file.previous).common(&out.unreceived);
+        (out.unreceived, out.proved) =
+            (out.unreceived.minus(&recovered), out.proved.union(&recovered));
+    }
+    out
 }
 
 /// Whether the host's files have every mark that SQL has shown, and earlier ones.

@@ -281,7 +281,7 @@ impl<P: Ports> Pursuit<'_, P> {
             .zip(read_to)
             .is_some_and(|(before, now)| now.is_beyond(&before));
         let Some(before) = self.amount.replace(amount) else {
-            self.notes.waited_for = acks_waited_for(facts);
+            self.notes.waited_for = acks_waited_for(order, facts);
             self.run.is_applier_held = goal::is_applier_held(order, facts);
             self.run.is_receiver_held = goal::is_receiver_held(order, facts);
             return;
@@ -589,9 +589,13 @@ fn has_work(facts: &ServerFacts) -> bool {
     facts.rescue == Some(Applier::On) || facts.replica.as_ref().is_some_and(is_behind)
 }
 
-/// Acknowledgements that a server's commits wait for, if it takes writes at all.
-fn acks_waited_for(facts: &ServerFacts) -> Option<u32> {
-    let semi_sync = facts.semi_sync.as_ref().filter(|_| facts.is_writable())?;
+/// Acknowledgements that a server's commits wait for, if it takes writes at all. A former primary that has committed more than its
+/// ackers received has not waited all the time.
+fn acks_waited_for(order: &StepOrder, facts: &ServerFacts) -> Option<u32> {
+    let own = facts.executed.of_history(&facts.uuid);
+    let has_released =
+        order.leeway.succession.as_ref().is_some_and(|it| !own.is_subset(&it.received));
+    let semi_sync = facts.semi_sync.as_ref().filter(|_| facts.is_writable() && !has_released)?;
     semi_sync.is_armed(1).then_some(semi_sync.acks)
 }
 

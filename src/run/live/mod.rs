@@ -19,7 +19,7 @@ use conclave_core::{
     model::{
         Amount, Audit, Ballot, ClusterName, Family, GtidSet, ManagerId, Micros, Millis, Mono,
         Nonce, Observation, Policy, Progress, Refusal, Route, ServerName, StepId, StepOutcome,
-        Survey, Vip,
+        Survey, Vip, process::Process,
     },
     observe::{
         Observer, Pinged,
@@ -666,6 +666,17 @@ impl Live {
     pub fn surveyed(&self, cluster: &ClusterName, began: Mono, answer: Result<Survey, String>) {
         self.with(cluster, |seen| seen.survey = Some((began, answer)));
         self.held().touch(cluster);
+    }
+
+    /// A question to the primary's host begins.
+    pub(super) fn asks_host(&self, place: &Place, now: Mono) {
+        self.held().observer.asks_host(&place.cluster, &place.server.name, now);
+    }
+
+    /// Records the end of the question that began at `began`.
+    pub(super) fn host_answered(&self, state: &ClusterState, began: Mono, answer: Option<Process>) {
+        self.held().observer.host_answered(state, began, answer, SystemClock.now());
+        self.held().touch(&state.definition.name);
     }
 
     /// Stops the session checks, and keeps the last result.

@@ -352,6 +352,7 @@ impl State {
                     }
                 }
                 Move::Ask { .. }
+                | Move::AskHost { .. }
                 | Move::Survey { .. }
                 | Move::Say { .. }
                 | Move::HandOver { .. } => {}

@@ -88,6 +88,8 @@ pub enum Act {
     KillManagers(Peer),
     /// These managers stand still.
     FreezeManagers(Peer),
+    /// The managers that stand still go on.
+    ThawManagers,
     /// A follower is killed and loses its data.
     WipeManager,
     /// A new manager takes its place.

@@ -30,5 +30,5 @@ pub use self::{
     shrink::shrink,
     site::{Forecast, Reason, Report, Site, Status, Write},
     story::{Cluster, Mode, Story},
-    triggers::{LASTING, QUIET, SLOW, TRIGGERS, Trigger},
+    triggers::{LASTING, QUIET, RELEASING, SLOW, TRIGGERS, Trigger},
 };

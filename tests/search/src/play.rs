@@ -58,6 +58,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
         stages_done: 0,
         has_accepted_loss: false,
         reports_at_start: None,
+        first_reports: Vec::new(),
         backed_up: BTreeSet::new(),
         dba: obedience::Dba::default(),
         outcome: Outcome::default(),
@@ -88,6 +89,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
         play.perform(trigger.steps, &primary)?;
     }
     let struck = play.site.now();
+    play.first_reports = play.site.reports();
     // Slow or stopped ackers are no failure of the primary.
     let is_judged = !story.triggers.is_empty() || !play.is_starved();
     let is_back = match play.class() {
@@ -99,7 +101,8 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
         play.follow_remedies(&before, struck)?;
     }
     play.judge_aftermath(&before, triggered)?;
-    play.outcome.is_promise_due = play.outcome.was_protected && !play.has_accepted_loss;
+    play.outcome.is_promise_due =
+        play.outcome.was_protected && !play.has_accepted_loss && !play.is_released();
     Ok(play.outcome)
 }
 
@@ -116,6 +119,8 @@ struct Play<'a> {
     has_accepted_loss: bool,
     /// The number of reports when the operator first started stopped servers as a remedy.
     reports_at_start: Option<usize>,
+    /// The reports directly after the triggers, before an old primary's return could correct them.
+    first_reports: Vec<crate::Report>,
     /// The servers that the operator has backed up, because a remedy said so.
     backed_up: BTreeSet<String>,
     dba: obedience::Dba,
@@ -369,9 +374,15 @@ impl Play<'_> {
         }
     }
 
+    /// Whether an operator has released commits on a primary that no manager can reach.
+    fn is_released(&self) -> bool {
+        self.story.triggers.iter().any(|it| it.class == Class::Released)
+    }
+
     /// Whether status has promised a failover for the triggers.
     fn is_promised(&self, status: &Status) -> bool {
         match self.class() {
+            _ if self.is_released() => false,
             Some(Class::Process(fault)) => {
                 status.is_sound && status.forecasts.get(fault).is_some_and(|it| it.fails_over)
             }

@@ -102,6 +102,8 @@ pub struct Report {
     pub loss: String,
     /// It rules a loss out.
     pub denies_loss: bool,
+    /// It has found no loss, and has not examined the old primary yet.
+    pub is_unexamined: bool,
 }
 
 /// An acknowledged write.

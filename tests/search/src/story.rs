@@ -3,8 +3,8 @@
 use std::{fmt, str::FromStr};
 
 use crate::{
-    Act, CONDITIONS, Condition, JOBS, Job, LASTING, Operation, PASTS, Past, QUIET, Reach, SLOW,
-    TRIGGERS, Trigger, conditions::On,
+    Act, CONDITIONS, Condition, JOBS, Job, LASTING, Operation, PASTS, Past, QUIET, RELEASING,
+    Reach, SLOW, TRIGGERS, Trigger, conditions::On,
 };
 
 /// A cluster's mode.
@@ -449,8 +449,13 @@ impl FromStr for Story {
                     ));
                 }
                 ["then", name] => {
-                    let all: Vec<&Trigger> =
-                        TRIGGERS.iter().chain(LASTING).chain(SLOW).chain(QUIET).collect();
+                    let all: Vec<&Trigger> = TRIGGERS
+                        .iter()
+                        .chain(LASTING)
+                        .chain(SLOW)
+                        .chain(RELEASING)
+                        .chain(QUIET)
+                        .collect();
                     story.triggers.push(named(&all, name, |it| it.name)?);
                 }
                 _ => {

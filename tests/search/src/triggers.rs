@@ -40,6 +40,8 @@ pub(crate) enum Class {
     Disaster,
     /// The same, and a host may stay lost. Writes must return on the other hosts after at most one command.
     Lasting,
+    /// An operator releases commits on a primary that no manager can reach. They are lost, and the report must say so.
+    Released,
 }
 
 const fn trigger(
@@ -207,6 +209,32 @@ pub static SLOW: &[Trigger] = &[
         (Other, Sql("STOP REPLICA")), (Here, WaitUpTo(500)), (Here, Stop)),
     slow!("second_stop", Disaster, "the primary's host is lost for good, and mysqld stops on its successor",
         (Here, LoseHost), (Here, AwaitPromotion), (Here, Wait(5000)), (Primary, Stop)),
+];
+
+const SEMI_SYNC_OFF: crate::Act = Sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF");
+const SEMI_SYNC_ON: crate::Act = Sql("SET GLOBAL rpl_semi_sync_source_enabled = ON");
+
+/// Commits wait, because no replica receives them, and an operator releases them.
+#[rustfmt::skip]
+pub static RELEASING: &[Trigger] = &[
+    trigger(("shutdown", 1), Disaster, "commits wait, and an operator sends SHUTDOWN",
+        &[(Here, Cut(Peer::Replicas)), (Here, Wait(300)), (Here, Sql("SHUTDOWN"))]),
+    trigger(("unseen_shutdown", 1), Disaster, "commits wait, and an operator sends SHUTDOWN while the managers stand still", &[
+        (Here, Cut(Peer::Replicas)), (Here, Wait(300)), (Here, FreezeManagers(Peer::Managers)), (Here, Sql("SHUTDOWN")),
+        (Here, Wait(12_000)), (Here, ThawManagers),
+    ]),
+    trigger(("unseen_release", 1), Disaster, "an operator disables semi-sync while the managers stand still, and mysqld is killed", &[
+        (Here, Cut(Peer::Replicas)), (Here, FreezeManagers(Peer::Managers)), (Here, SEMI_SYNC_OFF), (Here, Wait(5000)), (Here, Kill),
+        (Here, ThawManagers),
+    ]),
+    trigger(("isolated_release", 1), Released, "an operator disables semi-sync on the replaced, isolated primary, and restarts it", &[
+        (Here, Cut(Peer::Replicas)), (Here, Cut(Peer::Managers)), (Here, AwaitPromotion), (Here, SEMI_SYNC_OFF), (Here, Wait(1000)),
+        (Here, Kill), (Here, Start),
+    ]),
+    trigger(("brief_release", 1), Released, "an operator disables semi-sync for a second on the replaced, isolated primary", &[
+        (Here, Cut(Peer::Replicas)), (Here, Cut(Peer::Managers)), (Here, AwaitPromotion), (Here, SEMI_SYNC_OFF), (Here, Wait(1000)),
+        (Here, SEMI_SYNC_ON), (Here, Wait(1000)),
+    ]),
 ];
 
 macro_rules! quiet {

@@ -115,10 +115,13 @@ function headline(cluster) {
     folded.length > 0 && el("details", {}, el("summary", { "data-key": "consequences" }, `${folded.length} more from the same cause`), folded.map((it) => el("p", {}, prose(it.sentence)))));
 }
 
-function recentFailover({ last_attempt: last, health, is_loss_ruled_out: isLossless }, status) {
+function recentFailover({ last_attempt: last, health, loss_form: form }, status) {
   // In an outage, the last result may name a primary that is down.
   const isRecent = health !== "critical" && last?.is_failover && status.wall_ms - last.opened_wall_ms < RECENT_MS;
-  const loss = { true: " No acknowledged write was lost.", false: " It may have lost writes." }[isLossless];
+  const loss = {
+    none: " No acknowledged write was lost.", not_examined: " The old primary's last commits are not yet examined.",
+    possible: " It may have lost writes.", lost: " It may have lost writes, which its report names.",
+  }[form];
   return isRecent && el("p", { class: "recent" }, el("b", {}, `Failover ${last.id}`), ` at ${time(last.opened_wall_ms)}: ${last.outcome}.`, loss);
 }
 

@@ -3,9 +3,8 @@
 //!
 //! Two things must hold for a proof. By the record: it was numbered by the server as primary in
 //! `quorum` mode, and none of the ackers that were stopped for its replacement had received it. By
-//! the server's own logs: whoever waited for it was not released without acknowledgements, that is,
-//! the run of mysqld that wrote it ended in a kill or a power cut, without a shutdown under way, or
-//! it was still waiting when a manager cut it off.
+//! observation: the managers saw its commits wait until its crash, its fence or its demotion. The
+//! server's own logs can only object to that.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +14,7 @@ use crate::{
     model::{
         Attempt, Doubt, FileEnd, Findings, GtidSet, LogMark, Regime, ServerName, StepEvidence,
         Suspicion, Trail, identity,
+        loss::TailFate,
         rewind::{Rewind, Succession},
     },
     state::{ClusterState, GroupState, Standing},
@@ -50,10 +50,19 @@ pub fn by_record(cluster: &ClusterState, server: &ServerName, extra: &GtidSet) -
     Suspicion {
         unreceived,
         known: revoked.received.of_history(uuid),
-        was_cut_waiting: cut.is_some_and(|acks| acks >= revoked.acks),
+        was_seen_waiting: cut
+            .map_or_else(|| has_ended_waiting(cluster, server), |acks| acks >= revoked.acks),
         doubts,
         proved: GtidSet::empty(),
     }
+}
+
+/// Whether the managers saw the commits of this former primary wait until its mysqld ended.
+fn has_ended_waiting(cluster: &ClusterState, server: &ServerName) -> bool {
+    cluster.members.get(server).and_then(|it| it.way_back.tail.as_ref()).is_some_and(|it| {
+        let fate = cluster.attempt_of(it.epoch).and_then(|it| it.tail(server));
+        it.has_ended_waiting || matches!(fate, Some(TailFate::Crashed | TailFate::Killed))
+    })
 }
 
 /// [`by_record`], with the proofs of other servers. A replica that is no acker may have received a former primary's last commits.
@@ -66,7 +75,8 @@ pub(super) fn by_all_records(case: Case<'_>, server: &ServerName, extra: &GtidSe
     let proofs = others.filter_map(|(name, member)| {
         let proved = match (&member.standing, &member.way_back.rewind) {
             (Standing::Quarantined { findings, .. }, _) => &findings.as_ref()?.proved,
-            (_, Some(Rewind::Prepared { tail, .. })) if !member.way_back.has_rejoined => {
+            // InnoDB has not rolled this tail back yet.
+            (_, Some(Rewind::Prepared { tail, .. })) if has_ended_waiting(case.cluster, name) => {
                 &tail.gtids
             }
             (_, _) => return None,
@@ -274,10 +284,15 @@ fn why_not(run: &Run, later: usize, suspicion: &Suspicion, trail: &Trail) -> Opt
         FileEnd::Stopped => {
             return Some("mysqld was shut down cleanly, which returns OK to waiting commits");
         }
-        FileEnd::Current if !suspicion.was_cut_waiting => {
+        FileEnd::Current if !suspicion.was_seen_waiting => {
             return Some(
                 "mysqld kept running, and the managers did not see it wait for acknowledgements \
                  while it was cut off",
+            );
+        }
+        FileEnd::Torn | FileEnd::Rotated if !suspicion.was_seen_waiting => {
+            return Some(
+                "no manager saw its commits wait for acknowledgements until its mysqld ended",
             );
         }
         FileEnd::Current | FileEnd::Torn | FileEnd::Rotated => {}

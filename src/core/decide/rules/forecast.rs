@@ -283,6 +283,7 @@ pub fn dry_run(view: &View, name: &ClusterName, wish: &Wish) -> DryRun {
             rescues: Vec::new(),
             levels_all: false,
             may_lack_rows: false,
+            tails: Default::default(),
             link: None,
             errant: Default::default(),
             sealed,

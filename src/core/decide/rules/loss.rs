@@ -1,9 +1,9 @@
 //! The report's line on loss. It says what the managers checked, and which premises they could not rely on.
 
-use super::{check, coverage, filter, fitness, variables};
+use super::{check, coverage, filter, fitness, rescue, variables};
 use crate::{
     decide::case::Case,
-    model::{Attempt, Election, Family, GtidSet, Mode},
+    model::{Attempt, Election, Family, GtidSet, Mode, loss::TailFate},
     state::GroupState,
 };
 
@@ -25,20 +25,37 @@ pub fn describe(
     let risks = risks(case, election, |_| true);
     let checked = match (attempt.mode, missing(case, election)) {
         (Mode::Quorum, _) => {
-            let holders = match needs_logs {
+            let fate = election.tails.get(old);
+            let holders = match needs_logs || attempt.logs().contains_key(old) {
                 true => format!("the surviving replicas and the binary log of {old} have"),
                 false if election.sealed.is_empty() => "the surviving replicas have".to_owned(),
                 false => "the surviving replicas and witnesses have".to_owned(),
             };
             let candidate = case.seen.last_answer(&election.candidate);
             let is_mariadb = candidate.is_some_and(|it| it.family() == Family::MariaDb);
+            let unless = match is_mariadb && fate != Some(&TailFate::Read) {
+                true => ", unless KILL QUERY has released a waiting commit",
+                false => "",
+            };
             let seen = format!("every transaction that a manager saw committed on {old}");
+            let ending = match fate {
+                Some(TailFate::Crashed) => {
+                    "; its mysqld crashed while commits waited for their ackers"
+                }
+                Some(TailFate::Waiting) => "; commits waited for their ackers until its fence",
+                _ => "",
+            };
+            let is_open = election.tails.values().any(|it| *it == TailFate::Unexamined);
             match risks.is_empty() {
-                true if is_mariadb => format!(
-                    "{}, unless KILL QUERY has released a waiting commit: {holders} all of them, and {seen}",
+                true if is_open => format!(
+                    "{}: {holders} every commit that waited for its ackers, and {seen}{}",
+                    Election::UNEXAMINED,
+                    rescue::why_not_read(attempt)
+                ),
+                true => format!(
+                    "{}{unless}: {holders} all of them, and {seen}{ending}",
                     Election::NO_LOSS
                 ),
-                true => format!("{}: {holders} all of them, and {seen}", Election::NO_LOSS),
                 false => format!("not ruled out: {holders} {seen}"),
             }
         }
@@ -53,9 +70,13 @@ pub fn describe(
         }
         (_, _) => election.loss.clone(),
     };
+    with_risks(checked, &risks)
+}
+
+fn with_risks(line: String, risks: &[String]) -> String {
     match risks.is_empty() {
-        true => checked,
-        false => format!("{checked}, but these requirements were not met: {}", risks.join("; ")),
+        true => line,
+        false => format!("{line}{}{}", Election::UNMET, risks.join("; ")),
     }
 }
 
@@ -67,11 +88,22 @@ pub fn accepted(case: Case<'_>, attempt: &Attempt, election: &Election) -> Strin
     let line = format!(
         "possible, and accepted by the operator: any write that {old} acknowledged beyond {held}"
     );
-    match missing(case, election) {
+    let line = match missing(case, election) {
         missing if missing.is_empty() => line,
         missing => format!(
             "{line}; a manager saw these transactions committed on {old}, and they are lost: {missing}"
         ),
+    };
+    with_risks(line, &risks(case, election, |_| true))
+}
+
+/// Keeps the tails on record for the old primaries' return, once the line is written.
+pub(super) fn record_tails(case: Case<'_>, attempt: &Attempt, election: &mut Election) {
+    if !missing(case, election).is_empty() {
+        election.tails.insert(attempt.old_primary.clone(), TailFate::Missing);
+    }
+    if case.view.group.format < GroupState::OUTLASTS_QUIET {
+        election.tails.clear();
     }
 }
 

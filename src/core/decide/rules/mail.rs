@@ -64,13 +64,15 @@ fn stopped_at(attempt: &Attempt) -> BTreeSet<(&ServerName, &'static str)> {
     unmet.map(|step| (&step.target, step.goal.code())).collect()
 }
 
-/// The mail about the attempt that was closed last, until it was sent or has failed.
+/// The mail about a closed attempt, until it was sent or has failed.
 pub fn next(case: Case<'_>, term: Term) -> Option<Move> {
     order::due(case, pending_step(case.cluster)?, term, REST)
 }
 
-/// The step of that mail.
+/// The step of that mail. Only a step of the present epoch can begin.
 pub fn pending_step(cluster: &ClusterState) -> Option<&StepRecord> {
-    let closed = cluster.last_closed().filter(|_| cluster.attempt.is_none())?;
-    closed.steps.iter().find(|step| step.goal.is_mail() && !order::is_called_out(step))
+    let closed = cluster.history.iter().filter(|_| cluster.attempt.is_none());
+    let mut steps =
+        closed.flat_map(|it| it.steps.iter().rev().take_while(|it| it.id.epoch == cluster.epoch));
+    steps.find(|step| step.goal.is_mail() && !order::is_called_out(step))
 }

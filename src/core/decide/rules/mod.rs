@@ -81,6 +81,7 @@ pub mod stuck;
 pub mod successor;
 pub mod suspect;
 pub mod switchover;
+pub mod tail;
 pub mod traits;
 mod tries;
 pub mod upkeep;

@@ -140,9 +140,12 @@ fn leeway(case: Case<'_>, step: &StepRecord) -> Leeway {
     Leeway {
         errant: errant::allowed(cluster, &step.target),
         copier: traits::copier(case, &step.target).unwrap_or_default(),
-        succession: matches!(step.goal, StepKind::Examine { .. } | StepKind::Rebuild { .. })
-            .then(|| super::classify::succession(cluster, &step.target).ok().map(Box::new))
-            .flatten(),
+        succession: matches!(
+            step.goal,
+            StepKind::Examine { .. } | StepKind::Rebuild { .. } | StepKind::MakeReadOnly
+        )
+        .then(|| super::classify::succession(cluster, &step.target).ok().map(Box::new))
+        .flatten(),
         waits_since: cluster.members.get(&step.target).and_then(|it| it.traits.waits_since),
         keeps_source: policy.keep_source || !policy.repoint && by_place && !is_switchover,
         starts_applier: policy.start_appliers || stopped::is_applier_ours(cluster, &step.target),

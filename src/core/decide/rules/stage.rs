@@ -322,6 +322,7 @@ pub fn elect(
         acks,
         ranking: field.ranking.clone(),
         loss: rescue::loss(cluster, attempt, &target),
+        tails: BTreeMap::new(),
         rescues,
         target,
         recruits,

@@ -105,6 +105,11 @@ impl PingHistory {
         }
     }
 
+    /// Whether a ping was refused since the last answer.
+    pub fn is_refused(&self) -> bool {
+        self.refusals > 0
+    }
+
     /// Takes the duration of a ping that was answered at `now`.
     pub fn time(&mut self, began: Mono, now: Mono) {
         if self.stalled.is_none_or(|stalled| began > stalled) {

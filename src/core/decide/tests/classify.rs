@@ -50,7 +50,7 @@ fn what_no_stopped_acker_had_received_is_suspected_and_nothing_else() {
     let found = by_record(replaced().cluster(), &name(1), &extra);
     assert_eq!(found.unreceived, of_db1(10, 12));
     assert_eq!(found.known, run(1, 9));
-    assert!(!found.was_cut_waiting);
+    assert!(!found.was_seen_waiting);
     let theirs = "their GTIDs did not originate on db1, and only a former primary's own \
          transactions can be checked";
     let got = "a semi-sync replica received them before it was stopped, so they may have been \
@@ -91,7 +91,7 @@ fn former_primary_is_known_to_wait_only_if_it_did_each_time_it_was_cut_off() {
     let waits = |cuts: &[Option<u32>]| {
         let mut group = replaced();
         cuts.iter().for_each(|waited_for| cut(&mut group, *waited_for));
-        by_record(group.cluster(), &name(1), &of_db1(10, 11)).was_cut_waiting
+        by_record(group.cluster(), &name(1), &of_db1(10, 11)).was_seen_waiting
     };
     assert!(waits(&[Some(1)]));
     assert!(waits(&[Some(2), Some(1)]));
@@ -106,12 +106,12 @@ fn file(number: u64, last: u64, end: FileEnd) -> LogFile {
 }
 
 /// The verdict on 10 to 12 of db1, which has executed 1 to 12.
-fn verdict(was_cut_waiting: bool, files: Vec<LogFile>, marks: Option<&[LogMark]>) -> String {
+fn verdict(was_seen_waiting: bool, files: Vec<LogFile>, marks: Option<&[LogMark]>) -> String {
     let suspicion = Suspicion {
         proved: GtidSet::empty(),
         unreceived: of_db1(10, 12),
         known: run(1, 9),
-        was_cut_waiting,
+        was_seen_waiting,
         doubts: vec![],
     };
     let trail = Trail { files, marks: marks.map(<[_]>::to_vec), timed_out_at: None };
@@ -124,19 +124,22 @@ fn verdict(was_cut_waiting: bool, files: Vec<LogFile>, marks: Option<&[LogMark]>
 }
 
 #[test]
-fn killed_run_that_was_primary_is_proof() {
+fn killed_run_that_was_primary_is_proof_only_if_it_was_watched() {
     let killed = || vec![file(1, 0, FileEnd::Torn), file(2, 12, FileEnd::Current)];
     let log = [Starting, Ready, Starting, Ready];
-    assert_eq!(verdict(false, killed(), Some(&log)), "3 proved");
+    assert_eq!(verdict(true, killed(), Some(&log)), "3 proved");
     let rotated = vec![
         file(1, 0, FileEnd::Rotated),
         file(2, 11, FileEnd::Torn),
         file(3, 12, FileEnd::Current),
     ];
-    assert_eq!(verdict(false, rotated, Some(&log)), "3 proved");
+    assert_eq!(verdict(true, rotated, Some(&log)), "3 proved");
+    let unseen =
+        "0 proved no manager saw its commits wait for acknowledgements until its mysqld ended";
+    assert_eq!(verdict(false, killed(), Some(&log)), unseen);
     // A shutdown of the run before is another matter.
     let before = [Starting, Ready, ShutdownAsked, Starting, Ready, Starting, Ready];
-    assert_eq!(verdict(false, killed(), Some(&before)), "3 proved");
+    assert_eq!(verdict(true, killed(), Some(&before)), "3 proved");
 }
 
 #[test]
@@ -147,19 +150,19 @@ fn shutdown_finished_or_only_begun_is_none() {
     assert_eq!(verdict(false, finished, Some(&log)), why);
     let why = "0 proved its error log shows a shutdown, which returns OK to waiting commits";
     let killed = || vec![file(1, 0, FileEnd::Torn), file(2, 12, FileEnd::Current)];
-    assert_eq!(verdict(false, killed(), Some(&log)), why);
+    assert_eq!(verdict(true, killed(), Some(&log)), why);
     // A start that failed has left a line and no file.
     let failed = [Starting, Ready, ShutdownAsked, Starting, Starting, Ready];
-    assert_eq!(verdict(false, killed(), Some(&failed)), why);
+    assert_eq!(verdict(true, killed(), Some(&failed)), why);
 }
 
 #[test]
 fn error_log_that_cannot_be_read_or_is_too_short_is_no_proof() {
     let killed = || vec![file(1, 0, FileEnd::Torn), file(2, 12, FileEnd::Current)];
     let why = "0 proved its error log does not reach back to the mysqld process that wrote them";
-    assert_eq!(verdict(false, killed(), Some(&[Starting, Ready])), why);
-    assert_eq!(verdict(false, killed(), Some(&[Ready, Ready])), why);
-    assert!(verdict(false, killed(), None).starts_with("0 proved its error log cannot be read"));
+    assert_eq!(verdict(true, killed(), Some(&[Starting, Ready])), why);
+    assert_eq!(verdict(true, killed(), Some(&[Ready, Ready])), why);
+    assert!(verdict(true, killed(), None).starts_with("0 proved its error log cannot be read"));
 }
 
 #[test]

@@ -40,6 +40,7 @@ mod replace;
 mod rescue;
 mod routine;
 mod switchover;
+mod tail;
 mod tick;
 mod trials;
 mod untidy;
@@ -94,6 +95,7 @@ fn short(moves: &[Move]) -> Vec<String> {
             format!("propose {}", commands.join(", "))
         }
         Move::Run { order } => format!("run {} {}", order.record.goal.code(), order.record.target),
+        Move::AskHost { place } => format!("ask the host of {}", place.server.name),
         Move::Survey { place } => format!("survey {}", place.server.name),
         Move::Say { sentence, .. } => format!("say {sentence}"),
         Move::HandOver { to, why } => format!("hand over to {to}: {why}"),

@@ -163,7 +163,7 @@ fn frozen_and_fenced_attempt_elects() {
     let expected = crate::model::Election {
         ranking: election.ranking.clone(),
         loss: "no acknowledged write: the surviving replicas have all of them, and every transaction that a \
-               manager saw committed on db1".into(),
+               manager saw committed on db1; its mysqld crashed while commits waited for their ackers".into(),
         ..crate::fixture::election()
     };
     assert_eq!(*election, expected);

@@ -472,6 +472,7 @@ fn stop(group: &Group) -> StepOrder {
         Move::Run { order } => Some(*order),
         Move::Ask { .. }
         | Move::Survey { .. }
+        | Move::AskHost { .. }
         | Move::Propose { .. }
         | Move::ProposeInTurn { .. }
         | Move::Say { .. }
@@ -664,6 +665,7 @@ fn primary_found_dead_before_the_point_of_no_return_is_failed_over_by_the_next_e
             Move::Propose { command } => Some((**command).clone()),
             Move::Ask { .. }
             | Move::Survey { .. }
+            | Move::AskHost { .. }
             | Move::ProposeInTurn { .. }
             | Move::Run { .. }
             | Move::Say { .. }
@@ -715,6 +717,7 @@ fn old_primary_is_a_member_at_the_end_or_left_out_as_asked() {
                     }
                     Move::Ask { .. }
                     | Move::Survey { .. }
+                    | Move::AskHost { .. }
                     | Move::Say { .. }
                     | Move::HandOver { .. } => {}
                 }

@@ -62,11 +62,20 @@ impl Play<'_> {
         {
             owed.remove(&write.row);
         }
-        if let Some(rows) = some_rows(owed.difference(&kept).copied())
-            && let Some(last) = reports.last().filter(|_| reports.iter().all(|it| it.denies_loss))
-        {
-            let how = format!("{primary} lacks {rows}, and the report says: {}", last.loss);
-            self.broken(Statement::TrueReport, how);
+        if let Some(rows) = some_rows(owed.difference(&kept).copied()) {
+            // Only a release excuses a report that has not examined the old primary, and only until that server returns.
+            let first = self.first_reports.get(before.reports..).filter(|_| self.is_released());
+            let denying = first
+                .filter(|all| all.iter().all(|it| it.denies_loss))
+                .and_then(<[Report]>::last)
+                .or(reports
+                    .last()
+                    .filter(|_| reports.iter().all(|it| it.denies_loss || it.is_unexamined)));
+            if let Some(how) = denying
+                .map(|it| format!("{primary} lacks {rows}, and the report says: {}", it.loss))
+            {
+                self.broken(Statement::TrueReport, how);
+            }
         }
         self.judge_destruction(before, &later);
         Ok(())
@@ -100,7 +109,7 @@ impl Play<'_> {
         let is_denied = !is_disturbed
             && self.is_promised(&before.status)
             && match self.class() {
-                None | Some(Class::Disaster | Class::Lasting) => false,
+                None | Some(Class::Disaster | Class::Lasting | Class::Released) => false,
                 Some(Class::Process(fault)) => !before.status.forecasts[fault].may_lose,
                 Some(_) => true,
             };

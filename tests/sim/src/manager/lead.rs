@@ -2,7 +2,7 @@
 
 use conclave_core::{
     decide::{self, Move, StepOrder, Wish},
-    model::{Actor, Epoch, Micros as Span, Mono, Route, StepId},
+    model::{Actor, Epoch, Micros as Span, Mono, Route, StepId, process::Process},
     ports::{Mysql, Place, ProposeError},
     state::{Command, Reply},
     step,
@@ -67,6 +67,7 @@ impl Ctx {
             Move::ProposeInTurn { commands } => self.propose_once(id, commands),
             Move::Run { order } => self.run_step(id, *order),
             Move::Survey { place } => self.survey(id, *place),
+            Move::AskHost { place } => self.ask_host(id, &place),
             Move::HandOver { to, why } => self.hand_over(id, to.0, &why),
             Move::Say { sentence, answers_wish, .. } => {
                 let mut world = self.world();
@@ -147,6 +148,36 @@ impl Ctx {
         });
     }
 
+    fn ask_host(&self, id: u64, place: &Place) {
+        let (ix, began, owner) = {
+            let mut world = self.world();
+            let Some(ix) = world.ix(&place.server.name) else { return };
+            let (manager, began) = world.manager(id);
+            manager.observer.asks_host(&place.cluster, &place.server.name, began);
+            (ix, began, manager.owner)
+        };
+        let ctx = self.clone();
+        self.sim.spawn(owner, async move {
+            let (here, there) = (Node::Manager(id), Node::Host(ix));
+            let until = ctx.sim.now() + decide::HOST_DEADLINE.0;
+            let has_ssh = ctx.world().hosts[ix].has_ssh;
+            let mut answer = None;
+            if has_ssh && ctx.travel(here, there, until).await {
+                ctx.sim.sleep(10_000).await;
+                answer = Some(ctx.world().process(ix));
+                let has_arrived = ctx.travel(there, here, until).await;
+                answer = answer.filter(|_| has_arrived);
+            }
+            let mut world = ctx.world();
+            world.note(|world| {
+                format!("m{id} hears from the host of {}: {answer:?}", world.names[ix])
+            });
+            let Some(state) = world.known_to(id) else { return };
+            let (manager, now) = world.manager(id);
+            manager.observer.host_answered(&state, began, answer, now);
+        });
+    }
+
     fn run_step(&self, id: u64, order: StepOrder) {
         let stray: Slot<()> = Slot::default();
         let (step, began, owner, ahead) = {
@@ -196,6 +227,18 @@ impl Ctx {
 }
 
 impl World {
+    /// What a host shows of its mysqld.
+    fn process(&self, ix: usize) -> Process {
+        let server = &self.servers[ix];
+        match server.ends.last() {
+            _ if server.is_hung => Process::Stopped,
+            _ if server.is_running => Process::Running,
+            _ if !self.hosts[ix].has_disk => Process::Gone,
+            Some((_, true)) => Process::ShutDown,
+            Some((_, false)) | None => Process::Killed,
+        }
+    }
+
     /// The manager suspects the primary, or an operator waits for its answer.
     fn is_alert(&mut self, id: u64) -> bool {
         let Some(manager) = self.managers.get_mut(&id) else { return false };

@@ -192,6 +192,7 @@ impl World {
                     self.stall_manager(id, self.managers[&id].owner, FOR_EVER);
                 }
             }
+            Act::ThawManagers => self.managers.values().for_each(|it| self.sim.resume(it.owner)),
             Act::Fault(code) => {
                 // A story's own operator resumes a paused cluster.
                 self.later(10_000, 10_000, World::resume);

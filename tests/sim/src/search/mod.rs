@@ -242,6 +242,7 @@ impl Site for Simulated {
                 new_primary: entry.election.candidate.to_string(),
                 loss: it.loss(),
                 denies_loss: it.rules_loss_out(),
+                is_unexamined: it.loss_form().code() == "not_examined",
             })
             .collect()
     }

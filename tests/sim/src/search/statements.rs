@@ -36,6 +36,10 @@ impl World {
             ["CHANGE", "REPLICATION", "FILTER", ..] => server.config.has_filter = true,
             ["SET", "GLOBAL", name, "=", value, ..] => self.set_global(ix, name, value)?,
             ["SET", "timestamp", ..] | ["FLUSH", _, "BINARY", "LOGS"] => {}
+            ["SHUTDOWN"] => {
+                server.config.is_stopped = true;
+                self.shut_down_server(ix);
+            }
             ["PURGE", ..] => server.config.purged = server.binlog.len(),
             ["FLUSH", .., "READ", "LOCK"] => server.config.is_read_locked = true,
             ["FLUSH", "PRIVILEGES"] => self.delete(ix, Vec::new()),
@@ -87,6 +91,10 @@ impl World {
             "read_only" => (server.read_only, server.super_read_only) = (is_on, is_on),
             "gtid_strict_mode" => config.is_lax = !is_on,
             "max_connections" => config.spare_connections = (value == "35").then_some(5),
+            "rpl_semi_sync_source_enabled" => {
+                server.semi.source = is_on;
+                server.release();
+            }
             "rpl_semi_sync_source_wait_no_replica" => config.waits_only_with_replicas = !is_on,
             "rpl_semi_sync_source_timeout" => {
                 config.has_short_timeout = true;

@@ -460,3 +460,19 @@ fn old_primary_that_crashed_with_relaxed_flushing_is_copied_and_loses_no_transac
         "quorum+heal+witnesses+two seed 1001220; given unflushed_commits on db1; while restart on db2 for 2474; then storm_power_off",
     );
 }
+
+#[test]
+fn released_commits_are_recovered_from_a_host_that_answers_and_are_never_denied() {
+    for cluster in
+        ["quorum", "quorum+heal+units", "quorum+mariadb+heal", "quorum+witnesses+two+heal+units"]
+    {
+        for trigger in conclave_search::RELEASING {
+            let outcome = holds(&format!("{cluster}; then {}", trigger.name));
+            assert!(
+                outcome.was_protected && outcome.promotions == 1,
+                "{cluster}, {}: {outcome:?}",
+                trigger.name
+            );
+        }
+    }
+}

@@ -15,6 +15,7 @@ use crate::{
             filter, forgetful, lag, loss,
             order::{TRIES, failures, is_called_out},
             rescue, stage, stopped,
+            tail::{self, Plan},
         },
         view::Move,
     },
@@ -66,7 +67,11 @@ impl Driver<'_> {
                 && !self.is_favourite(step)
                 && !self.would_be_stranded(step)
         }) && self.seals().all(|step| self.is_seal_settled(step));
-        let is_fence_due = self.is_fence_due(confirmation, is_settled);
+        let tail = tail::plan(self.case(), self.attempt);
+        // A fence would hide how mysqld has ended.
+        let is_fence_due = tail != Plan::Await
+            && (self.is_fence_due(confirmation, is_settled)
+                || is_settled && self.fences_for(&tail));
         // In `quorum` mode the stopped receivers are the proof. The fence runs in parallel with the recovery. Unless it
         // is postponed, it must end before the candidate becomes writable. If the primary answers again, the fence must
         // also end before the candidate is chosen: it then decides whether the attempt continues or is undone.
@@ -77,8 +82,11 @@ impl Driver<'_> {
         // At least one stopped server is needed, to choose a candidate and to find the new transactions in a dead
         // server's binlog.
         let has_frozen = is_settled && !self.attempt.frozen().is_empty();
-        let is_frozen = may_elect && has_frozen && self.missed_call(HookEvent::Opened).is_none();
-        let unread = self.unread(is_frozen);
+        let is_frozen = may_elect
+            && has_frozen
+            && tail != Plan::Await
+            && self.missed_call(HookEvent::Opened).is_none();
+        let unread = self.unread(is_frozen, &tail);
         let choice = (is_frozen && unread.is_empty()).then(|| self.choose()).flatten();
         if let Some(end) = choice.or_else(|| self.why_hopeless(&fence).map(|why| self.give_up(why)))
         {
@@ -248,6 +256,7 @@ impl Driver<'_> {
         let mut election = stage::elect(self.cluster, self.attempt, &field, needs_logs)?;
         election.may_lack_rows = loss::may_lack_rows(self.case(), &election);
         if self.attempt.opening.cause.switchover().is_none() {
+            self.account_for_tails(&mut election);
             let lacks_writes = self.attempt.mode.keeps_every_write()
                 && !loss::missing(self.case(), &election).is_empty();
             if lacks_writes && !self.is_loss_accepted() {
@@ -263,6 +272,7 @@ impl Driver<'_> {
                 true => loss::describe(self.case(), self.attempt, &election, needs_logs),
                 false => loss::accepted(self.case(), self.attempt, &election),
             };
+            loss::record_tails(self.case(), self.attempt, &mut election);
         } else {
             election.loss = loss::of_switchover(self.case(), &election);
         }
@@ -282,16 +292,20 @@ impl Driver<'_> {
 
     /// The binlogs of dead primaries that must be read, or found unreadable, before the candidate is chosen. In
     /// `quorum` mode they are read only if the stopped servers may lack an acknowledged write.
-    fn unread(&self, is_frozen: bool) -> Vec<&StepRecord> {
-        let is_wanted = is_frozen
-            && !(self.attempt.mode.counts_acks() && self.is_covered_with(&BTreeMap::new()));
+    fn unread(&self, is_frozen: bool, tail: &Plan) -> Vec<&StepRecord> {
+        if !is_frozen {
+            return Vec::new();
+        }
+        if self.attempt.mode.counts_acks() && self.is_covered_with(&BTreeMap::new()) {
+            return self.unread_tail(tail).into_iter().collect();
+        }
         let is_open = |step: &&StepRecord| {
             let is_readable = rescue::is_readable(self.cluster, self.attempt, &step.target);
             step.met().is_none()
                 && failures(step) < TRIES
                 && (is_readable || self.may_be_read(step))
         };
-        let reads = || self.steps(|goal| *goal == StepKind::ReadLog).filter(|_| is_wanted);
+        let reads = || self.steps(|goal| *goal == StepKind::ReadLog);
         let is_keeper = |step: &&StepRecord| self.cluster.definition.keeps_log(&step.target);
         let own: Vec<_> = reads().filter(|step| !is_keeper(step)).filter(is_open).collect();
         // A binlog server has no transaction that the primary's own binlog lacks.

@@ -13,6 +13,7 @@ mod promote;
 mod proof;
 mod recover;
 mod switch;
+mod tail;
 
 pub use super::verdict::wants_ballots;
 

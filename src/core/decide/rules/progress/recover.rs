@@ -94,6 +94,9 @@ impl Driver<'_> {
         let (abandoned, mine): (Vec<_>, Vec<_>) =
             mine.into_iter().partition(|step| is_given_up(step));
         let Some(step) = mine.into_iter().next() else {
+            if let Some(why) = self.released_since(election) {
+                return vec![self.give_up(why)];
+            }
             if let Some(why) = self.blocked_successor(election) {
                 return self.is_stuck().then(|| self.give_up(why)).into_iter().collect();
             }
@@ -134,7 +137,7 @@ impl Driver<'_> {
 
     /// Why the candidate could not take writes now. The point of no return would let the fence kill a primary that may
     /// be alive.
-    fn blocked_successor(&self, election: &Election) -> Option<String> {
+    pub(super) fn blocked_successor(&self, election: &Election) -> Option<String> {
         let server = Some(&election.candidate).filter(|_| self.is_fence_withheld())?;
         let mut blockages = readiness::blockages(self.seen, server, self.view.now);
         let blockage = blockages.find(|it| it.stops_commits())?;
@@ -159,6 +162,7 @@ impl Driver<'_> {
                 other.candidate != election.candidate && election.target.is_subset(&other.target)
             })?;
         other.may_lack_rows = loss::may_lack_rows(self.case(), &other);
+        other.tails = election.tails.clone();
         other.loss = match self.is_loss_accepted() {
             _ if self.attempt.opening.cause.switchover().is_some() => {
                 loss::of_switchover(self.case(), &other)
