@@ -133,9 +133,11 @@ fn promises_no_loss(forecast: &Value) -> bool {
     forecast["to"].is_string() && forecast["possible_loss"].is_null()
 }
 
+/// The report of a lost host finds no loss, and cannot examine the old primary.
 fn denies_loss(report: &Value) -> bool {
     let loss = report["loss"].as_str().expect("a line on loss");
     ["no acknowledged write", "nothing"].iter().any(|it| loss.starts_with(it))
+        || report["loss_form"] == "not_examined"
 }
 
 /// Codes of the problems that status shows.

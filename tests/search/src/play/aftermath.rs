@@ -113,7 +113,9 @@ impl Play<'_> {
                 Some(Class::Process(fault)) => !before.status.forecasts[fault].may_lose,
                 Some(_) => true,
             };
-        if let Some(report) = reports.first().filter(|it| is_denied && !it.denies_loss) {
+        if let Some(report) =
+            reports.first().filter(|it| is_denied && !it.denies_loss && !it.is_unexamined)
+        {
             let how = format!("the forecast named no loss, and the report says: {}", report.loss);
             self.broken(Statement::TrueForecast, how);
         }

@@ -33,7 +33,8 @@ fn play(mut setup: Setup, boots_writable: bool, fault: usize) -> (bool, bool) {
     assert_eq!(promoted, forecast.to.as_ref().map(ToString::to_string), "{forecast:?}");
     if let Some(attempt) = run.state().last_closed().filter(|_| promoted.is_some()) {
         let loss = attempt.loss();
-        let is_denied = ["no acknowledged write", "nothing"].iter().any(|it| loss.starts_with(it));
+        let is_denied = ["no acknowledged write", "nothing"].iter().any(|it| loss.starts_with(it))
+            || forecast.code == "host" && attempt.loss_form().code() == "not_examined";
         assert_eq!(
             is_denied,
             forecast.possible_loss.is_none(),
