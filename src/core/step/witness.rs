@@ -130,7 +130,8 @@ async fn glance<P: Ports>(ports: &P, order: &StepOrder, name: &ServerName) -> Op
     ports.witnesses().probe(&place(order, name)?, ports.clock().now().plus(GLANCE)).await.ok()
 }
 
-/// The witnesses among the goal's ackers that acknowledge the primary's commits now.
+/// The witnesses among the goal's ackers that acknowledge the primary's commits now. For [`StepKind::Arm`] a complete copy is
+/// enough, because a witness on the primary's host is admitted only after that step has set the number.
 pub(super) async fn acknowledging<P: Ports>(ports: &P, order: &StepOrder) -> BTreeSet<ServerName> {
     let (StepKind::OpenForWrites { ackers, .. }
     | StepKind::MakeReady { ackers, .. }
@@ -144,7 +145,12 @@ pub(super) async fn acknowledging<P: Ports>(ports: &P, order: &StepOrder) -> BTr
         order.primary.as_ref().and_then(|it| order.others.get(it)).unwrap_or(&order.place);
     let acknowledges = async |name: &ServerName| {
         let copy = glance(ports, order, name).await?.copy?;
-        copy.acknowledges_to((&primary.server.host, primary.server.port)).then(|| name.clone())
+        let is_ready = matches!(order.record.goal, StepKind::Arm { acks: 2.., .. })
+            && copy.duty == WitnessDuty::Copy
+            && copy.is_complete
+            && copy.is_connected;
+        (is_ready || copy.acknowledges_to((&primary.server.host, primary.server.port)))
+            .then(|| name.clone())
     };
     let witnesses = ackers.iter().filter(|name| order.leeway.witnesses.contains_key(*name));
     together(witnesses.map(acknowledges).collect()).await.into_iter().flatten().collect()

@@ -338,14 +338,17 @@ fn arm(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
         1.. => it.acks > acks,
     };
     // Set and not agreed on: a lowering that was lost with its leader, a restart, or somebody's hand.
-    let is_unfinished = acks == regime.acks && facts.semi_sync.as_ref().is_some_and(is_more);
+    let is_unfinished = acks == regime.acks
+        && facts.semi_sync.as_ref().is_some_and(is_more)
+        && !(acks == 1 && witness::beside::is_counted(case));
     let blocks_logins = acks > 0
         && facts.semi_sync.as_ref().is_some_and(|it| !it.source_enabled)
         && super::variables::writing_login(case, &regime.primary).is_some();
-    let is_possible = present(case) >= acks as usize && !blocks_logins;
+    let ready = if acks > 1 { witness::beside::ready(case) } else { Default::default() };
+    let is_possible = present(case) + ready.len() >= acks as usize && !blocks_logins;
     ((acks != regime.acks || is_unfinished) && is_possible).then(|| StepKind::Arm {
         acks,
-        ackers: regime.ackers.clone(),
+        ackers: &regime.ackers | &ready,
         by: Actor::Group,
     })
 }
@@ -355,10 +358,12 @@ pub fn wanted(case: Case<'_>) -> u32 {
     let Case { cluster, .. } = case;
     let defined = cluster.definition.acks;
     let Some(regime) = cluster.regime() else { return defined };
-    let defined = if witness::are_awaited(cluster) { defined.min(regime.acks) } else { defined };
+    let ready = witness::beside::ready(case).len();
+    let is_early = witness::are_awaited_with(cluster, ready);
+    let defined = if is_early { defined.min(regime.acks) } else { defined };
     let policy = &cluster.definition.policy;
     // An acker that is about to leave keeps the present number possible, but no higher one.
-    let here = present(case).min(staying(case).max(regime.acks as usize));
+    let here = present(case).min(staying(case).max(regime.acks as usize)) + ready;
     let here = u32::try_from(here).unwrap_or(u32::MAX);
     match policy.last_acker {
         // A number that cannot be had now would only make writes hang.

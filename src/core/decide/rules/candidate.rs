@@ -68,6 +68,9 @@ pub struct Field {
     /// The witnesses of which one may acknowledge the first commits of `best` alone.
     #[doc(hidden)]
     pub stand_ins: BTreeSet<ServerName>,
+    /// The witnesses on the host of `best`, which must not acknowledge its commits alone.
+    #[doc(hidden)]
+    pub beside: BTreeSet<ServerName>,
 }
 
 /// Ranks the servers that `received` names; the others are listed with the reason that they were
@@ -187,6 +190,7 @@ pub(super) fn rank_for(
     Field {
         harmless: harmless.map(|(name, _)| name.clone()).collect(),
         stand_ins: best.iter().flat_map(|it| witness::stand_ins(case, it)).collect(),
+        beside: best.iter().flat_map(|it| witness::beside::of(case, it)).collect(),
         recallable: received.keys().filter(|it| aside::is_recallable(case, it)).cloned().collect(),
         best,
         ranking,

@@ -510,6 +510,7 @@ pub(super) fn first_acks(
 ) -> u32 {
     match (wanted_acks(cluster), ackers.len()) {
         (2, 1) if ackers.is_subset(&field.stand_ins) => 1,
+        (1, _) if !ackers.is_disjoint(&field.beside) => 2,
         (wanted, _) => wanted,
     }
 }

@@ -54,6 +54,7 @@ fn whole_field_of_two_equal_servers_is_ranked_in_the_operators_order() {
     first.keys.push("ahead of db3 because it comes first in the cluster file (tie-break)".into());
     let expected = Field {
         stand_ins: Default::default(),
+        beside: Default::default(),
         diverged: Default::default(),
         held: Default::default(),
         recallable: Default::default(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{bereft_view, seen};
 use crate::{
-    decide::{View, gate, view::WitnessProbe},
+    decide::{View, gate, rules, view::WitnessProbe},
     fixture::*,
     model::*,
     state::{Command, Planned, Reply},
@@ -354,6 +354,63 @@ fn replica_that_is_down_is_no_gap_in_the_copies() {
     let mut view = with_witnesses(&admitted(), &[(2, holding(2, 9)), (3, holding(2, 9))]);
     seen(&mut view).observe(no_look(2), NOW);
     assert_eq!(refusals(&view), ["gate.no_candidate"]);
+}
+
+/// Commits wait for w3 alone. w1 is on the primary's host, and has a complete copy.
+fn with_one_acknowledgement() -> Group {
+    let mut group = admitted();
+    for number in [1, 2] {
+        finish_task(&mut group, number, WitnessTask::Copy { directory: "a".into() }, stored());
+    }
+    let regime = group.cluster_mut().regimes.last_mut().unwrap();
+    (regime.acks, regime.ackers) = (1, set(&["w3"]));
+    group
+}
+
+/// The next task of w1, and the number that the primary's next task sets. The primary waits for `acks` now.
+fn next_tasks(group: &Group, acks: u32, is_w3_up: bool) -> (Option<StepKind>, Option<u32>) {
+    let mut view = view(group, healthy());
+    seen(&mut view).observations.retain(|it, _| *it == name(1));
+    super::facts_of(&mut view, 1).semi_sync.as_mut().unwrap().acks = acks;
+    for (number, duty, is_connected) in
+        [(1, WitnessDuty::Copy, true), (3, WitnessDuty::Acknowledge, is_w3_up)]
+    {
+        let mut found = facts(&copy_of(group, number), duty, holding(2, 5));
+        found.copy.as_mut().unwrap().is_connected = is_connected;
+        seen(&mut view).witnesses.insert(w(number), WitnessProbe { at: NOW, seen: Ok(found) });
+    }
+    let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
+    let of_primary = match rules::ackers::goal(case, case.facts(&name(1)).unwrap()) {
+        Some(StepKind::Arm { acks, .. }) => Some(acks),
+        _ => None,
+    };
+    (rules::witness::upkeep::goal(case, &w(1)), of_primary)
+}
+
+#[test]
+fn witness_on_the_primarys_host_is_admitted_only_after_commits_wait_for_two_ackers() {
+    let mut group = with_one_acknowledgement();
+    assert_eq!(next_tasks(&group, 1, false), (None, None));
+    assert_eq!(next_tasks(&group, 1, true), (None, Some(2)));
+
+    let arm = StepKind::Arm { acks: 2, ackers: set(&["w1", "w3"]), by: Actor::Group };
+    begin_chore(&mut group, name(1), arm);
+    assert_eq!(next_tasks(&group, 1, true).0, None);
+    let task = WitnessTask::Acknowledge { copy: copy_of(&group, 1), is_paired: false };
+    assert_eq!(next_tasks(&group, 2, true).0, Some(StepKind::Witness { task: task.clone() }));
+
+    // The record still has one acknowledgement, and the primary must not go back to it.
+    finish_task(&mut group, 1, task, stored());
+    assert_eq!(next_tasks(&group, 2, true).1, None);
+}
+
+#[test]
+fn only_witness_with_a_copy_is_no_acker_of_a_candidate_on_its_own_host() {
+    for (host, refused) in [("10.0.0.3", &[][..]), ("10.0.0.2", &["gate.too_few_ackers"])] {
+        let mut group = with_one_acknowledgement();
+        group.cluster_mut().witnesses.get_mut(&w(3)).unwrap().definition.host = host.into();
+        assert_eq!(refusals(&with_witnesses(&group, &[(3, holding(2, 9))])), refused);
+    }
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Which witnesses count in a failover, and which transactions a candidate gets from them (docs/internals/witnesses.md).
 
+pub(super) mod beside;
 pub(super) mod order;
 pub mod report;
-pub(super) mod upkeep;
+pub(in crate::decide) mod upkeep;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -188,9 +189,14 @@ fn is_paired(cluster: &ClusterState, name: &ServerName) -> bool {
 /// Whether the cluster has witnesses, and fewer of them are admitted than a commit is to wait for. Commits then keep
 /// waiting for the earlier number of acknowledgements.
 pub(super) fn are_awaited(cluster: &ClusterState) -> bool {
+    are_awaited_with(cluster, 0)
+}
+
+/// [`are_awaited`], if `more` witnesses were admitted.
+pub(super) fn are_awaited_with(cluster: &ClusterState, more: usize) -> bool {
     let defined = &cluster.definition.policy.witnesses;
     let is_admitted = |name| cluster.witnesses.get(name).is_some_and(|it| it.is_admitted);
-    !defined.is_empty() && defined.iter().filter(|it| is_admitted(&it.name)).count() < 2
+    !defined.is_empty() && defined.iter().filter(|it| is_admitted(&it.name)).count() + more < 2
 }
 
 /// The steps that seal every admitted witness.

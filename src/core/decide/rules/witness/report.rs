@@ -1,6 +1,6 @@
 //! The state of each witness, for status, and the transactions that witnesses may delete.
 
-use super::{super::ackers, admitted, copy, order, upkeep};
+use super::{super::ackers, admitted, beside, copy, order, upkeep};
 use crate::{
     decide::{ClusterView, View, case::Case},
     model::{
@@ -116,6 +116,8 @@ pub(in crate::decide::rules) fn problems(case: Case<'_>) -> Vec<Problem> {
                 let failed = cluster.chores.get(name).and_then(|it| it.outcome()?.why());
                 let why = failed.unwrap_or(if cluster.pause.is_some() {
                     "the cluster is paused, so it is not admitted"
+                } else if beside::must_wait(case, name) {
+                    "it is on the primary's host, so it is admitted only once another acker works"
                 } else {
                     "it is not admitted yet"
                 });

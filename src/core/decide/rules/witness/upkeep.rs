@@ -8,7 +8,7 @@
 
 use super::{
     super::{ackers, member, readiness, verdict},
-    admitted, copy,
+    admitted, beside, copy,
 };
 use crate::{
     decide::case::Case,
@@ -22,7 +22,7 @@ use crate::{
 const GONE: Micros = Micros(5_000_000);
 
 /// The task that a witness needs now.
-pub(in crate::decide::rules) fn goal(case: Case<'_>, name: &ServerName) -> Option<StepKind> {
+pub(in crate::decide) fn goal(case: Case<'_>, name: &ServerName) -> Option<StepKind> {
     let Case { cluster, seen, .. } = case;
     let probe = seen.witnesses.get(name)?;
     let is_current =
@@ -66,7 +66,8 @@ fn admit(
             let is_in_place = super::is_in_place(cluster, case.seen, name, case.view.now);
             let task =
                 WitnessTask::Acknowledge { copy: copy.id.clone(), is_paired: copy.is_paired };
-            (!is_in_place).then_some(task)
+            let must_wait = !copy.is_paired && beside::must_wait(case, name);
+            (!is_in_place && !must_wait).then_some(task)
         }
         None => {
             let may_discard = (primary.is_writable() || !member::has_lost(case, primary))
