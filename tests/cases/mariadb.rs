@@ -64,6 +64,35 @@ fn best_effort_mariadb_whose_host_lost_its_power_is_replaced_after_the_tries() {
     modes::powered_off_host_is_replaced_after_the_tries(&lab());
 }
 
+/// db2 is left as by a crash in `XA COMMIT`: it has every GTID, and the transaction is still prepared.
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn restarted_mariadb_with_an_unfinished_xa_commit_is_promoted_only_once_that_has_ended() {
+    let lab = lab();
+    let group = stand::group_in(&lab, "fenced", &[]);
+    let [db1, db2, db3] = ["db1", "db2", "db3"].map(|name| lab.host(name).unwrap());
+    group.expect("client", &["drain", "app1", "db3"]).unwrap();
+    db1.sql("XA START 'pay'; INSERT INTO app.w VALUES (1, 'paid', NOW(6)); XA END 'pay'; XA PREPARE 'pay'")
+        .unwrap();
+    equal(&lab, "db1");
+    let commit = "SET sql_log_bin = 0; XA COMMIT 'pay'";
+    for server in [&db1, &db3] {
+        stand::wait("the commit", || server.sql(commit).is_ok());
+    }
+    db2.kill_mysqld().unwrap();
+    db1.kill_mysqld().unwrap();
+    db2.start_mysqld().unwrap();
+    stand::wait("the refusal", || {
+        let said = group.cli("client", &["failover", "app1", "--dry-run"]).unwrap();
+        let text = super::switchover::text(&said).split_whitespace().collect::<Vec<_>>().join(" ");
+        text.contains("gate.no_candidate") && text.contains("XA RECOVER lists a transaction")
+    });
+    assert_eq!(db2.sql_value("SELECT @@read_only").unwrap(), "1");
+    db2.sql(commit).unwrap();
+    assert_eq!(stand::new_primary(&group, "db1"), "db2");
+    assert_eq!(db2.sql_value("SELECT v FROM app.w WHERE id = 1").unwrap(), "paid");
+}
+
 /// Its applier is late when the primary dies: what it had received is applied before it is opened.
 #[test]
 #[ignore = "needs MariaDB: run it by hand"]

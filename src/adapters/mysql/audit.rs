@@ -14,7 +14,7 @@ use super::{
     MysqlPort, Shared,
     dialect::{Dialect, audit, rehearsal},
     fault::{DENIED, DENIED_OR_MISSING, Fault},
-    password,
+    password, past,
     privilege::{self, Release},
     read,
     reply::{Named, Odd},
@@ -118,7 +118,7 @@ impl MysqlPort {
             let locked = locked_on_mariadb(wire, deadline).await?;
             let privileged = privileged(wire, deadline).await?;
             add_binlog(wire, &mut settings, deadline).await?;
-            settings.prepared = prepared_on_mariadb(wire, deadline).await?;
+            add_prepared(wire, &mut settings, deadline).await?;
             Ok((lacking, (users, locked, privileged), duties.transpose().map_err(odd)?, settings))
         });
         let failed = |fault: Fault| fault.not_done(&format!("audit {}", place.server.name));
@@ -396,16 +396,21 @@ async fn privileged(wire: &mut Wire, deadline: Mono) -> Result<Option<BTreeSet<S
     optional(wire, &ask, DENIED_OR_MISSING, deadline).await?.map(accounts).transpose().map_err(odd)
 }
 
-/// See [`Setup::prepared`]. The caller knows the times.
-async fn prepared_on_mariadb(
-    wire: &mut Wire,
-    deadline: Mono,
-) -> Result<BTreeMap<Vec<u8>, Mono>, Fault> {
+/// Adds [`Setup::started_at`] and [`Setup::prepared`] on MariaDB.
+async fn add_prepared(wire: &mut Wire, setup: &mut Setup, deadline: Mono) -> Result<(), Fault> {
     if Release::of(wire.version()) != Release::MariaDb {
-        return Ok(BTreeMap::new());
+        return Ok(());
+    }
+    // A try fails if a new second begins during it.
+    for _ in 0..2 {
+        if wire.started_at.is_none() {
+            wire.started_at = past::started_at(wire, deadline).await?;
+        }
     }
     let rows = if_granted(wire, "XA RECOVER", deadline).await?;
-    Ok(rows.iter().filter_map(|row| Some((row.get_opt("data")?.ok()?, Mono::default()))).collect())
+    setup.started_at = wire.started_at;
+    setup.prepared = rows.iter().filter_map(|row| row.get_opt("data")?.ok()).collect();
+    Ok(())
 }
 
 /// The user and the host of each locked account. Empty on MySQL, whose `mysql.user` tells.

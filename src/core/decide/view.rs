@@ -490,11 +490,18 @@ impl ClusterView {
             .collect()
     }
 
-    /// Whether a server's accounts have changed since the last audit of its setup began.
+    /// Whether a server's accounts have changed since the last audit of its setup began, or its XA transactions need another look.
     #[doc(hidden)]
     pub fn is_setup_outdated(&self, server: &ServerName) -> bool {
         let setup = self.audits.get(server).and_then(|it| it.setup.as_ref());
-        setup.is_some_and(|(began, _)| self.account_changes.call_for_audit(server, *began))
+        setup.is_some_and(|(began, own)| {
+            let others = self.audits.iter().filter(|it| it.0 != server);
+            let mut others = others.filter_map(|it| it.1.setup.as_ref());
+            self.account_changes.call_for_audit(server, *began)
+                || self.answer_if_up(server).is_some_and(|it| own.is_of_earlier_start(it))
+                || !own.survivors.is_empty()
+                    && !others.any(|it| own.survivors.is_subset(&it.1.prepared))
+        })
     }
 
     /// The servers that answered a probe that began at most `age` ago.

@@ -195,8 +195,11 @@ pub struct Setup {
     pub unloaded_plugins: BTreeSet<String>,
     /// The users that may log in from other hosts; empty: not known.
     pub users: BTreeSet<String>,
-    /// On MariaDB: each prepared XA transaction, and the start of the first audit that found it.
-    pub prepared: BTreeMap<Vec<u8>, Mono>,
+    /// On MariaDB: the start of the mysqld that has answered, and its prepared XA transactions.
+    pub started_at: Option<u64>,
+    pub prepared: BTreeSet<Vec<u8>>,
+    /// Those that every audit of that mysqld has found. They may have been prepared before its start.
+    pub survivors: BTreeSet<Vec<u8>>,
     /// The replication accounts whose password has changed since a connected replica logged in with them. Only those count
     /// for which this manager's password is wrong.
     pub rotated: BTreeSet<String>,
@@ -428,9 +431,10 @@ impl Audit {
         if before.is_some_and(|(other, _)| *other > began) {
             return;
         }
-        for (id, since) in &mut setup.prepared {
-            *since = before.and_then(|(_, it)| it.prepared.get(id).copied()).unwrap_or(began);
-        }
+        setup.survivors = match before.filter(|(_, it)| it.started_at == setup.started_at) {
+            Some((_, it)) => &it.survivors & &setup.prepared,
+            None => setup.prepared.clone(),
+        };
         (self.setup, self.unread) = (Some((began, setup)), None);
         self.succeed(AuditKind::Setup);
     }
@@ -498,6 +502,11 @@ impl Audit {
 /// Entries of [`Setup::variables`] that are no system variables.
 #[doc(hidden)]
 impl Setup {
+    /// Whether a MariaDB server has restarted since this audit.
+    pub(crate) fn is_of_earlier_start(&self, facts: &super::ServerFacts) -> bool {
+        self.started_at.zip(facts.conditions.started_at).is_some_and(|(then, now)| then != now)
+    }
+
     pub const HIGH_BINLOG_NUMBER: &str = "binlog file number above 990000";
     pub const REDO_LOG: &str = "Innodb_redo_log_enabled";
     /// The end of the server's TLS certificate, as the server words it.

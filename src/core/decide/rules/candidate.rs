@@ -14,7 +14,7 @@ use super::{
     former::{self, Override},
     places,
     ranking::{Candidate, Score},
-    rescue, witness,
+    rescue, witness, xa,
 };
 use crate::{
     decide::{
@@ -267,7 +267,11 @@ fn exclusions(candidate: &Candidate<'_>, sets: &Sets<'_>) -> Vec<String> {
     if !(cluster.definition.lets_filters_differ() || is_only && is_forced) {
         against.extend(filter::filtered(cluster, case.seen, name));
     }
+    // An operator can end a prepared transaction by hand, but may be unable to repair the audit in time.
+    let may_skip_audit = has_survived && xa::is_unread(case, name);
+    against.extend(xa::unfinished(case, name).filter(|_| !(may_skip_audit && is_forced)));
     let is_offered = may_be_forced
+        || may_skip_audit
         || has_survived && lacks_binlog
         || is_only && filter::is_partial(cluster, case.seen, name);
     if let Some(first) = against.first_mut().filter(|_| is_offered && !is_forced) {

@@ -91,3 +91,4 @@ pub mod verify;
 mod vip;
 pub mod vouch;
 pub mod witness;
+mod xa;

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, net::IpAddr};
 use self::Harmful::{Containing, OtherThan, Value};
 use crate::{
     decide::{case::Case, view::ClusterView},
-    model::{Family, Hindrance, Micros, Mono, ServerName, Setup},
+    model::{Family, Hindrance, ServerName, Setup},
 };
 
 /// The harmful values of a variable. Case does not matter, and an empty value is harmless.
@@ -375,7 +375,7 @@ pub(super) fn hindrances(case: Case<'_>, server: &ServerName) -> Vec<Hindrance> 
         .iter()
         .filter_map(|it| it.sentence(case, server))
         .chain(unbound)
-        .chain(unfinished_xa(case, server));
+        .chain(super::xa::unfinished(case, server));
     let names = differs_from_primary(case, server, TABLE_NAMES).then(|| {
         format!("{TABLE_NAMES} differs from the primary's, so table names with capitals would fail")
     });
@@ -464,27 +464,6 @@ pub(super) fn writing_login(case: Case<'_>, server: &ServerName) -> Option<Strin
         .any(|it| ["insert", "replace", "update", "delete"].contains(&it));
     (writes && case.cluster.definition.mode.counts_acks()).then(|| {
         "init_connect writes rows, so the login of an acker would wait for an acknowledgement"
-            .into()
-    })
-}
-
-/// MariaDB does not finish an `XA COMMIT` that a crash has interrupted, and counts its GTID as executed (verified on 10.11).
-fn unfinished_xa(case: Case<'_>, server: &ServerName) -> Option<String> {
-    let audit = |server: &ServerName| case.seen.audits.get(server)?.setup.as_ref();
-    let ((own_at, own), (their_at, theirs)) = audit(server).zip(audit(case.cluster.primary()?))?;
-    let facts = case.facts(server)?;
-    facts
-        .replica
-        .as_ref()
-        .filter(|it| it.lag_seconds == Some(0) || it.is_applied(&facts.executed))?;
-    let is_left = |(id, since): (&Vec<u8>, &Mono)| {
-        own_at.since(*since) >= Micros(2_000_000)
-            && their_at > since
-            && !theirs.prepared.contains_key(id)
-    };
-    own.prepared.iter().any(is_left).then(|| {
-        "XA RECOVER lists a transaction that the primary has ended; \
-         end it on this replica in the same way, with sql_log_bin = 0"
             .into()
     })
 }

@@ -1,7 +1,11 @@
 //! Rules beside a replica that is delayed, drained or stopped.
 
 use super::{facts_of, parts, seen};
-use crate::{decide::rules, fixture::*, model::*};
+use crate::{
+    decide::{View, rules},
+    fixture::*,
+    model::*,
+};
 
 #[test]
 fn replica_that_has_long_received_nothing_gets_no_readers_in_an_outage() {
@@ -32,22 +36,57 @@ fn delayed_replica_does_not_stand_in_for_a_drained_candidate() {
     assert_eq!(why.unwrap(), "no other replica can be promoted");
 }
 
+/// Records an audit of a MariaDB server that has begun `age_ms` ago.
+fn audit_xa(view: &mut View, server: u64, (age_ms, started_at): (u64, u64), has_it: bool) {
+    let setup = Setup {
+        started_at: Some(started_at),
+        prepared: has_it.then(|| b"pay".to_vec()).into_iter().collect(),
+        variables: [("sql_mode".into(), String::new())].into(),
+        ..Setup::default()
+    };
+    let audit = seen(view).audits.entry(name(server)).or_default();
+    audit.record_setup(NOW.minus(Millis(age_ms)), setup);
+}
+
+/// The primary is dead. db2 has restarted 5 s ago, and was audited before that.
+fn after_restart_of_db2() -> View {
+    let mut view = view(&Group::adopted(), bereft());
+    audit_xa(&mut view, 2, (9_000, 100), false);
+    let facts = facts_of(&mut view, 2);
+    (facts.conditions.started_at, facts.uptime_seconds) = (Some(200), 5);
+    view
+}
+
+fn is_db2_barred(view: &View) -> bool {
+    let case = crate::decide::case::Case::of(view, &"app1".into()).unwrap();
+    let received = [2, 3].map(|it| (name(it), case.facts(&name(it)).unwrap().received())).into();
+    let ranking = rules::candidate::rank(case, &received, None).ranking;
+    let against = &ranking.iter().find(|it| it.server == name(2)).unwrap().against;
+    against.iter().any(|it| it.contains("XA RECOVER"))
+}
+
 #[test]
-fn xa_transaction_that_stays_prepared_only_on_a_replica_hinders_its_promotion() {
-    for (age_ms, on_primary, count) in [(5_000, false, 1), (5_000, true, 0), (0, false, 0)] {
-        let mut view = view(&Group::adopted(), healthy());
-        for (server, has_it) in [(1, on_primary), (2, true)] {
-            let prepared =
-                has_it.then(|| (b"pay".to_vec(), NOW.minus(Millis(age_ms)))).into_iter().collect();
-            let setup = Setup {
-                prepared,
-                variables: [("sql_mode".into(), String::new())].into(),
-                ..Setup::default()
-            };
-            seen(&mut view).audits.entry(name(server)).or_default().setup = Some((NOW, setup));
-        }
-        let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
-        assert_eq!(rules::check::hindrances(case, &name(2)).len(), count);
+fn restarted_mariadb_is_no_candidate_until_its_xa_recover_is_read() {
+    let mut view = after_restart_of_db2();
+    assert!(is_db2_barred(&view) && seen(&mut view).is_setup_outdated(&name(2)));
+    audit_xa(&mut view, 2, (1_000, 200), false);
+    assert!(!is_db2_barred(&view) && !seen(&mut view).is_setup_outdated(&name(2)));
+    // This transaction was prepared after the restart, so no crash has interrupted its commit.
+    audit_xa(&mut view, 2, (0, 200), true);
+    assert!(!is_db2_barred(&view));
+}
+
+#[test]
+fn xa_transaction_from_before_a_restart_bars_a_server_unless_the_primary_had_it_prepared_since() {
+    for (age_ms, on_primary, is_barred) in
+        [(2_000, true, false), (2_000, false, true), (8_000, true, true)]
+    {
+        let mut view = after_restart_of_db2();
+        audit_xa(&mut view, 1, (age_ms, 100), on_primary);
+        audit_xa(&mut view, 2, (1_000, 200), true);
+        assert_eq!(is_db2_barred(&view), is_barred, "{age_ms} {on_primary}");
+        audit_xa(&mut view, 2, (0, 200), false);
+        assert!(!is_db2_barred(&view));
     }
 }
 
