@@ -36,12 +36,13 @@ pub(super) fn put(
     let is_needed = if family == Family::MariaDb || has_one_channel { "yes" } else { "" };
     let dir = relay_log.rsplit_once('/').map_or(".", |(dir, _)| dir);
     format!(
-        "upload={}\nbytes={bytes}\nrepeated={repeated}\nis_needed={is_needed}\nis_one={is_one}\nindex={}\nown_index={}\nkept={}\ndir={}\nchannel={}\n{PUT}",
+        "upload={}\nbytes={bytes}\nrepeated={repeated}\nis_needed={is_needed}\nis_one={is_one}\nindex={}\nown_index={}\nkept={}\ndir={}\nrelay_log={}\nchannel={}\n{PUT}",
         quote(upload),
         quote(index),
         quote(&format!("{}-{RESCUE_CHANNEL}.index", index.trim_end_matches(".index"))),
         quote(kept),
         quote(dir),
+        quote(relay_log),
         quote(&format!("{relay_log}-{RESCUE_CHANNEL}")),
     )
 }
@@ -112,6 +113,28 @@ mod tests {
         fs::remove_file(dir.path().join("relay.index")).unwrap();
         let (status, said) = put_in(dir.path(), 1, Family::MariaDb);
         assert!(status == Some(1) && said.contains("names no relay log"), "{said}");
+    }
+
+    #[test]
+    fn index_that_the_server_has_open_replaces_the_one_with_the_default_name() {
+        let (dir, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        fs::write(dir.path().join("up load"), "x").unwrap();
+        fs::write(dir.path().join("relay.index"), "./relay.000001\n").unwrap();
+        let (index, program) = (elsewhere.path().join("got.idx"), dir.path().join("mariadbd"));
+        fs::write(&index, "./relay.000007\n").unwrap();
+        std::os::unix::fs::symlink("/bin/sh", &program).unwrap();
+        let mut server = Command::new(program)
+            .args(["-c", "read -r _"])
+            .current_dir(dir.path())
+            .stdin(std::process::Stdio::piped())
+            .stdout(fs::File::open(&index).unwrap())
+            .spawn()
+            .unwrap();
+        let (status, said) = put_in(dir.path(), 1, Family::MariaDb);
+        server.wait().unwrap();
+        assert_eq!(status, Some(0), "{said}");
+        let own = fs::read_to_string(elsewhere.path().join("got-conclave_rescue.idx"));
+        assert_eq!(own.unwrap(), "./relay-conclave_rescue.000001\n");
     }
 
     #[test]

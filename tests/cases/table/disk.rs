@@ -99,9 +99,14 @@ pub fn candidate_that_is_behind_gets_it_all_with_workers_mixed_format_and_other_
             &["slave_parallel_threads=4", "log_bin_compress=ON", "log_bin_compress_min_len=10"]
         }
     };
-    // Without `relay_log`, MariaDB does not show its `relay_log_index` (docs/reference/limits.md).
-    let all = ["binlog_format=MIXED", "relay_log=relay", "relay_log_index=received.index"];
-    candidate_is_behind(kind, with(&[own, &all].concat()), None);
+    let all = ["binlog_format=MIXED", "relay_log_index=received.index"];
+    let mut spec = with(&[own, &all].concat());
+    // Without `relay_log`, MariaDB does not show its `relay_log_index`.
+    match kind.0 {
+        Product::MariaDb => spec.unset.push("relay_log".into()),
+        Product::Mysql | Product::Older(_) => spec.my_cnf.push("relay_log=relay".into()),
+    }
+    candidate_is_behind(kind, spec, None);
 }
 
 pub fn what_only_a_replica_has_that_does_not_log_it_comes_from_the_disk(kind: Kind) {

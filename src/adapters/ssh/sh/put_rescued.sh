@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154,SC2015
+# shellcheck shell=sh disable=SC2154,SC2015,SC3013
 . ./flush.sh
 fail() { echo "rescue: $*"; rm -f -- "$upload"; exit 1; }
 is_whole() {
@@ -15,12 +15,37 @@ is_whole "$kept"
 for other in "${kept%.*}".*; do
   case $other in "$kept"|*.upload) ;; *) rm -f -- "$other" ;; esac
 done
+open_files() {
+  for process in /proc/[0-9]*; do
+    read -r name 2>/dev/null <"$process/comm" || continue
+    case $name in mysqld|mariadbd) ;; *) continue ;; esac
+    [ "$process/cwd" -ef "$dir" ] || continue
+    find "$process/fd" -lname '/*' ! -lname '*.ibd' ! -lname '*.M[AY][DI]' -printf '%l\n' 2>/dev/null
+  done
+}
+# Without relay_log, MariaDB does not show its relay_log_index. Its relay logs are then in its working directory.
+while IFS= read -r file; do
+  [ -f "$file" ] || continue
+  first=$(head -c 4096 -- "$file" 2>/dev/null | tr -c '[:print:]' '\n' | head -n 1)
+  case $first in
+    */"${channel##*/}".[0-9]*) continue ;;
+    */"${relay_log##*/}".[0-9]*) ;;
+    */"${relay_log##*/}"-*.[0-9]*) [ -z "$is_one" ] || continue ;;
+    *) continue ;;
+  esac
+  # Both file names of a named connection end with its name.
+  connection=${first##*/"${relay_log##*/}"} stem=${file%.*}
+  index=$file own_index=${stem%"${connection%.*}"}${channel#"$relay_log"}.${file##*.}
+  break
+done <<END
+$([ -z "$is_needed" ] || open_files)
+END
 rm -f -- "$channel".[0-9]* "$own_index"
 ln -- "$kept" "$channel.000001" || cp -p -- "$kept" "$channel.000001" || fail "cannot create $channel.000001; the disk may be full"
 line=$channel.000001 other=
 if read -r other <"$index"; then line=${other%/*}/${channel##*/}.000001
 fi 2>/dev/null
-[ -z "$is_needed" ] || [ -n "$other" ] || fail "$index names no relay log"
+[ -z "$is_needed" ] || [ -n "$other" ] || fail "$index names no relay log; if relay_log_index is set, set relay_log too"
 if [ -n "$is_one" ]; then
   # The server goes on from there to what it will add itself.
   case "
