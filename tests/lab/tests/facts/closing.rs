@@ -37,3 +37,22 @@ fn super_read_only_is_seen_on_before_commits_under_way_have_ended() -> Result<()
     assert_eq!(shown, "1", "it is seen by others too early");
     Ok(())
 }
+
+/// So the return of a switchover's own statement proves that writes have ended, whatever another session has begun.
+#[test]
+fn second_statement_that_sets_super_read_only_waits_for_the_commits_too() -> Result<()> {
+    let lab = Lab::up_replicated(LabSpec::default())?;
+    let db1 = lab.host("db1")?;
+    for replica in lab.servers().iter().skip(1) {
+        replica.sql("STOP REPLICA IO_THREAD")?;
+    }
+    let (mut writer, mut other) = (db1.session()?, db1.session()?);
+    let insert = "INSERT INTO app.w (id, v) VALUES (1, 'under way')";
+    assert!(writer.sql(HANGS, insert).is_err(), "nobody acknowledges it");
+    assert!(other.sql(HANGS, "SET GLOBAL super_read_only = ON").is_err(), "the commit holds it up");
+    assert_eq!(db1.sql_value("SELECT @@global.super_read_only")?, "1");
+    let own = "SET SESSION lock_wait_timeout = 1; SET GLOBAL super_read_only = ON";
+    let error = db1.session()?.sql(SOON, own).expect_err("it has not waited for the commit");
+    assert!(error.to_string().contains("Lock wait timeout"), "{error}");
+    Ok(())
+}
