@@ -4,7 +4,7 @@ use conclave_core::{
     model::{
         ServerName,
         comparison::{
-            Absence, Compared, Differences, Finding, Found, Holder, Omission, Part, Pass,
+            Absence, Compared, Differences, Finding, Found, Holder, Object, Omission, Part, Pass,
         },
     },
     state::ClusterState,
@@ -13,7 +13,7 @@ use conclave_core::{
 use crate::api::{
     document::{
         FORMAT, LastPassDocument, PassDocument,
-        verify::{Counted, VerifiedServer, VerifyDocument, VerifyFinding, VerifyResult},
+        verify::{Counted, LeftOut, VerifiedServer, VerifyDocument, VerifyFinding, VerifyResult},
     },
     sentence,
 };
@@ -70,12 +70,45 @@ pub(in crate::api) fn report(cluster: &ClusterState, pass: &Pass) -> VerifyDocum
         result,
         exit_code,
         excluded: pass.excluded.iter().cloned().collect(),
+        not_compared: left_out(pass),
         is_primary_in_doubt: cluster.doubted_primary().is_some(),
         progress: progress(pass),
         ended_wall_ms: pass.ended_ms,
         error: pass.error.clone(),
         servers,
     }
+}
+
+/// Healthy servers differ in these things, or store none of them.
+fn left_out(pass: &Pass) -> Vec<LeftOut> {
+    let (has_programs, is_whole) = (pass.scope.table.is_none(), pass.scope.is_whole());
+    let all = [
+        (
+            is_whole || pass.scope.schema.as_deref() == Some(Object::SETTINGS),
+            "own_schemas",
+            "the schemas mysql, sys and conclave, apart from accounts, time zones, loadable functions and optimizer costs",
+        ),
+        (
+            is_whole,
+            "own_accounts",
+            "an installation's local accounts such as root@localhost, and the age and history of passwords",
+        ),
+        (
+            true,
+            "counters",
+            "AUTO_INCREMENT counters, statistics, and the transaction ids of versioned rows",
+        ),
+        (true, "storage", "storage options such as ROW_FORMAT, and the values of virtual columns"),
+        (
+            true,
+            "program_text",
+            "the character sets of stored programs, and the comments in their code",
+        ),
+        (has_programs, "event_state", "the status and the time zone of events"),
+    ];
+    let due = all.into_iter().filter(|it| it.0);
+    due.map(|(_, code, sentence)| LeftOut { code: code.into(), sentence: sentence.into() })
+        .collect()
 }
 
 fn server(pass: &Pass, name: &ServerName, part: &Part) -> VerifiedServer {
@@ -130,9 +163,9 @@ fn finding(Finding { server, object, found }: &Finding) -> VerifyFinding {
         Found::Definition(parts) => ("definition", "the definition differs".into(), &parts[..]),
         Found::Missing => ("missing", format!("{server} lacks it"), &[][..]),
         Found::Extra => ("extra", "the primary lacks it".into(), &[][..]),
-        Found::Omitted(why @ (Omission::Salted(names) | Omission::Rounded(names))) => {
-            (why.words().0, why.words().1.into(), &names[..])
-        }
+        Found::Omitted(
+            why @ (Omission::Salted(names) | Omission::Rounded(names) | Omission::Columns(names)),
+        ) => (why.words().0, why.words().1.into(), &names[..]),
         Found::Omitted(why) => (why.words().0, why.words().1.into(), &[][..]),
     };
     VerifyFinding {

@@ -68,12 +68,21 @@ pub(crate) struct VerifyDocument {
     /// The entries of `verify_exclude` that apply.
     #[serde(default)]
     pub excluded: Vec<String>,
+    /// The kinds of things that a pass leaves out on every server.
+    #[serde(default)]
+    pub not_compared: Vec<LeftOut>,
     /// The primary may lack rows that another server has.
     pub is_primary_in_doubt: bool,
     pub progress: PassDocument,
     pub ended_wall_ms: Option<u64>,
     pub error: Option<String>,
     pub servers: Vec<VerifiedServer>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct LeftOut {
+    pub code: String,
+    pub sentence: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -145,6 +145,10 @@ pub(crate) fn report(document: &VerifyDocument, paint: Paint) -> String {
         out += &wrap("  excluded by verify_exclude: ", 4, &document.excluded.join(", "));
     }
     out.extend(document.servers.iter().filter(is_told).map(|it| server(it, primary, paint)));
+    if document.result != VerifyResult::Stopped && !document.not_compared.is_empty() {
+        let all: Vec<&str> = document.not_compared.iter().map(|it| &*it.sentence).collect();
+        out += &wrap("  no pass compares: ", 4, &all.join("; "));
+    }
     let differing = document.servers.iter().filter(|it| it.rows_differ);
     let remedies = match agreed(document).is_empty() {
         true => differing.map(|it| remedy(document, it)).collect(),

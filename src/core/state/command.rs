@@ -630,6 +630,9 @@ impl Command {
             | Command::Amend { .. }
             | Command::AdoptGtids { .. } => GroupState::HAS_ROUTINES,
             Command::Routine { .. } | Command::Cede { .. } => 20,
+            Command::Verify { change, .. } if change.names_more_omissions() => {
+                GroupState::OUTLASTS_QUIET
+            }
             Command::Verify { change, .. } if change.is_by_table() => GroupState::VERIFIES_BY_TABLE,
             Command::SetAside { .. } | Command::Readopt { .. } | Command::Verify { .. } => {
                 GroupState::HEALS_IN_PLACE

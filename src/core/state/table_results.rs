@@ -56,7 +56,7 @@ impl Pass {
             self.cursor.as_ref().is_some_and(|it| it.object == *object && it.servers.contains(name))
         };
         let readers = self.replicas.iter().filter(|(name, it)| {
-            let is_omitted = |it: &Found| matches!(it, Found::Omitted(why) if !matches!(why, Omission::Rounded(_)));
+            let is_omitted = |it: &Found| matches!(it, Found::Omitted(why) if !why.is_partial());
             **name != self.primary
                 && (it.done.has(object) || is_reading(name))
                 && !self.own(name, object).any(is_omitted)
@@ -182,7 +182,9 @@ impl ClusterState {
                 matches!(
                     it,
                     Found::OtherParts { .. }
-                        | Found::Omitted(Omission::Rounded(_) | Omission::Salted(_))
+                        | Found::Omitted(
+                            Omission::Rounded(_) | Omission::Salted(_) | Omission::Columns(_)
+                        )
                 )
             };
             pass.has_settled(name, object) && pass.own(name, object).all(is_harmless)

@@ -8,7 +8,7 @@ use conclave_core::{
         ClusterName, Epoch, ServerName,
         comparison::{Cursor, Finding, Pass, PassChange, PassStep, Progress, Run, Tally, Wait},
     },
-    state::{Command, Shared},
+    state::{Command, GroupState, Shared},
 };
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -237,14 +237,17 @@ impl Book {
         self.record_progress(cursor, false).await
     }
 
-    /// Waits for a replica that has missed tables. Its return interrupts the walk.
-    pub async fn await_absent(&mut self) -> Result<(), Halt> {
+    /// Waits for a replica that has missed tables, and tells whether it had to. The replica's return interrupts the walk.
+    pub async fn await_absent(&mut self) -> Result<bool, Halt> {
+        let mut has_waited = false;
         loop {
             let pass = self.last_record().await?;
-            let Some((seconds, wait)) = verify::awaited_at_end(&pass) else { return Ok(()) };
+            let Some((seconds, wait)) = verify::awaited_at_end(&pass) else {
+                return Ok(has_waited);
+            };
             let lasted = self.done_at.get_or_insert_with(Instant::now).elapsed();
             if lasted.as_secs() >= seconds {
-                return Ok(());
+                return Ok(has_waited);
             }
             let view = self.desk.snapshot_of(&self.cluster).view;
             if matches!(
@@ -258,7 +261,7 @@ impl Book {
                 self.record(PassStep::Wait(Some(wait))).await?;
             }
             sleep(LOOK * 4).await;
-            self.works_since = Instant::now();
+            (self.works_since, has_waited) = (Instant::now(), true);
         }
     }
 
@@ -269,8 +272,12 @@ impl Book {
     async fn record_progress(&mut self, cursor: Option<Cursor>, is_last: bool) -> Result<(), Halt> {
         let worked = std::mem::replace(&mut self.works_since, Instant::now()).elapsed();
         self.tally.worked_ms += u64::try_from(worked.as_millis()).unwrap_or(0);
-        let (findings, mut runs) =
+        let (mut findings, mut runs) =
             (std::mem::take(&mut self.findings), std::mem::take(&mut self.runs));
+        if self.desk.group().format < GroupState::OUTLASTS_QUIET {
+            findings.retain(|it| !it.found.needs_format_23());
+            self.tally.listing = 0;
+        }
         let progress =
             Progress { cursor, runs: runs.clone(), tally: self.tally, findings, is_last };
         self.record(PassStep::Progress(progress)).await?;

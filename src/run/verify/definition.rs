@@ -10,22 +10,29 @@ use super::{
     servers::{Job, Servers},
     settle::{Differing, settle, suspects},
 };
-use crate::adapters::mysql::compare::Part;
+use crate::adapters::mysql::compare::{Layout, Part, without_equal_times};
 
 impl Servers<'_> {
     /// Returns the indexes of the replicas with another definition.
     pub async fn definition(
         &mut self,
         job: &mut Job,
+        layout: Option<&Layout>,
         replication_accounts: &[String],
     ) -> Result<Vec<usize>, Halt> {
-        let probe = self.primary.definition(&job.cursor.object, replication_accounts);
+        let probe = self.primary.definition((&job.cursor.object, layout), replication_accounts);
         let (ours, theirs) = self.on_all(job, |it| Box::pin(it.read(&probe, 1))).await;
         let (ours, mut others) = (ours?.pop().unwrap_or_default(), Vec::new());
         for (at, sample) in theirs {
-            let parts = suspects(&ours, &sample?.pop().unwrap_or_default());
+            let parts = without_equal_times(&suspects(&ours, &sample?.pop().unwrap_or_default()));
             let ends = (&mut *self.book, &mut self.primary, &mut self.sides[at]);
-            let settled = settle(ends, (parts, Dispute::default()), |_| probe.clone(), 100).await?;
+            let mut settled =
+                settle(ends, (parts, Dispute::default()), |_| probe.clone(), 100).await?;
+            let keys =
+                without_equal_times(&settled.differing.iter().map(|it| it.key.clone()).collect());
+            settled
+                .differing
+                .retain(|it| keys.contains(&it.key) && Part::of(&it.key) != Part::LocalTime);
             let head = settled.differing.iter().find(|it| Part::of(&it.key) == Part::Head);
             // The other parts of an object that one server lacks say nothing more.
             let found = match head.map(Differing::holder) {

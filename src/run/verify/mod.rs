@@ -4,6 +4,7 @@
 mod book;
 mod definition;
 mod rows;
+mod seen;
 mod servers;
 mod settle;
 mod suspects;
@@ -68,7 +69,7 @@ pub(super) async fn run(node: Node, desk: Arc<Office>) {
 
 /// Goes on from the recorded place after each interruption. A server that keeps failing leaves the pass.
 async fn pursue(mut book: Book) {
-    let mut seen = walk::Seen::default();
+    let mut seen = seen::Seen::default();
     let mut failing: Option<(ServerName, Instant)> = None;
     loop {
         let place = book.pass().and_then(|it| it.cursor.clone());

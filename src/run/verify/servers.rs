@@ -102,7 +102,9 @@ impl Servers<'_> {
             found,
             Found::OtherRows(_)
                 | Found::OtherParts { .. }
-                | Found::Omitted(Omission::KeepsChanging | Omission::Rounded(_))
+                | Found::Omitted(
+                    Omission::KeepsChanging | Omission::Rounded(_) | Omission::Columns(_)
+                )
         );
         if !goes_on {
             job.open.remove(&server);

@@ -9,7 +9,7 @@ use conclave_core::{
     decide::view::place,
     model::{
         ServerName,
-        comparison::{Cursor, Found, Object, ObjectKind, Omission, Pass, Run},
+        comparison::{Cursor, Finding, Found, Object, ObjectKind, Omission, Pass, Run},
     },
     state::ClusterState,
 };
@@ -18,11 +18,12 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     book::{Book, Halt},
+    seen::Seen,
     servers::{Job, Servers},
     settle::Side,
 };
 use crate::{
-    adapters::mysql::compare::{Layout, Listed, Storage, Table, Trouble, TroubleKind},
+    adapters::mysql::compare::{Layout, Listed, Table, Trouble, TroubleKind},
     api::desk::Desk,
 };
 
@@ -38,28 +39,8 @@ const TRIES: u32 = 5;
 /// The time for which the pass waits for a locked table.
 const LOCKED: Duration = Duration::from_secs(30);
 
-/// The objects as this leader has last listed them. The record alone cannot tell that a table is new.
-#[derive(Default)]
-pub(super) struct Seen {
-    primary: Option<ServerName>,
-    listed: Listed,
-    /// Each new or replaced object with a replica that has yet to compare it.
-    renewed: BTreeSet<(Object, ServerName)>,
-}
-
-impl Seen {
-    fn update(&mut self, pass: &Pass, listed: &Listed) {
-        let is_new = |(object, now): &(&Object, &Storage)| {
-            self.listed.get(*object).is_none_or(|it| !now.is_still(it))
-        };
-        if self.primary.replace(pass.primary.clone()).as_ref() == Some(&pass.primary) {
-            for (object, _) in listed.iter().filter(is_new) {
-                self.renewed.extend(pass.replicas.keys().map(|it| (object.clone(), it.clone())));
-            }
-        }
-        self.listed.clone_from(listed);
-    }
-}
+/// A cluster may never stop creating tables, so a pass reads the new ones only in this many sweeps.
+const SWEEPS: u32 = 3;
 
 struct Walk<'a> {
     servers: Servers<'a>,
@@ -93,21 +74,46 @@ pub(super) async fn run(book: &mut Book, seen: &mut Seen) -> Result<(), Halt> {
 }
 
 impl Walk<'_> {
-    /// The second sweep takes the objects that have got their names during the first one.
+    /// Each further sweep takes the objects that have got their names since the last listing. A pass ends with a listing.
     async fn sweeps(&mut self, cluster: &ClusterState) -> Result<(), Halt> {
-        for _ in 0..2 {
+        for sweep in 1.. {
             let pass = self.servers.book.last_record().await?;
             let listed = self.list(&pass).await?;
             if listed.is_empty() {
                 return self.nothing(cluster, &pass).await;
             }
-            self.seen.update(&pass, &listed);
-            self.sweep(cluster, &pass, &listed).await?;
+            if sweep > SWEEPS {
+                self.name_late(&pass, &listed).await?;
+                break;
+            }
+            let has_read = self.sweep(cluster, &pass, &listed).await?;
             self.servers.book.advance(None).await?;
             self.forget_recorded();
+            let is_last = !has_read || sweep == SWEEPS;
+            let has_waited = is_last && self.servers.book.await_absent().await?;
+            if !has_read && !has_waited {
+                break;
+            }
         }
-        self.servers.book.await_absent().await?;
         self.servers.book.finish().await
+    }
+
+    /// Reports the objects that no sweep is left for. A renamed table may have rows that the pass has never read.
+    async fn name_late(&mut self, pass: &Pass, listed: &Listed) -> Result<(), Halt> {
+        for object in listed.keys() {
+            for server in pass.compared().filter(|it| self.seen.is_renewed(object, it)).cloned() {
+                let why = match self.seen.is_old(&pass.primary, object) {
+                    true => Omission::KeepsChanging,
+                    false => Omission::New,
+                };
+                let found = Found::Omitted(why);
+                self.servers.book.note(Finding { server, object: object.clone(), found });
+            }
+            if self.servers.book.is_checkpoint_due() {
+                self.servers.book.advance(None).await?;
+            }
+        }
+        Ok(())
     }
 
     /// A pass over a dropped table ends the differences that were found in it.
@@ -138,12 +144,13 @@ impl Walk<'_> {
         self.servers.book.finish().await
     }
 
+    /// Returns whether any object was due.
     async fn sweep(
         &mut self,
         cluster: &ClusterState,
         pass: &Pass,
         listed: &Listed,
-    ) -> Result<(), Halt> {
+    ) -> Result<bool, Halt> {
         let mut agenda = Vec::new();
         let (present, tally) = (&self.servers.sides, &mut self.servers.book.tally);
         (tally.done_bytes, tally.all_bytes, tally.done_tables, tally.all_tables) =
@@ -155,12 +162,11 @@ impl Walk<'_> {
         for ((object, storage), span) in listed.iter().zip(starts.zip(ends)) {
             let is_due = |name: &&ServerName| {
                 pass.replicas.get(*name).is_some_and(|it| !it.done.has(object))
-                    || self.seen.renewed.contains(&(object.clone(), (*name).clone()))
+                    || self.seen.is_renewed(object, name)
             };
             let due: BTreeSet<ServerName> =
                 present.iter().map(|it| &it.replica.name).filter(is_due).cloned().collect();
-            let (bytes, tables) =
-                (storage.bytes + ROUND_TRIPS, u64::from(object.kind == ObjectKind::Table));
+            let (bytes, tables) = (storage.bytes + ROUND_TRIPS, u64::from(object.has_rows()));
             (tally.all_bytes, tally.all_tables) =
                 (tally.all_bytes + bytes, tally.all_tables + tables);
             if due.is_empty() {
@@ -177,10 +183,10 @@ impl Walk<'_> {
             agenda.push(((!is_begun, age, object), storage.bytes, span, due));
         }
         agenda.sort();
+        let has_read = !agenda.is_empty();
         for ((_, _, object), bytes, (from, until), mut due) in agenda {
             let begins_at = self.servers.book.tally.done_bytes;
-            let mut resumes =
-                due.iter().all(|it| !self.seen.renewed.contains(&(object.clone(), it.clone())));
+            let mut resumes = due.iter().all(|it| !self.seen.is_renewed(object, it));
             // Replicas with different definitions of a table are compared one group after the other.
             while !due.is_empty() {
                 let mut job = Job::new(object, due.clone(), (begins_at, bytes));
@@ -201,25 +207,26 @@ impl Walk<'_> {
             }
             let tally = &mut self.servers.book.tally;
             tally.done_bytes = begins_at + bytes + ROUND_TRIPS;
-            tally.done_tables += u64::from(object.kind == ObjectKind::Table);
+            tally.done_tables += u64::from(object.has_rows());
         }
-        Ok(())
+        Ok(has_read)
     }
 
-    /// An interruption drops the results that are not recorded, so their objects stay new until then.
     fn forget_recorded(&mut self) {
-        let runs = std::mem::take(&mut self.servers.book.recorded);
-        self.seen.renewed.retain(|(object, server)| {
-            !runs.iter().any(|it| it.server == *server && it.has(object))
-        });
+        self.seen.forget(&std::mem::take(&mut self.servers.book.recorded));
     }
 
     /// The objects of all servers, with their sizes on the primary.
     async fn list(&mut self, pass: &Pass) -> Result<Listed, Halt> {
-        let Servers { primary, sides, .. } = &mut self.servers;
+        let Servers { book, primary, sides, .. } = &mut self.servers;
         let readers = sides.iter_mut().map(|it| &mut it.reader).chain([primary]);
         let all = try_join_all(readers.map(|it| it.objects(&pass.scope))).await?;
-        Ok(all.into_iter().flatten().filter(|it| pass.has(&it.0)).collect())
+        let names = sides.iter().map(|it| it.replica.name.clone()).chain([pass.primary.clone()]);
+        let in_pass =
+            all.into_iter().map(|own| own.into_iter().filter(|it| pass.has(&it.0)).collect());
+        let (listed, listing) = self.seen.update(pass, names.zip(in_pass).collect());
+        book.tally.listing = listing;
+        Ok(listed)
     }
 
     async fn job(&mut self, job: &mut Job) -> Result<(), Halt> {
@@ -290,11 +297,12 @@ impl Walk<'_> {
     async fn try_object(&mut self, job: &mut Job) -> Result<bool, Halt> {
         self.servers.rest(DEFINITION).await?;
         let object = job.cursor.object.clone();
-        let layout = match object.kind {
-            ObjectKind::Table => self.servers.primary.layout(&object).await?,
-            _ => None,
+        let layout = match object.has_rows() {
+            true => self.servers.primary.layout(&object).await?,
+            false => None,
         };
-        let others = self.servers.definition(job, &self.replication_accounts).await?;
+        let others =
+            self.servers.definition(job, layout.as_ref(), &self.replication_accounts).await?;
         let Some(layout) = layout else { return Ok(true) };
         let Some(table) = self.table(job, &layout, &others).await? else {
             return Ok(job.open.is_empty());
@@ -323,17 +331,18 @@ impl Walk<'_> {
     ) -> Result<Option<Table>, Halt> {
         let mut tables = BTreeMap::new();
         for at in self.servers.open(job) {
-            let side = &mut self.servers.sides[at];
-            let table = match others.contains(&at) {
-                true => side
-                    .reader
-                    .layout(&job.cursor.object)
-                    .await?
-                    .map(|it| layout.shared(&it).table()),
-                false => Some(layout.table()),
-            };
-            let Some(table) = table else { return Ok(None) };
-            tables.insert(side.replica.name.clone(), table);
+            let mut table = layout.table();
+            if others.contains(&at) {
+                let theirs = self.servers.sides[at].reader.layout(&job.cursor.object).await?;
+                let Some(theirs) = theirs else { return Ok(None) };
+                table = layout.shared(&theirs).table();
+                let mut unread = layout.unshared(&theirs);
+                unread.truncate(Pass::KEYS);
+                if !unread.is_empty() {
+                    self.servers.report(job, at, Found::Omitted(Omission::Columns(unread)));
+                }
+            }
+            tables.insert(self.servers.sides[at].replica.name.clone(), table);
         }
         let first = tables.values().next().cloned();
         job.keep(|name| tables.get(name).map(|it| it.shape) == first.as_ref().map(|it| it.shape));

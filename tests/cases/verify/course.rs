@@ -148,3 +148,24 @@ fn stopped_applier_a_new_partition_and_a_cancellation_cost_at_most_one_table() {
     let passes = rows(&report["progress"]) / u64::from(ROWS);
     assert_eq!((code, &report["result"], passes), (0, &"equal".into(), 2), "{report:#}");
 }
+
+#[test]
+fn table_that_takes_a_done_name_during_the_second_sweep_is_compared() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    let [db1, db2] = ["db1", "db2"].map(|it| lab.host(it).unwrap());
+    sql(&db1, &format!(
+        "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY, item VARCHAR(999));
+         INSERT INTO shop.orders SELECT n, REPEAT('x', 900) FROM {}; ANALYZE TABLE shop.orders;
+         CREATE TABLE app.later LIKE shop.orders; INSERT INTO app.later SELECT * FROM shop.orders; CREATE TABLE app.odd (id INT)",
+        numbers(9000)
+    ));
+    level(&lab);
+    drift(&db2, "INSERT INTO app.odd VALUES (1)");
+    begin(&group);
+    sql(&db1, "RENAME TABLE app.later TO shop.later");
+    wait_pass(&group, "the second sweep", |it| it["at"] == "shop.later");
+    sql(&db1, "RENAME TABLE app.odd TO shop.odd");
+    let (_, report) = verify(&group, &["--schema", "shop", "--rate", "0"]);
+    assert_eq!(listed(&report, "differences"), ["db2 shop.odd rows".to_owned()].into());
+}

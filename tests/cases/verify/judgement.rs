@@ -47,7 +47,7 @@ fn other_definitions_and_a_dumps_rounding_count_against_no_server() {
     drift(&db2, &format!(
         "USE shop; UPDATE place SET latitude = CONCAT(latitude), doc = CONCAT(doc); INSERT INTO scratch_1 VALUES (1);
          DROP TABLE person, visit; DROP PROCEDURE chore; SET NAMES utf8mb3, time_zone = '+00:00'; {person}; {};
-         CREATE PROCEDURE chore () DO 1",
+         SET sql_mode = DEFAULT; CREATE PROCEDURE chore () DO 1",
         visit("00:00:00")
     ));
     let (code, report) = verify(&group, &[]);
@@ -63,6 +63,7 @@ fn other_definitions_and_a_dumps_rounding_count_against_no_server() {
     let (code, report) = verify(&group, &[]);
     let definitions = set(["db2 the accounts definition", "db3 shop.orders columns"]);
     assert_eq!((code, listed(&report, "differences")), (4, definitions), "{report:#}");
+    assert_eq!(report["servers"][1]["not_compared"][0]["keys"], json!(["old"]), "{report:#}");
     assert!(!said(&group, &["verify", "app1", "--show"]).contains("rejoin"));
     assert!(said(&group, &["status"]).contains("note.definitions_differ"));
     group.wait_healthy(SOON).unwrap();

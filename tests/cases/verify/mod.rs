@@ -1,6 +1,7 @@
 //! `conclave verify` on real servers.
 
 mod course;
+mod definitions;
 mod judgement;
 mod keys;
 mod planted;

@@ -8,7 +8,7 @@ use std::{
 
 use conclave_core::model::comparison::{Object, ObjectKind, Scope};
 
-use super::{Key, Probe, Reader, Trouble, number, text};
+use super::{Key, Layout, Probe, Reader, Trouble, number, own_schema, text, zoned};
 use crate::adapters::mysql::dialect::quote;
 
 pub(crate) type Listed = BTreeMap<Object, Storage>;
@@ -18,7 +18,7 @@ pub(crate) type Listed = BTreeMap<Object, Storage>;
 pub(crate) struct Storage {
     pub bytes: u64,
     /// InnoDB's ids of the table or its partitions, or else its time of creation.
-    identity: BTreeSet<String>,
+    pub identity: BTreeSet<String>,
 }
 
 impl Storage {
@@ -49,10 +49,6 @@ pub(super) const VOLATILE: [&str; 6] = [
     "User_attributes",
 ];
 
-/// The server keeps a `TIMESTAMP`'s literal default in the time zone of the session that has created the table.
-const DEFAULT: &str = "IF(data_type = 'timestamp' AND column_default LIKE '%____-__-__ %', 'literal', \
-    CONCAT(ISNULL(column_default), ' ', IFNULL(column_default, '')))";
-
 /// One password has a different hash on each server on which it was set.
 const SALTED: &str = "plugin IN ('caching_sha2_password', 'sha256_password', 'parsec')";
 
@@ -64,6 +60,8 @@ pub(crate) enum Part {
     Column,
     /// A salted hash.
     Password,
+    /// The twin of a time in UTC.
+    LocalTime,
     Other,
 }
 
@@ -73,6 +71,7 @@ impl Part {
             Some("options") => Self::Head,
             Some("column") => Self::Column,
             Some("password") => Self::Password,
+            Some(kind) if zoned::is_local(kind) => Self::LocalTime,
             _ => Self::Other,
         }
     }
@@ -134,32 +133,41 @@ impl Reader {
                 (Object { schema, name, kind }, Storage { bytes: number(it, 2), identity })
             }));
         }
+        all.extend(own_schema::objects(self.is_mariadb()).map(|it| (it, Storage::default())));
         all.retain(|it, _| scope.has(it));
         Ok(all)
     }
 
     /// The parts of an object's definition. The managers may have locked the `replication_accounts` on single servers.
-    pub(crate) fn definition(&self, object: &Object, replication_accounts: &[String]) -> Probe {
+    pub(crate) fn definition(
+        &self,
+        (object, layout): (&Object, Option<&Layout>),
+        replication_accounts: &[String],
+    ) -> Probe {
         let (schema, name) = (quote(&object.schema), quote(&object.name));
+        let of_mariadb = |column| if self.is_mariadb() { column } else { "NULL" };
         let statements = match object.kind {
             ObjectKind::Accounts => self.accounts(replication_accounts),
+            ObjectKind::Table if !object.has_rows() => own_schema::parts(&object.name),
             ObjectKind::Table => self.table_parts(&schema, &name),
             ObjectKind::Schema => vec![format!(
-                "'options', '', {} FROM information_schema.schemata WHERE schema_name = {schema}",
-                portable("default_collation_name")
+                "'options', '', {}, {} FROM information_schema.schemata WHERE schema_name = {schema}",
+                portable("default_collation_name"),
+                of_mariadb("schema_comment"),
             )],
             ObjectKind::View => vec![format!(
-                "'options', '', {} AS as_expression, check_option, security_type, definer FROM information_schema.views \
+                "'options', '', {} AS as_expression, check_option, security_type, definer, {} FROM information_schema.views \
                  WHERE table_schema = {schema} AND table_name = {name}",
-                portable("view_definition")
+                portable("view_definition"),
+                of_mariadb("algorithm"),
             )],
             ObjectKind::Routine => vec![
                 format!(
-                    "'options', '', routine_type, security_type, definer, is_deterministic \
+                    "'options', '', routine_type, security_type, definer, is_deterministic, sql_data_access, routine_comment \
                      FROM information_schema.routines WHERE routine_schema = {schema} AND routine_name = {name}"
                 ),
                 format!(
-                    "'body', '', routine_type, routine_definition AS as_program \
+                    "'body', '', routine_type, routine_definition AS as_program, sql_mode AS as_modes \
                      FROM information_schema.routines WHERE routine_schema = {schema} AND routine_name = {name}"
                 ),
                 format!(
@@ -169,16 +177,25 @@ impl Reader {
                 ),
             ],
             // A replica shows each event as disabled, and keeps one that has run its last time.
-            ObjectKind::Event => vec![format!(
-                "'options', '', event_definition AS as_program, interval_value, interval_field, definer FROM information_schema.events \
-                 WHERE event_schema = {schema} AND event_name = {name}"
-            )],
+            ObjectKind::Event => {
+                let from = format!(
+                    "FROM information_schema.events WHERE event_schema = {schema} AND event_name = {name}"
+                );
+                let options = format!(
+                    "'options', '', event_definition AS as_program, sql_mode AS as_modes, interval_value, interval_field, \
+                     on_completion, definer, event_comment {from}"
+                );
+                [options].into_iter().chain(zoned::of_event(&from)).collect()
+            }
         };
-        Probe {
-            sql: format!("SELECT {}", statements.join("; SELECT ")),
-            width: 2,
-            is_streamed: false,
+        let mut sql = format!("SELECT {}", statements.join("; SELECT "));
+        if layout.is_some_and(|it| it.has_zoned_default) {
+            let of_table = format!("table_schema = {schema} AND table_name = {name}");
+            let defaults =
+                zoned::of_table((&object.schema, &object.name), &of_table, self.is_mariadb());
+            sql = format!("{sql}; {defaults}");
         }
+        Probe { sql, width: 2, is_streamed: false }
     }
 
     fn table_parts(&self, schema: &str, name: &str) -> Vec<String> {
@@ -192,26 +209,35 @@ impl Reader {
                  USING (constraint_schema, constraint_name)",
             ),
         };
+        let (srid, enforced) =
+            if self.is_mariadb() { ("NULL", "NULL") } else { ("srs_id", "enforced") };
+        let default = format!(
+            "IF({}, 'literal', CONCAT(ISNULL(column_default), ' ', IFNULL(column_default, '')))",
+            zoned::IS_LITERAL
+        );
         let mut all = vec![
             format!(
-                "'options', '', table_type, engine, {} FROM information_schema.tables WHERE {of_table} AND table_type <> 'VIEW'",
+                "'options', '', table_type, engine, table_comment, {} FROM information_schema.tables WHERE {of_table} AND table_type <> 'VIEW'",
                 portable("table_collation")
             ),
             format!(
-                "'column', column_name, ordinal_position, {}, is_nullable, {} AS as_expression, extra, {}, {} AS as_expression \
+                "'column', column_name, ordinal_position, {}, {srid}, is_nullable, {} AS as_expression, extra, {}, {} AS as_expression \
                  FROM information_schema.columns WHERE {of_table}",
                 typed("column_type"),
-                portable(DEFAULT),
+                portable(&default),
                 portable("collation_name"),
                 portable("generation_expression"),
             ),
             format!(
-                "'index', index_name, seq_in_index, column_name, non_unique, sub_part, index_type, collation, {index} \
+                "'comment of', column_name, column_comment FROM information_schema.columns WHERE {of_table} AND column_comment <> ''"
+            ),
+            format!(
+                "'index', index_name, seq_in_index, column_name, non_unique, sub_part, index_type, collation, index_comment, {index} \
                  FROM information_schema.statistics WHERE {of_table}"
             ),
             format!(
-                "'partition', partition_name, subpartition_name, partition_method, partition_expression, partition_description \
-                 FROM information_schema.partitions WHERE {of_table} AND partition_name IS NOT NULL"
+                "'partition', partition_name, subpartition_name, partition_method, partition_expression, partition_description, \
+                 subpartition_method, subpartition_expression, partition_comment FROM information_schema.partitions WHERE {of_table} AND partition_name IS NOT NULL"
             ),
             format!(
                 "'foreign key', constraint_name, ordinal_position, column_name, referenced_table_schema, referenced_table_name, \
@@ -223,12 +249,12 @@ impl Reader {
                  FROM information_schema.referential_constraints WHERE {of_constraint}"
             ),
             format!(
-                "'trigger', trigger_name, event_manipulation, action_timing, action_order, action_statement AS as_program, definer \
-                 FROM information_schema.triggers WHERE event_object_schema = {schema} AND event_object_table = {name}"
+                "'trigger', trigger_name, event_manipulation, action_timing, action_order, action_statement AS as_program, definer, \
+                 sql_mode AS as_modes FROM information_schema.triggers WHERE event_object_schema = {schema} AND event_object_table = {name}"
             ),
         ];
         let check = format!(
-            "'check', constraint_name, {} AS as_expression FROM {checks} WHERE {of_constraint}",
+            "'check', constraint_name, {enforced}, {} AS as_expression FROM {checks} WHERE {of_constraint}",
             portable("check_clause")
         );
         all.extend((self.wire.version() >= (8, 0, 16)).then_some(check));

@@ -40,6 +40,9 @@ pub(super) struct Column {
     pub is_nullable: bool,
     /// The row stores no replicated value of it.
     pub is_computed: bool,
+    /// It holds the start or the end of a row's version.
+    pub is_period: bool,
+    is_row_end: bool,
     /// The expression that gives one value in two servers' different types.
     converted: Option<String>,
 }
@@ -67,6 +70,9 @@ impl Column {
             "date" | "datetime" | "timestamp" | "time" | "uuid" | "inet4" | "inet6" => Type::Quoted,
             _ => Type::Large,
         };
+        let is_period = ["ROW START", "ROW END"].contains(&&*text(row, 6));
+        // Each server numbers its transactions by itself.
+        let has_transaction_ids = is_period && kind == Type::Number;
         Self {
             name: text(row, 0),
             kind,
@@ -75,10 +81,28 @@ impl Column {
             collation: text(row, 7),
             is_short: number(row, 8) <= KEY_BYTES,
             is_nullable: text(row, 4) == "YES",
-            is_computed: text(row, 5).contains("VIRTUAL")
-                || ["ROW START", "ROW END"].contains(&&*text(row, 6)),
+            is_computed: text(row, 5).contains("VIRTUAL") || has_transaction_ids,
+            is_period,
+            is_row_end: text(row, 6) == "ROW END",
             converted: None,
         }
+    }
+
+    /// The columns of a system-versioned table that names no period. `information_schema` does not list them.
+    pub fn hidden_period() -> [Self; 2] {
+        ["row_start", "row_end"].map(|name| Self {
+            name: name.into(),
+            kind: Type::Quoted,
+            data_type: "timestamp".into(),
+            declared: "timestamp(6)".into(),
+            collation: String::new(),
+            is_short: true,
+            is_nullable: false,
+            is_computed: false,
+            is_period: true,
+            is_row_end: name == "row_end",
+            converted: None,
+        })
     }
 
     /// The column as this server and another one can both hash it. `None`: their types have no common form.
@@ -119,6 +143,7 @@ impl Column {
 
     pub fn can_be_key(&self) -> bool {
         self.kind != Type::Large
+            && !self.is_period
             && self.converted.is_none()
             && (self.is_short || !matches!(self.kind, Type::Text(_)))
     }
@@ -133,6 +158,10 @@ impl Column {
         self.converted.clone().unwrap_or_else(|| match self.kind {
             Type::Text(_) => format!("LENGTH({name}), CAST({name} AS BINARY)"),
             Type::Large => format!("SHA2({name}, 256)"),
+            // MariaDB 11.5 has moved the end of a current row from 2038 to 2106.
+            _ if self.is_row_end => format!(
+                "NULLIF(NULLIF(CONCAT({name}), '2038-01-19 03:14:07.999999'), '2106-02-07 06:28:15.999999')"
+            ),
             _ => self.value(),
         })
     }

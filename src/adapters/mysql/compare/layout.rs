@@ -11,7 +11,7 @@ use conclave_core::model::comparison::Object;
 use super::{
     Reader, Table, Trouble,
     column::{Column, identifier},
-    number, text,
+    number, text, zoned,
 };
 use crate::adapters::mysql::dialect::quote;
 
@@ -48,6 +48,10 @@ pub(crate) struct Layout {
     select: &'static str,
     is_innodb: bool,
     has_own_rows: bool,
+    /// It is system-versioned, so one key has a row for each version.
+    has_history: bool,
+    /// A `TIMESTAMP` column has a literal default.
+    pub(super) has_zoned_default: bool,
     can_cast_floats: bool,
     rows: u64,
     row_bytes: u64,
@@ -77,15 +81,21 @@ impl Reader {
         let sql = format!(
             "SELECT engine, table_type, table_rows, avg_row_length, IF(create_options LIKE '%partitioned%', NULL, create_time) \
                 FROM information_schema.tables WHERE {of_table} AND table_type <> 'VIEW'; \
-             SELECT {} FROM information_schema.columns WHERE {of_table} ORDER BY ordinal_position; \
+             SELECT {}, {} FROM information_schema.columns WHERE {of_table} ORDER BY ordinal_position; \
              SELECT index_name, column_name, collation, sub_part, non_unique, cardinality FROM information_schema.statistics \
                 WHERE {of_table} AND index_type = 'BTREE' AND {is_used} ORDER BY seq_in_index",
-            Column::ASKED
+            Column::ASKED,
+            zoned::IS_LITERAL,
         );
         let sets = self.run(&sql).await?;
         let [tables, columns, statistics] = &sets[..] else { return Ok(None) };
         let Some(table) = tables.first() else { return Ok(None) };
-        let columns: Vec<Column> = columns.iter().map(Column::of).collect();
+        let has_zoned_default = columns.iter().any(|it| number(it, it.len() - 1) == 1);
+        let mut columns: Vec<Column> = columns.iter().map(Column::of).collect();
+        let has_history = text(table, 1) == "SYSTEM VERSIONED";
+        if has_history && !columns.iter().any(|it| it.is_period) {
+            columns.extend(Column::hidden_period());
+        }
         let (mut indexes, mut cardinalities) =
             (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
         for row in statistics {
@@ -106,6 +116,8 @@ impl Reader {
             cardinalities,
             select,
             has_own_rows: !HOLLOW.contains(&&*engine) && text(table, 1) != "SEQUENCE",
+            has_history,
+            has_zoned_default,
             is_innodb: engine == "INNODB",
             can_cast_floats: self.wire.version() >= (8, 0, 17),
             rows: number(table, 2),
@@ -123,7 +135,17 @@ impl Layout {
             Self { columns: self.columns.iter().filter_map(shared).collect(), ..self.clone() };
         all.indexes.retain(|name, parts| other.indexes.get(name) == Some(parts));
         all.is_innodb &= other.is_innodb;
+        all.has_history &= other.has_history;
         all
+    }
+
+    /// The columns whose stored values [`Self::shared`] leaves out.
+    pub(crate) fn unshared(&self, other: &Self) -> Vec<String> {
+        let shared = self.shared(other).columns;
+        let is_left_out = |own: &&Column| {
+            !own.is_computed && !shared.iter().any(|it| it.name == own.name && !it.is_computed)
+        };
+        self.columns.iter().filter(is_left_out).map(|it| it.name.clone()).collect()
     }
 
     /// The leading parts of an index that can bound a chunk, and whether they tell all rows apart.
@@ -164,14 +186,15 @@ impl Layout {
         let columns: Vec<Column> =
             self.columns.iter().filter(|it| !it.is_computed).cloned().collect();
         let hint = index.map(|it| format!(" FORCE INDEX ({})", identifier(it))).unwrap_or_default();
+        let versions = if self.has_history { " FOR SYSTEM_TIME ALL" } else { "" };
         Table {
-            from: format!("FROM {}{hint}", self.name),
-            shape: hash((self.shape, &columns, index)),
+            from: format!("FROM {}{versions}{hint}", self.name),
+            shape: hash((self.shape, &columns, index, versions)),
             can_be_rounded: self.can_cast_floats && columns.iter().any(|it| it.dumped().is_some()),
             is_rounded: false,
             columns,
             key,
-            is_unique,
+            is_unique: is_unique && !self.has_history,
             select: self.select,
             has_own_rows: self.has_own_rows,
             is_innodb: self.is_innodb,

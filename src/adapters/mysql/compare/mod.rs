@@ -3,10 +3,12 @@
 mod catalog;
 mod column;
 mod layout;
+mod own_schema;
 mod position;
 mod stream;
 mod table;
 mod texts;
+mod zoned;
 
 use std::{
     collections::HashMap,
@@ -22,6 +24,7 @@ pub(crate) use self::{
     layout::Layout,
     position::Position,
     table::{Digest, Range, Table, Values},
+    zoned::without_equal_times,
 };
 use super::{
     MysqlPort,
@@ -37,7 +40,7 @@ const ANSWER: Duration = Duration::from_secs(30);
 
 /// `net_write_timeout` ends a statement whose result the manager does not take, because it would keep its metadata lock.
 const SESSION: &str = "SET SESSION time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_DATES', sql_auto_is_null = 0, sql_notes = 0, \
-    group_concat_max_len = 16777216, lock_wait_timeout = 1, net_write_timeout = 1, wait_timeout = 28800; \
+    sql_quote_show_create = 1, group_concat_max_len = 16777216, lock_wait_timeout = 1, net_write_timeout = 1, wait_timeout = 28800; \
     SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED, READ ONLY";
 
 /// The values of a row's key columns, or the name of a part of a definition.
@@ -208,7 +211,10 @@ impl Probe {
     fn samples(&self, sets: &[Vec<Row>], times: usize) -> Vec<Sample> {
         let sample = |sets: &[Vec<Row>]| {
             let mut sample = Sample::new();
-            for row in sets.iter().flatten() {
+            let creation =
+                sets.iter().filter_map(|it| it.first()).find(|it| zoned::is_creation(it));
+            let defaults = creation.map(|it| zoned::defaults(&text(it, 1))).unwrap_or_default();
+            for row in sets.iter().flatten().filter(|it| !zoned::is_creation(it)) {
                 let mut hasher = DefaultHasher::new();
                 for (at, column) in row.columns_ref().iter().enumerate().skip(self.width) {
                     match column.name_ref() {
@@ -216,6 +222,8 @@ impl Probe {
                             texts::without_introducers(&text(row, at)).hash(&mut hasher)
                         }
                         b"as_program" => texts::without_comments(&text(row, at)).hash(&mut hasher),
+                        b"as_modes" => texts::portable_modes(&text(row, at)).hash(&mut hasher),
+                        b"as_default" => zoned::default_of(row, &defaults).hash(&mut hasher),
                         name if catalog::VOLATILE.iter().any(|it| it.as_bytes() == name) => {}
                         _ => bytes(row, at).hash(&mut hasher),
                     }

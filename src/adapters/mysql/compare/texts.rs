@@ -40,6 +40,12 @@ pub(super) fn without_comments(program: &str) -> String {
     out
 }
 
+/// An applier keeps its own `NO_DIR_IN_CREATE`, and MySQL 8.0 has removed `NO_AUTO_CREATE_USER`.
+pub(super) fn portable_modes(sql_mode: &str) -> Vec<&str> {
+    let is_kept = |it: &&str| !["", "NO_DIR_IN_CREATE", "NO_AUTO_CREATE_USER"].contains(it);
+    sql_mode.split(',').filter(is_kept).collect()
+}
+
 fn quoted_length(text: &str, quote: char) -> usize {
     let mut is_escaped = false;
     let end = text.char_indices().skip(1).find(|(_, it)| {

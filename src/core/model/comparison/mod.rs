@@ -68,6 +68,10 @@ pub enum Omission {
     Salted(Vec<String>),
     /// One server has the values of these columns as a dump rounds them, so their last digits were not compared.
     Rounded(Vec<String>),
+    /// From format 23: the replica lacks these columns, or has them in types without a common form.
+    Columns(Vec<String>),
+    /// From format 23: the object was created or rebuilt during the last sweep of the pass.
+    New,
     NoKey,
     KeepsChanging,
     TooSlow,
@@ -207,6 +211,9 @@ pub struct Tally {
     pub rows: u64,
     /// The time of the pass without its waits.
     pub worked_ms: u64,
+    /// From format 23: a hash of the listed objects, if each one that is done was compared as it is listed. Zero: not known.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub listing: u64,
 }
 
 /// The running pass, or the last one.
@@ -320,6 +327,13 @@ pub enum PassStep {
 }
 
 impl PassChange {
+    /// Whether managers of format 22 lack it.
+    pub(crate) fn names_more_omissions(&self) -> bool {
+        let Self::Turn { step, .. } = self else { return false };
+        matches!(&**step, PassStep::Progress(it)
+            if it.tally.listing != 0 || it.findings.iter().any(|it| it.found.needs_format_23()))
+    }
+
     /// Whether managers of format 21 lack it.
     pub(crate) fn is_by_table(&self) -> bool {
         match self {
@@ -337,6 +351,14 @@ impl Object {
     /// The accounts, which come before all other objects.
     pub const FIRST: Self =
         Self { schema: String::new(), name: String::new(), kind: ObjectKind::Accounts };
+
+    /// The schema whose tables a pass compares as definitions.
+    pub const SETTINGS: &str = "mysql";
+
+    /// Whether it is a table whose rows a pass compares.
+    pub fn has_rows(&self) -> bool {
+        self.kind == ObjectKind::Table && self.schema != Self::SETTINGS
+    }
 
     /// Whether an entry of `verify_exclude` names it. An entry is `SCHEMA` or `SCHEMA.NAME`, and `*` stands for any text.
     pub fn is_named_by(&self, entry: &str) -> bool {
@@ -379,9 +401,16 @@ impl Found {
 
     /// Whether a later finding about the same object replaces this one.
     pub fn is_like(&self, later: &Self) -> bool {
-        let is_rounded = |it: &Self| matches!(it, Self::Omitted(Omission::Rounded(_)));
+        let partial = |it: &Self| match it {
+            Self::Omitted(why) if why.is_partial() => Some(std::mem::discriminant(why)),
+            _ => None,
+        };
         std::mem::discriminant(self) == std::mem::discriminant(later)
-            && is_rounded(self) == is_rounded(later)
+            && partial(self) == partial(later)
+    }
+
+    pub fn needs_format_23(&self) -> bool {
+        matches!(self, Self::Omitted(Omission::Columns(_) | Omission::New))
     }
 }
 
@@ -442,6 +471,11 @@ impl Omission {
                 "rounded",
                 "one server has these columns as mysqldump rounds them, and only their last digits were left out",
             ),
+            Self::Columns(_) => (
+                "columns",
+                "the replica lacks these columns, or has them in types that cannot be compared",
+            ),
+            Self::New => ("new", "it was created or rebuilt at the end of the pass"),
             Self::NoKey => {
                 ("no_key", "it is no InnoDB table, and no index divides it into parts of a second")
             }
@@ -463,7 +497,14 @@ impl Omission {
                 | Self::OtherRelease
                 | Self::Salted(_)
                 | Self::Rounded(_)
+                | Self::Columns(_)
+                | Self::New
         )
+    }
+
+    /// Whether the other findings about the object stay valid beside it.
+    pub fn is_partial(&self) -> bool {
+        matches!(self, Self::Rounded(_) | Self::Columns(_) | Self::New)
     }
 }
 
