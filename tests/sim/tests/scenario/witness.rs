@@ -2,7 +2,8 @@
 
 use conclave_core::{
     model::{
-        Actor, ClusterDefinition, DeadAckerPolicy, Millis, Mode, Outcome, Switchover, WitnessDuty,
+        Actor, ClusterDefinition, DeadAckerPolicy, LastAckerPolicy, Millis, Mode, Outcome,
+        Switchover, WitnessDuty,
     },
     state::{Command, Reply},
 };
@@ -97,6 +98,35 @@ fn lose_rack(world: &mut World) {
     world.power_off(0);
     world.lose_witness(0);
     world.kill_manager(world.consensus.leader().expect("a leader"));
+}
+
+#[test]
+fn witness_on_the_primarys_host_never_acknowledges_alone() {
+    let mut setup = two_servers();
+    let host = setup.definition.servers[0].host.clone();
+    let policy = &mut setup.definition.policy;
+    policy.witnesses[0].host = host;
+    (policy.last_acker, policy.last_acker_ms) = (LastAckerPolicy::Lower, Millis(1_000));
+    let mut run = started(&setup);
+    run.world(|world| {
+        world.power_off(1);
+        (0..2).for_each(|it| world.lose_witness(it));
+    });
+    run.until(20_000, "commits wait for w3 alone", |world| world.servers[0].semi.acks == 1);
+    run.pass(1_000);
+    redefine(&mut run, |it| it.policy.last_acker = LastAckerPolicy::Wait);
+
+    let since = run.ctx.sim.now();
+    run.world(|world| {
+        world.wipe_witness(0);
+        world.start_witness(0);
+    });
+    run.until(20_000, "w1 acknowledges", |world| world.witnesses[0].is_acker_of(0));
+    assert_eq!(run.world(|world| world.servers[0].semi.acks), 2);
+    run.pass(3_000);
+    assert_eq!(ackers(&run).1, 2);
+    assert!(longest_pause(&run, since) < 1_500, "{} ms", longest_pause(&run, since));
+    run.check();
 }
 
 #[test]
