@@ -361,7 +361,7 @@ impl MysqlSession {
                 return Ok(());
             }
             for id in found.iter().filter_map(|it| it.parse::<u64>().ok()) {
-                match self.wire.run(&format!("KILL {id}"), deadline).await {
+                match self.wire.run(&self.dialect.kill(id), deadline).await {
                     Ok(_) => {}
                     Err(fault) if fault.code() == Some(NO_THREAD) => {}
                     Err(fault) => return Err(self.failed(&fault, &what)),

@@ -211,7 +211,7 @@ async fn kill_all(
     deadline: Mono,
 ) -> Result<(), Fault> {
     for batch in clients.chunks(BATCH) {
-        let statements: Vec<String> = batch.iter().map(|it| format!("KILL {}", it.id)).collect();
+        let statements: Vec<String> = batch.iter().map(|it| dialect.kill(it.id)).collect();
         kill(wire, dialect, &statements, || false, deadline).await?;
     }
     Ok(())

@@ -324,7 +324,7 @@ async fn oust(
             );
             return Err(PortError::not_done(Trouble::Superseded, why));
         }
-        match wire.run(&format!("KILL {}", holder.connection), deadline).await {
+        match wire.run(&dialect.kill(holder.connection), deadline).await {
             Ok(_) => {}
             Err(fault) if fault.code() == Some(NO_SUCH_THREAD) => {}
             Err(fault) => return Err(failed(fault)),

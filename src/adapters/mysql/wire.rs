@@ -85,7 +85,7 @@ impl Running {
         let id = row.get_opt("Id")?.ok()?;
         let user = row.get_opt("User")?.ok()?;
         let statement = row.get_opt::<Option<String>, _>("Info")?.ok()??;
-        // On MariaDB a `KILL` ends the wait of every commit in the same group, and their clients get OK.
+        // A `KILL` does not shorten a commit.
         let state = row.get_opt::<Option<String>, _>("State").and_then(Result::ok).flatten();
         if state.is_some_and(|state| state.contains("semi-sync") || state == "Commit") {
             return None;
@@ -356,8 +356,10 @@ impl Wire {
             let sets = wire.run_unkilled("SHOW FULL PROCESSLIST", deadline).await;
             let rows = sets.into_iter().flatten().flatten();
             let mut sessions = rows.filter_map(|row| Running::of(&row));
-            if sessions.any(|session| session.is(id, &target.account, &sql)) {
-                drop(wire.run_unkilled(&format!("KILL {id}"), deadline).await);
+            if sessions.any(|session| session.is(id, &target.account, &sql))
+                && let Ok(dialect) = Dialect::of(wire.version())
+            {
+                drop(wire.run_unkilled(&dialect.kill(id.into()), deadline).await);
             }
             wire.close(deadline).await;
         });

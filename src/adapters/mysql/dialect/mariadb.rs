@@ -342,7 +342,7 @@ fn connection(name: &str) -> String {
 /// As [`super::mysql8::kill_idle_applier`].
 pub(super) fn kill_idle_applier(lock: &str, holder: u32) -> String {
     format!(
-        "SET @kill = (SELECT IF(COUNT(*) = 1, CONCAT('KILL ', MIN(ID)), NULL) \
+        "SET @kill = (SELECT IF(COUNT(*) = 1, CONCAT('KILL SOFT ', MIN(ID)), NULL) \
          FROM information_schema.processlist WHERE COMMAND = 'Slave_SQL' \
          AND STATE LIKE '%has read all relay log%' AND IS_USED_LOCK('{lock}') = {holder}); \
          SET @kill = COALESCE(@kill, 'DO 0'); PREPARE kill_applier FROM @kill; \
@@ -367,13 +367,14 @@ pub(super) const LIST_LOGS: &str =
     "SHOW BINARY LOGS; SELECT @@log_bin_basename AS base, 0 AS readable";
 
 /// Sessions and open transactions as MySQL lists them, and nobody who holds tables locked: that is
-/// asked before switchovers only.
+/// asked before switchovers only. MariaDB's sessions inside a commit are left out, because a kill would not shorten it.
 pub(super) fn list_clients(admin: &str) -> String {
     format!(
         "SELECT p.ID AS id, p.USER AS account, p.HOST AS host, p.COMMAND AS command, \
          p.TIME AS seconds FROM information_schema.processlist p WHERE p.ID <> CONNECTION_ID() \
          AND p.USER NOT IN ('system user', 'event_scheduler', 'unauthenticated user', {}) \
-         AND COALESCE(p.STATE, '') NOT LIKE IF(@@version LIKE '%MariaDB%', 'Waiting for semi-sync ACK%', '-') \
+         AND COALESCE(p.STATE, '') NOT RLIKE IF(@@version LIKE '%MariaDB%', \
+         '^(Waiting for semi-sync ACK|Commit|Writing to binlog)', '^-') \
          AND p.COMMAND NOT LIKE 'Binlog Dump%' AND p.COMMAND NOT IN ('Daemon', 'Killed'); \
          SELECT trx_mysql_thread_id AS id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) AS seconds \
          FROM information_schema.innodb_trx WHERE trx_mysql_thread_id > 0; \

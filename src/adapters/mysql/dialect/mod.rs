@@ -382,9 +382,18 @@ impl Dialect {
         sessions8::ids(sets.first())
     }
 
+    /// Ends a session. On MariaDB a plain `KILL` ends the wait for an acknowledgement, and every commit of that group gets
+    /// OK. After `KILL SOFT` they go on waiting.
+    pub(super) fn kill(self, id: u64) -> String {
+        match self {
+            Dialect::Mysql8 { .. } | Dialect::Older(_) => format!("KILL {id}"),
+            Dialect::MariaDb => format!("KILL SOFT {id}"),
+        }
+    }
+
     /// Ends a session, if that connection holds the lock then.
     pub(super) fn kill_client(self, id: u64, lock: &str, holder: u32) -> String {
-        sessions8::kill(id, lock, holder)
+        sessions8::kill(&self.kill(id), lock, holder)
     }
 
     /// Several `KILL` statements for one round trip. On MariaDB they go on after a session that has ended by itself.

@@ -157,10 +157,10 @@ pub(super) fn closed(sets: &[Vec<Row>]) -> Result<Option<GtidSet>, Odd> {
     Ok(executed.filter(|executed: &GtidSet| !executed.is_empty()))
 }
 
-/// Ends a session, if that connection holds the lock when the server comes to it.
-pub(super) fn kill(id: u64, lock: &str, holder: u32) -> String {
+/// Runs a `KILL` statement, if that connection holds the lock when the server comes to it.
+pub(super) fn kill(statement: &str, lock: &str, holder: u32) -> String {
     format!(
-        "SET @kill = IF(IS_USED_LOCK('{lock}') = {holder}, 'KILL {id}', 'DO 0'); \
+        "SET @kill = IF(IS_USED_LOCK('{lock}') = {holder}, '{statement}', 'DO 0'); \
          PREPARE kill_session FROM @kill; EXECUTE kill_session"
     )
 }

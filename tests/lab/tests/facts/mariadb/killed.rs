@@ -148,6 +148,35 @@ impl Holding for Hold {
     }
 }
 
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn mariadb_commit_goes_on_waiting_after_a_soft_kill_and_not_after_a_plain_one() -> Result<()> {
+    let spec = LabSpec { managers: 0, servers: 1, ..LabSpec::default() };
+    let lab = conclave_lab::mariadb::up(spec)?;
+    let db1 = lab.host("db1")?;
+    db1.sql("SET GLOBAL read_only = OFF, rpl_semi_sync_master_enabled = ON")?;
+    let waiting = "SELECT COUNT(*) FROM information_schema.processlist \
+        WHERE state LIKE 'Waiting for semi-sync ACK%'";
+    let rows = "SELECT COUNT(*) FROM app.t";
+    let mut session = db1.session()?;
+    let id = session.id();
+    session.sql(HANGS, "INSERT INTO app.t (id) VALUES (1)").expect_err("nobody acknowledges");
+    super::until("the commit to wait", || Ok(db1.sql_value(waiting)? == "1"))?;
+    for kill in ["KILL SOFT QUERY", "KILL SOFT"] {
+        db1.sql(&format!("{kill} {id}; DO SLEEP(0.5)"))?;
+        assert_eq!([db1.sql_value(waiting)?, db1.sql_value(rows)?], ["1", "0"], "{kill}");
+    }
+    let mut other = db1.session()?;
+    db1.sql_within(SOON, "SET GLOBAL rpl_semi_sync_master_enabled = OFF")?;
+    db1.sql("SET GLOBAL rpl_semi_sync_master_enabled = ON")?;
+    let id = other.id();
+    other.sql(HANGS, "INSERT INTO app.t (id) VALUES (2)").expect_err("nobody acknowledges");
+    super::until("the commit to wait", || Ok(db1.sql_value(waiting)? == "1"))?;
+    db1.sql(&format!("KILL QUERY {id}"))?;
+    super::until("the commit to end", || Ok(db1.sql_value(rows)? == "2"))?;
+    lab.down()
+}
+
 /// Rounds of [`start_behind_a_stop`].
 const ROUNDS: usize = 20;
 const RECEIVERS: &str = "SELECT COUNT(*) FROM information_schema.processlist \
