@@ -1,10 +1,11 @@
 //! Scans SQL for effects on the session that the server does not report. In doubt it finds too much.
 
 mod commits;
+mod kills;
 
 use std::{borrow::Cow, ops::Range};
 
-pub(crate) use self::commits::may_commit;
+pub(crate) use self::{commits::may_commit, kills::softened};
 
 /// State that the proxy cannot restore on another server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +89,8 @@ pub(crate) struct Effects {
     pub(crate) uses_insert_id: bool,
     /// It may set `LAST_INSERT_ID()`, and its reply does not show that.
     pub(crate) sets_insert_id: bool,
+    /// The command has the word `KILL`.
+    pub(crate) may_kill: bool,
     /// The connection id of a `KILL`, and its bytes.
     pub(crate) kill: Option<(u32, Range<usize>)>,
 }
@@ -322,6 +325,7 @@ pub(crate) fn scan(sql: &[u8], has_escapes: bool) -> Effects {
                     out.note_variable(keyword.bytes(), is_first);
                 }
                 out.note_sequence((previous, keyword.bytes()), &tokens);
+                out.may_kill |= keyword.bytes() == b"kill";
                 if verb.bytes() == b"kill" && position <= 3 && is_first {
                     let id = str::from_utf8(word).ok().and_then(|it| it.parse().ok());
                     out.kill = id

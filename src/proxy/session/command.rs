@@ -58,7 +58,7 @@ impl Session<'_> {
             [command::EXECUTE, command::LONG_DATA, command::CLOSE, command::RESET, command::FETCH]
                 .contains(&kind);
         let id = names_statement.then(|| self.statements.id_in(&packet)).flatten();
-        let effects = match kind {
+        let mut effects = match kind {
             command::QUIT => return Err(End::Left),
             command::CHANGE_USER => return Box::pin(self.change_user(&packet[1..])).await,
             command::CLOSE => return self.close_statement(id).await,
@@ -87,6 +87,12 @@ impl Session<'_> {
         if effects.reads_connection_id {
             self.entry.tell_id();
         }
+        if let Some(soft) = self.with_soft_kills(&packet, &effects) {
+            packet = soft;
+            if packet[0] == command::QUERY {
+                effects = Arc::new(self.state.scan(&packet[1..]));
+            }
+        }
         let relayed = self.relay(&mut packet, (names_statement, id), &effects).await;
         self.note_lock();
         let Err(fault) = relayed else {
@@ -97,6 +103,21 @@ impl Session<'_> {
         self.shared.counters.lost.inc_by((fault.is_outage() || is_in_doubt).into());
         let is_lost = fault.is_outage() || matches!(fault, Fault::Refused(Refusal::Forgotten(_)));
         Err(if is_lost { End::Lost(fault) } else { End::Failed(fault) })
+    }
+
+    /// The form of a command that releases no waiting commit of MariaDB; `None`: the command needs no change.
+    fn with_soft_kills(&self, packet: &[u8], effects: &Effects) -> Option<Vec<u8>> {
+        self.backend.as_ref().filter(|it| it.is_mariadb)?;
+        let (&kind, text) = packet.split_first()?;
+        let (kind, text) = match kind {
+            command::QUERY if effects.may_kill => (kind, self.state.softened(text)),
+            command::PREPARE if self.state.scan(text).may_kill => (kind, self.state.softened(text)),
+            command::PROCESS_KILL => {
+                (command::QUERY, format!("KILL SOFT {}", Reader(text).u32().ok()?).into_bytes())
+            }
+            _ => return None,
+        };
+        Some([&[kind][..], &text].concat())
     }
 
     /// Whether a client that repeats this command on a new connection could write twice.

@@ -170,6 +170,11 @@ impl State {
         self.named_locks = (self.named_locks - 1).max(0);
     }
 
+    pub(super) fn softened(&self, text: &[u8]) -> Vec<u8> {
+        let masked = sql::without_trail_bytes(text, self.known.get("character_set_client"));
+        sql::softened(text, &masked, self.status & NO_BACKSLASH_ESCAPES == 0)
+    }
+
     pub(super) fn may_commit(&self, text: &[u8], is_in_transaction: bool) -> bool {
         let text = sql::without_trail_bytes(text, self.known.get("character_set_client"));
         sql::may_commit(&text, self.status & NO_BACKSLASH_ESCAPES == 0, is_in_transaction)

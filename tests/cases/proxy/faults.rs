@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use conclave_lab::{Group, Host, Lab, Signal, haproxy};
+use conclave_lab::{Group, Host, Lab, LabSpec, Signal, haproxy, mariadb};
 
 use super::{assert_closed, await_metric, await_sleepers, error, get, server, session, value};
 use crate::cases::{
@@ -40,6 +40,40 @@ fn fail_over(lab: &Lab, group: &Group<'_>, old: &str, fault: impl Fn(&Host)) -> 
     assert_eq!(value(&mut inserts_again, "SELECT LAST_INSERT_ID() = MAX(id) FROM serial"), "1");
     await_sleepers(lab, &new, 0);
     new
+}
+
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn kill_through_the_proxy_ends_a_statement_and_releases_no_waiting_commit_of_mariadb() {
+    let lab = mariadb::up_semi_sync(LabSpec::default()).unwrap();
+    let group = stand::group(&lab, &[]);
+    let _proxy = group.proxy(&["--wait", "60"]).unwrap();
+    let db1 = lab.host("db1").unwrap();
+    let (mut victim, mut killer) = (session(&lab, &[]), session(&lab, &[]));
+    let id = victim.with(SOON, async |link| Ok(link.id())).unwrap();
+    thread::scope(|scope| {
+        let sleep = scope.spawn(|| error(&mut victim, "INSERT INTO t (id) SELECT SLEEP(600)"));
+        await_sleepers(&lab, "db1", 1);
+        killer.sql(SOON, &format!("KILL QUERY {id}")).unwrap();
+        assert!(sleep.join().unwrap().contains("interrupted"));
+    });
+
+    let own = value(&mut victim, "SELECT CONNECTION_ID()");
+    let waiting = "SELECT COUNT(*) FROM information_schema.processlist \
+                   WHERE STATE LIKE 'Waiting for semi-sync ACK%'";
+    lab.cut("db1", "db2").unwrap();
+    lab.cut("db1", "db3").unwrap();
+    thread::scope(|scope| {
+        let commit = scope.spawn(|| error(&mut victim, "INSERT INTO t (id) VALUES (1)"));
+        stand::wait("the commit to wait", || db1.sql_value(waiting).unwrap() == "1");
+        for kill in [format!("KILL QUERY {id}"), format!("KILL HARD QUERY {own}")] {
+            killer.sql(SOON, &kill).unwrap();
+            assert_eq!(value(&mut killer, "SELECT COUNT(*) FROM t WHERE id = 1"), "0", "{kill}");
+        }
+        db1.power_off().unwrap();
+        let said = commit.join().unwrap();
+        assert!(said.contains("may or may not have been committed"), "{said}");
+    });
 }
 
 #[test]
