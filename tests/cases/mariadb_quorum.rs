@@ -31,6 +31,26 @@ fn mariadb_is_handed_over_and_then_loses_its_host_and_no_acknowledged_write_is_l
     stand::nothing_lost(&lab, writer, &primary);
 }
 
+/// A slow hook holds the switchover after it has moved db3 behind db2.
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn mariadb_host_that_is_lost_in_a_switchover_is_replaced_without_a_loss() {
+    let lab = lab();
+    let group = stand::group(&lab, &[HOLDING_HOOK]);
+    let mut writer = stand::slow_writer(&lab);
+    let db2 = lab.host("db2").unwrap();
+    let words = ["switchover", "app1", "--to", "db2", "--deadline", "60s", "--yes"];
+    std::thread::scope(|scope| {
+        scope.spawn(|| group.cli("client", &words));
+        stand::wait("db3 to follow db2", || db2.sql("SHOW SLAVE HOSTS").unwrap().len() == 1);
+        assert_eq!(db2.sql_value("SELECT @@read_only IN (1, 'ON')").unwrap(), "1");
+        lab.host("db1").unwrap().power_off().unwrap();
+    });
+    let primary = stand::new_primary(&group, "db1");
+    stand::writes_again(&mut writer, stand::now());
+    stand::nothing_lost(&lab, writer, &primary);
+}
+
 #[test]
 #[ignore = "needs MariaDB: run it by hand"]
 fn killed_mariadb_is_replaced_twice_and_rejoins_as_an_acker() {

@@ -351,6 +351,8 @@ pub struct Leeway {
     pub are_vips_released: bool,
     /// The events and outside channels that move with the primary's role. No step touches any others.
     pub duties: crate::model::Duties,
+    /// MariaDB: the appliers of an acker that a switchover is about to move. Its relay log is intact only while they run.
+    pub applier_ids: Vec<u64>,
     /// The server is known to have tables that cannot roll back.
     pub has_nontransactional_tables: bool,
     /// Every manager can store [`crate::model::Obstacle::Torn`].

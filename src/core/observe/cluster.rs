@@ -177,6 +177,7 @@ impl Watch {
         if let Some(regime) = state.regime() {
             self.vouches.know_witnesses(state.witnesses.values().map(|it| &it.definition));
             self.vouches.know_primary(&regime.primary, member::known_uuid(state, &regime.primary));
+            self.vouches.know_moves(state);
             self.vouches.record_ended(regime, &look, now);
             if let Some(primary) = state.definition.server(&regime.primary) {
                 self.attendance.record(regime, (&primary.host, primary.port), &look);

@@ -137,6 +137,10 @@ fn leeway(case: Case<'_>, step: &StepRecord) -> Leeway {
     let by_place = seen.last_answer(&step.target).is_some_and(ServerFacts::goes_by_place);
     let is_switchover =
         cluster.attempt.as_ref().is_some_and(|it| it.opening.cause.switchover().is_some());
+    let is_moved = |it: &Attempt| matches!(it.stage, Stage::Freeze) && it.moves_ahead(&step.goal);
+    let moved_acker = seen.last_answer(&step.target).filter(|_| {
+        cluster.attempt.as_ref().is_some_and(is_moved) && seen.vouched.contains(&step.target)
+    });
     Leeway {
         errant: errant::allowed(cluster, &step.target),
         copier: traits::copier(case, &step.target).unwrap_or_default(),
@@ -179,6 +183,7 @@ fn leeway(case: Case<'_>, step: &StepRecord) -> Leeway {
             .collect(),
         command: witness::order::command(case, step).map(Box::new),
         holder: witness::order::holder(case, step),
+        applier_ids: moved_acker.map(|it| it.conditions.applier_ids.clone()).unwrap_or_default(),
         has_nontransactional_tables: tables(&step.target).is_some_and(|it| !it.is_empty()),
         may_record_torn: case.view.group.format >= GroupState::CHECKS_PREMISES,
         is_donor_errant: step.goal.donor().is_some_and(|donor| would_replay_rows(case, donor)),

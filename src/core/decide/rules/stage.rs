@@ -678,7 +678,7 @@ pub fn outcome(cluster: &ClusterState, attempt: &Attempt) -> Option<Outcome> {
 
 /// This attempt, and the switchover that it took over when the primary was found dead: what that one
 /// has done is put back with it.
-fn with_taken_over<'a>(
+pub(super) fn with_taken_over<'a>(
     cluster: &'a ClusterState,
     attempt: &'a Attempt,
 ) -> impl Iterator<Item = &'a Attempt> {

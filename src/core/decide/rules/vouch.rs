@@ -14,13 +14,17 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use super::check::{self, Acker};
+use super::{
+    check::{self, Acker},
+    stage,
+};
 use crate::{
     decide::view::{FRESH, StepOrder},
     model::{
         Applier, Family, GtidSet, Micros, Mono, Observation, Receiver, Regime, ServerFacts,
         ServerName, StepEvidence, StepKind, StepOutcome, Syntax, WitnessDefinition,
     },
+    state::ClusterState,
 };
 
 /// How far two computations of one boot moment may differ: uptime is in whole seconds, and a look
@@ -68,6 +72,11 @@ pub struct Vouches {
     ahead: BTreeMap<ServerName, Boots>,
     /// MariaDB: the applier threads of each acker, and since when they have been seen.
     appliers: BTreeMap<ServerName, (Vec<u64>, Mono)>,
+    /// MariaDB: the ackers that a switchover moves behind its candidate.
+    moving: BTreeSet<ServerName>,
+    /// MariaDB: the ackers whose relay logs had nothing of this primary when a step repointed them. No probe has found
+    /// them connected to it since.
+    repointed: BTreeSet<ServerName>,
     /// The newest probe of each acker.
     runs: BTreeMap<ServerName, Run>,
     /// The primary's identity on record. The transactions of another server at its address do not count.
@@ -99,7 +108,8 @@ impl Vouches {
         if self.primary.as_ref() != Some(primary) {
             let boots = self.ahead.remove(primary).unwrap_or_default();
             let witnesses = std::mem::take(&mut self.witnesses);
-            *self = Self { primary: Some(primary.clone()), boots, witnesses, ..Self::default() };
+            let (primary, repointed) = (Some(primary.clone()), boots.keys().cloned().collect());
+            *self = Self { primary, boots, repointed, witnesses, ..Self::default() };
         }
     }
 
@@ -108,6 +118,21 @@ impl Vouches {
         self.turn_to(primary);
         if self.recorded_uuid.as_deref() != uuid {
             (self.recorded_uuid, self.committed) = (uuid.map(str::to_owned), GtidSet::empty());
+        }
+    }
+
+    /// Takes the moves of a switchover from the record. They also count in the failover that has taken it over.
+    pub(crate) fn know_moves(&mut self, cluster: &ClusterState) {
+        self.moving.clear();
+        let open = cluster.attempt.as_ref().filter(|it| cluster.is_primary(&it.old_primary));
+        let Some(open) = open else { return };
+        for attempt in stage::with_taken_over(cluster, open) {
+            let moves = attempt.steps.iter().filter(|step| {
+                attempt.moves_ahead(&step.goal)
+                    && !step.has_failed()
+                    && (attempt.id == open.id || step.may_have_acted())
+            });
+            self.moving.extend(moves.map(|step| step.target.clone()));
         }
     }
 
@@ -257,18 +282,28 @@ impl Vouches {
 
     /// A time after which the acker has not discarded its relay log without a restart; `None`: it may do so now.
     /// MariaDB discards the relay log once both threads have stopped, so it counts only while the same applier runs.
+    /// A step that repoints an acker restarts the applier too, but only after the relay log is applied.
     fn kept_since(&mut self, look: &Observation, facts: &ServerFacts) -> Option<Mono> {
         if facts.family() == Family::Mysql {
             return Some(Mono::default());
         }
+        let (server, link) = (&look.server, facts.replica.as_ref());
+        let primary = self.recorded_uuid.as_ref().or(self.uuid.as_ref());
+        let is_away = link.is_none_or(|it| Some(&it.source_uuid) != primary);
+        let is_moving = self.moving.contains(server);
+        if is_away && (is_moving || self.repointed.contains(server)) {
+            self.repointed.insert(server.clone());
+            return None;
+        }
         let ids = &facts.conditions.applier_ids;
-        let applies = facts.replica.as_ref().is_some_and(|link| link.applier == Applier::On);
-        let known = self.appliers.get(&look.server).filter(|(known, _)| known == ids);
-        match known.filter(|_| applies && !ids.is_empty()) {
+        let applies = link.is_some_and(|it| it.applier == Applier::On) && !ids.is_empty();
+        let is_first = self.repointed.remove(server) && applies;
+        match self.appliers.get(server).filter(|(known, _)| applies && known == ids) {
             Some((_, since)) => Some(since.plus(HEAD_START)),
+            None if is_moving && link.is_some_and(|it| it.receiver != Receiver::On) => None,
             None => {
-                self.boots.remove(&look.server);
-                self.appliers.insert(look.server.clone(), (ids.clone(), look.at));
+                self.boots.retain(|name, _| is_first || name != server);
+                self.appliers.insert(server.clone(), (ids.clone(), look.at));
                 None
             }
         }
@@ -311,6 +346,7 @@ impl Vouches {
         let boots = match source == primary {
             true => {
                 self.turn_to(primary);
+                self.repointed.insert(order.record.target.clone());
                 &mut self.boots
             }
             false => self.ahead.entry(source.clone()).or_default(),

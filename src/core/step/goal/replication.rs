@@ -78,6 +78,12 @@ pub(super) fn follow(
     {
         return stop_acknowledging(facts, link, run);
     }
+    let known = &order.leeway.applier_ids;
+    if run.acts == 0 && !known.is_empty() && *known != facts.conditions.applier_ids {
+        return Next::Impossible(
+            "its applier was stopped a moment ago, so it may have discarded its relay log".into(),
+        );
+    }
     if let Some(next) = repoint.prepare(run) {
         return next;
     }

@@ -286,6 +286,39 @@ fn primary_that_dies_before_the_point_of_no_return_is_failed_over_by_the_next_ep
     run.settle(20_000);
 }
 
+/// A switchover from db1 to db2 on MariaDB, in which this host loses power when that step is about to begin.
+fn mariadb_host_is_lost(host: usize, step: &'static str, is_leader_lost: bool) -> Run {
+    let mut run = Run::new(&Setup::quorum().mariadb().traced());
+    run.pass(15_000);
+    run.world(|world| {
+        let blow = if is_leader_lost { Blow::Kill } else { Blow::Stall(0) };
+        world.ambush = Some(Ambush { step: Some(step), moment: Moment::BeforeAct, skip: 0, blow });
+    });
+    switch(&mut run, Some("db2"));
+    run.until(8_000, step, |world| world.ambush.is_none());
+    run.world(|world| world.power_off(host));
+    run.until(60_000, "a writable server", |world| {
+        world.state().is_some_and(|it| it.epoch.0 > 1 && it.attempt.is_none())
+            && world.primary() != host
+    });
+    run.check();
+    run
+}
+
+#[test]
+fn mariadb_acker_that_a_switchover_has_moved_still_covers_the_lost_primary() {
+    for is_leader_lost in [false, true] {
+        let run = mariadb_host_is_lost(0, "close_for_writes", is_leader_lost);
+        assert_eq!(outcomes(&run).last(), Some(&"promoted"), "{is_leader_lost}");
+    }
+}
+
+#[test]
+fn mariadb_candidate_that_is_lost_after_its_first_writes_is_replaced() {
+    let run = mariadb_host_is_lost(1, "detach", false);
+    assert_eq!(outcomes(&run), ["superseded", "promoted"]);
+}
+
 #[test]
 fn candidate_cut_off_from_the_primary_in_the_middle_leaves_the_primary_open() {
     let mut run = healthy(&Setup::quorum().traced());
