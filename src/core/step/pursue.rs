@@ -402,6 +402,7 @@ impl<P: Ports> Pursuit<'_, P> {
                 | SqlAction::StartReceiver
                 | SqlAction::Adjust { change: Adjustment::StartAtFiltered }
         );
+        self.run.has_set_position |= *action == Adjustment::ResumeAtBinlog.into();
         self.run.has_stopped_applier |= *action == SqlAction::StopApplier;
         self.run.has_renewed_password |= matches!(
             action,

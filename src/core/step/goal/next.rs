@@ -48,6 +48,8 @@ pub struct Run {
     pub has_stopped_applier: bool,
     /// This run has started the receiver. Until then, the receiver's last error may be about another source.
     pub has_started: bool,
+    /// This run has corrected MariaDB's `gtid_slave_pos`.
+    pub has_set_position: bool,
     /// This run has copied the donor to the server's host.
     pub has_copied: bool,
     /// This run has stored the replication password.

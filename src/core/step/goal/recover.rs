@@ -3,7 +3,7 @@
 use super::{
     channel::{applying, on_its_channel},
     next::{Next, Run},
-    replication::{aim, skip_filtered, start_at_filtered, unrescue},
+    replication::{aim, set_position, skip_filtered, start_at_filtered, unrescue},
 };
 use crate::{
     decide::StepOrder,
@@ -91,6 +91,9 @@ pub(super) fn catch_up(
             "only {donor} has {lacks}, but it has filters ({filters}), and its relay logs were \
              not read"
         ));
+    }
+    if let Some(next) = set_position(facts, run) {
+        return next;
     }
     let broken = facts.replica.as_ref().filter(|link| link.applier.has_failed());
     // With a failed applier, MariaDB discards its relay log at each stop of the receiver.

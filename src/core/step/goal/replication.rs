@@ -168,14 +168,8 @@ impl Repoint<'_> {
         {
             return Some(Next::Act(SqlAction::StopApplier));
         }
-        let resume = SqlAction::from(Adjustment::ResumeAtBinlog);
-        let is_stopped =
-            |it: &ReplicaFacts| it.receiver == Receiver::Off && it.applier != Applier::On;
-        let is_due = facts.conditions.has_stale_position
-            && facts.replica.as_ref().is_none_or(is_stopped)
-            && run.last.as_ref() != Some(&resume);
         let prepared = harmless(facts).map(Next::Act).or_else(|| unrescue(facts, run));
-        prepared.or(is_due.then_some(Next::Act(resume)))
+        prepared.or_else(|| set_position(facts, run))
     }
 
     /// Checks that the source has every transaction of the replica, and can send those that the replica lacks.
@@ -314,6 +308,12 @@ impl Repoint<'_> {
             {
                 Next::Act(SqlAction::StartReplica)
             }
+            // The applier has failed at the former position.
+            (Receiver::Off, _, Applier::Broken { .. })
+                if run.has_set_position && !run.has_started =>
+            {
+                Next::Act(SqlAction::StartReplica)
+            }
             (_, _, Applier::Broken { code, text }) if needs_applier => {
                 Next::Impossible(format!("{} {code}: {text}", Applier::STOPPED))
             }
@@ -330,6 +330,18 @@ impl Repoint<'_> {
             (Receiver::On, _, _) => return None,
         })
     }
+}
+
+/// Corrects `gtid_slave_pos` before a channel starts. MariaDB's `gtid_current_pos` omits the transactions of a former
+/// `server_id`, so a rewound server would ask for them again.
+pub(super) fn set_position(facts: &ServerFacts, run: &Run) -> Option<Next> {
+    let action = match facts.replica.as_ref() {
+        Some(link) if link.applier == Applier::On => return None,
+        Some(link) if link.receiver != Receiver::Off && !link.applier.has_failed() => return None,
+        Some(link) if link.receiver != Receiver::Off => SqlAction::StopReceiver,
+        Some(_) | None => Adjustment::ResumeAtBinlog.into(),
+    };
+    (facts.conditions.has_stale_position && !run.has_set_position).then_some(Next::Act(action))
 }
 
 /// Pause between two restarts of a receiver that a repair task does not leave to its own retries.
@@ -564,7 +576,10 @@ fn leave_donor(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Option<Next
 /// Only from the primary in force, or from a relay: one that reads from a server which is revoked for good is left as it is until it
 /// is repointed.
 pub(super) fn resume(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Next {
-    if let Some(next) = unrescue(facts, run).or_else(|| leave_donor(order, facts, run)) {
+    let position = || set_position(facts, run).filter(|_| facts.replica.is_some());
+    if let Some(next) =
+        unrescue(facts, run).or_else(position).or_else(|| leave_donor(order, facts, run))
+    {
         return next;
     }
     let is_of = |replica: &ReplicaFacts, place: &Place| replica.follows(&place.server);
