@@ -24,7 +24,7 @@ rm "$mark"
 [ -n "$log" ] || { echo 'no recovery'; exit; }
 pid=
 until [ -n "$pid" ] || ((SECONDS > end)); do
-    for it in $(pidof mariadbd); do [ ! "/proc/$it/fd/1" -ef "$log" ] || pid=$it; done
+    for it in $(pidof mariadbd); do [ ! "/proc/$it/fd/7" -ef "$log" ] || pid=$it; done
     [ ! -e "${log%.log}.done" ] || break
 done
 until grep -qai 'crash recovery\|truncated binlog' <(grep -av InnoDB "$log") || [ ! -d "/proc/${pid:-none}" ] || ((SECONDS > end)); do :; done
