@@ -134,6 +134,9 @@ pub struct WayBack {
     /// The last rewind. It stays for the report until the server is a primary again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rewind: Option<Rewind>,
+    /// MariaDB's truncating recovery has begun, and no step has seen its end. A failover cancels that step, but not the recovery.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub is_recovering: bool,
     /// The managers have replaced the server's data since it was the primary.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub was_copied: bool,

@@ -29,6 +29,7 @@ impl ClusterState {
             }
         }
         let Some(Member { way_back, .. }) = self.members.get_mut(server) else { return };
+        way_back.is_recovering &= !goal.truncates_by_recovery();
         way_back.is_copying &= !matches!(goal, StepKind::Rebuild { .. } | StepKind::Follow { .. });
         way_back.may_lack_binlog &=
             !matches!(goal, StepKind::Rebuild { .. } | StepKind::Follow { .. });

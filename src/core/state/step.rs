@@ -77,6 +77,8 @@ impl ClusterState {
             // The doubt ends with the step, unless the recovery fails.
             member.has_crashed_unflushed |= goal.truncates_by_recovery();
             member.is_half_linked |= goal.is_relinking();
+            member.way_back.is_recovering |=
+                goal.truncates_by_recovery() && format >= GroupState::OUTLASTS_QUIET;
             member.has_skipped_unlogged |=
                 matches!(goal, StepKind::Task { task: crate::model::Task::SkipUnlogged(_) });
             member.way_back.is_copying |=

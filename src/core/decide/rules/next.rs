@@ -31,6 +31,8 @@ pub(crate) enum Awaited {
     Start,
     /// A step on the server is running.
     Step,
+    /// MariaDB's rewind needs another server that answers.
+    OtherServer,
     /// The primary does not answer, or takes no writes.
     Primary,
     /// A failover or a switchover is running.

@@ -281,6 +281,20 @@ pub(super) fn needs_kill(case: Case<'_>, server: &ServerName, facts: &ServerFact
 
 /// The next step before the start of a server that is down. `None`: mysqld may start.
 pub(in crate::decide) fn next(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
+    next_if(case, server, |succession| is_kept_elsewhere(case, server, succession))
+}
+
+/// Whether only the silence of all other servers prevents MariaDB's recovery, as after a power cut of the site.
+pub(in crate::decide) fn awaits_other_server(case: Case<'_>, server: &ServerName) -> bool {
+    case.cluster.members.keys().all(|it| case.facts(it).is_none())
+        && next_if(case, server, |_| true).is_some()
+}
+
+fn next_if(
+    case: Case<'_>,
+    server: &ServerName,
+    is_kept: impl Fn(&Succession) -> bool,
+) -> Option<StepKind> {
     let Case { cluster, .. } = case;
     let (succession, member) = applies(case, server).zip(cluster.members.get(server))?;
     // A host that does not answer cannot start the server either.
@@ -308,11 +322,11 @@ pub(in crate::decide) fn next(case: Case<'_>, server: &ServerName) -> Option<Ste
         Some(Rewind::Prepared { tail, saved }) => {
             let is_tail = tail.gtids.common(&kept).is_empty();
             let cut = step(RewindTask::Cut { tail, saved });
-            let has_begun = cluster.chores.get(server).is_some_and(|it| it.goal == cut);
+            let has_begun = member.way_back.is_recovering
+                || cluster.chores.get(server).is_some_and(|it| it.goal == cut);
             let is_safe = !cut.truncates_by_recovery()
                 || has_begun && member.has_crashed_unflushed
-                || is_kept_elsewhere(case, server, &succession)
-                    && !is_relaxed_mariadb(case, server);
+                || is_kept(&succession) && !is_relaxed_mariadb(case, server);
             (is_tail && is_safe).then_some(cut)
         }
         // A reader may have received commits that an unsynced binlog has lost.

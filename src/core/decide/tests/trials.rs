@@ -196,6 +196,33 @@ fn mariadb_is_truncated_only_with_a_new_server_id_and_while_a_running_server_has
 }
 
 #[test]
+fn healing_starts_no_mariadb_with_its_tail_while_every_other_server_is_silent() {
+    use rules::next::{Awaited, Next};
+    let next = |actor: Actor| {
+        let (mut group, _) = crashed_mariadb();
+        let (discard, extra) = (Discard::Nothing, GtidSet::default());
+        group.cluster_mut().members.get_mut(&name(3)).unwrap().rejoin =
+            Some(Rejoin { actor, discard, extra, is_started: false });
+        let view = view(&group, [no_look(1), no_look(2), no_look(3)]);
+        rules::upkeep::of_server(Case::of(&view, &"app1".into()).unwrap(), &name(3))
+    };
+    assert_eq!(next(Actor::Group), Next::Wait(Awaited::OtherServer));
+    assert_eq!(next(OPERATOR), Next::Run(StepKind::StartServer));
+}
+
+#[test]
+fn recovery_of_mariadb_is_awaited_after_an_attempt_has_cancelled_its_step() {
+    let (mut group, goal) = crashed_mariadb();
+    let planned = crate::state::Planned { target: name(3), goal: goal.clone() };
+    let epoch = group.cluster().epoch;
+    group.apply(crate::state::Command::PlanChore { cluster: "app1".into(), epoch, planned });
+    group.begin(group.cluster().chores[&name(3)].id);
+    group.cluster_mut().chores.clear();
+    let view = view(&group, [healthy().remove(0), no_look(2), no_look(3)]);
+    assert_eq!(rules::rewind::next(Case::of(&view, &"app1".into()).unwrap(), &name(3)), Some(goal));
+}
+
+#[test]
 fn rewind_that_fails_on_a_host_that_answers_is_a_problem_with_its_reason() {
     let (mut group, goal) = crashed_mariadb();
     let failure = StepRun {

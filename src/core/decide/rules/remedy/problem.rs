@@ -135,6 +135,11 @@ fn of_server(case: Case<'_>, server: &ServerName, problem: Option<&Problem>) -> 
              mysqld has ended, read its error log, and then run `conclave rejoin CLUSTER SERVER`."
                 .into(),
         ),
+        Next::Wait(Awaited::OtherServer) => Advice::Automatic(
+            "The managers rewind SERVER once another server answers. If none will return, run `conclave rejoin CLUSTER SERVER`, \
+             which starts SERVER with all its transactions."
+                .into(),
+        ),
         Next::Wait(Awaited::Primary) => {
             Advice::Automatic("The managers go on with SERVER once the primary takes writes.".into())
         }

@@ -135,7 +135,7 @@ pub(in crate::decide::rules) fn server_to_start(case: Case<'_>) -> Option<&Serve
             && !matches!(
                 upkeep::of_server(case, it),
                 Next::Retry(_)
-                    | Next::Wait(Awaited::Attempt | Awaited::Primary)
+                    | Next::Wait(Awaited::Attempt | Awaited::Primary | Awaited::OtherServer)
                     | Next::NeedsOperator(Cause::Drained)
             )
     })

@@ -87,6 +87,9 @@ pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
     }
     match rewind::next(case, server) {
         Some(_) if is_host_silent => Next::Wait(Awaited::Host),
+        None if wish.actor == Actor::Group && rewind::awaits_other_server(case, server) => {
+            Next::Wait(Awaited::OtherServer)
+        }
         goal => Next::Run(goal.unwrap_or(StepKind::StartServer)),
     }
 }
