@@ -6,6 +6,7 @@ use conclave_lab::{Group, Lab, LabSpec, WriterSpec, lost_acked, mariadb};
 use serde_json::Value;
 
 use super::{
+    hooks,
     stand::{self, SOON},
     switchover::{equal, switched},
 };
@@ -36,7 +37,9 @@ fn mariadb_is_handed_over_and_then_loses_its_host_and_no_acknowledged_write_is_l
 #[ignore = "needs MariaDB: run it by hand"]
 fn mariadb_host_that_is_lost_in_a_switchover_is_replaced_without_a_loss() {
     let lab = lab();
-    let group = stand::group(&lab, &[HOLDING_HOOK]);
+    let group = stand::group(&lab, &[]);
+    hooks::script(&group, "slow", "sleep 8");
+    hooks::hook(&group, "[[hook]]\nname = \"slow\"\non = [\"closing\"]\nrequired = false\n");
     let mut writer = stand::slow_writer(&lab);
     let db2 = lab.host("db2").unwrap();
     let words = ["switchover", "app1", "--to", "db2", "--deadline", "60s", "--yes"];

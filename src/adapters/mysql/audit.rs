@@ -448,7 +448,7 @@ fn duties(sets: &[Vec<Row>]) -> Result<Duties, Odd> {
         moved: Vec::new(),
         has_own_semi_sync: false,
         omitted_events: None,
-        runs_scheduler: is_on == Some(true) && !events.is_empty(),
+        runs_scheduler: is_on == Some(true),
         events,
         channels: BTreeSet::new(),
     })

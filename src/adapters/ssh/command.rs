@@ -76,6 +76,9 @@ pub(crate) fn script(command: &RemoteCommand) -> String {
                 address_agent::STOP
             ),
         },
+        RemoteCommand::RestrictStart { data_dir, service } => {
+            super::restricted_start::next_start(data_dir, service.as_deref())
+        }
         RemoteCommand::StartService { service } => {
             format!("unit={}\n{}", quote(service), unit::start())
         }
@@ -140,6 +143,7 @@ pub(super) fn describe(command: &RemoteCommand) -> String {
         }
         RemoteCommand::TakeVip { vip, .. } => format!("take address {}", vip.address),
         RemoteCommand::DropVip { vip } => format!("drop address {}", vip.address),
+        RemoteCommand::RestrictStart { .. } => "keep mysqld from committing at its start".into(),
         RemoteCommand::StartService { service } => format!("start unit {service}"),
         RemoteCommand::StartKilled { data_dir } => format!("start the killed mysqld of {data_dir}"),
         RemoteCommand::ReleaseService { service } => format!("allow unit {service} to start"),

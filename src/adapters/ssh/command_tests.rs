@@ -18,6 +18,7 @@ fn all() -> Vec<RemoteCommand> {
         RemoteCommand::Fence { data_dir: "/d".into(), service: None, vips: vec![] },
         RemoteCommand::TakeVip { vip: vip("10.0.0.9"), is_handed_over: false },
         RemoteCommand::DropVip { vip: vip("10.0.0.9") },
+        RemoteCommand::RestrictStart { data_dir: "/d".into(), service: Some("mariadb".into()) },
         RemoteCommand::StartService { service: "mysql@o'brien".into() },
         RemoteCommand::ReleaseService { service: "mysql".into() },
     ]

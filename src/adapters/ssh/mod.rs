@@ -26,6 +26,7 @@ mod process;
 mod reader;
 mod rescue;
 mod restart;
+mod restricted_start;
 mod rewind;
 mod route;
 mod routine;

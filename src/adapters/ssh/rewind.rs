@@ -8,7 +8,7 @@ use conclave_core::{
 use super::script::{Script, script};
 use super::{
     restart::NOTE,
-    save,
+    restricted_start, save,
     shell::assign,
     unit::{FIND, FIND_OPTIONS, MYSQLD},
 };
@@ -70,7 +70,11 @@ pub(super) fn script(
     let body = match command {
         RewindCommand::DelayStart { log_bin } => {
             let values = assign(&[("log_bin", log_bin), ("script", WAIT_SCRIPT)]);
-            format!("{values}{MYSQLD}{FIND}{NOTE}{DELAY_START}")
+            let delay = format!("{values}{MYSQLD}{FIND}{NOTE}{DELAY_START}");
+            match is_mariadb {
+                true => format!("{delay}{}restrict_unit || true\n", restricted_start::functions()),
+                false => delay,
+            }
         }
         RewindCommand::Hold => format!("{MYSQLD}{FIND}{UNSTARTED}{fence}"),
         RewindCommand::Save { name, tail } => place(tail) + &save::of_tail(data_dir, name, tail),

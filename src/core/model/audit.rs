@@ -126,7 +126,7 @@ pub struct Event {
 pub struct Duties {
     /// The enabled events. A replica disables every event, and does not know which ones were enabled.
     pub events: BTreeSet<Event>,
-    /// There are such events, and `event_scheduler` is not OFF.
+    /// `event_scheduler` is not OFF. Without events, the record has that only for MariaDB.
     pub runs_scheduler: bool,
     /// Its channels from outside the cluster that are not moved, by [`super::Channel::label`].
     pub channels: BTreeSet<String>,
@@ -148,6 +148,7 @@ impl Duties {
             && self.channels.is_empty()
             && self.moved.is_empty()
             && !self.has_own_semi_sync
+            && !self.runs_scheduler
     }
 }
 

@@ -330,6 +330,13 @@ pub enum RemoteCommand {
         /// The address.
         vip: Vip,
     },
+    /// Make MariaDB's next start read-only, without replication and events, and without an `init_file` that could commit.
+    RestrictStart {
+        /// mysqld's data directory.
+        data_dir: String,
+        /// Its unit; `None`: [`RemoteCommand::StartKilled`] follows.
+        service: Option<String>,
+    },
     /// Start a systemd unit, whatever fence holds it, and see it active or on its way.
     StartService {
         /// The unit.

@@ -154,6 +154,15 @@ pub(super) fn fence(order: &StepOrder, vips: Vec<Vip>) -> RemoteCommand {
     super::copy::kill_command((order.uuid.clone(), &server.data_dir), server.service.clone(), vips)
 }
 
+/// MariaDB has no `super_read_only`, so its option files could make it commit before a manager reaches it.
+fn restriction(order: &StepOrder) -> Option<RemoteCommand> {
+    let server = &order.place.server;
+    order.uuid.as_deref().and_then(crate::model::identity::server_id).map(|_| {
+        let (data_dir, service) = (server.data_dir.clone(), server.service.clone());
+        RemoteCommand::RestrictStart { data_dir, service }
+    })
+}
+
 fn remote_commands(order: &StepOrder) -> Vec<RemoteCommand> {
     let service = order.place.server.service.iter().cloned();
     match &order.record.goal {
@@ -167,7 +176,7 @@ fn remote_commands(order: &StepOrder) -> Vec<RemoteCommand> {
                     RemoteCommand::StartKilled { data_dir: order.place.server.data_dir.clone() }
                 }
             };
-            swap.into_iter().chain([start]).collect()
+            swap.into_iter().chain(restriction(order)).chain([start]).collect()
         }
         StepKind::Unfence => {
             service.map(|service| RemoteCommand::ReleaseService { service }).collect()

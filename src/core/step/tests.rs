@@ -264,6 +264,46 @@ fn catch_up() {
 }
 
 #[test]
+fn rewound_mariadb_gets_its_position_before_a_channel_starts() {
+    let resume = Next::Act(crate::ports::Adjustment::ResumeAtBinlog.into());
+    let stale = |facts: ServerFacts| {
+        let mut facts = of_mariadb(facts);
+        facts.conditions.has_stale_position = true;
+        facts
+    };
+    let catch_up = || StepKind::CatchUp { donor: name(3), target: run(1, 12) };
+    let without_link = stale(ServerFacts { replica: None, ..replica(off) });
+    assert_eq!(act(2, catch_up(), &without_link), resume);
+    assert_eq!(act(2, catch_up(), &stale(replica_of(3, off))), resume);
+
+    let failed = |receiver| {
+        let applier = Applier::Broken { code: Applier::OUT_OF_ORDER, text: "0-1-1".into() };
+        replica_of(3, |link| (link.receiver, link.applier) = (receiver, applier))
+    };
+    assert_eq!(
+        act(2, follow(true), &stale(failed(Receiver::On))),
+        Next::Act(SqlAction::StopReceiver)
+    );
+    assert_eq!(act(2, follow(true), &stale(failed(Receiver::Off))), resume);
+    let seen = [1, 3].map(|n| (name(n), of_mariadb(primary_facts(n, run(1, 9))))).into();
+    let corrected = Run { has_set_position: true, ..after(2) };
+    assert_eq!(
+        next(&order(2, follow(true)), &of_mariadb(failed(Receiver::Off)), &seen, &corrected),
+        Next::Act(SqlAction::StartReplica)
+    );
+}
+
+#[test]
+fn switchover_moves_no_mariadb_acker_whose_applier_was_just_restarted() {
+    let is_refused = |applier_id| {
+        let (mut order, mut facts) = (order(2, follow(true)), of_mariadb(replica(|_| {})));
+        (order.leeway.applier_ids, facts.conditions.applier_ids) = (vec![7], vec![applier_id]);
+        matches!(next(&order, &facts, &BTreeMap::new(), &after(0)), Next::Impossible(_))
+    };
+    assert_eq!([7, 8].map(is_refused), [false, true]);
+}
+
+#[test]
 fn link_without_auto_position_is_made_anew() {
     let goal = StepKind::CatchUp { donor: name(3), target: run(1, 12) };
     let by_position = |link: &mut ReplicaFacts| {

@@ -159,6 +159,8 @@ impl World {
                 self.network.announced = Some(at);
                 format!("holds and announced {}", vip.address)
             }
+            // The model has neither an `init_file` nor events that run at a start.
+            RemoteCommand::RestrictStart { .. } => String::new(),
             RemoteCommand::StartService { service } => {
                 self.unmask(at);
                 format!("{service} is active")

@@ -4,7 +4,7 @@ read_options() (
   program=$(readlink "$found/exe") || exit
   program=${program% (deleted)}
   case ${program##*/} in mysqld*|mariadbd*) ;; *) exit ;; esac
-  given=$(tr '\0' '\n' <"$found/cmdline" | tail -n +2)
+  given=$(tr '\0' '\n' <"$found/cmdline" | tail -n +2 | sed '/^--loose-started-by-conclave$/,/^--event-scheduler=OFF$/d')
   owner=$(awk '/^Uid:/ { user = $3 } /^Gid:/ { group = $3 } END { print user ":" group }' "$found/status")
   [ "$found/root" -ef / ] && [ "$(stat -Lc %u "$found/exe")" = 0 ] && owner=0:0
   home=$(tr '\0' '\n' <"$found/environ" | grep -E '^(MYSQL|MARIADB)_HOME=')

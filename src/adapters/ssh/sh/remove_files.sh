@@ -16,7 +16,7 @@ fi
 if [ -n "$unit" ] && [ -d /run/systemd/system ] && find_unit; then
   for folder in /etc/systemd/system/"$id".d /run/systemd/system/"$id".d; do
     rm -f "$folder/$drop_in" "$folder/$held_by" "$folder/stop-by-conclave.sh" "$folder"/wait-by-conclave.* "$folder"/primary-by-conclave* \
-      "$folder/command-by-conclave"
+      "$folder/command-by-conclave" "$folder"/start-by-conclave.*
     rmdir "$folder" 2>/dev/null
   done
   remove_for_packages

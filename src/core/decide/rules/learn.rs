@@ -6,7 +6,7 @@ use crate::{
         case::Case,
         view::{ClusterView, Move},
     },
-    model::{Channel, Duties, Mono, ServerName},
+    model::{Channel, Duties, Family, Mono, ServerName},
     state::{ClusterState, Command, GroupState},
 };
 
@@ -80,6 +80,10 @@ fn duties(case: Case<'_>) -> Option<Command> {
         has_own_semi_sync,
         ..setup.duties.clone().unwrap_or_else(|| known.clone())
     };
+    // The managers start a MariaDB without its scheduler, so it needs the duty for events that are created later.
+    duties.runs_scheduler &= !duties.events.is_empty()
+        || facts.family() == Family::MariaDb
+            && case.view.group.format >= GroupState::OUTLASTS_QUIET;
     super::size::fit(&mut duties, &known, case.view.group.format);
     let (cluster, epoch) = (cluster.definition.name.clone(), cluster.epoch);
     (duties != known).then_some(Command::LearnDuties { cluster, epoch, duties })

@@ -207,7 +207,7 @@ fn healing_starts_no_mariadb_with_its_tail_while_every_other_server_is_silent() 
         rules::upkeep::of_server(Case::of(&view, &"app1".into()).unwrap(), &name(3))
     };
     assert_eq!(next(Actor::Group), Next::Wait(Awaited::OtherServer));
-    assert_eq!(next(OPERATOR), Next::Run(StepKind::StartServer));
+    assert_eq!(next(Actor::Operator { name: "ann".into() }), Next::Run(StepKind::StartServer));
 }
 
 #[test]

@@ -226,8 +226,8 @@ pub(super) fn take_duties(facts: &ServerFacts, duties: &Duties, run: &Run) -> Ne
         Some(_) | None => {}
     }
     let enable = SqlAction::EnableEvents { duties: duties.clone() };
-    let is_due =
-        !duties.events.is_empty() && !matches!(run.last, Some(SqlAction::EnableEvents { .. }));
+    let is_due = (!duties.events.is_empty() || duties.runs_scheduler)
+        && !matches!(run.last, Some(SqlAction::EnableEvents { .. }));
     match outside::take(facts, &duties.moved).or(is_due.then_some(enable)) {
         None => Next::Met,
         Some(_) if !facts.is_writable() => Next::Impossible("it is read-only".into()),

@@ -15,7 +15,7 @@ pub use self::{
 
 pub use primary::for_ackers;
 
-pub(super) use self::server::of_server;
+pub(in crate::decide) use self::server::of_server;
 use self::{
     discover::{adopt, identify},
     server::{is_seen_as_it_is, keeps_a_fence},

@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// What happens next to the server.
-pub(in crate::decide::rules) fn of_server(case: Case<'_>, server: &ServerName) -> Next {
+pub(in crate::decide) fn of_server(case: Case<'_>, server: &ServerName) -> Next {
     let Case { cluster, seen, .. } = case;
     let Some((primary, member)) = cluster.primary().zip(cluster.members.get(server)) else {
         return Next::Wait(Awaited::Primary);
