@@ -22,8 +22,8 @@ pub use rules::publish::may_leave_clients_hanging;
 pub use rules::{abandon, errant, listing, mariadb, request::awaits_probes};
 #[doc(hidden)]
 pub use rules::{
-    assess, headline, identity, note, protection, remedy, rewind, routine, successor, verify,
-    witness::report as witness,
+    assess, doubt, headline, identity, note, protection, remedy, rewind, routine, successor,
+    verify, witness::report as witness,
 };
 pub use rules::{interval, newcomer, tail::DEADLINE as HOST_DEADLINE};
 pub use tick::{CALM_ASK, refusals_of_wish, tick, tick_clusters, tick_group, tick_one};

@@ -97,6 +97,10 @@ pub struct ClusterView {
     /// The changes by a person that this manager has seen and that are not on record yet, each with its time.
     #[doc(hidden)]
     pub interferences: BTreeMap<ServerName, (crate::model::Interference, Mono)>,
+    /// The servers whose applier this manager has seen fail, each with [`crate::model::RowsDoubt::errors`] at that time. The
+    /// error is on record once that number differs.
+    #[doc(hidden)]
+    pub applier_errors: BTreeMap<ServerName, u32>,
     /// The epoch and the presence of an attempt at the last probe, and since when this manager has seen them so. An older probe
     /// may show the roles from before a failover.
     #[doc(hidden)]

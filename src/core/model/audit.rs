@@ -345,6 +345,8 @@ impl HostReport {
 pub struct DataReport {
     /// See [`Traits::tables`]. `None`: the managers' account does not see every table.
     pub tables: Option<NontransactionalTables>,
+    /// The tables with the engine `BLACKHOLE`. `None`: the audit has not listed the tables.
+    pub blackholes: Option<BTreeSet<String>>,
     /// See [`Traits::harmless`].
     pub harmless: Option<GtidSet>,
     /// The part of `harmless` that leaves the server as it was, such as a `FLUSH`.

@@ -73,6 +73,17 @@ impl Applier {
     pub fn has_failed(&self) -> bool {
         matches!(self, Applier::Broken { .. }) && !self.is_cut_short()
     }
+
+    /// Whether it has stopped at a transaction that a person may then skip. The managers repair a lost position (1872, 13124)
+    /// and a repeated sequence number without a skip, and 1053 is a shutdown.
+    #[doc(hidden)]
+    pub fn invites_skip(&self) -> bool {
+        self.has_failed()
+            && !matches!(
+                self,
+                Applier::Broken { code: 1053 | 1872 | 13124 | Self::OUT_OF_ORDER, .. }
+            )
+    }
 }
 
 /// A kind of server, where decisions depend on it: the two replicate from each other in no way that
@@ -431,6 +442,15 @@ pub struct Conditions {
     /// MariaDB: the connection ids of its SQL threads. A thread that is started again gets a new id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub applier_ids: Vec<u64>,
+    /// MariaDB: `Handler_rollback`. A row event that fails raises it.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollbacks: Option<u64>,
+    /// MySQL 8: the time of the newest entry in its error log for which [`Applier::invites_skip`] holds, in microseconds since
+    /// 1970. Only a poll of a replica asks for it.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applier_failed_at: Option<u64>,
     /// MariaDB: it runs with `init_rpl_role = SLAVE`, so crash recovery truncates its binary log.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub truncates_binlog: bool,
@@ -607,6 +627,12 @@ impl ServerFacts {
     /// Its receiver runs or tries to connect.
     pub fn replica_is_running(&self) -> bool {
         self.replica.as_ref().is_some_and(|replica| replica.receiver != Receiver::Off)
+    }
+
+    /// See [`Applier::invites_skip`].
+    #[doc(hidden)]
+    pub fn invites_skip(&self) -> bool {
+        self.replica.as_ref().is_some_and(|link| link.applier.invites_skip())
     }
 
     /// What kind of server it is.

@@ -1,7 +1,44 @@
-//! The recorded reasons why a server may lack rows although it has their GTIDs.
+//! The doubt about a server: the recorded reasons why it may lack rows although it has their GTIDs.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::GtidSet;
+
+/// The part of a server's doubt that formats before 23 have no field for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[doc(hidden)]
+pub struct RowsDoubt {
+    pub reasons: BTreeSet<MissingRows>,
+    /// The reasons that a pass of `conclave verify` could not end. The leader begins no further pass for them.
+    pub compared: BTreeSet<MissingRows>,
+    /// The number of recorded applier errors. It tells a follower that the leader has recorded the error that it has seen.
+    pub errors: u32,
+    /// The last of them. It outlasts the doubt.
+    pub last_error: ApplierError,
+}
+
+/// An applier's error after which a person may have skipped a transaction.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct ApplierError {
+    /// See [`super::Conditions::applier_failed_at`].
+    pub logged_at: Option<u64>,
+    /// The server's transactions at that time. Each skipped transaction is among them.
+    pub received: GtidSet,
+}
+
+impl RowsDoubt {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
 
 /// One such reason. A rebuild, a clean pass of `conclave verify`, or `conclave server accept` clears all of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[doc(hidden)]
 pub enum MissingRows {
     /// The server has committed a part of a transaction under that transaction's GTID.
@@ -22,11 +59,23 @@ pub enum MissingRows {
     OtherRows,
     /// The server has crashed while it did not flush its redo log at each commit, or during the recovery of a rewind.
     Crashed,
+    /// The server's applier has stopped with an error. The usual repairs skip the transaction, or change rows by hand.
+    Skipped,
+    /// The server has had errant transactions that may change rows.
+    ErrantRows,
+    /// The server has had a `BLACKHOLE` table whose rows another server keeps.
+    Blackhole,
+    /// The server has lacked transactions that its primary had in no binlog.
+    LeftBehind,
+    /// The server's primary or relay has had a filter or a setting that keeps rows out of its binlog.
+    Withheld,
+    /// The server has got transactions from a replica whose binlog may have empty ones in their place.
+    Relayed,
 }
 
 impl MissingRows {
     /// Every reason.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 15] = [
         Self::HalfStatement,
         Self::Unflushed,
         Self::HalfRebuilt,
@@ -36,6 +85,12 @@ impl MissingRows {
         Self::Unlogged,
         Self::OtherRows,
         Self::Crashed,
+        Self::Skipped,
+        Self::ErrantRows,
+        Self::Blackhole,
+        Self::LeftBehind,
+        Self::Withheld,
+        Self::Relayed,
     ];
 
     /// Whether `conclave rejoin --discard-all` copies a server for this reason alone.
@@ -55,6 +110,12 @@ impl MissingRows {
             Self::Unlogged => "unlogged",
             Self::OtherRows => "other_rows",
             Self::Crashed => "crashed",
+            Self::Skipped => "skipped",
+            Self::ErrantRows => "errant_rows",
+            Self::Blackhole => "blackhole",
+            Self::LeftBehind => "left_behind",
+            Self::Withheld => "withheld",
+            Self::Relayed => "relayed",
         }
     }
 
@@ -78,6 +139,14 @@ impl MissingRows {
             Self::InexactApplier => {
                 "it has had a setting with which its rows can differ from the primary's"
             }
+            Self::Skipped => "it may have skipped a transaction after an error of its applier",
+            Self::ErrantRows => "errant transactions may have changed its rows",
+            Self::Blackhole => "it has had a BLACKHOLE table whose rows another server keeps",
+            Self::LeftBehind => "it has missed transactions that its primary had in no binlog",
+            Self::Withheld => {
+                "its source has had a filter or a setting that keeps rows out of the binlog"
+            }
+            Self::Relayed => "it has got transactions from a replica that may have skipped them",
         }
     }
 

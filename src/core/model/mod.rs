@@ -107,7 +107,7 @@ pub use layout::Layout;
 pub use lease::{Backing, Charge, Guard, Lease};
 pub use mail::{MailDefinition, MailTls};
 #[doc(hidden)]
-pub use missing_rows::MissingRows;
+pub use missing_rows::{ApplierError, MissingRows, RowsDoubt};
 pub use optional_check::OptionalCheck;
 pub use premise::{
     Assumption, Guarantee, Inventory, Launch, NontransactionalTables, Supervision, Traits,

@@ -100,6 +100,7 @@ fn differs_by_traffic_only(mut before: ServerFacts, after: &ServerFacts) -> bool
         before.executed = before.executed.union(&after.executed.of_origins(&[writer]));
     }
     before.log_end.clone_from(&after.log_end);
+    before.conditions.rollbacks = after.conditions.rollbacks;
     before.conditions.has_partial_transaction = after.conditions.has_partial_transaction;
     if let Some((before, after)) = before.replica.as_mut().zip(after.replica.as_ref()) {
         before.heartbeats = after.heartbeats;

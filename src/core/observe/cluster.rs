@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
+    applier::Appliers,
     catch_up::CatchUp,
     change,
     interference::Interferences,
@@ -42,6 +43,7 @@ pub(super) struct Watch {
     catch_up: CatchUp,
     surplus: Surplus,
     interferences: Interferences,
+    appliers: Appliers,
     /// The primary that the observations were last compared with.
     primary: Option<ServerName>,
     /// The leader's newest question, without the answers.
@@ -194,13 +196,14 @@ impl Watch {
             && look.seen.as_ref().is_ok_and(|it| member::is_itself(state, &server, it));
         let has_new_surplus = is_primary && self.surplus.record(&mut self.view, &look);
         let has_interference = self.interferences.record((state, &mut self.view), &look, now);
+        let has_error = self.appliers.record((state, &mut self.view), &look);
         let before = self.view.replace_probe(look, now);
         let is_news = change::is_news(before, &self.view.observations[&server]);
         self.view.vouched = self.vouches.standing(self.view.observations.values());
         self.view.unarmed = self.vouches.unarmed();
         self.view.committed =
             state.primary().map(|it| self.vouches.committed(it)).unwrap_or_default();
-        is_news || has_new_surplus || has_interference
+        is_news || has_new_surplus || has_interference || has_error
     }
 
     /// Drops the findings about an earlier primary's transactions. The record supplies them while the primary does not answer.

@@ -1,6 +1,7 @@
 //! One manager's observations: pings, probes, votes and running steps. The manager and the simulator both feed an
 //! [`Observer`], and take their votes and their [`View`] from it.
 
+mod applier;
 mod ballot;
 mod catch_up;
 pub mod change;

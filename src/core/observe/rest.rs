@@ -9,7 +9,7 @@ use super::change::{self, Due};
 use crate::{
     decide::{
         ClusterView,
-        rules::{heal, learn, lease, listing, mail, witness},
+        rules::{doubt, learn, lease, listing, mail, witness},
         view::FRESH,
     },
     model::{Applier, Hearing, Micros, Mono, Receiver, Regime, ServerDefinition, ServerName},
@@ -68,7 +68,7 @@ fn has_no_work_on_record(cluster: &ClusterState) -> bool {
     cluster.chores.is_empty()
         && cluster.running_routine().is_none()
         && cluster.owed_calls.is_empty()
-        && !heal::awaits_pass(cluster)
+        && !doubt::awaits_pass(cluster)
         && cluster.locks.values().all(|locked| locked.is_empty())
         && cluster.members.values().all(is_settled)
         && listing::pending_steps(cluster).next().is_none()
@@ -150,7 +150,6 @@ mod tests {
     #[test]
     fn cluster_does_not_rest_while_the_next_pass_of_verify_is_awaited() {
         assert!(!rests(|cluster, _| {
-            cluster.definition.policy.heal = true;
             cluster.members.get_mut(&name(1)).unwrap().has_crashed_unflushed = true;
         }));
     }

@@ -1,4 +1,5 @@
 mod accounts;
+mod applier;
 mod interference;
 mod surplus;
 mod vips;

@@ -150,6 +150,9 @@ impl GroupState {
             Command::NoteFlushing { cluster, server, before, relaxed } => {
                 self.cluster_mut(&cluster)?.note_flushing(&server, before, relaxed)
             }
+            Command::DoubtRows { cluster, server, reason, error } => {
+                self.cluster_mut(&cluster)?.raise_doubt(&server, reason, error)
+            }
             Command::NoteEntrant { cluster, epoch, server, started_at } => {
                 self.cluster_mut(&cluster)?.note_entrant(epoch, &server, started_at)
             }

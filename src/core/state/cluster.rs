@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::{HeldDuties, LastFailover, history::Archive, lease::Runs, shared::Shared};
 use crate::model::{
     Actor, Attempt, Cause, ClusterDefinition, Discard, Election, Epoch, Files, Findings, GtidSet,
-    Guard, Joint, MissingRows, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind,
-    StepRecord, Traits, Vip,
+    Guard, Joint, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind, StepRecord, Traits,
+    Vip,
     comparison::{Compared, Pass},
 };
 
@@ -106,7 +106,7 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub aside: Option<crate::model::Interference>,
-    /// See [`MissingRows::HistoryReplaced`].
+    /// See [`crate::model::MissingRows::HistoryReplaced`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub has_new_history: bool,
@@ -114,10 +114,14 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "is_zero")]
     #[doc(hidden)]
     pub replacements: u32,
-    /// See [`MissingRows::Unlogged`].
+    /// See [`crate::model::MissingRows::Unlogged`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub has_skipped_unlogged: bool,
+    /// [`Self::missing_rows`] lists the whole doubt.
+    #[serde(default, skip_serializing_if = "crate::model::RowsDoubt::is_empty")]
+    #[doc(hidden)]
+    pub doubt: crate::model::RowsDoubt,
     /// Its errant transactions for which a primary has committed empty ones. These have that primary's `server_id`, so
     /// replication returns them after a restore from an older backup.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
@@ -144,7 +148,7 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub relaxed: Option<crate::model::crash::Relaxed>,
-    /// See [`MissingRows::Crashed`].
+    /// See [`crate::model::MissingRows::Crashed`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub has_crashed_unflushed: bool,
@@ -376,49 +380,10 @@ impl ClusterState {
 }
 
 impl Member {
-    /// The recorded reasons why the server may lack rows.
-    #[doc(hidden)]
-    pub fn missing_rows(&self) -> impl Iterator<Item = MissingRows> {
-        MissingRows::ALL.into_iter().filter(|reason| match reason {
-            MissingRows::HalfStatement => self.is_torn,
-            MissingRows::Unflushed => self.is_unflushed,
-            MissingRows::HalfRebuilt => self.is_half_rebuilt,
-            MissingRows::Filtered => self.traits.had_filters,
-            MissingRows::InexactApplier => self.traits.was_inexact,
-            MissingRows::HistoryReplaced => self.has_new_history,
-            MissingRows::Unlogged => self.has_skipped_unlogged,
-            MissingRows::Crashed => self.has_crashed_unflushed,
-            MissingRows::OtherRows => self.compared.differs_in_rows(),
-        })
-    }
-
     /// Whether an operator has asked for a copy that the server's GTIDs do not call for.
     pub(crate) fn awaits_copy(&self) -> bool {
         self.way_back.awaits_copy
             && self.rejoin.as_ref().is_some_and(|it| it.discard == Discard::All)
-    }
-
-    /// Clears these reasons.
-    pub(super) fn trust_rows(&mut self, is_cleared: impl Fn(MissingRows) -> bool) {
-        for reason in MissingRows::ALL.into_iter().filter(|it| is_cleared(*it)) {
-            *match reason {
-                MissingRows::HalfStatement => &mut self.is_torn,
-                MissingRows::Unflushed => &mut self.is_unflushed,
-                MissingRows::HalfRebuilt => &mut self.is_half_rebuilt,
-                MissingRows::Filtered => &mut self.traits.had_filters,
-                MissingRows::InexactApplier => &mut self.traits.was_inexact,
-                MissingRows::HistoryReplaced => &mut self.has_new_history,
-                MissingRows::Unlogged => &mut self.has_skipped_unlogged,
-                MissingRows::Crashed => {
-                    self.way_back.has_inherited_doubt &= !self.has_crashed_unflushed;
-                    &mut self.has_crashed_unflushed
-                }
-                MissingRows::OtherRows => {
-                    self.compared.forget_differences();
-                    continue;
-                }
-            } = false;
-        }
     }
 
     /// A server that was never seen.
@@ -447,6 +412,7 @@ impl Member {
             has_new_history: false,
             replacements: 0,
             has_skipped_unlogged: false,
+            doubt: Default::default(),
             injected: GtidSet::empty(),
             compared: Compared::default(),
             renewal: None,

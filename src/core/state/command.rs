@@ -471,6 +471,19 @@ pub enum Command {
         /// The start of its mysqld. `None` ends the note.
         started_at: Option<u64>,
     },
+    /// Adds a reason to the doubt about a server's rows.
+    #[doc(hidden)]
+    DoubtRows {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The server.
+        server: ServerName,
+        /// The reason.
+        reason: crate::model::MissingRows,
+        /// The sign of [`crate::model::MissingRows::Skipped`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        error: Option<crate::model::ApplierError>,
+    },
     /// Sets [`super::Member::relaxed`].
     #[doc(hidden)]
     NoteFlushing {
@@ -558,6 +571,7 @@ impl Command {
             | Command::Verify { cluster, .. }
             | Command::RenewIdentity { cluster, .. }
             | Command::NoteFlushing { cluster, .. }
+            | Command::DoubtRows { cluster, .. }
             | Command::NoteEntrant { cluster, .. }
             | Command::LeaveOut { cluster, .. } => Some(cluster),
             Command::Access { .. } | Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
@@ -637,6 +651,7 @@ impl Command {
             Command::SetAside { .. } | Command::Readopt { .. } | Command::Verify { .. } => {
                 GroupState::HEALS_IN_PLACE
             }
+            Command::DoubtRows { .. } => GroupState::OUTLASTS_QUIET,
             Command::RenewIdentity { .. }
             | Command::NoteFlushing { .. }
             | Command::NoteEntrant { .. } => GroupState::RENEWS_IDENTITIES,
@@ -711,6 +726,7 @@ impl Command {
             Command::Verify { .. } => "verify",
             Command::RenewIdentity { .. } => "renew_identity",
             Command::NoteFlushing { .. } => "note_flushing",
+            Command::DoubtRows { .. } => "doubt_rows",
             Command::NoteEntrant { .. } => "note_entrant",
             Command::Routine { .. } => "routine",
             Command::Access { .. } => "access",

@@ -212,8 +212,12 @@ impl ClusterState {
                 primary.compared.forget_differences();
                 primary.compared.differing = kept;
                 primary.trust_rows(|it| {
-                    use MissingRows::{Crashed, Filtered, InexactApplier, Unlogged};
-                    epoch.is_some() && matches!(it, Filtered | InexactApplier | Unlogged | Crashed)
+                    use MissingRows::*;
+                    epoch.is_some()
+                        && !matches!(
+                            it,
+                            HalfStatement | Unflushed | HalfRebuilt | HistoryReplaced | OtherRows
+                        )
                 });
             }
             if !primary.compared.differs()
@@ -225,17 +229,20 @@ impl ClusterState {
         }
         // A copy of a primary that may lack rows is no better than that primary.
         let is_trusted = !primary.compared.differs_in_rows();
-        let has_crashed = primary.has_crashed_unflushed;
+        let (has_crashed, of_primary) =
+            (primary.has_crashed_unflushed, primary.doubt.reasons.clone());
         for (server, part) in pass.replicas.iter().filter(|(_, it)| it.absence.is_none()) {
             let Some(member) = self.members.get_mut(server) else { continue };
             if is_trusted {
-                // Two servers that have crashed together may lack the same rows.
+                // Two servers that are in doubt for the same reason may lack the same rows.
                 let stays_in_doubt = has_crashed && member.has_crashed_unflushed;
+                let shared = &member.doubt.reasons & &of_primary;
                 match pass.is_by_table {
                     true => member.take_end(pass, server, part),
                     false => member.take_result(pass, server, part),
                 }
                 member.has_crashed_unflushed |= stays_in_doubt;
+                member.doubt.reasons.extend(shared);
             }
             if pass.scope.is_whole() {
                 member.compared.last = Some((wall_ms, part.verdict()));
@@ -244,6 +251,7 @@ impl ClusterState {
                 }
             }
         }
+        self.note_outlasting(pass);
     }
 
     /// An operator has vouched for these differing tables of a server. If that is the primary, the other side is in doubt now.

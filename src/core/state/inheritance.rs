@@ -65,7 +65,7 @@ impl Inheritance {
 
 impl Member {
     /// Whether the server is a member that nobody has drained.
-    pub(super) fn is_in_service(&self) -> bool {
+    pub(crate) fn is_in_service(&self) -> bool {
         self.standing == Standing::Member && self.left_out.is_none()
     }
 
@@ -184,6 +184,8 @@ mod tests {
         (db3.traits.had_filters, db3.traits.was_inexact) = (true, true);
         (db3.has_skipped_unlogged, db3.has_crashed_unflushed, db3.compared.more) =
             (true, true, Some(true));
+        db3.doubt.reasons =
+            MissingRows::ALL.into_iter().filter(|it| *it >= MissingRows::Skipped).collect();
         group
     }
 

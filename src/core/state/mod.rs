@@ -11,6 +11,7 @@ mod cluster;
 mod command;
 mod comparison;
 mod crash;
+mod doubt;
 #[cfg(test)]
 mod golden;
 mod history;

@@ -8,7 +8,7 @@ use std::{
 use super::{
     aside, chain,
     check::{self, Effect, Subject},
-    coverage, errant, filter,
+    coverage, doubt, errant, filter,
     fitness::{self, Purpose, Unfit},
     forgetful,
     former::{self, Override},
@@ -56,7 +56,8 @@ pub struct Field {
     /// The witnesses that must give the candidate no transaction.
     #[doc(hidden)]
     pub diverged: BTreeSet<ServerName>,
-    /// The servers whose appliers are delayed, blocked or stopped. Their binary logs will not have all that they have received.
+    /// The servers whose binary logs will not have all that they have received. Their appliers are delayed, blocked or stopped,
+    /// or may have skipped a transaction that `best` lacks.
     #[doc(hidden)]
     pub held: BTreeSet<ServerName>,
     /// The servers that are set aside, and may acknowledge if the others are too few.
@@ -180,11 +181,13 @@ pub(super) fn rank_for(
     };
     let errant = errant.into_iter().filter(|(name, set)| !is_fed(name, set)).collect();
     let purging = places::purging(seen);
+    let of_best = best.as_ref().and_then(|it| received.get(it));
     let is_held = |name: &&ServerName| {
         case.facts(name)
             .and_then(|it| it.replica.as_ref())
             .is_some_and(|it| it.delay_seconds > 0 || it.applier != crate::model::Applier::On)
             || super::readiness::blockages(seen, name, case.view.now).next().is_some()
+            || of_best.is_some_and(|it| doubt::of_donor(case, name, it).is_some())
     };
     let harmless = tolerated.iter().filter(|(name, set)| !errant::may_change_rows(case, name, set));
     Field {
@@ -314,17 +317,22 @@ fn prefer_clean(
     rows: &mut [(Score, Ranked)],
 ) {
     let keeps_every_write = case.cluster.definition.mode.keeps_every_write();
-    let has_clean = rows.iter().any(|(_, it)| {
+    let clean = rows.iter().map(|(_, it)| it).filter(|it| {
         it.against.is_empty()
             && !sets.errant.contains_key(&it.server)
             && !fitness::of(case, &it.server).has_other_rows()
     });
+    let are_in_doubt: Vec<bool> = clean.map(|it| !doubt::of(case, &it.server).is_empty()).collect();
     for (_, ranked) in rows.iter_mut().filter(|(_, it)| it.against.is_empty()) {
         let Some(own) = sets.tolerated.get(&ranked.server) else { continue };
         let sentence = format!("errant transactions {own}");
         let is_wanted = wanted == Some(&ranked.server);
         let is_needed =
             rescue::sole_holder(case.cluster).is_some_and(|(_, it)| *it == ranked.server);
+        // A `FLUSH` weighs less than a doubt about the rows.
+        let is_whole = !errant::may_change_rows(case, &ranked.server, own)
+            && doubt::of(case, &ranked.server).is_empty();
+        let has_clean = are_in_doubt.iter().any(|is_in_doubt| !is_in_doubt || !is_whole);
         if has_clean && (!is_wanted || keeps_every_write && !is_needed) {
             ranked.against.push(sentence);
         } else if keeps_every_write

@@ -39,8 +39,6 @@ pub(crate) enum Unfit {
     Rows(MissingRows),
     /// It has restarted with [`MissingRows::Unflushed`]. If its host lost power, it has GTIDs without their rows.
     RestartedUnflushed,
-    /// It has [`MissingRows::Filtered`], and no filter now. [`super::filter`] judges the filters that it still has.
-    FilterRemoved,
     /// Its `auto.cnf` may have a new `server_uuid`, and its mysqld still runs with the old one.
     AwaitsRestart,
     /// It has restarted after it was seen with a relaxed redo log, so it may have [`MissingRows::Crashed`].
@@ -71,8 +69,10 @@ impl Unfit {
             Self::Rows(Crashed) | Self::Unexamined => [RanksLast, Allows, Bars, Bars],
             Self::Rows(OtherRows)                 => [RanksLast, Allows, Bars, Bars],
             Self::CloneUnknown                    => [RanksLast, Allows, Bars, Allows],
-            Self::FilterRemoved                   => [RanksLast, Allows, Bars, Allows],
-            Self::Rows(Filtered | InexactApplier) => [Allows,    Allows, Bars, Allows],
+            Self::Rows(Filtered | InexactApplier) => [RanksLast, Allows, Bars, Allows],
+            Self::Rows(Skipped | ErrantRows)      => [RanksLast, Allows, Bars, Allows],
+            Self::Rows(Blackhole | LeftBehind)    => [RanksLast, Allows, Bars, Allows],
+            Self::Rows(Withheld | Relayed)        => [RanksLast, Allows, Bars, Allows],
         };
         match purpose {
             Purpose::Candidate => candidate,
@@ -96,7 +96,6 @@ impl Unfit {
             Self::RestartedUnflushed => {
                 "it restarted while its commits were not flushed, and may have lost rows"
             }
-            Self::FilterRemoved => "its former replication filters may have skipped rows",
             Self::AwaitsRestart => "its mysqld must restart to take its new server_uuid",
             Self::Unexamined => "it has restarted after relaxed flushing, and is not examined yet",
         }
@@ -118,9 +117,6 @@ pub(crate) fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
     let last = seen.last_answer(server);
     let has_restarted =
         seen.answer_if_up(server).is_some_and(|it| it.sync_binlog != Durability::MARK);
-    // A server shows its filters only with a replication channel.
-    let is_unfiltered =
-        last.and_then(|it| it.replica.as_ref()).is_some_and(|it| it.filters.is_empty());
     let is_changed = seen.interferences.contains_key(server)
         && !cluster.is_primary(server)
         && !found.has(Unfit::SetAside);
@@ -143,14 +139,28 @@ pub(crate) fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
             has_restarted && found.has(Unfit::Rows(MissingRows::Unflushed)),
         ),
         (
-            Unfit::FilterRemoved,
-            is_unfiltered
-                && !cluster.is_primary(server)
-                && found.has(Unfit::Rows(MissingRows::Filtered)),
+            Unfit::Rows(MissingRows::Skipped),
+            !found.has(Unfit::Rows(MissingRows::Skipped))
+                && has_unrecorded_error(cluster, seen, server),
         ),
     ];
     found.0.extend(shown.into_iter().filter_map(|(mark, is_there)| is_there.then_some(mark)));
     found
+}
+
+/// Whether this manager knows of an applier's error that the record lacks. Formats before 23 can neither store nor end it.
+pub(super) fn has_unrecorded_error(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    server: &ServerName,
+) -> bool {
+    let member = cluster.members.get(server).filter(|_| cluster.archive.is_some());
+    member.zip(seen.last_answer(server)).is_some_and(|(member, facts)| {
+        let is_new = seen.applier_errors.get(server) == Some(&member.doubt.errors)
+            || facts.conditions.applier_failed_at > member.doubt.last_error.logged_at
+            || facts.invites_skip() && !cluster.allows_for_doubt(server, MissingRows::Skipped);
+        is_new && member.uuid.as_ref() == Some(&facts.uuid) && !member.way_back.is_copying
+    })
 }
 
 /// A parallel applier commits fewer transactions than this ahead of an earlier one.
@@ -238,16 +248,13 @@ impl Fitness {
         self.has(Unfit::Emptied) || self.has(Unfit::Rows(MissingRows::HalfRebuilt))
     }
 
-    /// Whether a comparison has found other rows, or a filter or a setting may have kept rows from the server.
-    pub(crate) fn may_differ(&self) -> bool {
-        [
-            MissingRows::Filtered,
-            MissingRows::InexactApplier,
-            MissingRows::Unlogged,
-            MissingRows::OtherRows,
-        ]
-        .into_iter()
-        .any(|it| self.has(Unfit::Rows(it)))
+    /// The reasons of the doubt about its rows. A failover flushes the logs of its candidate, so [`MissingRows::Unflushed`] is none.
+    pub(crate) fn doubt(&self) -> impl Iterator<Item = MissingRows> {
+        MissingRows::ALL.into_iter().filter(|reason| match reason {
+            MissingRows::Unflushed => false,
+            MissingRows::Crashed => self.may_have_lost_rows(),
+            _ => self.has(Unfit::Rows(*reason)),
+        })
     }
 
     /// Whether a crash with relaxed flushing may have cost the server rows.

@@ -60,6 +60,8 @@ pub enum PossibleLoss {
     LastWrites,
     /// The primary has binlog filters.
     UnloggedRows,
+    /// The rows of the candidate, or of a replica that it may catch up from, are in doubt.
+    DoubtedRows,
     /// A premise is false or unchecked, so the report would not rule a loss out.
     UnmetRequirement,
 }
@@ -71,6 +73,7 @@ impl PossibleLoss {
             Self::FilteredRows => "the rows that its replication filters skip",
             Self::LastWrites => "the last writes, if the old primary's binlog cannot be read",
             Self::UnloggedRows => "the rows that the primary's binlog filters omit",
+            Self::DoubtedRows => "the rows that a server in doubt may lack",
             Self::UnmetRequirement => "writes, because a requirement is not met",
         }
     }
@@ -225,9 +228,21 @@ impl<'a> Prospect<'a> {
                 !cluster.definition.mode.keeps_every_write() && !self.reads_binlog,
                 PossibleLoss::LastWrites,
             ),
+            (self.rests_on_doubt(to), PossibleLoss::DoubtedRows),
             (self.has_risks, PossibleLoss::UnmetRequirement),
         ];
         losses.into_iter().find_map(|(is_so, loss)| is_so.then_some(loss))
+    }
+
+    fn rests_on_doubt(&self, to: &ServerName) -> bool {
+        let Case { cluster, seen, .. } = self.case;
+        let received = seen.last_answer(to).map(|it| it.received()).unwrap_or_default();
+        let mut donors = cluster.members.keys().filter(|it| *it != to && !cluster.is_primary(it));
+        !super::doubt::of(self.case, to).is_empty()
+            || donors.any(|it| {
+                self.case.facts(it).is_some()
+                    && super::doubt::of_donor(self.case, it, &received).is_some()
+            })
     }
 }
 

@@ -4,18 +4,18 @@
 //! They never discard a transaction that may have been acknowledged (safety invariant 11).
 
 use super::{
-    ackers, check, crash, errant, fitness,
+    ackers, check, crash, doubt, errant, fitness,
     next::{self, Awaited, Next},
     postponement, rejoin, traits, verdict, verify,
 };
 use crate::{
     decide::{case::Case, view::Move},
     model::{
-        Actor, Applier, Attempt, Boot, Cause, Discard, GtidSet, OrderlyStop, Receiver, Rejoin,
-        ReplicaFacts, Route, ServerFacts, ServerName, StepKind,
-        comparison::{Pass, PassChange, Scope, Verdict},
+        Actor, Applier, Attempt, Boot, Cause, Discard, GtidSet, MissingRows, OrderlyStop, Receiver,
+        Rejoin, ReplicaFacts, Route, ServerFacts, ServerName, StepKind,
+        comparison::{Pass, PassChange, Scope},
     },
-    state::{ClusterState, Command, GroupState, Member, Standing},
+    state::{Command, GroupState, Member, Standing},
 };
 
 pub(super) fn request(case: Case<'_>, server: &ServerName, rejoin: Rejoin) -> Move {
@@ -153,34 +153,59 @@ pub(in crate::decide) fn is_in_doubt(case: Case<'_>, server: &ServerName, member
 /// The managers repeat a pass that has ended without a verdict after this time.
 const PASS_PAUSE_MS: u64 = 3_600_000;
 
-/// Whether a server has a doubt that the managers' own pass is to end.
-pub fn awaits_pass(cluster: &ClusterState) -> bool {
-    let is_doubted = |it: &Member| {
-        it.has_crashed_unflushed && it.standing == Standing::Member && it.compared.last.is_none()
-    };
-    cluster.definition.policy.heal && cluster.members.values().any(is_doubted)
-}
+/// The command that waits for a pass needs this time to fetch its report, which the next pass replaces.
+const REPORT_MS: u64 = 5_000;
 
-/// Begins a pass of `conclave verify` for the doubts that no copy ends: that of the primary, and that of a replica which the
-/// cluster cannot spare or the managers cannot copy.
+/// Between two of their passes, the managers pause this many times as long as the first one has worked.
+const PASS_SHARE: u64 = 4;
+
+/// Begins a pass of `conclave verify` for the doubts whose signs have ended, also without the policy `heal`. With that policy,
+/// a copy comes first after a crash.
 pub(super) fn compare(case: Case<'_>) -> Option<Move> {
-    let Case { view, cluster, .. } = case;
-    let is_recent = |it: &Pass| {
-        let has_verdict =
-            it.error.is_none() && it.replicas.values().all(|it| it.verdict() == Verdict::Equal);
-        it.ended_ms.is_none_or(|at| {
-            it.actor == Actor::Group && !has_verdict && view.wall_ms.abs_diff(at) < PASS_PAUSE_MS
-        })
+    let Case { view, cluster, seen } = case;
+    let (name, primary) = cluster.primary().and_then(|it| cluster.members.get_key_value(it))?;
+    // Only a pass over all servers can end the doubt about the primary.
+    let is_whole = || {
+        cluster.members.values().all(|it| !it.compared.differs_in_rows() && it.rejoin.is_none())
+            && cluster.chores.is_empty()
+            && is_healed(case)
     };
-    let is_due = awaits_pass(cluster)
-        && cluster.members.values().all(|it| !it.compared.differs_in_rows() && it.rejoin.is_none())
+    let is_ready = |(server, member): &(&ServerName, &Member)| {
+        let mut ended = doubt::uncompared(member).filter(|it| !doubt::persists(case, server, *it));
+        let needs_all = |reason: MissingRows| {
+            *server == name
+                || reason == MissingRows::Crashed && cluster.definition.policy.heal
+                || fitness::of(case, name).may_have_lost_rows()
+        };
+        ended.any(|it| !needs_all(it) || is_whole())
+            && member.rejoin.is_none()
+            && (*server == name || verify::is_readable(case, server))
+    };
+    let ready: Vec<&ServerName> = cluster.members.iter().filter(is_ready).map(|it| it.0).collect();
+    let is_recent = |pass: &Pass| {
+        let has_verdict = pass.error.is_none()
+            && ready.iter().filter_map(|it| pass.replicas.get(*it)).all(|it| it.absence.is_none());
+        let pause = match (pass.actor == Actor::Group, has_verdict) {
+            (true, false) => PASS_PAUSE_MS,
+            (true, true) => pass.tally.worked_ms.saturating_mul(PASS_SHARE),
+            (false, _) => 0,
+        };
+        pass.ended_ms.is_none_or(|at| view.wall_ms.abs_diff(at) < pause.max(REPORT_MS))
+    };
+    let is_due = !ready.is_empty()
+        && !primary.compared.differs_in_rows()
+        && case.facts(name).is_some_and(ServerFacts::is_writable)
+        && !verdict::is_in_doubt(case)
         && cluster.pause.is_none()
-        && cluster.chores.is_empty()
+        && seen.running.is_empty()
         && !cluster.pass.as_deref().is_some_and(is_recent)
-        && is_healed(case)
         && !cluster.members.iter().any(|it| matches!(copy(case, it), Some(Next::Ask(_))));
-    let name = &cluster.definition.name;
-    let pass = is_due.then(|| verify::plan(view, name, Scope::default(), None, Actor::Group))?;
+    let server = match ready[..] {
+        [only] if only != name => Some(only.clone()),
+        _ => None,
+    };
+    let (name, scope) = (&cluster.definition.name, Scope { server, ..Scope::default() });
+    let pass = is_due.then(|| verify::plan(view, name, scope, None, Actor::Group))?;
     let change = PassChange::Begin(Box::new(pass.ok()?));
     Some(Move::propose(Command::Verify { cluster: name.clone(), change, wall_ms: view.wall_ms }))
 }

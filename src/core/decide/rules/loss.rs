@@ -1,6 +1,6 @@
 //! The report's line on loss. It says what the managers checked, and which premises they could not rely on.
 
-use super::{check, coverage, filter, fitness, rescue, variables};
+use super::{check, coverage, doubt, filter, fitness, rescue, variables};
 use crate::{
     decide::case::Case,
     model::{Attempt, Election, Family, GtidSet, Mode, loss::TailFate},
@@ -119,13 +119,20 @@ pub(super) fn of_switchover(case: Case<'_>, election: &Election) -> String {
 
 /// See [`Election::may_lack_rows`].
 pub(in crate::decide) fn may_lack_rows(case: Case<'_>, election: &Election) -> bool {
+    use crate::model::MissingRows::{Filtered, InexactApplier, OtherRows, Unlogged};
     let Case { view, cluster, seen } = case;
     let mut appliers = election.donor.iter().chain([&election.candidate]);
     let primaries = cluster.regimes.iter().map(|it| &it.primary);
-    let mut holders = primaries.chain(appliers.clone());
+    // A crash or a skip on another server costs the candidate no row, unless that server passes the skip on.
+    let is_shared = |it| matches!(it, Filtered | InexactApplier | Unlogged | OtherRows);
+    let mut others = primaries.chain(&election.donor);
     let may_lack = filter::own(seen, &election.candidate).is_some()
-        || fitness::of(case, &election.candidate).may_have_lost_rows()
-        || holders.any(|it| fitness::recorded(cluster, it).may_differ())
+        || fitness::of(case, &election.candidate).doubt().next().is_some()
+        || election
+            .donor
+            .iter()
+            .any(|it| doubt::of_catch_up(case, &election.candidate, it).is_some())
+        || others.any(|it| fitness::recorded(cluster, it).doubt().any(is_shared))
         || filter::of_primary(cluster, seen).is_some()
         || appliers.any(|it| variables::INEXACT_APPLIER.on(case, it).is_some())
         || cluster
@@ -169,8 +176,15 @@ fn of_candidate(case: Case<'_>, election: &Election) -> Vec<String> {
             "{candidate}: no difference from the primary (conclave verify has found one in {it})"
         )
     }));
-    out.extend(fitness::of(case, candidate).may_have_lost_rows().then(|| {
-        format!("{candidate}: all rows of its transactions (it has crashed with relaxed flushing)")
+    let reasons = Some(doubt::of(case, candidate)).filter(|it| !it.is_empty());
+    out.extend(
+        reasons.map(|it| format!("{candidate}: no doubt about its rows ({})", doubt::words(&it))),
+    );
+    out.extend(election.donor.iter().filter_map(|donor| {
+        let why = doubt::of_catch_up(case, candidate, donor)?.sentence();
+        Some(format!(
+            "{donor}: no doubt about the rows that it has passed on to {candidate} ({why})"
+        ))
     }));
     // A server shows its filters only with a replication channel.
     let has_no_channel = case.seen.last_answer(candidate).is_some_and(|it| it.replica.is_none());

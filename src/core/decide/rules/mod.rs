@@ -15,6 +15,8 @@ pub mod classify;
 mod copy;
 pub mod coverage;
 pub(in crate::decide) mod crash;
+#[doc(hidden)]
+pub mod doubt;
 pub mod durability;
 mod entrant;
 pub mod errant;

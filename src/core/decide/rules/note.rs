@@ -2,11 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    check,
-    fitness::{self, Unfit},
-    member,
-};
+use super::{check, doubt, member};
 use crate::{
     decide::{case::Case, view::View},
     model::{
@@ -43,12 +39,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
     let settings = grouped(case, |server| texts(server, check::USUAL_SETTINGS));
     out.extend(settings.map(|(what, servers)| Note::UnusualSetting { servers, what }));
     out.extend(unseen_roles(case));
-    let in_doubt = case.cluster.members.keys().filter(|it| {
-        member::is_member(case.cluster, it)
-            && !fitness::has_forgotten_gtids(case.cluster, case.seen, it)
-            && fitness::of(case, it).has(Unfit::Rows(MissingRows::HistoryReplaced))
-    });
-    out.extend(in_doubt.map(|it| Note::RowsInDoubt { server: it.clone() }));
+    out.extend(case.cluster.members.keys().filter_map(|it| of_doubt(case, it)));
     let releases = grouped(case, |server| {
         let facts = case.seen.last_answer(&server.name);
         facts
@@ -86,6 +77,17 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
     });
     out.extend(definitions.map(|(objects, servers)| Note::DefinitionsDiffer { servers, objects }));
     out
+}
+
+/// A crash, and a reset that only a copy repairs, are problems.
+fn of_doubt(case: Case<'_>, server: &ServerName) -> Option<Note> {
+    let reasons = doubt::of(case, server);
+    let is_problem = |it: &MissingRows| match it {
+        MissingRows::HistoryReplaced => doubt::persists(case, server, *it),
+        _ => *it == MissingRows::Crashed,
+    };
+    (member::is_member(case.cluster, server) && !reasons.iter().all(is_problem))
+        .then(|| Note::RowsInDoubt { server: server.clone(), why: doubt::words(&reasons) })
 }
 
 /// The notes that follow from the cluster file alone.

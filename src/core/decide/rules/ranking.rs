@@ -2,7 +2,7 @@
 //! decides between them.
 
 use super::{
-    backlog, chain, filter,
+    backlog, chain, doubt, filter,
     fitness::{self, Purpose},
     lag, readiness, requirement, rescue, traits,
 };
@@ -86,6 +86,9 @@ const FIT: &[Criterion] = &[
             && traits::of(it.case, &it.server.name).tables.is_none_or(|tables| !tables.is_empty());
         against(may_tear, "ranked last because it may keep half of a statement")
     }),
+    by("has no rows that are in doubt", |it, _| {
+        mark((!doubt::of(it.case, &it.server.name).is_empty()).into(), None)
+    }),
     by("has no errant transactions, or else has them all in its binlog", |it, _| {
         let purged = against(
             it.has_purged_errant(),
@@ -116,7 +119,7 @@ const FIT: &[Criterion] = &[
             None,
         )
     }),
-    by("has no mark that puts its rows in doubt", |it, _| {
+    by("has fewer signs of missing rows", |it, _| {
         let found = fitness::of(it.case, &it.server.name);
         let marks = || found.with(fitness::Effect::RanksLast, Purpose::Candidate);
         let sentences =
@@ -315,7 +318,7 @@ mod tests {
         let score = |at: &[usize]| {
             Score((0..criteria().count()).map(|it| at.contains(&it).into()).collect())
         };
-        let decided = score(&[20]).advantage_over(&score(&[14]));
+        let decided = score(&[21]).advantage_over(&score(&[15]));
         assert_eq!(decided.unwrap(), "it has the better promotion setting (preferred)");
     }
 }

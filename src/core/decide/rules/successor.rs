@@ -4,8 +4,8 @@ use super::{aside, fault::Fault, member, owner, verdict, witness};
 use crate::{
     decide::{case::Case, view::View},
     model::{
-        ClusterName, GtidSet, Interference, Problem, Receiver, Refusal, ReplicaFacts, ServerFacts,
-        ServerName,
+        ClusterName, GtidSet, Interference, MissingRows, Problem, Receiver, Refusal, ReplicaFacts,
+        ServerFacts, ServerName,
     },
     state::{Command, GroupState, Standing},
 };
@@ -135,7 +135,9 @@ impl Successor<'_> {
         if !self.lacks.is_empty() {
             return Some(format!("{new} lacks transactions of {old}: {}", self.lacks));
         }
-        if cluster.members.get(new).is_some_and(|it| it.missing_rows().next().is_some()) {
+        // Every replica lacks the rows that the primary's binlog still omits.
+        let is_own = |it| it != MissingRows::Withheld || !super::doubt::persists(case, new, it);
+        if cluster.members.get(new).is_some_and(|it| it.missing_rows().any(is_own)) {
             return Some(format!("the rows of {new} are in doubt"));
         }
         let others = || cluster.members.keys().filter(|it| ![old, new].contains(it));

@@ -135,13 +135,14 @@ pub fn refusals(case: Case<'_>, wish: &Wish, plan: &Switchover) -> Vec<Refusal> 
 /// Only the loss of the primary is a reason to promote a replica whose rows differ, or are in doubt.
 fn differing(case: Case<'_>, server: &ServerName) -> Option<Refusal> {
     let (marks, cluster) = (fitness::of(case, server), &case.cluster.definition.name);
-    let why = match (marks.has_other_rows(), marks.may_have_lost_rows()) {
+    let reasons = super::doubt::of(case, server);
+    let why = match (marks.has_other_rows(), !reasons.is_empty()) {
         (true, _) => format!(
             "{}; if they are the right ones, run `conclave server accept {cluster} {server}`",
             MissingRows::OtherRows.sentence()
         ),
         (_, true) => {
-            format!("{}; run `conclave verify {cluster}` first", MissingRows::Crashed.sentence())
+            format!("{}; run `conclave verify {cluster}` first", super::doubt::words(&reasons))
         }
         (false, false) => return None,
     };

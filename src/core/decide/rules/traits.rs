@@ -66,14 +66,10 @@ pub(in crate::decide) fn to_record(case: Case<'_>, server: &ServerName) -> Trait
         .and_then(|it| it.replica.as_ref())
         .filter(|_| cluster.members.get(server).is_some_and(|it| it.rejoin.is_none()));
     let delay = primary.map(|_| 0).or(link.map(|it| it.delay_seconds));
-    let has = |harm: &variables::Harm| harm.on(case, server).is_some();
-    let logs_partly =
-        has(&variables::UNLOGGED_ROWS) || setup.is_some_and(|it| !it.binlog_filters.is_empty());
     // An audit from the time as a follower may show a setting whose doubt has ended since.
     let audited = seen.audits.get(server).and_then(|it| it.setup.as_ref());
     let is_outdated = audited.is_some_and(|(at, _)| *at < case.view.leads_since);
-    let is_inexact =
-        primary.is_some() && logs_partly || link.is_some() && has(&variables::INEXACT_APPLIER);
+    let is_inexact = link.is_some() && variables::INEXACT_APPLIER.on(case, server).is_some();
     // An empty finding is stored only in place of an earlier one.
     let found = Traits {
         harmful: setup

@@ -42,6 +42,7 @@ pub(super) static INEXACT_APPLIER: Harm = Harm {
         Variable(&["server_id_bits"], OtherThan("32")),
         Variable(&["default_storage_engine"], Value("BLACKHOLE")),
         Variable(&["enforce_storage_engine"], Value("BLACKHOLE")),
+        Variable(&["ASSIGN_GTIDS_TO_ANONYMOUS_TRANSACTIONS"], OtherThan("OFF")),
     ],
     effect: "its applier can count a transaction as executed without the primary's rows",
 };

@@ -61,7 +61,7 @@ fn each_recorded_mark_leaves_its_purposes() {
         (|it| it.is_half_rebuilt = true, ""),
         (|it| it.is_torn = true, "acker reader"),
         (|it| it.traits.had_filters = true, "candidate acker reader"),
-        (|it| it.traits.was_inexact = true, "first candidate acker reader"),
+        (|it| it.traits.was_inexact = true, "candidate acker reader"),
     ];
     for (at, (mark, wanted)) in table.into_iter().enumerate() {
         assert_eq!(purposes(&marked(mark)), wanted, "row {at}");

@@ -75,7 +75,7 @@ fn inherited_record_starts_no_server_and_copies_none() {
         crate::decide::rules::heal::is_in_doubt(case, &name(3), &case.cluster.members[&name(3)])
     };
     assert!(!wants_copy(&group));
-    assert!(crate::decide::rules::heal::awaits_pass(group.cluster()));
+    assert!(crate::decide::rules::doubt::awaits_pass(group.cluster()));
     group.cluster_mut().members.get_mut(&name(3)).unwrap().way_back.has_inherited_doubt = false;
     assert!(wants_copy(&group));
 }

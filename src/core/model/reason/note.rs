@@ -92,16 +92,20 @@ codes! {
         examples: [Self::NewerRelease { servers: vec!["db3".into()], product: "MariaDB 12.3.2".into() }],
     }
 
-    /// A person has replaced the GTID history of this replica.
-    RowsInDoubt { server: ServerName } => {
+    /// The managers have seen a sign that this server's rows differ from those of the others.
+    RowsInDoubt { server: ServerName, why: String } => {
         code: "note.rows_in_doubt",
         server: Some(server),
-        sentence: format!("{server} is no candidate and gets no readers, because its GTID history was reset or replaced"),
-        cause: "A dump sets gtid_purged before it loads the rows. After an interrupted load, the server has GTIDs without \
-            their rows.",
-        remedy: "Run `conclave verify CLUSTER --server SERVER`. If you have checked its rows yourself, run `conclave server \
+        sentence: format!("the rows of {server} are in doubt: {why}"),
+        cause: "Equal GTIDs do not prove equal rows. A replica in doubt is promoted last, and is no donor. After a reload from a \
+            dump it is no candidate, and gets no readers. The leader compares the rows once, when the cause has ended and the \
+            server replicates. Equal rows end the doubt.",
+        remedy: "If this note stays, run `conclave verify CLUSTER`. If you have checked the rows yourself, run `conclave server \
             accept CLUSTER SERVER`.",
-        examples: [Self::RowsInDoubt { server: "db2".into() }],
+        examples: [Self::RowsInDoubt {
+            server: "db2".into(),
+            why: crate::model::MissingRows::Skipped.sentence().into(),
+        }],
         needs_operator: true,
     }
 

@@ -147,7 +147,10 @@ pub(super) fn readable_donor(subject: Subject<'_>) -> Option<Need> {
 pub(super) fn unfiltered_rows(subject: Subject<'_>) -> Option<Need> {
     let case = subject.member().filter(|it| it.may_be_primary())?.case?;
     let (cluster, name) = (&subject.definition.name, &subject.server.name);
-    fitness::of(case, name).has(Unfit::FilterRemoved).then(|| {
+    // A server shows its filters only with a replication channel.
+    let is_removed = subject.facts.replica.as_ref().is_some_and(|it| it.filters.is_empty());
+    let had_one = fitness::of(case, name).has(Unfit::Rows(MissingRows::Filtered));
+    (had_one && is_removed && !subject.cluster.is_primary(name)).then(|| {
         Need::by_hand(
             "the rows that its former replication filters have skipped",
             format!("-- run: conclave verify {cluster} --server {name}\n-- or, if you have checked its rows: conclave server accept {cluster} {name}"),

@@ -24,8 +24,8 @@ use crate::{
     decide::{
         case::Case,
         rules::{
-            ackers, aside, crash, harden, heal, identity, lease, next::Next, order, owner, traits,
-            verdict, witness,
+            ackers, aside, crash, doubt, harden, heal, identity, lease, next::Next, order, owner,
+            traits, verdict, witness,
         },
         view::Move,
     },
@@ -76,7 +76,10 @@ pub(in crate::decide) fn records(case: Case<'_>) -> impl Iterator<Item = Move> {
     servers
         .flat_map(move |it| {
             let of_data = identity::record(case, it).or_else(|| crash::record(case, it));
-            of_data.into_iter().chain(super::entrant::record(case, it))
+            of_data
+                .into_iter()
+                .chain(doubt::record(case, it))
+                .chain(super::entrant::record(case, it))
         })
         .map(Move::propose)
 }

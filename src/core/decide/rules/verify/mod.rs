@@ -100,6 +100,12 @@ fn absence(case: Case<'_>, server: &ServerName) -> Option<Absence> {
         .then_some(Absence::NotReplicating)
 }
 
+/// Whether a pass could read the replica now.
+pub(super) fn is_readable(case: Case<'_>, server: &ServerName) -> bool {
+    let source = case.cluster.primary().and_then(|it| case.facts(it));
+    source.is_some_and(|it| readable(case, it, server).is_ok())
+}
+
 /// A new pass. Without a rate, it follows the servers' load.
 ///
 /// # Errors

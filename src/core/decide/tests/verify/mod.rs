@@ -1,5 +1,6 @@
 //! The record of `conclave verify`, and its effect on failovers and on status.
 
+mod doubt;
 mod tables;
 
 use super::{bereft_view, facts_of, ranking, seen};
@@ -217,7 +218,7 @@ fn pass_waits_for_a_lagging_replica_and_not_for_a_delayed_one() {
 fn replica_with_another_index_is_promoted_before_one_that_lacks_rows() {
     let group = passed(group(), &[(2, rows()), (3, index())]);
     assert_eq!(ranking(&bereft_view(&group), None)[0].server, name(3));
-    assert!(!fitness::recorded(group.cluster(), &name(3)).may_differ());
+    assert!(!fitness::recorded(group.cluster(), &name(3)).has_other_rows());
 }
 
 #[test]
