@@ -434,8 +434,8 @@ pub struct ServerDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra: Option<ExtraDocument>,
     /// Why the server may lack rows although it has their GTIDs: `half_statement`, `unflushed`, `half_rebuilt`, `filtered`,
-    /// `inexact_applier`, `history_replaced`, `unlogged`, `other_rows` and `other_definition`. A clean pass of `conclave verify`
-    /// clears them, and so does `conclave server accept`.
+    /// `inexact_applier`, `history_replaced`, `unlogged`, `other_rows`, `crashed`, `skipped`, `errant_rows`, `blackhole`,
+    /// `left_behind`, `withheld` and `relayed`. A clean pass of `conclave verify` clears them, and so does `conclave server accept`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_rows: Vec<String>,
     /// Its last pass of `conclave verify` over all schemas; missing: it has had none.

@@ -201,8 +201,8 @@ impl Inspector<'_> {
         let Some(at) = place(cluster, server) else { return false };
         let deadline = began.plus(DATA_AUDIT_DEADLINE);
         let tables = match cluster.definition.policy.skip_checks.contains(&OptionalCheck::Tables) {
-            true => Ok(None),
-            false => self.mysql.nontransactional_tables(&at, deadline).await,
+            true => Ok((None, None)),
+            false => self.mysql.engines(&at, deadline).await.map(|it| (it.0, Some(it.1))),
         };
         let errant = self.live.with_probes(name, |seen| errant_of(cluster, seen, server));
         if read.is_outdated_by(&errant) {
@@ -217,14 +217,21 @@ impl Inspector<'_> {
         let mut is_urgent = false;
         self.live.audited(name, server, |audit| match (tables, &mut audit.data) {
             (_, Some((other, _))) if *other > began => {}
-            (Ok(tables), data) => {
-                *data = Some((began, DataReport { tables, harmless, inert, examined: errant }));
+            (Ok((tables, blackholes)), data) => {
+                *data = Some((
+                    began,
+                    DataReport { tables, blackholes, harmless, inert, examined: errant },
+                ));
                 audit.succeed(AuditKind::Data);
             }
             // The host's audit then looks for the tables, and the record stands in until it has.
             (Err(()), data) => {
                 let at = data.as_ref().map_or(began, |it| it.0);
-                *data = Some((at, DataReport { tables: None, harmless, inert, examined: errant }));
+                let blackholes = data.take().and_then(|it| it.1.blackholes);
+                *data = Some((
+                    at,
+                    DataReport { tables: None, blackholes, harmless, inert, examined: errant },
+                ));
                 is_urgent =
                     audit.failure(AuditKind::Data).is_some_and(|(_, has_expired)| !has_expired);
             }

@@ -42,10 +42,20 @@ impl MysqlPort {
         place: &Place,
         deadline: Mono,
     ) -> Result<Option<NontransactionalTables>, PortError> {
+        Ok(self.engines(place, deadline).await?.0)
+    }
+
+    /// [`Self::nontransactional_tables`], and the `BLACKHOLE` tables that the account sees.
+    pub(crate) async fn engines(
+        &self,
+        place: &Place,
+        deadline: Mono,
+    ) -> Result<(Option<NontransactionalTables>, BTreeSet<String>), PortError> {
         let Listing { sees_all, mut others, names } =
             self.listing(place, |_| premises::ask_engines(), read, deadline).await?;
+        let blackholes = others.extract_if(.., |it| it.0 == "BLACKHOLE").map(|it| it.1).collect();
         others.retain(|(engine, _)| !names.contains(engine));
-        Ok((sees_all || !others.is_empty()).then(|| others.into_iter().collect()))
+        Ok(((sees_all || !others.is_empty()).then(|| others.into_iter().collect()), blackholes))
     }
 
     /// Those of the `errant` transactions that the server's binary log holds, and that change no row. The

@@ -146,6 +146,10 @@ pub(super) struct Eye {
     binlog_filters: Option<(u32, String)>,
     /// The connection of the last probe, its `gtid_purged`, and its `purged_in_first_binlog`.
     purged: Option<(u32, GtidSet, bool)>,
+    /// How often a session had started replication, at the last probe.
+    starts: u64,
+    /// The connection, those starts and whether the applier had failed, when the error log was last read, and the result.
+    applier_error: Option<((u32, u64, bool), Option<u64>)>,
     /// The last look found a MySQL 5.6 that waits for the rest of a transaction.
     pub(super) waits_for_rest: bool,
 }
@@ -197,6 +201,7 @@ impl Eye {
         }
         facts.conditions.started_at = wire.started_at;
         self.note_purge(wire, (&mut facts, sight), deadline).await?;
+        self.note_applier_error(wire, &mut facts, deadline).await?;
         if sight == Sight::Whole {
             neighbours::note_connected(wire, &mut facts, deadline).await?;
         }
@@ -241,6 +246,27 @@ impl Eye {
         };
         self.purged = is_asked.then(|| (wire.id(), facts.purged.clone(), is_first));
         facts.conditions.purged_in_first_binlog = is_first;
+        Ok(())
+    }
+
+    /// `START REPLICA` clears an applier's error, so only the error log shows one that a person has skipped between two probes.
+    /// That log is read after each such statement.
+    async fn note_applier_error(
+        &mut self,
+        wire: &mut Wire,
+        facts: &mut ServerFacts,
+        deadline: Mono,
+    ) -> Result<(), Fault> {
+        let has_failed = facts.invites_skip();
+        let is_asked = facts.has_persist() && (self.starts > 0 || has_failed);
+        let Some(link) = facts.replica.as_ref().filter(|_| is_asked) else { return Ok(()) };
+        let now = (wire.id(), self.starts, has_failed);
+        let failed_at = match self.applier_error.filter(|it| it.0 == now) {
+            Some((_, known)) => known,
+            None => past::applier_failed_at(wire, &link.options.channel, deadline).await?,
+        };
+        (self.applier_error, facts.conditions.applier_failed_at) =
+            (Some((now, failed_at)), failed_at);
         Ok(())
     }
 
@@ -360,7 +386,12 @@ impl Eye {
                     None => facts.inbound = inbound,
                 }
                 self.lacks_gtids = facts.has_no_gtids();
-                tell_counters(&mut facts, sets.get(2).map_or(&[], Vec::as_slice)).map_err(odd)?;
+                let counters = sets.get(2).map_or(&[][..], Vec::as_slice);
+                tell_counters(&mut facts, counters).map_err(odd)?;
+                let is_start =
+                    |it: &Named<'_>| it.is("Variable_name", "Com_replica_start") == Ok(true);
+                let starts = counters.iter().map(Named).find(is_start);
+                self.starts = starts.and_then(|it| it.value("Value").ok()).unwrap_or(0);
                 if self.is_tableless {
                     return Ok(facts);
                 }

@@ -1,6 +1,9 @@
 //! The call behind `conclave errant`.
 
-use conclave_core::model::{ClusterName, GtidSet};
+use conclave_core::{
+    decide::doubt,
+    model::{ClusterName, GtidSet},
+};
 
 use super::{ApiError, Asker, Service, document};
 use crate::api::{
@@ -22,8 +25,16 @@ impl<D: Desk> Service<D> {
         let Some((mysql, cluster)) = self.desk.mysql().zip(group.get(&name)) else {
             return Err(ApiError::unavailable("this manager has no connection to the servers"));
         };
+        let view = self.desk.snapshot_of(&name).view;
         let found =
             errant::answer(mysql, cluster, &ask).await.map_err(ApiError::failed_precondition)?;
+        for server in found.servers.iter().filter(|_| found.is_injected) {
+            let (server, own) =
+                (server.name.as_str().into(), server.gtids.parse().unwrap_or_default());
+            if let Some(command) = doubt::of_injection(&view, &name, &server, &own) {
+                self.propose(command).await?;
+            }
+        }
         let errant: GtidSet = found.gtids.parse().unwrap_or_default();
         if found.is_injected && !errant.is_exact() {
             self.needs_interventions()?;

@@ -584,6 +584,8 @@ fn identity_and_flushing(story: &mut Story) {
 fn interval_and_restore(story: &mut Story) {
     story.fail_over();
     story.put("note_interval", json!({"passed_ms": 60_000}));
+    let error = json!({"logged_at": 1_700_000_000_000_000_u64, "received": ""});
+    story.put("doubt_rows", json!({"server": "db3", "reason": "skipped", "error": error}));
     let inheritance = json!({
         "pause": {"actor": ann(), "reason": "disks"}, "interval": [1, 60_000], "members": story.now()["members"],
         "attempts": story.now()["history"], "accepted": "", "locks": {},

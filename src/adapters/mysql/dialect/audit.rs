@@ -77,7 +77,10 @@ pub(in crate::adapters::mysql) const ASK_USERS: &str =
 
 /// The options of MySQL 8's channels that checks need. A primary's channels lead out of the cluster.
 pub(in crate::adapters::mysql) const ASK_CHANNEL_OPTIONS: &str = "SELECT NETWORK_INTERFACE AS SOURCE_BIND, NETWORK_NAMESPACE, \
-     SOURCE_CONNECTION_AUTO_FAILOVER FROM performance_schema.replication_connection_configuration WHERE @@GLOBAL.read_only";
+     SOURCE_CONNECTION_AUTO_FAILOVER, \
+     IF(ASSIGN_GTIDS_TO_ANONYMOUS_TRANSACTIONS_TYPE = 'OFF', '', ASSIGN_GTIDS_TO_ANONYMOUS_TRANSACTIONS_TYPE) \
+     AS ASSIGN_GTIDS_TO_ANONYMOUS_TRANSACTIONS FROM performance_schema.replication_connection_configuration \
+     JOIN performance_schema.replication_applier_configuration USING (CHANNEL_NAME) WHERE @@GLOBAL.read_only";
 
 /// See [`conclave_core::model::Setup::unloaded_plugins`].
 pub(in crate::adapters::mysql) const ASK_UNLOADED_PLUGINS: &str = "SELECT DISTINCT plugin FROM mysql.user WHERE LENGTH(plugin) > 0 AND \

@@ -43,7 +43,7 @@ const STATE: &str = "SELECT @@version AS version, \
     SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', 'Rpl_semi_sync_master_clients', \
     'Rpl_semi_sync_master_wait_sessions', 'Rpl_semi_sync_slave_status', \
      'Rpl_semi_sync_master_status', 'Com_start_slave', 'Com_stop_slave', 'Com_start_all_slaves', \
-     'Com_stop_all_slaves', 'Rpl_status', 'Com_kill', 'Slave_open_temp_tables')";
+     'Com_stop_all_slaves', 'Rpl_status', 'Com_kill', 'Handler_rollback', 'Slave_open_temp_tables')";
 
 /// The options of a connection that filter by GTID domain, and their columns in the status.
 const DOMAIN_FILTERS: [(&str, &str); 2] = [
@@ -124,6 +124,7 @@ pub(super) fn facts(sets: &[Vec<Row>]) -> Result<ServerFacts, Odd> {
                 && count("Slave_open_temp_tables").is_ok_and(|open| open > 0),
             rescues_on_own_channel: rescues
                 .is_some_and(|row| row.text("Connection_name").is_ok_and(|it| it.is_empty())),
+            rollbacks: status("Handler_rollback").ok().and_then(|count| count.parse().ok()),
             kills: status("Com_kill").ok().and_then(|count| count.parse().ok()),
             ..Conditions::default()
         },

@@ -12,12 +12,15 @@ fn nontransactional() -> String {
     )
 }
 
-/// The account's grants, one table of each other engine than InnoDB, and the engines that can roll back.
+/// The account's grants, one table of each other engine than InnoDB, and the engines that can roll back. It lists every
+/// `BLACKHOLE` table.
 pub(in crate::adapters::mysql) fn ask_engines() -> String {
     format!(
-        "SHOW GRANTS; SELECT ENGINE AS engine, MIN(CONCAT(TABLE_SCHEMA, '.', TABLE_NAME)) AS name {} GROUP BY ENGINE; \
-         SELECT ENGINE FROM information_schema.engines WHERE TRANSACTIONS = 'YES'",
-        nontransactional()
+        "SHOW GRANTS; SELECT ENGINE AS engine, MIN(CONCAT(TABLE_SCHEMA, '.', TABLE_NAME)) AS name \
+         FROM information_schema.tables WHERE TABLE_SCHEMA NOT IN {SYSTEM_SCHEMAS} AND TABLE_TYPE <> 'TEMPORARY' \
+         AND ENGINE NOT IN ('InnoDB', 'FEDERATED') \
+         GROUP BY ENGINE, IF(ENGINE = 'BLACKHOLE', CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), ''); \
+         SELECT ENGINE FROM information_schema.engines WHERE TRANSACTIONS = 'YES'"
     )
 }
 

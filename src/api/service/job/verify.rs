@@ -3,7 +3,7 @@
 use conclave_core::{
     decide::verify,
     model::{
-        ClusterName,
+        Actor, ClusterName,
         comparison::{Pass, PassChange, Scope},
     },
     state::{Command, GroupState, Shared},
@@ -36,10 +36,7 @@ impl<D: Desk> Service<D> {
             why: format!("cancelled by {}", asker.name),
         };
         let (id, changes) = match ask.kind() {
-            JobKind::Verify => {
-                let (id, change) = self.begin_pass(asker, name, &ask.argument, &running).await?;
-                (id, Vec::from_iter(change))
-            }
+            JobKind::Verify => self.begin_pass(asker, name, &ask.argument, &running).await?,
             JobKind::VerifyCancel if running.is_empty() => {
                 return Err(ApiError::failed_precondition(format!(
                     "no pass of conclave verify is running on {name}"
@@ -95,14 +92,15 @@ impl<D: Desk> Service<D> {
             .collect()
     }
 
-    /// A repeated request follows the running pass, and may change its rate. Returns the pass's id.
+    /// A repeated request follows the running pass, and may change its rate. A request for all schemas replaces the leader's own
+    /// pass. Returns the pass's id.
     async fn begin_pass(
         &self,
         asker: &Asker,
         name: &ClusterName,
         argument: &str,
         running: &[&Pass],
-    ) -> Result<(u64, Option<PassChange>), ApiError> {
+    ) -> Result<(u64, Vec<PassChange>), ApiError> {
         let VerifyRequest { server, schema, table, rate } =
             serde_json::from_slice(argument.as_bytes())
                 .map_err(|it| ApiError::invalid_argument(format!("read the argument: {it}")))?;
@@ -117,9 +115,15 @@ impl<D: Desk> Service<D> {
         let refused =
             |why: String| ApiError::failed_precondition(format!("nothing was done: {why}"));
         if let Some(Pass { id, .. }) = running.iter().find(|it| it.scope == scope) {
-            return Ok((*id, rate.map(|rate| PassChange::Rate { id: *id, rate })));
+            return Ok((*id, Vec::from_iter(rate.map(|rate| PassChange::Rate { id: *id, rate }))));
         }
-        let is_beside = self.desk.group().get(name).is_some_and(|it| it.running_pass().is_some());
+        let replaced = running.iter().find(|it| it.actor == Actor::Group && scope.is_whole());
+        let stop = replaced.map(|it| PassChange::Stop {
+            id: it.id,
+            why: format!("replaced by a pass of {}", asker.name),
+        });
+        let is_beside = stop.is_none()
+            && self.desk.group().get(name).is_some_and(|it| it.running_pass().is_some());
         if is_beside && (scope.is_whole() || running.len() > 1) {
             return Err(refused(format!(
                 "another pass is running, and only one check of a schema or a table can run beside it; `conclave verify {name} --show` \
@@ -132,9 +136,8 @@ impl<D: Desk> Service<D> {
         let view = self.desk.snapshot_of(name).view;
         let pass =
             Box::new(verify::plan(&view, name, scope, rate, asker.actor()).map_err(refused)?);
-        Ok((
-            pass.id,
-            Some(if is_beside { PassChange::BeginCheck(pass) } else { PassChange::Begin(pass) }),
-        ))
+        let id = pass.id;
+        let begin = if is_beside { PassChange::BeginCheck(pass) } else { PassChange::Begin(pass) };
+        Ok((id, stop.into_iter().chain([begin]).collect()))
     }
 }
