@@ -48,6 +48,12 @@ impl Play<'_> {
         let mut owed: BTreeSet<u64> = writes.iter().map(|it| it.row).collect();
         owed.extend(before.rows.get(&before.status.primary).into_iter().flatten());
         owed.extend(&before.memory_rows);
+        // A row without a GTID leaves no sign until a comparison finds it.
+        let is_found = before.status.reasons.iter().any(|it| {
+            it.code == "problem.rows_differ"
+                && it.server.as_deref() == Some(succession[succession.len() - 1])
+        });
+        owed.retain(|row| is_found || !crate::UNLOGGED_ROWS.contains(row));
         if let Some(rows) = some_rows(owed.difference(&kept).copied()) {
             let is_stated = before.status.forecasts.iter().any(|it| it.may_lose);
             if is_promised && mode == Mode::Quorum && !is_stated && !self.has_accepted_loss {
