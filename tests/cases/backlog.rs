@@ -3,7 +3,7 @@
 use std::{fs, time::Duration};
 
 use conclave_lab::{Group, History, Host, Lab, Session, WriterSpec, lost_acked};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::stand::{self, SOON};
 
@@ -87,7 +87,7 @@ fn relaxed_candidate_that_is_replaced_becomes_durable_again() {
 }
 
 #[test]
-fn candidate_that_restarts_unflushed_is_passed_over_until_an_operator_accepts_it() {
+fn candidate_that_restarts_unflushed_is_passed_over_until_its_rows_are_compared() {
     let lab = stand::lab();
     let group = group(&lab);
     let history = backlog(&lab);
@@ -96,17 +96,11 @@ fn candidate_that_restarts_unflushed_is_passed_over_until_an_operator_accepts_it
     db2.kill_mysqld().unwrap();
     db2.start_mysqld().unwrap();
     assert_eq!(ends_durable(&lab, &group, &history), "db3");
-    stand::wait_problem(&group, "problem.rows_may_be_lost");
-    let is_doubted = |cluster: &Value| {
+    let is_compared = |cluster: &Value| {
         let mut servers = cluster["servers"].as_array().into_iter().flatten();
-        servers.any(|it| it["name"] == "db2" && it["missing_rows"] == json!(["crashed"]))
+        servers.any(|it| it["name"] == "db2" && it["last_pass"]["result"] == "equal")
     };
-    group.wait_cluster("waiting for the examination of the crash", SOON, is_doubted).unwrap();
-    // Each maintenance ends with an undrain, so that command must not end the doubt.
-    group.expect("client", &["undrain", "app1", "db2"]).unwrap();
-    let cluster = group.wait_cluster("waiting for an answer", SOON, |_| true).unwrap();
-    assert!(is_doubted(&cluster), "{cluster:#}");
-    group.expect("client", &["server", "accept", "app1", "db2"]).unwrap();
+    group.wait_cluster("waiting for the leader's pass", SOON, is_compared).unwrap();
     let is_gone = |cluster: &Value| !cluster["problems"].to_string().contains("rows_may_be_lost");
     group.wait_cluster("waiting for the problem to end", SOON, is_gone).unwrap();
 }

@@ -82,6 +82,19 @@ impl Dba<'_> {
             .unwrap();
     }
 
+    /// The server's last pass; null while its rows are in doubt.
+    fn last_pass(&self, server: &Host, cluster: &Value) -> Value {
+        let mut all = cluster["servers"].as_array().into_iter().flatten();
+        let found = all.find(|it| it["name"] == server.name() && it["missing_rows"].is_null());
+        found.map(|it| it["last_pass"].clone()).unwrap_or_default()
+    }
+
+    /// Waits until a pass of the leader after `before` has ended the doubt about the server.
+    fn awaits_pass(&self, server: &Host, before: &Value) {
+        let is_new = |it: Value| it["result"] == "equal" && it != *before;
+        self.group.wait_cluster("a pass", SOON, |it| is_new(self.last_pass(server, it))).unwrap();
+    }
+
     fn ends_protected(&self, procedure: &str) {
         println!("== {procedure}");
         self.writes();
@@ -130,8 +143,7 @@ fn procedures_on_a_replica_lose_no_write_and_need_at_most_the_printed_command() 
     play(|dba| {
         let [primary, replica, other] = dba.servers();
         dba.reload(&primary, &replica, "sed '/^DROP TABLE IF EXISTS .z.;/i DO SLEEP(4);'");
-        assert_eq!(dba.remedy("note.rows_in_doubt")[0], "verify");
-        dba.follow("note.rows_in_doubt");
+        dba.awaits_pass(&replica, &Value::Null);
         dba.ends_protected("a reload from a dump");
 
         dba.reload(&primary, &replica, "sed '/^INSERT INTO .z. /,$d'");
@@ -162,6 +174,7 @@ fn procedures_on_a_replica_lose_no_write_and_need_at_most_the_printed_command() 
             ),
         );
         dba.ends_protected("a skipped transaction");
+        dba.awaits_pass(&replica, &Value::Null);
 
         sql(
             &replica,
@@ -190,13 +203,14 @@ fn procedures_on_a_replica_lose_no_write_and_need_at_most_the_printed_command() 
         dba.follow("problem.set_aside");
         dba.ends_protected("a replica behind a replica");
 
+        let before = dba.last_pass(&replica, &dba.group.cluster().unwrap());
         sql(&replica, "STOP REPLICA");
         let executed = replica.sql_value("SELECT REPLACE(@@gtid_executed, '\\n', '')").unwrap();
         sql(
             &replica,
             &format!("{}; SET GLOBAL gtid_purged = '{executed}'; START REPLICA", reset(&replica)),
         );
-        dba.follow("note.rows_in_doubt");
+        dba.awaits_pass(&replica, &before);
         dba.ends_protected("a rewritten gtid_purged");
     });
 }

@@ -63,6 +63,22 @@ impl Servers<'_> {
                 )?;
                 self.sql(&host, "SET GLOBAL super_read_only = ON")?;
             }
+            Act::Skip => {
+                let status = host.sql("SHOW REPLICA STATUS").unwrap_or_default().concat();
+                let failed = "SELECT APPLYING_TRANSACTION FROM performance_schema.replication_applier_status_by_worker \
+                    WHERE LAST_ERROR_NUMBER = 1062";
+                let skip = match variant.is_mariadb {
+                    true => Some("STOP REPLICA; SET GLOBAL sql_slave_skip_counter = 1".to_owned()),
+                    false => host.sql_value(failed).ok().map(|gtid| {
+                        format!(
+                            "SET gtid_next = '{gtid}'; BEGIN; COMMIT; SET gtid_next = AUTOMATIC"
+                        )
+                    }),
+                };
+                if let Some(skip) = skip.filter(|_| status.iter().any(|it| it == "1062")) {
+                    self.sql(&host, &format!("{skip}; START REPLICA"))?;
+                }
+            }
             Act::Hold(statements) => self.hold(&host, &text(statements)),
             Act::Release => self.sessions.retain(|(server, _)| server != at),
             Act::OptionFile(lines) => {

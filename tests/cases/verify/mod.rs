@@ -2,6 +2,7 @@
 
 mod course;
 mod definitions;
+mod doubt;
 mod judgement;
 mod keys;
 mod planted;

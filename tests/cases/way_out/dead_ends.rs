@@ -113,7 +113,12 @@ fn last_acker_replicates_despite_errant_transactions_and_a_quarantined_one_repla
         say(&group, &["errant", "app1"]).1.contains(&format!("{acker} has"))
     });
     follow_status(&group, "problem.errant", "--inject-empty");
-    group.wait_healthy(SOON).unwrap();
+    // The GTIDs are equal now, and the leader's pass finds the row.
+    let is_found = |it: &serde_json::Value| {
+        let problems = stand::problems(it);
+        !problems.is_empty() && problems.iter().all(|it| it == "problem.rows_differ")
+    };
+    group.wait_cluster("waiting for the leader's pass", SOON, is_found).unwrap();
 }
 
 #[test]

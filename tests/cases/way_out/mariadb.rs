@@ -94,6 +94,8 @@ fn local_statements_are_resolved_without_a_rebuild_and_block_no_switchover_or_fa
     }
     follow_status(&group, "problem.errant", "--inject-empty");
     group.wait_healthy(SOON).unwrap();
+    let is_compared = |it: &serde_json::Value| !it["notes"].to_string().contains("rows_in_doubt");
+    group.wait_cluster("waiting for the leader's pass", SOON, is_compared).unwrap();
     group.expect("client", &["switchover", "app1", "--to", "db2", "--yes"]).unwrap();
     insert(&db2, "app.t", 2);
     group.wait_healthy(SOON).unwrap();

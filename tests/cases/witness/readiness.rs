@@ -17,11 +17,9 @@ fn witnesses_get_new_copies_after_an_import_of_gtids_and_after_a_deletion_of_fil
         sql(&lab, server, "SET GLOBAL gtid_purged = '+3e11fa47-71ca-11e1-9e33-c80aa9429562:1-9'");
     }
     group.witness_names().iter().for_each(|it| wait_log(&group, it, "order: Begin", 2));
-    // The import has given db2 GTIDs without their rows.
-    let is_in_doubt =
-        |it: &serde_json::Value| it["notes"].to_string().contains("note.rows_in_doubt");
-    group.wait_cluster("the doubt about db2", stand::SOON, is_in_doubt).unwrap();
-    group.expect("client", &["server", "accept", "app1", "db2"]).unwrap();
+    // The import has given db2 GTIDs without their rows, so the leader compares it.
+    let is_compared = |it: &serde_json::Value| it["servers"][1]["last_pass"]["result"] == "equal";
+    group.wait_cluster("the pass over db2", stand::SOON, is_compared).unwrap();
     settled(&group);
     group.on_witness_host("w3", &format!("rm -r {DATA_DIR}/app1")).unwrap();
     wait_log(&group, "w3", "order: Begin", 3);

@@ -12,6 +12,8 @@ pub enum Act {
     Hold(&'static str),
     /// The sessions of [`Act::Hold`] end.
     Release,
+    /// If the applier has failed, root skips that transaction as the server's manual shows, and starts the applier.
+    Skip,
     /// These lines are added to the option file.
     OptionFile(&'static str),
     /// mysqld is killed.

@@ -87,6 +87,9 @@ const MYSQL: fn(Cluster) -> bool = |it| !it.is_mariadb;
 const MARIADB: fn(Cluster) -> bool = |it| it.is_mariadb;
 const QUORUM: fn(Cluster) -> bool = |it| it.mode == Mode::Quorum;
 
+/// The ids of the rows that no binlog has.
+pub const UNLOGGED_ROWS: std::ops::Range<u64> = 90..100;
+
 /// Every condition. The rows that they insert have ids below 100, and each id stands in one table only.
 #[rustfmt::skip]
 pub static CONDITIONS: &[Condition] = &[
@@ -105,6 +108,18 @@ pub static CONDITIONS: &[Condition] = &[
         (Here, Local("SET sql_log_bin = 0; INSERT INTO app.t (id) VALUES (1SERVER_ID)")),
         (Primary, Sql("INSERT INTO app.t (id) VALUES (1SERVER_ID)")),
     ]).repair(&[(Here, Local("SET sql_log_bin = 0; DELETE FROM app.t WHERE id = 1SERVER_ID"))]).stops_acks(),
+    replica("skipped_transaction", "a transaction was skipped on SERVER after a duplicate key", &[
+        (Here, Local("SET sql_log_bin = 0; INSERT INTO app.t (id) VALUES (7SERVER_ID)")),
+        (Primary, Sql("INSERT INTO app.t (id) VALUES (7SERVER_ID), (8SERVER_ID)")),
+        (Here, Wait(1500)),
+        (Here, Skip),
+    ]).only(|it| !it.is_upgrading),
+    replica("unlogged_row_on_replica", "a row was inserted on SERVER without the binlog",
+        &[(Here, Local("SET sql_log_bin = 0; INSERT INTO app.t (id) VALUES (9SERVER_ID)"))]),
+    primary("unlogged_row", "a row was inserted on SERVER without the binlog",
+        &[(Here, Sql("SET sql_log_bin = 0; INSERT INTO app.t (id) VALUES (90)"))]),
+    primary("compared_unlogged_row", "conclave verify has run since a row was inserted on SERVER without the binlog",
+        &[(Here, Sql("SET sql_log_bin = 0; INSERT INTO app.t (id) VALUES (99)")), (Here, Conclave("verify app1"))]),
     replica("lagging_applier", "SERVER applies more slowly than the primary commits",
         &[(Here, Sql("SET GLOBAL binlog_group_commit_sync_delay = 250000"))])
         .repair(&[(Here, Sql("SET GLOBAL binlog_group_commit_sync_delay = 0"))]),

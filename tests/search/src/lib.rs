@@ -21,7 +21,7 @@ mod triggers;
 
 pub use self::{
     act::{Act, Client, Fate, Peer, Reach},
-    conditions::{CONDITIONS, Condition},
+    conditions::{CONDITIONS, Condition, UNLOGGED_ROWS},
     jobs::{JOBS, Job},
     judge::{Statement, Violation},
     operations::Operation,

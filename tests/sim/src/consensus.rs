@@ -537,6 +537,7 @@ fn told(command: &Command) -> String {
         Command::Rejoin { server, rejoin, .. } => format!(" {server} {:?}", rejoin.discard),
         Command::Guard { server, .. } | Command::Lapse { server, .. } => format!(" {server}"),
         Command::SetAside { server, seen, .. } => format!(" {server} {seen:?}"),
+        Command::DoubtRows { server, reason, .. } => format!(" {server} {}", reason.code()),
         Command::Readopt { primary, .. } => format!(" {primary}"),
         Command::Pause { .. }
         | Command::LearnFiles { .. }

@@ -18,6 +18,7 @@ pub mod age;
 pub mod ambush;
 pub mod client;
 pub mod clock;
+mod compare;
 pub mod config;
 pub mod consensus;
 pub mod disk;

@@ -395,11 +395,15 @@ impl Thread {
         }
         let Some(link) = self.link(&mut world) else { return false };
         link.read = up_to;
-        // A source logs a filtered transaction as an empty one.
-        let source = &world.servers[wire.source];
-        let transactions = events.iter().filter_map(|event| event.trx);
-        let empty: Vec<Trx> =
-            transactions.filter(|it| it.is_filtered() && source.without_row.contains(it)).collect();
+        // A source logs a filtered or skipped transaction as an empty one.
+        let (source, skipped) = (&world.servers[wire.source], &world.tables.skipped);
+        let transactions = || events.iter().filter_map(|event| event.trx);
+        let is_empty = |it: &Trx| {
+            (it.is_filtered() || skipped.contains(it)) && source.without_row.contains(it)
+        };
+        let empty: Vec<Trx> = transactions().filter(is_empty).collect();
+        let again: Vec<Trx> = transactions().filter(|it| skipped.contains(it)).collect();
+        again.iter().for_each(|it| _ = world.servers[self.me].without_row.remove(it));
         world.servers[self.me].without_row.extend(empty);
         world.servers[self.me].receive(events);
         true
@@ -475,6 +479,9 @@ impl Thread {
             };
             if let Some(((code, text), link)) = error.zip(me.link.as_mut()) {
                 (link.applier, link.applier_run) = (Applier::Broken { code, text: text.into() }, 0);
+                if link.applier.invites_skip() {
+                    me.applier_failed_at = Some(self.ctx.sim.now());
+                }
                 return;
             }
             let trx = me.link.as_mut().and_then(|link| link.queue.pop_front());

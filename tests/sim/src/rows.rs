@@ -13,6 +13,8 @@ pub struct Tables {
     pub myisam: Option<Trx>,
     /// The row in a MEMORY table, which a restart empties.
     pub memory: Option<Trx>,
+    /// The transactions that an administrator has skipped on some server.
+    pub skipped: BTreeSet<Trx>,
     /// The row that an administrator has inserted last.
     pub last_inserted: Option<Trx>,
     /// The rows that the managers have saved to files.
@@ -20,14 +22,25 @@ pub struct Tables {
 }
 
 impl Trx {
+    /// The origin that stands for a session with `sql_log_bin = 0`.
+    const UNLOGGED: Ix = Ix::MAX;
+
     /// The id of its row.
     pub fn row(self) -> u64 {
-        (self.origin as u64 + 1) * 1_000_000 + self.number
+        match self.is_unlogged() {
+            true => self.number,
+            false => (self.origin as u64 + 1) * 1_000_000 + self.number,
+        }
+    }
+
+    /// Whether it stands for a row that has no GTID.
+    pub fn is_unlogged(self) -> bool {
+        self.origin == Self::UNLOGGED
     }
 
     /// Whether a replication filter drops its row.
     pub(crate) fn is_filtered(self) -> bool {
-        self.number.is_multiple_of(3)
+        self.number.is_multiple_of(3) && !self.is_unlogged()
     }
 }
 
@@ -42,7 +55,25 @@ impl World {
                 && !deleted.contains(trx)
                 && !server.without_row.contains(trx)
         };
-        server.executed.iter().filter(is_row).collect()
+        server.executed.iter().filter(is_row).chain(server.unlogged.iter().copied()).collect()
+    }
+
+    /// Inserts the row with this id, and writes no binlog.
+    pub fn insert_unlogged(&mut self, ix: Ix, id: u64) {
+        self.servers[ix].unlogged.insert(Trx { origin: Trx::UNLOGGED, number: id });
+    }
+
+    /// Commits an empty transaction in place of the one at which the applier has failed, and starts the applier.
+    pub fn skip_transaction(&mut self, ix: Ix) {
+        let server = &mut self.servers[ix];
+        server.config.has_conflict = false;
+        let link = server.link.as_mut().filter(|it| it.applier.invites_skip());
+        let Some(trx) = link.and_then(|it| it.queue.pop_front()) else { return };
+        server.without_row.insert(trx);
+        server.apply(trx);
+        server.config.were_threads_switched = true;
+        self.tables.skipped.insert(trx);
+        self.start_applier(ix);
     }
 
     /// Commits a transaction that deletes these rows, and inserts none.
@@ -68,5 +99,6 @@ impl World {
         let (executed, binlog, link) = self.servers[from].copy();
         self.servers[to].replace_data(executed, binlog, link);
         self.servers[to].without_row = self.servers[from].without_row.clone();
+        self.servers[to].unlogged = self.servers[from].unlogged.clone();
     }
 }

@@ -230,6 +230,10 @@ pub struct Server {
     pub config: Config,
     /// The executed transactions whose rows it does not have.
     pub without_row: BTreeSet<Trx>,
+    /// Its rows from sessions with `sql_log_bin = 0`.
+    pub unlogged: BTreeSet<Trx>,
+    /// The time of the last error of its applier in its error log.
+    pub applier_failed_at: Option<Micros>,
     /// MariaDB: `gtid_slave_pos`.
     pub slave_pos: Option<Trx>,
     /// How long applying one transaction takes.
@@ -304,6 +308,8 @@ impl Server {
             privileged: BTreeSet::new(),
             config: Config::default(),
             without_row: BTreeSet::new(),
+            unlogged: BTreeSet::new(),
+            applier_failed_at: None,
             slave_pos: None,
             apply_us: 300,
             sync_binlog: 1,
@@ -631,6 +637,7 @@ impl Server {
         self.waits.clear();
         (self.executed, self.binlog, self.link) = (executed, binlog, link);
         (self.rescue, self.rescued) = (None, None);
+        self.unlogged.clear();
         self.slave_pos = self.binlog.last().copied();
         (self.config.has_conflict, self.config.purged) = (false, 0);
         let own =

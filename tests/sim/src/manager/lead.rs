@@ -27,11 +27,12 @@ impl Ctx {
                 world.look_at_addresses(id);
                 world.look_at_hosts(id);
                 let leader = world.managers.get_mut(&id).filter(|it| it.view.term.is_some());
-                let moves = leader.map_or_else(Vec::new, |leader| {
+                let mut moves = leader.map_or_else(Vec::new, |leader| {
                     leader.snapshot();
                     decide::tick(&leader.view)
                 });
                 world.check_rest(id, &moves);
+                moves.extend(world.compare(id));
                 (moves, world.tick_pause(id))
             };
             for each in moves {

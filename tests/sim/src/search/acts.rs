@@ -107,6 +107,7 @@ impl World {
             Act::Sql(text) | Act::Local(text) | Act::Hold(text) => {
                 self.statement(text, ix, named)?
             }
+            Act::Skip => self.skip_transaction(ix),
             Act::OptionFile(lines) => self.option(lines, ix)?,
             Act::Release => config.is_read_locked = false,
             Act::Kill => self.kill_server(ix),

@@ -1,8 +1,11 @@
 //! The `conclave` commands of a story or a remedy. They reach the leader as the requests of the real command line do.
 
 use conclave_core::{
-    decide::{View, Wish, abandon, gate, rejoin, upkeep},
-    model::{Actor, Discard, Refusal, Rejoin, ServerName, Switchover},
+    decide::{View, Wish, abandon, gate, rejoin, upkeep, verify},
+    model::{
+        Actor, Discard, Refusal, Rejoin, ServerName, Switchover,
+        comparison::{PassChange, Scope},
+    },
     state::Command,
 };
 
@@ -61,6 +64,17 @@ impl Simulated {
                 by: Some(operator()),
             }),
             ["cluster", "end-interval", _] => self.propose(Command::EndInterval { cluster }),
+            ["verify", _] => {
+                let plan =
+                    |view: &View| verify::plan(view, &cluster, Scope::default(), None, operator());
+                let pass = self.with_view(plan)??;
+                let (wall_ms, change) = (pass.id, PassChange::Begin(Box::new(pass)));
+                self.propose(Command::Verify { cluster, change, wall_ms })?;
+                self.run.comes(PATIENCE_MS, |it| {
+                    it.state().is_none_or(|it| it.running_pass().is_none())
+                });
+                Ok(())
+            }
             ["resume", _] => self.propose(Command::Resume { cluster }),
             ["abandon", _] => {
                 self.run.state().attempt.ok_or("nothing is running")?;

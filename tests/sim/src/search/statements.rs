@@ -15,7 +15,11 @@ impl World {
             if unlogged.starts_with("ALTER USER") {
                 return self.one_statement(unlogged, ix, named);
             }
-            self.servers[ix].config.has_conflict = unlogged.starts_with("INSERT");
+            let id = unlogged.strip_suffix(')').and_then(|it| it.rsplit_once('(')?.1.parse().ok());
+            match id.filter(|it| conclave_search::UNLOGGED_ROWS.contains(it)) {
+                Some(id) => self.insert_unlogged(ix, id),
+                None => self.servers[ix].config.has_conflict = unlogged.starts_with("INSERT"),
+            }
             return Ok(());
         }
         text.split("; ").try_for_each(|one| self.one_statement(one, ix, named))

@@ -65,6 +65,9 @@ impl Server {
                 were_threads_switched: config.were_threads_switched,
                 is_read_locked: config.is_read_locked && !self.read_only,
                 started_at: Some(self.started),
+                applier_failed_at: self
+                    .applier_failed_at
+                    .filter(|_| !config.is_mariadb && self.link.is_some()),
                 ..Conditions::default()
             },
             rescued_to: None,

@@ -4,6 +4,7 @@ mod ackers;
 mod age;
 mod backlog;
 mod chain;
+mod doubt;
 mod fault;
 mod fence;
 mod foolish;
