@@ -189,6 +189,7 @@ fn read(printed: &str, server: &Whereabouts, defined_dir: &str) -> Option<HostRe
         files: Some(files).filter(|files| !files.data_dir.is_empty()),
         faults,
         traits,
+        boot_server_id: traits::boot_server_id(&lines),
         token_epoch: token_epoch.unwrap_or_default(),
         lacks_delay: has("no_delay"),
         lacks_backup_tool: has("no_backup_tool"),

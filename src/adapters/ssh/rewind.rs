@@ -78,8 +78,8 @@ pub(super) fn script(
         }
         RewindCommand::Hold => format!("{MYSQLD}{FIND}{UNSTARTED}{fence}"),
         RewindCommand::Save { name, tail } => place(tail) + &save::of_tail(data_dir, name, tail),
-        RewindCommand::Cut { tail, saved } => {
-            let renewal = renewal(&identity::successor(uuid).unwrap_or_default());
+        RewindCommand::Cut { tail, saved, next } => {
+            let renewal = renewal(next);
             let values = place(tail) + &assign(&[("saved", &saved.path)]);
             let (repeated, cut) =
                 if is_mariadb { (AWAIT_RECOVERY, START_RECOVERY) } else { (REPEATED_CUT, CUT) };

@@ -57,6 +57,15 @@ pub(super) fn of(lines: &[(&str, &str)], needs_super_read_only: bool) -> Traits 
     }
 }
 
+/// The last `server_id` among the options in those lines. Without one, mysqld takes 1.
+pub(super) fn boot_server_id(lines: &[(&str, &str)]) -> Option<u32> {
+    let last = lines.iter().rfind(|it| it.0 == "server_id");
+    last.map_or_else(
+        || lines.iter().any(|it| it.0 == "options").then_some(1),
+        |it| it.1.parse().ok(),
+    )
+}
+
 /// The command line of mysqld in those lines.
 pub(super) fn launch(lines: &[(&str, &str)]) -> Option<Launch> {
     let user = lines.iter().find(|it| it.0 == "owner")?.1.to_owned();
@@ -121,6 +130,13 @@ mod tests {
         assert_eq!(boot(&["read-only", "skip-read-only"], false), Boot::Open);
         assert_eq!(boot(&["innodb-read-only", "transaction-read-only=ON"], false), Boot::Open);
         assert_eq!(of(&[], false), Traits::default());
+    }
+
+    #[test]
+    fn last_server_id_decides_and_unread_options_show_none() {
+        let read = [("options", ""), ("server_id", "3"), ("server_id", "7936003")];
+        let found = [0, 1, 2, 3].map(|count| boot_server_id(&read[..count]));
+        assert_eq!(found, [None, Some(1), Some(3), Some(7_936_003)]);
     }
 
     #[test]

@@ -443,17 +443,6 @@ pub mod rejoin {
     use super::*;
     pub use crate::decide::rules::rejoin::{Plan, can_start, plan};
 
-    /// The servers that have, or may have, some of the transactions in `extra` that originated on `server`.
-    pub fn holders(
-        view: &View,
-        cluster: &ClusterState,
-        seen: &ClusterView,
-        server: &ServerName,
-        extra: &GtidSet,
-    ) -> Vec<String> {
-        rules::rejoin::holders(Case { view, cluster, seen }, server, extra)
-    }
-
     /// The server to clone from. A healthy replica is preferred, to keep load off the primary. Otherwise it is the
     /// primary, even a restarted one, which may need this server's acknowledgements before it becomes writable.
     pub fn donor(

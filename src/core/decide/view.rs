@@ -332,6 +332,10 @@ pub struct Leeway {
     /// See [`crate::model::Traits::waits_since`].
     #[doc(hidden)]
     pub waits_since: Option<u64>,
+    /// The identity that a cut of the binlog gives to the server.
+    pub next_identity: Option<String>,
+    /// See [`crate::state::ClusterState::skipped_by`].
+    pub skipped: GtidSet,
     /// A new primary keeps its replication settings.
     pub keeps_source: bool,
     /// A stopped applier is started: policy says so, or an earlier step may have stopped it.

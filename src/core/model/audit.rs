@@ -298,6 +298,8 @@ pub struct HostReport {
     pub addresses: BTreeSet<IpAddr>,
     /// Whether the `init_file` makes the server writable or starts replication. `None`: the host has not shown such a file.
     pub init_file_takes_role: Option<bool>,
+    /// The `server_id` of mysqld's next start, by its option files and its command line.
+    pub boot_server_id: Option<u32>,
     /// The epoch of the highest fencing token that the host has stored for the cluster.
     pub token_epoch: super::Epoch,
     /// The size of its InnoDB tables; `None`: the audit has not added them up.

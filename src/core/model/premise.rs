@@ -170,6 +170,9 @@ pub struct Traits {
     /// MariaDB: whether a `server_id` in the managers' option file would take effect, and on this server alone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub takes_server_id: Option<bool>,
+    /// MySQL: its `server_id`, which is no part of its identity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server_id: Option<u32>,
 }
 
 impl Traits {
@@ -191,6 +194,7 @@ impl Traits {
             had_filters: self.had_filters || older.had_filters,
             was_inexact: self.was_inexact || older.was_inexact,
             takes_server_id: self.takes_server_id.or(older.takes_server_id),
+            server_id: self.server_id.or(older.server_id),
         }
     }
 
@@ -202,6 +206,7 @@ impl Traits {
         {
             (*lacks_control, *has_old_systemd) = (false, false);
         }
+        self.server_id.take_if(|_| format < 23);
         match format {
             22.. => self,
             20.. => Traits { waits_since: None, takes_server_id: None, ..self },

@@ -414,8 +414,8 @@ pub enum RewindCommand {
     Hold,
     /// As [`RemoteCommand::Save`], for the tail alone.
     Save { name: String, tail: Tail },
-    /// Write the next identity and truncate the file, unless mysqld has started on it.
-    Cut { tail: Tail, saved: crate::model::Saved },
+    /// Write the identity `next` and truncate the file, unless mysqld has started on it.
+    Cut { tail: Tail, saved: crate::model::Saved, next: String },
     /// Write this `server_uuid` to `auto.cnf`, or this `server_id` to an option file.
     RenewIdentity { next: String },
 }

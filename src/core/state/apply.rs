@@ -145,7 +145,7 @@ impl GroupState {
                 self.cluster_mut(&cluster)?.change_pass(change, wall_ms)
             }
             Command::RenewIdentity { cluster, server, uuid } => {
-                self.cluster_mut(&cluster)?.renew_identity(&server, uuid)
+                self.cluster_mut(&cluster)?.renew_identity(&server, uuid, format)
             }
             Command::NoteFlushing { cluster, server, before, relaxed } => {
                 self.cluster_mut(&cluster)?.note_flushing(&server, before, relaxed)

@@ -29,6 +29,9 @@ impl ClusterState {
         member.rejoin = None;
         if seen == Some(Interference::HistoryReplaced) {
             self.note_replacement(server);
+            if self.may_have_tail(server) {
+                self.remember_identity(server, true);
+            }
         }
         self.chores.remove(server);
         Ok(Reply::Ok)

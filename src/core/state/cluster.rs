@@ -140,6 +140,11 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     #[doc(hidden)]
     pub discarded: GtidSet,
+    /// The errant transactions that it has numbered under its present identity. A reader may still have them after the server
+    /// has lost them.
+    #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
+    #[doc(hidden)]
+    pub numbered: GtidSet,
     /// The epoch of a primary, and the start of a mysqld that ran here before this server became that primary's acker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
@@ -185,6 +190,10 @@ pub struct ClusterState {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub witnesses: BTreeMap<ServerName, super::Witness>,
+    /// The identities that members have had. Each also stands for those that have preceded it.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub identities: BTreeMap<String, super::PastIdentity>,
     /// Set while automatic failover is off.
     pub pause: Option<Pause>,
     /// The end of that pause, in milliseconds since 1970.
@@ -249,6 +258,7 @@ impl ClusterState {
         let mut cluster = Self {
             members: members.collect(),
             witnesses: BTreeMap::new(),
+            identities: BTreeMap::new(),
             definition,
             version: 1,
             epoch: Epoch(0),
@@ -417,6 +427,7 @@ impl Member {
             compared: Compared::default(),
             renewal: None,
             discarded: GtidSet::empty(),
+            numbered: GtidSet::empty(),
             entrant: None,
             relaxed: None,
             has_crashed_unflushed: false,

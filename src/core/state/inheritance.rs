@@ -20,6 +20,8 @@ pub struct Inheritance {
     /// The failover that has begun the running interval, and the time since then.
     interval: Option<(Epoch, u64)>,
     members: BTreeMap<ServerName, Member>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    identities: BTreeMap<String, super::PastIdentity>,
     attempts: Archive,
     accepted: GtidSet,
     locks: BTreeMap<ServerName, BTreeSet<ServerName>>,
@@ -35,6 +37,10 @@ impl Inheritance {
             open.outcome = Some(Outcome::Aborted { why, unfinished: Vec::new() });
             cluster.history.push_back(open.into());
         }
+        for name in Vec::from_iter(cluster.members.keys().cloned()) {
+            cluster.remember_identity(&name, false);
+        }
+        cluster.members.values_mut().for_each(Member::note_numbered);
         let needed = cluster.needed(|fact| fact.is_doubt(), None);
         let attempts = cluster.closed().filter(|it| needed.contains(&it.epoch()));
         let members = cluster.members.iter().map(|(name, member)| {
@@ -55,6 +61,7 @@ impl Inheritance {
                 .filter(|(_, ms)| *ms < cluster.interval_ms()),
             members: members.collect(),
             attempts: attempts.map(|it| it.clone().into()).collect(),
+            identities: cluster.identities,
             pause: cluster.pause,
             pause_ends_ms: cluster.pause_ends_ms,
             accepted: cluster.accepted,
@@ -111,8 +118,17 @@ impl Member {
 impl ClusterState {
     /// Takes an inheritance. The cluster has no primary on record yet.
     pub(super) fn inherit(&mut self, earlier: Inheritance, clock_ms: u64) {
-        let Inheritance { pause, pause_ends_ms, interval, members, attempts, accepted, locks } =
-            earlier;
+        let Inheritance {
+            pause,
+            pause_ends_ms,
+            interval,
+            members,
+            identities,
+            attempts,
+            accepted,
+            locks,
+        } = earlier;
+        self.identities = identities;
         (self.pause, self.pause_ends_ms, self.accepted, self.locks) =
             (pause, pause_ends_ms, accepted, locks);
         self.last_failover =

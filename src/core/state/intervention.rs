@@ -82,8 +82,9 @@ impl ClusterState {
                  a server_id of its own on MariaDB, and restart its mysqld"
             ));
         }
-        let member = self.member_mut(server)?;
-        if member.uuid.as_ref() != Some(&uuid) {
+        if self.member_mut(server)?.uuid.as_ref() != Some(&uuid) {
+            self.part_with_identity(server);
+            let member = self.member_mut(server)?;
             *member = Member {
                 uuid: Some(uuid),
                 standing: Standing::Former { vips_dropped: false },
@@ -94,6 +95,10 @@ impl ClusterState {
                 amendment: member.amendment.take(),
                 guards: std::mem::take(&mut member.guards),
                 discarded: std::mem::take(&mut member.discarded),
+                injected: match format >= GroupState::OUTLASTS_QUIET {
+                    true => std::mem::take(&mut member.injected),
+                    false => GtidSet::empty(),
+                },
                 traits: crate::model::Traits {
                     delay_seconds: member.traits.delay_seconds,
                     ..Default::default()

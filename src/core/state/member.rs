@@ -50,6 +50,8 @@ impl ClusterState {
             // wait for is recorded only after it is set on the primary (docs/internals/quorum-requirements.md).
             regime.ackers.extend(new.ackers_of(&regime.primary));
         }
+        let gone = self.members.keys().filter(|name| new.server(name).is_none());
+        Vec::from_iter(gone.cloned()).iter().for_each(|name| self.part_with_identity(name));
         self.members.retain(|name, _| new.server(name).is_some());
         self.locks.retain(|name, _| new.server(name).is_some());
         for locked in self.locks.values_mut() {
@@ -190,6 +192,9 @@ impl ClusterState {
                     Standing::Quarantined { .. } => member.way_back.was_replica,
                     Standing::Former { .. } => false,
                 };
+                if format >= GroupState::OUTLASTS_QUIET {
+                    member.note_numbered();
+                }
                 member.standing = member.quarantined(errant);
                 member.rejoin = None;
             }

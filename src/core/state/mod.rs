@@ -41,6 +41,8 @@ use std::collections::BTreeMap;
 pub use access::{Access, AccessChange, ApiToken, AuditEntry, Role};
 pub use cluster::{ClusterState, Member, Pause, Standing};
 pub use command::{Command, Planned, Reply};
+#[doc(hidden)]
+pub use identity::PastIdentity;
 pub use inheritance::Inheritance;
 pub use interval::LastFailover;
 pub use learn::HeldDuties;

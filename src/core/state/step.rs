@@ -304,6 +304,9 @@ impl ClusterState {
                 if format >= GroupState::RENEWS_IDENTITIES {
                     member.follow_renewal(&goal);
                 }
+                if format >= GroupState::OUTLASTS_QUIET {
+                    member.note_numbered();
+                }
                 member.chore_done(&goal, evidence.as_ref());
             }
             if matches!(goal, StepKind::Examine { .. }) {

@@ -74,7 +74,8 @@ pub(super) async fn perform<P: Ports>(
             }
         }
         RewindTask::Cut { tail, saved } => {
-            let cut = RewindCommand::Cut { tail: tail.clone(), saved: saved.clone() };
+            let next = order.leeway.next_identity.clone().unwrap_or_default();
+            let cut = RewindCommand::Cut { tail: tail.clone(), saved: saved.clone(), next };
             // MariaDB's recovery may take hours. Each command waits for a few seconds, so other commands get their turn on the host.
             let end = ports.clock().now().plus(super::copy::LONGEST);
             let said = loop {

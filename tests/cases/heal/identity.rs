@@ -1,5 +1,7 @@
 //! A server whose GTIDs the managers discard gets a new `server_uuid`.
 
+use conclave_core::{model::identity, state::GroupState};
+
 use super::*;
 
 /// Executes the saved tail of `server` on the primary.
@@ -68,6 +70,58 @@ fn restore_with_the_former_uuid_is_not_taken_for_the_managers_own_change() {
 }
 
 #[test]
+fn server_from_a_backup_that_lacks_transactions_of_its_former_uuid_is_copied() {
+    with_cluster(&[], |lab, group, _| {
+        let db1 = lab.host("db1").unwrap();
+        shell(&db1, "install -d -o $(stat -c %U /srv/data/auto.cnf) /srv/backup");
+        db1.sql("CLONE LOCAL DATA DIRECTORY = '/srv/backup/data'").unwrap();
+        shell(&db1, "cp -a /srv/data/mysqld-auto.cnf /srv/data/*.pem /srv/backup/data || true");
+        db1.sql(&insert(2)).unwrap();
+        group.expect("m1", &["switchover", "app1", "--yes", "--to", "db2"]).unwrap();
+        healing::wait_healed(lab, group).unwrap();
+
+        db1.systemctl(&["stop", "mysql"]).unwrap();
+        shell(&db1, "find /srv/data/ -mindepth 1 -delete; cp -a /srv/backup/data/. /srv/data");
+        db1.systemctl(&["start", "mysql"]).unwrap();
+        stand::wait_problem(group, "problem.wrong_identity");
+        group.expect("client", &["server", "accept", "app1", "db1", "--yes"]).unwrap();
+        healing::wait_healed(lab, group).unwrap();
+        assert!(has_row(&db1, 2));
+    });
+}
+
+#[test]
+fn primary_spends_the_gtids_that_a_server_without_ssh_has_lost() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    crate::cases::fence::redefine(&group, |text| {
+        let text = text.replace("ssh = { user = \"root\" }\n", "");
+        [&text[..text.find("[vip.writer]").unwrap()], &text[text.find("[policy]").unwrap()..]]
+            .concat()
+    });
+    let (db1, db3) = (lab.host("db1").unwrap(), lab.host("db3").unwrap());
+    let errant = format!("{}:1", uuid(&db3));
+    db3.sql(&format!("SET GLOBAL super_read_only = OFF; {}", insert(7))).unwrap();
+    stand::restart_with(&db3, "");
+    stand::wait("the quarantine", || {
+        recorded(&group, "db3")["standing"]["standing"] == "quarantined"
+    });
+
+    // A DBA removes the row and its GTID.
+    let kept = format!("SELECT REPLACE(GTID_SUBTRACT(@@gtid_executed, '{errant}'), CHAR(10), '')");
+    let kept = db3.sql_value(&kept).unwrap();
+    db3.sql(&format!(
+        "SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; DELETE FROM app.t WHERE id = 7;
+        RESET BINARY LOGS AND GTIDS; SET GLOBAL gtid_purged = '{kept}'; SET GLOBAL super_read_only = ON;
+        START REPLICA"
+    ))
+    .unwrap();
+    let has_it = format!("SELECT GTID_SUBSET('{errant}', @@gtid_executed)");
+    stand::wait("the empty transaction", || db3.sql_value(&has_it).unwrap() == "1");
+    assert!(db1.sql_value(&has_it).unwrap() == "1" && !has_row(&db1, 7));
+}
+
+#[test]
 fn server_that_starts_between_its_new_uuid_and_the_cut_is_rebuilt_without_an_operator() {
     with_cluster(&[], |lab, group, _| {
         let db1 = lab.host("db1").unwrap();
@@ -77,7 +131,7 @@ fn server_that_starts_between_its_new_uuid_and_the_cut_is_rebuilt_without_an_ope
         with_waiting(lab, &db1, &insert(2), || kill(&db1));
         replaced(lab, group, "db1");
         healed_by(lab, group, "copy");
-        assert_eq!(Some(uuid(&db1)), conclave_core::model::identity::successor(&before));
+        assert_eq!(Some(uuid(&db1)), identity::successor(&before, GroupState::FORMAT));
         assert!(!has_row(&db1, 2));
     });
 }

@@ -143,6 +143,9 @@ fn former_primary_fetches_the_transactions_that_its_crash_recovery_has_truncated
     assert!(
         std::fs::read_to_string(db1.srv().join("error.log")).unwrap().contains("truncated binlog")
     );
+    // The lab's option file has no `!includedir` line, so the managers cannot change the server_id.
+    super::wait_reason(&group, "problem.unhealed", "set server_id = 7936001");
+    stand::restart_with(&db1, "server_id = 7936001");
     group.wait_cluster("waiting for db1", SOON, |it| stand::role(it, "db1") == "replica").unwrap();
     assert_eq!(rows(&db1), "1,2");
 }

@@ -24,6 +24,8 @@ pub(crate) enum Task {
     RepairWitnesses,
     /// Repair this server; `None`: the replicas.
     Repair(Option<String>),
+    /// Restart this server's mysqld.
+    Restart(String),
     /// Give the lost primary as their source to the servers that have none.
     GiveSource,
     /// Run a statement on a server.
@@ -52,6 +54,7 @@ fn repairs(code: &str, server: Option<&str>) -> Vec<Task> {
         | "gate.not_ready"
         | "problem.replica_broken" => vec![RepairNetwork, this],
         "problem.witness_down" => vec![RepairNetwork, RepairWitnesses],
+        "problem.awaits_restart" => Vec::from_iter(server.map(|it| Restart(it.into()))),
         "problem.witness_space" => vec![RepairWitnesses],
         "problem.acker_dropped"
         | "problem.former"

@@ -2,7 +2,7 @@
 
 use conclave_core::{
     model::{
-        Known, Saved, Trail, identity,
+        Known, Saved, Trail,
         rewind::{Miss, Tail},
     },
     ports::RewindCommand,
@@ -46,13 +46,13 @@ impl World {
                 self.tables.saved.extend(server.binlog.iter().skip(tail.at as usize));
                 return format!("{} {} /data.extra/{name}", Saved::WORD, "00".repeat(32));
             }
-            RewindCommand::Cut { tail, .. }
+            RewindCommand::Cut { tail, next, .. }
                 if host.is_masked
                     && host.delays_start
                     && !server.is_running
                     && server.binlog.len() as u64 == tail.len =>
             {
-                server.next_uuid = identity::successor(&server.uuid);
+                server.next_uuid = Some(next.clone());
                 server.cut_binlog(tail.at as usize);
                 return Tail::CUT.into();
             }
@@ -72,7 +72,9 @@ impl World {
             server.uuids[origin].clone_from(&uuid);
         }
         let server = &mut self.servers[at];
-        (server.uuid, server.origin, server.next) = (uuid, origin, 1);
+        // MariaDB goes on counting in its domain.
+        let next = if server.config.is_mariadb { server.next } else { 1 };
+        (server.uuid, server.origin, server.next) = (uuid, origin, next);
     }
 
     pub(crate) fn read_tail(&self, at: Ix, known: &Known) -> Result<(Tail, Trail), Miss> {

@@ -28,6 +28,7 @@ echo options
   printf '%s\n%s\n' "$options" "$given" | tr ' _' '\n-' |
     grep -iE '^--[a-z-]*(read-only|skip-(slave|replica)-start)(=[a-z0-9-]*)?$' | sed 's/^--/option /'
   printf '%s\n%s\n' "$options" "$given" | tr ' ' '\n' | grep -iE '^--.*(semi.?sync|clone)' | cut -c 1-100 | sed 's/^--/plugin_option /'
+  printf '%s\n%s\n' "$options" "$given" | tr ' ' '\n' | sed -nE 's/^--(loose[-_])?server[-_]id=/server_id /p'
 )
 read_unit() {
   [ "$found/root" -ef / ] || return

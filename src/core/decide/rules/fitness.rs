@@ -41,6 +41,10 @@ pub(crate) enum Unfit {
     RestartedUnflushed,
     /// Its `auto.cnf` may have a new `server_uuid`, and its mysqld still runs with the old one.
     AwaitsRestart,
+    /// As the primary it would use GTIDs again that a reader may have.
+    RepeatsGtids,
+    /// It has [passed over](super::gap) transactions.
+    Gap,
     /// It has restarted after it was seen with a relaxed redo log, so it may have [`MissingRows::Crashed`].
     Unexamined,
 }
@@ -65,6 +69,8 @@ impl Unfit {
             Self::RestartedUnflushed              => [Bars,      Allows, Bars, Bars],
             Self::Rows(HalfStatement)             => [Bars,      Allows, Bars, Allows],
             Self::AwaitsRestart                   => [Bars,      Allows, Allows, Allows],
+            Self::RepeatsGtids                    => [Bars,      Allows, Allows, Allows],
+            Self::Gap                             => [Bars,      Allows, Bars, Bars],
             Self::Rows(Unflushed | Unlogged)      => [RanksLast, Allows, Bars, Bars],
             Self::Rows(Crashed) | Self::Unexamined => [RanksLast, Allows, Bars, Bars],
             Self::Rows(OtherRows)                 => [RanksLast, Allows, Bars, Bars],
@@ -97,6 +103,8 @@ impl Unfit {
                 "it restarted while its commits were not flushed, and may have lost rows"
             }
             Self::AwaitsRestart => "its mysqld must restart to take its new server_uuid",
+            Self::RepeatsGtids => "it would use GTIDs again that a reader may already have",
+            Self::Gap => "it has skipped transactions of an earlier primary",
             Self::Unexamined => "it has restarted after relaxed flushing, and is not examined yet",
         }
     }
@@ -132,6 +140,12 @@ pub(crate) fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
             !found.has(Unfit::Rows(MissingRows::HistoryReplaced))
                 && has_forgotten_gtids(cluster, seen, server),
         ),
+        (
+            Unfit::RepeatsGtids,
+            !cluster.is_primary(server)
+                && last.is_some_and(|it| cluster.would_repeat_gtids(server, it)),
+        ),
+        (Unfit::Gap, last.is_some_and(|it| super::gap::of(cluster, server, it).is_some())),
         (Unfit::Emptied, last.is_some_and(is_emptied)),
         (Unfit::CloneUnknown, last.is_some_and(|it| it.conditions.clone_error.is_some())),
         (

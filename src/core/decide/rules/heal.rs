@@ -100,8 +100,8 @@ pub(super) fn copy(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
     (is_stranded || is_proved && is_errant()).then_some(idle)
 }
 
-/// Whether only a copy can fill the server, because binlogs have expired, and it has no row of its own. A delay or a filter
-/// keeps other rows on purpose, and an operator may be restoring a replica that has no error.
+/// Whether only a copy can fill the server, because binlogs have expired or it would skip transactions, and it has no row of its
+/// own. A delay or a filter keeps other rows on purpose, and an operator may be restoring a replica that has no error.
 fn is_stranded(case: Case<'_>, server: &ServerName, member: &Member) -> bool {
     let Some((facts, primary)) =
         case.facts(server).zip(case.cluster.primary().and_then(|it| case.facts(it)))
@@ -112,13 +112,14 @@ fn is_stranded(case: Case<'_>, server: &ServerName, member: &Member) -> bool {
     let is_refused = link
         .and_then(|it| it.receiver_error.as_ref())
         .is_some_and(|it| ReplicaFacts::is_fatal(it.0));
+    let would_skip = super::member::is_from_old_backup(case, server, facts);
     case.view.group.format >= GroupState::HEALS_IN_PLACE
         && match member.standing {
             Standing::Member => is_refused,
-            Standing::Former { .. } => is_refused || was_primary(case, server),
+            Standing::Former { .. } => is_refused || would_skip || was_primary(case, server),
             Standing::Quarantined { .. } => false,
         }
-        && rejoin::has_missed_binlogs(case, facts)
+        && (would_skip || rejoin::has_missed_binlogs(case, facts))
         && super::history::skip(case, server, facts).is_none()
         && !case
             .cluster

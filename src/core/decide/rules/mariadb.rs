@@ -1,7 +1,7 @@
 //! How `quorum` mode differs on MariaDB (docs/internals/safety-argument.md, "On MariaDB").
 
 use crate::{
-    model::{ClusterDefinition, Family, ServerFacts, ServerName, gtid::server_identity, identity},
+    model::{ClusterDefinition, Family, ServerFacts, ServerName},
     state::{ClusterState, Standing},
 };
 
@@ -57,14 +57,4 @@ pub fn in_its_terms(facts: &ServerFacts, text: &str) -> String {
     ];
     let names = NAMES.iter().filter(|_| facts.family() == Family::MariaDb);
     names.fold(text.to_owned(), |text, (mysql, mariadb)| text.replace(mysql, mariadb))
-}
-
-/// The option that keeps a `server_id` which the managers have given to this server. Its GTIDs show an earlier one.
-pub(crate) fn renewed_server_id(facts: &ServerFacts) -> Option<String> {
-    let is_earlier = |id: u32| {
-        id < facts.server_id
-            && identity::leads_to(&server_identity(id), &server_identity(facts.server_id))
-    };
-    let is_renewed = facts.executed.newest().any(|(_, id, _)| is_earlier(id));
-    is_renewed.then(|| format!("server_id = {}", facts.server_id))
 }

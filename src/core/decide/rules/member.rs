@@ -84,8 +84,22 @@ pub fn has_lost_its_own(case: Case<'_>, facts: &ServerFacts) -> bool {
 pub(super) fn originated_on(case: Case<'_>, facts: &ServerFacts, set: &GtidSet) -> GtidSet {
     let members = case.cluster.members.values();
     let base = case.cluster.regime().map(|it| it.base.of_server(&facts.uuid));
-    let own = set.of_origins(&[&facts.uuid]).union(&set.common(&base.unwrap_or_default()));
+    let earlier = base.unwrap_or_default().union(&case.cluster.skipped_by(facts));
+    let own = set.of_origins(&[&facts.uuid]).union(&set.common(&earlier));
     members.fold(own, |own, it| own.minus(&it.injected))
+}
+
+/// Whether a server that has not rejoined was restored from a backup which lacks transactions of its former `server_uuid`.
+pub(super) fn is_from_old_backup(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> bool {
+    let Case { cluster, .. } = case;
+    cluster.members.get(server).is_some_and(|it| matches!(it.standing, Standing::Former { .. }))
+        && !cluster.skipped_by(facts).is_subset(&facts.received())
+        && is_itself(cluster, server, facts)
+        && facts.has_clone()
+        && cluster
+            .primary()
+            .and_then(|it| case.facts(it))
+            .is_some_and(|it| !facts.has_nothing_of(it))
 }
 
 /// Whether the primary is read-only because of a restart: its mysqld is not the one that was last seen writable.

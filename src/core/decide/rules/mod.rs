@@ -28,6 +28,7 @@ pub(crate) mod fitness;
 pub mod forecast;
 pub mod forgetful;
 pub mod former;
+mod gap;
 pub mod gate;
 pub mod handover;
 pub mod harden;

@@ -151,6 +151,11 @@ fn leeway(case: Case<'_>, step: &StepRecord) -> Leeway {
         .then(|| super::classify::succession(cluster, &step.target).ok().map(Box::new))
         .flatten(),
         waits_since: cluster.members.get(&step.target).and_then(|it| it.traits.waits_since),
+        next_identity: super::identity::next(case, &step.target),
+        skipped: seen
+            .last_answer(&step.target)
+            .map(|it| cluster.skipped_by(it))
+            .unwrap_or_default(),
         keeps_source: policy.keep_source || !policy.repoint && by_place && !is_switchover,
         starts_applier: policy.start_appliers || stopped::is_applier_ours(cluster, &step.target),
         keeps_receiver: stopped::is_not_ours(cluster, &step.target),

@@ -468,18 +468,23 @@ fn unhealed(case: Case<'_>, server: &ServerName, next: &Next) -> Option<Problem>
 fn cannot_follow(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> Option<Problem> {
     let has_missed = rejoin::has_missed_binlogs(case, facts)
         && !(has_rejoined(case.cluster, server) && history::lacks_rows(case, server));
+    let has_gap = fitness::of(case, server).has(Unfit::Gap);
     let why = match (has_missed, rejoin::has_drifted(facts)) {
         (true, _) => "the primary has purged binary logs that it needs",
         (_, true) => "its applier has failed",
         (_, _) if fitness::has_forgotten_gtids(case.cluster, case.seen, server) => {
             "a reset has removed the GTIDs of transactions that it has applied, so its next connection would fail or repeat them"
         }
+        (_, _) if has_gap => {
+            "it has skipped transactions of an earlier primary, as a replica does with events that have its own server_id"
+        }
         (_, _) if rejoin::awaits_consent(case, server) && member::has_lost_its_own(case, facts) => {
             "it has lost GTIDs of its own, and may have rows that no other server has; back it up first"
         }
         (_, _) => return None,
     };
-    let is_possible = case.cluster.attempt.is_none() && super::traits::copier(case, server).is_ok();
+    let is_possible =
+        case.cluster.attempt.is_none() && (has_gap || super::traits::copier(case, server).is_ok());
     is_possible.then(|| Problem::CannotFollow { server: server.clone(), why: why.into() })
 }
 

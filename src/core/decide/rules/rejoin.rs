@@ -164,7 +164,6 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
                     }
                 });
             }
-            out.refusals.extend(holders(case, server, errant));
             match rebuild(case, server, errant) {
                 Ok(goal) => goals.push(goal),
                 Err(why) => out.refusals.push(why),
@@ -173,6 +172,9 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
     }
     if let Some(at) = goals.iter().position(|it| matches!(it, StepKind::Rebuild { .. })) {
         goals.splice(at..at, identity::before_copy(case, server, &out.extra));
+    }
+    if !goals.is_empty() || matches!(member.standing, Standing::Former { .. }) {
+        out.refusals.extend(identity::against_rejoin(case, server, &out.extra));
     }
     goals.extend(follow);
     out.steps = goals.into_iter().map(|goal| Planned { target: server.clone(), goal }).collect();
@@ -269,7 +271,7 @@ fn of_member(
     let fault = faults
         .into_iter()
         .find_map(|(is_so, why)| is_so.then(|| format!("{server} is a running replica: {why}")));
-    match fault.or_else(|| holders(case, server, &errant).pop()) {
+    match fault {
         Some(why) => Err(why),
         None => rebuild(case, server, &errant).map(|goal| (errant, goal)),
     }
@@ -424,35 +426,6 @@ fn unfit(
     }
 }
 
-/// The servers that have, or may have, a transaction to be discarded whose GTID `server` would use again. That concerns only a
-/// server that cannot get a new identity.
-pub fn holders(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Vec<String> {
-    let Case { cluster, .. } = case;
-    if identity::renewal(case, server).is_some() {
-        return Vec::new();
-    }
-    let own = extra.of_origins(&[member::known_uuid(cluster, server).unwrap_or_default()]);
-    let others = cluster.definition.servers.iter().map(|other| &other.name);
-    let others = others.filter(|other| *other != server && !own.is_empty());
-    let why = others.filter_map(|other| match case.facts(other) {
-        None => Some(format!(
-            "{other} does not answer, and may have some of the transactions to be discarded"
-        )),
-        Some(facts) => {
-            let has = facts.received().common(&own);
-            let name = &cluster.definition.name;
-            let way = match member::is_member(cluster, other) {
-                true => String::new(),
-                false => format!("; first back up {other}, and run `conclave rejoin {name} {other} --discard-all`"),
-            };
-            (!has.is_empty()).then(|| {
-                format!("{other} has some of the transactions to be discarded: {has}{way}")
-            })
-        }
-    });
-    why.collect()
-}
-
 /// A healthy replica, so that the primary is not burdened; else the primary, also one that restarted
 /// and may wait for this very server to acknowledge before it is opened again.
 pub fn donor(case: Case<'_>, server: &ServerName) -> Option<ServerName> {
@@ -483,7 +456,8 @@ pub(super) fn donor_among(
             return false;
         };
         let kept = case.facts(server).map(|it| {
-            it.executed.common(&primary.executed).union(&primary.executed.of_server(&it.uuid))
+            let own = primary.executed.of_server(&it.uuid).union(&case.cluster.skipped_by(it));
+            it.executed.common(&primary.executed).union(&own)
         });
         // `mariadb-backup` takes the copy's position from the donor's binary log.
         let has_ssh = case.cluster.definition.server(name).is_some_and(|it| it.ssh.is_some());

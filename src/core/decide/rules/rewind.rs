@@ -63,7 +63,7 @@ impl Hurdle {
             Self::Unflushed | Self::Unsynced => "a rewind needs innodb_flush_log_at_trx_commit = 1",
             Self::Upgrade => "a rewind needs this release of Conclave on every manager",
             Self::ServerId => {
-                "a rewind needs to change the server_id, so the host must run one mysqld, whose option file ends with an !includedir line, and nothing may set server_id after zz-conclave.cnf in that folder"
+                "a rewind or a copy needs to change the server_id, so the host must run one mysqld, whose option file ends with an !includedir line, and nothing may set server_id after zz-conclave.cnf in that folder"
             }
             Self::Statements => {
                 "a rewind needs binlog_format = ROW, which `conclave cluster harden` sets"
@@ -125,7 +125,7 @@ fn recorded_hurdle(case: Case<'_>, server: &ServerName) -> Option<Hurdle> {
         (!traits.supervision.as_ref().is_some_and(is_killed), Hurdle::OrderlyStop),
         (!is_transactional, Hurdle::Tables),
         (case.view.group.format < format, Hurdle::Upgrade),
-        (is_mariadb && identity::renewal(case, server).is_none(), Hurdle::ServerId),
+        (is_mariadb && traits.takes_server_id != Some(true), Hurdle::ServerId),
     ];
     hurdles.into_iter().find_map(|(is_so, hurdle)| is_so.then_some(hurdle))
 }
@@ -383,6 +383,9 @@ pub fn forecast(view: &View, name: &ClusterName) -> Option<Way> {
         return person(&fault.sentence());
     }
     let Some(hurdle) = hurdle else { return Some(Way::Rewind) };
+    if traits::of(case, primary).takes_server_id == Some(false) && is_mariadb(case, primary) {
+        return person(Hurdle::ServerId.sentence());
+    }
     let copier = match traits::copier(case, primary) {
         Ok(copier) => copier,
         Err(why) => return person(&why),

@@ -3,7 +3,7 @@
 use super::variables;
 use crate::{
     decide::{case::Case, view::ClusterView},
-    model::{Boot, Copier, GtidSet, Micros, Mono, ServerFacts, ServerName, Traits},
+    model::{Boot, Copier, Family, GtidSet, Micros, Mono, ServerFacts, ServerName, Traits},
     state::ClusterState,
 };
 
@@ -84,6 +84,10 @@ pub(in crate::decide) fn to_record(case: Case<'_>, server: &ServerName) -> Trait
         waits_since: primary.and_then(|it| waits_since(case, it, known.waits_since)),
         had_filters: link.is_some_and(|it| !it.filters.is_empty()) && !cluster.is_primary(server),
         was_inexact: is_inexact && !is_outdated,
+        server_id: case
+            .facts(server)
+            .filter(|it| it.family() == Family::Mysql)
+            .map(|it| it.server_id),
         ..Traits::default()
     };
     found.or(&known)

@@ -104,14 +104,3 @@ fn restored_replica_has_the_transactions_of_earlier_primaries_once_it_has_replic
         assert_eq!(completed(unchanged), set(unchanged));
     }
 }
-
-#[test]
-fn server_id_is_the_managers_only_if_the_gtids_show_an_earlier_one() {
-    let option = |server_id, executed: &str| {
-        let executed = executed.parse().unwrap();
-        let facts = ServerFacts { server_id, executed, ..of_mariadb(primary_facts(1, run(1, 9))) };
-        mariadb::renewed_server_id(&facts)
-    };
-    assert_eq!(option(7_919_001, "0-1-5,0-2-9").as_deref(), Some("server_id = 7919001"));
-    assert_eq!(option(10_000_011, "0-10000011-5,0-2-9"), None);
-}

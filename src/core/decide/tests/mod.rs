@@ -19,6 +19,7 @@ mod harden;
 mod heal;
 mod hear;
 mod hook;
+mod identity;
 mod interval;
 mod interventions;
 mod lease;

@@ -24,7 +24,7 @@ pub(super) fn rebuild(
         return Next::Wait;
     };
     // A replica skips the events of its own server id, so only the clone can bring these.
-    let own = primary.executed.of_server(&facts.uuid);
+    let own = primary.executed.of_server(&facts.uuid).union(&order.leeway.skipped);
     // A hook that has failed may have set the GTIDs and loaded half of the rows.
     let is_whole = match order.leeway.copier {
         Copier::Hook(_) => run.has_copied,

@@ -45,6 +45,14 @@ pub fn replace(hosts: &Hosts, host: &Host, loss: impl FnOnce()) {
     assert!(host.run("rm", &["-rf", "/srv/root"], b"").unwrap().status.success());
     hosts.boot(host);
     hosts.install(host);
+    // The lost server may have left transactions behind, so its `server_id` is retired.
+    if is_removed && hosts.dialect(false, true) {
+        let id = now_us() / 1_000_000 % 1_000_000 + 100;
+        let edit = format!(
+            "sed -i 's/^server_id = .*/server_id = {id}/' /etc/mysql/mariadb.conf.d/60-site.cnf"
+        );
+        on(host, &format!("{edit}; systemctl restart mariadb"));
+    }
     hosts.conclave(&format!("group restore {backup} --only {manager_id} --yes"));
     let script = match is_removed {
         true => format!(

@@ -127,6 +127,10 @@ impl Play<'_> {
             // The remedy asks for it only if the variable is on, and MariaDB has no such variable.
             Task::Sql(_, remedy::GO_ONLINE) if self.story.cluster.is_mariadb => {}
             Task::Sql(server, statement) => self.act(Act::Sql(statement), &server, &server)?,
+            Task::Restart(server) => {
+                self.act(Act::Stop, &server, &server)?;
+                self.act(Act::Start, &server, &server)?;
+            }
             Task::Repair(server) => self.repair(server.as_deref())?,
             Task::Command(words) => {
                 let words: Vec<&str> = words.iter().map(String::as_str).collect();

@@ -31,7 +31,8 @@ impl Server {
         ServerFacts {
             uuid: self.uuid.clone(),
             version: "9.7.4".into(),
-            server_id: self.ix as u32 + 1,
+            server_id: conclave_core::model::identity::server_id(&self.uuid)
+                .unwrap_or(self.ix as u32 + 1),
             uptime_seconds: (now.saturating_sub(self.started) + self.age) / 1_000_000,
             read_only: self.read_only,
             super_read_only: self.super_read_only

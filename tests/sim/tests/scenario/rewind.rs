@@ -106,6 +106,41 @@ fn cluster_without_automatic_failover_lets_its_crashed_primary_start_and_cuts_no
     assert_eq!(run.state().members[&"db1".into()].way_back.rewind, None);
 }
 
+#[test]
+fn old_primary_that_a_person_has_rebuilt_numbers_no_gtid_of_its_tail_again() {
+    let mut run = healing(Setup::quorum());
+    let old = strike(&mut run, |world, ix| {
+        world.servers[ix].shut_down();
+        world.servers[ix].ends.last_mut().unwrap().1 = false;
+        world.network.heal();
+    });
+    closed(&mut run, 10_000, 1);
+    let is_quarantined = |world: &World| {
+        let standing = world.state().map(|it| it.members[&"db1".into()].standing.clone());
+        matches!(standing, Some(Standing::Quarantined { saved: Some(_), .. }))
+    };
+    run.until(60_000, "the quarantine", |world| is_quarantined(world));
+    // The server has its second identity now, and a privileged session writes under it.
+    let (before, primary) = (run.world(|world| world.servers[old].uuid.clone()), run.primary_ix());
+    run.world(|world| _ = world.servers[old].commit(None));
+    run.pass(5_000);
+    run.world(|world| {
+        let (executed, binlog, _) = world.servers[primary].copy();
+        world.servers[old].replace_data(executed, binlog, None);
+        world.start_server(old);
+    });
+    run.until(30_000, "a new auto.cnf", |world| world.servers[old].next_uuid.is_some());
+    run.pass(1_000);
+    assert!(problems(&run).contains(&"problem.awaits_restart"));
+    run.world(|world| {
+        world.kill_server(old);
+        world.start_server(old);
+    });
+    await_replica(&mut run, old);
+    assert_ne!(run.world(|world| world.servers[old].uuid.clone()), before);
+    assert!(!problems(&run).contains(&"problem.awaits_restart"));
+}
+
 pub(super) fn adoption(ambush: Ambush) -> Run {
     let run = healing(Setup::quorum());
     run.world(|world| world.ambush = Some(ambush));

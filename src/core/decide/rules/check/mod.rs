@@ -5,6 +5,7 @@ mod accounts;
 mod boot;
 mod data;
 mod evidence;
+mod identity;
 mod link;
 mod need;
 mod semi_sync;

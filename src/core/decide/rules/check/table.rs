@@ -8,7 +8,7 @@ use super::{
     },
     Need, Subject,
     Test::{self, OfAnyRole, OfCandidate, Several, Variables},
-    accounts, boot, data, evidence, link, semi_sync, trials, variables,
+    accounts, boot, data, evidence, identity, link, semi_sync, trials, variables,
 };
 use crate::{
     decide::rules::{
@@ -159,6 +159,10 @@ pub static TABLE: &[Check] = &[
         "`acks` is at most 2"),
     row("strict_gtids", QUORUM, Warns, WRITES, data::strict_gtids,
         "MariaDB has `gtid_strict_mode = ON`"),
+    row("unused_gtids", ALL, Warns, NONE, identity::unused_gtids,
+        "no server would [use a GTID again](rewind.md#the-new-identity) that a reader may have"),
+    row("kept_server_id", ALL, Warns, NONE, identity::kept_server_id,
+        "no MariaDB server would start with a `server_id` that the managers have replaced"),
     row("no_killed_commits", QUORUM, Warns, WRITES, semi_sync::no_killed_commits,
         "a MariaDB primary executes no `KILL` while a commit waits that no replica has"),
     row("kill_signal", QUORUM, Warns, WRITES, boot::kill_signal,

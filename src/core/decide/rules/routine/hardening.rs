@@ -7,7 +7,7 @@ use crate::{
         rules::{
             check::Remedy,
             harden::{self, Hardening},
-            mariadb, traits, variables, witness,
+            traits, variables, witness,
         },
     },
     model::{
@@ -21,15 +21,10 @@ use crate::{
 type Chain = Vec<Item>;
 
 /// The changes of a server's files, and of MariaDB's channel.
-pub(super) fn on_host(case: Case<'_>, each: &Hardening) -> Vec<Chain> {
+pub(super) fn on_host(each: &Hardening) -> Vec<Chain> {
     let task = |task| Item::task(&each.server, task);
     let chain = |remedy: Remedy| match remedy {
-        Remedy::Options { mut assignments, is_of_boot } => {
-            // The managers' option file may have been deleted, with the `server_id` in it.
-            let member = case.cluster.members.get(&each.server);
-            let is_settled = member.is_some_and(|it| it.renewal.is_none());
-            let facts = case.facts(&each.server).filter(|_| is_of_boot && is_settled);
-            assignments.extend(facts.and_then(mariadb::renewed_server_id));
+        Remedy::Options { assignments, is_of_boot } => {
             Some(vec![task(Task::Options { assignments, is_of_boot })])
         }
         Remedy::KillSignal { unit } => Some(vec![task(Task::DropIn { unit, only_updates: false })]),
@@ -156,9 +151,8 @@ pub(super) fn next<'a>(turn: Turn<'a>, only: Option<&ServerName>) -> Verdict<'a>
         Remedy::Arm { acks } if !witness::are_awaited(case.cluster) => Some(vec![Item::Arm(acks)]),
         _ => None,
     });
-    let first = list
-        .iter()
-        .flat_map(|it| on_host(case, it).into_iter().chain(settings(it, &routine.actor)));
+    let first =
+        list.iter().flat_map(|it| on_host(it).into_iter().chain(settings(it, &routine.actor)));
     let mut chains: Vec<Chain> = first.filter(is_new).collect();
     if chains.is_empty() {
         chains.extend(list.iter().flat_map(|it| links(turn, it)).chain(arms).find(is_new));

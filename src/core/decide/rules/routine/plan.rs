@@ -181,8 +181,8 @@ impl<'a> Planner<'a> {
     }
 
     fn prepare(&mut self) {
-        let (case, list) = (self.case, harden::list(self.case.view, self.name));
-        let chains = list.iter().flat_map(|it| hardening::on_host(case, it));
+        let list = harden::list(self.case.view, self.name);
+        let chains = list.iter().flat_map(hardening::on_host);
         self.add(chains.flat_map(hardening::optional));
         for server in self.servers() {
             let clone = self

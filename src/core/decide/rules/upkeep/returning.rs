@@ -44,6 +44,11 @@ pub(super) fn former(
         || cluster.definition.policy.rejoin && !rejoin::may_hold_replaced_rows(case, server);
     match follow_or_quarantine(case, primary, (server, facts)) {
         Next::Run(_) | Next::Tolerate(_) if !is_wanted => Next::NeedsOperator(Cause::NoRequest),
+        // MariaDB fetches the transactions that it has lost, and nothing shows their loss afterwards.
+        Next::Run(_) if identity::has_lost_tail(case, server) && facts.can_fetch_its_own() => {
+            identity::renewal(case, server)
+                .map_or(Next::NeedsOperator(Cause::CopyRefused), Next::Run)
+        }
         next => next,
     }
 }
@@ -133,7 +138,7 @@ fn rebuild(case: Case<'_>, server: &ServerName) -> Next {
     let Some(wish) = case.cluster.members.get(server).and_then(|it| it.rejoin.as_ref()) else {
         return Next::NeedsOperator(Cause::NoRequest);
     };
-    if !rejoin::holders(case, server, &wish.extra).is_empty() {
+    if !identity::against_rejoin(case, server, &wish.extra).is_empty() {
         return Next::NeedsOperator(Cause::CopyRefused);
     }
     let Some(donor) = rejoin::donor(case, server) else {
@@ -162,6 +167,7 @@ pub(super) fn second_clone(
     let needs_copy = match wish.actor == Actor::Group && wish.extra.is_empty() {
         true => {
             rejoin::has_missed_binlogs(case, facts)
+                || member::is_from_old_backup(case, server, facts)
                 || fitness::of(case, server).is_half_copied()
                 || crash::needs_copy(case, server, facts)
         }

@@ -126,6 +126,7 @@ fn repair_of(
             .or_run(|| local_statements::primary_goal(case, facts))
             .or_run(|| publish::reader_goal(case, server))
             .or_run(|| rewind::on_primary(case, server, facts))
+            .or_run(|| identity::on_primary(case, server, facts))
             .or_run(|| errant::injection(case, facts));
     }
     if aside::may_be_promoted(case, server) {
@@ -157,7 +158,7 @@ fn repair_of(
             .or_run(|| ackers::let_in(case, server, facts))
             .or_run(|| publish::reader_goal(case, server))
             .or_run(|| rewind::release(case, server))
-            .or_run(|| identity::unfinished(case, server)),
+            .or_run(|| identity::on_replica(case, server)),
         Standing::Quarantined { errant, findings, saved } => {
             let rejoining = former(case, primary, (server, facts), true);
             if !rejoining.is_action() {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Planner, checks, hardening};
 use crate::{
     decide::rules::{
-        ackers, member,
+        ackers, identity, member,
         newcomer::{self, Newcomer, Refusal},
         rejoin, traits,
     },
@@ -50,6 +50,10 @@ impl Planner<'_> {
         let members: BTreeMap<ServerName, ServerFacts> = checks::facts(case.view, self.name)
             .map(|(name, it)| (name.clone(), it.clone()))
             .collect();
+        let has_data = newcomer::has_the_data(&case.cluster.definition, primary, new);
+        if let Some(why) = identity::against_newcomer(case, (name, &new.facts), primary, has_data) {
+            return self.refuse(true, why);
+        }
         let twin =
             member::namesake(case.cluster, name, &new.facts.uuid).cloned().map(Refusal::IsMember);
         let twin = twin.or_else(|| {
@@ -64,7 +68,6 @@ impl Planner<'_> {
         if makes_account {
             self.add(hardening::account(case, self.primary, &server.replication_account));
         }
-        let has_data = newcomer::has_the_data(&case.cluster.definition, primary, new);
         let is_linked = has_data && new.facts.replica_is_running();
         self.refuse(
             has_data && !is_linked && self.was_half_copied(server),

@@ -6,4 +6,4 @@ id=$(sql "$old" 'SELECT @@server_id')
 wait_alone "$old" 'ALTER TABLE app.notes COMMENT "late"'
 crash "$old"
 returns_by copy
-is "$old" 'SELECT @@server_id' "$((id + 7919000))" || fail "$old has its old server_id"
+is "$old" 'SELECT @@server_id' "$((id + 7936000))" || fail "$old has its old server_id"

@@ -15,4 +15,4 @@ await has_failed_over "$old"
 lab power-on "$old"
 reconnect "$old"
 await is_protected
-is "$old" 'SELECT @@server_id' "$((id + 7919000))" || fail "$old has its old server_id"
+is "$old" 'SELECT @@server_id' "$((id + 7936000))" || fail "$old has its old server_id"
