@@ -498,7 +498,7 @@ pub struct RejoinDocument {
     pub rebuilds: bool,
     /// The transactions that would be discarded; missing: none.
     pub extra: Option<ExtraDocument>,
-    /// The rows and objects that the copy would remove, as `conclave verify` has last found them.
+    /// The rows and objects that the copy would remove, as `conclave verify` has last found them; and all old data, if the host cannot keep it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removes: Vec<String>,
     /// The steps, each as a sentence.

@@ -34,8 +34,8 @@ const IDLE_LOOKS: u32 = 10;
 /// files, and are cut from its binary log. A server without errant transactions becomes a replica of
 /// the primary. A server with errant transactions is rebuilt from a healthy server, with the clone
 /// plugin, mariadb-backup or the policy's rebuild_hook. That discards the errant transactions, so the
-/// managers first save them to files on the server's host. If no supervisor such as systemd restarts
-/// mysqld, start it by hand when a clone is complete.
+/// managers first save them to files on the server's host. The server's old data stays on that host
+/// too. Without room or without SSH, only --discard-all overwrites it.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,

@@ -3,6 +3,7 @@
 mod flushing;
 mod hosts;
 mod identity;
+mod old_data;
 mod second_fault;
 mod tails;
 
@@ -399,6 +400,8 @@ fn long_copy_shows_its_remaining_time_and_a_cancellation_stops_it() {
         group
             .wait_cluster("the end of the routine", SOON, |it| it["routine"]["is_over"] == true)
             .unwrap();
+        assert_eq!(shell(&db3, "ls /srv/data.extra"), "");
+        assert_eq!(db3.sql_value("SELECT COUNT(*) FROM app.t").unwrap(), "0");
         group.expect("m1", &rejoin).unwrap();
     });
 }

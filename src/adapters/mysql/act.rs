@@ -71,7 +71,7 @@ impl MysqlSession {
             SqlAction::ChangeLink { host, port, account: Some(account), .. } => {
                 self.try_account((host, *port), account, deadline).await?;
             }
-            SqlAction::Clone { host, port, account } => {
+            SqlAction::Clone { host, port, account, .. } => {
                 // The copy brings the donor's accounts: this one has to be among them.
                 let password = self.shared.admin_password(&self.place)?;
                 self.shared

@@ -83,7 +83,7 @@ pub(super) fn row(action: &SqlAction) -> ActionRow<'_> {
         SqlAction::SetLogSync { change: change @ LogSync::Flush } => Row::new(Replicate, change.describe()),
         SqlAction::SetLogSync { change } => Row::new(Set, change.describe()),
         SqlAction::AllowRebuild => Row::new(Set, "switch super_read_only off"),
-        SqlAction::Clone { host, port, account } => Row::new(Purpose::Clone, format!(
+        SqlAction::Clone { host, port, account, .. } => Row::new(Purpose::Clone, format!(
             "copy the data of {host}:{port} (both need the clone plugin: INSTALL PLUGIN clone SONAME 'mysql_clone.so')"
         )).with(account),
         SqlAction::WriteMarker { step } => Row::new(Marker, format!("write the marker row of step {step}")),

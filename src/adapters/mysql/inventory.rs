@@ -1,6 +1,6 @@
-//! Lists a server's tables and engines, and reads its errant transactions. It changes nothing.
+//! Lists a server's engines and files, and reads its errant transactions. It changes nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{
     decide::errant,
@@ -11,7 +11,7 @@ use mysql_async::Row;
 
 use super::{
     MysqlPort,
-    dialect::{Dialect, premises},
+    dialect::premises,
     errant::LoggedTransaction,
     fault::Fault,
     reply::{Named, Odd},
@@ -20,6 +20,13 @@ use super::{
 /// With one of these on `*.*`, an account sees every table.
 const SEES_ALL: [&str; 7] =
     ["ALL PRIVILEGES", "SELECT", "INSERT", "UPDATE", "DELETE", "ALTER", "REFERENCES"];
+
+/// `ssh/sh/copy_files.sh` and `copy_prepare.sh` read these variables.
+const ASK_FILES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('datadir', 'innodb_data_home_dir', \
+    'innodb_data_file_path', 'innodb_undo_directory', 'innodb_log_group_home_dir', 'innodb_doublewrite_dir', \
+    'innodb_directories', 'innodb_temp_tablespaces_dir', 'innodb_tmpdir', 'aria_log_dir_path', 'log_bin_basename', \
+    'log_bin_index', 'relay_log_basename', 'relay_log_index', 'relay_log_info_file', 'log_error', 'tmpdir', \
+    'slave_load_tmpdir', 'secure_file_priv')";
 
 /// The most transactions that are read from a binary log.
 const TRANSACTIONS: usize = 1000;
@@ -51,8 +58,7 @@ impl MysqlPort {
         place: &Place,
         deadline: Mono,
     ) -> Result<(Option<NontransactionalTables>, BTreeSet<String>), PortError> {
-        let Listing { sees_all, mut others, names } =
-            self.listing(place, |_| premises::ask_engines(), read, deadline).await?;
+        let Listing { sees_all, mut others, names } = self.listing(place, deadline).await?;
         let blackholes = others.extract_if(.., |it| it.0 == "BLACKHOLE").map(|it| it.1).collect();
         others.retain(|(engine, _)| !names.contains(engine));
         Ok(((sees_all || !others.is_empty()).then(|| others.into_iter().collect()), blackholes))
@@ -93,41 +99,27 @@ impl MysqlPort {
     pub(super) async fn list_tables(
         &self,
         place: &Place,
-        transactions: &GtidSet,
         deadline: Mono,
     ) -> Result<Inventory, PortError> {
-        let Listing { sees_all, others, names } =
-            self.listing(place, |_| premises::ask_inventory(), read, deadline).await?;
-        let innodb = match sees_all {
-            true => names.into_iter().collect(),
-            false => {
-                self.listing(place, premises::ask_innodb_tables, innodb_tables, deadline).await?
-            }
-        };
-        let logged = match transactions.is_empty() {
-            true => Vec::new(),
-            false => self.transactions(place, (transactions, TRANSACTIONS), deadline).await?,
-        };
+        let Listing { sees_all, others, .. } = self.listing(place, deadline).await?;
         Ok(Inventory {
-            innodb,
-            others: others.into_iter().map(|(engine, name)| (name, engine)).collect(),
-            statements: logged.into_iter().flat_map(|it| it.statements).collect(),
+            others: others.into_iter().filter(|it| it.0 != "BLACKHOLE").collect(),
             is_complete: sees_all,
         })
     }
 
-    /// `sql` gets whether the server is MySQL 8 or newer.
-    async fn listing<T>(
+    pub(super) async fn list_file_variables(
         &self,
         place: &Place,
-        sql: fn(bool) -> String,
-        read: fn(&[Vec<Row>]) -> Result<T, Odd>,
         deadline: Mono,
-    ) -> Result<T, PortError> {
-        let sets = self.shared.borrow(place, deadline, async |wire| {
-            let is_mysql8 = matches!(Dialect::of(wire.version()), Ok(Dialect::Mysql8 { .. }));
-            wire.run(&sql(is_mysql8), deadline).await
-        });
+    ) -> Result<BTreeMap<String, String>, PortError> {
+        let pair = |row: Named<'_>| Ok((row.first()?, row.text("Value")?));
+        Ok(self.rows(place, ASK_FILES, pair, deadline).await?.into_iter().collect())
+    }
+
+    async fn listing(&self, place: &Place, deadline: Mono) -> Result<Listing, PortError> {
+        let sql = premises::ask_engines();
+        let sets = self.shared.borrow(place, deadline, async |wire| wire.run(&sql, deadline).await);
         let listing = sets.await?.and_then(|sets| read(&sets).map_err(|odd| Fault::Odd(odd.0)));
         listing
             .map_err(|fault| fault.not_done(&format!("list the tables of {}", place.server.name)))
@@ -146,17 +138,4 @@ fn read(sets: &[Vec<Row>]) -> Result<Listing, Odd> {
         others: others.iter().map(other).collect::<Result<_, Odd>>()?,
         names: firsts(names)?,
     })
-}
-
-/// InnoDB lists each partition, and the auxiliary tables of full-text indexes and of running `ALTER TABLE` statements.
-fn innodb_tables(sets: &[Vec<Row>]) -> Result<BTreeSet<String>, Odd> {
-    let names: Vec<String> =
-        sets.iter().flatten().map(|row| Named(row).first()).collect::<Result<_, _>>()?;
-    let table = |name: &String| {
-        let (schema, table) = name.split_once('/')?;
-        let table = table.split("#p#").next()?.split("#P#").next()?;
-        let is_auxiliary = table.starts_with("#sql") || table.to_lowercase().starts_with("fts_0");
-        (!is_auxiliary).then(|| format!("{schema}.{table}"))
-    };
-    Ok(names.iter().filter_map(table).collect())
 }

@@ -662,10 +662,17 @@ impl Mysql for MysqlPort {
     async fn inventory(
         &self,
         place: &Place,
-        transactions: &conclave_core::model::GtidSet,
         deadline: Mono,
     ) -> Result<conclave_core::model::Inventory, PortError> {
-        self.list_tables(place, transactions, deadline).await
+        self.list_tables(place, deadline).await
+    }
+
+    async fn file_variables(
+        &self,
+        place: &Place,
+        deadline: Mono,
+    ) -> Result<std::collections::BTreeMap<String, String>, PortError> {
+        self.list_file_variables(place, deadline).await
     }
 
     async fn survey(&self, place: &Place, deadline: Mono) -> Result<Survey, PortError> {

@@ -23,7 +23,7 @@ const NOT_SUPERVISED: u32 = 3707;
 
 const SYSTEM_SCHEMAS: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
 /// MariaDB lists every folder of its data directory as a schema, also the one in which the managers prepare a copy.
-const COPY_FOLDER: &str = "#mysql50#.conclave-copy";
+const COPY_FOLDER: &str = "#mysql50#.conclave";
 /// With one of these on `*.*`, an account sees every schema.
 const SEES_ALL: [&str; 4] = ["ALL PRIVILEGES", "SHOW DATABASES", "SELECT", "EVENT"];
 

@@ -1,9 +1,9 @@
 //! Copies a MariaDB server with `mariadb-backup`. The stream passes through this manager, so the hosts need no login to each
-//! other. The copy is prepared in a hidden folder of the receiving server's data directory, which keeps running.
+//! other. The copy is prepared in a folder beside the data of the receiving server, which keeps running.
 
 use conclave_core::{
-    model::{Micros, Mono, Token},
-    ports::{Clock, Place, PortError, Trouble},
+    model::{Micros, Mono},
+    ports::{Place, PortError, Trouble},
 };
 use russh::ChannelMsg;
 use secrecy::ExposeSecret;
@@ -29,7 +29,6 @@ const LOGIN: Script = script!("backup_login.sh");
 /// Sends the GTIDs from before the backup as one line, and then the stream.
 const SEND: Script = script!("backup_send.sh");
 
-/// Files outside the data directory would not be replaced, so such a layout is refused.
 const RECEIVE: Script = script!("backup_receive.sh");
 
 /// MariaDB reads its GTID state from the file `.state` if it has no binary log. The newest GTID of a domain comes last.
@@ -39,15 +38,15 @@ impl SshPort {
     pub(super) async fn copy_with_backup(
         &self,
         (donor, to): (&Place, &Place),
-        token: Token,
+        folder: &str,
         deadline: Mono,
     ) -> Result<(), PortError> {
         let what = format!("copy {} to {} with mariadb-backup", donor.server.name, to.server.name);
-        self.leave(to, token, SystemClock.now().plus(SHELL)).await?;
         let late =
             |_| PortError::not_done(Trouble::Silent, format!("{what}: it did not end in time"));
-        let (sent, received) =
-            timeout(SystemClock.left(deadline), self.stream(donor, to)).await.map_err(late)??;
+        let (sent, received) = timeout(SystemClock.left(deadline), self.stream(donor, to, folder))
+            .await
+            .map_err(late)??;
         // Either end fails when the other one does, so the message has both.
         let troubles: Vec<String> = [(&donor.server.name, sent), (&to.server.name, received)]
             .into_iter()
@@ -62,13 +61,20 @@ impl SshPort {
             ));
         }
         // The turnstile would hold a fence up for as long as this takes.
-        let script = format!("data_dir={}{PREPARE}", quote(&to.server.data_dir));
+        let script = format!("copy={}{PREPARE}", quote(folder));
         self.ask(to, "prepare the copy", script, deadline).await.map(drop)
     }
 
-    async fn stream(&self, donor: &Place, to: &Place) -> Result<(Exit, Exit), PortError> {
-        let (mut from, mut into) =
-            (self.start_with_login(donor, SEND).await?, self.start_with_login(to, RECEIVE).await?);
+    async fn stream(
+        &self,
+        donor: &Place,
+        to: &Place,
+        folder: &str,
+    ) -> Result<(Exit, Exit), PortError> {
+        let (mut from, mut into) = (
+            self.start_with_login(donor, SEND, "").await?,
+            self.start_with_login(to, RECEIVE, folder).await?,
+        );
         let (mut status, mut log, mut is_over) = (None, Vec::new(), false);
         while !(is_over && status.is_some()) {
             match from.wait().await {
@@ -98,7 +104,12 @@ impl SshPort {
     }
 
     /// The stream gets a session of its own, so it delays no command of a failover.
-    async fn start_with_login(&self, place: &Place, body: Script) -> Result<Stream, PortError> {
+    async fn start_with_login(
+        &self,
+        place: &Place,
+        body: Script,
+        folder: &str,
+    ) -> Result<Stream, PortError> {
         let (server, ring) = (&place.server, &self.shared.ring);
         let local =
             |why: &str| PortError::not_done(Trouble::Local, format!("{} {why}", server.name));
@@ -116,6 +127,7 @@ impl SshPort {
             ("port", server.port.to_string()),
             ("user", place.admin_account.clone()),
             ("data_dir", server.data_dir.clone()),
+            ("copy", folder.into()),
         ];
         let values = values.map(|(name, value)| format!("{name}={}\n", quote(&value))).concat();
         let opened = async {

@@ -12,7 +12,7 @@ use super::{
     rescue,
     restart::{NOTE, START_KILLED},
     save,
-    unit::{self, FIND, HOLD, SWAP},
+    unit::{self, FIND, HOLD},
 };
 pub(super) use super::{shell::quote, unit::MYSQLD};
 
@@ -116,12 +116,8 @@ pub(crate) fn script(command: &RemoteCommand) -> String {
             };
             super::rewind::script(&script(&fence), (uuid, data_dir, service), command)
         }
-        RemoteCommand::SwapData { data_dir, begins } => {
-            format!(
-                "data_dir={}\nbegins={}\n{MYSQLD}{SWAP}",
-                quote(data_dir),
-                if *begins { "1" } else { "" }
-            )
+        RemoteCommand::Copy { uuid, data_dir, command } => {
+            super::copy::script((uuid.as_deref(), data_dir), command)
         }
     }
 }
@@ -151,7 +147,7 @@ pub(super) fn describe(command: &RemoteCommand) -> String {
         RemoteCommand::PutRescued { kept, .. } => format!("install {kept} as a relay log"),
         RemoteCommand::DropKept { prefix } => format!("remove {prefix}"),
         RemoteCommand::Rewind { command, .. } => super::rewind::describe(command),
-        RemoteCommand::SwapData { data_dir, .. } => format!("put the copy into {data_dir}"),
+        RemoteCommand::Copy { command, .. } => super::copy::describe(command).into(),
     }
 }
 

@@ -201,6 +201,11 @@ fn read(printed: &str, server: &Whereabouts, defined_dir: &str) -> Option<HostRe
             let (count, bytes) = it.1.split_once(' ')?;
             count.parse().ok().zip(bytes.parse().ok())
         }),
+        kept_data: lines
+            .iter()
+            .filter(|it| it.0 == "kept_data")
+            .filter_map(|it| super::copy::kept(it.1))
+            .collect(),
         data_bytes: number("data_bytes"),
         addresses: lines
             .iter()

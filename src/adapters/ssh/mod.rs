@@ -12,6 +12,7 @@ mod backup;
 mod boot;
 mod carry;
 pub(crate) mod command;
+mod copy;
 mod error_log;
 mod files;
 mod host;
@@ -340,6 +341,9 @@ impl Remote for SshPort {
             let memory = format!("/run/conclave/turnstile.{}.request", place.cluster);
             body = format!("memory={}\nepoch={}\n{body}", command::quote(&memory), token.epoch);
         }
+        if matches!(command, RemoteCommand::Copy { command, .. } if !command.needs_turnstile()) {
+            return self.ask(place, &about, body, deadline).await;
+        }
         let RemoteCommand::TakeVip { vip, .. } = command else {
             return self.pass(place, token, (&about, &body), deadline).await;
         };
@@ -354,10 +358,10 @@ impl Remote for SshPort {
     async fn back_up(
         &self,
         ends: (&Place, &Place),
-        token: Token,
+        folder: &str,
         deadline: Mono,
     ) -> Result<(), PortError> {
-        self.copy_with_backup(ends, token, deadline).await
+        self.copy_with_backup(ends, folder, deadline).await
     }
 }
 

@@ -6,7 +6,7 @@
 //!                       binlog.000007    a rewind's tail; or whole files, if mysqlbinlog is missing or fails
 //!                       SHA256SUMS
 //! ```
-//! A directory appears under its name once it is whole and on disk. It is outside the data directory, which a rebuild empties.
+//! A directory appears under its name once it is whole and on disk. It is outside the data directory, whose files a rebuild replaces.
 
 use conclave_core::model::{GtidSet, Saved, rewind::Tail};
 

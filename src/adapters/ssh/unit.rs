@@ -44,11 +44,6 @@ pub(super) fn tell_request() -> String {
     )
 }
 
-/// Replaces a stopped server's data by the copy in its data directory. Two marks make each half repeatable. The server's
-/// certificates, option files and error log stay. `logs` names its binary logs and relay logs, which may be elsewhere. Data that
-/// an operator has restored after an interruption stays too.
-pub(super) const SWAP: Script = script!("swap_data.sh");
-
 /// The unit is let go and started; `unit` is set before.
 pub(super) fn start() -> String {
     format!("{FIND}{LET_GO}let_go || exit 1\n{START}")

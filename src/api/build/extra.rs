@@ -64,7 +64,14 @@ pub(in crate::api) fn rejoin(
         }),
         removes: (cluster.members.get(server).filter(|_| plan.rebuilds()))
             .map(|it| super::verify::removed_by_copy(&it.compared))
-            .unwrap_or_default(),
+            .unwrap_or_default()
+            .into_iter()
+            .chain(
+                plan.overwrites
+                    .iter()
+                    .map(|why| format!("all old data of {server}, because {why}")),
+            )
+            .collect(),
         steps: plan.steps.iter().map(sentence::planned).collect(),
     }
 }

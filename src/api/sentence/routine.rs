@@ -91,7 +91,7 @@ pub(super) fn task(server: &ServerName, task: &Task) -> String {
                 Rotation::Drop => "remove the other password".to_owned(),
             }
         ),
-        Task::StopClone => format!("stop the clone into {server}"),
+        Task::StopClone => format!("stop the copy into {server}"),
         Task::Crash => format!("kill mysqld on {server} with SIGKILL"),
         Task::Unlink => format!("remove the replication channel of {server}"),
         Task::Release { keeps_semi_sync } => format!(

@@ -326,7 +326,19 @@ pub struct Leeway {
     pub errant: GtidSet,
     /// The tool that rebuilds the server.
     pub copier: crate::model::Copier,
-    /// The failover that has replaced the server as the primary, for its demotion, its examination and its rebuild.
+    /// Whether a copy may overwrite the server's data.
+    #[doc(hidden)]
+    pub old_data: crate::model::OldData,
+    /// The size of the donor's tables, if an audit has added them up.
+    #[doc(hidden)]
+    pub donor_bytes: Option<u64>,
+    /// The server's files and a copy may have begun to change places.
+    #[doc(hidden)]
+    pub may_be_swapped: bool,
+    /// A rebuild hook has begun on the server, and has not succeeded.
+    #[doc(hidden)]
+    pub has_run_hook: bool,
+    /// The failover that has replaced the server as the primary, for its demotion and its examination.
     #[doc(hidden)]
     pub succession: Option<Box<crate::model::rewind::Succession>>,
     /// See [`crate::model::Traits::waits_since`].

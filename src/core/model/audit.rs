@@ -326,6 +326,9 @@ pub struct HostReport {
     /// The number and the bytes of the folders in `DATA_DIR.extra` that are older than a week.
     #[doc(hidden)]
     pub old_saves: Option<(u64, u64)>,
+    /// The files that rebuilds have left.
+    #[doc(hidden)]
+    pub kept_data: Vec<super::KeptData>,
 }
 
 impl HostReport {

@@ -67,6 +67,42 @@ impl Copier {
     }
 }
 
+/// The fate of the data that a copy replaces.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum OldData {
+    /// It stays on the host, or there is no copy.
+    #[default]
+    Kept,
+    /// An operator has allowed a copy to overwrite it if the host has no place for both.
+    KeptIfPossible,
+    /// The server is empty, or an operator has allowed that and the managers cannot log in to its host.
+    Overwritten,
+}
+
+/// The files that a rebuild has left on a host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct KeptData {
+    /// One folder for each disk.
+    pub folders: Vec<String>,
+    pub bytes: u64,
+    /// They are a copy on which mysqld did not start. Otherwise they are the server's old data.
+    pub is_failed_copy: bool,
+}
+
+impl KeptData {
+    /// The shell command that deletes them.
+    pub fn removal(&self) -> String {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._+-".contains(it);
+        let word = |it: &String| match it.chars().all(is_plain) {
+            true => it.clone(),
+            false => format!("'{}'", it.replace('\'', r"'\''")),
+        };
+        format!("rm -r {}", Vec::from_iter(self.folders.iter().map(word)).join(" "))
+    }
+}
+
 fn clones_between(donor: &ServerFacts, recipient: &ServerFacts) -> bool {
     let (from, to) = (donor.numbers(), recipient.numbers());
     match donor.release() == recipient.release() {

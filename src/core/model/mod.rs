@@ -149,7 +149,7 @@ pub use witness::{
 };
 #[doc(hidden)]
 pub use {
-    copier::{Copier, UnfitDonor},
+    copier::{Copier, KeptData, OldData, UnfitDonor},
     orderly::OrderlyStop,
 };
 

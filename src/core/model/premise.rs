@@ -236,17 +236,13 @@ impl Traits {
     }
 }
 
-/// The tables of one server, for the proof before a clone.
+/// The tables of a donor, for the proof that its copy has all rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct Inventory {
-    /// The applications' InnoDB tables, as `schema.table`.
-    pub innodb: BTreeSet<String>,
-    /// The engine of each other table. A clone copies no rows of these.
-    pub others: BTreeMap<String, String>,
-    /// The statements of the transactions that were asked for, apart from row events.
-    pub statements: Vec<String>,
-    /// The managers' account sees every table. It always sees the InnoDB tables.
+    /// One table of each other engine than InnoDB, by engine. A clone copies no rows of these.
+    pub others: NontransactionalTables,
+    /// The managers' account sees every table.
     pub is_complete: bool,
 }
 

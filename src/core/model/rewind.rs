@@ -22,7 +22,7 @@ pub struct Succession {
     pub level: BTreeSet<ServerName>,
     /// A position in the old primary's binlog that a replica had executed.
     pub up_to: Option<LogPoint>,
-    /// [`digest`] of the new primary's tables just after the failover; `None`: they were not listed.
+    /// A digest of the new primary's table names. Only a manager of 0.2.3 writes and reads it.
     pub tables: Option<String>,
 }
 
@@ -205,13 +205,6 @@ impl Tail {
     pub fn patience(&self) -> Micros {
         Micros(self.len.saturating_sub(self.at).saturating_add(600_000_000))
     }
-}
-
-/// A short value that is equal for equal sets of table names (FNV-1a).
-pub fn digest<'a>(tables: impl Iterator<Item = &'a String>) -> String {
-    let bytes = BTreeSet::from_iter(tables).into_iter().flat_map(|it| it.bytes().chain([0]));
-    let step = |sum: u128, byte| (sum ^ u128::from(byte)).wrapping_mul((1 << 88) + 0x13b);
-    format!("{:032x}", bytes.fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, step))
 }
 
 /// The operator's action if healing cannot go on.

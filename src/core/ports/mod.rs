@@ -16,10 +16,13 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 mod action;
+mod copy;
 mod destination;
 mod publisher;
 mod witness;
 
+#[doc(hidden)]
+pub use self::copy::CopyCommand;
 #[doc(hidden)]
 pub use self::witness::Witnesses;
 pub use self::{
@@ -202,9 +205,11 @@ pub enum SqlAction {
     },
     /// Switch `super_read_only` off, for example before a clone. `read_only` stays on.
     AllowRebuild,
-    /// Replace all data by a copy of another server's (clone plugin). The server stops at its end,
-    /// and starts again if something supervises it.
+    /// Copy another server's data (clone plugin).
     Clone {
+        /// The folder for the copy. `None`: the copy overwrites the server's data. The server then stops at the end, and
+        /// starts again if something supervises it.
+        into: Option<String>,
         /// Address of the donor.
         host: String,
         /// Port of the donor.
@@ -288,12 +293,15 @@ pub struct Done {
 /// All that is ever run on a database host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemoteCommand {
-    /// Puts the copy of [`Remote::back_up`] in place of a stopped server's data.
-    SwapData {
+    /// A command of a copy.
+    #[doc(hidden)]
+    Copy {
+        /// The server's identity, if it is known.
+        uuid: Option<String>,
         /// The server's data directory.
         data_dir: String,
-        /// `false`: only an interrupted swap is completed.
-        begins: bool,
+        /// The command.
+        command: CopyCommand,
     },
     /// SIGKILL the mysqld of that data directory, drop the addresses, keep the unit (if named) from
     /// being started, at boot as well, and prove all of it. Never an orderly shutdown: that would
@@ -646,7 +654,7 @@ pub trait Mysql: Send + Sync {
         async { None }
     }
 
-    /// Lists a server's tables, and the statements of `transactions` in its binary log.
+    /// Lists the engines of a server's tables.
     ///
     /// # Errors
     /// Nothing was done.
@@ -654,10 +662,24 @@ pub trait Mysql: Send + Sync {
     fn inventory(
         &self,
         place: &Place,
-        _transactions: &GtidSet,
         _deadline: Mono,
     ) -> impl Future<Output = Result<crate::model::Inventory, PortError>> + Send {
         let why = format!("the tables of {} cannot be listed", place.server.name);
+        async { Err(PortError::not_done(Trouble::Local, why)) }
+    }
+
+    /// The variables that name a server's files and folders.
+    ///
+    /// # Errors
+    /// Nothing was done.
+    #[doc(hidden)]
+    fn file_variables(
+        &self,
+        place: &Place,
+        _deadline: Mono,
+    ) -> impl Future<Output = Result<std::collections::BTreeMap<String, String>, PortError>> + Send
+    {
+        let why = format!("the files of {} cannot be listed", place.server.name);
         async { Err(PortError::not_done(Trouble::Local, why)) }
     }
 
@@ -736,7 +758,7 @@ pub trait Remote: Send + Sync {
         deadline: Mono,
     ) -> impl Future<Output = Result<String, PortError>> + Send;
 
-    /// Copies the first server with `mariadb-backup`, and prepares the copy beside the data of the second.
+    /// Copies the first server with `mariadb-backup`, and prepares the copy in `folder` on the host of the second.
     ///
     /// # Errors
     /// The data of both servers is unchanged.
@@ -744,7 +766,7 @@ pub trait Remote: Send + Sync {
     fn back_up(
         &self,
         _ends: (&Place, &Place),
-        _token: Token,
+        _folder: &str,
         _deadline: Mono,
     ) -> impl Future<Output = Result<(), PortError>> + Send {
         std::future::ready(Err(PortError::not_done(

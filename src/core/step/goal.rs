@@ -11,7 +11,6 @@ pub(super) mod rebuild;
 mod recover;
 mod replication;
 mod setup;
-pub(super) mod tables;
 mod writes;
 
 pub use self::{

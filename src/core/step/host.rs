@@ -7,7 +7,7 @@ use super::{
 use crate::{
     decide::StepOrder,
     model::{
-        Copier, HookCall, HookEvent, HostFault, Micros, Mono, Obstacle, Publication, ServerName,
+        HookCall, HookEvent, HostFault, Micros, Mono, Obstacle, Publication, ServerName,
         StepEvidence, StepKind, StepOutcome, Vip,
     },
     ports::{
@@ -26,7 +26,7 @@ const RELEASE: Micros = Micros(1_000_000);
 /// The same once the new host has the VIP.
 const LATE_RELEASE: Micros = Micros(10_000_000);
 
-/// Longest time for copying a server's errant transactions, or for deleting its data. These files may hold gigabytes.
+/// Longest time for copying a server's errant transactions, or for moving its data. These files may hold gigabytes.
 pub(super) const SAVE: Micros = Micros(600_000_000);
 
 pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> End {
@@ -155,7 +155,7 @@ pub(super) fn fence(order: &StepOrder, vips: Vec<Vip>) -> RemoteCommand {
 }
 
 /// MariaDB has no `super_read_only`, so its option files could make it commit before a manager reaches it.
-fn restriction(order: &StepOrder) -> Option<RemoteCommand> {
+pub(super) fn restriction(order: &StepOrder) -> Option<RemoteCommand> {
     let server = &order.place.server;
     order.uuid.as_deref().and_then(crate::model::identity::server_id).map(|_| {
         let (data_dir, service) = (server.data_dir.clone(), server.service.clone());
@@ -163,21 +163,18 @@ fn restriction(order: &StepOrder) -> Option<RemoteCommand> {
     })
 }
 
+pub(super) fn start(order: &StepOrder) -> RemoteCommand {
+    match order.place.server.service.clone() {
+        Some(service) => RemoteCommand::StartService { service },
+        None => RemoteCommand::StartKilled { data_dir: order.place.server.data_dir.clone() },
+    }
+}
+
 fn remote_commands(order: &StepOrder) -> Vec<RemoteCommand> {
     let service = order.place.server.service.iter().cloned();
     match &order.record.goal {
         StepKind::Fence { vips } => vec![fence(order, vips.clone())],
-        StepKind::StartServer => {
-            let swap = (order.leeway.copier == Copier::Backup)
-                .then(|| super::copy::swap_command(&order.place, false));
-            let start = match order.place.server.service.clone() {
-                Some(service) => RemoteCommand::StartService { service },
-                None => {
-                    RemoteCommand::StartKilled { data_dir: order.place.server.data_dir.clone() }
-                }
-            };
-            swap.into_iter().chain(restriction(order)).chain([start]).collect()
-        }
+        StepKind::StartServer => restriction(order).into_iter().chain([start(order)]).collect(),
         StepKind::Unfence => {
             service.map(|service| RemoteCommand::ReleaseService { service }).collect()
         }
@@ -208,6 +205,9 @@ async fn perform<P: Ports>(
             for endpoint in endpoints {
                 *text += &publisher.withdraw(endpoint, place, token, deadline).await?;
             }
+        }
+        None if order.record.goal == StepKind::StartServer && order.leeway.may_be_swapped => {
+            super::copy::resume(ports, order).await?;
         }
         None => {
             for command in remote_commands(order) {

@@ -4,10 +4,10 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::{
-    copy,
+    copy::{self, Failure},
     goal::{self, Next},
     join::{both, either},
-    journal::{broken, broken_act, failed_at, is_void, stalled, wrong_identity},
+    journal::{begin, broken, broken_act, failed_at, is_void, stalled, wrong_identity},
     look::{LOOK, Looks, Others, YOUNG, looks, others},
     pause::{self, Backlog},
     rescue, witness,
@@ -15,10 +15,13 @@ use super::{
 use crate::{
     decide::StepOrder,
     model::{
-        Applied, Applier, Closing, GtidSet, LogPoint, Micros, Mono, Obstacle, ReplicaFacts, Rescue,
-        ServerFacts, StepEvidence, StepKind, StepOutcome,
+        Applied, Applier, Closing, Copier, LogPoint, Micros, Mono, Obstacle, OldData, ReplicaFacts,
+        Rescue, ServerFacts, StepEvidence, StepKind, StepOutcome,
     },
-    ports::{Adjustment, Clock, Done, Mysql, PortError, Ports, Session, SqlAction, Trouble},
+    ports::{
+        Adjustment, Clock, Done, Hooks, Mysql, Place, PortError, Ports, Remote, Session, SqlAction,
+        Trouble,
+    },
 };
 
 /// Pause between two probes of a replica that waits for the old primary to block writes. That event ends the pause
@@ -73,6 +76,8 @@ struct Pursuit<'a, P: Ports> {
     before_stop: Option<Box<ServerFacts>>,
     /// When a switchover first probed its candidate in this run, and how many transactions that server had executed.
     candidate_at: Option<(Mono, u64)>,
+    /// The host has a folder with a copy of this run that is not in place.
+    has_folder: bool,
     notes: Notes,
 }
 
@@ -124,10 +129,12 @@ pub(super) async fn pursue<P: Ports>(
         sent: None,
         before_stop: None,
         candidate_at: None,
+        has_folder: false,
         notes: Notes::default(),
     };
     loop {
         if let Break(outcome) = pursuit.round(first.take()).await {
+            pursuit.drop_copy().await;
             return outcome;
         }
     }
@@ -223,51 +230,86 @@ impl<P: Ports> Pursuit<'_, P> {
     async fn copy(&mut self) -> Round {
         let (ports, order) = (self.ports, self.order);
         let StepKind::Rebuild { donor, .. } = &order.record.goal else { return Continue(()) };
+        let Some(donor) = order.others.get(donor) else { return Continue(()) };
         self.check_tables().await?;
-        let copied = async {
-            copy::fetch(ports, order, donor).await?;
-            ports
-                .mysql()
-                .lock(&order.place, order.token, ports.clock().now().plus(order.deadline))
-                .await
-        };
-        match copied.await {
+        match self.fetch(donor).await {
+            Ok(()) => self.run.has_copied = true,
+            Err(Failure::CannotKeep(_)) if order.leeway.old_data == OldData::KeptIfPossible => {
+                self.drop_copy().await;
+                self.run.overwrites = true;
+            }
+            Err(failure) => return Break(StepOutcome::failed(failure.sentence(order))),
+        }
+        match ports.mysql().lock(&order.place, order.token, self.now().plus(order.deadline)).await {
             Ok(session) => self.session = session,
             Err(error) => return Break(StepOutcome::failed(error.to_string())),
         }
-        (self.run.has_copied, self.deadline) = (true, self.now().plus(order.deadline));
+        self.deadline = self.now().plus(order.deadline);
         self.run.acts += 1;
         Continue(())
     }
 
+    async fn fetch(&mut self, donor: &Place) -> Result<(), Failure> {
+        let (ports, order) = (self.ports, self.order);
+        let folder = match self.run.overwrites || order.leeway.old_data == OldData::Overwritten {
+            true => None,
+            false => copy::prepare(ports, order).await?,
+        };
+        self.has_folder = folder.is_some();
+        let (ends, limit) = ((donor, &order.place), self.now().plus(copy::LONGEST));
+        match (&order.leeway.copier, folder) {
+            (Copier::Hook(name), folder) => {
+                if folder.is_some() {
+                    copy::keep(ports, order).await?;
+                    self.has_folder = false;
+                }
+                return Ok(ports.hooks().rebuild(name, ends, order.token, limit).await?);
+            }
+            (Copier::Backup, Some(folder)) => ports.remote().back_up(ends, &folder, limit).await?,
+            (Copier::Clone, Some(folder)) => {
+                let clone = goal::rebuild::clone(order, donor, Some(folder));
+                self.clone_with_progress(&clone, limit).await.map_err(Failure::of_clone)?;
+            }
+            (_, None) => return Err(Failure::CannotKeep("the host has no folder for it".into())),
+        }
+        copy::seal(ports, order).await
+    }
+
+    async fn drop_copy(&mut self) {
+        if std::mem::take(&mut self.has_folder) {
+            copy::discard(self.ports, self.order).await;
+        }
+    }
+
+    /// Hours may have passed since the step began, so the managers agree again that it is still wanted.
     async fn swap(&mut self) -> Round {
+        let (ports, order) = (self.ports, self.order);
         self.check_tables().await?;
-        Break(match copy::swap(self.ports, self.order).await {
-            Ok(()) => StepOutcome::Failed {
-                why: "the copy is in place, and mysqld has to start on it".to_owned(),
-                obstacle: self.order.leeway.needs_copy.then_some(Obstacle::Restart),
-            },
-            Err(error) => StepOutcome::failed(error.to_string()),
+        if let Err(error) = begin(ports, order).await {
+            return Break(StepOutcome::failed(error.to_string()));
+        }
+        if let Err(error) = copy::swap(ports, order).await {
+            return Break(StepOutcome::failed(error.to_string()));
+        }
+        self.has_folder = false;
+        Break(StepOutcome::Failed {
+            why: "the copy is in place, and mysqld restarts on it".to_owned(),
+            obstacle: order.leeway.needs_copy.then_some(Obstacle::Restart),
         })
     }
 
-    /// Ends a rebuild that would lose a table or its rows.
+    /// Ends a rebuild whose copy would lack the rows of a table.
     async fn check_tables(&mut self) -> Round {
-        let (mysql, order) = (self.ports.mysql(), self.order);
-        let StepKind::Rebuild { donor, extra } = &order.record.goal else { return Continue(()) };
+        let order = self.order;
+        let StepKind::Rebuild { donor, .. } = &order.record.goal else { return Continue(()) };
         let Some(place) = order.others.get(donor) else {
             return Continue(());
         };
-        let deadline = self.now().plus(INVENTORY);
-        let (own, theirs) = both(
-            mysql.inventory(&order.place, extra, deadline),
-            mysql.inventory(place, &GtidSet::empty(), deadline),
-        )
-        .await;
+        let tables = self.ports.mysql().inventory(place, self.now().plus(INVENTORY)).await;
         self.deadline = self.now().plus(order.deadline);
-        let why = match (own, theirs) {
-            (Ok(own), Ok(theirs)) => goal::tables::tables_at_stake(order, &own, (donor, &theirs)),
-            (Err(error), _) | (_, Err(error)) => Some(error.to_string()),
+        let why = match tables {
+            Ok(tables) => goal::rebuild::rows_at_stake(order, (donor, &tables)),
+            Err(error) => Some(error.to_string()),
         };
         why.map_or(Continue(()), |why| Break(StepOutcome::failed(why)))
     }
@@ -557,6 +599,9 @@ impl<P: Ports> Pursuit<'_, P> {
         }
         if let Some(carried) = &self.carried {
             carried.discard(self.ports).await;
+        }
+        if matches!(self.order.record.goal, StepKind::Rebuild { .. }) {
+            copy::conclude(self.ports, self.order).await;
         }
         let Notes { waited_for, closing, left } = std::mem::take(&mut self.notes);
         let evidence = StepEvidence::Server {

@@ -3,14 +3,11 @@
 use crate::{
     decide::StepOrder,
     model::{
-        GtidSet, Known, LogMark, Micros, Mono, Saved, StepEvidence,
-        rewind::{Miss, Rewind, RewindTask, Tail, digest},
+        Known, LogMark, Mono, Saved, StepEvidence,
+        rewind::{Miss, Rewind, RewindTask, Tail},
     },
-    ports::{Clock, Mysql, PortError, Ports, Remote, RemoteCommand, RewindCommand, Trouble},
+    ports::{Clock, PortError, Ports, Remote, RemoteCommand, RewindCommand, Trouble},
 };
-
-/// Longest time for listing the new primary's tables. Other repair tasks on that server wait meanwhile.
-const LISTING: Micros = Micros(5_000_000);
 
 /// Does the task, and returns its evidence.
 pub(super) async fn perform<P: Ports>(
@@ -37,14 +34,7 @@ pub(super) async fn perform<P: Ports>(
             Ok(StepEvidence::Host { text })
         }
         RewindTask::NoteSuccession { succession, .. } => {
-            let mut succession = succession.clone();
-            // The old primary can return without the list, so a listing that has failed is not repeated.
-            if order.record.runs.iter().all(|run| run.outcome.is_none()) {
-                let (none, deadline) = (GtidSet::empty(), ports.clock().now().plus(LISTING));
-                let listed = ports.mysql().inventory(&order.place, &none, deadline).await?;
-                succession.tables = Some(digest(listed.innodb.iter().chain(listed.others.keys())));
-            }
-            Ok(StepEvidence::Succession { succession })
+            Ok(StepEvidence::Succession { succession: succession.clone() })
         }
         RewindTask::Prepare { received, up_to } => {
             if run(RewindCommand::Hold, deadline).await?.contains(Tail::STARTED) {

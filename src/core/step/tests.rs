@@ -7,7 +7,7 @@ use crate::{
     decide::{LastWrites, StepOrder, view::place},
     fixture::*,
     model::{
-        Applier, Boot, Epoch, GtidSet, Known, LinkOptions, LogPiece, Logs, Micros, Millis,
+        Applier, Boot, Epoch, GtidSet, Known, LinkOptions, LogPiece, Logs, Micros, Millis, OldData,
         Receiver, ReplicaFacts, Rescue, SemiSync, ServerFacts, ServerName, Setting, StepId,
         StepKind, StepOutcome, StepRecord, StepRun, Term, Token,
     },
@@ -906,20 +906,39 @@ fn received_set_is_what_was_executed_and_what_is_in_the_relay_log() {
 }
 
 #[test]
-fn rebuild_cuts_clients_then_copies_then_forgets_what_the_copy_follows() {
+fn clone_goes_beside_the_data_of_a_server_that_no_account_can_write_to() {
+    let seen = [1, 3].map(|it| (name(it), primary_facts(it, run(1, 9)))).into();
+    for old_data in [OldData::Kept, OldData::KeptIfPossible] {
+        let mut order = order(2, StepKind::Rebuild { donor: name(3), extra: run(2, 2) });
+        order.leeway.old_data = old_data;
+        let mut facts = ServerFacts { executed: run(1, 9).union(&run(2, 2)), ..alone() };
+        let copied = Run { has_copied: true, ..Run::default() };
+        assert_eq!(next(&order, &facts, &seen, &Run::default()), Next::Copy);
+        assert_eq!(next(&order, &facts, &seen, &copied), Next::Swap);
+        facts.super_read_only = false;
+        assert_eq!(next(&order, &facts, &seen, &Run::default()), Next::Act(SqlAction::SetReadOnly));
+        facts.executed = run(1, 9).union(&run(2, 3));
+        let after_write = next(&order, &facts, &seen, &copied);
+        assert!(matches!(after_write, Next::Impossible(_)), "{after_write:?}");
+    }
+}
+
+#[test]
+fn rebuild_that_overwrites_cuts_clients_then_copies_then_forgets_what_the_copy_follows() {
     let goal = || StepKind::Rebuild { donor: name(3), extra: run(2, 2) };
     let with = |change: fn(&mut ServerFacts)| {
         let mut facts = alone();
         facts.executed = run(1, 9).union(&run(2, 2));
         change(&mut facts);
-        act(2, goal(), &facts)
+        let seen = [1, 3].map(|it| (name(it), primary_facts(it, run(1, 9)))).into();
+        next(&order(2, goal()), &facts, &seen, &Run { overwrites: true, ..Run::default() })
     };
     assert_eq!(with(|f| f.read_only = false), impossible("it is writable"));
     let offline = |on| Next::Act(SqlAction::SetOffline { on });
     assert_eq!(with(|_| {}), offline(true));
     assert_eq!(with(|f| f.offline = true), Next::Act(SqlAction::AllowRebuild));
     let (host, account) = ("10.0.0.3".into(), "conclave".into());
-    let copy = SqlAction::Clone { host, port: 3306, account };
+    let copy = SqlAction::Clone { into: None, host, port: 3306, account };
     assert_eq!(with(|f| (f.offline, f.super_read_only) = (true, false)), Next::Act(copy));
     // Stopped half-way by a new leader after the copy, or just booted with it.
     let rebuilt = |change: fn(&mut ServerFacts)| {
@@ -990,52 +1009,16 @@ fn rebuild_is_impossible_while_the_donor_lacks_a_transaction_that_was_not_saved(
 }
 
 #[test]
-fn clone_may_destroy_only_tables_that_the_donor_has_or_that_the_saved_transactions_create() {
+fn donor_is_cloned_only_if_all_its_tables_are_known_to_be_innodb() {
     use crate::model::Inventory;
     let order = order(2, StepKind::Rebuild { donor: name(3), extra: run(2, 2) });
-    let tables = |names: &[&str]| Inventory {
-        innodb: names.iter().map(|it| it.to_string()).collect(),
-        is_complete: true,
-        ..Inventory::default()
+    let is_at_stake = |others: &[(&str, &str)], is_complete| {
+        let others = others.iter().map(|it| (it.0.into(), it.1.into())).collect();
+        let tables = Inventory { others, is_complete };
+        super::goal::rebuild::rows_at_stake(&order, (&name(3), &tables)).is_some()
     };
-    let is_at_stake = |own: &Inventory, donor: &Inventory| {
-        super::goal::tables::tables_at_stake(&order, own, (&name(3), donor)).is_some()
-    };
-    let (one, two) = (tables(&["app.t"]), tables(&["app.t", "app.u"]));
-    let after = |it: &str| Inventory { statements: vec![it.into()], ..two.clone() };
-    assert!(!is_at_stake(&one, &two));
-    assert!(is_at_stake(&two, &one));
-    assert!(!is_at_stake(&after("use `app`; CREATE TABLE `u` (id INT)"), &one));
-    assert!(is_at_stake(&after("use `app`; RENAME TABLE old TO u"), &one));
-    let (swapped, before) = (tables(&["app.t", "app._t_old"]), tables(&["app.t", "app._t_new"]));
-    for swap in [
-        "use `app`; RENAME TABLE t TO _t_old, _t_new TO t",
-        "rename /* gh-ost */ table `app`.`t` to `app`.`_t_old`, `app`.`_t_new` to `app`.`t`",
-    ] {
-        let own = Inventory { statements: vec![swap.into()], ..swapped.clone() };
-        assert!(!is_at_stake(&own, &before));
-        assert!(is_at_stake(&own, &one));
-    }
-    let older = tables(&["app.t", "app.old"]);
-    let digest = crate::model::rewind::digest(tables(&["app.t", "app.u", "app.v"]).innodb.iter());
-    let mut noted = order.clone();
-    noted.leeway.succession = Some(Box::new(crate::model::rewind::Succession {
-        epoch: Epoch(1),
-        wall_ms: 0,
-        received: run(1, 9),
-        acks: 1,
-        level: Default::default(),
-        up_to: None,
-        tables: Some(digest),
-    }));
-    let refusal = |own| super::goal::tables::tables_at_stake(&noted, &own, (&name(3), &one));
-    assert_eq!(refusal(after("use `app`; DROP TABLE `v` /* generated by server */")), None);
-    assert!(refusal(two.clone()).unwrap().contains("DROP TABLE `app`.`u`;"));
-    assert!(!is_at_stake(&after("use `app`; ALTER TABLE old RENAME TO u"), &older));
-    assert!(is_at_stake(&after("use `app`; ALTER TABLE old RENAME INDEX i TO u"), &older));
-    let others = [("app.m".to_owned(), "MyISAM".to_owned())].into();
-    assert!(is_at_stake(&one, &Inventory { others, ..one.clone() }));
-    assert!(is_at_stake(&one, &Inventory { is_complete: false, ..one.clone() }));
+    assert!(!is_at_stake(&[], true));
+    assert!(is_at_stake(&[], false) && is_at_stake(&[("MyISAM", "app.m")], true));
 }
 
 #[test]
@@ -1296,8 +1279,7 @@ fn server_with_all_gtids_is_cloned_if_its_rows_are_in_doubt() {
     let seen = [1, 3].map(|it| (name(it), primary_facts(it, run(1, 9)))).into();
     assert_eq!(next(&order, &alone(), &seen, &Run::default()), Next::Met);
     order.leeway.needs_copy = true;
-    let offline = Next::Act(SqlAction::SetOffline { on: true });
-    assert_eq!(next(&order, &alone(), &seen, &Run::default()), offline);
+    assert_eq!(next(&order, &alone(), &seen, &Run::default()), Next::Copy);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use conclave_core::{
     decide::{requirement::Remedy, view::place},
     model::{HostFault, Mono, ServerName, Task, Token},
-    ports::{Clock, Place, PortError, Remote, Session, Trouble},
+    ports::{Clock, CopyCommand, Place, PortError, Remote, RemoteCommand, Session, Trouble},
     state::ClusterState,
 };
 
@@ -78,6 +78,21 @@ async fn perform(
 }
 
 impl Worker<'_> {
+    /// Ends a running clone, and deletes a copy that is not in place.
+    async fn stop_copy(&self) -> Ended {
+        let Self { mysql, remote, place, token, deadline, .. } = *self;
+        // `KILL QUERY` can hang mysqld while the clone waits for the donor (seen on 8.0, 8.4 and 9.7).
+        let stopped = mysql.stop_clone(place, SystemClock.after(PATIENCE / 5)).await.map_err(|error| {
+            failure(format!("{error}; if SHOW PROCESSLIST hangs there, end mysqld with kill -9 and start it again"))
+        });
+        if place.server.ssh.is_none() {
+            return stopped;
+        }
+        let data_dir = place.server.data_dir.clone();
+        let discard = RemoteCommand::Copy { uuid: None, data_dir, command: CopyCommand::Discard };
+        stopped.and(remote.run(place, token, &discard, deadline).await.map(drop))
+    }
+
     async fn run(&mut self, task: &Task) -> Ended {
         let Self { mysql, remote, place, token, deadline, .. } = *self;
         match task {
@@ -94,8 +109,12 @@ impl Worker<'_> {
                 }
                 Ok(())
             }
-            Task::DropIn { unit, only_updates } => remote.write_drop_in(place, token, (unit, *only_updates), deadline).await.map(drop),
-            Task::PreparePackages { unit } => remote.prepare_for_packages(place, token, unit, deadline).await,
+            Task::DropIn { unit, only_updates } => {
+                remote.write_drop_in(place, token, (unit, *only_updates), deadline).await.map(drop)
+            }
+            Task::PreparePackages { unit } => {
+                remote.prepare_for_packages(place, token, unit, deadline).await
+            }
             Task::InstallClone => self.session()?.install_clone(deadline).await,
             Task::Account(account) => self.make_account(account).await,
             Task::CopyAccount(account) => self.copy_account(account).await,
@@ -104,20 +123,24 @@ impl Worker<'_> {
                 found.fault("the leader", account).map_or(Ok(()), |why| Err(failure(why)))
             }
             Task::Password { account, hosts, phase } => self.rotate((account, hosts), *phase).await,
-            // `KILL QUERY` can hang mysqld while the clone waits for the donor (seen on 8.0, 8.4 and 9.7).
-            Task::StopClone => mysql.stop_clone(place, SystemClock.after(PATIENCE / 5)).await.map_err(|error| {
-                failure(format!("{error}; if SHOW PROCESSLIST hangs there, end mysqld with kill -9 and start it again"))
-            }),
+            Task::StopClone => self.stop_copy().await,
             Task::Crash => self.crash().await,
             Task::Unlink => self.unlink().await,
             Task::Release { keeps_semi_sync } => self.release(*keeps_semi_sync).await,
             Task::Uninstall { keeps_semi_sync } => self.uninstall(*keeps_semi_sync).await,
             Task::DropSchema => mysql.drop_schema(place, deadline).await,
-            Task::DropAccount => match mysql.drop_account(place, &place.admin_account, deadline).await {
-                // An earlier run has dropped it.
-                Err(error) if error.trouble == Trouble::Denied && mysql.attend(place, deadline).await.is_err() => Ok(()),
-                other => other,
-            },
+            Task::DropAccount => {
+                match mysql.drop_account(place, &place.admin_account, deadline).await {
+                    // An earlier run has dropped it.
+                    Err(error)
+                        if error.trouble == Trouble::Denied
+                            && mysql.attend(place, deadline).await.is_err() =>
+                    {
+                        Ok(())
+                    }
+                    other => other,
+                }
+            }
             Task::LogOut { is_last } => self.log_out(*is_last).await,
             Task::Forget => self.forget().await,
             Task::DropMadeAccounts => self.drop_made_accounts().await,

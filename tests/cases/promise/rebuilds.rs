@@ -33,7 +33,7 @@ fn heal_does_not_clone_a_replica_that_lacks_transactions_of_the_old_primary() {
 }
 
 #[test]
-fn rejoin_refuses_to_clone_a_myisam_table_and_to_destroy_a_table_that_only_the_server_has() {
+fn rejoin_refuses_to_clone_a_myisam_table_and_keeps_a_table_that_only_the_server_has() {
     let lab = stand::lab();
     lab.servers()[0].sql("GRANT REFERENCES ON *.* TO conclave@'10.77.%'").unwrap();
     let group = stand::group(&lab, &[]);
@@ -61,11 +61,10 @@ fn rejoin_refuses_to_clone_a_myisam_table_and_to_destroy_a_table_that_only_the_s
         !say(&group, &["cluster", "harden", "app1"]).1.contains("MyISAM")
             && !refusal().contains("MyISAM")
     });
-    let _command = group.start_cli("m1", &rejoin).unwrap();
-    let names_table =
-        |it: &serde_json::Value| it["chores"].to_string().contains("would destroy table app.notes");
-    group.wait_cluster("waiting for the step to refuse", SOON, names_table).unwrap();
-    db1.sql(&super::super::field::unlogged("DROP TABLE app.notes")).unwrap();
+    group.expect("m1", &rejoin).unwrap();
+    let kept =
+        db1.run("sh", &["-c", "ls /srv/data.extra/data-*/old/data/app/notes.ibd"], b"").unwrap();
+    assert!(kept.status.success(), "{kept:?}");
     group.wait_healthy(SOON).unwrap();
     assert_eq!(count(&db1, "app.old"), "1");
 }

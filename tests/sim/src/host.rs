@@ -35,6 +35,8 @@ pub struct Host {
     pub is_masked: bool,
     /// After a crash, the unit waits for the managers before it starts mysqld.
     pub delays_start: bool,
+    /// The copies and the old data beside the data directory.
+    pub shelf: crate::copy::Shelf,
     /// Floating addresses it holds.
     pub vips: BTreeSet<String>,
     /// The highest token the turnstile has let through; survives a restart of the host.
@@ -53,6 +55,7 @@ impl Default for Host {
             has_disk: true,
             is_masked: false,
             delays_start: false,
+            shelf: Default::default(),
             vips: BTreeSet::new(),
             highest: None,
             is_busy: false,
@@ -198,8 +201,7 @@ impl World {
             }
             RemoteCommand::DropKept { .. } => "dropped".into(),
             RemoteCommand::Rewind { command, .. } => self.rewind(at, command),
-            // The model has no mariadb-backup, so no copy waits beside the data.
-            RemoteCommand::SwapData { .. } => String::new(),
+            RemoteCommand::Copy { command, .. } => self.copy_command(at, command)?,
         })
     }
 

@@ -21,6 +21,7 @@ pub mod clock;
 mod compare;
 pub mod config;
 pub mod consensus;
+pub mod copy;
 pub mod disk;
 pub mod fault;
 pub mod gtids;

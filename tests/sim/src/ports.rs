@@ -240,16 +240,18 @@ impl Mysql for SimPorts {
         self.ctx.world().held.get(&key)?.known.clone()
     }
 
-    async fn inventory(
+    async fn inventory(&self, place: &Place, deadline: Mono) -> Result<Inventory, PortError> {
+        self.look(place, deadline).await?;
+        Ok(Inventory { is_complete: true, others: self.ctx.world().nontransactional_tables() })
+    }
+
+    /// The model's servers have no paths.
+    async fn file_variables(
         &self,
         place: &Place,
-        _: &GtidSet,
         deadline: Mono,
-    ) -> Result<Inventory, PortError> {
-        self.look(place, deadline).await?;
-        let tables = self.ctx.world().nontransactional_tables().into_iter();
-        let others = tables.map(|(engine, table)| (table, engine)).collect();
-        Ok(Inventory { is_complete: true, others, ..Inventory::default() })
+    ) -> Result<std::collections::BTreeMap<String, String>, PortError> {
+        self.look(place, deadline).await.map(|_| Default::default())
     }
 
     /// No session is ever busy for long.

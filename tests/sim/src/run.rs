@@ -393,6 +393,9 @@ impl World {
         let now = self.sim.now();
         if !self.servers[ix].is_running && self.hosts[ix].is_up && !self.hosts[ix].is_masked {
             self.hosts[ix].delays_start = false;
+            if self.hosts[ix].shelf.stops_mysqld() {
+                return;
+            }
             let config = &mut self.servers[ix].config;
             let recovery_ms = std::mem::take(&mut config.next_start_ms);
             if recovery_ms > 0 {

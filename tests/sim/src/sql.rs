@@ -417,7 +417,7 @@ impl World {
                 self.servers[at].super_read_only = false;
                 Ok(())
             }
-            SqlAction::Clone { host, .. } => self.clone_from(at, host),
+            SqlAction::Clone { into, host, .. } => self.clone_from(at, host, into.is_some()),
             // [Not in the binary log: it waits for nobody.]
             SqlAction::LockAccount { account } => {
                 self.of_account(account)?.into_iter().for_each(|ix| self.servers[at].lock_out(ix));
@@ -474,13 +474,16 @@ impl World {
     }
 
     /// [Refused while `super_read_only` is on; at its end the server stops.]
-    fn clone_from(&mut self, at: Ix, host: &str) -> Result<(), PortError> {
-        if self.servers[at].super_read_only {
+    fn clone_from(&mut self, at: Ix, host: &str, is_beside: bool) -> Result<(), PortError> {
+        if self.servers[at].super_read_only && !is_beside {
             return Err(answered("error 1290: running with --super-read-only"));
         }
         let from = self.servers.iter().position(|server| server.address.0 == host);
         let from = from.filter(|from| self.servers[*from].is_serving());
         let Some(from) = from else { return Err(answered("error 3862: clone donor error")) };
+        if is_beside {
+            return self.clone_beside(from, at);
+        }
         self.copy_data(from, at);
         self.servers[at].without_row.extend(self.tables.myisam);
         Ok(())

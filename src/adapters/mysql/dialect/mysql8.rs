@@ -569,7 +569,10 @@ pub(super) fn statement(action: &SqlAction, terms: &Terms<'_>) -> Option<String>
         }
         SqlAction::SetLogSync { change } => log_sync(*change),
         SqlAction::AllowRebuild => "SET GLOBAL super_read_only = OFF".into(),
-        SqlAction::Clone { host, port, account } => clone(host, *port, account, terms),
+        SqlAction::Clone { into, host, port, account } => {
+            let folder = into.as_ref().map(|it| format!(" DATA DIRECTORY = {}", quote(it)));
+            clone(host, *port, account, terms) + &folder.unwrap_or_default()
+        }
         SqlAction::Persist { setting } => setting.statements().join("; "),
         SqlAction::MakeAccount { account } => {
             let (account, password) = (quote(account), terms.password?.expose_secret());

@@ -401,7 +401,7 @@ fn settings_of_semi_sync_plugins_have_an_old_name_and_others_are_not_said_twice(
 
 #[test]
 fn what_a_server_cannot_do_has_no_statement() {
-    let clone = SqlAction::Clone { host: "h".into(), port: 3306, account: "a".into() };
+    let clone = SqlAction::Clone { into: None, host: "h".into(), port: 3306, account: "a".into() };
     let offline = SqlAction::SetOffline { on: true };
     let wait = SqlAction::SetSemiSyncSource { on: true, acks: 1 };
     let persist = SqlAction::Persist { setting: conclave_core::model::Setting::SyncBinlog };

@@ -4,14 +4,6 @@ use super::release::Age;
 
 const SYSTEM_SCHEMAS: &str = "('mysql', 'sys', 'performance_schema', 'information_schema')";
 
-/// `BLACKHOLE` and `FEDERATED` store no rows on this server.
-fn nontransactional() -> String {
-    format!(
-        "FROM information_schema.tables WHERE TABLE_SCHEMA NOT IN {SYSTEM_SCHEMAS} \
-         AND TABLE_TYPE <> 'TEMPORARY' AND ENGINE NOT IN ('InnoDB', 'BLACKHOLE', 'FEDERATED')"
-    )
-}
-
 /// The account's grants, one table of each other engine than InnoDB, and the engines that can roll back. It lists every
 /// `BLACKHOLE` table.
 pub(in crate::adapters::mysql) fn ask_engines() -> String {
@@ -21,25 +13,6 @@ pub(in crate::adapters::mysql) fn ask_engines() -> String {
          AND ENGINE NOT IN ('InnoDB', 'FEDERATED') \
          GROUP BY ENGINE, IF(ENGINE = 'BLACKHOLE', CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), ''); \
          SELECT ENGINE FROM information_schema.engines WHERE TRANSACTIONS = 'YES'"
-    )
-}
-
-/// The grants, every table of another engine, and every InnoDB table. It opens no table.
-pub(in crate::adapters::mysql) fn ask_inventory() -> String {
-    const NAME: &str = "CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name";
-    format!(
-        "SHOW GRANTS; SELECT ENGINE AS engine, {NAME} {}; SELECT {NAME} FROM information_schema.tables \
-         WHERE TABLE_SCHEMA NOT IN {SYSTEM_SCHEMAS} AND TABLE_TYPE <> 'TEMPORARY' AND ENGINE = 'InnoDB'",
-        nontransactional()
-    )
-}
-
-/// Every InnoDB table, for an account that sees the tables only through `PROCESS`. The names are `schema/table`, with a suffix for a
-/// partition. MySQL 8 loads each table for this list.
-pub(in crate::adapters::mysql) fn ask_innodb_tables(is_mysql8: bool) -> String {
-    let tables = if is_mysql8 { "innodb_tables" } else { "innodb_sys_tables" };
-    format!(
-        "SELECT NAME FROM information_schema.{tables} WHERE SUBSTRING_INDEX(NAME, '/', 1) NOT IN {SYSTEM_SCHEMAS}"
     )
 }
 

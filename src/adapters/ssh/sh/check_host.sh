@@ -69,8 +69,13 @@ if [ -n "$found" ] && [ -n "$sums_tables" ] && sizes=$(timeout 1 nice find -L "$
   timeout 1 df -Pk -- "$found/cwd/" 2>/dev/null | awk 'NR == 2 { printf "free_bytes %.0f\n", $4 * 1024 }'
 fi
 if [ -n "$found" ] && [ -d "${own_dir%/}.extra" ]; then
-  timeout 1 find "${own_dir%/}.extra/" -mindepth 1 -maxdepth 1 -type d -mtime +6 -exec du -sb {} + 2>/dev/null |
+  timeout 1 find "${own_dir%/}.extra/" -mindepth 1 -maxdepth 1 -type d ! -name 'data-*' -mtime +6 -exec du -sb {} + 2>/dev/null |
     awk '{ sum += $1 } END { if (NR) printf "old_saves %d %.0f\n", NR, sum }'
+fi
+if [ -n "$found" ] && real=$(readlink -f -- "$own_dir"); then
+  for file in "$real.extra"/data-*/kept "$real"/.conclave/data-*/kept; do
+    [ ! -f "$file" ] || [ -e "${file%/*}/state" ] || echo "kept_data $(head -c 1000 "$file" | head -n 1)"
+  done | head -n 8
 fi
 while read -r key mask; do
   [ "$key" = CapEff: ] || continue

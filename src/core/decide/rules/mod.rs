@@ -12,7 +12,7 @@ pub mod candidate;
 pub mod chain;
 pub mod check;
 pub mod classify;
-mod copy;
+pub(crate) mod copy;
 pub mod coverage;
 pub(in crate::decide) mod crash;
 #[doc(hidden)]

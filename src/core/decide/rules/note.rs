@@ -55,6 +55,16 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
         let path = format!("{}.extra", files.data_dir.trim_end_matches('/'));
         Some(Note::OldSavedFiles { server: server.clone(), path, count, bytes })
     }));
+    for server in case.cluster.members.keys() {
+        let host = case.seen.audits.get(server).and_then(|it| it.host.as_ref());
+        out.extend(host.into_iter().flat_map(|it| &it.kept_data).map(|kept| {
+            let (server, bytes, removal) = (server.clone(), kept.bytes, kept.removal());
+            match kept.is_failed_copy {
+                true => Note::FailedCopy { server, bytes, removal },
+                false => Note::OldData { server, bytes, removal },
+            }
+        }));
+    }
     let hosts = || {
         let servers = case.cluster.members.keys().filter(|it| case.facts(it).is_some());
         servers.filter_map(|it| Some((it.clone(), case.seen.audits.get(it)?.host.as_ref()?)))

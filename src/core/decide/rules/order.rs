@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 pub(super) use super::tries::failures;
 use super::{
-    chain, errant, filter, forgetful, listing, postponement, readiness, stopped, traits, witness,
+    chain, copy, errant, filter, forgetful, listing, postponement, readiness, stopped, traits,
+    witness,
 };
 use crate::{
     decide::{
@@ -56,7 +57,7 @@ pub(super) fn step_order(case: Case<'_>, step: &StepRecord, term: Term) -> Optio
     let Case { cluster, seen, .. } = case;
     let mut target = place(cluster, &step.target)?;
     // A fence stops the unit, so it must not be given the unit of another program.
-    if matches!(step.goal, StepKind::Fence { .. }) {
+    if matches!(step.goal, StepKind::Fence { .. } | StepKind::Rebuild { .. }) {
         target.server.service = service(cluster, seen, &step.target).cloned();
     }
     let leeway = leeway(case, step);
@@ -144,12 +145,16 @@ fn leeway(case: Case<'_>, step: &StepRecord) -> Leeway {
     Leeway {
         errant: errant::allowed(cluster, &step.target),
         copier: traits::copier(case, &step.target).unwrap_or_default(),
-        succession: matches!(
-            step.goal,
-            StepKind::Examine { .. } | StepKind::Rebuild { .. } | StepKind::MakeReadOnly
-        )
-        .then(|| super::classify::succession(cluster, &step.target).ok().map(Box::new))
-        .flatten(),
+        old_data: copy::old_data(case, &step.target),
+        donor_bytes: match &step.goal {
+            StepKind::Rebuild { donor, .. } => copy::bytes(case, donor),
+            _ => None,
+        },
+        may_be_swapped: copy::may_be_swapped(case, &step.target),
+        has_run_hook: super::fitness::recorded(cluster, &step.target).is_half_copied(),
+        succession: matches!(step.goal, StepKind::Examine { .. } | StepKind::MakeReadOnly)
+            .then(|| super::classify::succession(cluster, &step.target).ok().map(Box::new))
+            .flatten(),
         waits_since: cluster.members.get(&step.target).and_then(|it| it.traits.waits_since),
         next_identity: super::identity::next(case, &step.target),
         skipped: seen

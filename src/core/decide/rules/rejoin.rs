@@ -6,7 +6,7 @@
 pub use super::member::can_start;
 use super::{
     ackers, check,
-    copy::unfit_donor,
+    copy::{cannot_keep, only_on_request, unfit_donor},
     crash,
     fitness::{self, Purpose, Unfit},
     identity, member, owner, publish, rewind, traits,
@@ -29,6 +29,8 @@ pub struct Plan {
     pub extra: GtidSet,
     /// The steps.
     pub steps: Vec<Planned>,
+    /// Why the copy would overwrite the server's data; `None`: that data would stay.
+    pub overwrites: Option<String>,
 }
 
 impl Plan {
@@ -176,6 +178,14 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
     if !goals.is_empty() || matches!(member.standing, Standing::Former { .. }) {
         out.refusals.extend(identity::against_rejoin(case, server, &out.extra));
     }
+    out.overwrites = goals.iter().find_map(|it| match it {
+        StepKind::Rebuild { donor, .. } => cannot_keep(case, server, donor),
+        _ => None,
+    });
+    out.refusals.extend(out.overwrites.as_ref().and_then(|why| match discard {
+        Discard::All => privileged_writers(case, server),
+        Discard::Nothing | Discard::Proved => Some(only_on_request(name, server, why)),
+    }));
     goals.extend(follow);
     out.steps = goals.into_iter().map(|goal| Planned { target: server.clone(), goal }).collect();
     // A server that is down shows only after its start that it needs a copy.
@@ -284,9 +294,6 @@ fn rebuild(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Result<StepK
     if let Some(unfit) = unfit_donor(case, server, &donor) {
         return Err(unfit.to_string());
     }
-    if let Some(why) = privileged_writers(case, server).filter(|_| copier == Copier::Clone) {
-        return Err(why);
-    }
     match traits::of(case, &donor)
         .tables
         .into_iter()
@@ -298,8 +305,9 @@ fn rebuild(case: Case<'_>, server: &ServerName, extra: &GtidSet) -> Result<StepK
     }
 }
 
-/// A clone needs `super_read_only` off, so a privileged application could get OK for a write that the clone then erases.
+/// A clone that overwrites needs `super_read_only` off, so a privileged application could get OK for a write that it then erases.
 fn privileged_writers(case: Case<'_>, server: &ServerName) -> Option<String> {
+    traits::copier(case, server).ok().filter(|it| *it == Copier::Clone)?;
     let connected = &case.facts(server)?.inbound.as_ref()?.privileged;
     let accounts = check::application_accounts(&case.cluster.definition, connected).join(", ");
     (!accounts.is_empty()).then(|| {

@@ -401,5 +401,8 @@ pub fn forecast(view: &View, name: &ClusterName) -> Option<Way> {
     if let Some(unfit) = copy::without_donor(case, primary) {
         return person(&unfit.to_string());
     }
-    Some(Way::Copy(hurdle, seen.audits.get(primary).and_then(|it| it.host.as_ref()?.data_bytes)))
+    if let Some(why) = copy::cannot_keep_at_all(case, primary) {
+        return person(&copy::only_on_request(name, primary, &why));
+    }
+    Some(Way::Copy(hurdle, copy::bytes(case, primary)))
 }

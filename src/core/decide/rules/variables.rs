@@ -248,6 +248,9 @@ pub(super) const EQUAL_FOR_CLONE: [&str; 6] = [
 /// A server has this variable while the clone plugin is loaded.
 pub(super) const CLONE_PLUGIN: &str = "clone_buffer_size";
 
+/// The folders outside the data directory in which MySQL may have tablespaces.
+pub(super) const TABLESPACE_FOLDERS: &str = "innodb_directories";
+
 /// The names of the variables that the audit must read.
 #[doc(hidden)]
 pub fn variable_names() -> impl Iterator<Item = &'static str> {
@@ -267,7 +270,7 @@ pub fn variable_names() -> impl Iterator<Item = &'static str> {
         .chain(SAME_AS_PRIMARY)
         .chain(LIMITS)
         .chain(EQUAL_FOR_CLONE)
-        .chain([CLONE_PLUGIN])
+        .chain([CLONE_PLUGIN, TABLESPACE_FOLDERS])
 }
 
 /// It hides the XID event of each transaction, so a rewind cannot cut one.

@@ -93,6 +93,42 @@ fn donor_is_a_server_whose_release_can_be_cloned_and_without_one_the_plan_is_ref
 }
 
 #[test]
+fn only_discard_all_overwrites_a_server_without_room_or_without_ssh() {
+    let full = |group: &Group| {
+        let mut view = view_of(group, returned());
+        for server in (1..=3).map(name) {
+            let (data_bytes, free_bytes) = (Some(100), Some(199));
+            let host = crate::model::HostReport { data_bytes, free_bytes, ..Default::default() };
+            seen(&mut view).audits.entry(server).or_default().host = Some(host);
+        }
+        view
+    };
+    let mut without_ssh = quarantined(0);
+    without_ssh.cluster_mut().definition.servers[2].ssh = None;
+    for view in [full(&quarantined(0)), view_of(&without_ssh, returned())] {
+        let (proved, all) = (asked(&view, Discard::Proved), asked(&view, Discard::All));
+        assert!(proved.refusals.concat().contains("would overwrite the data of db3"), "{proved:?}");
+        assert!(all.refusals.is_empty() && all.overwrites.is_some(), "{all:?}");
+    }
+    assert_eq!(asked(&view_of(&quarantined(0), returned()), Discard::All).overwrites, None);
+}
+
+/// The leader is lost between the fence and the start. The server has no service.
+#[test]
+fn new_leader_starts_a_server_that_is_down_in_the_middle_of_its_rebuild() {
+    let mut group = quarantined(0);
+    group.state.format = GroupState::HEALS_IN_PLACE;
+    assert_eq!(agree(&mut group, Discard::Proved), Reply::Ok);
+    let goal = StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
+    let (planned, epoch) = (Planned { target: name(3), goal }, group.cluster().epoch);
+    group.apply(Command::PlanChore { cluster: "app1".into(), epoch, planned });
+    assert_eq!(group.begin(group.cluster().chores[&name(3)].id), Reply::Ok);
+    let mut view = view_of(&group, returned());
+    seen(&mut view).observations.insert(name(3), no_look(3));
+    assert_eq!(moves(&view), ["plan start_server db3"]);
+}
+
+#[test]
 fn nothing_is_discarded_without_the_word_for_it() {
     let why =
         |doubtful, discard| asked(&view_of(&quarantined(doubtful), returned()), discard).refusals;
@@ -369,7 +405,7 @@ fn primary_that_awaits_its_first_acker_is_a_donor() {
 
 /// A VIP that moves during the copy is dropped on every other host, under a higher step number.
 #[test]
-fn failed_rebuild_with_mariadb_backup_gets_a_number_that_its_host_accepts_and_keeps_its_runs() {
+fn failed_rebuild_gets_a_number_that_its_host_accepts_and_keeps_its_runs() {
     let mut group = quarantined(0);
     group.state.format = GroupState::FORMAT;
     group.cluster_mut().members.get_mut(&name(3)).unwrap().renewal =
@@ -387,7 +423,7 @@ fn failed_rebuild_with_mariadb_backup_gets_a_number_that_its_host_accepts_and_ke
     group.cluster_mut().chores.remove(&name(2));
     group.begin(step);
     group.end(step, failed());
-    assert_eq!(moves(&view_of(&group, returned())), ["run rebuild db3"], "a clone uses no host");
+    assert_eq!(moves(&view_of(&group, returned())), ["plan rebuild db3"]);
     assert_eq!(moves(&view_of(&group, of_mariadb(returned()))), ["plan rebuild db3"]);
     plan_chore(&mut group, 3, rebuild());
     assert_eq!(group.cluster().chores[&name(3)].runs.len(), 1);

@@ -57,7 +57,7 @@ fn audited(group: &Group) -> View {
             traits: Traits { supervision: unit(false, false), ..Traits::default() },
             routes: (1..=3).map(|it| (name(it), RouteTrial::Works)).collect(),
             data_bytes: Some(100),
-            free_bytes: Some(50),
+            free_bytes: Some(200),
             ..HostReport::default()
         };
         let variables = [("version_compile_machine", "x86_64"), ("clone_buffer_size", "1")];
@@ -284,7 +284,7 @@ fn rows_of_mariadb_stay_in_doubt_unless_its_truncating_recovery_succeeds() {
 #[test]
 fn copy_is_forecast_only_if_one_donor_meets_the_conditions_of_the_clone() {
     type Spoil = fn(&mut View, u64);
-    let faults: [(Spoil, &str); 5] = [
+    let faults: [(Spoil, &str); 6] = [
         (
             |view, it| {
                 drop(
@@ -308,7 +308,8 @@ fn copy_is_forecast_only_if_one_donor_meets_the_conditions_of_the_clone() {
             |view, it| setup(view, it).lacking_for_copy = ["BACKUP_ADMIN".into()].into(),
             "BACKUP_ADMIN",
         ),
-        (|view, it| host(view, it).data_bytes = Some(151), "has room for"),
+        (|view, it| host(view, it).data_bytes = Some(301), "has room for"),
+        (|view, it| host(view, it).data_bytes = Some(101), "--discard-all"),
     ];
     for (spoil, words) in faults {
         let mut view = audited(&group());

@@ -134,6 +134,29 @@ codes! {
         needs_operator: true,
     }
 
+    /// The managers never delete the data that a copy has replaced.
+    OldData { server: ServerName, bytes: u64, removal: String } => {
+        code: "note.old_data",
+        server: Some(server),
+        sentence: format!("{server} keeps its data from before a copy, with {}; `{removal}` on its host deletes it", crate::model::size(*bytes)),
+        cause: "A rebuild has put a copy in place of the server's data. The old data may hold the only copy of rows that were \
+            written without the binary log. The managers never delete it, and the next copy needs room beside it.",
+        remedy: "Delete the old data once you are sure that you need none of its rows.",
+        examples: [Self::OldData { server: "db1".into(), bytes: 27_000_000_000, removal: "rm -r /var/lib/mysql.extra/data-20270109-031500".into() }],
+        needs_operator: true,
+    }
+
+    /// mysqld did not start on a copy, and runs on its old data again.
+    FailedCopy { server: ServerName, bytes: u64, removal: String } => {
+        code: "note.failed_copy",
+        server: Some(server),
+        sentence: format!("{server} keeps a copy on which mysqld did not start, with {}; `{removal}` on its host deletes it", crate::model::size(*bytes)),
+        cause: "The managers have put the server's old data back. They make no further copy while this one exists.",
+        remedy: "Find the cause in the error log of SERVER, and remove it. Then delete the copy.",
+        examples: [Self::FailedCopy { server: "db1".into(), bytes: 27_000_000_000, removal: "rm -r /var/lib/mysql.extra/data-20270109-031500".into() }],
+        needs_operator: true,
+    }
+
     /// unattended-upgrades would restart mysqld on these servers.
     AutomaticUpdates { servers: Vec<ServerName> } => {
         code: "note.automatic_updates",

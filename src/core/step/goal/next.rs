@@ -14,9 +14,9 @@ pub enum Next {
     Act(SqlAction),
     /// Copy the missing transactions from a dead server's host, a replica's host or a witness, apply them, then probe again.
     Carry(Box<Rescue>),
-    /// Copy the donor to the server's host with a tool other than the clone plugin, then probe again.
+    /// Copy the donor into a folder beside the server's data, or run the rebuild hook, then probe again.
     Copy,
-    /// Stop mysqld, and put that copy in place of its data.
+    /// Let that copy and the server's data change places, and restart mysqld.
     Swap,
     /// The server is making progress towards the goal. Probe again.
     Wait,
@@ -52,6 +52,8 @@ pub struct Run {
     pub has_set_position: bool,
     /// This run has copied the donor to the server's host.
     pub has_copied: bool,
+    /// The host has no place for both the old data and a copy, and an operator has allowed to overwrite that data.
+    pub overwrites: bool,
     /// This run has stored the replication password.
     pub has_renewed_password: bool,
     /// The server has received or executed a transaction since the first probe of this run.

@@ -1,4 +1,4 @@
-//! The goal that replaces a server's data by a clone, and the proof that the clone destroys no only copy.
+//! The goal that replaces a server's data by a copy, and the proofs that the copy has the cluster's rows.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,14 @@ use crate::{
         StepOrder,
         rules::{member, rejoin},
     },
-    model::{Applier, Copier, Family, GtidSet, Receiver, ReplicaFacts, ServerFacts, ServerName},
-    ports::{Adjustment, SqlAction},
+    model::{
+        Applier, Copier, Family, GtidSet, Inventory, OldData, Receiver, ReplicaFacts, ServerFacts,
+        ServerName,
+    },
+    ports::{Adjustment, Place, SqlAction},
 };
 
-/// Copies the donor. `read_only` stays on throughout. The server shuts down after the copy, which ends that run. The next run
+/// Copies the donor. `read_only` stays on throughout. The server restarts after the copy, which ends that run. The next run
 /// finds the copy, and removes the replication channel that came with it.
 pub(super) fn rebuild(
     order: &StepOrder,
@@ -67,10 +70,15 @@ pub(super) fn rebuild(
     {
         return Next::Act(SqlAction::StopReplica);
     }
+    let overwrites = run.overwrites || order.leeway.old_data == OldData::Overwritten;
     match (&order.leeway.copier, run.has_copied) {
-        (Copier::Clone, _) => {}
-        (Copier::Backup | Copier::Hook(_), false) => return Next::Copy,
-        (Copier::Backup, true) => return Next::Swap,
+        (Copier::Clone, false) if overwrites => {}
+        // A write that comes after the last probe would be only in the old data.
+        (Copier::Clone, false) if !facts.super_read_only => {
+            return Next::Act(SqlAction::SetReadOnly);
+        }
+        (_, false) => return Next::Copy,
+        (Copier::Clone | Copier::Backup, true) => return Next::Swap,
         (Copier::Hook(name), true) => {
             return Next::Impossible(format!(
                 "hook {name} has not replaced its data by a recent copy of {donor}"
@@ -80,12 +88,31 @@ pub(super) fn rebuild(
     match (facts.offline, facts.super_read_only) {
         (false, _) => Next::Act(SqlAction::SetOffline { on: true }),
         (true, true) => Next::Act(SqlAction::AllowRebuild),
-        (true, false) => Next::Act(SqlAction::Clone {
-            host: place.server.host.clone(),
-            port: place.server.port,
-            account: order.place.admin_account.clone(),
-        }),
+        (true, false) => Next::Act(clone(order, place, None)),
     }
+}
+
+pub(in crate::step) fn clone(order: &StepOrder, donor: &Place, into: Option<String>) -> SqlAction {
+    let (host, port) = (donor.server.host.clone(), donor.server.port);
+    SqlAction::Clone { into, host, port, account: order.place.admin_account.clone() }
+}
+
+/// Why a copy of `donor` would lack the rows of a table.
+pub(in crate::step) fn rows_at_stake(
+    order: &StepOrder,
+    (donor, tables): (&ServerName, &Inventory),
+) -> Option<String> {
+    let lost = tables.others.iter().find(|(engine, _)| order.leeway.copier.loses_rows_of(engine));
+    if let Some((engine, table)) = lost {
+        return Some(crate::model::not_cloned(donor.as_str(), table, engine));
+    }
+    (!tables.is_complete && !order.leeway.is_donor_transactional).then(|| {
+        format!(
+            "the managers cannot rule out tables other than InnoDB, whose rows a clone would lose; run \
+             GRANT REFERENCES ON *.* TO the account {}",
+            order.place.admin_account
+        )
+    })
 }
 
 /// Makes the copy a read-only server without a source.
@@ -104,7 +131,7 @@ fn tidy(facts: &ServerFacts, run: &Run) -> Next {
     }
 }
 
-/// Whether the action prepares or starts a clone. [`super::tables::tables_at_stake`] is asked before each of these.
+/// Whether the action prepares or starts a clone that overwrites. [`rows_at_stake`] is asked before each of these.
 pub(in crate::step) fn leads_to_clone(action: &SqlAction) -> bool {
     matches!(
         action,

@@ -1,6 +1,7 @@
 //! Invariant 11: data is replaced only on an operator's word on record, of a server in quarantine,
 //! once what it has extra is saved, and if it was proved unless the word says all; and no GTID
 //! that it discards gets a second meaning. Healing may also copy a server that is not quarantined, if the copy discards no transaction.
+//! Only the word that says all lets a copy overwrite the old data.
 
 use conclave_core::{
     model::{Actor, Discard, Findings, GtidSet, rewind::Tail},
@@ -28,7 +29,7 @@ impl Invariant for Discarded {
         {
             return cut(world, *host, tail);
         }
-        let Event::Acting { server, action: SqlAction::Clone { .. }, .. } = event else {
+        let Event::Acting { server, action: SqlAction::Clone { into, .. }, .. } = event else {
             return Ok(());
         };
         let name = &world.names[*server];
@@ -51,6 +52,9 @@ impl Invariant for Discarded {
         };
         if wish.discard == Discard::Nothing || wish.discard == Discard::Proved && !is_proved {
             return Err(format!("{name} is replaced for {:?}", wish.discard));
+        }
+        if into.is_none() && wish.discard != Discard::All {
+            return Err(format!("{name} is overwritten for {:?}", wish.discard));
         }
         let here = &world.servers[*server];
         let source = &world.servers[world.primary()];

@@ -2,7 +2,7 @@
 
 use conclave_core::{
     model::{GtidSet, StepEvidence},
-    ports::SqlAction,
+    ports::{CopyCommand, RemoteCommand, SqlAction},
     state::Command,
 };
 
@@ -55,7 +55,12 @@ impl Invariant for Proved {
                 self.proved = self.proved.common(&held);
                 Ok(())
             }
-            Event::Acted { server, action: SqlAction::Clone { .. }, .. } => {
+            Event::Acted { server, action: SqlAction::Clone { into: None, .. }, .. }
+            | Event::RemoteActing {
+                host: server,
+                command: RemoteCommand::Copy { command: CopyCommand::Swap { .. }, .. },
+                ..
+            } => {
                 let own = self.proved.of_origins(&[&world.servers[*server].uuid]);
                 self.proved = self.proved.minus(&own);
                 Ok(())

@@ -139,11 +139,17 @@ pub(super) fn rejoin<'a>(
     // An operator's request replaces the managers' own and one that allows no copy, unless that one has begun a copy.
     let is_copying =
         cluster.chores.get(server).is_some_and(|it| matches!(it.goal, StepKind::Rebuild { .. }));
+    // A copy may fail because it cannot keep the old data.
+    let allows_more = |it: &Rejoin| {
+        discard == Discard::All
+            && it.discard != Discard::All
+            && cluster.chores.get(server).is_none_or(|it| it.has_failed())
+    };
     let stands = |it: &Rejoin| {
-        it.actor != Actor::Group && it.discard != Discard::Nothing
+        (it.actor != Actor::Group && it.discard != Discard::Nothing || is_copying)
+            && !allows_more(it)
             || turn.routine.actor == Actor::Group
             || approved.is_none()
-            || is_copying
     };
     if member.rejoin.as_ref().is_some_and(stands) || !turn.is_current() {
         let step = cluster.chores.get(server).filter(|it| order::failures(it) > 1);

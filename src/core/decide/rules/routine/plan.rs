@@ -110,8 +110,7 @@ pub fn plan(
             let closing = planner.case.facts(server).zip(copier.as_ref());
             let closing = closing.and_then(|(facts, it)| planner.boot_read_only(server, facts, it));
             planner.add(closing.map(Item::optional));
-            let clones = copier == Some(crate::model::Copier::Clone);
-            planner.add(clones.then(|| Item::WayBack(vec![Item::task(server, Task::StopClone)])));
+            planner.add([Item::WayBack(vec![Item::task(server, Task::StopClone)])]);
             let is_asked = rejoin::is_copied_on_request(planner.case, server, *discard);
             planner.add(is_asked.then(|| Item::AskForCopy(server.clone())));
             planner.add([Item::Rejoin {

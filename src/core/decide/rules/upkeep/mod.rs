@@ -25,11 +25,11 @@ use crate::{
         case::Case,
         rules::{
             ackers, aside, crash, doubt, harden, heal, identity, lease, next::Next, order, owner,
-            traits, verdict, witness,
+            verdict, witness,
         },
         view::Move,
     },
-    model::{ClusterName, Copier, Micros, ServerFacts, ServerName, StepKind, StepRecord, Term},
+    model::{ClusterName, Micros, ServerFacts, ServerName, StepKind, StepRecord, Term},
     state::{ClusterState, Command, GroupState, Planned, Standing},
 };
 
@@ -217,7 +217,7 @@ fn is_overtaken(case: Case<'_>, step: &StepRecord) -> bool {
     // A manager of an older format would drop the runs of a rebuild that gets a new number.
     let swaps_data = matches!(step.goal, StepKind::Rebuild { .. })
         && case.view.group.format >= GroupState::HEALS_IN_PLACE
-        && traits::copier(case, &step.target) == Ok(Copier::Backup);
+        && case.cluster.definition.server(&step.target).is_some_and(|it| it.ssh.is_some());
     (step.goal.is_remote() || swaps_data)
         && step.has_failed()
         && case.cluster.next_seq > step.id.seq + 1

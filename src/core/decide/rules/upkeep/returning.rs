@@ -5,7 +5,7 @@ use crate::{
     decide::{
         case::Case,
         rules::{
-            classify, crash, fitness, heal, identity, member,
+            classify, copy, crash, fitness, heal, identity, member,
             next::{Awaited, Cause, Next},
             rejoin, rewind,
         },
@@ -70,6 +70,12 @@ pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
     };
     let is_host_silent = matches!(seen.logins.get(server), Some(Err(_)));
     let chore = cluster.chores.get(server);
+    // Only the managers can start a server in the middle of a swap. A new leader or a failover may have ended that step.
+    if copy::may_be_swapped(case, server)
+        && !chore.is_some_and(|it| seen.running.contains_key(&it.id))
+    {
+        return Next::Run(StepKind::StartServer);
+    }
     match chore.map(|chore| &chore.goal) {
         Some(StepKind::Rebuild { .. }) if !chore.is_some_and(StepRecord::has_failed) => {
             return Next::Wait(Awaited::Step);

@@ -195,7 +195,7 @@ impl Planner<'_> {
         self.add(of_backup.map(Item::optional));
         // A complete copy is recognised by the primary's transactions.
         self.add(primary.executed.is_empty().then_some(Item::Mark));
-        let stop = (copier == Copier::Clone).then(|| Item::task(name, Task::StopClone));
+        let stop = (!matches!(copier, Copier::Hook(_))).then(|| Item::task(name, Task::StopClone));
         self.add([
             Item::Step(name.clone(), StepKind::MakeReadOnly),
             Item::WayBack(stop.into_iter().collect()),
