@@ -15,7 +15,7 @@ use crate::{
 /// The longest time for copying a server. A new leader starts the copy again.
 pub const LONGEST: Micros = Micros(86_400_000_000);
 
-/// The pause between two looks at a starting mysqld, and the time that it has for an answer.
+/// The pause between two looks at a starting mysqld.
 const LOOK: Micros = Micros(500_000);
 
 /// The time in which a supervisor that the managers do not know may restart mysqld.
@@ -218,7 +218,7 @@ async fn start<P: Ports>(ports: &P, order: &StepOrder) -> Result<Start, PortErro
             seen_at = clock.now();
         }
         clock.sleep(LOOK).await;
-        let answer = ports.mysql().glimpse(place, clock.now().plus(LOOK)).await;
+        let answer = ports.mysql().glimpse(place, clock.now().plus(order.deadline)).await;
         // A server that refuses the login has started too.
         if answer.err().is_none_or(|it| matches!(it.trouble, Trouble::Denied | Trouble::Answered)) {
             return Ok(Start::Answers);

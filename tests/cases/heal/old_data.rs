@@ -35,15 +35,14 @@ fn removal(group: &Group<'_>, code: &str) -> String {
     found.unwrap()
 }
 
-fn copies_and_keeps(lab: &Lab, start_replica: &str, (before, after): (&str, &str)) {
+fn copies_and_keeps(lab: &Lab, (replica, change): (&str, &str), (before, after): (&str, &str)) {
     let (db1, db3) = (lab.host("db1").unwrap(), lab.host("db3").unwrap());
-    let forget = start_replica.split_whitespace().nth(1).unwrap();
-    db3.sql(&format!("STOP {forget}; RESET {forget}")).unwrap();
+    db3.sql(&format!("STOP {replica}; RESET {replica} ALL")).unwrap();
     shell(&db3, "pid=$(cat /run/mysqld/mysqld.pid); kill $pid; tail --pid=$pid -f /dev/null");
     shell(&db3, &format!("set -e; {LAYOUT}"));
     stand::wait("the end of mysqld", || db3.mysqld_pid().unwrap().is_none());
     db3.start_mysqld().unwrap();
-    db3.sql(start_replica).unwrap();
+    db3.sql(&format!("{change}; START {replica}")).unwrap();
     let group = stand::group_in(lab, "fenced", &[]);
     db1.sql(&insert(1)).unwrap();
     stand::wait("the row", || has_row(&db3, 1));
@@ -64,7 +63,9 @@ fn copies_and_keeps(lab: &Lab, start_replica: &str, (before, after): (&str, &str
 #[test]
 fn clone_keeps_the_old_data_of_a_mount_point_with_files_in_other_folders() {
     let unlock = ("SET GLOBAL super_read_only = OFF; ", "; SET GLOBAL super_read_only = ON");
-    copies_and_keeps(&stand::prepared_lab(), "START REPLICA", unlock);
+    let lab = stand::prepared_lab();
+    let change = conclave_lab::change_source("db3", lab.host("db1").unwrap().ip());
+    copies_and_keeps(&lab, ("REPLICA", &change), unlock);
 }
 
 #[test]
@@ -76,7 +77,8 @@ fn mariadb_backup_keeps_the_old_data_of_a_mount_point_with_files_in_other_folder
             "mount -t tmpfs tmpfs /usr/local/bin; for it in mariadb mariadb-backup mbstream";
         shell(&server, &format!("{tools}; do ln -s {}/$it /usr/local/bin; done", bin.display()));
     }
-    copies_and_keeps(&lab, "START SLAVE", ("", ""));
+    let change = mariadb::change_source("db3", &lab.host("db1").unwrap());
+    copies_and_keeps(&lab, ("SLAVE", &change), ("", ""));
 }
 
 #[test]
