@@ -281,7 +281,10 @@ impl Site for Simulated {
     }
 
     fn is_saved(&mut self, row: u64) -> bool {
-        self.run.world(|world| world.tables.saved.iter().any(|trx| trx.row() == row))
+        self.run.world(|world| {
+            let kept = world.hosts.iter().flat_map(|it| &it.shelf.kept).flat_map(|it| &it.rows);
+            world.tables.saved.iter().chain(kept).any(|trx| trx.row() == row)
+        })
     }
 }
 
