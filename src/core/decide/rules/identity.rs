@@ -160,12 +160,21 @@ pub(super) fn by_hand(case: Case<'_>, server: &ServerName) -> String {
 /// The repair of a replica's files. They may have either identity after an interrupted step, a person may have replaced the
 /// server's data, or the line with its `server_id` may be lost.
 pub(in crate::decide) fn on_replica(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
-    let is_due = match case.cluster.members.get(server)?.renewal {
+    let Case { cluster, .. } = case;
+    let (member, facts) = cluster.members.get(server).zip(case.facts(server))?;
+    // Replication returns the GTIDs for which the primary has committed empty transactions.
+    let is_lasting = || {
+        let primary = cluster.primary().and_then(|it| case.facts(it));
+        cluster.retired_by(&facts.uuid).is_some()
+            || primary.is_some_and(|it| !member.vacated(facts).is_subset(&it.executed))
+    };
+    let is_due = match member.renewal {
         Some(Renewal::Begun) => true,
         Some(Renewal::Written) => false,
         None => {
             would_repeat(case, server)
-                && next(case, server).is_some_and(|it| case.cluster.retired_by(&it).is_none())
+                && is_lasting()
+                && next(case, server).is_some_and(|it| cluster.retired_by(&it).is_none())
         }
     };
     is_due.then(|| renewal(case, server)).flatten().or_else(|| restoration(case, server))

@@ -243,6 +243,9 @@ fn server_that_a_person_has_rebuilt_gets_a_new_identity_before_it_can_be_promote
     let (mut group, view) = rebuilt_by_hand(true);
     assert_eq!(moves_on(&view, "db1"), ["plan renew_identity db1"]);
     assert_eq!(moves_on(&view, "db2"), [""; 0], "its saved transactions can still be executed");
+    let mut resolved = view.clone();
+    facts_of(&mut resolved, 2).executed = all().union(&tail());
+    assert_eq!(moves_on(&resolved, "db1"), [""; 0], "replication returns the GTIDs");
     let uuid = successor(&uuid(1), GroupState::FORMAT).unwrap();
     let command =
         Command::RenewIdentity { cluster: "app1".into(), server: name(1), uuid: uuid.clone() };
