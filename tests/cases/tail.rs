@@ -6,7 +6,7 @@ use super::{returning::waiting_alone, stand};
 
 const SEMI_SYNC: &str = "SET GLOBAL rpl_semi_sync_source_enabled";
 
-fn signal_managers(group: &Group<'_>, signal: Signal) {
+fn signal_managers(group: &mut Group<'_>, signal: Signal) {
     group.names().iter().for_each(|it| group.manager(it).unwrap().signal(signal).unwrap());
 }
 
@@ -29,13 +29,13 @@ fn assert_recovered(lab: &Lab, group: &Group<'_>) {
 #[test]
 fn commit_of_a_shutdown_that_the_managers_have_missed_is_on_the_new_primary() {
     let lab = stand::lab();
-    let group = stand::group(&lab, &[]);
+    let mut group = stand::group(&lab, &[]);
     let db1 = lab.host("db1").unwrap();
     let _client = waiting_alone(&lab);
-    signal_managers(&group, Signal::SIGSTOP);
+    signal_managers(&mut group, Signal::SIGSTOP);
     db1.signal_mysqld(Signal::SIGTERM).unwrap();
     stand::wait("the shutdown", || db1.mysqld_pid().unwrap().is_none());
-    signal_managers(&group, Signal::SIGCONT);
+    signal_managers(&mut group, Signal::SIGCONT);
     assert_recovered(&lab, &group);
 }
 
