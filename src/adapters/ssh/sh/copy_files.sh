@@ -30,7 +30,7 @@ tables_in() {
 
 # The folders in $fixed stay in the data directory, and only the tables in them move. Every other folder there moves whole.
 table_files() {
-  echo "$system"
+  echo "$system" | while IFS= read -r path; do listed "$path"; done
   listed "$real"/*.ibd "$real"/*.ibu "$undo"/undo_[0-9][0-9][0-9] "$undo"/undo[0-9][0-9][0-9] "$undo"/undo_*_trunc.log \
     "$undo"/*.ibu "$redo"/ib_logfile[0-9]* "$redo_files"/\#ib_redo* "$doublewrite"/\#*.dblwr "$aria"/aria_log.[0-9]* \
     "$aria"/aria_log_control "$real"/ddl_recovery*.log "$real"/tc.log
