@@ -32,6 +32,7 @@ impl ClusterState {
             if self.may_have_tail(server) {
                 self.remember_identity(server, true);
             }
+            self.close_tail(server, None);
         }
         self.chores.remove(server);
         Ok(Reply::Ok)

@@ -61,10 +61,7 @@ impl ClusterState {
             self.members.get_mut(&target).into_iter().for_each(|it| it.entrant = None);
         }
         if is_chore && matches!(goal, StepKind::Rebuild { .. }) {
-            // The managers copy a server by themselves only after they have compared its transactions with the primary's.
-            let wish = self.members.get(&target).and_then(|it| it.rejoin.as_ref());
-            let is_compared = wish.is_some_and(|it| it.actor == crate::model::Actor::Group);
-            self.close_tail(&target, is_compared.then(GtidSet::empty).as_ref());
+            self.close_tail(&target, None);
         }
         if is_chore {
             self.admit_before_enabling(&target, &goal);

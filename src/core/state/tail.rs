@@ -41,7 +41,7 @@ impl ClusterState {
         self.correct(server, fate);
     }
 
-    /// A server with these transactions is in service again, or a copy is about to replace them. `None`: they are not known.
+    /// A server with these transactions is in service again. `None`: a copy is about to replace its data.
     pub(super) fn close_tail(&mut self, server: &ServerName, executed: Option<&GtidSet>) {
         if let Some(fate) = executed.and_then(|it| self.fate_without_errant(server, it)) {
             self.correct(server, fate);
@@ -49,18 +49,20 @@ impl ClusterState {
         self.members.get_mut(server).into_iter().for_each(|it| it.way_back.tail = None);
     }
 
-    /// A quarantined server has lost its transactions by hand, and a power cut may have shortened an unsynced binlog.
+    /// `None`: the server may not have the data with which it was the primary. A person has restored it, or a power cut has
+    /// shortened its binlog.
     fn fate_without_errant(&self, server: &ServerName, executed: &GtidSet) -> Option<TailFate> {
         let member =
             self.members.get(server).filter(|it| matches!(it.standing, Standing::Former { .. }))?;
         let open = member.way_back.tail.as_ref().filter(|_| !member.way_back.may_lack_binlog)?;
         let kept = &self.attempt_of(open.epoch)?.stage.point_of_no_return()?.executed;
-        executed.of_history(&open.uuid).is_subset(kept).then(|| match &member.way_back.rewind {
-            Some(Rewind::Cut { tail, .. }) => {
-                TailFate::Unacknowledged { gtids: tail.gtids.clone() }
+        let (own, kept) = (executed.of_history(&open.uuid), kept.of_history(&open.uuid));
+        match &member.way_back.rewind {
+            Some(Rewind::Cut { tail, .. }) if own.is_subset(&kept) => {
+                Some(TailFate::Unacknowledged { gtids: tail.gtids.clone() })
             }
-            _ => TailFate::Empty,
-        })
+            _ => (own == kept).then_some(TailFate::Empty),
+        }
     }
 
     /// Changes the attempt that has revoked the server last, and those that it has superseded.

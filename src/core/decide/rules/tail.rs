@@ -88,12 +88,14 @@ pub(super) fn plan(case: Case<'_>, attempt: &Attempt) -> Plan {
     }
     let watch = watch(case, primary);
     let asked_for = watch.filter(|it| it.is_asking).map(|it| view.now.since(it.asked_at));
-    let is_refusing = postponement::is_refusing_a_majority(&attempt.opening.tally);
-    let is_silent = !can_ask(case, primary)
-        || asked_for.is_some_and(|it| it >= if is_refusing { DEADLINE } else { SILENT })
-        || !is_refusing
-            && seen.silent_hosts.get(primary).is_some_and(|it| view.now.since(*it) >= SILENT);
-    match watch.and_then(|it| it.finding) {
+    let finding = watch.and_then(|it| it.finding);
+    // A host that has answered, or that refuses connections, was alive a moment ago.
+    let is_alive =
+        finding.is_some() || postponement::is_refusing_a_majority(&attempt.opening.tally);
+    let unanswered = asked_for.max(seen.silent_hosts.get(primary).map(|it| view.now.since(*it)));
+    let is_silent =
+        !can_ask(case, primary) || unanswered >= Some(if is_alive { DEADLINE } else { SILENT });
+    match finding {
         Some(Finding::Crashed) => Plan::Leave(TailFate::Crashed),
         _ if is_silent => Plan::Leave(TailFate::Unexamined),
         Some(Finding::Stopped) => Plan::Leave(TailFate::Waiting),

@@ -253,3 +253,16 @@ fn proved_tail_changes_the_reason_and_sends_no_mail() {
     assert_eq!(mail::pending_step(group.cluster()), None);
     assert!(by_record(group.cluster(), &name(1), &tail()).was_seen_waiting);
 }
+
+#[test]
+fn server_that_returns_with_an_older_backup_shows_nothing_of_its_tail() {
+    let mut group = replaced(None);
+    let goal = crate::decide::rules::stage::follow(
+        group.cluster(),
+        &Default::default(),
+        (&name(1), &name(2)),
+        true,
+    );
+    repair(&mut group, goal, met(&run(1, 7)));
+    assert_eq!(line(&group).0, LossForm::Unexamined);
+}

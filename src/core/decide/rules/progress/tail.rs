@@ -7,7 +7,7 @@ use crate::{
         order::{TRIES, failures},
         tail::{self, Plan},
     },
-    model::{Election, Micros, StepKind, StepRecord, loss::TailFate},
+    model::{Election, HookEvent, Micros, StepKind, StepRecord, loss::TailFate},
 };
 
 /// How long the failover waits for the fence of a mysqld that may only hang. A frozen disk keeps the process from ending.
@@ -16,8 +16,10 @@ const FENCE_WAIT: Micros = Micros(3_000_000);
 impl Driver<'_> {
     /// Whether the fence runs now, so that the binlog can be read. A mysqld that may be alive is killed only for a successor.
     pub(super) fn fences_for(&self, tail: &Plan) -> bool {
-        let has_successor =
-            || self.elected(true).is_some_and(|it| self.blocked_successor(&it).is_none());
+        let has_successor = || {
+            self.missed_call(HookEvent::Opened).is_none()
+                && self.elected(true).is_some_and(|it| self.blocked_successor(&it).is_none())
+        };
         matches!(tail, Plan::Recover { .. }) && (!self.is_fence_withheld() || has_successor())
     }
 
