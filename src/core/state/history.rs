@@ -70,6 +70,18 @@ impl ClusterState {
         self.attempt.iter().chain(self.closed().rev()).find(|attempt| attempt.epoch() == epoch)
     }
 
+    /// This attempt, and the switchover that it took over when the primary was found dead. An undo reverts the steps of both.
+    pub(crate) fn with_taken_over<'a>(
+        &'a self,
+        attempt: &'a Attempt,
+    ) -> impl Iterator<Item = &'a Attempt> {
+        let is_taken_over = |it: &&Attempt| {
+            matches!(it.outcome, Some(Outcome::Superseded { .. }))
+                && it.old_primary == attempt.old_primary
+        };
+        [attempt].into_iter().chain(self.closed().rev().take_while(is_taken_over))
+    }
+
     /// The last closed attempt that has replaced this server as the primary.
     pub fn replacement_of(&self, server: &ServerName) -> Option<&Attempt> {
         self.closed()

@@ -220,7 +220,7 @@ fn undone(cluster: &ClusterState, attempt: &Attempt, note: &str) -> Vec<Planned>
     let plan = attempt.opening.cause.switchover();
     let moment = Moment { note, ..Moment::of(HookEvent::Undone, plan, old) };
     let was_called = |name: &str| {
-        let mut steps = with_taken_over(cluster, attempt).flat_map(|it| &it.steps);
+        let mut steps = cluster.with_taken_over(attempt).flat_map(|it| &it.steps);
         steps.any(|step| {
             step.may_have_acted() && step.goal.hook().is_some_and(|call| call.name == name)
         })
@@ -337,7 +337,7 @@ fn ahead(
     attempt: &Attempt,
     candidate: &ServerName,
 ) -> BTreeSet<ServerName> {
-    let steps = with_taken_over(cluster, attempt).skip(1).flat_map(|it| &it.steps);
+    let steps = cluster.with_taken_over(attempt).skip(1).flat_map(|it| &it.steps);
     let moved = steps.filter(move |step| {
         let is_there =
             matches!(&step.goal, StepKind::Follow { source, acker: true, .. } if source == candidate);
@@ -560,7 +560,7 @@ fn is_at_rest(cluster: &ClusterState, name: &ServerName) -> bool {
 pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned> {
     let old = &attempt.old_primary;
     let regime = cluster.regimes.last();
-    let moved = with_taken_over(cluster, attempt).flat_map(|it| {
+    let moved = cluster.with_taken_over(attempt).flat_map(|it| {
         it.steps.iter().filter(|step| it.moves_ahead(&step.goal) && step.may_have_acted())
     });
     let back: BTreeMap<&ServerName, StepKind> = moved
@@ -571,7 +571,7 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
             Some((&step.target, StepKind::Follow { source, acker, options }))
         })
         .collect();
-    let stopped = with_taken_over(cluster, attempt).flat_map(|it| &it.steps).filter(|step| {
+    let stopped = cluster.with_taken_over(attempt).flat_map(|it| &it.steps).filter(|step| {
         (step.goal == StepKind::StopReceiver || step.goal.donor().is_some())
             && step.may_have_acted()
     });
@@ -589,7 +589,7 @@ pub fn undo(cluster: &ClusterState, attempt: &Attempt, why: &str) -> Vec<Planned
     let first = reopen.into_iter().chain(unfence).chain(publish::undo_steps(attempt));
     first
         .chain(resumes)
-        .chain(witness::unseals(cluster, with_taken_over(cluster, attempt)))
+        .chain(witness::unseals(cluster, cluster.with_taken_over(attempt)))
         .chain(back)
         .chain(wake)
         .chain(calls)
@@ -618,7 +618,7 @@ fn moved_to_lost_candidate<'a>(
 fn is_held(cluster: &ClusterState, attempt: &Attempt) -> bool {
     let old = cluster.definition.server(&attempt.old_primary);
     let is_known_not_to_be = |run: &StepRun| run.obstacle() == Some(crate::model::Obstacle::Host);
-    let mut fences = with_taken_over(cluster, attempt).flat_map(|it| &it.steps).filter(|step| {
+    let mut fences = cluster.with_taken_over(attempt).flat_map(|it| &it.steps).filter(|step| {
         matches!(step.goal, StepKind::Fence { .. }) && step.target == attempt.old_primary
     });
     old.is_some_and(|old| old.service.is_some())
@@ -676,19 +676,6 @@ pub fn outcome(cluster: &ClusterState, attempt: &Attempt) -> Option<Outcome> {
     }
 }
 
-/// This attempt, and the switchover that it took over when the primary was found dead: what that one
-/// has done is put back with it.
-pub(super) fn with_taken_over<'a>(
-    cluster: &'a ClusterState,
-    attempt: &'a Attempt,
-) -> impl Iterator<Item = &'a Attempt> {
-    let is_taken_over = |it: &&Attempt| {
-        matches!(it.outcome, Some(Outcome::Superseded { .. }))
-            && it.old_primary == attempt.old_primary
-    };
-    [attempt].into_iter().chain(cluster.closed().rev().take_while(is_taken_over))
-}
-
 /// The primary may have been closed for writes, by us or by a script.
 fn is_closed(cluster: &ClusterState, attempt: &Attempt) -> bool {
     let closes = |goal: &StepKind| {
@@ -696,7 +683,7 @@ fn is_closed(cluster: &ClusterState, attempt: &Attempt) -> bool {
         matches!(goal, StepKind::CloseForWrites { .. } | StepKind::MakeReadOnly)
             || goal.hook().is_some_and(is_told)
     };
-    let mut steps = with_taken_over(cluster, attempt).flat_map(|it| &it.steps);
+    let mut steps = cluster.with_taken_over(attempt).flat_map(|it| &it.steps);
     steps.any(|step| closes(&step.goal) && step.may_have_acted())
 }
 

@@ -14,10 +14,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use super::{
-    check::{self, Acker},
-    stage,
-};
+use super::check::{self, Acker};
 use crate::{
     decide::view::{FRESH, StepOrder},
     model::{
@@ -126,7 +123,7 @@ impl Vouches {
         self.moving.clear();
         let open = cluster.attempt.as_ref().filter(|it| cluster.is_primary(&it.old_primary));
         let Some(open) = open else { return };
-        for attempt in stage::with_taken_over(cluster, open) {
+        for attempt in cluster.with_taken_over(open) {
             let moves = attempt.steps.iter().filter(|step| {
                 attempt.moves_ahead(&step.goal)
                     && !step.has_failed()
