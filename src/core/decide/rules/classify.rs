@@ -15,7 +15,7 @@ use crate::{
         Attempt, Doubt, FileEnd, Findings, GtidSet, LogMark, Regime, ServerName, StepEvidence,
         Suspicion, Trail, identity,
         loss::TailFate,
-        rewind::{Rewind, Succession},
+        rewind::{Miss, Rewind, Succession},
     },
     state::{ClusterState, GroupState, Standing},
 };
@@ -57,9 +57,14 @@ pub fn by_record(cluster: &ClusterState, server: &ServerName, extra: &GtidSet) -
     }
 }
 
-/// Whether the managers saw the commits of this former primary wait until its mysqld ended.
+/// Whether the managers saw the commits of this former primary wait until its mysqld ended, and no rewind has found a release.
 fn has_ended_waiting(cluster: &ClusterState, server: &ServerName) -> bool {
-    cluster.members.get(server).and_then(|it| it.way_back.tail.as_ref()).is_some_and(|it| {
+    let Some(way_back) = cluster.members.get(server).map(|it| &it.way_back) else { return false };
+    let was_released = matches!(
+        way_back.rewind,
+        Some(Rewind::Kept { .. } | Rewind::Missed { why: Miss::ShutDown | Miss::TimedOut })
+    );
+    way_back.tail.as_ref().filter(|_| !was_released).is_some_and(|it| {
         let fate = cluster.attempt_of(it.epoch).and_then(|it| it.tail(server));
         it.has_ended_waiting || matches!(fate, Some(TailFate::Crashed | TailFate::Killed))
     })

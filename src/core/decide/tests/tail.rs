@@ -6,9 +6,10 @@ use crate::{
     fixture::*,
     model::{
         ClusterDefinition, DiskLog, Doubt, Election, Evidence, Findings, GtidSet, MailDefinition,
-        MailTls, Micros, Millis, StepEvidence, StepKind, StepOutcome, Term,
+        MailTls, Micros, Millis, Saved, StepEvidence, StepKind, StepOutcome, Term,
         loss::LossForm,
         process::{Process, ProcessWatch},
+        rewind::{Rewind, Tail},
     },
     state::{Command, GroupState, Planned, Reply},
 };
@@ -265,4 +266,14 @@ fn server_that_returns_with_an_older_backup_shows_nothing_of_its_tail() {
     );
     repair(&mut group, goal, met(&run(1, 7)));
     assert_eq!(line(&group).0, LossForm::Unexamined);
+}
+
+#[test]
+fn commits_that_innodb_has_kept_in_a_rewind_are_never_proved_afterwards() {
+    let mut group = replaced(Some(Process::Killed));
+    let tail = Tail { gtids: tail(), file: "binlog.000001".into(), at: 4, len: 9 };
+    let saved = Saved { path: "/data.extra/1".into(), sha256: String::new() };
+    let way_back = &mut group.cluster_mut().members.get_mut(&name(1)).unwrap().way_back;
+    way_back.rewind = Some(Rewind::Kept { tail: tail.clone(), saved });
+    assert!(!by_record(group.cluster(), &name(1), &tail.gtids).was_seen_waiting);
 }

@@ -24,6 +24,9 @@ impl Play<'_> {
         self.end_routine(before)?;
         // The managers may be choosing a leader.
         self.wait(MARGIN_MS, |me| !me.status().primary.is_empty());
+        self.wait(MARGIN_MS, |me| {
+            !me.is_released() || me.site.reports().iter().all(|it| !it.is_unexamined)
+        });
         let (writes, primary) = (self.site.writes(), self.primary());
         let reports = self.site.reports();
         (self.outcome.writes, self.outcome.promotions) = (writes.len(), reports.len());

@@ -96,7 +96,7 @@ impl World {
             "gtid_strict_mode" => config.is_lax = !is_on,
             "max_connections" => config.spare_connections = (value == "35").then_some(5),
             "rpl_semi_sync_source_enabled" => {
-                server.semi.source = is_on;
+                (server.semi.source, server.is_loose) = (is_on, true);
                 server.release();
             }
             "rpl_semi_sync_source_wait_no_replica" => config.waits_only_with_replicas = !is_on,

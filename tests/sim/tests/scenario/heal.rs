@@ -41,10 +41,14 @@ fn twenty_kills_in_a_row_need_no_operator() {
 }
 
 #[test]
-fn commit_that_a_shutdown_released_waits_for_an_operator() {
+fn commit_that_a_shutdown_released_on_a_silent_host_waits_for_an_operator() {
     let mut run = healing();
-    let old = end_with_a_waiting_commit(&mut run, World::shut_down_server);
+    let old = end_with_a_waiting_commit(&mut run, |world, ix| {
+        world.hosts[ix].has_ssh = false;
+        world.shut_down_server(ix);
+    });
     closed(&mut run, 10_000, 1);
+    run.world(|world| world.hosts[old].has_ssh = true);
     run.pass(60_000);
     let member = run.state().members[&"db1".into()].clone();
     assert!(matches!(member.standing, Standing::Quarantined { saved: Some(_), .. }), "{member:?}");

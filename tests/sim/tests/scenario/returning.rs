@@ -263,10 +263,14 @@ fn nothing_is_proved_of_a_former_primary_that_was_shut_down_in_order() {
     cut_replicas_from_db1(&run);
     run.pass(500);
     run.world(|world| {
+        // The managers take the end for a crash, as they do with an encrypted binlog.
+        world.servers[0].cut_clients();
         world.shut_down_server(0);
+        world.servers[0].ends[0].1 = false;
         world.network.heal();
     });
     closed(&mut run, 10_000, 1);
+    run.world(|world| world.servers[0].ends[0].1 = true);
     bring_back(&run, 0);
     run.pass(10_000);
     let (errant, findings) = quarantine(&run);

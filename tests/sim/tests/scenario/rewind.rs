@@ -110,6 +110,7 @@ fn cluster_without_automatic_failover_lets_its_crashed_primary_start_and_cuts_no
 fn old_primary_that_a_person_has_rebuilt_numbers_no_gtid_of_its_tail_again() {
     let mut run = healing(Setup::quorum());
     let old = strike(&mut run, |world, ix| {
+        world.servers[ix].cut_clients();
         world.servers[ix].shut_down();
         world.servers[ix].ends.last_mut().unwrap().1 = false;
         world.network.heal();
@@ -150,10 +151,9 @@ pub(super) fn adoption(ambush: Ambush) -> Run {
 #[test]
 fn server_whose_binlog_cannot_be_read_starts_without_a_cut_and_is_rebuilt() {
     let mut run = healing(Setup::quorum());
-    let old = strike(&mut run, |world, ix| {
-        world.hosts[ix].has_disk = false;
-        kill(world, ix);
-    });
+    let old = strike(&mut run, kill);
+    run.until(10_000, "the failover", |world| world.is_failing_over());
+    run.world(|world| world.hosts[old].has_disk = false);
     await_replica(&mut run, old);
     assert!(run.world(|world| world.servers[old].is_copy));
 }

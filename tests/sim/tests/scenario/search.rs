@@ -467,7 +467,7 @@ fn released_commits_are_recovered_from_a_host_that_answers_and_are_never_denied(
         ["quorum", "quorum+heal+units", "quorum+mariadb+heal", "quorum+witnesses+two+heal+units"]
     {
         for trigger in conclave_search::RELEASING {
-            let outcome = holds(&format!("{cluster}; then {}", trigger.name));
+            let outcome = holds(&format!("{cluster}; after quiet_hours; then {}", trigger.name));
             assert!(
                 outcome.was_protected && outcome.promotions == 1,
                 "{cluster}, {}: {outcome:?}",
