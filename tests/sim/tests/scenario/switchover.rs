@@ -291,7 +291,7 @@ fn mariadb_host_is_lost(host: usize, step: &'static str, is_leader_lost: bool) -
     let mut run = Run::new(&Setup::quorum().mariadb().traced());
     run.pass(15_000);
     run.world(|world| {
-        let blow = if is_leader_lost { Blow::Kill } else { Blow::Stall(0) };
+        let blow = if is_leader_lost { Blow::Kill } else { Blow::Stall(300_000) };
         world.ambush = Some(Ambush { step: Some(step), moment: Moment::BeforeAct, skip: 0, blow });
     });
     switch(&mut run, Some("db2"));
