@@ -413,8 +413,10 @@ fn nobody_eligible() {
     let standing = Standing::Quarantined { errant: run(2, 1), findings: None, saved: None };
     members.get_mut(&name(2)).expect("db2 is a member").standing = standing;
     group.cluster_mut().definition.servers[2].promotion = PromotionRule::Never;
+    // The probe of db2 lacks that GTID.
+    let lost = "it would use GTIDs again that a reader may already have";
     let against = vec![
-        format!("db2: quarantined for errant transactions {}:1", uuid(2)),
+        format!("db2: quarantined for errant transactions {}:1, {lost}", uuid(2)),
         "db3: it has promotion = \"never\"".into(),
     ];
     assert_eq!(all(&bereft_view(&group)), [Refusal::NoCandidate { against }]);

@@ -50,7 +50,10 @@ fn detached(server: u64, executed: GtidSet) -> ServerFacts {
 
 fn with_db1(group: &Group, db1: ServerFacts) -> View {
     let others = [look(2, primary_facts(2, all())), look(3, replica_facts(3, 2, all()))];
-    view(group, others.into_iter().chain([look(1, db1)]))
+    let mut view = view(group, others.into_iter().chain([look(1, db1)]));
+    // Status names some problems only by a probe that is newer than the last step.
+    seen(&mut view).progress_at = crate::model::Mono(0);
+    view
 }
 
 fn moves_on(view: &View, server: &str) -> Vec<String> {
