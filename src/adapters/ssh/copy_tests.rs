@@ -278,6 +278,20 @@ fn unfinished_or_refused_copy_leaves_nothing_and_another_run_cannot_swap_it() {
 }
 
 #[test]
+fn folder_is_hidden_if_innodb_would_scan_it_and_a_hook_is_refused_then() {
+    let site = Site::new();
+    let said = |copier| {
+        let mut command = site.preparation(copier, 1, false);
+        if let CopyCommand::Prepare { variables, .. } = &mut command {
+            variables.insert("innodb_undo_directory".into(), "..".into());
+        }
+        site.run(&command)
+    };
+    assert!(said(Copier::Backup).contains("/data/.conclave/data-"));
+    assert!(said(Copier::Hook("restore".into())).starts_with(CopyCommand::CANNOT_KEEP));
+}
+
+#[test]
 fn old_data_is_copied_aside_once_before_a_hook() {
     let site = Site::new();
     let preparation = |repeats| site.preparation(Copier::Hook("restore".into()), 1, repeats);

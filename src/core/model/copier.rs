@@ -76,7 +76,7 @@ pub enum OldData {
     Kept,
     /// An operator has allowed a copy to overwrite it if the host has no place for both.
     KeptIfPossible,
-    /// The server is empty, or an operator has allowed that and the managers cannot log in to its host.
+    /// The server is empty, or an operator has allowed that and the server has no `ssh` setting.
     Overwritten,
 }
 

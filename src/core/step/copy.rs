@@ -39,12 +39,12 @@ impl From<PortError> for Failure {
 }
 
 impl Failure {
-    /// The errors with which the clone plugin rejects its folder: it cannot create or write a file there, a tablespace exists
+    /// The errors with which the clone plugin rejects its folder: it cannot create it, a tablespace exists
     /// already, or the disk is too small. The donor's errors come as error 3862.
     pub(super) fn of_clone(error: PortError) -> Self {
         let code = error.why.split_once("error ").and_then(|it| it.1.get(..4)?.parse().ok());
         match code {
-            Some(1004 | 1006 | 1016 | 1026 | 1086 | 3632 | 3873) => Self::CannotKeep(error.why),
+            Some(1006 | 1086 | 3632 | 3873) => Self::CannotKeep(error.why),
             Some(_) | None => Self::Port(error),
         }
     }

@@ -168,6 +168,9 @@ impl<P: Ports> Pursuit<'_, P> {
             Next::Act(_) | Next::Copy | Next::Swap if self.ports.has_stalled_since(probe.began) => {
                 Continue(())
             }
+            Next::Copy if goal::rebuild::is_replicating(&probe.facts) => {
+                self.stop_for_copy(&probe).await
+            }
             Next::Copy => self.copy().await,
             Next::Swap => self.swap().await,
             Next::Act(action) if self.run.acts < most => self.act(action, &probe).await,
@@ -224,6 +227,19 @@ impl<P: Ports> Pursuit<'_, P> {
         );
         let obstacle = self.order.leeway.may_record_torn.then_some(Obstacle::Torn);
         Break(StepOutcome::Failed { why, obstacle })
+    }
+
+    /// A server whose host refuses the copy goes on replicating.
+    async fn stop_for_copy(&mut self, probe: &Probe) -> Round {
+        if self.run.acts >= ACTS {
+            return Break(StepOutcome::failed("its replication is started again and again".into()));
+        }
+        match copy::prepare(self.ports, self.order).await {
+            Ok(folder) => self.has_folder = folder.is_some(),
+            Err(failure) => return Break(StepOutcome::failed(failure.sentence(self.order))),
+        }
+        self.deadline = self.now().plus(self.order.deadline);
+        self.act(SqlAction::StopReplica, probe).await
     }
 
     /// The server may have ended the idle session during the copy, so the lock is taken again.

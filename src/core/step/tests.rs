@@ -915,6 +915,9 @@ fn clone_goes_beside_the_data_of_a_server_that_no_account_can_write_to() {
         let copied = Run { has_copied: true, ..Run::default() };
         assert_eq!(next(&order, &facts, &seen, &Run::default()), Next::Copy);
         assert_eq!(next(&order, &facts, &seen, &copied), Next::Swap);
+        let running = ServerFacts { executed: facts.executed.clone(), ..replica(|_| ()) };
+        let asks_host_first = next(&order, &running, &seen, &Run::default()) == Next::Copy;
+        assert_eq!(asks_host_first, old_data == OldData::Kept);
         facts.super_read_only = false;
         assert_eq!(next(&order, &facts, &seen, &Run::default()), Next::Act(SqlAction::SetReadOnly));
         facts.executed = run(1, 9).union(&run(2, 3));

@@ -4,7 +4,7 @@ value() { sed -n "s/^$1=//p" "$job/variables"; }
 folder_of() { (cd "$real" && readlink -m -- "${1:-.}"); }
 file_of() { [ -z "$1" ] || echo "$(folder_of "$(dirname -- "$1")")/${1##*/}"; }
 listed() { for entry do if [ -e "$entry" ] || [ -L "$entry" ]; then echo "$entry"; fi; done; }
-size() { xargs -rd '\n' du -sLk -- 2>/dev/null | awk '{ sum += $1 } END { printf "%.0f\n", sum * 1024 }'; }
+size() { xargs -rd '\n' du -sLk "$@" -- 2>/dev/null | awk '{ sum += $1 } END { printf "%.0f\n", sum * 1024 }'; }
 
 read_layout() {
   home=$(folder_of "$(value innodb_data_home_dir)") undo=$(folder_of "$(value innodb_undo_directory)")

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154,SC2015,SC2034,SC3013,SC3067
+# shellcheck shell=sh disable=SC2119,SC2154,SC2015,SC2034,SC3013,SC3067
 # The functions that every command of a copy uses. $job is the folder of the unfinished copy, and $state is its stage.
 . ./flush.sh
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
@@ -8,7 +8,9 @@ tab=$(printf '\t') nl='
 job='' state=''
 for file in "$real.extra"/data-*/state "$real"/.conclave/data-*/state; do
   # The user of mysqld could plant a folder in the data directory.
-  if [ -f "$file" ] && [ -O "${file%/*}" ] && [ ! -L "${file%/*}" ]; then job=${file%/*} state=$(cat "$file"); fi
+  [ -f "$file" ] || continue
+  job=${file%/*} state=$(cat "$file")
+  [ -O "$job" ] && [ ! -L "$job" ] || { echo "copy: root does not own $job; if a chown has caused that, run: chown root $job"; exit 1; }
 done
 
 put() { echo "$2" >"$job/$1.new" && flush "$job/$1.new" && mv -f "$job/$1.new" "$job/$1" && flush "$job"; }

@@ -24,7 +24,15 @@ view=/proc/${found##* }/root
 
 root=$real.extra above=${real%/*}/
 [ ! -d "$root" ] || above=$(readlink -f -- "$root")
-[ "$(disk_of "$real")" = "$(disk_of "$above")" ] && [ -w "$view$above" ] || root=$real/.conclave
+# At its start, InnoDB looks for tablespaces below these folders. It skips only hidden ones.
+scanned=$(echo "$variables" | sed -nE 's/^innodb_(data_home_dir|undo_directory|directories)=//p' | tr ';' '\n' |
+  while IFS= read -r path; do case $root/ in "$(folder_of "$path")"/*) echo "$path" ;; esac; done)
+if [ "$tool" = hook ]; then
+  # A hook may empty each folder of the server.
+  [ -z "$scanned" ] || refuse "InnoDB would find the old tablespaces in $root"
+elif [ -n "$scanned" ] || [ "$(disk_of "$real")" != "$(disk_of "$above")" ] || [ ! -w "$view$above" ]; then
+  root=$real/.conclave
+fi
 job=$root/data-$(date -u +%Y%m%d-%H%M%S)
 while [ -e "$job" ]; do job=$job+; done
 mkdir -p -- "$root" && mkdir -- "$job" || { job=''; refuse "the managers cannot make a folder in $root"; }
@@ -60,7 +68,7 @@ put fixed "$fixed" || refuse "the managers cannot write to $job"
 # Each folder gets a shelf on its own disk, so that the swap only renames.
 place() {
   shelf=$({ echo "$job"; shelves; } | while IFS= read -r known; do
-    [ "$(disk_of "$(readlink -f -- "$known")")" != "$(disk_of "$1")" ] || { echo "$known"; break; }
+    if [ "$tool" = hook ] || [ "$(disk_of "$(readlink -f -- "$known")")" = "$(disk_of "$1")" ]; then echo "$known"; break; fi
   done)
   shelf=${shelf:-$1/.conclave/${job##*/}} label=$(echo "$1" | tr / _)
   [ "$1" != "$real" ] || label=data
@@ -70,7 +78,11 @@ place() {
   while IFS= read -r path; do place "$path" || exit; done && flush "$job/places" || refuse "the managers cannot make a folder beside its files"
 
 # The disk may hold a manager's or a witness's data, so the same amount, up to 1 GB, must stay free.
-if [ "$tool" = hook ]; then bytes=$(data_files | size); elif [ -z "$bytes" ]; then bytes=$(table_files | size); fi
+# The donor's size counts only its .ibd files, so the server's own other files are the estimate for the rest.
+if [ "$tool" = hook ]; then bytes=$(data_files | size)
+elif [ -z "$bytes" ]; then bytes=$(table_files | size)
+else bytes=$((bytes + $(table_files | size --exclude='*.ibd')))
+fi
 need=$(((bytes + (bytes < 1000000000 ? bytes : 1000000000)) / 1024)) free=$(df -Pk -- "$job" | awk 'NR == 2 { print $4 }')
 [ "${free:-0}" -ge "$need" ] || refuse "$root needs $((need / 1000 + 1)) MB of free space, and has $((${free:-0} / 1000)) MB"
 

@@ -102,13 +102,12 @@ pub(crate) fn only_on_request(cluster: &ClusterName, server: &ServerName, why: &
 
 /// A server that `conclave server add` copies is proved to be empty. `mariadb-backup` cannot overwrite any server.
 pub(super) fn old_data(case: Case<'_>, server: &ServerName) -> OldData {
-    let Case { cluster, seen, .. } = case;
+    let Case { cluster, .. } = case;
     let wish = cluster.members.get(server).and_then(|it| it.rejoin.as_ref());
-    let has_login = cluster.definition.server(server).is_some_and(|it| it.ssh.is_some())
-        && !matches!(seen.logins.get(server), Some(Err(_)));
+    let has_ssh = cluster.definition.server(server).is_some_and(|it| it.ssh.is_some());
     match wish.map(|it| it.discard) {
         _ if traits::copier(case, server) == Ok(Copier::Backup) => OldData::Kept,
-        Some(Discard::All) if has_login => OldData::KeptIfPossible,
+        Some(Discard::All) if has_ssh => OldData::KeptIfPossible,
         Some(Discard::All) => OldData::Overwritten,
         None if !cluster.members.contains_key(server) => OldData::Overwritten,
         Some(Discard::Nothing | Discard::Proved) | None => OldData::Kept,

@@ -182,10 +182,14 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         StepKind::Rebuild { donor, .. } => cannot_keep(case, server, donor),
         _ => None,
     });
-    out.refusals.extend(out.overwrites.as_ref().and_then(|why| match discard {
-        Discard::All => privileged_writers(case, server),
-        Discard::Nothing | Discard::Proved => Some(only_on_request(name, server, why)),
-    }));
+    let copies = goals.iter().any(|it| matches!(it, StepKind::Rebuild { .. }));
+    // With `--discard-all`, a cause that only the host knows lets the copy overwrite too.
+    out.refusals.extend(match discard {
+        Discard::All => privileged_writers(case, server).filter(|_| copies),
+        Discard::Nothing | Discard::Proved => {
+            out.overwrites.as_ref().map(|why| only_on_request(name, server, why))
+        }
+    });
     goals.extend(follow);
     out.steps = goals.into_iter().map(|goal| Planned { target: server.clone(), goal }).collect();
     // A server that is down shows only after its start that it needs a copy.

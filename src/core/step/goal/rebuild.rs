@@ -63,12 +63,10 @@ pub(super) fn rebuild(
             "a clone would lose {lost}, which its donor {donor} has not executed"
         ));
     }
-    if facts
-        .replica
-        .as_ref()
-        .is_some_and(|it| it.receiver == Receiver::On || it.applier == Applier::On)
-    {
-        return Next::Act(SqlAction::StopReplica);
+    if is_replicating(facts) {
+        // The copy stops replication itself, once the host has accepted it.
+        let may_be_refused = order.leeway.old_data == OldData::Kept && !run.has_copied;
+        return if may_be_refused { Next::Copy } else { Next::Act(SqlAction::StopReplica) };
     }
     let overwrites = run.overwrites || order.leeway.old_data == OldData::Overwritten;
     match (&order.leeway.copier, run.has_copied) {
@@ -90,6 +88,11 @@ pub(super) fn rebuild(
         (true, true) => Next::Act(SqlAction::AllowRebuild),
         (true, false) => Next::Act(clone(order, place, None)),
     }
+}
+
+pub(in crate::step) fn is_replicating(facts: &ServerFacts) -> bool {
+    let link = facts.replica.as_ref();
+    link.is_some_and(|it| it.receiver == Receiver::On || it.applier == Applier::On)
 }
 
 pub(in crate::step) fn clone(order: &StepOrder, donor: &Place, into: Option<String>) -> SqlAction {

@@ -94,7 +94,6 @@ fn stories() -> Vec<Story> {
         story("renew_identity", HOST, former_that_is_rebuilt, 1),
         story("examine_crash", LOOK, replica_that_crashes_with_relaxed_flushing, 0),
         story("rebuild", SERVER, former_that_is_rebuilt, 1),
-        story("start_server", HOST, former_that_is_rebuilt, 1),
         story("delay_start", HOST, super::rewind::adoption, 0),
         story("note_succession", WAIT, super::rewind::crash, 1),
         story("prepare_rewind", HOST, super::rewind::crash, 1),
