@@ -51,8 +51,11 @@ fn second_statement_that_sets_super_read_only_waits_for_the_commits_too() -> Res
     assert!(writer.sql(HANGS, insert).is_err(), "nobody acknowledges it");
     assert!(other.sql(HANGS, "SET GLOBAL super_read_only = ON").is_err(), "the commit holds it up");
     assert_eq!(db1.sql_value("SELECT @@global.super_read_only")?, "1");
-    let own = "SET SESSION lock_wait_timeout = 1; SET GLOBAL super_read_only = ON";
-    let error = db1.session()?.sql(SOON, own).expect_err("it has not waited for the commit");
+    // A session of the lab returns only the error of a batch's first statement.
+    let mut own = db1.session()?;
+    own.sql(SOON, "SET SESSION lock_wait_timeout = 1")?;
+    let answer = own.sql(SOON, "SET GLOBAL super_read_only = ON");
+    let error = answer.expect_err("it has not waited for the commit");
     assert!(error.to_string().contains("Lock wait timeout"), "{error}");
     Ok(())
 }
