@@ -58,17 +58,17 @@ fn commit_that_was_released_on_an_isolated_primary_is_not_proved_and_corrects_th
         let lab = stand::lab();
         let group = stand::group(&lab, &[]);
         let db1 = lab.host("db1").unwrap();
+        db1.sql("INSERT INTO app.w (id, v) VALUES (1, 'acknowledged')").unwrap();
         lab.isolate("db1").unwrap();
         let _client = waiting_alone(&lab);
         stand::new_primary(&group, "db1");
         assert_eq!(stand::report(&group)["loss_form"], "not_examined");
         db1.sql(&format!("{SEMI_SYNC} = OFF")).unwrap();
         wait_told_ok(&lab);
-        let last = db1
-            .sql_value(
-                "SELECT CONCAT(@@server_uuid, ':', SUBSTRING_INDEX(@@gtid_executed, '-', -1))",
-            )
-            .unwrap();
+        let executed = db1.sql_value("SELECT @@gtid_executed").unwrap();
+        let uuid = db1.sql_value("SELECT @@server_uuid").unwrap();
+        let last = format!("{uuid}:2");
+        assert!(executed.contains(&format!("{uuid}:1-2")), "{executed}");
         if is_killed {
             db1.kill_mysqld().unwrap();
             db1.start_mysqld().unwrap();
@@ -76,7 +76,12 @@ fn commit_that_was_released_on_an_isolated_primary_is_not_proved_and_corrects_th
             db1.sql(&format!("{SEMI_SYNC} = ON")).unwrap();
         }
         lab.heal().unwrap();
-        assert_eq!(stand::examined(&group, "db1")["proved"]["count"], 0);
+        let extra = stand::examined(&group, "db1");
+        assert!(
+            extra["proved"]["count"] == 0
+                && extra["doubts"].to_string().contains("wait for acknowledgements"),
+            "{extra}"
+        );
         stand::wait("the correction", || stand::report(&group)["loss_form"] == "lost");
         assert!(stand::report(&group)["loss"].to_string().contains(&last), "{last}");
         assert!(group.expect("m1", &["history", "app1"]).unwrap().contains("named in report"));

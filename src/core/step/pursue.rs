@@ -78,6 +78,8 @@ struct Pursuit<'a, P: Ports> {
     candidate_at: Option<(Mono, u64)>,
     /// The host has a folder with a copy of this run that is not in place.
     has_folder: bool,
+    /// This run has stopped replication for a copy, and no file has moved since.
+    has_stopped_for_copy: bool,
     notes: Notes,
 }
 
@@ -130,11 +132,13 @@ pub(super) async fn pursue<P: Ports>(
         before_stop: None,
         candidate_at: None,
         has_folder: false,
+        has_stopped_for_copy: false,
         notes: Notes::default(),
     };
     loop {
         if let Break(outcome) = pursuit.round(first.take()).await {
             pursuit.drop_copy().await;
+            pursuit.resume_replication().await;
             return outcome;
         }
     }
@@ -239,7 +243,19 @@ impl<P: Ports> Pursuit<'_, P> {
             Err(failure) => return Break(StepOutcome::failed(failure.sentence(self.order))),
         }
         self.deadline = self.now().plus(self.order.deadline);
+        // A hook changes the server's own files.
+        let is_whole = probe.facts.replica_is_running()
+            && !matches!(self.order.leeway.copier, Copier::Hook(_));
+        self.has_stopped_for_copy = is_whole;
         self.act(SqlAction::StopReplica, probe).await
+    }
+
+    /// A failed copy leaves the server as it was. The next run stops its replication again.
+    async fn resume_replication(&mut self) {
+        if self.has_stopped_for_copy {
+            let deadline = self.now().plus(self.order.deadline);
+            drop(self.session.act(&SqlAction::StartReplica, deadline).await);
+        }
     }
 
     /// The server may have ended the idle session during the copy, so the lock is taken again.
@@ -304,6 +320,7 @@ impl<P: Ports> Pursuit<'_, P> {
         if let Err(error) = begin(ports, order).await {
             return Break(StepOutcome::failed(error.to_string()));
         }
+        self.has_stopped_for_copy = false;
         if let Err(error) = copy::swap(ports, order).await {
             return Break(StepOutcome::failed(error.to_string()));
         }
