@@ -36,7 +36,7 @@ fn second_host_is_lost(spec: GroupSpec) {
         stand::say(&group, "client", &[&failover[..3], &["--dry-run"]].concat()).status.success()
     });
     group.expect("client", &failover).unwrap();
-    assert!(stand::report(&group)["loss"].to_string().contains("no acknowledged write"));
+    assert_eq!(stand::report(&group)["loss_form"], "not_examined");
     let primary = lab.host(group.cluster().unwrap()["primary"].as_str().unwrap()).unwrap();
     primary.sql(&insert(4)).unwrap();
     assert_eq!([1, 2, 3].map(|id| has_row(&primary, id)), [true, false, true]);

@@ -53,6 +53,7 @@ fn with_db1(group: &Group, db1: ServerFacts) -> View {
     let mut view = view(group, others.into_iter().chain([look(1, db1)]));
     // Status names some problems only by a probe that is newer than the last step.
     seen(&mut view).progress_at = crate::model::Mono(0);
+    seen(&mut view).vips.insert(vip().address, Ok(uuid(2)));
     view
 }
 
