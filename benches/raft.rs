@@ -21,7 +21,7 @@ use openraft::{Membership, entry::RaftEntry, storage::RaftLogStorageExt};
 
 const WARM_UP: u64 = 200;
 const MEASURED: u64 = 3000;
-/// Without a pause the floor is written every few ms; with one, after each append.
+/// Without a pause the high-water mark is written every few ms; with one, after each append.
 const PAUSE: Duration = Duration::from_millis(8);
 const PAUSED: u64 = 400;
 

@@ -101,11 +101,53 @@ fn modules_of_the_core_form_no_cycle() {
     assert_eq!(cycles(graph), Graph::new());
 }
 
+/// The folders of the rules. Each uses only the earlier ones.
+const FOLDERS: [&str; 6] = ["server", "detection", "routing", "failover", "repair", "status"];
+
+/// The modules that use a later folder. Remove an entry when its import is gone, and add none.
+const EXCEPTIONS: [(&str, &str); 10] = [
+    ("detection/successor", "failover/coverage"),
+    ("failover/order", "repair/classify"),
+    ("failover/switchover", "status/note"),
+    ("repair/routine", "status/forecast"),
+    ("routing/publisher", "failover/order"),
+    ("routing/vip_placement", "failover/postponement"),
+    ("server/ackers", "detection/verdict"),
+    ("server/history", "failover/order"),
+    ("server/no_log_updates", "failover/rescue"),
+    ("server/places", "failover/rescue"),
+];
+
+/// Each module of the rules, such as `server/check`, with the modules that its files import.
+fn rules() -> Graph {
+    let module = |file: &str| file.split('/').skip(2).take(2).collect::<Vec<_>>().join("/");
+    let mut graph = Graph::new();
+    for (file, imports) in file_graph("src/core/decide/rules", "decide/rules") {
+        let me = module(&file);
+        let others = imports.iter().map(|it| module(it)).filter(|it| *it != me && it.contains('/'));
+        graph.entry(me.clone()).or_default().extend(others);
+    }
+    graph.retain(|module, _| module.contains('/'));
+    graph
+}
+
 #[test]
 fn rules_form_no_cycle() {
-    let graph = graph("src/core/decide/rules", "rules::");
-    assert!(graph["progress"].contains("stage"), "the imports were not found: {graph:?}");
+    let graph = rules();
+    assert!(graph["failover/progress"].contains("failover/stage"), "no imports: {graph:?}");
     assert_eq!(cycles(graph), Graph::new());
+}
+
+#[test]
+fn folder_of_the_rules_uses_only_earlier_folders() {
+    let rank = |module: &str| {
+        let rank = FOLDERS.iter().position(|it| module.split('/').next() == Some(it));
+        rank.unwrap_or_else(|| panic!("{module} is in no known folder"))
+    };
+    let graph = rules();
+    let imports = graph.iter().flat_map(|(from, to)| to.iter().map(move |to| (&**from, &**to)));
+    let later: Vec<_> = imports.filter(|(from, to)| rank(from) < rank(to)).collect();
+    assert_eq!(later, EXCEPTIONS);
 }
 
 #[test]
@@ -197,7 +239,7 @@ fn file_graph(folder: &str, own: &str) -> Graph {
 #[test]
 fn files_of_the_rules_and_of_the_command_line_form_no_cycle() {
     for (folder, own, (from, to)) in [
-        ("src/core/decide/rules", "decide/rules", ("witness/upkeep", "ackers")),
+        ("src/core/decide/rules", "decide/rules", ("server/witness/tasks", "server/ackers")),
         ("src/cli", "cli", ("fleet/backup", "members")),
     ] {
         let graph = file_graph(folder, own);

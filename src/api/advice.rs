@@ -7,7 +7,7 @@ use conclave_core::{
     model::{ClusterDefinition, ClusterName, Mode, Refusal, Rejection},
 };
 
-use super::{catalogue, desk::crowded_rack};
+use super::{catalogue, handle::crowded_rack};
 use crate::raft::MemberNode;
 
 /// The note for a configuration that was stored without `adaptive_silence`.

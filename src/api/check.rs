@@ -3,14 +3,14 @@
 
 use conclave_core::{
     decide::{View, check, forecast, preflight, problem},
-    model::{ClusterName, Hindrance, Problem, ServerName},
+    model::{Blocker, ClusterName, Problem, ServerName},
 };
 
 use super::{
     admission::{self, Entries},
     catalogue,
-    desk::Tried,
     document::{CheckDocument, FORMAT, FindingDocument, Health, LoginDocument},
+    handle::Tried,
     sentence,
 };
 
@@ -114,8 +114,8 @@ pub fn audited_hosts(view: &View, name: &ClusterName, tried: &Tried) -> CheckDoc
     let audits = view.clusters.get(name).into_iter().flat_map(|seen| &seen.audits);
     for (server, audit) in audits {
         findings.extend(audit.host.iter().flat_map(|host| &host.faults).map(|fault| {
-            let hindrance = Hindrance::Host { fault: fault.clone() };
-            of_problem(view, name, &Problem::NotReady { server: server.clone(), hindrance })
+            let blocker = Blocker::Host { fault: fault.clone() };
+            of_problem(view, name, &Problem::NotReady { server: server.clone(), blocker })
         }));
     }
     put_together(name, view.me.0, logins, findings)

@@ -372,7 +372,8 @@ pub struct ClusterDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss_form: Option<String>,
     /// The repair tasks: steps outside a failover or switchover.
-    pub chores: Vec<StepDocument>,
+    #[serde(rename = "chores")]
+    pub repairs: Vec<StepDocument>,
     /// The expected result of each kind of fault, if it happened now.
     pub forecasts: Vec<ForecastDocument>,
 }

@@ -110,7 +110,7 @@ pub fn document(cluster: &ClusterState, attempt: &Attempt) -> ReportDocument {
             .and_then(|m| Some(m.at_us?.0)),
         down: [down, conclave_core::model::majority(tally.voters.len()), tally.voters.len()],
         ballots: sentence::ballots(tally),
-        revokes: attempt.revokes.iter().map(sentence::regime).collect(),
+        revokes: attempt.revokes.iter().map(sentence::primary_term).collect(),
         election: attempt.election().map(election_document),
         rescued: rescued(attempt),
         loss: attempt.loss(),
@@ -277,8 +277,9 @@ fn rescued(attempt: &Attempt) -> Vec<String> {
 /// Whether clients can have been told OK for what no stopped server had received, for the end of a sentence. Only
 /// where commits waited for acknowledgements there is a question.
 fn acknowledged(attempt: &Attempt, rescue: &Rescue) -> String {
-    let mut regimes = attempt.revokes.iter().filter(|regime| regime.acks > 0);
-    let Some(regime) = regimes.find(|regime| regime.primary == rescue.from) else {
+    let mut primary_terms = attempt.revokes.iter().filter(|primary_term| primary_term.acks > 0);
+    let Some(primary_term) = primary_terms.find(|primary_term| primary_term.primary == rescue.from)
+    else {
         return String::new();
     };
     let (frozen, sealed) = (attempt.frozen(), attempt.sealed());
@@ -287,10 +288,10 @@ fn acknowledged(attempt: &Attempt, rescue: &Rescue) -> String {
         frozen.contains_key(name)
             || sealed.get(name).is_some_and(|it| it.received.common(&rescue.gtids).is_empty())
     };
-    let away = regime.ackers.iter().filter(|name| !lacks_them(name));
+    let away = primary_term.ackers.iter().filter(|name| !lacks_them(name));
     let away: Vec<String> =
         away.filter(|name| **name != rescue.from).map(ToString::to_string).collect();
-    told_ok(rescue, &away, regime.acks)
+    told_ok(rescue, &away, primary_term.acks)
 }
 
 /// `away`: the ackers that were not stopped. If these are too few and the rescue is needed all the same, one that was

@@ -19,7 +19,7 @@ use conclave_core::{
     state::{Command, GroupState, Planned, Reply},
 };
 
-use super::desk::Snapshot;
+use super::handle::Snapshot;
 use crate::{
     config,
     raft::{Follower, Leader, MemberNode, Role, Status},
@@ -71,7 +71,7 @@ impl Story {
             (witness.copy, witness.is_admitted) =
                 (Some(WitnessTask::copy_id(name.as_str(), 1)), true);
         }
-        cluster.regimes[0].acks = 2;
+        cluster.primary_terms[0].acks = 2;
         story.group.clusters.insert(app1(), cluster.into());
         story
     }
@@ -449,7 +449,7 @@ pub fn alice() -> Actor {
     Actor::Operator { name: "alice".into() }
 }
 
-/// The attempt of the first epoch as a wish or the group opened it.
+/// The attempt of the first epoch as a request or the group opened it.
 pub fn first_id() -> FailoverId {
     FailoverId { cluster: app1(), epoch: Epoch(1) }
 }

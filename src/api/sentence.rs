@@ -12,9 +12,9 @@ use conclave_core::{
     decide::{ClusterView, View},
     model::{
         Actor, Amount, Answer, Attempt, Cause, ClusterName, DiskLog, Doubt, Durability, Evidence,
-        Findings, GtidSet, Hearing, LogPiece, Mono, Outcome, Progress, Refusal, Regime, Rescue,
-        Retry, ServerName, Stage, StepEvidence, StepKind, StepOutcome, StepRecord, Tally, Unit,
-        Vip, WitnessTask,
+        Findings, GtidSet, Hearing, LogPiece, Mono, Outcome, PrimaryTerm, Progress, Refusal,
+        Rescue, Retry, ServerName, Stage, StepEvidence, StepKind, StepOutcome, StepRecord, Tally,
+        Unit, Vip, WitnessTask,
     },
     state::Planned,
 };
@@ -89,7 +89,7 @@ pub fn refusal(refusal: &Refusal) -> ReasonDocument {
             Refusal::NoPrimary { why: text }
             | Refusal::Requirement { what: text, .. }
             | Refusal::OtherManager { who: text } => Some(text.clone()),
-            Refusal::NotReady { hindrance, .. } => Some(hindrance.sentence()),
+            Refusal::NotReady { blocker, .. } => Some(blocker.sentence()),
             _ => None,
         },
     }
@@ -643,14 +643,14 @@ pub fn outcome(attempt: &Attempt) -> (&'static str, String) {
 }
 
 /// A primary whose writes an attempt has to stop.
-pub fn regime(regime: &Regime) -> String {
-    match regime.acks {
-        0 => format!("{}, asynchronous", regime.primary),
+pub fn primary_term(primary_term: &PrimaryTerm) -> String {
+    match primary_term.acks {
+        0 => format!("{}, asynchronous", primary_term.primary),
         acks => {
             format!(
                 "{}, semi-sync: each commit waited for {}",
-                regime.primary,
-                some(acks, &regime.ackers)
+                primary_term.primary,
+                some(acks, &primary_term.ackers)
             )
         }
     }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{ClusterView, Wish, harden},
+    decide::{ClusterView, OperatorRequest, harden},
     model::{
         Actor, Answer, Applier, Attempt, Boot, Cause, ClusterName, Epoch, GtidSet, Hearing, Micros,
         Mode,
@@ -19,9 +19,10 @@ use conclave_core::{
 
 use super::{
     build, catalogue,
-    desk::{Findings, Snapshot, rehearse},
     document::{Health, StatusDocument},
-    follow, report,
+    follow,
+    handle::{Findings, Snapshot, rehearse},
+    report,
     scene::{Story, UUIDS, alice, app1, first_id, looks, primary, replica, tally},
 };
 use crate::{
@@ -337,7 +338,7 @@ fn explanation_of_a_cluster() {
 #[test]
 fn dry_run_shows_refusals_and_steps() {
     let snapshot = Story::adopted().seen(healthy());
-    let wish = Wish {
+    let request = OperatorRequest {
         actor: alice(),
         wanted: Some("db3".into()),
         asserted_dead: false,
@@ -346,7 +347,7 @@ fn dry_run_shows_refusals_and_steps() {
         switchover: None,
         accepts_loss: false,
     };
-    let plan = build::plan(&app1(), &rehearse(&snapshot.view, &app1(), &wish));
+    let plan = build::plan(&app1(), &rehearse(&snapshot.view, &app1(), &request));
     golden::check("failover_dry_run.txt", &print::plan(&plan, Paint::Plain));
 }
 

@@ -168,7 +168,7 @@ async fn follow(managers: &Managers, args: &Args, is_saved: Option<bool>) -> Res
                 args.server
             )));
         };
-        let steps = cluster.chores.iter().filter(|step| step.target == args.server);
+        let steps = cluster.repairs.iter().filter(|step| step.target == args.server);
         let steps: Vec<String> = steps.map(print::step).collect();
         let now = format!(
             "{} (role {}, {}): {}",
@@ -182,7 +182,7 @@ async fn follow(managers: &Managers, args: &Args, is_saved: Option<bool>) -> Res
             told = now;
         }
         let is_busy =
-            cluster.chores.iter().any(|it| it.target == args.server && it.state == "running");
+            cluster.repairs.iter().any(|it| it.target == args.server && it.state == "running");
         let allows_copy = args.discard_proved || args.discard_all;
         let obstacle = cluster
             .problems

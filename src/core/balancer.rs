@@ -12,7 +12,7 @@ use std::fmt;
 use crate::{
     decide::{
         ClusterView,
-        rules::{
+        rules::server::{
             chain,
             fitness::{self, Purpose},
         },
@@ -121,8 +121,9 @@ impl Knowledge<'_> {
     /// The first reason against it.
     pub fn primary(&self, server: &ServerName) -> Result<(), Failure> {
         self.may_answer()?;
-        let regime = self.cluster.regime().filter(|regime| regime.primary == *server);
-        let regime = regime.ok_or(Failure::NotPrimary)?;
+        let primary_term =
+            self.cluster.primary_term().filter(|primary_term| primary_term.primary == *server);
+        let primary_term = primary_term.ok_or(Failure::NotPrimary)?;
         if self.cluster.attempt.as_ref().is_some_and(closes_primary) {
             return Err(Failure::BeingReplaced);
         }
@@ -130,7 +131,7 @@ impl Knowledge<'_> {
         facts.map(|facts| self.is_itself(server, facts)).transpose()?;
         let is_writable = facts.is_some_and(ServerFacts::is_writable);
         // An operator makes the primary writable if the failover left it read-only. No log entry records that.
-        let is_open = regime.is_open || regime.may_be_open && is_writable;
+        let is_open = primary_term.is_open || primary_term.may_be_open && is_writable;
         // A probe from before the end of the last attempt may show the server before its promotion.
         let is_probed_since = self.cluster.attempt.is_none()
             && self.seen.observations.get(server).is_some_and(|it| it.at > self.seen.progress_at);

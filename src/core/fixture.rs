@@ -512,7 +512,12 @@ pub fn view(group: &Group, looks: impl IntoIterator<Item = Observation>) -> View
         observations: looks.into_iter().map(|look| (look.server.clone(), look)).collect(),
         last_ask: Some(NOW),
         seen_writable: Some(NOW.minus(Millis(5000))),
-        vouched: group.cluster().regimes.iter().flat_map(|regime| regime.ackers.clone()).collect(),
+        vouched: group
+            .cluster()
+            .primary_terms
+            .iter()
+            .flat_map(|primary_term| primary_term.ackers.clone())
+            .collect(),
         vips: BTreeMap::from([(vip().address, Ok(uuid(1)))]),
         progress_at: NOW,
         process: group.cluster().primary().map(|it| host_says(it, Process::Killed)),

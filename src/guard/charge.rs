@@ -12,7 +12,7 @@ use conclave_core::{
     guard::{Deed, Found},
     model::{Charge, Mono, ServerDefinition, ServerFacts, Setting, Vip},
     ports::{Place, PortError, RemoteCommand, Session, SqlAction},
-    step::goal::{harmless, keep_out},
+    step::goal::{keep_out, next_demotion},
 };
 use tokio::{process::Command, time::timeout};
 
@@ -107,7 +107,8 @@ impl Post {
         let (mut session, mut facts) = self.attend(deadline).await?;
         let was_open = facts.is_writable();
         for _ in 0..ACTS {
-            let next = if self.charge.keeps_waits { keep_out(&facts) } else { harmless(&facts) };
+            let next =
+                if self.charge.keeps_waits { keep_out(&facts) } else { next_demotion(&facts) };
             let Some(action) = next else {
                 let is_published = !self.drop_addresses().await;
                 return Ok(Found { is_closed: true, was_open, is_published });

@@ -88,7 +88,7 @@ impl Pace {
     }
 
     /// How much longer a commit may take because of slow disks; zero without them. An entry waits for the batch before
-    /// it and for its own, and each may wait for the floor.
+    /// it and for its own, and each may wait for the high-water mark.
     pub(crate) fn allowance(&self) -> Duration {
         let slowest = self.reports().into_values().chain(self.disk.slow_flush()).max();
         slowest.unwrap_or_default().min(FLUSH_MAX) * 4

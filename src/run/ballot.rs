@@ -32,7 +32,7 @@ use tonic::{
 use super::live::{Live, Question};
 use crate::{
     adapters::clock::SystemClock,
-    api::desk::Pacing,
+    api::handle::Pacing,
     contain::Unpoisoned,
     raft::{self, Node},
     tls::Keyring,

@@ -10,7 +10,7 @@ use futures::future::join_all;
 
 use super::ballot::Booths;
 use crate::{
-    api::desk::ManagerCertificate,
+    api::handle::ManagerCertificate,
     clock::wall_s,
     contain::Unpoisoned,
     raft::Node,

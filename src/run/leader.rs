@@ -296,9 +296,13 @@ impl Loop {
             Move::Propose { command } => self.propose(vec![*command]),
             Move::ProposeInTurn { commands } => self.propose(commands),
             Move::Run { order } => self.run_step(*order),
-            Move::Say { cluster, sentence, answers_wish } => {
-                if answers_wish {
-                    self.live.refuse(&cluster, &sentence, decide::refusals_of_wish(view, &cluster));
+            Move::Say { cluster, sentence, answers_request } => {
+                if answers_request {
+                    self.live.refuse(
+                        &cluster,
+                        &sentence,
+                        decide::refusals_of_request(view, &cluster),
+                    );
                 }
                 if self.said.get(&cluster) != Some(&sentence) {
                     tracing::info!(%cluster, "{sentence}");
@@ -394,7 +398,7 @@ impl Loop {
                 live.step_recorded(&order, outcome, began, SystemClock.now());
                 // Within an attempt another server has taken it already.
                 if let StepKind::DropVips { vips } = &order.record.goal
-                    && order.is_chore
+                    && order.is_repair
                     && outcome.evidence().is_some()
                 {
                     left = live.addresses_left(&order.place, vips);
@@ -419,7 +423,7 @@ impl Loop {
         let is_candidate = is_first || order.last_writes.is_some_and(|last| last.executed);
         let old = cluster.and_then(|cluster| order.others.get(cluster.primary()?));
         let is_promoted =
-            order.record.goal == StepKind::Detach && !order.is_chore && !order.is_handover;
+            order.record.goal == StepKind::Detach && !order.is_repair && !order.is_handover;
         let takes = (is_candidate || is_promoted).then_some((&order.place, Wait::Take));
         let drops = old.filter(|_| is_first).map(|old| (old, Wait::Drop));
         for (place, wait) in takes.into_iter().chain(drops).filter(|_| has_writer) {
@@ -432,9 +436,9 @@ impl Loop {
         }
     }
 
-    /// Ends steps that are no longer in the record: their attempt is over, or their chore was
+    /// Ends steps that are no longer in the record: their attempt is over, or their repair task was
     /// replaced. A fence that still waits for a dead host must not strike when it comes back. One
-    /// that has acted is left to say so: a chore leaves the record with its end.
+    /// that has acted is left to say so: a repair task leaves the record with its end.
     fn end_stray_steps(&mut self, group: &GroupState, changed: &[ClusterName]) {
         let live = &self.live;
         self.steps.retain(|(cluster, id), handle| {

@@ -19,7 +19,7 @@ use std::{
 use conclave_core::observe::schedule::Rank;
 use tokio::{sync::Semaphore, time::Instant};
 
-use crate::{api::desk::Pacing, grace::Grace};
+use crate::{api::handle::Pacing, grace::Grace};
 
 /// Up to this many servers, probes are neither stretched nor batched: that would save nothing.
 const FEW: u64 = 60;

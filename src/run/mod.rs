@@ -17,7 +17,7 @@ pub mod ballot;
 mod certificates;
 mod changed_back;
 mod changes;
-pub mod desk;
+pub mod handle;
 mod inspect;
 pub mod leader;
 pub mod live;
@@ -146,14 +146,19 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let world = world.with_publishers(port.clone()).with_witnesses(witnesses.clone());
 
     let certificates = certificates::Certificates::new(keyring.clone());
-    let desk =
-        desk::Office::new(node.clone(), live.clone(), mysql.clone(), remote.clone(), hooks.clone());
-    let desk =
-        desk.with_cut_off(config.http.as_ref().filter(|it| it.is_cut_off_set).map(|it| it.cut_off));
+    let handle = handle::Office::new(
+        node.clone(),
+        live.clone(),
+        mysql.clone(),
+        remote.clone(),
+        hooks.clone(),
+    );
+    let handle = handle
+        .with_cut_off(config.http.as_ref().filter(|it| it.is_cut_off_set).map(|it| it.cut_off));
     let caller = node.clone();
     let peers = Arc::new(api::grpc::GrpcPeers::new(move || caller.tls()));
-    let desk = Arc::new(desk.with_certificates(certificates.clone()));
-    let service = Service::new(desk.clone(), peers);
+    let handle = Arc::new(handle.with_certificates(certificates.clone()));
+    let service = Service::new(handle.clone(), peers);
     let world = world.with_performer(task::performer(service.clone()));
     let (stopper, stop) = watch::channel(false);
     let leader = leader::Loop::new(node.clone(), live.clone(), booths.clone(), world);
@@ -186,7 +191,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     background.spawn(certificates::log_expiry(keyring.clone()));
     background.spawn(publish::Publishers { port, node: node.clone(), live: live.clone() }.run());
     background.spawn(logins.run());
-    background.spawn(verify::run(node.clone(), desk));
+    background.spawn(verify::run(node.clone(), handle));
     if let Some(hangups) = hangups {
         let (keyring, node, mysql) = (keyring.clone(), node.clone(), mysql.clone());
         background.spawn(

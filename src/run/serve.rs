@@ -4,7 +4,7 @@ use futures::{StreamExt, future::ready};
 use tokio::sync::watch;
 use tonic::{Request, service::interceptor::InterceptedService, transport::server::TcpIncoming};
 
-use super::{ballot::Booth, desk::Office, live::Live};
+use super::{ballot::Booth, handle::Office, live::Live};
 use crate::{
     api::{grpc, operator, service::Service},
     raft::{self, Node},

@@ -26,7 +26,7 @@ use crate::{
         mysql::{MhaLock, MysqlPort},
         ssh::SshPort,
     },
-    api::desk::Told,
+    api::handle::Told,
 };
 
 /// How long a server or a host may take for each answer.

@@ -345,8 +345,8 @@ fn is_quarantine_all(cluster: &Value) -> bool {
         Some("replica") => server["missing"]["count"] == 0,
         Some(_) | None => false,
     };
-    let has_chores = cluster["chores"].as_array().is_none_or(|chores| !chores.is_empty());
-    cluster["attempt"].is_null() && !has_chores && servers.iter().all(is_dealt_with)
+    let has_repairs = cluster["chores"].as_array().is_none_or(|repairs| !repairs.is_empty());
+    cluster["attempt"].is_null() && !has_repairs && servers.iter().all(is_dealt_with)
 }
 
 /// What sessions from an address changed, by the server's own log of all statements.

@@ -14,11 +14,11 @@ use conclave_core::{
 use super::{forecast, headline, publisher, server};
 use crate::api::{
     catalogue,
-    desk::Findings,
     document::{
         AttemptDocument, ClusterDocument, Health, LastAttemptDocument, ProblemDocument,
         ReasonDocument, RiskDocument, VipDocument,
     },
+    handle::Findings,
     sentence,
 };
 
@@ -33,7 +33,7 @@ pub(super) fn document(
     let seen = view.clusters.get(name).unwrap_or(&nothing_seen);
     let left_ms = conclave_core::decide::interval::left_ms(view, cluster);
     let primary = cluster.primary();
-    let regime_acks = cluster.regime().map_or(0, |regime| regime.acks);
+    let primary_term_acks = cluster.primary_term().map_or(0, |primary_term| primary_term.acks);
     let step = |record| sentence::live_step(record, seen, view.now);
     let publishers = publisher::documents(cluster, seen);
     let failing = publisher::failing(&publishers);
@@ -79,7 +79,7 @@ pub(super) fn document(
         epoch: cluster.epoch.0,
         version: cluster.version,
         primary: primary.map(ToString::to_string),
-        acks: regime_acks,
+        acks: primary_term_acks,
         automatic: cluster.definition.policy.automatic,
         paused: cluster.pause.as_ref().map(conclave_core::state::Pause::by),
         pause_reason: cluster.pause.as_ref().map(|pause| pause.reason.clone()),
@@ -113,7 +113,7 @@ pub(super) fn document(
         interval_left_s: left_ms.div_ceil(1000),
         routine: cluster.routine.as_ref().map(|it| super::routine::summary(view, name, it)),
         verify: cluster.running_pass().map(super::verify::progress),
-        chores: cluster.chores.values().map(step).collect(),
+        repairs: cluster.repairs.values().map(step).collect(),
         forecasts: findings
             .forecasts
             .iter()
@@ -126,7 +126,7 @@ pub(super) fn document(
 
 /// The failover that has made the present primary.
 fn last_failover(cluster: &ClusterState) -> Option<&Attempt> {
-    let promotion = cluster.attempt_of(cluster.regime()?.epoch)?;
+    let promotion = cluster.attempt_of(cluster.primary_term()?.epoch)?;
     let is_failover = promotion.opening.cause.switchover().is_none() && promotion.outcome.is_some();
     is_failover.then_some(promotion)
 }
@@ -162,7 +162,7 @@ fn problem(view: &View, cluster: &ClusterState, problem: &Problem) -> ProblemDoc
                 Problem::NoPrimary { why: text }
                 | Problem::Requirement { what: text, .. }
                 | Problem::OtherManager { who: text, .. } => Some(text.clone()),
-                Problem::NotReady { hindrance, .. } => Some(hindrance.sentence()),
+                Problem::NotReady { blocker, .. } => Some(blocker.sentence()),
                 _ => None,
             },
         },

@@ -84,7 +84,7 @@ pub(super) fn of_cluster(cluster: &ClusterState) -> Vec<ExtraDocument> {
 /// Of those whose last time as primary was ended by this attempt.
 pub(in crate::api) fn of_attempt(cluster: &ClusterState, attempt: &Attempt) -> Vec<ExtraDocument> {
     let was_revoked = |by: &Attempt, server: &ServerName| {
-        by.revokes.iter().any(|regime| regime.primary == *server)
+        by.revokes.iter().any(|primary_term| primary_term.primary == *server)
     };
     let is_last = |server: &&ServerName| {
         let mut later = cluster.closed().filter(|other| other.epoch() > attempt.epoch());

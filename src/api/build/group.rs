@@ -6,8 +6,8 @@ use conclave_core::model::Micros;
 
 use crate::{
     api::{
-        desk::crowded_rack,
         document::{GroupDocument, Health, ManagerDocument},
+        handle::crowded_rack,
         kind::ManagerRole,
     },
     raft::{MemberNode, Role, Status},

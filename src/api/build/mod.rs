@@ -28,12 +28,12 @@ use conclave_core::{
 
 pub use self::harden::harden;
 use super::{
-    desk::{Findings, Snapshot},
     document::{
         ClusterDocument, ClusterLine, ClusterListDocument, ClusterShowDocument, ExplainDocument,
         FORMAT, ForecastDocument, Health, PlanDocument, PlannedStage, RankDocument, ReasonDocument,
         StatusDocument,
     },
+    handle::{Findings, Snapshot},
     sentence,
 };
 

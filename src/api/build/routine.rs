@@ -14,10 +14,10 @@ use crate::api::{
 };
 
 pub(super) fn summary(view: &View, name: &ClusterName, routine: &Routine) -> RoutineDocument {
-    let chores = view.group.get(name).into_iter().flat_map(|it| it.chores.values());
+    let repairs = view.group.get(name).into_iter().flat_map(|it| it.repairs.values());
     let is_rejoining =
         |target| matches!(routine.item(), Some(Item::Rejoin { server, .. }) if server == target);
-    let step = chores
+    let step = repairs
         .filter(|it| routine.owns(&it.target, &it.goal) || is_rejoining(&it.target))
         .map(|it| Item::Step(it.target.clone(), it.goal.clone()))
         .next();

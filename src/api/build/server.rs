@@ -155,7 +155,7 @@ impl<'a> Found<'a> {
         }
         let member = self.cluster.members.get(name);
         if member.is_some_and(|member| member.left_out.is_some()) {
-            let acknowledges = self.cluster.regime().is_some_and(|it| {
+            let acknowledges = self.cluster.primary_term().is_some_and(|it| {
                 // The primary still counts the old connection for a moment.
                 let semi_sync =
                     self.seen.answer_if_up(&it.primary).and_then(|it| it.semi_sync.as_ref());

@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status, transport::ClientTlsConfig};
 
 pub use self::peers::GrpcPeers;
 use super::{
-    desk::Desk,
+    handle::ManagerHandle,
     pb::{
         self,
         admin_server::{self, AdminServer},
@@ -51,17 +51,20 @@ impl<D> Clone for Admin<D> {
 
 /// The service, to be added to a server. `tls` is what this manager calls others with; with it,
 /// operators without a certificate are turned away.
-pub fn service<D: Desk>(desk: Arc<D>, tls: Option<ClientTlsConfig>) -> AdminServer<Admin<D>> {
+pub fn service<D: ManagerHandle>(
+    handle: Arc<D>,
+    tls: Option<ClientTlsConfig>,
+) -> AdminServer<Admin<D>> {
     let has_tls = tls.is_some();
-    serve(Service::new(desk, Arc::new(GrpcPeers::new(move || tls.clone()))), has_tls)
+    serve(Service::new(handle, Arc::new(GrpcPeers::new(move || tls.clone()))), has_tls)
 }
 
 /// gRPC over a service that other transports share.
-pub fn serve<D: Desk>(service: Service<D>, has_tls: bool) -> AdminServer<Admin<D>> {
+pub fn serve<D: ManagerHandle>(service: Service<D>, has_tls: bool) -> AdminServer<Admin<D>> {
     AdminServer::new(Admin { service, has_tls })
 }
 
-impl<D: Desk> Admin<D> {
+impl<D: ManagerHandle> Admin<D> {
     async fn call<R>(&self, request: Request<R>, call: fn(R) -> Call) -> Result<Answer, Status> {
         let (asker, call) = caller::identify(request.map(call), self.has_tls)?;
         Ok(self.service.call(&asker, call).await?)
@@ -89,7 +92,7 @@ impl<D: Desk> Admin<D> {
 macro_rules! handlers {
     ($($method:ident($request:ident) $call:ident => $answer:ident($reply:ident);)*) => {
         #[tonic::async_trait]
-        impl<D: Desk> admin_server::Admin for Admin<D> {
+        impl<D: ManagerHandle> admin_server::Admin for Admin<D> {
             type WatchStream = Stream1<pb::Document>;
             type FailoverStream = Stream1<pb::Progress>;
             type SwitchoverStream = Stream1<pb::Progress>;
@@ -159,7 +162,7 @@ handlers! {
     secrets(SecretsRequest) Secrets => Document(Document);
 }
 
-impl<D: Desk> Admin<D> {
+impl<D: ManagerHandle> Admin<D> {
     fn statuses(
         &self,
         request: Request<pb::WatchRequest>,

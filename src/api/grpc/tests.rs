@@ -1,4 +1,4 @@
-//! Tests of the service over real connections: two managers' desks on one made-up group.
+//! Tests of the service over real connections: two managers' handles on one made-up group.
 
 mod probes;
 
@@ -10,7 +10,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{Wish, harden::Admission},
+    decide::{OperatorRequest, harden::Admission},
     model::{Actor, Cause, ClusterName, Epoch, Refusal, ServerName},
     ports::ProposeError,
     state::{Command, GroupState, Reply, Word},
@@ -30,9 +30,9 @@ use crate::{
     api::{
         admission::Entries,
         client,
-        desk::{Desk, Pacing, Snapshot, Told, Tried},
         document::{FORMAT, StatusDocument},
         export::Export,
+        handle::{ManagerHandle, Pacing, Snapshot, Told, Tried},
         operator,
         pb::{
             Caller, ClusterRequest, End, FailoverRequest, GroupExportRequest, HelloRequest,
@@ -49,7 +49,7 @@ use crate::{
 struct World {
     story: Mutex<Story>,
     leader: Mutex<Option<Leader>>,
-    wisher: Mutex<Option<mpsc::UnboundedSender<String>>>,
+    requester: Mutex<Option<mpsc::UnboundedSender<String>>>,
     /// The reasons for which the next request is refused.
     refusals: Mutex<Vec<Refusal>>,
     /// What becomes of the next proposals, the last one first.
@@ -62,7 +62,7 @@ struct Fake {
     world: Arc<World>,
 }
 
-impl Desk for Fake {
+impl ManagerHandle for Fake {
     fn snapshot(&self) -> Snapshot {
         let mut snapshot = self.world.story.lock().unwrap().seen(looks(vec![]));
         snapshot.raft.id = self.me;
@@ -99,13 +99,13 @@ impl Desk for Fake {
         }
     }
 
-    fn wish(
+    fn submit(
         &self,
         _cluster: &ClusterName,
-        _wish: Wish,
+        _request: OperatorRequest,
     ) -> Result<mpsc::UnboundedReceiver<String>, String> {
         let (said, answers) = mpsc::unbounded_channel();
-        match self.world.wisher.lock().unwrap().replace(said) {
+        match self.world.requester.lock().unwrap().replace(said) {
             None => Ok(answers),
             Some(_) => Err("another operator's request for app1 is in progress".into()),
         }
@@ -114,11 +114,11 @@ impl Desk for Fake {
     fn request(
         &self,
         cluster: &ClusterName,
-        wish: Wish,
+        request: OperatorRequest,
         refusals: oneshot::Sender<Vec<Refusal>>,
     ) -> Result<mpsc::UnboundedReceiver<String>, String> {
         refusals.send(std::mem::take(&mut self.world.refusals.lock().unwrap())).unwrap();
-        self.wish(cluster, wish)
+        self.submit(cluster, request)
     }
 
     async fn survey(&self, _cluster: &ClusterName) {}
@@ -186,7 +186,7 @@ impl Pair {
         let world = Arc::new(World {
             story: Mutex::new(Story::adopted()),
             leader: Mutex::default(),
-            wisher: Mutex::default(),
+            requester: Mutex::default(),
             refusals: Mutex::default(),
             troubles: Mutex::default(),
             pacing: Mutex::default(),
@@ -196,8 +196,8 @@ impl Pair {
             let tls = is_secure.then(|| load(dir.path(), &format!("m{me}")));
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             addresses.push(listener.local_addr().unwrap().to_string());
-            let desk = Arc::new(Fake { me, world: world.clone() });
-            let admin = service(desk, tls.as_ref().map(|tls| tls.client.clone()));
+            let handle = Arc::new(Fake { me, world: world.clone() });
+            let admin = service(handle, tls.as_ref().map(|tls| tls.client.clone()));
             let mut server = Server::builder();
             if let Some(tls) = tls {
                 server = server.tls_config(tls.server).unwrap();
@@ -299,8 +299,8 @@ async fn operators_certificate_is_no_managers() {
     let pair = Pair::start(true).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let desk = Arc::new(Fake { me: 1, world: pair.world.clone() });
-    let guarded = InterceptedService::new(service(desk, None), operator::only_managers);
+    let handle = Arc::new(Fake { me: 1, world: pair.world.clone() });
+    let guarded = InterceptedService::new(service(handle, None), operator::only_managers);
     let tls = load(pair.dir.path(), "m1").server;
     let router = Server::builder().tls_config(tls).unwrap().add_service(guarded);
     tokio::spawn(router.serve_with_incoming(TcpIncoming::from(listener)));
@@ -445,7 +445,7 @@ async fn a_failover_is_told_step_by_step_until_it_is_over() {
         story.opened(Actor::Operator { name: "unknown".into() }, Cause::Manual);
         story.frozen();
     }
-    *pair.world.wisher.lock().unwrap() = None;
+    *pair.world.requester.lock().unwrap() = None;
     let opened = progress.message().await.unwrap().unwrap();
     assert_eq!(opened.sentence, "attempt app1-1 started by operator unknown: a manual failover");
     {
@@ -472,9 +472,9 @@ async fn a_refused_failover_says_so_and_ends() {
     let pair = Pair::start(false).await;
     pair.world.refusals.lock().unwrap().push(Refusal::NotAutomatic);
     let mut progress = pair.call_plain(1).await.failover(failover()).await.unwrap().into_inner();
-    let wisher = pair.world.wisher.lock().unwrap().take().unwrap();
-    wisher.send("any words".into()).unwrap();
-    drop(wisher);
+    let requester = pair.world.requester.lock().unwrap().take().unwrap();
+    requester.send("any words".into()).unwrap();
+    drop(requester);
     let mut told = Vec::new();
     while let Some(news) = progress.message().await.unwrap() {
         told.push((news.sentence.clone(), news.end()));

@@ -20,7 +20,7 @@ use super::{
     read::{self, Names},
 };
 use crate::api::{
-    desk::Desk,
+    handle::ManagerHandle,
     pb::{
         ClusterRequest, DrainRequest, End, FailoverRequest, InterveneRequest, PauseRequest,
         RejoinRequest, SwitchoverRequest,
@@ -189,7 +189,7 @@ pub(super) struct Promoted {
     progress: Vec<String>,
 }
 
-pub(super) async fn switchover<D: Desk>(
+pub(super) async fn switchover<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     names: Names,
@@ -210,7 +210,7 @@ pub(super) async fn switchover<D: Desk>(
     }
 }
 
-pub(super) async fn failover<D: Desk>(
+pub(super) async fn failover<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     names: Names,
@@ -239,7 +239,7 @@ pub(super) async fn failover<D: Desk>(
     }
 }
 
-pub(super) async fn pause<D: Desk>(
+pub(super) async fn pause<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     names: Names,
@@ -253,7 +253,7 @@ pub(super) async fn pause<D: Desk>(
     change(&site, &caller, call, body.dry_run).await
 }
 
-pub(super) async fn resume<D: Desk>(
+pub(super) async fn resume<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     names: Names,
@@ -268,7 +268,7 @@ pub(super) async fn resume<D: Desk>(
     .await
 }
 
-pub(super) async fn drain<D: Desk, const IS_OVER: bool>(
+pub(super) async fn drain<D: ManagerHandle, const IS_OVER: bool>(
     site: Shared<D>,
     caller: Caller,
     Names { cluster, server, .. }: Names,
@@ -284,7 +284,7 @@ pub(super) async fn drain<D: Desk, const IS_OVER: bool>(
 }
 
 /// `WHAT` is the number of an [`crate::api::pb::Intervention`].
-pub(super) async fn intervene<D: Desk, const WHAT: i32>(
+pub(super) async fn intervene<D: ManagerHandle, const WHAT: i32>(
     site: Shared<D>,
     caller: Caller,
     Names { cluster, server, .. }: Names,
@@ -294,7 +294,7 @@ pub(super) async fn intervene<D: Desk, const WHAT: i32>(
     change(&site, &caller, Call::Intervene(ask), body.dry_run).await
 }
 
-pub(super) async fn rejoin<D: Desk>(
+pub(super) async fn rejoin<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     Names { cluster, server, .. }: Names,
@@ -321,7 +321,7 @@ pub(super) async fn rejoin<D: Desk>(
     Ok(read::json(document.json))
 }
 
-async fn change<D: Desk>(
+async fn change<D: ManagerHandle>(
     site: &Shared<D>,
     caller: &Caller,
     call: Call,
@@ -354,7 +354,7 @@ async fn change<D: Desk>(
 }
 
 /// Answers when the attempt has ended.
-async fn promote<D: Desk>(
+async fn promote<D: ManagerHandle>(
     site: &Shared<D>,
     caller: &Caller,
     call: Call,

@@ -10,7 +10,7 @@ use axum::{
 use super::{Site, error::HttpError};
 use crate::{
     api::{
-        desk::Desk,
+        handle::ManagerHandle,
         service::{ApiError, Asker, asker},
     },
     tls::{Holder, Rights},
@@ -34,7 +34,7 @@ pub(super) struct Caller {
     pub(super) credential: Credential,
 }
 
-impl<D: Desk> Site<D> {
+impl<D: ManagerHandle> Site<D> {
     pub(super) fn identify(&self, credential: &Credential) -> Result<Asker, ApiError> {
         match (credential, self.anonymous) {
             (Credential::Token(token), _) => self.service.token_holder(token),
@@ -45,7 +45,7 @@ impl<D: Desk> Site<D> {
     }
 }
 
-impl<D: Desk> FromRequestParts<Arc<Site<D>>> for Caller {
+impl<D: ManagerHandle> FromRequestParts<Arc<Site<D>>> for Caller {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, site: &Arc<Site<D>>) -> Result<Self, HttpError> {

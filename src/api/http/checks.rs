@@ -15,7 +15,7 @@ use serde::Deserialize;
 
 use super::{Shared, error::HttpError, read::Names};
 use crate::{
-    api::{desk::Desk, service::ApiError},
+    api::{handle::ManagerHandle, service::ApiError},
     clock::SystemClock,
 };
 
@@ -39,14 +39,14 @@ pub(super) struct Lag {
     max_lag: Option<u32>,
 }
 
-pub(super) async fn primary<D: Desk>(
+pub(super) async fn primary<D: ManagerHandle>(
     site: Shared<D>,
     names: Names,
 ) -> Result<&'static str, HttpError> {
     check(&site, names, |known, server| known.primary(server)).await
 }
 
-pub(super) async fn replica<D: Desk>(
+pub(super) async fn replica<D: ManagerHandle>(
     site: Shared<D>,
     names: Names,
     lag: Result<Query<Lag>, QueryRejection>,
@@ -57,25 +57,25 @@ pub(super) async fn replica<D: Desk>(
     check(&site, names, |known, server| known.replica(server, max_lag.map(u64::from))).await
 }
 
-async fn check<D: Desk>(
+async fn check<D: ManagerHandle>(
     site: &Shared<D>,
     names: Names,
     rule: impl Fn(&Knowledge<'_>, &ServerName) -> Result<(), Failure>,
 ) -> Result<&'static str, HttpError> {
     let (name, server) = (ClusterName(names.cluster), ServerName(names.server));
-    let (desk, end) = (site.service.desk(), Instant::now() + PATIENCE);
+    let (handle, end) = (site.service.handle(), Instant::now() + PATIENCE);
     loop {
         // The state is read after the confirmation, so it is at least that new.
         let confirmed_at = site.service.confirmed_at().await;
-        let group = desk.group();
+        let group = handle.group();
         let Some(cluster) = group.get(&name).filter(|it| it.members.contains_key(&server)) else {
             return Err(match confirmed_at {
                 Some(_) => ApiError::not_found("there is no such cluster or server").into(),
                 None => failed(Failure::NoMajority),
             });
         };
-        let (cut_off, is_taken_over) = (site.cut_off, desk.is_taken_over(&name));
-        let (answer, is_premature) = desk.with_probes(&name, |seen| {
+        let (cut_off, is_taken_over) = (site.cut_off, handle.is_taken_over(&name));
+        let (answer, is_premature) = handle.with_probes(&name, |seen| {
             let now = SystemClock.now();
             let known = Knowledge { cluster, seen, confirmed_at, cut_off, is_taken_over, now };
             let answer = rule(&known, &server);

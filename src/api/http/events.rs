@@ -12,8 +12,8 @@ use serde_json::json;
 
 use super::{Shared, auth::Caller, error::HttpError, status::Recent};
 use crate::api::{
-    desk::Desk,
     document::{ClusterDocument, StatusDocument},
+    handle::ManagerHandle,
     service::ApiError,
 };
 
@@ -29,7 +29,7 @@ pub(super) struct Selection {
 }
 
 /// The stream ends when the caller's token or certificate is no longer valid.
-pub(super) async fn events<D: Desk>(
+pub(super) async fn events<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     selection: Result<Query<Selection>, QueryRejection>,

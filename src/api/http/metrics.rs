@@ -30,8 +30,8 @@ use prometheus_client::{
 use super::{Shared, Site, auth::Caller, error::HttpError, status::FAULTS};
 use crate::{
     api::{
-        desk::Desk,
         document::{ClusterDocument, StatusDocument},
+        handle::ManagerHandle,
         kind::{Role, WitnessState},
         sentence,
         service::ApiError,
@@ -357,11 +357,11 @@ impl Sheet {
         );
     }
 
-    fn manager(&mut self, desk: &impl Desk, has_leader: bool) {
-        let (group, raft) = (desk.group(), desk.raft());
+    fn manager(&mut self, handle: &impl ManagerHandle, has_leader: bool) {
+        let (group, raft) = (handle.group(), handle.raft());
         let me = raft.id.to_string();
         for cluster in group.clusters.keys() {
-            for (server, contact) in desk.with_probes(cluster, |seen| seen.contacts.clone()) {
+            for (server, contact) in handle.with_probes(cluster, |seen| seen.contacts.clone()) {
                 let at =
                     [("cluster", cluster.as_str()), ("server", server.as_str()), ("manager", &me)];
                 self.set(
@@ -410,7 +410,7 @@ impl Sheet {
         }
     }
 
-    fn guards<D: Desk>(&mut self, site: &Site<D>) {
+    fn guards<D: ManagerHandle>(&mut self, site: &Site<D>) {
         for ((cluster, server), expires_s) in site.service.guard_expiries() {
             self.set(
                 "guard_certificate_expiry_timestamp_seconds",
@@ -440,7 +440,7 @@ impl Sheet {
         }
     }
 
-    fn counters<D: Desk>(&mut self, site: &Site<D>) {
+    fn counters<D: ManagerHandle>(&mut self, site: &Site<D>) {
         let (attempts, denials) = (&site.attempts, site.service.denials());
         self.registry.register(
             "attempts",
@@ -466,13 +466,13 @@ impl Sheet {
     }
 }
 
-pub(super) async fn metrics<D: Desk>(
+pub(super) async fn metrics<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
 ) -> Result<impl IntoResponse, HttpError> {
     let recent = site.scraped_status(&caller.asker).await?;
-    let (status, desk) = (&recent.document, site.service.desk());
-    site.attempts.count_new(&desk.group());
+    let (status, handle) = (&recent.document, site.service.handle());
+    site.attempts.count_new(&handle.group());
     let mut sheet = Sheet { registry: Registry::with_prefix("conclave"), gauges: BTreeMap::new() };
     for cluster in &status.clusters {
         sheet.forecasts(status, cluster);
@@ -481,7 +481,7 @@ pub(super) async fn metrics<D: Desk>(
     }
     sheet.publishers(status);
     sheet.group(status);
-    sheet.manager(desk, site.service.has_leader());
+    sheet.manager(handle, site.service.has_leader());
     sheet.guards(&site);
     sheet.counters(&site);
     let mut text = String::new();

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::{Shared, auth::Caller, error::HttpError};
 use crate::{
     api::{
-        desk::Desk,
         document::{FORMAT, ReportDocument},
+        handle::ManagerHandle,
         pb::{AuditRequest, ClusterListRequest, ClusterRequest, ReportRequest, StatusRequest},
         report,
         service::{ApiError, Call},
@@ -68,7 +68,7 @@ pub(super) fn json(body: impl Into<Bytes>) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], body.into()).into_response()
 }
 
-pub(super) async fn document<D: Desk>(
+pub(super) async fn document<D: ManagerHandle>(
     site: &Shared<D>,
     caller: &Caller,
     call: Call,
@@ -77,21 +77,21 @@ pub(super) async fn document<D: Desk>(
     Ok(json(site.service.call(&caller.asker, call).await?.document()?.json))
 }
 
-pub(super) async fn status<D: Desk>(
+pub(super) async fn status<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
 ) -> Result<Response, HttpError> {
     Ok(json(site.status(&caller.asker).await?.json.clone()))
 }
 
-pub(super) async fn clusters<D: Desk>(
+pub(super) async fn clusters<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
 ) -> Result<Response, HttpError> {
     document(&site, &caller, Call::ClusterList(ClusterListRequest::default())).await
 }
 
-pub(super) async fn cluster<D: Desk>(
+pub(super) async fn cluster<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     Names { cluster, .. }: Names,
@@ -99,7 +99,7 @@ pub(super) async fn cluster<D: Desk>(
     document(&site, &caller, Call::Status(StatusRequest { caller: None, cluster })).await
 }
 
-pub(super) async fn definition<D: Desk>(
+pub(super) async fn definition<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     Names { cluster, .. }: Names,
@@ -107,7 +107,7 @@ pub(super) async fn definition<D: Desk>(
     document(&site, &caller, Call::ClusterShow(ClusterRequest { caller: None, cluster })).await
 }
 
-pub(super) async fn explain<D: Desk>(
+pub(super) async fn explain<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     Names { cluster, .. }: Names,
@@ -115,11 +115,14 @@ pub(super) async fn explain<D: Desk>(
     document(&site, &caller, Call::Explain(ClusterRequest { caller: None, cluster })).await
 }
 
-pub(super) async fn audit<D: Desk>(site: Shared<D>, caller: Caller) -> Result<Response, HttpError> {
+pub(super) async fn audit<D: ManagerHandle>(
+    site: Shared<D>,
+    caller: Caller,
+) -> Result<Response, HttpError> {
     document(&site, &caller, Call::Audit(AuditRequest::default())).await
 }
 
-pub(super) async fn report<D: Desk>(
+pub(super) async fn report<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     Names { cluster, report, .. }: Names,
@@ -139,13 +142,13 @@ pub(super) async fn report<D: Desk>(
 }
 
 /// From this manager's copy of the replicated state.
-pub(super) async fn reports<D: Desk>(
+pub(super) async fn reports<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     names: Names,
 ) -> Result<Json<ReportList>, HttpError> {
     site.service.authorize(&caller.asker, &Call::Report(ReportRequest::default()))?;
-    let group = site.service.desk().group();
+    let group = site.service.handle().group();
     let cluster = group
         .cluster(&names.cluster.as_str().into())
         .map_err(|error| ApiError::not_found(error.to_string()))?;
@@ -156,7 +159,7 @@ pub(super) async fn reports<D: Desk>(
     }))
 }
 
-pub(super) async fn identity<D: Desk>(
+pub(super) async fn identity<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
 ) -> Result<Json<Identity>, HttpError> {
@@ -170,7 +173,7 @@ pub(super) async fn live() -> &'static str {
 }
 
 /// Ready: the manager is in a group, and knows a leader that a majority follows.
-pub(super) async fn ready<D: Desk>(site: Shared<D>) -> Result<&'static str, HttpError> {
+pub(super) async fn ready<D: ManagerHandle>(site: Shared<D>) -> Result<&'static str, HttpError> {
     match site.service.has_leader() {
         true => Ok("ok\n"),
         false => Err(HttpError::new(

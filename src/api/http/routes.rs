@@ -19,11 +19,11 @@ use super::{
     page, read,
 };
 use crate::api::{
-    desk::Desk,
     document::{
         AuditDocument, ClusterListDocument, ClusterShowDocument, ExplainDocument, PlanDocument,
         RejoinDocument, ReportDocument, StatusDocument,
     },
+    handle::ManagerHandle,
     pb::Intervention,
     service::ApiError,
 };
@@ -33,7 +33,7 @@ struct Table<D> {
     spec: Spec,
 }
 
-impl<D: Desk> Table<D> {
+impl<D: ManagerHandle> Table<D> {
     fn get<T: 'static>(
         &mut self,
         path: &'static str,
@@ -61,7 +61,7 @@ impl<D: Desk> Table<D> {
     }
 }
 
-pub(super) fn router<D: Desk>(site: Arc<Site<D>>) -> Router {
+pub(super) fn router<D: ManagerHandle>(site: Arc<Site<D>>) -> Router {
     let mut api = Table { router: page::router(), spec: Spec::new() };
     let text = |kind: &str| json!({kind: {"schema": {"type": "string"}}});
     api.get("/livez", "Answers while the process runs", text("text/plain"), read::live);

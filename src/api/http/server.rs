@@ -36,7 +36,7 @@ use super::{
     routes,
 };
 use crate::{
-    api::{desk::Desk, service::Service},
+    api::{handle::ManagerHandle, service::Service},
     config::HttpConfig,
     tls::{Holder, Keyring, Listener},
 };
@@ -70,7 +70,7 @@ impl Http {
     ///
     /// # Errors
     /// The thread cannot be started.
-    pub fn serve<D: Desk>(
+    pub fn serve<D: ManagerHandle>(
         self,
         service: Service<D>,
         keyring: Option<Keyring>,
@@ -104,7 +104,7 @@ impl Http {
     }
 }
 
-async fn accept<D: Desk>(
+async fn accept<D: ManagerHandle>(
     listener: tokio::net::TcpListener,
     site: Arc<Site<D>>,
     keyring: Option<Keyring>,
@@ -140,7 +140,7 @@ impl<D> Drop for Connection<D> {
     }
 }
 
-impl<D: Desk> Connection<D> {
+impl<D: ManagerHandle> Connection<D> {
     async fn run(&self, socket: TcpStream, keyring: Option<Keyring>) -> anyhow::Result<()> {
         socket.set_nodelay(true)?;
         socket2::SockRef::from(&socket).set_tcp_user_timeout(Some(limit::PATIENCE))?;

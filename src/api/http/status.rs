@@ -12,8 +12,8 @@ use tokio::sync::Mutex;
 use super::Site;
 use crate::{
     api::{
-        desk::Desk,
         document::StatusDocument,
+        handle::ManagerHandle,
         pb::StatusRequest,
         service::{ApiError, Asker, Call, asker},
     },
@@ -59,7 +59,7 @@ impl Scrapes {
     }
 }
 
-impl<D: Desk> Site<D> {
+impl<D: ManagerHandle> Site<D> {
     pub(super) async fn status(&self, caller: &Asker) -> Result<Arc<Recent>, ApiError> {
         self.service.authorize(caller, &Call::Status(StatusRequest::default()))?;
         self.recent_status().await

@@ -12,8 +12,8 @@ use super::{
 };
 use crate::{
     api::{
-        desk::Desk,
         document::{AccessDocument, FORMAT, Health, RevokedLine, StatusDocument, TokenLine},
+        handle::ManagerHandle,
         pb::{AccessRequest, Document},
     },
     clock::wall_s,
@@ -66,7 +66,7 @@ pub(super) fn warn(status: &mut StatusDocument, warning: String) {
     status.exit_code = status.health.exit_code();
 }
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) async fn access(&self, ask: AccessRequest) -> Result<Document, ApiError> {
         if !ask.change.is_empty() {
             let change = serde_json::from_str(&ask.change).map_err(|error| {
@@ -80,7 +80,7 @@ impl<D: Desk> Service<D> {
             }
             self.propose(Command::Access { change }).await?;
         }
-        let access = &self.desk.group().access;
+        let access = &self.handle.group().access;
         let tokens = access.tokens.iter().map(|(name, token)| TokenLine {
             name: name.clone(),
             role: token.role.as_str().into(),
@@ -107,7 +107,7 @@ impl<D: Desk> Service<D> {
 
     /// A revocation cannot be taken back, and a manager with a revoked certificate is cut off.
     fn know_all_certificates(&self) -> Result<(), ApiError> {
-        let (raft, known) = (self.desk.raft(), self.desk.certificates());
+        let (raft, known) = (self.handle.raft(), self.handle.certificates());
         match raft.voters.keys().chain(raft.learners.keys()).find(|id| !known.contains_key(id)) {
             Some(id) => Err(ApiError::failed_precondition(format!(
                 "manager {id} has not told the leader which certificate it uses; start it and try again, or remove it from the group first"
@@ -122,7 +122,7 @@ impl<D: Desk> Service<D> {
                 Err(ApiError::invalid_argument("only the managers write the audit log"))
             }
             AccessChange::RevokeCertificate { sha256, .. } => {
-                match self.desk.certificates().into_iter().find(|(_, it)| it.sha256 == *sha256) {
+                match self.handle.certificates().into_iter().find(|(_, it)| it.sha256 == *sha256) {
                     Some((id, _)) => Err(ApiError::failed_precondition(format!(
                         "manager {id} uses this certificate; give it a new one and send it SIGHUP, or remove the manager first"
                     ))),
@@ -137,7 +137,7 @@ impl<D: Desk> Service<D> {
 
     /// Adds the expiry of the managers' and the guards' certificates, and of the tokens.
     pub(super) fn add_expiries(&self, status: &mut StatusDocument) {
-        let certificates = self.desk.certificates();
+        let certificates = self.handle.certificates();
         for manager in &mut status.group.managers {
             manager.certificate_expires_s = certificates.get(&manager.id).map(|it| it.expires_s);
         }
@@ -151,7 +151,7 @@ impl<D: Desk> Service<D> {
             );
         }
         self.guards.warnings().into_iter().for_each(|warning| warn(status, warning));
-        for (name, token) in &self.desk.group().access.tokens {
+        for (name, token) in &self.handle.group().access.tokens {
             // A token that was made for a short time is meant to expire.
             let is_lasting = token.expires_s.saturating_sub(token.issued_s) > WARNING_S;
             if is_lasting && is_soon(token.expires_s) {

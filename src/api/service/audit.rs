@@ -12,8 +12,8 @@ use super::{
 };
 use crate::{
     api::{
-        desk::Desk,
         document::{AuditDocument, AuditLine, FORMAT},
+        handle::ManagerHandle,
         pb::{Document, End, GroupMember, Intervention, JobKind},
     },
     clock::wall_ms,
@@ -166,7 +166,7 @@ impl Call {
     }
 }
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     /// Answers a call on this manager. A change whose audit entry cannot be committed is not made.
     pub(super) async fn answer_audited(
         &self,
@@ -185,7 +185,9 @@ impl<D: Desk> Service<D> {
         tracing::info!(by = ?asker.name, action, ?cluster, ?details, "an operator asks for a change");
         // A new leader agrees on the format a moment after its election. While an older manager is in the group,
         // the line in the leader's log is the only record.
-        if self.desk.group().format.max(self.desk.raft().common_format()) < GroupState::HAS_ACCESS {
+        if self.handle.group().format.max(self.handle.raft().common_format())
+            < GroupState::HAS_ACCESS
+        {
             return self.answer(asker, call, notice).await;
         }
         let entry = AuditEntry {
@@ -229,7 +231,7 @@ impl<D: Desk> Service<D> {
     async fn record_failure(&self, number: u64, error: Option<String>) {
         let Some(error) = error else { return };
         let change = AccessChange::RecordFailure { number, error: shortened(&error, NOTE) };
-        if let Err(cause) = self.desk.propose(Command::Access { change }).await {
+        if let Err(cause) = self.handle.propose(Command::Access { change }).await {
             tracing::warn!(number, %cause, "the audit log lacks the failure of this call");
         }
     }
@@ -239,7 +241,7 @@ impl<D: Desk> Service<D> {
             let AuditEntry { wall_ms, by, action, cluster, details, error } = entry.clone();
             AuditLine { number: *number, wall_ms, by, action, cluster, details, error }
         };
-        let entries = self.desk.group().access.audit.iter().map(line).collect();
+        let entries = self.handle.group().access.audit.iter().map(line).collect();
         document(&AuditDocument { format: FORMAT, entries }, 0)
     }
 }

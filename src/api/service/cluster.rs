@@ -19,7 +19,7 @@ use super::{
 };
 use crate::api::{
     advice, build,
-    desk::{Desk, Told},
+    handle::{ManagerHandle, Told},
     pb::{
         ClusterApplyReply, ClusterApplyRequest, ClusterRequest, Document, Done, DrainRequest,
         PauseRequest, RejoinRequest, StatusRequest, TakeOverReply, TakeOverRequest,
@@ -31,7 +31,7 @@ fn known_version(ask: &ClusterApplyRequest) -> u64 {
     if ask.overwrite { u64::MAX } else { ask.replaces.max(ask.based_on).unwrap_or(0) }
 }
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     /// Checks a pause, a resume, a drain or an intervention against this manager's copy of the replicated state, and changes nothing.
     ///
     /// # Errors
@@ -48,7 +48,7 @@ impl<D: Desk> Service<D> {
             Call::Intervene(ask) => self.intervention(asker, ask)?,
             _ => return Err(ApiError::mismatch()),
         };
-        match (*self.desk.group()).clone().apply(0, 0, command) {
+        match (*self.handle.group()).clone().apply(0, 0, command) {
             Reply::Rejected { rejection } => {
                 Err(ApiError::failed_precondition(advice::rejection(&rejection)))
             }
@@ -81,7 +81,7 @@ impl<D: Desk> Service<D> {
         {
             definition.policy.needs_sync_relay_log = true;
         }
-        let (name, group) = (definition.name.clone(), self.desk.group());
+        let (name, group) = (definition.name.clone(), self.handle.group());
         let mut amendments = Vec::new();
         if let Some(cluster) = group.get(&name) {
             let merged = routine::merge(cluster, definition, known_version(&ask));
@@ -137,7 +137,7 @@ impl<D: Desk> Service<D> {
         server: ServerName,
         amendment: Option<Amendment>,
     ) -> Result<(), ApiError> {
-        if self.desk.group().format >= GroupState::HAS_ROUTINES {
+        if self.handle.group().format >= GroupState::HAS_ROUTINES {
             self.propose(Command::Amend { cluster: cluster.clone(), server, amendment }).await?;
         }
         Ok(())
@@ -146,8 +146,8 @@ impl<D: Desk> Service<D> {
     /// Whether the group uses this format. A new group adopts it as soon as the leader knows each manager's version.
     pub(super) async fn has_format(&self, format: u32) -> bool {
         let until = tokio::time::Instant::now() + route::PATIENCE;
-        while self.desk.group().format < format {
-            let has_older = self.desk.raft().formats.values().any(|known| *known < format);
+        while self.handle.group().format < format {
+            let has_older = self.handle.raft().formats.values().any(|known| *known < format);
             if has_older || tokio::time::Instant::now() >= until {
                 return false;
             }
@@ -209,7 +209,7 @@ impl<D: Desk> Service<D> {
             (true, false) => Discard::Proved,
             (false, false) => Discard::Nothing,
         };
-        let view = self.desk.snapshot_of(&name).view;
+        let view = self.handle.snapshot_of(&name).view;
         let mut plan = rejoin::plan(&view, &name, &server, discard);
         let cluster = view.group.cluster(&name);
         let cluster = cluster.map_err(|error| ApiError::not_found(error.to_string()))?;
@@ -266,7 +266,7 @@ impl<D: Desk> Service<D> {
         let cluster = ClusterName::from(ask.cluster.as_str());
         self.known(&cluster)?;
         tracing::warn!(who = asker.name, %cluster, "the cluster is taken over from its former managers");
-        let told = self.desk.take_over(&cluster, Epoch(ask.above), ask.anyway).await;
+        let told = self.handle.take_over(&cluster, Epoch(ask.above), ask.anyway).await;
         let Told { epoch, missed } = told.map_err(ApiError::failed_precondition)?;
         self.propose(Command::TakeOver { cluster, epoch }).await?;
         Ok(TakeOverReply { epoch: epoch.0, missed })

@@ -12,7 +12,7 @@ use conclave_core::{
 use tokio::sync::watch;
 
 use super::Service;
-use crate::{api::desk::Desk, clock::SystemClock};
+use crate::{api::handle::ManagerHandle, clock::SystemClock};
 
 /// The longest time for one confirmation, and the pause after it. Together they stay below [`RECENT`].
 const ROUND: Duration = Duration::from_millis(500);
@@ -33,7 +33,7 @@ pub(super) struct Rounds {
 
 pub(super) type Contact = watch::Sender<Rounds>;
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     /// Asks for a confirmation, and does not wait for it.
     pub(super) fn want_confirmation(&self) {
         let mut was_running = false;
@@ -43,7 +43,7 @@ impl<D: Desk> Service<D> {
             false
         });
         if !was_running {
-            tokio::spawn(confirm(self.desk.clone(), self.contact.clone()));
+            tokio::spawn(confirm(self.handle.clone(), self.contact.clone()));
         }
     }
 
@@ -58,14 +58,14 @@ impl<D: Desk> Service<D> {
 }
 
 /// Runs rounds for as long as callers ask for them.
-async fn confirm(desk: Arc<impl Desk>, contact: Contact) {
+async fn confirm(handle: Arc<impl ManagerHandle>, contact: Contact) {
     let goes_on = |rounds: &mut Rounds| {
         rounds.is_running = std::mem::take(&mut rounds.is_wanted);
         rounds.is_running
     };
     while contact.send_if_modified(goes_on) {
         let began = SystemClock.now();
-        let is_confirmed = desk.catch_up(ROUND).await;
+        let is_confirmed = handle.catch_up(ROUND).await;
         contact.send_modify(|rounds| {
             rounds.confirmed_at = is_confirmed.then_some(began).or(rounds.confirmed_at);
             rounds.ended_at = Some(SystemClock.now());

@@ -7,13 +7,13 @@ use conclave_core::{
 
 use super::{ApiError, Asker, Service, document};
 use crate::api::{
-    desk::Desk,
     errant,
+    handle::ManagerHandle,
     pb::{Document, ErrantRequest},
 };
 use conclave_core::state::Command;
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) async fn errant(
         &self,
         asker: &Asker,
@@ -21,11 +21,11 @@ impl<D: Desk> Service<D> {
     ) -> Result<Document, ApiError> {
         let name = ClusterName::from(ask.cluster.as_str());
         self.known(&name)?;
-        let group = self.desk.group();
-        let Some((mysql, cluster)) = self.desk.mysql().zip(group.get(&name)) else {
+        let group = self.handle.group();
+        let Some((mysql, cluster)) = self.handle.mysql().zip(group.get(&name)) else {
             return Err(ApiError::unavailable("this manager has no connection to the servers"));
         };
-        let view = self.desk.snapshot_of(&name).view;
+        let view = self.handle.snapshot_of(&name).view;
         let found =
             errant::answer(mysql, cluster, &ask).await.map_err(ApiError::failed_precondition)?;
         for server in found.servers.iter().filter(|_| found.is_injected) {

@@ -4,7 +4,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use conclave_core::{
-    decide::Wish,
+    decide::OperatorRequest,
     model::{Attempt, ClusterName, Epoch, Outcome, Refusal},
 };
 use futures::{StreamExt, stream};
@@ -19,8 +19,8 @@ use super::{
 };
 use crate::api::{
     catalogue,
-    desk::Desk,
     follow::news,
+    handle::ManagerHandle,
     pb::{End, Progress},
     sentence,
 };
@@ -36,7 +36,7 @@ const SETTLED: Duration = Duration::from_secs(1);
 
 /// The progress stream of one waiting operator.
 pub(super) struct Follow<D> {
-    desk: Arc<D>,
+    handle: Arc<D>,
     cluster: ClusterName,
     /// Attempts up to this epoch belong to earlier requests.
     before: Epoch,
@@ -52,33 +52,33 @@ pub(super) struct Follow<D> {
     is_over: bool,
 }
 
-impl<D: Desk> Follow<D> {
+impl<D: ManagerHandle> Follow<D> {
     /// Submits a request on the leader, and follows it.
-    pub(super) fn wish(
-        desk: Arc<D>,
-        (cluster, wish): (ClusterName, Wish),
+    pub(super) fn request(
+        handle: Arc<D>,
+        (cluster, request): (ClusterName, OperatorRequest),
     ) -> Result<Answer, ApiError> {
-        let mut follow = Self::new(desk, cluster);
+        let mut follow = Self::new(handle, cluster);
         let (refuse, refusals) = oneshot::channel();
-        let answers = follow.desk.request(&follow.cluster, wish, refuse);
+        let answers = follow.handle.request(&follow.cluster, request, refuse);
         follow.answers = Some(answers.map_err(ApiError::failed_precondition)?);
         follow.refusals = Some(refusals);
         Ok(follow.into_answer())
     }
 
     /// Passes on the leader's updates.
-    pub(super) fn relay(desk: Arc<D>, cluster: ClusterName, relayed: Updates) -> Answer {
-        Self { relayed: Some(relayed), ..Self::new(desk, cluster) }.into_answer()
+    pub(super) fn relay(handle: Arc<D>, cluster: ClusterName, relayed: Updates) -> Answer {
+        Self { relayed: Some(relayed), ..Self::new(handle, cluster) }.into_answer()
     }
 
     fn into_answer(self) -> Answer {
         Answer::Progress(Box::pin(stream::unfold(self, Self::next)))
     }
 
-    fn new(desk: Arc<D>, cluster: ClusterName) -> Self {
-        let before = desk.group().clusters.get(&cluster).map_or(Epoch(0), |found| found.epoch);
+    fn new(handle: Arc<D>, cluster: ClusterName) -> Self {
+        let before = handle.group().clusters.get(&cluster).map_or(Epoch(0), |found| found.epoch);
         Self {
-            desk,
+            handle,
             cluster,
             before,
             refusals: None,
@@ -152,7 +152,7 @@ impl<D: Desk> Follow<D> {
             self.say(sentence);
             return;
         }
-        let view = self.desk.snapshot_of(&self.cluster).view;
+        let view = self.handle.snapshot_of(&self.cluster).view;
         for refusal in refusals {
             let remedy = catalogue::remedy::of_refusal_now(&view, &self.cluster, &refusal);
             self.say(&format!("{}: {}", refusal.code(), refusal.sentence()));
@@ -162,7 +162,7 @@ impl<D: Desk> Follow<D> {
 
     /// The attempt that is followed, as it is recorded now.
     fn attempt(&self) -> Option<Attempt> {
-        let group = self.desk.group();
+        let group = self.handle.group();
         let cluster = group.clusters.get(&self.cluster)?;
         let all = cluster.closed().chain(&cluster.attempt);
         let mut later = all.filter(|attempt| match &self.told {

@@ -11,8 +11,8 @@ use super::{
 use crate::{
     api::{
         advice,
-        desk::{Desk, Snapshot},
         export::Export,
+        handle::{ManagerHandle, Snapshot},
         pb::{
             Document, GroupChangeReply, GroupChangeRequest, GroupInitReply, GroupInitRequest,
             GroupMember,
@@ -21,20 +21,20 @@ use crate::{
     raft::{Change, FormError, MemberNode},
 };
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) async fn group_init(
         &self,
         ask: GroupInitRequest,
     ) -> Result<GroupInitReply, ApiError> {
         let members = members(ask.members)?;
         let warnings = advice::on_managers(&members);
-        let group = self.desk.init_group(members).await;
+        let group = self.handle.init_group(members).await;
         let group = group.map_err(ApiError::failed_precondition)?;
         Ok(GroupInitReply { group, warnings })
     }
 
     pub(super) fn group_export(&self) -> Result<Document, ApiError> {
-        let Snapshot { view, raft } = self.desk.snapshot();
+        let Snapshot { view, raft } = self.handle.snapshot();
         let group = raft.group.ok_or_else(|| {
             ApiError::failed_precondition("this manager is not part of a group yet")
         })?;
@@ -62,7 +62,7 @@ impl<D: Desk> Service<D> {
         };
         let who = &asker.name;
         tracing::info!(who, ?change, "an operator changes the members of the group");
-        let after = self.desk.change_group(change).await;
+        let after = self.handle.change_group(change).await;
         let after = after.map_err(|error| {
             let code = match error {
                 FormError::LeaderLeaves { .. } => ErrorKind::Aborted,

@@ -18,11 +18,11 @@ use super::{
 use crate::adapters::secrets;
 use crate::api::{
     build,
-    desk::Desk,
+    handle::ManagerHandle,
     pb::{Document, HardenRequest, TryAccountReply, TryAccountRequest, try_account_reply::Found},
 };
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) async fn cluster_harden(
         &self,
         asker: &Asker,
@@ -35,7 +35,7 @@ impl<D: Desk> Service<D> {
             true => self.plan_hardening(asker, &name, &list).await?,
             false => Vec::new(),
         };
-        let view = self.desk.snapshot_of(&name).view;
+        let view = self.handle.snapshot_of(&name).view;
         list.iter_mut().for_each(|each| each.see_step(&view, &name));
         let found = build::harden(&view, &name, &list, &planned);
         document(&found, u8::from(found.missing > 0))
@@ -47,7 +47,7 @@ impl<D: Desk> Service<D> {
     ) -> Result<TryAccountReply, ApiError> {
         let name = ClusterName::from(ask.cluster.as_str());
         self.known(&name)?;
-        let (found, why) = match self.desk.try_account(&name, &ask.account).await {
+        let (found, why) = match self.handle.try_account(&name, &ask.account).await {
             Admission::LetIn => (Found::LetIn, String::new()),
             Admission::NoPassword => (Found::NoPassword, String::new()),
             Admission::Refused => (Found::Refused, String::new()),
@@ -59,8 +59,8 @@ impl<D: Desk> Service<D> {
     /// The unmet requirements of every server, including those that only its host or another manager can check.
     /// With `applies`, an account for which no manager has a password gets a new one.
     async fn lacking(&self, asker: &Asker, name: &ClusterName, applies: bool) -> Vec<Hardening> {
-        self.desk.audit_now(name).await;
-        let mut list = harden::list(&self.desk.snapshot_of(name).view, name);
+        self.handle.audit_now(name).await;
+        let mut list = harden::list(&self.handle.snapshot_of(name).view, name);
         for each in &mut list {
             if let Some(account) = each.account() {
                 let mut tried = self.try_everywhere(asker, name, account).await;
@@ -76,7 +76,7 @@ impl<D: Desk> Service<D> {
                 }
                 each.try_out(name, &tried);
             } else if applies && let Some(account) = each.channel_account() {
-                each.note_login(&self.desk.try_account(name, &account).await);
+                each.note_login(&self.handle.try_account(name, &account).await);
             }
         }
         list
@@ -99,11 +99,11 @@ impl<D: Desk> Service<D> {
         name: &ClusterName,
         account: &str,
     ) -> BTreeMap<String, Admission> {
-        let raft = self.desk.raft();
+        let raft = self.handle.raft();
         let managers = raft.voters.iter().chain(&raft.learners);
         let asked = managers.map(|(id, manager)| async move {
-            let found = match *id == self.desk.me() {
-                true => self.desk.try_account(name, account).await,
+            let found = match *id == self.handle.me() {
+                true => self.handle.try_account(name, account).await,
                 false => self.try_at(asker, &manager.addr, name, account).await,
             };
             (format!("manager {id}"), found)
@@ -149,7 +149,7 @@ impl<D: Desk> Service<D> {
         name: &ClusterName,
         list: &[Hardening],
     ) -> Result<Vec<Planned>, ApiError> {
-        let view = self.desk.snapshot_of(name).view;
+        let view = self.handle.snapshot_of(name).view;
         let Some((cluster, _)) = view.cluster(name) else { return Ok(Vec::new()) };
         cluster.no_routine().map_err(|it| ApiError::failed_precondition(it.to_string()))?;
         let all = harden::plans(list, cluster, &asker.actor());
@@ -166,7 +166,7 @@ impl<D: Desk> Service<D> {
                 self.amend(name, planned.target.clone(), Some(amendment)).await?;
             }
             let (cluster, epoch) = (name.clone(), cluster.epoch);
-            self.propose(Command::PlanChore { cluster, epoch, planned }).await?;
+            self.propose(Command::PlanRepair { cluster, epoch, planned }).await?;
         }
         Ok(all)
     }

@@ -11,14 +11,14 @@ use tokio::time::{Instant, sleep};
 
 use super::{ApiError, Asker, Service, route};
 use crate::api::{
-    desk::Desk,
+    handle::ManagerHandle,
     pb::{Done, InterveneRequest, Intervention},
 };
 
 /// How long an abandoned attempt may spend on its undo. Repair tasks finish the rest.
 const UNDO: Duration = Duration::from_secs(5);
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) async fn intervene(
         &self,
         asker: &Asker,
@@ -34,7 +34,7 @@ impl<D: Desk> Service<D> {
     }
 
     pub(super) fn needs_interventions(&self) -> Result<(), ApiError> {
-        let format = self.desk.group().format.max(self.desk.raft().common_format());
+        let format = self.handle.group().format.max(self.handle.raft().common_format());
         match format >= GroupState::HAS_INTERVENTIONS {
             true => Ok(()),
             false => Err(ApiError::failed_precondition(
@@ -57,7 +57,8 @@ impl<D: Desk> Service<D> {
             }
             Intervention::EndInterval => Ok(Command::EndInterval { cluster }),
             Intervention::AdoptPrimary => {
-                let command = successor::requested(&self.desk.snapshot_of(&cluster).view, &cluster);
+                let command =
+                    successor::requested(&self.handle.snapshot_of(&cluster).view, &cluster);
                 command.map_err(|why| {
                     ApiError::failed_precondition(format!("nothing was done: {why}"))
                 })
@@ -70,7 +71,7 @@ impl<D: Desk> Service<D> {
             }
             Intervention::Abandon => {
                 let open = self
-                    .desk
+                    .handle
                     .group()
                     .get(&cluster)
                     .and_then(|it| Some(it.attempt.as_ref()?.id.clone()));
@@ -90,14 +91,14 @@ impl<D: Desk> Service<D> {
                 self.wanted(&ask.cluster, &ask.server)?;
                 let server = ServerName::from(ask.server.as_str());
                 let uuid = self
-                    .desk
+                    .handle
                     .with_probes(&cluster, |seen| Some(seen.answer_if_up(&server)?.uuid.clone()));
                 let uuid = uuid.ok_or_else(|| {
                     ApiError::failed_precondition(format!(
                         "nothing was done: {server} does not answer; start its mysqld first"
                     ))
                 })?;
-                let group = self.desk.group();
+                let group = self.handle.group();
                 let state = group.get(&cluster);
                 if let Some(why) = state.and_then(|it| identity::refusal(it, &server, &uuid)) {
                     return Err(ApiError::failed_precondition(format!("nothing was done: {why}")));
@@ -121,7 +122,7 @@ impl<D: Desk> Service<D> {
         let began = Instant::now();
         loop {
             let why = format!("abandoned by {}", asker.name);
-            let view = self.desk.snapshot_of(cluster).view;
+            let view = self.handle.snapshot_of(cluster).view;
             let Some(command) = abandon::command(&view, cluster, why) else { return Ok(()) };
             let ends_by_itself =
                 matches!(command, Command::CloseAttempt { .. }) && began.elapsed() < UNDO;

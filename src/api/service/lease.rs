@@ -7,18 +7,18 @@ use conclave_core::{
 
 use super::{Service, error::ApiError};
 use crate::api::{
-    desk::Desk,
+    handle::ManagerHandle,
     pb::{self, LeaseReply, LeaseRequest},
 };
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     /// Answers a guard. The guard is recorded first, and then gets its lease.
     pub(super) async fn lend(&self, ask: LeaseRequest) -> Result<LeaseReply, ApiError> {
         let (cluster, server) =
             (ClusterName::from(ask.cluster.as_str()), ServerName::from(ask.server.as_str()));
         self.known(&cluster)?;
         let guard = read(&ask.guard)?;
-        let group = self.desk.group();
+        let group = self.handle.group();
         let is_stored = group.format >= GroupState::CHECKS_PREMISES;
         let guard =
             guard.map(|guard| Guard { keeps_waits: guard.keeps_waits && is_stored, ..guard });
@@ -38,7 +38,7 @@ impl<D: Desk> Service<D> {
                     let (cluster, server) = (cluster.clone(), server.clone());
                     self.propose(Command::Guard { cluster, server, guard, stopped: None }).await?;
                 }
-                self.desk.grant(&cluster, &server).await.map_err(ApiError::unavailable)?
+                self.handle.grant(&cluster, &server).await.map_err(ApiError::unavailable)?
             }
             // Always commit this. This manager may no longer lead, and its copy of the state may be out of date.
             (Word::Held | Word::Unwanted, None) => {
@@ -71,7 +71,7 @@ impl<D: Desk> Service<D> {
         // Read the state again. A step that has meanwhile begun to make the server writable has taken its guard off the
         // record.
         let may_be_open =
-            self.desk.group().clusters.get(&cluster).is_none_or(|it| it.is_primary(&server));
+            self.handle.group().clusters.get(&cluster).is_none_or(|it| it.is_primary(&server));
         Ok(LeaseReply { word: word.into(), epoch, charge, may_be_open, passed_on: false })
     }
 }

@@ -36,8 +36,8 @@ use tokio::time::Instant;
 use self::{follow::Follow, route::Routed};
 use crate::api::{
     advice,
-    desk::Desk,
     document::FORMAT,
+    handle::ManagerHandle,
     pb::{Document, HelloReply},
 };
 
@@ -51,7 +51,7 @@ pub use self::{
 
 /// The service of one manager.
 pub struct Service<D> {
-    desk: Arc<D>,
+    handle: Arc<D>,
     peers: Arc<dyn Peers>,
     denials: Arc<Denials>,
     guards: Arc<access::GuardCertificates>,
@@ -62,7 +62,7 @@ pub struct Service<D> {
 impl<D> Clone for Service<D> {
     fn clone(&self) -> Self {
         Self {
-            desk: self.desk.clone(),
+            handle: self.handle.clone(),
             peers: self.peers.clone(),
             denials: self.denials.clone(),
             guards: self.guards.clone(),
@@ -72,11 +72,11 @@ impl<D> Clone for Service<D> {
     }
 }
 
-impl<D: Desk> Service<D> {
-    /// The service of the manager behind `desk`.
-    pub fn new(desk: Arc<D>, peers: Arc<dyn Peers>) -> Self {
+impl<D: ManagerHandle> Service<D> {
+    /// The service of the manager behind `handle`.
+    pub fn new(handle: Arc<D>, peers: Arc<dyn Peers>) -> Self {
         Self {
-            desk,
+            handle,
             peers,
             denials: Arc::default(),
             guards: Arc::default(),
@@ -86,8 +86,8 @@ impl<D: Desk> Service<D> {
     }
 
     /// The manager behind the service.
-    pub fn desk(&self) -> &D {
-        &self.desk
+    pub fn handle(&self) -> &D {
+        &self.handle
     }
 
     /// Answers a call.
@@ -129,7 +129,11 @@ impl<D: Desk> Service<D> {
     /// The manager's id and version. It is the one call that needs no caller.
     pub fn hello(&self) -> HelloReply {
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        HelloReply { manager: self.desk.me(), version, has_group: self.desk.raft().group.is_some() }
+        HelloReply {
+            manager: self.handle.me(),
+            version,
+            has_group: self.handle.raft().group.is_some(),
+        }
     }
 
     /// `notice` says why this manager answers instead of the leader.
@@ -173,22 +177,22 @@ impl<D: Desk> Service<D> {
             Call::Proxy(ask) => self.proxy(ask).await.map(Answer::Document),
             Call::Audit(_) => self.audit().map(Answer::Document),
             Call::Failover(ask) => {
-                let wish = self.wish(asker, &ask)?;
-                if let Some(adoption) = self.lost_primary(&wish.0)? {
+                let request = self.submit(asker, &ask)?;
+                if let Some(adoption) = self.lost_primary(&request.0)? {
                     self.propose(adoption).await?;
                 }
-                Follow::wish(self.desk.clone(), wish)
+                Follow::request(self.handle.clone(), request)
             }
             Call::Switchover(ask) => {
-                let wish = self.switch(asker, &ask)?;
-                self.desk.audit_vip_hosts(&wish.0).await;
-                Follow::wish(self.desk.clone(), wish)
+                let request = self.switch(asker, &ask)?;
+                self.handle.audit_vip_hosts(&request.0).await;
+                Follow::request(self.handle.clone(), request)
             }
         }
     }
 
     pub(super) fn known(&self, name: &ClusterName) -> Result<(), ApiError> {
-        let group = self.desk.group();
+        let group = self.handle.group();
         if group.clusters.contains_key(name) {
             return Ok(());
         }
@@ -207,13 +211,13 @@ impl<D: Desk> Service<D> {
     pub(super) async fn propose(&self, command: Command) -> Result<Reply, ApiError> {
         let until = Instant::now() + route::PATIENCE;
         // The group adopts a new log format as soon as the leader knows each manager's version.
-        while !self.desk.group().is_known_to_all(&command) && Instant::now() < until {
+        while !self.handle.group().is_known_to_all(&command) && Instant::now() < until {
             tokio::time::sleep(route::PAUSE).await;
         }
-        let mut answer = self.desk.propose(command.clone()).await;
+        let mut answer = self.handle.propose(command.clone()).await;
         while answer == Err(ProposeError::NoQuorum) && Instant::now() < until {
             tokio::time::sleep(route::PAUSE).await;
-            answer = self.desk.propose(command.clone()).await;
+            answer = self.handle.propose(command.clone()).await;
         }
         match answer {
             Ok(reply) => Ok(reply),

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{Service, document, error::ApiError};
 use crate::{
     api::{
-        desk::Desk,
+        handle::ManagerHandle,
         pb::{Document, ProxyRequest},
     },
     clock::SystemClock,
@@ -27,7 +27,7 @@ const HEARTBEAT: Duration = Duration::from_millis(400);
 /// The longest report, in bytes.
 const REPORT: usize = 4096;
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     /// An application's account cannot list its own user variables. The answer has no value.
     async fn user_variables(
         &self,
@@ -35,7 +35,7 @@ impl<D: Desk> Service<D> {
         server: &ServerName,
     ) -> Result<Document, ApiError> {
         let known =
-            self.desk.group().get(name).and_then(|it| place(it, server)).zip(self.desk.mysql());
+            self.handle.group().get(name).and_then(|it| place(it, server)).zip(self.handle.mysql());
         let (place, mysql) =
             known.ok_or_else(|| ApiError::not_found(format!("{name} has no server {server}")))?;
         let found = mysql.user_variables(&place, SystemClock.after(Duration::from_secs(1))).await;
@@ -58,7 +58,7 @@ impl<D: Desk> Service<D> {
         })?;
         // An older proxy cannot repeat that field, and would be answered again and again.
         let prepares = report.prepared.is_some();
-        let Some(mut port) = self.desk.proxy_port(&name, report) else {
+        let Some(mut port) = self.handle.proxy_port(&name, report) else {
             return Err(ApiError::failed_precondition(format!(
                 "a cluster can have {} proxies at most",
                 Proxies::MOST
@@ -72,8 +72,8 @@ impl<D: Desk> Service<D> {
             let group = port.state.borrow_and_update().clone();
             let cluster =
                 group.get(&name).ok_or_else(|| ApiError::not_found("the cluster was removed"))?;
-            let (cut_off, is_taken_over) = (port.cut_off, self.desk.is_taken_over(&name));
-            let (mut routing, servers) = self.desk.with_probes(&name, |seen| {
+            let (cut_off, is_taken_over) = (port.cut_off, self.handle.is_taken_over(&name));
+            let (mut routing, servers) = self.handle.with_probes(&name, |seen| {
                 let now = SystemClock.now();
                 let known = Knowledge { cluster, seen, confirmed_at, cut_off, is_taken_over, now };
                 (known.routing(), known.servers())
@@ -92,11 +92,11 @@ impl<D: Desk> Service<D> {
             };
             let confirmed_us = confirmed_at.map(|at| at.0.wrapping_sub(arrived.0).cast_signed());
             let (ssl_mode, ssl_ca) = self
-                .desk
+                .handle
                 .mysql()
                 .map_or((ServerTls::Preferred, String::new()), |it| it.tls_terms(&name));
             let keeps_route = !port.is_cut_off_set
-                && forecast::is_fenced_by_acks(&self.desk.snapshot_of(&name).view, &name);
+                && forecast::is_fenced_by_acks(&self.handle.snapshot_of(&name).view, &name);
             return document(
                 &ProxyAnswer {
                     routing,

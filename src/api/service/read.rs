@@ -8,8 +8,8 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use super::{Service, access::warn, document, error::ApiError};
 use crate::api::{
     build, check,
-    desk::{Desk, Findings, Pacing, Snapshot},
     document::StatusDocument,
+    handle::{Findings, ManagerHandle, Pacing, Snapshot},
     pb::{CheckRequest, CheckWhat, ClusterRequest, Document, StatusRequest},
     report,
 };
@@ -27,7 +27,7 @@ fn aside<T>(work: impl FnOnce() -> T) -> T {
     })
 }
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) fn local_status(
         &self,
         ask: &StatusRequest,
@@ -36,12 +36,12 @@ impl<D: Desk> Service<D> {
         let name = ClusterName::from(ask.cluster.as_str());
         if ask.cluster.is_empty() {
             return aside(|| {
-                let snapshot = self.desk.snapshot_of(&name);
+                let snapshot = self.handle.snapshot_of(&name);
                 self.status_of(&snapshot, snapshot.view.group.clusters.keys(), notice)
             });
         }
         self.known(&name)?;
-        self.status_of(&self.desk.snapshot_of(&name), [&name], notice)
+        self.status_of(&self.handle.snapshot_of(&name), [&name], notice)
     }
 
     /// Copies the observations of one cluster at a time, which keeps the memory of a large group low.
@@ -52,7 +52,7 @@ impl<D: Desk> Service<D> {
         notice: &str,
     ) -> Result<Document, ApiError> {
         let clusters = names.into_iter().filter_map(|name| {
-            let view = self.desk.snapshot_of(name).view;
+            let view = self.handle.snapshot_of(name).view;
             build::cluster(&view, name, &Findings::for_status(&view, name))
         });
         let mut status = build::status_with(group, clusters.collect(), notice);
@@ -64,7 +64,7 @@ impl<D: Desk> Service<D> {
     /// Stretched probes are normal in a large group. Late ones are a warning.
     fn add_pacing(&self, status: &mut StatusDocument) {
         let mut late = Vec::new();
-        for (id, Pacing { stretch_percent, delay_us }) in self.desk.pacing() {
+        for (id, Pacing { stretch_percent, delay_us }) in self.handle.pacing() {
             let Some(manager) = status.group.managers.iter_mut().find(|it| it.id == id) else {
                 continue;
             };
@@ -86,7 +86,7 @@ impl<D: Desk> Service<D> {
     }
 
     pub(super) fn local_report(&self, what: &str) -> Result<Document, ApiError> {
-        let group = self.desk.group();
+        let group = self.handle.group();
         let attempt = report::find(&group, what).map_err(ApiError::not_found)?;
         let cluster = group.cluster(attempt.cluster());
         let cluster = cluster.map_err(|error| ApiError::not_found(error.to_string()))?;
@@ -96,7 +96,7 @@ impl<D: Desk> Service<D> {
     pub(super) fn explain(&self, ask: ClusterRequest, notice: &str) -> Result<Document, ApiError> {
         let name = ClusterName::from(ask.cluster.as_str());
         self.known(&name)?;
-        let snapshot = self.desk.snapshot_of(&name);
+        let snapshot = self.handle.snapshot_of(&name);
         let findings = Findings::of(&snapshot.view, &name);
         let explained = build::explain(&snapshot, &name, &findings, notice);
         let explained = explained.ok_or_else(|| ApiError::not_found("the cluster was removed"))?;
@@ -104,13 +104,13 @@ impl<D: Desk> Service<D> {
     }
 
     pub(super) fn cluster_list(&self) -> Result<Document, ApiError> {
-        document(&build::list(&self.desk.group()), 0)
+        document(&build::list(&self.handle.group()), 0)
     }
 
     pub(super) fn cluster_show(&self, ask: ClusterRequest) -> Result<Document, ApiError> {
         let name = ClusterName::from(ask.cluster.as_str());
         self.known(&name)?;
-        let group = self.desk.group();
+        let group = self.handle.group();
         let cluster =
             group.cluster(&name).map_err(|error| ApiError::not_found(error.to_string()))?;
         document(&build::show(cluster), 0)
@@ -121,14 +121,14 @@ impl<D: Desk> Service<D> {
         let found = match ask.what() {
             CheckWhat::Hosts => {
                 self.known(&name)?;
-                let tried = self.desk.try_out(&name).await;
-                check::audited_hosts(&self.desk.snapshot_of(&name).view, &name, &tried)
+                let tried = self.handle.try_out(&name).await;
+                check::audited_hosts(&self.handle.snapshot_of(&name).view, &name, &tried)
             }
             CheckWhat::Replication => {
                 self.known(&name)?;
-                let entries = self.desk.entries(&name).await;
+                let entries = self.handle.entries(&name).await;
                 check::replication(
-                    &self.desk.snapshot_of(&name).view,
+                    &self.handle.snapshot_of(&name).view,
                     &name,
                     ask.lag_s.into(),
                     &entries,

@@ -1,7 +1,7 @@
 //! Requests for a failover or a switchover, and their dry runs.
 
 use conclave_core::{
-    decide::{Wish, upkeep},
+    decide::{OperatorRequest, tasks},
     model::{ClusterName, Millis, Refusal, ServerName, Switchover},
     state::{Command, GroupState},
 };
@@ -9,8 +9,8 @@ use conclave_core::{
 use super::{Service, call::Asker, document, error::ApiError};
 use crate::api::{
     advice, build,
-    desk::{Desk, rehearse},
     document::PlanDocument,
+    handle::{ManagerHandle, rehearse},
     pb::{Document, FailoverRequest, SwitchoverRequest},
 };
 use std::sync::Arc;
@@ -19,21 +19,21 @@ fn no_primary(cluster: &ClusterName, why: String) -> ApiError {
     ApiError::failed_precondition(advice::refusal_in(cluster, &Refusal::NoPrimary { why }))
 }
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) fn failover_plan(
         &self,
         asker: &Asker,
         ask: FailoverRequest,
     ) -> Result<Document, ApiError> {
-        let (name, wish) = self.wish(asker, &ask)?;
+        let (name, request) = self.submit(asker, &ask)?;
         // A dry run asks for no votes, so its result is as old as the view.
-        let mut view = self.desk.snapshot_of(&name).view;
+        let mut view = self.handle.snapshot_of(&name).view;
         let adoption = self.lost_primary(&name)?;
         let has_no_votes = adoption.is_some();
         if let Some(adoption) = adoption {
             Arc::make_mut(&mut view.group).apply(0, 0, adoption);
         }
-        let mut run = rehearse(&view, &name, &wish);
+        let mut run = rehearse(&view, &name, &request);
         run.refusals
             .retain(|refusal| !(has_no_votes && matches!(refusal, Refusal::NotDown { .. })));
         let exit_code = u8::from(!run.refusals.is_empty());
@@ -45,11 +45,11 @@ impl<D: Desk> Service<D> {
         asker: &Asker,
         ask: SwitchoverRequest,
     ) -> Result<Document, ApiError> {
-        let (name, wish) = self.switch(asker, &ask)?;
-        self.desk.audit_vip_hosts(&name).await;
-        self.desk.survey(&name).await;
-        let view = self.desk.snapshot_of(&name).view;
-        let run = rehearse(&view, &name, &wish);
+        let (name, request) = self.switch(asker, &ask)?;
+        self.handle.audit_vip_hosts(&name).await;
+        self.handle.survey(&name).await;
+        let view = self.handle.snapshot_of(&name).view;
+        let run = rehearse(&view, &name, &request);
         let plan = PlanDocument {
             proxies: build::proxy::documents(&view, &name),
             ..build::plan_now(&view, &name, &run)
@@ -57,11 +57,11 @@ impl<D: Desk> Service<D> {
         document(&plan, u8::from(!run.refusals.is_empty()))
     }
 
-    pub(super) fn wish(
+    pub(super) fn submit(
         &self,
         asker: &Asker,
         ask: &FailoverRequest,
-    ) -> Result<(ClusterName, Wish), ApiError> {
+    ) -> Result<(ClusterName, OperatorRequest), ApiError> {
         let (name, wanted) = match ask.old_primary_is_dead {
             true => self.named(&ask.cluster, &ask.to)?,
             false => self.wanted(&ask.cluster, &ask.to)?,
@@ -69,13 +69,13 @@ impl<D: Desk> Service<D> {
         if ask.accept_loss {
             self.needs_interventions()?;
         }
-        if ask.leave_read_only && self.desk.group().format < GroupState::LEAVES_READ_ONLY {
+        if ask.leave_read_only && self.handle.group().format < GroupState::LEAVES_READ_ONLY {
             return Err(ApiError::failed_precondition(
                 "a manager runs an older version, which would make the new primary writable; \
                  nothing was done",
             ));
         }
-        let wish = Wish {
+        let request = OperatorRequest {
             actor: asker.actor(),
             wanted,
             asserted_dead: ask.old_primary_is_dead,
@@ -84,14 +84,14 @@ impl<D: Desk> Service<D> {
             accepts_loss: ask.accept_loss,
             switchover: None,
         };
-        Ok((name, wish))
+        Ok((name, request))
     }
 
     pub(super) fn switch(
         &self,
         asker: &Asker,
         ask: &SwitchoverRequest,
-    ) -> Result<(ClusterName, Wish), ApiError> {
+    ) -> Result<(ClusterName, OperatorRequest), ApiError> {
         let (name, wanted) = self.wanted(&ask.cluster, &ask.to)?;
         let deadline_ms = match ask.deadline_ms {
             0 => Switchover::DEADLINE,
@@ -108,7 +108,7 @@ impl<D: Desk> Service<D> {
             cuts: ask.cut,
             long_s: ask.long_s,
         };
-        let wish = Wish {
+        let request = OperatorRequest {
             actor: asker.actor(),
             wanted,
             asserted_dead: false,
@@ -117,15 +117,15 @@ impl<D: Desk> Service<D> {
             accepts_loss: false,
             switchover: Some(plan),
         };
-        Ok((name, wish))
+        Ok((name, request))
     }
 
     /// The command that records the lost primary of a cluster that has none on record.
     pub(super) fn lost_primary(&self, name: &ClusterName) -> Result<Option<Command>, ApiError> {
-        if self.desk.group().get(name).is_none_or(|cluster| cluster.primary().is_some()) {
+        if self.handle.group().get(name).is_none_or(|cluster| cluster.primary().is_some()) {
             return Ok(None);
         }
-        let adoption = upkeep::adoption_of_lost(&self.desk.snapshot_of(name).view, name);
+        let adoption = tasks::adoption_of_lost(&self.handle.snapshot_of(name).view, name);
         adoption.map(Some).map_err(|why| no_primary(name, why))
     }
 
@@ -136,9 +136,9 @@ impl<D: Desk> Service<D> {
         to: &str,
     ) -> Result<(ClusterName, Option<ServerName>), ApiError> {
         let name = ClusterName::from(cluster);
-        if self.desk.group().get(&name).is_some_and(|cluster| cluster.primary().is_none()) {
+        if self.handle.group().get(&name).is_some_and(|cluster| cluster.primary().is_none()) {
             let why = "the managers have not identified a primary yet".into();
-            let view = self.desk.snapshot_of(&name).view;
+            let view = self.handle.snapshot_of(&name).view;
             let text = advice::refusal_now(&view, &name, &Refusal::NoPrimary { why });
             return Err(ApiError::failed_precondition(text));
         }
@@ -154,7 +154,7 @@ impl<D: Desk> Service<D> {
         let name = ClusterName::from(cluster);
         self.known(&name)?;
         let wanted = (!to.is_empty()).then(|| ServerName::from(to));
-        let group = self.desk.group();
+        let group = self.handle.group();
         let definition = group.get(&name).map(|cluster| &cluster.definition);
         if let (Some(wanted), Some(definition)) = (&wanted, definition)
             && definition.server(wanted).is_none()

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     api::{
-        desk::Desk,
+        handle::ManagerHandle,
         pb::{CheckWhat, JobKind},
     },
     clock::{utc, wall_s},
@@ -101,13 +101,13 @@ impl Call {
     }
 }
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     /// The holder of an API token.
     ///
     /// # Errors
     /// The token is unknown, revoked or expired.
     pub fn token_holder(&self, token: &str) -> Result<Asker, ApiError> {
-        match self.desk.group().access.token(&sha256(token.as_bytes()), wall_s()) {
+        match self.handle.group().access.token(&sha256(token.as_bytes()), wall_s()) {
             Some((name, role)) => Ok(asker(&format!("token:{name}"), false, Rights::Role(role))),
             None => Err(self.unauthenticated("the token is unknown, revoked or expired; an admin makes one with: conclave token create NAME --role viewer")),
         }
@@ -125,7 +125,7 @@ impl<D: Desk> Service<D> {
     }
 
     fn is_revoked(&self, certificate: &Holder) -> bool {
-        self.desk.group().access.revoked.contains_key(&certificate.sha256)
+        self.handle.group().access.revoked.contains_key(&certificate.sha256)
     }
 
     /// Whether the certificate of an earlier call has neither expired nor been revoked since.

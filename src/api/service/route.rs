@@ -12,7 +12,7 @@ use super::{
     follow::Follow,
 };
 use crate::api::{
-    desk::Desk,
+    handle::ManagerHandle,
     pb::{FailoverRequest, LeaseReply, SwitchoverRequest},
 };
 
@@ -55,7 +55,7 @@ enum NoAnswer {
     Refused(ApiError),
 }
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) async fn route(&self, asker: &Asker, call: &Call) -> Result<Routed, ApiError> {
         let route = call.route();
         let here = || Ok(Routed::Here { notice: String::new() });
@@ -64,7 +64,10 @@ impl<D: Desk> Service<D> {
         }
         let partial = |why: &str| {
             Ok(Routed::Here {
-                notice: format!("{why}; this is only the local view of manager {}", self.desk.me()),
+                notice: format!(
+                    "{why}; this is only the local view of manager {}",
+                    self.handle.me()
+                ),
             })
         };
         match (self.ask_leader(asker, call).await, route) {
@@ -87,11 +90,11 @@ impl<D: Desk> Service<D> {
         let deadline = Instant::now() + PATIENCE;
         let mut unreachable = None;
         loop {
-            match self.desk.leader() {
-                Some(leader) if leader.id == self.desk.me() && self.hears_quorum() => {
+            match self.handle.leader() {
+                Some(leader) if leader.id == self.handle.me() && self.hears_quorum() => {
                     return Ok(None);
                 }
-                Some(leader) if leader.id == self.desk.me() => {}
+                Some(leader) if leader.id == self.handle.me() => {}
                 Some(_) if asker.is_forwarded => {
                     let moved = "leadership moved to another manager during the request; run the \
                          command again";
@@ -108,7 +111,7 @@ impl<D: Desk> Service<D> {
                 Some(_) | None => {}
             }
             // A manager that is in no group finds no leader by waiting.
-            if Instant::now() >= deadline || self.desk.raft().group.is_none() {
+            if Instant::now() >= deadline || self.handle.raft().group.is_none() {
                 return Err(NoAnswer::NoLeader(ApiError::unavailable(self.no_leader(unreachable))));
             }
             tokio::time::sleep(PAUSE).await;
@@ -122,28 +125,28 @@ impl<D: Desk> Service<D> {
                 Answer::Progress(updates),
                 Call::Failover(FailoverRequest { cluster, .. })
                 | Call::Switchover(SwitchoverRequest { cluster, .. }),
-            ) => Follow::relay(self.desk.clone(), cluster.as_str().into(), updates),
+            ) => Follow::relay(self.handle.clone(), cluster.as_str().into(), updates),
             (answer, _) => answer,
         })
     }
 
     /// Whether this manager has had recent contact with a leader, or leads and reaches a majority.
     pub fn has_leader(&self) -> bool {
-        self.desk.leader().is_some_and(|it| it.id != self.desk.me() || self.hears_quorum())
+        self.handle.leader().is_some_and(|it| it.id != self.handle.me() || self.hears_quorum())
     }
 
     /// Whether a majority has answered this leader recently. Otherwise it may no longer be the leader.
     fn hears_quorum(&self) -> bool {
-        let status = self.desk.raft();
+        let status = self.handle.raft();
         status.voters.len() < 2 || status.quorum_ack.is_some_and(|age| age < PATIENCE)
     }
 
     fn no_leader(&self, unreachable: Option<(u64, String)>) -> String {
-        let status = self.desk.raft();
+        let status = self.handle.raft();
         if status.group.is_none() {
             return format!(
                 "manager {} is not in a group yet; create one with: conclave group init",
-                self.desk.me()
+                self.handle.me()
             );
         }
         if let Some((id, error)) = unreachable {
@@ -154,7 +157,7 @@ impl<D: Desk> Service<D> {
         format!(
             "no quorum: manager {} found no leader that reaches a majority within {} s; {} of {} \
              managers have to be up and reach each other",
-            self.desk.me(),
+            self.handle.me(),
             PATIENCE.as_secs(),
             conclave_core::model::majority(status.voters.len()),
             status.voters.len()

@@ -13,8 +13,8 @@ use crate::{
         ssh,
     },
     api::{
-        desk::Desk,
         document::job::SecretsDocument,
+        handle::ManagerHandle,
         pb::{Document, SecretsRequest},
     },
     tls::Rights,
@@ -23,15 +23,15 @@ use crate::{
 /// The pause between two comparisons with the other managers, and the longest wait for one of them.
 const ROUND: Duration = Duration::from_secs(5);
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     /// Without TLS any client could read the secrets. An older manager could not store them.
     pub(crate) fn can_store_secrets(&self) -> bool {
         self.own_secrets().is_ok()
-            && self.desk.raft().common_format() >= conclave_core::state::GroupState::HAS_ROUTINES
+            && self.handle.raft().common_format() >= conclave_core::state::GroupState::HAS_ROUTINES
     }
 
     pub(super) fn own_secrets(&self) -> Result<&Secrets, String> {
-        let mysql = self.desk.mysql().filter(|_| !self.desk.certificates().is_empty());
+        let mysql = self.handle.mysql().filter(|_| !self.handle.certificates().is_empty());
         Ok(mysql
             .ok_or(
                 "managers without TLS store no secrets; put them into each manager's secrets file",
@@ -106,7 +106,7 @@ impl<D: Desk> Service<D> {
     fn merge(&self, entries: Entries) -> Result<&Secrets, String> {
         let secrets = self.own_secrets()?;
         if secrets.stored().merge(entries)? {
-            self.desk
+            self.handle
                 .mysql()
                 .map(|it| it.refresh())
                 .transpose()
@@ -123,7 +123,7 @@ impl<D: Desk> Service<D> {
     ) -> Result<SecretsDocument, String> {
         let json = serde_json::to_string(&entries).map_err(|_| "cannot encode the secrets")?;
         let mut all =
-            self.store(entries).map_err(|why| format!("manager {}: {why}", self.desk.me()))?;
+            self.store(entries).map_err(|why| format!("manager {}: {why}", self.handle.me()))?;
         for answer in
             self.ask_others(asker, SecretsRequest { entries: json, ..Default::default() }).await
         {
@@ -138,9 +138,9 @@ impl<D: Desk> Service<D> {
         ask: SecretsRequest,
     ) -> Vec<Result<SecretsDocument, String>> {
         let (raft, ask) =
-            (self.desk.raft(), &SecretsRequest { caller: Some(asker.passed_on()), ..ask });
+            (self.handle.raft(), &SecretsRequest { caller: Some(asker.passed_on()), ..ask });
         let others =
-            raft.voters.iter().chain(&raft.learners).filter(|(id, _)| **id != self.desk.me());
+            raft.voters.iter().chain(&raft.learners).filter(|(id, _)| **id != self.handle.me());
         let asked = others.map(|(id, manager)| async move {
             let answer =
                 match timeout(ROUND, self.peers.pass(&manager.addr, Call::Secrets(ask.clone())))

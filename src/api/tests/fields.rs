@@ -1,6 +1,6 @@
 //! The text output takes its facts from the fields of a document, so it stays right when a sentence is reworded.
 
-use conclave_core::model::{Hindrance, Problem, Refusal};
+use conclave_core::model::{Blocker, Problem, Refusal};
 
 use super::*;
 use crate::api::kind::Milestone;
@@ -24,12 +24,12 @@ fn server_row_does_not_repeat_an_error_that_a_problem_gives() {
 
 #[test]
 fn refusal_refers_to_a_problem_only_if_both_have_the_same_finding() {
-    let text = |hindrance: Hindrance| {
+    let text = |blocker: Blocker| {
         let snapshot = Story::adopted().seen(healthy());
         let mut findings = Findings::of(&snapshot.view, &app1());
-        findings.problems = vec![Problem::NotReady { server: "db2".into(), hindrance }];
+        findings.problems = vec![Problem::NotReady { server: "db2".into(), blocker }];
         let mut status = build::status(&snapshot, &BTreeMap::from([(app1(), findings)]), "");
-        let refusal = Refusal::NotReady { server: "db2".into(), hindrance: Hindrance::Offline };
+        let refusal = Refusal::NotReady { server: "db2".into(), blocker: Blocker::Offline };
         for forecast in &mut status.clusters[0].forecasts {
             forecast.to = None;
             forecast.refusals = vec![crate::api::sentence::refusal(&refusal)];
@@ -37,9 +37,9 @@ fn refusal_refers_to_a_problem_only_if_both_have_the_same_finding() {
         let text = print::status(&status, Paint::Plain);
         text.split_whitespace().collect::<Vec<_>>().join(" ")
     };
-    let same = text(Hindrance::Offline);
+    let same = text(Blocker::Offline);
     assert!(same.contains("to become the primary (see problem.not_ready above)"), "{same}");
-    let other = text(Hindrance::SameServerId { replica: "db3".into() });
+    let other = text(Blocker::SameServerId { replica: "db3".into() });
     assert!(!other.contains("above)") && other.contains("offline_mode"), "{other}");
 }
 

@@ -62,7 +62,8 @@ fn head(report: &ReportDocument, paint: Paint) -> String {
         Some(new) => format!("{old} -> {new}"),
         None => format!("{old}, not replaced"),
     };
-    let outcome = |joint: &str| format!("{}{joint} {}", report.outcome, report.outcome_sentence);
+    let outcome =
+        |separator: &str| format!("{}{separator} {}", report.outcome, report.outcome_sentence);
     let outcome = match report.ending() {
         Some(Ending::Promoted) => paint.good(&outcome(":")),
         Some(Ending::Open) => paint.odd(&outcome(":")),

@@ -348,8 +348,8 @@ fn cluster(cluster: &ClusterDocument, paint: Paint, is_verbose: bool) -> String 
     }
     out += &super::routine::lines(cluster);
     out += &super::verify::lines(cluster);
-    for chore in cluster.chores.iter().filter(|it| !is_healing || it.progress.is_some()) {
-        out += &wrap("  repair: ", 10, &one_step(chore));
+    for repair in cluster.repairs.iter().filter(|it| !is_healing || it.progress.is_some()) {
+        out += &wrap("  repair: ", 10, &one_step(repair));
     }
     if let Some(last) = &cluster.last_attempt {
         let text = format!("{}, {}: {}", last.id, utc(last.opened_wall_ms), last.outcome);

@@ -12,8 +12,8 @@ use super::{
 use crate::{
     api::{
         build, check,
-        desk::Findings,
         document::{CheckDocument, ClusterDocument, FindingDocument, Health},
+        handle::Findings,
         kind::Reason,
     },
     cli::{Done, Failure, check as asked, reach::Managers},

@@ -20,7 +20,7 @@ pub(super) struct Marks {
 
 /// Why there is to be no failover now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Hindrance {
+pub(super) struct Blocker {
     /// One sentence or two.
     pub why: String,
     /// When it is over by itself; `None`: never.
@@ -34,13 +34,13 @@ impl Marks {
     }
 
     /// What they say now. A mark that is old enough is taken away.
-    pub(super) fn hindrance(&self, minutes: u64) -> io::Result<Option<Hindrance>> {
+    pub(super) fn blocker(&self, minutes: u64) -> io::Result<Option<Blocker>> {
         if self.error.exists() {
             let file = self.error.display();
             let why = format!(
                 "The last failover ended in an error, as {file} says. Read the log, fix the cause, remove the file, and start again."
             );
-            return Ok(Some(Hindrance { why, left: None }));
+            return Ok(Some(Blocker { why, left: None }));
         }
         let written = match fs::metadata(&self.complete) {
             Ok(about) => about.modified()?,
@@ -59,7 +59,7 @@ impl Marks {
             "Last failover was done at {at}. Current time is too early to do failover again. If you \
              want to do failover, manually remove {file} and run this script again."
         );
-        Ok(Some(Hindrance { why, left: Some(interval - age) }))
+        Ok(Some(Blocker { why, left: Some(interval - age) }))
     }
 
     /// Takes both away.
@@ -92,18 +92,18 @@ mod tests {
     fn a_young_failover_or_a_failed_one_stands_in_the_way() {
         let dir = tempfile::tempdir().unwrap();
         let marks = Marks::of(dir.path(), "app1");
-        assert_eq!(marks.hindrance(480).unwrap(), None);
+        assert_eq!(marks.blocker(480).unwrap(), None);
         marks.completed().unwrap();
-        let found = marks.hindrance(480).unwrap().unwrap();
+        let found = marks.blocker(480).unwrap().unwrap();
         assert!(found.why.contains("too early to do failover again"), "{}", found.why);
         assert!(found.left.unwrap() > Duration::from_secs(470 * 60));
         // An interval of nothing is over at once, and the mark with it.
-        assert_eq!(marks.hindrance(0).unwrap(), None);
+        assert_eq!(marks.blocker(0).unwrap(), None);
         assert!(!dir.path().join("app1.failover.complete").exists());
         marks.failed().unwrap();
-        assert_eq!(marks.hindrance(0).unwrap().unwrap().left, None);
+        assert_eq!(marks.blocker(0).unwrap().unwrap().left, None);
         marks.clear().unwrap();
         marks.clear().unwrap();
-        assert_eq!(marks.hindrance(480).unwrap(), None);
+        assert_eq!(marks.blocker(480).unwrap(), None);
     }
 }

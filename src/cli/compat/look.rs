@@ -32,7 +32,7 @@ use crate::{
     },
     api::{
         admission::{self, Entries},
-        desk::Tried,
+        handle::Tried,
     },
     cli::waits::SERVER_ANSWER,
     cli::{Failure, assess},

@@ -20,7 +20,7 @@ use super::{
     check::{self, Copies, Need},
     conf_host::in_force,
     faces::Faces,
-    files::{Hindrance, Marks},
+    files::{Blocker, Marks},
     folder,
     health::{self, State, StatusFile},
     journal::Journal,
@@ -178,7 +178,7 @@ impl Watch<'_> {
             return self.hand_over(managers).await;
         };
         let mut wanted = definition.clone();
-        let news = wish(&mut wanted.policy, self.given);
+        let news = request(&mut wanted.policy, self.given);
         if wanted != definition {
             apply(managers, &wanted, Some(version)).await?;
         }
@@ -275,7 +275,7 @@ impl Watch<'_> {
         }
         let mut definition = alone::definition(&look, self.given);
         definition.policy.promoted = self.promoted();
-        definition.policy.automatic = self.part == Part::Whole && self.hindrance(&marks)?.is_none();
+        definition.policy.automatic = self.part == Part::Whole && self.blocker(&marks)?.is_none();
         if self.part == Part::Monitor && self.given.has("check_only") {
             return Ok(0);
         }
@@ -488,7 +488,7 @@ impl Watch<'_> {
             if state == State::PingFailed {
                 let why = match (self.part, &held) {
                     (Part::Monitor, _) => Some("Master is down!".to_owned()),
-                    (Part::Whole, Some(Hindrance { why, .. })) => Some(why.clone()),
+                    (Part::Whole, Some(Blocker { why, .. })) => Some(why.clone()),
                     (Part::Whole, None) => {
                         let is_hopeless = alone.is_some() && since.elapsed() > HOPELESS;
                         is_hopeless.then(|| against(cluster))
@@ -585,9 +585,9 @@ impl Watch<'_> {
     }
 
     /// What the files have against a failover now.
-    fn hindrance(&self, marks: &Marks) -> Result<Option<Hindrance>, Failure> {
+    fn blocker(&self, marks: &Marks) -> Result<Option<Blocker>, Failure> {
         let minutes = self.given.number("last_failover_minute", 480);
-        marks.hindrance(minutes).map_err(Failure::refused)
+        marks.blocker(minutes).map_err(Failure::refused)
     }
 
     /// Keeps the manager inside this process from failing over while the files forbid it.
@@ -596,20 +596,20 @@ impl Watch<'_> {
         managers: &Managers,
         alone: &Alone<'_>,
         cluster: &ClusterDocument,
-        held: Option<Hindrance>,
-    ) -> Result<Option<Hindrance>, Failure> {
+        held: Option<Blocker>,
+    ) -> Result<Option<Blocker>, Failure> {
         // What is under way is finished.
         if self.part == Part::Monitor || cluster.attempt.is_some() {
             return Ok(held);
         }
-        let now = self.hindrance(alone.marks)?;
+        let now = self.blocker(alone.marks)?;
         if cluster.automatic == now.is_some() {
             let mut definition = alone.definition.clone();
             definition.policy.automatic = now.is_none();
             alone.house.apply(managers, &definition).await?;
         }
         match (&held, &now) {
-            (None, Some(hindrance)) => self.journal.warning(&hindrance.why),
+            (None, Some(blocker)) => self.journal.warning(&blocker.why),
             (Some(_), None) => self.journal.info("A failover may be done again."),
             (None, None) | (Some(_), Some(_)) => {}
         }
@@ -640,7 +640,7 @@ impl Watch<'_> {
 }
 
 /// What somebody asks for now counts for the group from then on: what changes by that, for the log.
-fn wish(policy: &mut Policy, given: &Given) -> Vec<String> {
+fn request(policy: &mut Policy, given: &Given) -> Vec<String> {
     let mut news = Vec::new();
     let minutes = given.number("last_failover_minute", policy.last_failover_minutes);
     if policy.last_failover_minutes != minutes {
@@ -708,7 +708,7 @@ mod tests {
             let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
             let given = options::parse(&Manual::of(Name::Manager).unwrap().options, &args).unwrap();
             let mut policy = usual.clone();
-            let news = wish(&mut policy, &given).len();
+            let news = request(&mut policy, &given).len();
             (policy, news)
         };
         assert_eq!(after(&[]), (usual.clone(), 0));

@@ -218,7 +218,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        api::{build, desk::Findings, report, scene},
+        api::{build, handle::Findings, report, scene},
         config::mha::{Application, LogLevel},
     };
 

@@ -260,10 +260,10 @@ impl Switch<'_> {
             marks.clear().map_err(Failure::refused)?;
         }
         let minutes = self.given.number("last_failover_minute", 480);
-        if let Some(hindrance) = marks.hindrance(minutes).map_err(Failure::refused)? {
-            let question = format!("{} Do you want to do failover?", hindrance.why);
+        if let Some(blocker) = marks.blocker(minutes).map_err(Failure::refused)? {
+            let question = format!("{} Do you want to do failover?", blocker.why);
             if !self.is_interactive || !talk::is_yes(&question) {
-                return Err(Failure::refused(hindrance.why));
+                return Err(Failure::refused(blocker.why));
             }
             marks.clear().map_err(Failure::refused)?;
         }

@@ -388,7 +388,7 @@ impl Args {
     }
 
     async fn amend(&self, group: &Reach, name: &str) -> Done {
-        let wishes = protect::Wishes {
+        let changes = protect::Changes {
             mode: self.mode,
             heal: self.heal,
             watch_only: (self.watch_only || self.heal).then_some(self.watch_only),
@@ -403,7 +403,7 @@ impl Args {
                 dir.display()
             )));
         }
-        let amendment = wishes.plan(group, name).await?;
+        let amendment = changes.plan(group, name).await?;
         if self.accounts.create_account && !amendment.definition.policy.watch_only {
             amendment.grant_all(group, &self.ssh).await?;
         }

@@ -56,7 +56,7 @@ pub struct Args {
 }
 
 /// The operator's changes of a running cluster. Everything else in its configuration stays.
-pub(super) struct Wishes<'a> {
+pub(super) struct Changes<'a> {
     pub mode: Option<Mode>,
     pub heal: bool,
     pub watch_only: Option<bool>,
@@ -75,7 +75,7 @@ pub(super) struct Amendment {
 pub(in crate::cli) async fn run(reach: &Reach, mut args: Args) -> Done {
     let name = args.cluster.as_str();
     args.ssh.new_ssh_key |= !args.ssh.no_ssh && args.ssh.ssh_key.is_none();
-    let wishes = Wishes {
+    let changes = Changes {
         mode: None,
         heal: args.heal,
         watch_only: Some(false),
@@ -92,7 +92,7 @@ pub(in crate::cli) async fn run(reach: &Reach, mut args: Args) -> Done {
             other.reason.sentence, other.reason.remedy
         )));
     }
-    let amendment = wishes.plan(reach, name).await?;
+    let amendment = changes.plan(reach, name).await?;
     let account = amendment.definition.admin_account_on(amendment.primary(reach).await?);
     if args.dry_run {
         println!(
@@ -112,7 +112,7 @@ fn found_on(ssh: &Ssh, host: &str, port: u16, account: &str) -> Result<Found, St
     Found::on(ssh, &Address { host: host.into(), port }, account)
 }
 
-impl Wishes<'_> {
+impl Changes<'_> {
     /// Prints the differences, and changes nothing.
     pub async fn plan(&self, reach: &Reach, name: &str) -> Result<Amendment, Failure> {
         let shown = stored::configuration(reach, name).await?;

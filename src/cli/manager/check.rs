@@ -19,7 +19,7 @@ use crate::{
     input,
     raft::{
         Fatal,
-        store::{self, StoreError, engine::Kind, floor::FloorFile},
+        store::{self, StoreError, engine::Kind, high_water::HighWaterFile},
     },
     tls::Keyring,
 };
@@ -81,8 +81,10 @@ fn data_dir(config: &ManagerConfig, is_running: bool) -> Result<Option<String>, 
     can_write(dir).map_err(|error| {
         format!("user {} cannot write to data_dir {shown}: {error}", input::user_name())
     })?;
-    let floor = FloorFile::open(dir).map_err(|error| error.to_string())?;
-    if let Some(stored) = floor.as_ref().map(|it| it.floor.manager).filter(|id| *id != wanted) {
+    let high_water = HighWaterFile::open(dir).map_err(|error| error.to_string())?;
+    if let Some(stored) =
+        high_water.as_ref().map(|it| it.high_water.manager).filter(|id| *id != wanted)
+    {
         return Err(StoreError::WrongManager { dir: dir.clone(), stored, wanted }.to_string());
     }
     let engine = Kind::ALL.into_iter().find(|kind| dir.join("log").join(kind.file()).exists());
@@ -101,7 +103,7 @@ fn data_dir(config: &ManagerConfig, is_running: bool) -> Result<Option<String>, 
              files were not checked. Run this check as the user that runs the manager"
         )));
     }
-    if floor.is_some() || engine.is_some() {
+    if high_water.is_some() || engine.is_some() {
         let opened = store::open(dir, wanted, config.data_engine, &Fatal::default());
         opened.map_err(|error| error.to_string())?;
     }

@@ -3,7 +3,7 @@
 
 use super::{Knowledge, closes_primary};
 use crate::{
-    decide::{rules::listing, view::FRESH},
+    decide::{rules::routing::listing, view::FRESH},
     model::{
         Attempt, Listed, Routing, RoutingVersion, ServerFacts, ServerName, Stage, StepKind, Writes,
     },
@@ -57,12 +57,13 @@ impl Knowledge<'_> {
     /// The phase rises with each change within one epoch.
     fn writes(&self) -> (u8, Writes) {
         // An operator makes the primary writable if the failover left it read-only. No log entry records that.
-        let is_open = self.cluster.regime().is_some_and(|regime| {
+        let is_open = self.cluster.primary_term().is_some_and(|primary_term| {
             let is_writable = self
                 .seen
-                .facts(&regime.primary, self.now, FRESH)
+                .facts(&primary_term.primary, self.now, FRESH)
                 .is_some_and(ServerFacts::is_writable);
-            regime.is_open || regime.may_be_open && is_writable && self.cluster.attempt.is_none()
+            primary_term.is_open
+                || primary_term.may_be_open && is_writable && self.cluster.attempt.is_none()
         });
         let Some(attempt) = self.cluster.attempt.as_ref().filter(|_| !self.is_taken_over) else {
             return match (self.is_taken_over, is_open) {

@@ -41,7 +41,7 @@ fn failover_names_no_primary_from_its_start_until_the_candidate_is_writable() {
         group.apply(command);
         named.push(primaries(knowledge(&group, &seen)));
         let is_open =
-            group.cluster().regime().is_some_and(|it| it.primary == name(2) && it.is_open);
+            group.cluster().primary_term().is_some_and(|it| it.primary == name(2) && it.is_open);
         assert_eq!(named.last() == Some(&vec![2]), is_open);
         assert!(group.cluster().attempt.is_none() || named.last() != Some(&vec![1]));
     }
@@ -143,7 +143,7 @@ fn primary_that_was_left_read_only_is_named_once_an_operator_makes_it_writable()
     let mut group = Group::passed();
     let opened = seen(vec![look(2, primary_facts(2, run(1, 9)))]);
     assert_eq!(primaries(knowledge(&group, &opened)), [0; 0]);
-    group.cluster_mut().regimes.last_mut().unwrap().may_be_open = true;
+    group.cluster_mut().primary_terms.last_mut().unwrap().may_be_open = true;
     assert_eq!(primaries(knowledge(&group, &seen(healthy()))), [0; 0]);
     assert_eq!(primaries(knowledge(&group, &opened)), [2]);
 }

@@ -12,19 +12,27 @@ mod tick;
 pub mod view;
 
 pub use public::{
-    ackers, candidate, check, classify, coverage, fence, forecast, forgetful, gate, handover,
-    harden, hear, learn, lease, mail, order, places, preflight, problem, progress, readiness,
-    rejoin, replace, requirement, rescue, stage, stuck, suspect, switchover, upkeep, verdict,
-    vouch,
+    ackers, candidate, check, classify, coverage, fence, forecast, gate, handover, harden, hear,
+    learn, lease, mail, no_log_updates, order, places, preflight, problem, progress, readiness,
+    rejoin, replace, requirement, rescue, stage, stuck, suspect, switchover, tasks, verdict, vouch,
 };
 #[doc(hidden)]
-pub use rules::publish::may_leave_clients_hanging;
-pub use rules::{abandon, errant, listing, mariadb, request::awaits_probes};
+pub use rules::routing::vip_placement::may_leave_clients_hanging;
 #[doc(hidden)]
 pub use rules::{
-    assess, doubt, headline, identity, note, protection, remedy, rewind, routine, successor,
-    verify, witness::report as witness,
+    detection::successor,
+    repair::{rewind, routine, verify},
+    server::{doubt, identity, witness::report as witness},
+    status::{assess, headline, note, protection, remedy},
 };
-pub use rules::{interval, newcomer, tail::DEADLINE as HOST_DEADLINE};
-pub use tick::{CALM_ASK, refusals_of_wish, tick, tick_clusters, tick_group, tick_one};
-pub use view::{ClusterView, LastWrites, Leeway, Move, StepOrder, View, Wish};
+pub use rules::{
+    failover::{abandon, request::awaits_probes},
+    routing::listing,
+    server::{errant, mariadb},
+};
+pub use rules::{
+    failover::{interval, tail::DEADLINE as HOST_DEADLINE},
+    repair::newcomer,
+};
+pub use tick::{CALM_ASK, refusals_of_request, tick, tick_clusters, tick_group, tick_one};
+pub use view::{ClusterView, LastWrites, Move, OperatorRequest, StepOptions, StepOrder, View};

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use super::{
     case::Case,
     rules,
-    view::{ClusterView, Move, View, Wish},
+    view::{ClusterView, Move, OperatorRequest, View},
 };
 use crate::{
     model::{
-        Attempt, GtidSet, Hindrance, Micros, Refusal, Retry, ServerDefinition, ServerFacts,
+        Attempt, Blocker, GtidSet, Micros, Refusal, Retry, ServerDefinition, ServerFacts,
         ServerName, StepKind, StepRecord, Switchover, Term,
     },
     state::{ClusterState, Command, Planned},
@@ -18,7 +18,7 @@ use crate::{
 
 pub mod ackers {
     use super::*;
-    pub use crate::decide::rules::ackers::{Attendance, is_flagged_in_vain};
+    pub use crate::decide::rules::server::ackers::{Attendance, is_flagged_in_vain};
 
     /// Whether a fresh probe shows that the server acknowledges the primary's commits.
     pub fn acknowledges(
@@ -27,18 +27,18 @@ pub mod ackers {
         seen: &ClusterView,
         server: &ServerName,
     ) -> bool {
-        rules::ackers::acknowledges(Case { view, cluster, seen }, server)
+        rules::server::ackers::acknowledges(Case { view, cluster, seen }, server)
     }
 
     /// How many agreed ackers acknowledge now.
     pub fn present(view: &View, cluster: &ClusterState, seen: &ClusterView) -> usize {
-        rules::ackers::present(Case { view, cluster, seen })
+        rules::server::ackers::present(Case { view, cluster, seen })
     }
 
     /// Whether fewer servers acknowledge than a commit waits for. An acker that this manager does not reach may be
     /// merely busy: it counts as long as the primary has enough semi-sync clients and its commits go on.
     pub fn are_too_few(view: &View, cluster: &ClusterState, seen: &ClusterView) -> bool {
-        rules::ackers::are_too_few(Case { view, cluster, seen })
+        rules::server::ackers::are_too_few(Case { view, cluster, seen })
     }
 
     /// Whether so many ackers have failed to connect to the primary for `span` that fewer remain than a commit waits
@@ -50,13 +50,13 @@ pub mod ackers {
         seen: &ClusterView,
         span: Micros,
     ) -> bool {
-        rules::ackers::are_cut_off(Case { view, cluster, seen }, span)
+        rules::server::ackers::are_cut_off(Case { view, cluster, seen }, span)
     }
 
     /// Whether sessions wait for acknowledgements that will not come, although enough servers acknowledge. This happens
     /// when a receiver restarts between receiving and acknowledging.
     pub fn has_lost_acks(view: &View, cluster: &ClusterState, seen: &ClusterView) -> bool {
-        rules::ackers::has_lost_acks(Case { view, cluster, seen })
+        rules::server::ackers::has_lost_acks(Case { view, cluster, seen })
     }
 
     /// The repair task that a writable primary needs because of its ackers.
@@ -66,13 +66,13 @@ pub mod ackers {
         seen: &ClusterView,
         facts: &ServerFacts,
     ) -> Option<StepKind> {
-        rules::upkeep::for_ackers(Case { view, cluster, seen }, facts)
+        rules::repair::tasks::for_ackers(Case { view, cluster, seen }, facts)
     }
 
     /// The number of acknowledgements that commits should wait for: the configured `acks`, but it is not raised beyond
     /// the ackers that are present. The `last_acker` policy may lower it when ackers stay away.
     pub fn wanted(view: &View, cluster: &ClusterState, seen: &ClusterView) -> u32 {
-        rules::ackers::wanted(Case { view, cluster, seen })
+        rules::server::ackers::wanted(Case { view, cluster, seen })
     }
 
     /// The step that unlocks the account of a server that Conclave locked out of `at`. On the primary this waits until
@@ -85,7 +85,7 @@ pub mod ackers {
         at: &ServerName,
         facts: &ServerFacts,
     ) -> Option<StepKind> {
-        rules::ackers::let_in(Case { view, cluster, seen }, at, facts)
+        rules::server::ackers::let_in(Case { view, cluster, seen }, at, facts)
     }
 
     /// Whether Conclave has locked the server's account on the primary, and the server has errant transactions. It
@@ -97,13 +97,13 @@ pub mod ackers {
         primary: &ServerName,
         (server, facts): (&ServerName, &ServerFacts),
     ) -> bool {
-        rules::ackers::is_shut_out(Case { view, cluster, seen }, primary, (server, facts))
+        rules::server::ackers::is_shut_out(Case { view, cluster, seen }, primary, (server, facts))
     }
 }
 
 pub mod candidate {
     use super::*;
-    pub use crate::decide::rules::candidate::Field;
+    pub use crate::decide::rules::failover::candidate::Field;
 
     /// Ranks the servers that `received` names; the others are listed with the reason that they were
     /// not reached. `wanted` is an operator's choice.
@@ -114,21 +114,21 @@ pub mod candidate {
         received: &BTreeMap<ServerName, GtidSet>,
         wanted: Option<&ServerName>,
     ) -> Field {
-        rules::candidate::rank(Case { view, cluster, seen }, received, wanted)
+        rules::failover::candidate::rank(Case { view, cluster, seen }, received, wanted)
     }
 }
 
 pub mod classify {
-    pub use crate::decide::rules::classify::{by_record, judge};
+    pub use crate::decide::rules::repair::classify::{by_record, judge};
 }
 
 pub mod coverage {
-    pub use crate::decide::rules::coverage::{is_covered, is_revoked};
+    pub use crate::decide::rules::failover::coverage::{is_covered, is_revoked};
 }
 
 pub mod fence {
     use super::*;
-    pub use crate::decide::rules::fence::{Fence, is_drained, shuts, standing_down};
+    pub use crate::decide::rules::failover::fence::{Fence, is_drained, shuts, standing_down};
 
     /// The result of the fencing methods that the open attempt has tried so far.
     pub fn judge(
@@ -137,7 +137,7 @@ pub mod fence {
         seen: &ClusterView,
         attempt: &Attempt,
     ) -> Fence {
-        rules::fence::judge(Case { view, cluster, seen }, attempt)
+        rules::failover::fence::judge(Case { view, cluster, seen }, attempt)
     }
 
     /// A revoked server whose lease has certainly expired, and whose expiry is still to be recorded.
@@ -147,7 +147,7 @@ pub mod fence {
         seen: &ClusterView,
         attempt: &'a Attempt,
     ) -> Option<&'a ServerName> {
-        rules::fence::lapsed(Case { view, cluster, seen }, attempt)
+        rules::failover::fence::lapsed(Case { view, cluster, seen }, attempt)
     }
 
     /// Why no fencing method worked in this attempt, and what the operator can do.
@@ -157,7 +157,7 @@ pub mod fence {
         seen: &ClusterView,
         attempt: &Attempt,
     ) -> String {
-        rules::fence::why_not(Case { view, cluster, seen }, attempt)
+        rules::failover::fence::why_not(Case { view, cluster, seen }, attempt)
     }
 
     /// Why no fencing method would work. In `fenced` mode no attempt starts then.
@@ -167,21 +167,21 @@ pub mod fence {
         seen: &ClusterView,
         fault: gate::Fault,
     ) -> Option<Refusal> {
-        rules::fence::refusal(Case { view, cluster, seen }, fault)
+        rules::failover::fence::refusal(Case { view, cluster, seen }, fault)
     }
 }
 
 pub mod forecast {
     #[doc(hidden)]
-    pub use crate::decide::rules::forecast::is_fenced_by_acks;
-    pub use crate::decide::rules::forecast::{DryRun, Forecast, dry_run, list, rank};
+    pub use crate::decide::rules::status::forecast::is_fenced_by_acks;
+    pub use crate::decide::rules::status::forecast::{DryRun, Forecast, dry_run, list, rank};
 }
 
-pub mod forgetful {}
+pub mod no_log_updates {}
 
 pub mod gate {
     use super::*;
-    pub use crate::decide::rules::{
+    pub use crate::decide::rules::failover::{
         gate::{DESERTED, Fault, PATIENCE, ackers_for, leaderless, wanted_acks},
         request::refusals,
     };
@@ -189,22 +189,22 @@ pub mod gate {
     /// Reasons not to supersede an attempt whose candidate was lost after the point of no return. The last-failover
     /// interval and a pause do not count, because the new attempt finishes a failover that has begun.
     pub fn superseding(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Vec<Refusal> {
-        rules::gate::superseding(Case { view, cluster, seen })
+        rules::failover::gate::superseding(Case { view, cluster, seen })
     }
 
     /// Reasons not to fail over when the primary is found dead during an operator's switchover.
     pub fn taking_over(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Vec<Refusal> {
-        rules::gate::taking_over(Case { view, cluster, seen })
+        rules::failover::gate::taking_over(Case { view, cluster, seen })
     }
 
     /// Reasons not to replace a primary that runs, but is read-only since a restart or has no ackers left.
     pub fn without_keys(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Vec<Refusal> {
-        rules::gate::without_keys(Case { view, cluster, seen })
+        rules::failover::gate::without_keys(Case { view, cluster, seen })
     }
 
     /// Reasons against a failover that hold before any fault. Forecasts use them.
     pub fn standing(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Vec<Refusal> {
-        rules::gate::standing(Case { view, cluster, seen })
+        rules::failover::gate::standing(Case { view, cluster, seen })
     }
 
     /// Whether a majority finds the primary healthy, no replica receives from it, and too few ackers have reached it
@@ -215,7 +215,7 @@ pub mod gate {
         seen: &ClusterView,
         span: Micros,
     ) -> bool {
-        rules::gate::is_deserted(Case { view, cluster, seen }, span)
+        rules::failover::gate::is_deserted(Case { view, cluster, seen }, span)
     }
 
     /// The reasons why an attempt could not succeed with the servers that are reachable now.
@@ -224,24 +224,24 @@ pub mod gate {
         cluster: &ClusterState,
         seen: &ClusterView,
         fault: Fault,
-        wish: Option<&Wish>,
+        request: Option<&OperatorRequest>,
     ) -> Vec<Refusal> {
-        rules::gate::feasible(Case { view, cluster, seen }, fault, wish)
+        rules::failover::gate::feasible(Case { view, cluster, seen }, fault, request)
     }
 }
 
 pub mod handover {
-    pub use crate::decide::rules::handover::{is_reached_by_others, next};
+    pub use crate::decide::rules::failover::handover::{is_reached_by_others, next};
 }
 
 pub mod harden {
-    pub use crate::decide::rules::harden::{
+    pub use crate::decide::rules::server::harden::{
         Admission, Hardening, RUNS, is_asked_for, is_next, list, of_unit, plans,
     };
 }
 
 pub mod hear {
-    pub use crate::decide::rules::hear::Tracker;
+    pub use crate::decide::rules::detection::hear::Tracker;
 }
 
 pub mod learn {
@@ -249,7 +249,7 @@ pub mod learn {
 
     /// One command that records a change observed outside an attempt.
     pub fn next(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Option<Move> {
-        rules::learn::next(Case { view, cluster, seen })
+        rules::detection::learn::next(Case { view, cluster, seen })
     }
 }
 
@@ -264,7 +264,7 @@ pub mod lease {
         seen: &ClusterView,
         server: &ServerName,
     ) -> Option<Micros> {
-        rules::lease::left(Case { view, cluster, seen }, server)
+        rules::server::lease::left(Case { view, cluster, seen }, server)
     }
 
     /// Whether the server's lease has expired. Its guard has then stopped its writes, even if replicas still receive
@@ -275,7 +275,7 @@ pub mod lease {
         seen: &ClusterView,
         server: &ServerName,
     ) -> bool {
-        rules::lease::is_over(Case { view, cluster, seen }, server)
+        rules::server::lease::is_over(Case { view, cluster, seen }, server)
     }
 
     /// Whether the server's guard has not asked this leader for a lease for so long that it must have made the server
@@ -286,19 +286,19 @@ pub mod lease {
         seen: &ClusterView,
         server: &ServerName,
     ) -> bool {
-        rules::lease::is_missed(Case { view, cluster, seen }, server)
+        rules::server::lease::is_missed(Case { view, cluster, seen }, server)
     }
 
     /// Takes the guard off the record of a primary that is writable after its lease has expired. That guard does not
     /// protect it.
     pub fn withdraw(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Option<Move> {
-        rules::lease::withdraw(Case { view, cluster, seen })
+        rules::server::lease::withdraw(Case { view, cluster, seen })
     }
 }
 
 pub mod mail {
     use super::*;
-    pub use crate::decide::rules::mail::plan;
+    pub use crate::decide::rules::failover::mail::plan;
 
     /// Sends the mail about the last finished attempt, unless that mail was sent or has failed.
     pub fn next(
@@ -307,7 +307,7 @@ pub mod mail {
         seen: &ClusterView,
         term: Term,
     ) -> Option<Move> {
-        rules::mail::next(Case { view, cluster, seen }, term)
+        rules::failover::mail::next(Case { view, cluster, seen }, term)
     }
 }
 
@@ -325,21 +325,21 @@ pub mod order {
         term: Term,
         pause: Micros,
     ) -> Option<Move> {
-        rules::order::due(Case { view, cluster, seen }, step, term, pause)
+        rules::failover::order::due(Case { view, cluster, seen }, step, term, pause)
     }
 }
 
 pub mod places {
     use super::*;
-    pub use crate::decide::rules::member::is_member;
-    pub use crate::decide::rules::places::{
+    pub use crate::decide::rules::server::member::is_member;
+    pub use crate::decide::rules::server::places::{
         MIXED, NO_QUORUM, behind, comparable, donor, doubts, is_short, late, must_come_along,
         rescue, rescue_of_replica,
     };
 
     /// Whether all reachable servers replicate by binlog position, so that they can be compared.
     pub fn are_all(view: &View, cluster: &ClusterState, seen: &ClusterView) -> bool {
-        rules::places::are_all(Case { view, cluster, seen })
+        rules::server::places::are_all(Case { view, cluster, seen })
     }
 
     /// Whether the server lacks GTIDs although other servers have them, or although the mode needs them.
@@ -349,7 +349,7 @@ pub mod places {
         seen: &ClusterView,
         facts: &ServerFacts,
     ) -> bool {
-        rules::places::is_odd(Case { view, cluster, seen }, facts)
+        rules::server::places::is_odd(Case { view, cluster, seen }, facts)
     }
 }
 
@@ -357,14 +357,14 @@ pub mod places {
 #[doc(hidden)]
 pub mod check {
     use super::*;
-    pub use crate::decide::rules::check::{
+    pub use crate::decide::rules::server::check::{
         ADDRESS_AGENTS, Check, Effect, Finding, PROVED_ROUTES, REPLICATION_ACCOUNTS, TABLE,
         guarantees, variable_names,
     };
 
     /// Every finding that status shows.
     pub fn findings(view: &View, name: &crate::model::ClusterName) -> Vec<Finding> {
-        Case::of(view, name).map(rules::check::findings).unwrap_or_default()
+        Case::of(view, name).map(rules::server::check::findings).unwrap_or_default()
     }
 
     /// The servers whose first audit has not ended.
@@ -375,7 +375,7 @@ pub mod check {
         let Some(case) = Case::of(view, name) else { return Vec::new() };
         let servers = case.cluster.definition.servers.iter();
         servers
-            .filter(|it| rules::check::awaits_audit(case, it))
+            .filter(|it| rules::server::check::awaits_audit(case, it))
             .map(|it| it.name.clone())
             .collect()
     }
@@ -383,32 +383,33 @@ pub mod check {
     /// The findings of the checks with these codes.
     pub fn named(view: &View, name: &crate::model::ClusterName, codes: &[&str]) -> Vec<Finding> {
         let Some(case) = Case::of(view, name) else { return Vec::new() };
-        let of = |server| rules::check::of_server(case, server, |it| codes.contains(&it.code));
+        let of =
+            |server| rules::server::check::of_server(case, server, |it| codes.contains(&it.code));
         case.cluster.definition.servers.iter().flat_map(of).collect()
     }
 
     /// The findings that only `conclave check replication` reports.
     pub fn advice(view: &View, name: &crate::model::ClusterName) -> Vec<Finding> {
-        Case::of(view, name).map(rules::preflight::advice).unwrap_or_default()
+        Case::of(view, name).map(rules::status::preflight::advice).unwrap_or_default()
     }
 
     /// The premises of a cluster's guarantees that are false, or that the managers cannot check.
     pub fn risks(view: &View, name: &crate::model::ClusterName) -> Vec<Finding> {
-        Case::of(view, name).map(rules::check::risks).unwrap_or_default()
+        Case::of(view, name).map(rules::server::check::risks).unwrap_or_default()
     }
 }
 
 pub mod preflight {
-    pub use crate::decide::rules::preflight::{Finding, lags, list};
+    pub use crate::decide::rules::status::preflight::{Finding, lags, list};
 }
 
 pub mod problem {
-    pub use crate::decide::rules::problem::list;
+    pub use crate::decide::rules::status::problem::list;
 }
 
 pub mod progress {
     use super::*;
-    pub use crate::decide::rules::progress::wants_ballots;
+    pub use crate::decide::rules::failover::progress::wants_ballots;
 
     /// The next moves for the open attempt of a cluster.
     pub fn next(
@@ -418,13 +419,13 @@ pub mod progress {
         attempt: &Attempt,
         term: Term,
     ) -> Vec<Move> {
-        rules::progress::next(Case { view, cluster, seen }, attempt, term)
+        rules::failover::progress::next(Case { view, cluster, seen }, attempt, term)
     }
 }
 
 pub mod readiness {
     use super::*;
-    pub use crate::decide::rules::readiness::{
+    pub use crate::decide::rules::server::readiness::{
         blockages, cannot_commit, fatal, is_like, of_any_role, votes_to_replace,
     };
 
@@ -434,14 +435,14 @@ pub mod readiness {
         cluster: &ClusterState,
         seen: &ClusterView,
         name: &ServerName,
-    ) -> Vec<Hindrance> {
-        rules::check::hindrances(Case { view, cluster, seen }, name)
+    ) -> Vec<Blocker> {
+        rules::server::check::blockers(Case { view, cluster, seen }, name)
     }
 }
 
 pub mod rejoin {
     use super::*;
-    pub use crate::decide::rules::rejoin::{Plan, can_start, plan};
+    pub use crate::decide::rules::repair::rejoin::{Plan, can_start, plan};
 
     /// The server to clone from. A healthy replica is preferred, to keep load off the primary. Otherwise it is the
     /// primary, even a restarted one, which may need this server's acknowledgements before it becomes writable.
@@ -451,7 +452,7 @@ pub mod rejoin {
         seen: &ClusterView,
         server: &ServerName,
     ) -> Option<ServerName> {
-        rules::rejoin::donor(Case { view, cluster, seen }, server)
+        rules::repair::rejoin::donor(Case { view, cluster, seen }, server)
     }
 }
 
@@ -464,15 +465,15 @@ pub mod replace {
         view: &View,
         cluster: &ClusterState,
         seen: &ClusterView,
-        wish: Option<&Wish>,
+        request: Option<&OperatorRequest>,
     ) -> Option<Result<Command, Vec<Refusal>>> {
-        rules::replace::decide(Case { view, cluster, seen }, wish)
+        rules::failover::replace::decide(Case { view, cluster, seen }, request)
     }
 }
 
 pub mod requirement {
     use super::*;
-    pub use crate::decide::rules::requirement::{
+    pub use crate::decide::rules::server::requirement::{
         NO_QUORUM, Need, Remedy, beside, of_link, of_managers, seconds,
     };
 
@@ -484,13 +485,13 @@ pub mod requirement {
         seen: &ClusterView,
         server: &ServerDefinition,
     ) -> Vec<Need> {
-        rules::requirement::of(Case { view, cluster, seen }, server)
+        rules::server::requirement::of(Case { view, cluster, seen }, server)
     }
 }
 
 pub mod rescue {
     use super::*;
-    pub use crate::decide::rules::rescue::{
+    pub use crate::decide::rules::failover::rescue::{
         failures_on, held, is_covered_by_log, is_readable, is_to_be_repeated, loss, plan, reads,
         recent, refused, unknown, why_not_read,
     };
@@ -512,7 +513,7 @@ pub mod rescue {
 
 pub mod stage {
     use super::*;
-    pub use crate::decide::rules::stage::{
+    pub use crate::decide::rules::failover::stage::{
         elect, follow, freeze, leaves_read_only, outcome, promote, recover, repoint, switch, undo,
         without_making_ready,
     };
@@ -524,30 +525,30 @@ pub mod stage {
 }
 
 pub mod stuck {
-    pub use crate::decide::rules::stuck::{Stuck, find, has_had_its_chance};
+    pub use crate::decide::rules::failover::stuck::{Stuck, find, has_had_its_chance};
 }
 
 pub mod suspect {
-    pub use crate::decide::rules::suspect::{FRESH_EVERY, Ping, PingHistory};
+    pub use crate::decide::rules::detection::suspect::{FRESH_EVERY, Ping, PingHistory};
 }
 
 pub mod switchover {
     use super::*;
-    pub use crate::decide::rules::switchover::is_surveyed;
+    pub use crate::decide::rules::failover::switchover::is_surveyed;
 
     /// The server that would become primary: the requested one, or else the best.
     pub fn candidate(
         view: &View,
         cluster: &ClusterState,
         seen: &ClusterView,
-        wish: &Wish,
+        request: &OperatorRequest,
     ) -> Option<ServerName> {
-        rules::switchover::candidate(Case { view, cluster, seen }, wish)
+        rules::failover::switchover::candidate(Case { view, cluster, seen }, request)
     }
 
     /// Checks the sessions on the primary, while a request or a dry run waits for the result.
     pub fn survey(view: &View, cluster: &ClusterState, seen: &ClusterView) -> Option<Move> {
-        rules::switchover::survey(Case { view, cluster, seen })
+        rules::failover::switchover::survey(Case { view, cluster, seen })
     }
 
     /// The reasons against the switchover.
@@ -555,10 +556,10 @@ pub mod switchover {
         view: &View,
         cluster: &ClusterState,
         seen: &ClusterView,
-        wish: &Wish,
+        request: &OperatorRequest,
         plan: &Switchover,
     ) -> Vec<Refusal> {
-        rules::switchover::refusals(Case { view, cluster, seen }, wish, plan)
+        rules::failover::switchover::refusals(Case { view, cluster, seen }, request, plan)
     }
 
     /// The steps of the freeze stage, if a server can be promoted.
@@ -566,21 +567,23 @@ pub mod switchover {
         view: &View,
         cluster: &ClusterState,
         seen: &ClusterView,
-        wish: &Wish,
+        request: &OperatorRequest,
         plan: &Switchover,
     ) -> Vec<Planned> {
-        rules::switchover::steps(Case { view, cluster, seen }, wish, plan)
+        rules::failover::switchover::steps(Case { view, cluster, seen }, request, plan)
     }
 }
 
-pub mod upkeep {
+pub mod tasks {
     use super::*;
 
-    pub use crate::decide::rules::member::{errant, is_itself, is_restarted, known_uuid, namesake};
+    pub use crate::decide::rules::server::member::{
+        errant, is_itself, is_restarted, known_uuid, namesake,
+    };
 
     /// Moves for a cluster without an open attempt.
     pub fn next(view: &View, cluster: &ClusterState, seen: &ClusterView, term: Term) -> Vec<Move> {
-        rules::upkeep::next(Case { view, cluster, seen }, term)
+        rules::repair::tasks::next(Case { view, cluster, seen }, term)
     }
 
     /// Finds the primary: the only writable server, from which every other reachable server replicates.
@@ -589,7 +592,7 @@ pub mod upkeep {
         cluster: &ClusterState,
         seen: &ClusterView,
     ) -> Result<ServerName, String> {
-        rules::upkeep::discover(Case { view, cluster, seen })
+        rules::repair::tasks::discover(Case { view, cluster, seen })
     }
 
     /// The command that records the discovered primary.
@@ -598,7 +601,7 @@ pub mod upkeep {
         cluster: &ClusterState,
         seen: &ClusterView,
     ) -> Result<Command, String> {
-        rules::upkeep::adoption(Case { view, cluster, seen })
+        rules::repair::tasks::adoption(Case { view, cluster, seen })
     }
 
     /// The command that records a lost server as the primary: the source of every server that answers.
@@ -608,7 +611,7 @@ pub mod upkeep {
         name: &crate::model::ClusterName,
     ) -> Result<Command, String> {
         let case = Case::of(view, name).ok_or_else(|| format!("there is no cluster {name}"))?;
-        rules::upkeep::adoption_of_lost(case)
+        rules::repair::tasks::adoption_of_lost(case)
     }
 
     /// Why a server cannot be repointed to the primary; `None`: it can. Either it lacks part of a former primary's
@@ -619,7 +622,7 @@ pub mod upkeep {
         seen: &ClusterView,
         facts: &ServerFacts,
     ) -> Option<String> {
-        rules::upkeep::has_no_place(Case { view, cluster, seen }, facts)
+        rules::repair::tasks::has_no_place(Case { view, cluster, seen }, facts)
     }
 
     /// Whether a read-only primary has lost transactions: its own that a reachable server has, or those that it had
@@ -631,7 +634,7 @@ pub mod upkeep {
         seen: &ClusterView,
         facts: &ServerFacts,
     ) -> bool {
-        rules::member::has_lost(Case { view, cluster, seen }, facts)
+        rules::server::member::has_lost(Case { view, cluster, seen }, facts)
     }
 
     /// Whether a server lacks transactions that originated on it and that a reachable server has. Replication cannot
@@ -642,7 +645,7 @@ pub mod upkeep {
         seen: &ClusterView,
         facts: &ServerFacts,
     ) -> bool {
-        rules::member::has_lost_its_own(Case { view, cluster, seen }, facts)
+        rules::server::member::has_lost_its_own(Case { view, cluster, seen }, facts)
     }
 
     /// Servers that readers may be sent to, in the definition's order.
@@ -651,7 +654,7 @@ pub mod upkeep {
         cluster: &'a ClusterState,
         seen: &ClusterView,
     ) -> Vec<&'a ServerName> {
-        let homes = rules::publish::reader_homes(Case { view, cluster, seen });
+        let homes = rules::routing::vip_placement::reader_homes(Case { view, cluster, seen });
         cluster
             .definition
             .servers
@@ -663,9 +666,9 @@ pub mod upkeep {
 }
 
 pub mod verdict {
-    pub use crate::decide::rules::verdict::{Outcome, Verdict, count};
+    pub use crate::decide::rules::detection::verdict::{Outcome, Verdict, count};
 }
 
 pub mod vouch {
-    pub use crate::decide::rules::vouch::{Vouches, is_older};
+    pub use crate::decide::rules::server::vouch::{Vouches, is_older};
 }

@@ -1,18 +1,23 @@
 //! The leader's loop for all clusters: when to ask for votes, when to start an attempt, and what to do next.
 
-use super::rules::routine;
+use super::rules::repair::routine;
 use super::{
     rules::{
-        abandon, aside, crash, first_commit, gate, handover, interval, learn, mail, progress,
-        prospect, publisher, reconnect, relief, replace, request, reroute, stage, successor,
-        switchover, tail, upkeep,
+        detection::{learn, reconnect, successor},
+        failover::{
+            abandon, first_commit, gate, handover, interval, mail, progress, prospect, replace,
+            request, restarted_primary, stage, switchover, tail, vip_failure,
+        },
+        repair::tasks,
+        routing::publisher,
+        server::{aside, crash},
     },
     view,
 };
 use crate::{
     decide::{
         case::Case,
-        view::{ClusterView, Move, View, Wish},
+        view::{ClusterView, Move, OperatorRequest, View},
     },
     model::{
         Actor, Answer, Ballot, Cause, ClusterName, LastAckerPolicy, Micros, Opening, Refusal,
@@ -87,41 +92,42 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
     if cluster.is_leaving() {
         return routine::next(case, term).into_iter().collect();
     }
-    let own_wish =
-        routine::wish(case).or_else(|| reroute::wish(case)).or_else(|| relief::wish(case));
-    let wish = seen.wish.as_ref().or(own_wish.as_ref());
+    let own_request = routine::request(case)
+        .or_else(|| vip_failure::request(case))
+        .or_else(|| restarted_primary::request(case));
+    let request = seen.request.as_ref().or(own_request.as_ref());
     if let Some(primary) = cluster.primary() {
-        moves.extend(ask(case, primary, wish));
+        moves.extend(ask(case, primary, request));
         moves.extend(tail::question(case));
         if let Some(successor) = successor::find(case) {
             moves.extend(successor.adoption(case).map(Move::propose));
-            moves.extend(answer_wish(case));
+            moves.extend(answer_request(case));
             return moves;
         }
         if let Some(command) = aside::record(case) {
             return vec![Move::propose(command)];
         }
-        match open(case, primary, wish) {
+        match open(case, primary, request) {
             Opened::Yes(opening) => return vec![*opening],
             Opened::Refused(refusals) => moves.extend(say_why_not(name, cluster, seen, &refusals)),
             Opened::AwaitsVotes => moves.push(say_awaiting_votes(name)),
             Opened::NoCause => {}
         }
     }
-    let replaced = replace::decide(case, seen.wish.as_ref()).and_then(Result::ok);
+    let replaced = replace::decide(case, seen.request.as_ref()).and_then(Result::ok);
     let abandoned = || abandon::for_former_primary(case).or_else(|| abandon::for_repairs(case));
     if let Some(command) = replaced.or_else(abandoned) {
         return vec![Move::propose(command)];
     }
-    moves.extend(switchover::survey_for(case, wish));
-    moves.extend(answer_wish(case));
+    moves.extend(switchover::survey_for(case, request));
+    moves.extend(answer_request(case));
     moves.extend(publisher::next(case, term));
     // A note must precede the repair task that makes its server an acker.
-    moves.extend(upkeep::records(case));
+    moves.extend(tasks::records(case));
     match &cluster.attempt {
         Some(attempt) => moves.extend(progress::next(case, attempt, term)),
         None => {
-            moves.extend(upkeep::next(case, term));
+            moves.extend(tasks::next(case, term));
             moves.extend(mail::next(case, term));
             moves.extend(learn::next(case));
             moves.extend(routine::next(case, term));
@@ -132,19 +138,20 @@ fn tick_cluster(case: Case<'_>, term: Term) -> Vec<Move> {
 }
 
 /// Asks for votes: often while the primary is suspected, and rarely while it is healthy.
-fn ask(case: Case<'_>, primary: &ServerName, wish: Option<&Wish>) -> Option<Move> {
+fn ask(case: Case<'_>, primary: &ServerName, request: Option<&OperatorRequest>) -> Option<Move> {
     let Case { view, cluster, seen } = case;
     let name = &cluster.definition.name;
     // A dry run of a switchover needs fresh votes too, because old votes do not count.
-    let is_wished = (seen.is_asked() || wish.is_some()) && cluster.attempt.is_none();
+    let is_requested = (seen.is_asked() || request.is_some()) && cluster.attempt.is_none();
     let may_supersede = cluster.attempt.as_ref().is_none_or(|attempt| {
         attempt.stage.point_of_no_return().is_some() || attempt.opening.cause.switchover().is_some()
     });
     let is_wanted = cluster.attempt.as_ref().is_some_and(progress::wants_ballots);
     let is_overridden =
-        seen.wish.as_ref().is_some_and(|wish| request::superseding(case, wish).is_some());
+        seen.request.as_ref().is_some_and(|request| request::superseding(case, request).is_some());
     let pause =
-        match is_wanted || is_overridden || (seen.doubt.is_some() || is_wished) && may_supersede {
+        match is_wanted || is_overridden || (seen.doubt.is_some() || is_requested) && may_supersede
+        {
             true => cluster.definition.policy.doubt_interval_ms.into(),
             false => CALM_ASK,
         };
@@ -163,15 +170,15 @@ enum Opened {
 
 /// Starts an attempt if there is a cause and the gate has no refusal. A primary counts as dead on two conditions: a
 /// majority votes it down, and no replica receives from it.
-fn open(case: Case<'_>, primary: &ServerName, wish: Option<&Wish>) -> Opened {
+fn open(case: Case<'_>, primary: &ServerName, request: Option<&OperatorRequest>) -> Opened {
     let Case { view, cluster, seen } = case;
     let name = &cluster.definition.name;
     let tally = seen.tally.as_ref().filter(|tally| tally.primary == *primary);
     let Some(tally) = tally else { return Opened::NoCause };
-    if let Some((cause, wish)) = overridden(case) {
-        return Opened::Yes(Box::new(opening(case, tally, cause, Some(&wish))));
+    if let Some((cause, request)) = overridden(case) {
+        return Opened::Yes(Box::new(opening(case, tally, cause, Some(&request))));
     }
-    let (cause, wish) = match &cluster.attempt {
+    let (cause, request) = match &cluster.attempt {
         Some(open) if open.stage.point_of_no_return().is_none() => {
             match open.opening.cause.switchover() {
                 Some(_) => (Cause::PrimaryDown, None),
@@ -179,16 +186,16 @@ fn open(case: Case<'_>, primary: &ServerName, wish: Option<&Wish>) -> Opened {
             }
         }
         Some(open) => (Cause::CandidateLost { superseded: open.id.clone() }, None),
-        None if wish.is_some() => {
-            let plan = wish.and_then(|wish| wish.switchover.clone());
+        None if request.is_some() => {
+            let plan = request.and_then(|request| request.switchover.clone());
             let is_deserted = gate::is_deserted(case, gate::DESERTED);
-            let is_asserted = wish.is_some_and(|wish| wish.asserted_dead);
+            let is_asserted = request.is_some_and(|request| request.asserted_dead);
             let asked = match is_asserted {
                 false if crash::is_to_be_replaced(case) => Cause::PrimaryRestarted,
                 false if is_deserted => Cause::AckersLost,
                 _ => Cause::Manual,
             };
-            (plan.map_or(asked, |plan| Cause::Switchover { plan }), wish)
+            (plan.map_or(asked, |plan| Cause::Switchover { plan }), request)
         }
         None if is_to_be_replaced(case, tally) => (Cause::PrimaryRestarted, None),
         None if is_to_be_left(case) => (Cause::AckersLost, None),
@@ -206,7 +213,9 @@ fn open(case: Case<'_>, primary: &ServerName, wish: Option<&Wish>) -> Opened {
     let refusals = match &cause {
         Cause::CandidateLost { .. } => gate::superseding(case),
         Cause::CandidateReplaced { .. } => return Opened::NoCause,
-        Cause::PrimaryRestarted | Cause::PrimaryStalled | Cause::AckersLost if wish.is_none() => {
+        Cause::PrimaryRestarted | Cause::PrimaryStalled | Cause::AckersLost
+            if request.is_none() =>
+        {
             gate::without_keys(case).into_iter().chain(prospect::too_early(case)).collect()
         }
         Cause::PrimaryDown if cluster.attempt.is_some() => gate::taking_over(case),
@@ -215,7 +224,7 @@ fn open(case: Case<'_>, primary: &ServerName, wish: Option<&Wish>) -> Opened {
         | Cause::Manual
         | Cause::PrimaryDown
         | Cause::AckersLost
-        | Cause::Switchover { .. } => request::refusals(view, name, wish),
+        | Cause::Switchover { .. } => request::refusals(view, name, request),
     };
     if !refusals.is_empty() {
         return Opened::Refused(refusals);
@@ -223,44 +232,44 @@ fn open(case: Case<'_>, primary: &ServerName, wish: Option<&Wish>) -> Opened {
     if rests_on_death && reconnect::outdates_votes(case, primary) {
         return Opened::AwaitsVotes;
     }
-    Opened::Yes(Box::new(opening(case, tally, cause, wish)))
+    Opened::Yes(Box::new(opening(case, tally, cause, request)))
 }
 
 /// An operator's failover that supersedes the open one now. The replacement of a stuck candidate comes first.
-fn overridden(case: Case<'_>) -> Option<(Cause, Wish)> {
-    let (cause, wish) = request::superseding(case, case.seen.wish.as_ref()?)?;
-    let is_replaced = matches!(replace::decide(case, Some(&wish)), Some(Ok(_)));
-    (!is_replaced && gate::overriding(case, &wish).is_empty()).then_some((cause, wish))
+fn overridden(case: Case<'_>) -> Option<(Cause, OperatorRequest)> {
+    let (cause, request) = request::superseding(case, case.seen.request.as_ref()?)?;
+    let is_replaced = matches!(replace::decide(case, Some(&request)), Some(Ok(_)));
+    (!is_replaced && gate::overriding(case, &request).is_empty()).then_some((cause, request))
 }
 
 /// The proposal that starts an attempt.
-fn opening(case: Case<'_>, tally: &Tally, cause: Cause, wish: Option<&Wish>) -> Move {
+fn opening(case: Case<'_>, tally: &Tally, cause: Cause, request: Option<&OperatorRequest>) -> Move {
     let Case { view, cluster, seen } = case;
-    let (wanted, steps) = match wish.zip(cause.switchover()) {
-        Some((wish, plan)) => {
-            (switchover::candidate(case, wish), switchover::steps(case, wish, plan))
+    let (wanted, steps) = match request.zip(cause.switchover()) {
+        Some((request, plan)) => {
+            (switchover::candidate(case, request), switchover::steps(case, request, plan))
         }
-        None => (wish.and_then(|wish| wish.wanted.clone()), stage::freeze(cluster)),
+        None => (request.and_then(|request| request.wanted.clone()), stage::freeze(cluster)),
     };
     let leaves_read_only = match (&cause, &cluster.attempt) {
         (Cause::Switchover { .. }, _) => false,
-        (Cause::CandidateLost { .. }, Some(open)) if wish.is_none() => {
+        (Cause::CandidateLost { .. }, Some(open)) if request.is_none() => {
             open.opening.leaves_read_only
         }
-        (_, _) => stage::leaves_read_only(cluster, wish),
+        (_, _) => stage::leaves_read_only(cluster, request),
     };
     let is_recent = interval::left_ms(view, cluster) > 0;
     let group = || Actor::Group;
     let opening = Opening {
-        interval_waived: wish.is_some_and(|wish| wish.interval_waived)
+        interval_waived: request.is_some_and(|request| request.interval_waived)
             || cause.switchover().is_some() && is_recent,
         cause,
         leaves_read_only,
-        actor: wish.map_or_else(group, |wish| wish.actor.clone()),
+        actor: request.map_or_else(group, |request| request.actor.clone()),
         tally: storable(tally, view.group.format),
         wanted,
-        asserted_dead: wish.is_some_and(|wish| wish.asserted_dead),
-        accepts_loss: wish.is_some_and(|wish| wish.accepts_loss),
+        asserted_dead: request.is_some_and(|request| request.asserted_dead),
+        accepts_loss: request.is_some_and(|request| request.accepts_loss),
         detected_us: seen.doubt.unwrap_or_default(),
         verdict_us: seen.asked_at.map_or(Micros(0), |at| view.now.since(at)),
         at_ms: view.group.clock_ms,
@@ -290,18 +299,18 @@ fn say_why_not(
     seen: &ClusterView,
     refusals: &[Refusal],
 ) -> Option<Move> {
-    let is_told = seen.doubt.is_some() && seen.wish.is_none() && cluster.attempt.is_none();
+    let is_told = seen.doubt.is_some() && seen.request.is_none() && cluster.attempt.is_none();
     is_told.then(|| Move::Say {
         cluster: name.clone(),
         sentence: format!("the primary may be down, but no failover starts: {}", listed(refusals)),
-        answers_wish: false,
+        answers_request: false,
     })
 }
 
 fn say_awaiting_votes(name: &ClusterName) -> Move {
     let sentence = "the primary may be down, but a server or host has just become reachable again; \
                     the leader waits for newer votes";
-    Move::Say { cluster: name.clone(), sentence: sentence.into(), answers_wish: false }
+    Move::Say { cluster: name.clone(), sentence: sentence.into(), answers_request: false }
 }
 
 fn listed(refusals: &[Refusal]) -> String {
@@ -343,28 +352,32 @@ fn is_to_be_left(case: Case<'_>) -> bool {
 }
 
 /// Answers a refused request of an operator with every reason against it.
-fn answer_wish(case: Case<'_>) -> Option<Move> {
-    let sentence = format!("refused: {}", listed(&refused_wish(case)?));
-    Some(Move::Say { cluster: case.cluster.definition.name.clone(), sentence, answers_wish: true })
+fn answer_request(case: Case<'_>) -> Option<Move> {
+    let sentence = format!("refused: {}", listed(&refused_request(case)?));
+    Some(Move::Say {
+        cluster: case.cluster.definition.name.clone(),
+        sentence,
+        answers_request: true,
+    })
 }
 
 /// The refusals behind a [`Move::Say`] that answers an operator's request in this view.
-pub fn refusals_of_wish(view: &View, cluster: &ClusterName) -> Vec<Refusal> {
-    Case::of(view, cluster).and_then(refused_wish).unwrap_or_default()
+pub fn refusals_of_request(view: &View, cluster: &ClusterName) -> Vec<Refusal> {
+    Case::of(view, cluster).and_then(refused_request).unwrap_or_default()
 }
 
 /// `None`: there is no request, it is granted, or the evidence for it is still awaited.
-fn refused_wish(case: Case<'_>) -> Option<Vec<Refusal>> {
+fn refused_request(case: Case<'_>) -> Option<Vec<Refusal>> {
     let Case { view, cluster, seen } = case;
-    let wish = seen.wish.as_ref()?;
-    let refusals = request::refusals(view, &cluster.definition.name, Some(wish));
+    let request = seen.request.as_ref()?;
+    let refusals = request::refusals(view, &cluster.definition.name, Some(request));
     let asked_for = seen.asked_at.map_or(Micros(0), |at| view.now.since(at));
     let all_voted = seen.tally.as_ref().is_some_and(Tally::is_complete);
-    let is_surveyed = wish.switchover.is_none() || switchover::is_surveyed(view, seen);
+    let is_surveyed = request.switchover.is_none() || switchover::is_surveyed(view, seen);
     let is_probed =
         seen.asked_at.is_none_or(|at| !request::awaits_probes(view, &cluster.definition.name, at));
     // No vote can change these two.
-    let is_busy = cluster.attempt.is_some() && request::superseding(case, wish).is_none()
+    let is_busy = cluster.attempt.is_some() && request::superseding(case, request).is_none()
         || cluster.primary().is_none();
     let is_final =
         is_busy || (all_voted && is_surveyed && is_probed) || asked_for >= gate::PATIENCE;

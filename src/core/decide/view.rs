@@ -21,7 +21,7 @@ use crate::{
 
 /// An operator's request for a failover or a switchover, waiting for the evidence that decides it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wish {
+pub struct OperatorRequest {
     /// The requester.
     pub actor: Actor,
     /// The requested candidate.
@@ -38,7 +38,7 @@ pub struct Wish {
     pub switchover: Option<Switchover>,
 }
 
-impl Wish {
+impl OperatorRequest {
     /// A switchover with the default options.
     pub(crate) fn switchover(actor: Actor, wanted: Option<ServerName>) -> Self {
         let deadline_ms = Switchover::DEADLINE;
@@ -144,7 +144,7 @@ pub struct ClusterView {
     /// When this manager saw an attempt being undone last.
     pub aborted_at: Option<Mono>,
     /// An operator's pending request.
-    pub wish: Option<Wish>,
+    pub request: Option<OperatorRequest>,
     /// A caller waits for a check of the sessions on the primary.
     pub is_survey_wanted: bool,
     /// The newest session check: when it began, and its result.
@@ -301,7 +301,7 @@ pub struct StepOrder {
     /// When this leader saw the attempt begin.
     pub opened_at: Option<Mono>,
     /// The step is a repair task. No attempt waits for it, and no fence came before it.
-    pub is_chore: bool,
+    pub is_repair: bool,
     /// The old primary is alive, and this attempt has made it read-only.
     pub is_handover: bool,
     /// A hook was called for this server's promotion. It may have made the server writable, or changed more.
@@ -314,14 +314,14 @@ pub struct StepOrder {
     /// The server is a replaced candidate, and may have been made writable.
     pub was_replaced: bool,
     /// What policy and the record allow this step.
-    pub leeway: Leeway,
+    pub step_options: StepOptions,
     /// The listing, for a step that writes to a publisher.
     pub publish: Option<Box<PublishOrder>>,
 }
 
 /// Where a step may differ from its usual course.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Leeway {
+pub struct StepOptions {
     /// Errant transactions with which the server may follow its source.
     pub errant: GtidSet,
     /// The tool that rebuilds the server.
@@ -444,7 +444,7 @@ pub enum Move {
         /// One sentence.
         sentence: String,
         /// The sentence answers the operator's request.
-        answers_wish: bool,
+        answers_request: bool,
     },
     /// Let another manager lead.
     HandOver {
@@ -467,7 +467,7 @@ pub const FRESH: Micros = Micros(2_500_000);
 impl ClusterView {
     /// Whether an operator waits for the answer to a request or to the dry run of a switchover.
     pub fn is_asked(&self) -> bool {
-        self.wish.is_some() || self.is_survey_wanted
+        self.request.is_some() || self.is_survey_wanted
     }
 
     /// A server's state, from a probe that began at most `age` ago.

@@ -681,18 +681,18 @@ impl ServerFacts {
     /// Whether replicas could go on behind it if it were promoted. Without GTIDs, and on MariaDB, they can be brought
     /// level before, and need only what it writes from then on.
     pub fn can_be_followed(&self) -> bool {
-        self.log_bin && (self.log_replica_updates || self.goes_by_place() || self.is_forgetful())
+        self.log_bin && (self.log_replica_updates || self.goes_by_place() || self.logs_no_updates())
     }
 
     /// A MariaDB that does not log what it replicates, as by default: of each domain it keeps the last GTID alone.
     /// A replica may begin behind it right there, and nowhere before (verified on a real server).
-    pub fn is_forgetful(&self) -> bool {
+    pub fn logs_no_updates(&self) -> bool {
         self.family() == Family::MariaDb && self.not_logging().is_some()
     }
 
     /// What it has, `replica` lacks, and would never get by following it.
     pub fn withheld_from(&self, replica: &Self) -> GtidSet {
-        if !self.is_forgetful() {
+        if !self.logs_no_updates() {
             return GtidSet::empty();
         }
         let own = self.executed.of_origins(&[&self.uuid]);
@@ -775,7 +775,7 @@ impl ServerFacts {
         if !logs.accepted.is_empty() {
             self.executed = self.executed.union(&logs.accepted);
         }
-        if self.is_forgetful() {
+        if self.logs_no_updates() {
             self.executed = self.executed.with_past(&logs.history);
         } else if !logs.history.is_subset(&self.executed) {
             let replicated = self.executed.minus(&logs.accepted);
@@ -785,10 +785,10 @@ impl ServerFacts {
         if logs.head.as_ref() == Some(&self.uuid)
             && let Some(own) = self.own_log()
         {
-            self.executed = own.joined(&logs.joints);
+            self.executed = own.joined(&logs.mappings);
             return;
         }
-        if logs.joints.is_empty() || !self.goes_by_place() {
+        if logs.mappings.is_empty() || !self.goes_by_place() {
             return;
         }
         // 5.5 names its former source until it has connected to the new one.
@@ -805,7 +805,7 @@ impl ServerFacts {
                 self.executed = self.executed.union(&before);
             }
         }
-        self.executed = self.executed.joined(&logs.joints);
+        self.executed = self.executed.joined(&logs.mappings);
     }
 
     /// Whether it can cut clients and keep them out (`offline_mode`, since MySQL 5.7).

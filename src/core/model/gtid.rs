@@ -19,7 +19,7 @@
 
 use std::{borrow::Borrow, cmp::Ordering, collections::BTreeMap, fmt, str::FromStr};
 
-pub use place::{Joint, Logs};
+pub use place::{Logs, PositionMapping};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 

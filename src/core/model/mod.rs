@@ -6,6 +6,7 @@ mod apply_rate;
 pub mod audit;
 mod audit_kind;
 pub mod ballot;
+pub mod blocker;
 pub mod channel;
 #[doc(hidden)]
 pub mod comparison;
@@ -19,7 +20,6 @@ pub mod escape;
 pub mod extra;
 pub mod facts;
 pub mod gtid;
-pub mod hindrance;
 pub mod hook;
 pub mod id;
 #[doc(hidden)]
@@ -80,6 +80,7 @@ pub use audit_kind::AuditKind;
 #[doc(hidden)]
 pub use ballot::majority;
 pub use ballot::{Answer, Ballot, CountedBallot, Evidence, Hearing, Route, Tally};
+pub use blocker::{Blocker, LoginFault};
 pub use channel::{Channel, ChannelChange, ChannelSettings, Source};
 pub use definition::{
     BinlogServer, ClusterDefinition, DeadAckerPolicy, ErrantPolicy, LastAckerPolicy, Mode,
@@ -97,8 +98,7 @@ pub use facts::{
     Applier, Boot, Conditions, Family, Inbound, LinkOptions, LogPoint, Observation, Observed,
     Receiver, ReplicaFacts, ReplicaSettings, SemiSync, ServerFacts,
 };
-pub use gtid::{GtidSet, Interval, Joint, Logs, Origin};
-pub use hindrance::{Hindrance, LoginFault};
+pub use gtid::{GtidSet, Interval, Logs, Origin, PositionMapping};
 pub use hook::{HookCall, HookDefinition, HookEvent, MhaHook, MhaScript};
 pub use id::{ClusterName, Epoch, FailoverId, ManagerId, Nonce, ServerName, StepId, Term, Token};
 #[doc(hidden)]
@@ -128,7 +128,7 @@ pub use reason::{Note, Problem, Refusal, Rejection};
 pub use receive_rate::ReceiveRate;
 pub use record::{
     Actor, Attempt, Cause, Election, EntryNine, FirstCommit, Mark, Opening, Outcome,
-    PointOfNoReturn, Ranked, Regime, Stage, StepEvidence, StepKind, StepOutcome, StepRecord,
+    PointOfNoReturn, PrimaryTerm, Ranked, Stage, StepEvidence, StepKind, StepOutcome, StepRecord,
     StepRun,
 };
 pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Obstacle, Progress, Rescue, Unit};

@@ -17,7 +17,7 @@ use super::{
 
 /// A primary that may acknowledge writes, and the ackers that a failover must stop to revoke it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Regime {
+pub struct PrimaryTerm {
     /// The primary.
     pub primary: ServerName,
     /// The epoch in which it became primary.
@@ -95,7 +95,7 @@ pub struct Election {
     /// The transactions that exist only on witnesses or on dead servers' disks. They are executed in addition to `target`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rescues: Vec<Rescue>,
-    /// The candidate does not log replicated transactions ([`super::ServerFacts::is_forgetful`]), so the other replicas
+    /// The candidate does not log replicated transactions ([`super::ServerFacts::logs_no_updates`]), so the other replicas
     /// are caught up before they are repointed.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub levels_all: bool,
@@ -258,7 +258,7 @@ pub struct Attempt {
     /// The primary it replaces.
     pub old_primary: ServerName,
     /// Every primary that the attempt must revoke, with its ackers.
-    pub revokes: Vec<Regime>,
+    pub revokes: Vec<PrimaryTerm>,
     /// The current stage.
     pub stage: Stage,
     /// The planned steps. Each stage adds its own.
@@ -411,7 +411,7 @@ impl Attempt {
     /// The transactions that a revoked server had executed when this attempt, holding its lock, found it to be a
     /// read-only replica. This applies only to a replaced candidate and to the old primary of a switchover.
     pub fn stood_down(&self, server: &ServerName) -> Option<&GtidSet> {
-        self.revokes.iter().find(|regime| regime.primary == *server)?;
+        self.revokes.iter().find(|primary_term| primary_term.primary == *server)?;
         match self.frozen().remove(server)? {
             StepEvidence::Server { executed, read_only, .. } => read_only.then_some(executed),
             StepEvidence::Host { .. }

@@ -34,7 +34,7 @@ impl Appliers {
         };
         let errors = member.doubt.errors;
         seen.applier_errors.retain(|name, known| name != server || *known == errors);
-        let is_left_alone = state.attempt.is_none() && !state.chores.contains_key(server);
+        let is_left_alone = state.attempt.is_none() && !state.repairs.contains_key(server);
         let later = Answer {
             counts: (errors, member.replacements),
             next_step: is_left_alone.then_some(state.next_seq),

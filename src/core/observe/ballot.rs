@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Observer, change};
 use crate::{
-    decide::{readiness, rules::member, view::FRESH},
+    decide::{readiness, rules::server::member, view::FRESH},
     model::{
         Answer, Ballot, ClusterName, Epoch, Evidence, Hearing, ManagerId, Micros, Mono, Nonce,
         ServerName, Tally,
@@ -119,7 +119,7 @@ impl Observer {
         watch.tally = Some(Tally { primary: primary.clone(), epoch, nonce, voters, ballots });
         watch.view.last_ask = Some(now);
         let is_urgent = watch.trouble(now).is_some();
-        if is_urgent || watch.view.wish.is_some() {
+        if is_urgent || watch.view.request.is_some() {
             watch.view.asked_at.get_or_insert(now);
         }
         Question { cluster, primary: primary.clone(), epoch, nonce, sent: now, is_urgent }

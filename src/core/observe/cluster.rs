@@ -15,7 +15,7 @@ use crate::{
         ClusterView,
         ackers::Attendance,
         hear::Tracker,
-        rules::{harden, member},
+        rules::server::{harden, member},
         suspect::PingHistory,
         view::{FRESH, WitnessProbe},
         vouch::Vouches,
@@ -165,7 +165,9 @@ impl Watch {
                 self.view.seen_writable = Some(look.at);
                 self.view.writable_start = facts.conditions.started_at.or(self.view.writable_start);
             }
-            match facts.is_writable() || crate::decide::rules::publish::is_replicating(facts) {
+            match facts.is_writable()
+                || crate::decide::rules::routing::vip_placement::is_replicating(facts)
+            {
                 true => _ = self.view.stale_since.remove(&look.server),
                 false => _ = self.view.stale_since.entry(look.server.clone()).or_insert(look.at),
             }
@@ -176,17 +178,20 @@ impl Watch {
             }
             self.note_kills(state, &look, facts, now);
         }
-        if let Some(regime) = state.regime() {
+        if let Some(primary_term) = state.primary_term() {
             self.vouches.know_witnesses(state.witnesses.values().map(|it| &it.definition));
-            self.vouches.know_primary(&regime.primary, member::known_uuid(state, &regime.primary));
+            self.vouches.know_primary(
+                &primary_term.primary,
+                member::known_uuid(state, &primary_term.primary),
+            );
             self.vouches.know_moves(state);
-            self.vouches.record_ended(regime, &look, now);
-            if let Some(primary) = state.definition.server(&regime.primary) {
-                self.attendance.record(regime, (&primary.host, primary.port), &look);
+            self.vouches.record_ended(primary_term, &look, now);
+            if let Some(primary) = state.definition.server(&primary_term.primary) {
+                self.attendance.record(primary_term, (&primary.host, primary.port), &look);
                 self.view.absent = self.attendance.absent();
                 self.view.stuck = self.attendance.stuck();
             }
-            self.misses_acker = rest::misses_acker(regime, &self.view);
+            self.misses_acker = rest::misses_acker(primary_term, &self.view);
         }
         if self.catch_up.record(state, &self.view, &look) {
             self.view.progress_at = now;
@@ -237,13 +242,13 @@ impl Watch {
         if self.view.witnesses.get(name).is_some_and(|old| probe.at < old.at) {
             return false;
         }
-        if let Some((regime, primary)) =
-            state.regime().zip(state.primary().and_then(|it| state.definition.server(it)))
+        if let Some((primary_term, primary)) =
+            state.primary_term().zip(state.primary().and_then(|it| state.definition.server(it)))
         {
             let copy = probe.seen.as_ref().ok().and_then(|facts| facts.copy.as_ref());
             let acknowledges =
                 copy.is_some_and(|it| it.acknowledges_to((&primary.host, primary.port)));
-            self.attendance.note(regime, name, acknowledges, probe.at);
+            self.attendance.note(primary_term, name, acknowledges, probe.at);
             if let Some(copy) = copy.filter(|_| acknowledges) {
                 // The position of a witness stays at the end of its last whole transaction. Heartbeats move only a few bytes.
                 let read = crate::model::LogPoint {
@@ -253,7 +258,7 @@ impl Watch {
                 self.attendance.note_position(name, (&read, &copy.holding.received), probe.at);
             }
             self.view.absent = self.attendance.absent();
-            self.misses_acker = rest::misses_acker(regime, &self.view);
+            self.misses_acker = rest::misses_acker(primary_term, &self.view);
         }
         self.view.tried(Route::Witness(name.clone()), probe.seen.is_ok(), now);
         if let Ok(facts) = &probe.seen {
@@ -268,7 +273,7 @@ impl Watch {
 
     /// Updates [`ClusterView::paired`].
     fn note_pairs(&mut self, state: &ClusterState) {
-        let epoch = state.regime().map(|it| it.epoch);
+        let epoch = state.primary_term().map(|it| it.epoch);
         let copies =
             self.view.witnesses.values().filter_map(|it| it.seen.as_ref().ok()?.copy.as_ref());
         let mut earlier = GtidSet::empty();
@@ -372,7 +377,7 @@ impl Watch {
         };
         if has_risen && state.primary() == Some(&look.server) && is_unreceived() {
             let mut changes = self.view.ended.values().chain([&self.view.progress_at]);
-            let is_quiet = state.attempt.is_none() && !state.chores.contains_key(&look.server);
+            let is_quiet = state.attempt.is_none() && !state.repairs.contains_key(&look.server);
             if is_quiet && changes.all(|at| *at < before.at) {
                 self.view.killed_at = Some(now);
             }
@@ -411,7 +416,7 @@ impl Watch {
             changes.begin(account, AccountChange::Named);
         }
         changes.end_all(now);
-        for step in cluster.chores.values() {
+        for step in cluster.repairs.values() {
             let Some((account, change)) = AccountChange::of(&step.goal) else { continue };
             if step.has_failed() {
                 changes.cancel(account, change);
@@ -430,7 +435,7 @@ impl Watch {
         self.forget_witnesses(cluster);
         self.forget_fence_agents(&cluster.definition);
         self.follow_accounts(cluster, now);
-        let lasting = cluster.chores.values().filter(|it| {
+        let lasting = cluster.repairs.values().filter(|it| {
             use StepKind::{Examine, Follow, Rebuild, SaveExtra, StartServer};
             matches!(
                 it.goal,
@@ -441,7 +446,7 @@ impl Watch {
         // A task leaves the record a moment before its run ends.
         self.in_series.retain(|it| self.view.running.contains_key(it));
         self.in_series
-            .extend(cluster.chores.values().filter(|it| is_in_series(it)).map(|it| it.id));
+            .extend(cluster.repairs.values().filter(|it| is_in_series(it)).map(|it| it.id));
         // An undrain may come before the server's next probe, and the change must not be recorded again then.
         self.view.interferences.retain(|server, (change, _)| {
             cluster.members.get(server).is_some_and(|it| !it.allows_for(*change))
@@ -472,14 +477,14 @@ impl Watch {
         self.view.last_opened = Some((started.epoch(), now));
         self.view.running.clear();
         self.view.ended.clear();
-        self.view.wish = None;
+        self.view.request = None;
         Some(started.id.clone())
     }
 
     pub(super) fn snapshot(&mut self, cluster: &ClusterState, now: Mono) -> ClusterView {
         self.follow_primary(cluster);
         let doubt = self.trouble(now).map(|since| now.since(since));
-        if doubt.is_none() && self.view.wish.is_none() {
+        if doubt.is_none() && self.view.request.is_none() {
             self.view.asked_at = None;
         }
         let aged = |(id, (ballot, sent)): (&ManagerId, &(Ballot, Mono))| {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    decide::{ClusterView, rules::aside},
+    decide::{ClusterView, rules::server::aside},
     model::{
         Applier, Epoch, Family, Interference, Micros, Mono, Observation, Outcome, ServerFacts,
         ServerName, StepKind,
@@ -38,7 +38,7 @@ struct Work {
 
 impl Work {
     fn of(state: &ClusterState, server: &ServerName, member: &Member) -> Self {
-        let goal = state.chores.get(server).map(|it| &it.goal);
+        let goal = state.repairs.get(server).map(|it| &it.goal);
         let history = state.is_primary(server)
             || member.way_back.is_copying
             || member.is_half_rebuilt

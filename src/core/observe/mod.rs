@@ -30,7 +30,7 @@ pub use self::ballot::Question;
 use self::{cluster::Watch, leadership::Leadership};
 use crate::{
     decide::{
-        ClusterView, StepOrder, View, Wish,
+        ClusterView, OperatorRequest, StepOrder, View,
         suspect::{Ping, PingHistory},
         view::{FRESH, WitnessProbe},
     },
@@ -232,7 +232,7 @@ impl Observer {
         let is_awaited = watch.trouble(now).is_some_and(|since| now.since(since) < FRESH)
             && state.attempt.is_none();
         let is_changing = state.attempt.is_some()
-            || state.chores.contains_key(name)
+            || state.repairs.contains_key(name)
             || now.since(watch.view.progress_at) < FRESH;
         let pause = match (answers && is_awaited, answers && (is_changing || is_news)) {
             (true, _) => policy.doubt_interval_ms,
@@ -256,14 +256,14 @@ impl Observer {
     /// An acker's relay log is about to be known as intact. Until then a failover would be refused.
     pub fn awaits_vouching(&self, state: &ClusterState) -> bool {
         let watch = self.clusters.get(&state.definition.name);
-        watch.zip(state.regime()).is_some_and(|(watch, regime)| {
+        watch.zip(state.primary_term()).is_some_and(|(watch, primary_term)| {
             let seen = &watch.view;
             // The primary counts a drained replica until that replica's new connection has replaced the old one.
             let is_settling = seen.unarmed.is_some()
-                && seen.observations.get(&regime.primary).is_some_and(|look| {
+                && seen.observations.get(&primary_term.primary).is_some_and(|look| {
                     look.seen.is_ok() && seen.ended.values().any(|at| look.at.since(*at) < FRESH)
                 });
-            is_settling || watch.vouches.is_awaited(regime, seen.observations.values())
+            is_settling || watch.vouches.is_awaited(primary_term, seen.observations.values())
         })
     }
 
@@ -331,17 +331,17 @@ impl Observer {
     }
 
     /// Takes an operator's request. Only votes that are asked for from now on count for it.
-    pub fn wish(&mut self, cluster: &ClusterName, wish: Wish, now: Mono) {
+    pub fn submit(&mut self, cluster: &ClusterName, request: OperatorRequest, now: Mono) {
         let watch = self.watch(cluster, now);
-        watch.view.wish = Some(wish);
+        watch.view.request = Some(request);
         (watch.view.survey, watch.view.last_survey, watch.view.asked_at) = (None, None, None);
         watch.discard_votes();
     }
 
     /// The operator's request has been refused or withdrawn.
-    pub fn end_wish(&mut self, cluster: &ClusterName) {
+    pub fn end_request(&mut self, cluster: &ClusterName) {
         if let Some(seen) = self.seen_mut(cluster) {
-            (seen.wish, seen.asked_at) = (None, None);
+            (seen.request, seen.asked_at) = (None, None);
         }
     }
 

@@ -9,10 +9,15 @@ use super::change::{self, Due};
 use crate::{
     decide::{
         ClusterView,
-        rules::{doubt, learn, lease, listing, mail, witness},
+        rules::{
+            detection::learn,
+            failover::mail,
+            routing::listing,
+            server::{doubt, lease, witness},
+        },
         view::FRESH,
     },
-    model::{Applier, Hearing, Micros, Mono, Receiver, Regime, ServerDefinition, ServerName},
+    model::{Applier, Hearing, Micros, Mono, PrimaryTerm, Receiver, ServerDefinition, ServerName},
     state::{ClusterState, Member, Standing},
 };
 
@@ -32,16 +37,16 @@ pub fn is_at_rest(
     leads_since: Mono,
     now: Mono,
 ) -> bool {
-    let Some(regime) = cluster.regime() else { return false };
-    let is_in_place = |server| is_in_place(cluster, seen, (server, &regime.primary), now);
+    let Some(primary_term) = cluster.primary_term() else { return false };
+    let is_in_place = |server| is_in_place(cluster, seen, (server, &primary_term.primary), now);
     matches!(change::due(cluster, seen, Some(now), now), Due::Votes(_))
         && has_no_work_on_record(cluster)
         && seen.lost.is_empty()
         && seen.stuck.is_none()
         // The note of a new acker's process ends with that process's age, which no poll reports as a change.
-        && regime.ackers.iter().filter_map(|it| cluster.members.get(it)).all(|it| it.entrant.is_none())
-        && !misses_acker(regime, seen)
-        && !has_silent_acker(regime, hearing)
+        && primary_term.ackers.iter().filter_map(|it| cluster.members.get(it)).all(|it| it.entrant.is_none())
+        && !misses_acker(primary_term, seen)
+        && !has_silent_acker(primary_term, hearing)
         && cluster.definition.servers.iter().all(is_in_place)
         && cluster.witnesses.keys().all(|name| {
             witness::is_in_place(cluster, seen, name, now)
@@ -49,23 +54,23 @@ pub fn is_at_rest(
         })
         && witness::diverged(cluster, seen).is_empty()
         && !lease::has_run_out(cluster, seen, leads_since, now)
-        && !learn::awaits_audit(seen, &regime.primary, leads_since)
+        && !learn::awaits_audit(seen, &primary_term.primary, leads_since)
 }
 
 /// Whether commits wait for acknowledgements, and an acker gives none.
-pub(super) fn misses_acker(regime: &Regime, seen: &ClusterView) -> bool {
-    regime.acks > 0 && regime.ackers.iter().any(|name| seen.absent.contains_key(name))
+pub(super) fn misses_acker(primary_term: &PrimaryTerm, seen: &ClusterView) -> bool {
+    primary_term.acks > 0 && primary_term.ackers.iter().any(|name| seen.absent.contains_key(name))
 }
 
 /// The receiver of such an acker still counts as connected, so its polls show no change.
-fn has_silent_acker(regime: &Regime, hearing: &BTreeMap<ServerName, Hearing>) -> bool {
-    regime.ackers.iter().any(|name| matches!(hearing.get(name), Some(Hearing::Silent { .. })))
+fn has_silent_acker(primary_term: &PrimaryTerm, hearing: &BTreeMap<ServerName, Hearing>) -> bool {
+    primary_term.ackers.iter().any(|name| matches!(hearing.get(name), Some(Hearing::Silent { .. })))
 }
 
 fn has_no_work_on_record(cluster: &ClusterState) -> bool {
     let is_settled =
         |member: &Member| member.standing == Standing::Member && member.rejoin.is_none();
-    cluster.chores.is_empty()
+    cluster.repairs.is_empty()
         && cluster.running_routine().is_none()
         && cluster.owed_calls.is_empty()
         && !doubt::awaits_pass(cluster)
@@ -120,7 +125,7 @@ mod tests {
     fn healthy_cluster_is_at_rest_although_one_replica_is_no_acker() {
         assert!(rests(|_, _| {}));
         assert!(rests(|cluster, seen| {
-            cluster.regimes.last_mut().unwrap().ackers.remove(&name(3));
+            cluster.primary_terms.last_mut().unwrap().ackers.remove(&name(3));
             seen.absent.insert(name(3), LONG_AGO);
         }));
     }

@@ -83,10 +83,10 @@ impl GroupState {
             Command::Lapse { cluster, epoch, server, at_us } => {
                 self.cluster_mut(&cluster)?.lapse(epoch, server, at_us, term)
             }
-            Command::PlanChore { cluster, epoch, planned } => {
-                self.cluster_mut(&cluster)?.plan_chore(epoch, planned)
+            Command::PlanRepair { cluster, epoch, planned } => {
+                self.cluster_mut(&cluster)?.plan_repair(epoch, planned)
             }
-            Command::DropChore { cluster, step } => self.cluster_mut(&cluster)?.drop_chore(step),
+            Command::DropRepair { cluster, step } => self.cluster_mut(&cluster)?.drop_repair(step),
             Command::Quarantine { cluster, epoch, server, errant } => {
                 self.cluster_mut(&cluster)?.quarantine(epoch, &server, errant, format)
             }

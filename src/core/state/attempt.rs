@@ -8,7 +8,7 @@ use super::{
 };
 use crate::model::{
     Actor, Attempt, Cause, Election, Epoch, FailoverId, GtidSet, Mark, Micros, Opening, Outcome,
-    PointOfNoReturn, Refusal, Regime, Rejection, Rescue, ServerName, Stage, StepId, StepKind,
+    PointOfNoReturn, PrimaryTerm, Refusal, Rejection, Rescue, ServerName, Stage, StepId, StepKind,
     StepRecord, Term,
 };
 
@@ -24,12 +24,12 @@ impl ClusterState {
         self.same_epoch(expected)?;
         self.is_own()?;
         let refused = |refusal| Err(Rejection::Refused { refusal });
-        let Some(regime) = self.regimes.last() else {
+        let Some(primary_term) = self.primary_terms.last() else {
             return refused(Refusal::NoPrimary {
                 why: "the managers have not identified a primary yet".into(),
             });
         };
-        let old_primary = regime.primary.clone();
+        let old_primary = primary_term.primary.clone();
         let is_superseding =
             matches!(opening.cause, Cause::CandidateLost { .. } | Cause::CandidateReplaced { .. })
                 || opening.cause == Cause::Manual && self.attempt.is_some();
@@ -62,7 +62,7 @@ impl ClusterState {
             self.remember(open);
         }
         let id = FailoverId { cluster: self.definition.name.clone(), epoch: self.epoch };
-        self.chores.clear();
+        self.repairs.clear();
         self.attempt = Some(Attempt {
             id: id.clone(),
             mode: self.definition.mode,
@@ -155,7 +155,7 @@ impl ClusterState {
             return Err(Rejection::WrongStage { why });
         }
         let entry = PointOfNoReturn { election: election.clone(), executed };
-        let mut new = Regime {
+        let mut new = PrimaryTerm {
             paired: BTreeSet::new(),
             primary: entry.election.candidate.clone(),
             epoch,
@@ -175,9 +175,9 @@ impl ClusterState {
         let is_planned = attempt.opening.cause.switchover().is_some();
         attempt.enter(Stage::Promote { entry }, at_us, term);
         self.carry_witnesses(&election, &mut new);
-        for regime in &mut self.regimes {
-            regime.recruited.extend(recruits.intersection(&regime.ackers).cloned());
-            regime.closed_with.get_or_insert_with(|| covered.clone());
+        for primary_term in &mut self.primary_terms {
+            primary_term.recruited.extend(recruits.intersection(&primary_term.ackers).cloned());
+            primary_term.closed_with.get_or_insert_with(|| covered.clone());
         }
         let ackers = self.members.iter_mut().filter(|(name, _)| election.ackers.contains(*name));
         ackers.for_each(|(_, member)| member.recall());
@@ -193,7 +193,7 @@ impl ClusterState {
             // The next repair task sets the delay again.
             member.way_back = Default::default();
         }
-        self.regimes.push(new);
+        self.primary_terms.push(new);
         if !is_planned {
             self.last_failover = Some(LastFailover::begun(epoch, clock_ms));
         }
@@ -282,7 +282,7 @@ impl ClusterState {
             Outcome::Aborted { .. } | Outcome::Superseded { .. } => {
                 // The failover that this attempt was to supersede was not completed. Formats without an archive also end the
                 // interval of an earlier failover, after a superseded switchover.
-                let mut superseded = self.regimes.iter().skip(1);
+                let mut superseded = self.primary_terms.iter().skip(1);
                 let is_older = self.archive.is_none();
                 self.last_failover
                     .take_if(|last| superseded.any(|it| is_older || it.epoch == last.epoch));
@@ -298,10 +298,10 @@ impl ClusterState {
     /// Keeps only the newest primary on record. The older ones are revoked permanently. A server that does not
     /// replicate from the new primary must rejoin.
     pub(super) fn establish(&mut self, left_behind: &BTreeSet<ServerName>) {
-        let Some(new) = self.regimes.pop() else { return };
+        let Some(new) = self.primary_terms.pop() else { return };
         self.owed_calls.clear();
         self.compare_with_new_primary(&new.primary);
-        let replaced = self.regimes.drain(..).map(|regime| regime.primary);
+        let replaced = self.primary_terms.drain(..).map(|primary_term| primary_term.primary);
         let replaced: BTreeSet<_> = replaced.filter(|name| *name != new.primary).collect();
         let followed = self.attempt.iter().flat_map(|attempt| &attempt.steps);
         let is_behind = |step: &&StepRecord| matches!(&step.goal, StepKind::Follow { source, .. } if *source == new.primary);
@@ -325,7 +325,7 @@ impl ClusterState {
                 member.standing = Standing::Former { vips_dropped };
             }
         }
-        self.regimes.push(new);
+        self.primary_terms.push(new);
     }
 
     /// Numbers steps and adds them to the open attempt.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{ClusterState, Member, Reply, Standing, apply::Applied};
-use crate::model::{Actor, Epoch, GtidSet, Interference, Regime, Rejection, ServerName};
+use crate::model::{Actor, Epoch, GtidSet, Interference, PrimaryTerm, Rejection, ServerName};
 
 impl ClusterState {
     /// Takes a replica out of service as a drain does, or returns it. Unlike a drain, this may take the last acker.
@@ -34,7 +34,7 @@ impl ClusterState {
             }
             self.close_tail(server, None);
         }
-        self.chores.remove(server);
+        self.repairs.remove(server);
         Ok(Reply::Ok)
     }
 
@@ -60,7 +60,7 @@ impl ClusterState {
         // The move has changed the channels. A server that does not follow the new primary is repaired.
         let is_of_move = |it: &&mut Member| it.aside < Some(Interference::HistoryReplaced);
         self.members.values_mut().filter(is_of_move).for_each(Member::recall);
-        let mut regime = Regime {
+        let mut primary_term = PrimaryTerm {
             ackers: self.definition.ack_quorum(&primary).ackers.into_owned(),
             primary,
             paired: BTreeSet::new(),
@@ -72,10 +72,10 @@ impl ClusterState {
             recruited: BTreeSet::new(),
             closed_with: None,
         };
-        self.adopt_witnesses(&mut regime);
-        self.compare_with_new_primary(&regime.primary);
-        (self.epoch, self.regimes) = (epoch, vec![regime]);
-        self.chores.clear();
+        self.adopt_witnesses(&mut primary_term);
+        self.compare_with_new_primary(&primary_term.primary);
+        (self.epoch, self.primary_terms) = (epoch, vec![primary_term]);
+        self.repairs.clear();
         self.owed_calls.clear();
         Ok(Reply::Ok)
     }

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::{HeldDuties, LastFailover, history::Archive, lease::Runs, shared::Shared};
 use crate::model::{
     Actor, Attempt, Cause, ClusterDefinition, Discard, Election, Epoch, Files, Findings, GtidSet,
-    Guard, Joint, Outcome, Regime, Rejoin, Saved, ServerName, StepId, StepKind, StepRecord, Traits,
-    Vip,
+    Guard, Outcome, PositionMapping, PrimaryTerm, Rejoin, Saved, ServerName, StepId, StepKind,
+    StepRecord, Traits, Vip,
     comparison::{Compared, Pass},
 };
 
@@ -58,7 +58,7 @@ pub struct Member {
     /// How an operator had it back last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejoined: Option<Rejoin>,
-    /// A chore that stops its replication threads for a moment was begun and has not ended well: if
+    /// A repair task that stops its replication threads for a moment was begun and has not ended well: if
     /// they are off, no person need have stopped them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_half_linked: bool,
@@ -183,7 +183,8 @@ pub struct ClusterState {
     pub epoch: Epoch,
     /// Who may acknowledge writes. Empty: no primary adopted yet. More than one only between
     /// the point of no return and the closing of an attempt.
-    pub regimes: Vec<Regime>,
+    #[serde(rename = "regimes")]
+    pub primary_terms: Vec<PrimaryTerm>,
     /// Every defined server.
     pub members: BTreeMap<ServerName, Member>,
     /// The defined witnesses, and those that are being removed.
@@ -204,7 +205,8 @@ pub struct ClusterState {
     /// The open attempt.
     pub attempt: Option<Attempt>,
     /// Steps outside attempts, one per server.
-    pub chores: BTreeMap<ServerName, StepRecord>,
+    #[serde(rename = "chores")]
+    pub repairs: BTreeMap<ServerName, StepRecord>,
     /// For each server the members whose replication accounts were locked there, or are being
     /// locked: they are let in again when they are back.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -212,7 +214,8 @@ pub struct ClusterState {
     /// Where the logs of its primaries meet, oldest first; empty: its servers have GTIDs, or it has had
     /// one primary only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub joints: Vec<Joint>,
+    #[serde(rename = "joints")]
+    pub mappings: Vec<PositionMapping>,
     /// The last [`ClusterState::HISTORY`] closed attempts, the newest last.
     pub history: VecDeque<Shared<Attempt>>,
     /// Older attempts that a rule still needs. `None`: the group's format has no archive.
@@ -262,14 +265,14 @@ impl ClusterState {
             definition,
             version: 1,
             epoch: Epoch(0),
-            regimes: Vec::new(),
+            primary_terms: Vec::new(),
             pause: None,
             pause_ends_ms: None,
             last_failover: None,
             attempt: None,
-            chores: BTreeMap::new(),
+            repairs: BTreeMap::new(),
             locks: BTreeMap::new(),
-            joints: Vec::new(),
+            mappings: Vec::new(),
             history: VecDeque::new(),
             archive: None,
             duties: None,
@@ -286,19 +289,19 @@ impl ClusterState {
         cluster
     }
 
-    /// The primary in force: of the newest regime.
+    /// The primary in force: of the newest primary term.
     pub fn primary(&self) -> Option<&ServerName> {
-        self.regime().map(|regime| &regime.primary)
+        self.primary_term().map(|primary_term| &primary_term.primary)
     }
 
-    /// The newest regime.
-    pub fn regime(&self) -> Option<&Regime> {
-        self.regimes.last()
+    /// The newest primary term.
+    pub fn primary_term(&self) -> Option<&PrimaryTerm> {
+        self.primary_terms.last()
     }
 
     /// Whether a server is primary, or was and is being replaced.
     pub fn is_primary(&self, server: &ServerName) -> bool {
-        self.regimes.iter().any(|regime| regime.primary == *server)
+        self.primary_terms.iter().any(|primary_term| primary_term.primary == *server)
     }
 
     /// The old primary of a switchover past the point of no return whose candidate was lost: closed by its own word,
@@ -312,7 +315,7 @@ impl ClusterState {
             attempts.find(|it| it.closed().is_some() && it.stage.point_of_no_return().is_some())?;
         let plan = switched.opening.cause.switchover()?;
         let old = &switched.old_primary;
-        let mut replaced = self.regimes.iter().rev().skip(1);
+        let mut replaced = self.primary_terms.iter().rev().skip(1);
         let is_there = replaced.any(|it| it.primary == *old && it.closed_with.is_some());
         (is_there && !plan.leaves_old).then_some(old)
     }
@@ -333,19 +336,21 @@ impl ClusterState {
 
     /// A candidate that was replaced before the point of no return may be elected after all.
     fn was_elected_again(&self, server: &ServerName) -> bool {
-        let regime = self.regimes.iter().rfind(|regime| regime.primary == *server);
-        regime.is_some_and(|regime| {
-            let next = self.attempt_of(regime.epoch.next()).map(|attempt| &attempt.opening.cause);
+        let primary_term =
+            self.primary_terms.iter().rfind(|primary_term| primary_term.primary == *server);
+        primary_term.is_some_and(|primary_term| {
+            let next =
+                self.attempt_of(primary_term.epoch.next()).map(|attempt| &attempt.opening.cause);
             !matches!(next, Some(Cause::CandidateReplaced { .. }))
         })
     }
 
-    /// The regimes that an attempt opened now has to revoke. One that was to acknowledge for the newest
+    /// The primary terms that an attempt opened now has to revoke. One that was to acknowledge for the newest
     /// primary, and that nobody began to put behind it, has acknowledged nothing for it and never will.
-    pub fn to_revoke(&self) -> Vec<Regime> {
-        let mut regimes = self.regimes.clone();
-        let (Some(old), Some(newest)) = (self.stepped_down(), regimes.last_mut()) else {
-            return regimes;
+    pub fn to_revoke(&self) -> Vec<PrimaryTerm> {
+        let mut primary_terms = self.primary_terms.clone();
+        let (Some(old), Some(newest)) = (self.stepped_down(), primary_terms.last_mut()) else {
+            return primary_terms;
         };
         let mut steps = self.attempt.iter().flat_map(|attempt| &attempt.steps);
         let was_put_behind = steps.any(|step| {
@@ -355,7 +360,7 @@ impl ClusterState {
         if !was_put_behind {
             newest.ackers.remove(old);
         }
-        regimes
+        primary_terms
     }
 
     /// See [`Member::is_unflushed`].
@@ -375,17 +380,23 @@ impl ClusterState {
         self.definition.writer.iter().chain(&self.definition.readers).cloned().collect()
     }
 
-    /// A step of the open attempt, a chore, or a step that outlives its closed attempt.
+    /// A step of the open attempt, a repair task, or a step that outlives its closed attempt.
     pub fn step(&self, id: StepId) -> Option<&StepRecord> {
         let planned = self.attempt.iter().flat_map(|attempt| &attempt.steps);
         let closed = self.history.iter().rev().flat_map(|attempt| &attempt.steps);
         let late = closed.filter(|step| step.goal.outlives_attempt());
-        planned.chain(self.chores.values()).chain(late).find(|step| step.id == id)
+        planned.chain(self.repairs.values()).chain(late).find(|step| step.id == id)
     }
 
     /// How the newest primary was chosen; `None`: it was adopted, or that is on record no more.
     pub fn election(&self) -> Option<&Election> {
-        Some(&self.attempt_of(self.regimes.last()?.epoch)?.stage.point_of_no_return()?.election)
+        Some(
+            &self
+                .attempt_of(self.primary_terms.last()?.epoch)?
+                .stage
+                .point_of_no_return()?
+                .election,
+        )
     }
 }
 

@@ -232,7 +232,8 @@ pub enum Command {
         at_us: Option<Micros>,
     },
     /// Something to be put right outside an attempt: one step, one per server at a time.
-    PlanChore {
+    #[serde(rename = "plan_chore")]
+    PlanRepair {
         /// The cluster.
         cluster: ClusterName,
         /// The epoch that the decision was made in.
@@ -240,8 +241,9 @@ pub enum Command {
         /// The step.
         planned: Planned,
     },
-    /// A chore that is not running any more, and that nobody needs.
-    DropChore {
+    /// A repair task that is not running any more, and that nobody needs.
+    #[serde(rename = "drop_chore")]
+    DropRepair {
         /// The cluster.
         cluster: ClusterName,
         /// The step.
@@ -549,8 +551,8 @@ impl Command {
             | Command::CloseAttempt { cluster, .. }
             | Command::Guard { cluster, .. }
             | Command::Lapse { cluster, .. }
-            | Command::PlanChore { cluster, .. }
-            | Command::DropChore { cluster, .. }
+            | Command::PlanRepair { cluster, .. }
+            | Command::DropRepair { cluster, .. }
             | Command::Quarantine { cluster, .. }
             | Command::Rejoin { cluster, .. }
             | Command::Abandon { cluster, .. }
@@ -594,7 +596,7 @@ impl Command {
             | Command::PassPointOfNoReturn { steps, .. }
             | Command::EnterRepoint { steps, .. }
             | Command::Undo { steps, .. } => steps,
-            Command::PlanChore { planned, .. } => std::slice::from_ref(planned),
+            Command::PlanRepair { planned, .. } => std::slice::from_ref(planned),
             _ => &[],
         }
     }
@@ -622,7 +624,7 @@ impl Command {
                 (GroupState::RECORDS_ROUTINES, election.may_lack_rows),
                 (GroupState::TOLERATES_ERRANT, !election.errant.is_empty()),
             ]),
-            Command::DropChore { .. } => 2,
+            Command::DropRepair { .. } => 2,
             Command::LearnDuties { duties, .. } if duties.omitted_events.is_some() => {
                 GroupState::COUNTS_OMITTED_EVENTS
             }
@@ -672,7 +674,7 @@ impl Command {
             | Command::CloseAttempt { .. }
             | Command::Guard { .. }
             | Command::Lapse { .. }
-            | Command::PlanChore { .. }
+            | Command::PlanRepair { .. }
             | Command::Quarantine { .. }
             | Command::Rejoin { .. }
             | Command::LeaveOut { .. }
@@ -704,8 +706,8 @@ impl Command {
             Command::CloseAttempt { .. } => "close_attempt",
             Command::Guard { .. } => "guard",
             Command::Lapse { .. } => "lapse",
-            Command::PlanChore { .. } => "plan_chore",
-            Command::DropChore { .. } => "drop_chore",
+            Command::PlanRepair { .. } => "plan_chore",
+            Command::DropRepair { .. } => "drop_chore",
             Command::Quarantine { .. } => "quarantine",
             Command::Rejoin { .. } => "rejoin",
             Command::LeaveOut { .. } => "leave_out",

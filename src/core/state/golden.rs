@@ -38,7 +38,7 @@ fn all_stages() -> GroupState {
     out
 }
 
-/// Closed attempts, standings, chores, a pause.
+/// Closed attempts, standings, repair tasks, a pause.
 fn calm() -> Group {
     let mut group = Group::repointing();
     let (cluster, epoch) = (ClusterName::from("app1"), Epoch(1));
@@ -49,7 +49,7 @@ fn calm() -> Group {
     let cluster = ClusterName::from("app1");
     let goal = StepKind::Follow { source: name(2), acker: true, options: LinkOptions::default() };
     let planned = Planned { target: name(3), goal };
-    group.apply(Command::PlanChore { cluster, epoch, planned });
+    group.apply(Command::PlanRepair { cluster, epoch, planned });
     let (cluster, reason) = (ClusterName::from("app1"), "disks".into());
     group.apply(Command::Pause { cluster, actor: ann(), reason });
     group
@@ -132,7 +132,7 @@ fn commands_of_later_formats_are_written_as_they_were_and_read_back() {
     let (acks, ackers, recruits) = (1, names(&[3]), names(&[2, 3]));
     let ready = Planned { target: name(2), goal: StepKind::MakeReady { acks, ackers, recruits } };
     let commands = vec![
-        Command::DropChore { cluster: cluster.clone(), step },
+        Command::DropRepair { cluster: cluster.clone(), step },
         open,
         Command::ApplyDefinition { definition: Box::new(named), actor: ann(), replaces: None },
         Command::PassPointOfNoReturn {
@@ -197,7 +197,7 @@ fn commands_of_formats_12_and_13_are_written_as_they_were_and_read_back() {
             policy.layout.zones.insert(name(1), "east".into());
         }),
         define(|policy| (policy.fast_catch_up, policy.needs_sync_relay_log) = (false, false)),
-        Command::PlanChore { cluster: "app1".into(), epoch: Epoch(1), planned },
+        Command::PlanRepair { cluster: "app1".into(), epoch: Epoch(1), planned },
     ];
     assert_eq!(commands.iter().map(Command::since).collect::<Vec<_>>(), [12, 13, 13]);
     assert_eq!(compared(&path, &commands), commands);
@@ -270,7 +270,7 @@ fn commands_of_formats_15_to_17_are_written_as_they_were_and_read_back() {
         change(&mut definition.policy);
         Command::ApplyDefinition { definition, actor: ann(), replaces: None }
     };
-    let plan = |goal| Command::PlanChore {
+    let plan = |goal| Command::PlanRepair {
         cluster: cluster(),
         epoch,
         planned: Planned { target: name(2), goal },
@@ -323,7 +323,7 @@ fn commands_of_formats_15_to_17_are_written_as_they_were_and_read_back() {
 fn commands_and_witnesses_of_format_18_are_written_as_they_were_and_read_back() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/format_18.json");
     let (cluster, epoch, w1) = (|| ClusterName::from("app1"), Epoch(1), witness(1).name);
-    let plan = |task| Command::PlanChore {
+    let plan = |task| Command::PlanRepair {
         cluster: cluster(),
         epoch,
         planned: Planned { target: w1.clone(), goal: StepKind::Witness { task } },
@@ -336,7 +336,7 @@ fn commands_and_witnesses_of_format_18_are_written_as_they_were_and_read_back() 
         plan(WitnessTask::Acknowledge { copy: "a-1".into(), is_paired: true }),
         plan(WitnessTask::Seal { copy: "a-1".into() }),
         plan(WitnessTask::Forget),
-        Command::PlanChore {
+        Command::PlanRepair {
             cluster: cluster(),
             epoch,
             planned: Planned {
@@ -356,8 +356,8 @@ fn commands_and_witnesses_of_format_18_are_written_as_they_were_and_read_back() 
     let mut state = Group::with(witnessed()).cluster().clone();
     let record = state.witnesses.get_mut(&w1).expect("it is defined");
     (record.copy, record.is_admitted) = (Some("a-1".into()), true);
-    state.regimes[0].paired.insert(w1.clone());
-    let stored = (commands, state.witnesses, state.regimes);
+    state.primary_terms[0].paired.insert(w1.clone());
+    let stored = (commands, state.witnesses, state.primary_terms);
     assert_eq!(compared(&path, &stored), stored);
 }
 
@@ -454,7 +454,7 @@ fn commands_for_changes_by_hand_are_written_as_they_were_and_read_back() {
         Task::DropMadeAccounts,
         Task::PreparePackages { unit: "mysql.service".into() },
     ];
-    let plan = |task| Command::PlanChore {
+    let plan = |task| Command::PlanRepair {
         cluster: cluster(),
         epoch,
         planned: Planned { target: name(1), goal: StepKind::Task { task } },
@@ -526,7 +526,7 @@ fn commands_of_format_22_are_written_as_they_were_and_read_back() {
         is_binlog_unsynced: true,
         strict_since: Some(7),
     };
-    let plan = |goal| Command::PlanChore {
+    let plan = |goal| Command::PlanRepair {
         cluster: cluster(),
         epoch: Epoch(1),
         planned: Planned { target: server(), goal },

@@ -126,7 +126,7 @@ impl ClusterState {
     fn trim_without_archive(&mut self) {
         while self.history.len() > Self::HISTORY {
             let oldest = self.history.front().map(|attempt| attempt.epoch());
-            let stays = oldest == self.regimes.last().map(|regime| regime.epoch)
+            let stays = oldest == self.primary_terms.last().map(|primary_term| primary_term.epoch)
                 && self.election().is_some_and(|election| election.link.is_some());
             self.history.remove(usize::from(stays));
         }

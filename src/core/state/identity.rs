@@ -114,7 +114,7 @@ impl ClusterState {
                 && !identity::leads_to(uuid, &facts.uuid)
                 && it.server_id.map_or_else(|| is_named(&it.server), |id| id == facts.server_id)
         });
-        let base = self.regime().map(|it| &it.base).filter(|it| !it.is_of_places());
+        let base = self.primary_term().map(|it| &it.base).filter(|it| !it.is_of_places());
         let all = GtidSet::union_of(namesakes.filter_map(|(uuid, _)| Some(base?.of_server(uuid))));
         self.members.values().fold(all, |rest, it| rest.minus(&it.injected))
     }

@@ -164,7 +164,7 @@ impl ClusterState {
 mod tests {
     use super::*;
     use crate::{
-        decide::rules::classify,
+        decide::rules::repair::classify,
         fixture::*,
         model::MissingRows,
         state::{Command, GroupState, Reply},

@@ -34,7 +34,7 @@ impl ClusterState {
         let left_behind = &servers - &entry.election.recruits;
         attempt.marks.push(Mark { what: "abandoned".into(), at_us, term });
         attempt.outcome = Some(Outcome::Aborted { why, unfinished: Vec::new() });
-        let is_open = self.regime().is_some_and(|regime| regime.is_open);
+        let is_open = self.primary_term().is_some_and(|primary_term| primary_term.is_open);
         self.last_failover.take_if(|last| last.epoch == epoch && !is_open);
         self.establish(&left_behind);
         self.owed_calls = calls;
@@ -106,7 +106,7 @@ impl ClusterState {
                 ..Member::unseen()
             };
             member.recall();
-            self.chores.remove(server);
+            self.repairs.remove(server);
         }
         Ok(Reply::Ok)
     }
@@ -132,7 +132,7 @@ impl ClusterState {
         }
         member.tolerated = member.tolerated.union(errant);
         member.standing = Standing::Member;
-        self.chores.remove(server);
+        self.repairs.remove(server);
         Ok(Reply::Ok)
     }
 

@@ -75,8 +75,8 @@ fn broken(cluster: &ClusterState) -> Vec<Broken> {
             cluster.members.len() == cluster.definition.servers.len()
                 && cluster.members.keys().all(is_defined),
         ),
-        (Broken::PrimaryUndefined, cluster.regimes.iter().all(|it| is_defined(&it.primary))),
-        (Broken::SecondPrimary, cluster.regimes.len() <= 1 || open.is_some()),
+        (Broken::PrimaryUndefined, cluster.primary_terms.iter().all(|it| is_defined(&it.primary))),
+        (Broken::SecondPrimary, cluster.primary_terms.len() <= 1 || open.is_some()),
         (
             Broken::AttemptMisfiled,
             open.is_none_or(|it| it.outcome.is_none() && it.epoch() == cluster.epoch)
@@ -86,7 +86,7 @@ fn broken(cluster: &ClusterState) -> Vec<Broken> {
             Broken::CandidateNotPrimary,
             elected.is_none_or(|it| Some(&it.election.candidate) == cluster.primary()),
         ),
-        (Broken::RepairDuringAttempt, open.is_none() || cluster.chores.is_empty()),
+        (Broken::RepairDuringAttempt, open.is_none() || cluster.repairs.is_empty()),
         (
             Broken::StepsMisnumbered,
             numbers.chain([cluster.next_seq]).is_sorted_by(|one, next| one < next),
@@ -106,13 +106,13 @@ mod tests {
         let name = state.clusters.keys().next().unwrap().clone();
         let cluster = state.clusters.get_mut(&name).unwrap();
         cluster.attempt = None;
-        cluster.regimes.truncate(1);
+        cluster.primary_terms.truncate(1);
         let before = Before::of(&state, &Command::Resume { cluster: name.clone() });
         assert_eq!(before.broken_in(&state), []);
 
         let cluster = state.clusters.get_mut(&name).unwrap();
-        let second = cluster.regimes[0].clone();
-        cluster.regimes.push(second);
+        let second = cluster.primary_terms[0].clone();
+        cluster.primary_terms.push(second);
         cluster.epoch = Epoch(cluster.epoch.0 - 1);
         assert_eq!(before.broken_in(&state), [Broken::SecondPrimary, Broken::CounterWentBack]);
     }

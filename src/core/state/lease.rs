@@ -122,7 +122,7 @@ impl ClusterState {
                 }
                 Stage::Promote { .. } | Stage::Repoint { .. } => false,
             };
-            !is_spared && attempt.revokes.iter().any(|regime| regime.primary == *server)
+            !is_spared && attempt.revokes.iter().any(|primary_term| primary_term.primary == *server)
         };
         self.attempt.as_ref().filter(rests_on_it).map(Attempt::epoch)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{ClusterState, GroupState, Member, Planned, Reply, Standing, apply::Applied};
 use crate::model::routine::{Item, Routine};
 use crate::model::{
-    Actor, ClusterDefinition, Discard, Epoch, Findings, GtidSet, Regime, Rejection, Rejoin,
+    Actor, ClusterDefinition, Discard, Epoch, Findings, GtidSet, PrimaryTerm, Rejection, Rejoin,
     ServerName, Stage, StepId, StepKind, StepRecord, Traits,
 };
 
@@ -34,21 +34,23 @@ impl ClusterState {
         ) {
             self.no_routine()?;
         }
-        for regime in &self.regimes {
-            let held = regime.ackers.iter().chain([&regime.primary]);
+        for primary_term in &self.primary_terms {
+            let held = primary_term.ackers.iter().chain([&primary_term.primary]);
             let held = held.filter(|name| !self.witnesses.contains_key(*name));
             if let Some(gone) = held.into_iter().find(|name| new.server(name).is_none()) {
-                let role = if *gone == regime.primary { "primary" } else { "an acker" };
+                let role = if *gone == primary_term.primary { "primary" } else { "an acker" };
                 let why =
                     format!("server {gone} is {role} and cannot be removed from the configuration");
                 return Err(Rejection::NotNow { why });
             }
         }
-        let weakens = |regime: &Regime| new.mode.counts_acks() && regime.acks == 0;
-        if let Some(regime) = self.regimes.iter_mut().next_back().filter(|regime| weakens(regime)) {
+        let weakens = |primary_term: &PrimaryTerm| new.mode.counts_acks() && primary_term.acks == 0;
+        if let Some(primary_term) =
+            self.primary_terms.iter_mut().next_back().filter(|primary_term| weakens(primary_term))
+        {
             // From asynchronous to quorum: every configured acker may acknowledge from now on. The number that commits
             // wait for is recorded only after it is set on the primary (docs/internals/quorum-requirements.md).
-            regime.ackers.extend(new.ackers_of(&regime.primary));
+            primary_term.ackers.extend(new.ackers_of(&primary_term.primary));
         }
         let gone = self.members.keys().filter(|name| new.server(name).is_none());
         Vec::from_iter(gone.cloned()).iter().for_each(|name| self.part_with_identity(name));
@@ -70,7 +72,7 @@ impl ClusterState {
                     (None, Traits { had_filters, was_inexact, ..Traits::default() });
             }
         }
-        self.chores.clear();
+        self.repairs.clear();
         // A server may have moved to another host. Its guard registers again.
         self.members.values_mut().for_each(|member| member.guard = None);
         self.definition = new;
@@ -100,7 +102,7 @@ impl ClusterState {
         self.return_to_service(&primary);
         let quorum = self.definition.ack_quorum(&primary);
         let (ackers, acks) = (quorum.ackers.into_owned(), quorum.acks);
-        let mut regime = Regime {
+        let mut primary_term = PrimaryTerm {
             primary,
             paired: BTreeSet::new(),
             epoch: self.epoch,
@@ -112,8 +114,8 @@ impl ClusterState {
             recruited: BTreeSet::new(),
             closed_with: None,
         };
-        self.adopt_witnesses(&mut regime);
-        self.regimes = vec![regime];
+        self.adopt_witnesses(&mut primary_term);
+        self.primary_terms = vec![primary_term];
         Ok(Reply::Ok)
     }
 
@@ -140,7 +142,7 @@ impl ClusterState {
         Ok(Reply::Ok)
     }
 
-    pub(super) fn plan_chore(&mut self, epoch: Epoch, planned: Planned) -> Applied {
+    pub(super) fn plan_repair(&mut self, epoch: Epoch, planned: Planned) -> Applied {
         self.same_epoch(epoch)?;
         self.no_attempt("a chore")?;
         self.is_own()?;
@@ -156,21 +158,21 @@ impl ClusterState {
         let Planned { target, goal } = planned;
         // A task that gets a new number because its host refused the old one keeps its runs, and so its pause between
         // retries.
-        let former = self.chores.get(&target);
+        let former = self.repairs.get(&target);
         let uses_host = goal.is_remote() || matches!(goal, StepKind::Rebuild { .. });
         let former = former.filter(|former| former.goal == goal && uses_host);
         let runs = former.map_or_else(Vec::new, |former| former.runs.clone());
-        let chore = StepRecord { id, target: target.clone(), goal, runs };
-        self.chores.insert(target, chore);
+        let repair = StepRecord { id, target: target.clone(), goal, runs };
+        self.repairs.insert(target, repair);
         Ok(Reply::Ok)
     }
 
     /// Drops a repair task. If a leader is still running the task, its end is rejected.
-    pub(super) fn drop_chore(&mut self, step: StepId) -> Applied {
+    pub(super) fn drop_repair(&mut self, step: StepId) -> Applied {
         self.same_epoch(step.epoch)?;
-        let before = self.chores.len();
-        self.chores.retain(|_, chore| chore.id != step);
-        match self.chores.len() < before {
+        let before = self.repairs.len();
+        self.repairs.retain(|_, repair| repair.id != step);
+        match self.repairs.len() < before {
             true => Ok(Reply::Ok),
             false => Err(Rejection::WrongStep { step: step.to_string(), why: "no chore".into() }),
         }
@@ -204,7 +206,7 @@ impl ClusterState {
                 return Err(Rejection::NotNow { why });
             }
         }
-        self.chores.remove(server);
+        self.repairs.remove(server);
         self.note_examined(server);
         Ok(Reply::Ok)
     }
@@ -308,11 +310,11 @@ impl ClusterState {
             let is_member = self.members.get(*name).is_some_and(|it| it.left_out.is_none());
             *name != server && (is_member || self.definition.witness(name).is_some())
         };
-        if let Some(regime) = self.regime().filter(|_| by.is_some())
-            && regime.ackers.contains(server)
-            && regime.ackers.iter().filter(is_in).count() < regime.acks as usize
+        if let Some(primary_term) = self.primary_term().filter(|_| by.is_some())
+            && primary_term.ackers.contains(server)
+            && primary_term.ackers.iter().filter(is_in).count() < primary_term.acks as usize
         {
-            let acks = regime.acks;
+            let acks = primary_term.acks;
             return refused(format!(
                 "{server} is needed: commits wait for {acks} acknowledgement(s), and too few \
                  semi-sync replicas would be left"
@@ -326,7 +328,7 @@ impl ClusterState {
             }
             None => return refused(format!("server {server} is not defined")),
         }
-        self.chores.remove(server);
+        self.repairs.remove(server);
         Ok(Reply::Ok)
     }
 }

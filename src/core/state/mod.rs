@@ -20,9 +20,9 @@ mod inheritance;
 mod interval;
 mod intervention;
 mod invariant;
-mod joint;
 mod learn;
 mod lease;
+mod mapping;
 mod member;
 mod rewind;
 mod routine;
@@ -112,10 +112,10 @@ impl Default for GroupState {
 }
 
 impl GroupState {
-    /// The newest format that this code knows. 2 added [`Command::DropChore`], 3 failovers that
+    /// The newest format that this code knows. 2 added [`Command::DropRepair`], 3 failovers that
     /// leave the new primary read-only, and what [`crate::model::ClusterDefinition::is_plain`] looks at, 4
     /// [`crate::model::StepKind::MakeReady`], 5 accounts of the managers that differ between servers,
-    /// and joints of logs that are remembered late, 6 [`crate::model::BinlogServer`], 7
+    /// and position mappings of logs that are remembered late, 6 [`crate::model::BinlogServer`], 7
     /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`], 9 [`Self::AUDITS`], 10
     /// [`Self::TOLERATES_ERRANT`], 11 [`Self::HAS_ACCESS`], 12 [`Self::HAS_PUBLISHERS`], 13
     /// [`Self::RELAXES_FLUSHING`], 14 [`Self::CHECKS_PREMISES`], 15 [`Self::HAS_INTERVENTIONS`], 16 [`Self::HAS_ROUTINES`], 17
@@ -166,7 +166,7 @@ impl GroupState {
     /// The format that came with servers on which the managers use an account of their own.
     pub const HAS_OWN_ACCOUNTS: u32 = 5;
 
-    /// The format that came with joints that are remembered once their attempt is over.
+    /// The format that came with position mappings that are remembered once their attempt is over.
     pub const JOINS_LATE: u32 = 5;
 
     /// The format that came with hosts that keep copies of the binary log.

@@ -51,7 +51,7 @@ impl ClusterState {
             {
                 // A dump may still be loading.
                 member.left_out = member.aside.map(|_| crate::model::Actor::Group);
-                self.chores.remove(name);
+                self.repairs.remove(name);
             }
         }
         Ok(Reply::Ok)
@@ -61,8 +61,8 @@ impl ClusterState {
     pub(super) fn adopt_gtids(&mut self, epoch: Epoch, executed: GtidSet) -> Applied {
         self.same_epoch(epoch)?;
         self.no_attempt("the switch to GTIDs")?;
-        self.regimes.iter_mut().for_each(|regime| regime.base = executed.clone());
-        self.joints.clear();
+        self.primary_terms.iter_mut().for_each(|primary_term| primary_term.base = executed.clone());
+        self.mappings.clear();
         Ok(Reply::Ok)
     }
 }

@@ -104,7 +104,7 @@ impl ClusterState {
         let is_cancelled = matches!(ending, Ending::Stopped(_));
         let primary = self.primary().cloned();
         let Some(routine) = self.routine.as_deref_mut() else { return };
-        self.chores.retain(|target, step| !routine.owns(target, &step.goal));
+        self.repairs.retain(|target, step| !routine.owns(target, &step.goal));
         let Some(entry) = routine.todo.pop_front() else { return };
         let mut skipped = Vec::new();
         match (&mut ending, &entry.item, entry.skips) {
@@ -137,7 +137,7 @@ impl ClusterState {
                 if let Kind::Rebuild { server, .. } = &routine.kind
                     && self.members.get_mut(server).and_then(|it| it.rejoin.take()).is_some()
                 {
-                    self.chores.remove(server);
+                    self.repairs.remove(server);
                 }
             }
             (Ending::Done | Ending::Skipped, _, _) => {}

@@ -5,8 +5,8 @@ use super::{
     apply::{Applied, wrong_stage},
 };
 use crate::model::{
-    Attempt, Durability, GtidSet, HookCall, HookEvent, Micros, Obstacle, Regime, Rejection, Saved,
-    ServerName, StepEvidence, StepId, StepKind, StepOutcome, StepRecord, StepRun, Term,
+    Attempt, Durability, GtidSet, HookCall, HookEvent, Micros, Obstacle, PrimaryTerm, Rejection,
+    Saved, ServerName, StepEvidence, StepId, StepKind, StepOutcome, StepRecord, StepRun, Term,
     WitnessTask,
 };
 
@@ -22,7 +22,7 @@ impl ClusterState {
         format: u32,
     ) -> Applied {
         let epoch = self.epoch;
-        let is_chore = self.chores.values().any(|chore| chore.id == step);
+        let is_repair = self.repairs.values().any(|repair| repair.id == step);
         let wrong = |why: String| Rejection::WrongStep { step: step.to_string(), why };
         if step.epoch != epoch {
             return Err(Rejection::WrongEpoch { wanted: step.epoch, found: epoch });
@@ -57,19 +57,22 @@ impl ClusterState {
         // These tasks may discard the relay log of an acker.
         let may_discard = goal.is_relinking()
             || matches!(goal, StepKind::Follow { .. } | StepKind::Rebuild { .. });
-        if is_chore && may_discard && self.regime().is_some_and(|it| it.ackers.contains(&target)) {
+        if is_repair
+            && may_discard
+            && self.primary_term().is_some_and(|it| it.ackers.contains(&target))
+        {
             self.members.get_mut(&target).into_iter().for_each(|it| it.entrant = None);
         }
-        if is_chore && matches!(goal, StepKind::Rebuild { .. }) {
+        if is_repair && matches!(goal, StepKind::Rebuild { .. }) {
             self.close_tail(&target, None);
         }
-        if is_chore {
+        if is_repair {
             self.admit_before_enabling(&target, &goal);
             if let StepKind::Witness { task } = &goal {
                 self.begin_witness_task(&target, task, step);
             }
         }
-        if let Some(member) = self.members.get_mut(&target).filter(|_| is_chore) {
+        if let Some(member) = self.members.get_mut(&target).filter(|_| is_repair) {
             member.begin_renewal(&goal);
             // The doubt ends with the step, unless the recovery fails.
             member.has_crashed_unflushed |= goal.truncates_by_recovery();
@@ -93,8 +96,9 @@ impl ClusterState {
             member.guard = None;
         }
         if matches!(goal, StepKind::OpenForWrites { .. }) || goal.hook().is_some_and(is_told) {
-            let opened = self.regimes.last_mut().filter(|regime| regime.primary == target);
-            opened.into_iter().for_each(|regime| regime.may_be_open = true);
+            let opened =
+                self.primary_terms.last_mut().filter(|primary_term| primary_term.primary == target);
+            opened.into_iter().for_each(|primary_term| primary_term.may_be_open = true);
         }
         Ok(Reply::Ok)
     }
@@ -109,7 +113,8 @@ impl ClusterState {
         if epoch != self.epoch {
             return Err(Rejection::WrongEpoch { wanted: epoch, found: self.epoch });
         }
-        let outside = self.regime().filter(|it| !it.ackers.contains(server)).map(|it| it.epoch);
+        let outside =
+            self.primary_term().filter(|it| !it.ackers.contains(server)).map(|it| it.epoch);
         if started_at.is_some() && outside.is_none() {
             return Err(Rejection::NotNow { why: format!("{server} is an acker already") });
         }
@@ -117,9 +122,9 @@ impl ClusterState {
         Ok(Reply::Ok)
     }
 
-    /// The regime of that primary, if it is the newest one.
-    fn regime_of(&mut self, primary: &ServerName) -> Option<&mut Regime> {
-        self.regimes.last_mut().filter(|regime| regime.primary == *primary)
+    /// The primary term of that primary, if it is the newest one.
+    fn primary_term_of(&mut self, primary: &ServerName) -> Option<&mut PrimaryTerm> {
+        self.primary_terms.last_mut().filter(|primary_term| primary_term.primary == *primary)
     }
 
     /// Adding an acker: log, then enable; fewer acknowledgements: log, then set (docs/internals/quorum-requirements.md).
@@ -128,20 +133,20 @@ impl ClusterState {
     fn admit_before_enabling(&mut self, target: &ServerName, goal: &StepKind) {
         match goal {
             StepKind::Follow { acker: true, .. } => {
-                if let Some(regime) = self.regimes.last_mut() {
-                    regime.ackers.insert(target.clone());
+                if let Some(primary_term) = self.primary_terms.last_mut() {
+                    primary_term.ackers.insert(target.clone());
                 }
             }
             StepKind::LetIn { server, .. } => {
                 let is_acker = self.definition.ackers_of(target).contains(server)
                     || self.witnesses.get(server).is_some_and(|it| it.may_acknowledge);
-                if let Some(regime) = self.regime_of(target).filter(|_| is_acker) {
-                    regime.ackers.insert(server.clone());
+                if let Some(primary_term) = self.primary_term_of(target).filter(|_| is_acker) {
+                    primary_term.ackers.insert(server.clone());
                 }
             }
             StepKind::Arm { acks, .. } | StepKind::OpenForWrites { acks, .. } => {
-                if let Some(regime) = self.regime_of(target) {
-                    regime.acks = regime.acks.min(*acks);
+                if let Some(primary_term) = self.primary_term_of(target) {
+                    primary_term.acks = primary_term.acks.min(*acks);
                 }
             }
             StepKind::LockOut { server, .. } => {
@@ -158,15 +163,17 @@ impl ClusterState {
                 self.dismiss(target, source, received);
             }
             StepKind::Arm { acks, .. } => {
-                if let Some(regime) = self.regime_of(target) {
-                    regime.acks = *acks;
+                if let Some(primary_term) = self.primary_term_of(target) {
+                    primary_term.acks = *acks;
                 }
             }
             StepKind::LockOut { server, .. } => {
                 // Never fewer than a commit waits for.
-                let is_enough = |regime: &&mut Regime| regime.ackers.len() > regime.acks as usize;
-                if let Some(regime) = self.regime_of(target).filter(is_enough) {
-                    regime.ackers.remove(server);
+                let is_enough = |primary_term: &&mut PrimaryTerm| {
+                    primary_term.ackers.len() > primary_term.acks as usize
+                };
+                if let Some(primary_term) = self.primary_term_of(target).filter(is_enough) {
+                    primary_term.ackers.remove(server);
                 }
             }
             StepKind::Task { task: crate::model::Task::CommitEmpty(gtids) } => {
@@ -208,7 +215,7 @@ impl ClusterState {
         format: u32,
     ) -> Applied {
         let wrong = |why: &str| Rejection::WrongStep { step: step.to_string(), why: why.into() };
-        let is_chore = self.chores.values().any(|chore| chore.id == step);
+        let is_repair = self.repairs.values().any(|repair| repair.id == step);
         let record = self.step_mut(step).ok_or_else(|| wrong("not planned"))?;
         let run = record.runs.last_mut().ok_or_else(|| wrong("not begun"))?;
         if run.term != begun_in {
@@ -266,11 +273,12 @@ impl ClusterState {
             self.note_way_back(&target, &goal, evidence);
         }
         if is_met && matches!(goal, StepKind::OpenForWrites { .. }) {
-            let open = self.regimes.last_mut().filter(|regime| regime.primary == target);
-            open.into_iter().for_each(|regime| regime.is_open = true);
+            let open =
+                self.primary_terms.last_mut().filter(|primary_term| primary_term.primary == target);
+            open.into_iter().for_each(|primary_term| primary_term.is_open = true);
         }
         if let Some(evidence) = evidence.as_ref().filter(|_| goal == StepKind::Detach) {
-            self.remember_joint(&target, evidence);
+            self.remember_mapping(&target, evidence);
         }
         if is_met
             && format >= GroupState::RENEWS_IDENTITIES
@@ -287,11 +295,11 @@ impl ClusterState {
         {
             member.is_unflushed = level == Durability::Relaxed;
         }
-        if is_chore && (is_met || runs >= OWED_TRIES) {
+        if is_repair && (is_met || runs >= OWED_TRIES) {
             self.owed_calls.retain(|it| Some(it) != goal.hook());
         }
-        if is_chore && is_met {
-            self.chores.remove(&target);
+        if is_repair && is_met {
+            self.repairs.remove(&target);
             self.settle_after(&target, &goal, &received);
             self.note_routines_step(&target, &goal, evidence.as_ref());
             if let (StepKind::Witness { task }, Some(evidence)) = (&goal, &evidence) {
@@ -304,7 +312,7 @@ impl ClusterState {
                 if format >= GroupState::OUTLASTS_QUIET {
                     member.note_numbered();
                 }
-                member.chore_done(&goal, evidence.as_ref());
+                member.repair_done(&goal, evidence.as_ref());
             }
             if matches!(goal, StepKind::Examine { .. }) {
                 self.note_examined(&target);
@@ -317,12 +325,13 @@ impl ClusterState {
     /// acknowledged has to be held by the others from now on.
     fn dismiss(&mut self, server: &ServerName, source: &ServerName, received: &GtidSet) {
         let uuid = self.members.get(source).and_then(|member| member.uuid.clone());
-        let regime = self.regimes.last_mut().filter(|regime| regime.primary == *source);
-        if let (Some(regime), Some(uuid)) = (regime, uuid) {
+        let primary_term =
+            self.primary_terms.last_mut().filter(|primary_term| primary_term.primary == *source);
+        if let (Some(primary_term), Some(uuid)) = (primary_term, uuid) {
             // Not logged as an acker, it may have been one all the same: a definition adopted, or
             // a setting made by hand.
-            regime.ackers.remove(server);
-            regime.base = regime.base.union(&received.of_origins(&[&uuid]));
+            primary_term.ackers.remove(server);
+            primary_term.base = primary_term.base.union(&received.of_origins(&[&uuid]));
         }
     }
 
@@ -332,13 +341,13 @@ impl ClusterState {
         let closed = self.history.iter_mut().filter(|attempt| has_it(attempt));
         let closed = closed.flat_map(|attempt| &mut attempt.steps);
         let late = closed.filter(|step| step.goal.outlives_attempt());
-        planned.chain(self.chores.values_mut()).chain(late).find(|step| step.id == id)
+        planned.chain(self.repairs.values_mut()).chain(late).find(|step| step.id == id)
     }
 }
 
 impl Member {
-    /// What a completed chore changes about a server.
-    fn chore_done(&mut self, goal: &StepKind, evidence: Option<&StepEvidence>) {
+    /// What a completed repair task changes about a server.
+    fn repair_done(&mut self, goal: &StepKind, evidence: Option<&StepEvidence>) {
         self.is_half_linked &= !goal.is_relinking();
         match goal {
             StepKind::Follow { .. } => {

@@ -33,7 +33,7 @@ impl ClusterState {
                 self.inherit(inheritance, clock_ms);
             }
         }
-        self.chores.clear();
+        self.repairs.clear();
         (self.epoch, self.awaits_take_over) = (epoch, false);
         Ok(Reply::Ok)
     }
@@ -41,7 +41,7 @@ impl ClusterState {
     pub(super) fn cede(&mut self, epoch: Epoch, to: String) -> Result<Reply, Rejection> {
         self.same_epoch(epoch)?;
         self.no_attempt("leaving the cluster to another group")?;
-        self.chores.clear();
+        self.repairs.clear();
         self.ceded_to = Some(to);
         self.routine = None;
         Ok(Reply::Ok)

@@ -75,9 +75,9 @@ fn repoint() -> Command {
     Command::EnterRepoint { cluster, epoch, steps: Vec::new(), at_us: None }
 }
 
-fn chore(epoch: u64, target: u64, goal: StepKind) -> Command {
+fn repair(epoch: u64, target: u64, goal: StepKind) -> Command {
     let planned = Planned { target: name(target), goal };
-    Command::PlanChore { cluster: app1(), epoch: Epoch(epoch), planned }
+    Command::PlanRepair { cluster: app1(), epoch: Epoch(epoch), planned }
 }
 
 fn quarantine(epoch: u64, server: u64) -> Command {
@@ -98,8 +98,8 @@ fn refuse(group: &mut Group, command: Command) -> Reply {
     reply
 }
 
-fn regime_of_db1() -> Regime {
-    Regime {
+fn primary_term_of_db1() -> PrimaryTerm {
+    PrimaryTerm {
         paired: names(&[]),
         primary: name(1),
         epoch: Epoch(0),
@@ -187,20 +187,20 @@ fn definition_that_leaves_out_the_primary_or_an_acker_is_refused() {
 fn definition_that_turns_to_quorum_lets_every_acker_acknowledge() {
     let fenced = ClusterDefinition { mode: Mode::Fenced, ..definition(3) };
     let mut group = Group::with(fenced);
-    assert_eq!(group.cluster().regimes[0].acks, 0);
+    assert_eq!(group.cluster().primary_terms[0].acks, 0);
     assert_eq!(group.apply(define(definition(3), None)), Reply::Version { version: 2 });
     // How many acknowledgements commits wait for is agreed once it was set.
-    assert_eq!(group.cluster().regimes, [Regime { acks: 0, ..regime_of_db1() }]);
+    assert_eq!(group.cluster().primary_terms, [PrimaryTerm { acks: 0, ..primary_term_of_db1() }]);
 }
 
 #[test]
 fn more_acknowledgements_are_agreed_when_set_and_fewer_before() {
     let arm = |acks| StepKind::Arm { acks, ackers: names(&[2, 3]), by: ann() };
     let mut group = Group::adopted();
-    let acks = |group: &Group| group.cluster().regimes[0].acks;
+    let acks = |group: &Group| group.cluster().primary_terms[0].acks;
     let run = |group: &mut Group, goal| {
-        group.apply(chore(0, 1, goal));
-        let step = group.cluster().chores[&name(1)].id;
+        group.apply(repair(0, 1, goal));
+        let step = group.cluster().repairs[&name(1)].id;
         assert_eq!(group.begin(step), Reply::Ok);
         step
     };
@@ -220,22 +220,22 @@ fn dead_acker_is_taken_out_once_it_was_locked_out_and_counts_again_before_it_is_
     let account = || "repl3".to_owned();
     let lock = StepKind::LockOut { server: name(3), account: account() };
     let mut group = Group::adopted();
-    let ackers = |group: &Group| group.cluster().regimes[0].ackers.clone();
+    let ackers = |group: &Group| group.cluster().primary_terms[0].ackers.clone();
     let locks = |group: &Group| group.cluster().locks.clone();
-    group.apply(chore(0, 1, lock));
-    let step = group.cluster().chores[&name(1)].id;
+    group.apply(repair(0, 1, lock));
+    let step = group.cluster().repairs[&name(1)].id;
     assert_eq!(group.begin(step), Reply::Ok);
     assert_eq!((ackers(&group), locks(&group)), (names(&[2, 3]), [(name(1), names(&[3]))].into()));
     assert_eq!(group.end(step, met(&run(1, 9))), Reply::Ok);
     assert_eq!((ackers(&group), locks(&group)), (names(&[2]), [(name(1), names(&[3]))].into()));
     // Another one would leave fewer than a commit waits for.
-    group.apply(chore(0, 1, StepKind::LockOut { server: name(2), account: "repl2".into() }));
-    let step = group.cluster().chores[&name(1)].id;
+    group.apply(repair(0, 1, StepKind::LockOut { server: name(2), account: "repl2".into() }));
+    let step = group.cluster().repairs[&name(1)].id;
     assert_eq!(group.begin(step), Reply::Ok);
     assert_eq!(group.end(step, met(&run(1, 9))), Reply::Ok);
     assert_eq!(ackers(&group), names(&[2]));
-    group.apply(chore(0, 1, StepKind::LetIn { server: name(3), account: account() }));
-    let step = group.cluster().chores[&name(1)].id;
+    group.apply(repair(0, 1, StepKind::LetIn { server: name(3), account: account() }));
+    let step = group.cluster().repairs[&name(1)].id;
     assert_eq!(group.begin(step), Reply::Ok);
     assert_eq!(ackers(&group), names(&[2, 3]), "log, then unlock");
     assert_eq!(locks(&group), [(name(1), names(&[2, 3]))].into());
@@ -294,7 +294,7 @@ fn removed_cluster_is_gone_and_unknown_to_every_command() {
         repoint(),
         undo(Vec::new()),
         close(1, aborted()),
-        chore(0, 2, StepKind::MakeReadOnly),
+        repair(0, 2, StepKind::MakeReadOnly),
         quarantine(0, 2),
     ];
     let unknown = rejected(Rejection::NoSuchCluster { cluster: "app1".into() });
@@ -314,7 +314,7 @@ fn cluster_that_gets_a_removed_ones_name_goes_on_with_newer_epochs() {
     let (definition, actor) = (Box::new(definition(3)), ann());
     group.apply(Command::ApplyDefinition { definition, replaces: None, actor });
     assert_eq!((group.cluster().epoch, group.cluster().next_seq), (Epoch(2), next_seq));
-    assert!(group.cluster().regimes.is_empty() && group.state.retired.is_empty());
+    assert!(group.cluster().primary_terms.is_empty() && group.state.retired.is_empty());
 }
 
 #[test]
@@ -329,9 +329,9 @@ fn pause_is_kept_with_its_author_until_resumed() {
 }
 
 #[test]
-fn adopted_primary_begins_a_regime_with_all_defined_ackers() {
+fn adopted_primary_begins_a_primary_term_with_all_defined_ackers() {
     let group = Group::adopted();
-    assert_eq!(group.cluster().regimes, [regime_of_db1()]);
+    assert_eq!(group.cluster().primary_terms, [primary_term_of_db1()]);
     let uuids: Vec<_> = group.cluster().members.values().map(|m| m.uuid.clone()).collect();
     assert_eq!(uuids, [1, 2, 3].map(|server| Some(uuid(server))));
 }
@@ -375,7 +375,7 @@ fn two_servers_found_to_be_one_are_refused_within_one_command_too() {
 #[test]
 fn opened_attempt_holds_what_was_known_and_numbers_its_steps() {
     let mut group = Group::adopted();
-    group.apply(chore(0, 2, StepKind::MakeReadOnly));
+    group.apply(repair(0, 2, StepKind::MakeReadOnly));
     assert_eq!(group.open(), opened(1));
     let step = |seq, target, goal| StepRecord {
         id: StepId { epoch: Epoch(1), seq },
@@ -388,7 +388,7 @@ fn opened_attempt_holds_what_was_known_and_numbers_its_steps() {
         mode: Mode::Quorum,
         opening: opening(Epoch(0)),
         old_primary: name(1),
-        revokes: vec![regime_of_db1()],
+        revokes: vec![primary_term_of_db1()],
         stage: Stage::Freeze,
         steps: vec![
             step(2, 2, StepKind::StopReceiver),
@@ -402,7 +402,7 @@ fn opened_attempt_holds_what_was_known_and_numbers_its_steps() {
     };
     assert_eq!(group.attempt(), &expected);
     assert_eq!(group.cluster().epoch, Epoch(1));
-    assert!(group.cluster().chores.is_empty(), "chores make way");
+    assert!(group.cluster().repairs.is_empty(), "chores make way");
 }
 
 #[test]
@@ -615,10 +615,14 @@ fn election_is_committed_once_after_the_freeze() {
 }
 
 #[test]
-fn point_of_no_return_closes_the_old_regime_and_logs_the_new_one_before_it_can_acknowledge() {
+fn point_of_no_return_closes_the_old_primary_term_and_logs_the_new_one_before_it_can_acknowledge() {
     let group = Group::passed();
-    let old = Regime { recruited: names(&[2, 3]), closed_with: Some(run(1, 9)), ..regime_of_db1() };
-    let new = Regime {
+    let old = PrimaryTerm {
+        recruited: names(&[2, 3]),
+        closed_with: Some(run(1, 9)),
+        ..primary_term_of_db1()
+    };
+    let new = PrimaryTerm {
         primary: name(2),
         paired: names(&[]),
         epoch: Epoch(1),
@@ -630,7 +634,7 @@ fn point_of_no_return_closes_the_old_regime_and_logs_the_new_one_before_it_can_a
         recruited: names(&[]),
         closed_with: None,
     };
-    assert_eq!(group.cluster().regimes, [old, new]);
+    assert_eq!(group.cluster().primary_terms, [old, new]);
     let entry = PointOfNoReturn { election: election(), executed: run(1, 9) };
     assert_eq!(group.attempt().stage, Stage::Promote { entry });
     let last = LastFailover::begun(Epoch(1), 0);
@@ -638,16 +642,16 @@ fn point_of_no_return_closes_the_old_regime_and_logs_the_new_one_before_it_can_a
 }
 
 #[test]
-fn regime_may_be_open_from_the_beginning_of_its_opening() {
+fn primary_term_may_be_open_from_the_beginning_of_its_opening() {
     let mut group = Group::passed();
     for code in ["detach", "follow"] {
         group.meet(code, &run(1, 9));
-        assert!(!group.cluster().regimes[1].may_be_open, "{code}");
+        assert!(!group.cluster().primary_terms[1].may_be_open, "{code}");
     }
     let open = group.steps("open_for_writes")[0];
     group.begin(open);
-    let regime = &group.cluster().regimes[1];
-    assert_eq!((regime.may_be_open, regime.is_open), (true, false));
+    let primary_term = &group.cluster().primary_terms[1];
+    assert_eq!((primary_term.may_be_open, primary_term.is_open), (true, false));
 }
 
 #[test]
@@ -676,7 +680,7 @@ fn repointing_needs_a_writable_candidate() {
     let group = Group::repointing();
     let entry = PointOfNoReturn { election: election(), executed: run(1, 9) };
     assert_eq!(group.attempt().stage, Stage::Repoint { entry });
-    assert!(group.cluster().regimes[1].is_open);
+    assert!(group.cluster().primary_terms[1].is_open);
 }
 
 #[test]
@@ -727,17 +731,17 @@ fn receiver_that_was_found_stopped_need_not_be_resumed() {
 }
 
 #[test]
-fn aborted_attempt_leaves_the_regime_as_it_was() {
+fn aborted_attempt_leaves_the_primary_term_as_it_was() {
     let mut group = Group::undoing();
     assert_eq!(group.apply(close(1, aborted())), Reply::Ok);
-    assert_eq!(group.cluster().regimes, [regime_of_db1()]);
+    assert_eq!(group.cluster().primary_terms, [primary_term_of_db1()]);
     assert_eq!(group.cluster().attempt, None);
     assert_eq!(group.cluster().history.back().and_then(|a| a.outcome.clone()), Some(aborted()));
     assert_eq!(group.cluster().last_failover, None);
 }
 
 #[test]
-fn aborted_supersession_ends_the_older_regime_and_the_interval() {
+fn aborted_supersession_ends_the_older_primary_term_and_the_interval() {
     let mut group = Group::passed();
     let superseded = group.attempt().id.clone();
     let lost = |opening: &mut Opening| opening.cause = Cause::CandidateLost { superseded };
@@ -746,7 +750,8 @@ fn aborted_supersession_ends_the_older_regime_and_the_interval() {
     let why = "a test".to_owned();
     group.apply(Command::Undo { cluster, epoch, why, steps: Vec::new(), at_us: None });
     assert_eq!(group.apply(close(2, aborted())), Reply::Ok);
-    let primaries: Vec<_> = group.cluster().regimes.iter().map(|r| r.primary.clone()).collect();
+    let primaries: Vec<_> =
+        group.cluster().primary_terms.iter().map(|r| r.primary.clone()).collect();
     assert_eq!(primaries, [name(2)]);
     let former = Standing::Former { vips_dropped: false };
     assert_eq!(group.cluster().members[&name(1)].standing, former);
@@ -768,10 +773,11 @@ fn aborted_supersession_of_a_switchover_keeps_the_interval_of_an_earlier_failove
 }
 
 #[test]
-fn promotion_leaves_one_regime_and_the_others_wait_for_readmission() {
+fn promotion_leaves_one_primary_term_and_the_others_wait_for_readmission() {
     let mut group = Group::repointing();
     assert_eq!(group.apply(close(1, promoted(&[3]))), Reply::Ok);
-    let primaries: Vec<_> = group.cluster().regimes.iter().map(|r| r.primary.clone()).collect();
+    let primaries: Vec<_> =
+        group.cluster().primary_terms.iter().map(|r| r.primary.clone()).collect();
     assert_eq!(primaries, [name(2)]);
     let former = |vips_dropped| Standing::Former { vips_dropped };
     let found: Vec<_> = group.cluster().members.values().map(|m| m.standing.clone()).collect();
@@ -824,19 +830,19 @@ fn history_is_bounded() {
 }
 
 #[test]
-fn chore_is_planned_once_per_server_and_makes_way_for_the_next() {
+fn repair_is_planned_once_per_server_and_makes_way_for_the_next() {
     let mut group = Group::adopted();
-    assert_eq!(group.apply(chore(0, 2, StepKind::MakeReadOnly)), Reply::Ok);
-    assert_eq!(group.apply(chore(0, 2, follow(1, true))), Reply::Ok);
+    assert_eq!(group.apply(repair(0, 2, StepKind::MakeReadOnly)), Reply::Ok);
+    assert_eq!(group.apply(repair(0, 2, follow(1, true))), Reply::Ok);
     let id = StepId { epoch: Epoch(0), seq: 2 };
     let record = StepRecord { id, target: name(2), goal: follow(1, true), runs: Vec::new() };
-    assert_eq!(group.cluster().chores, BTreeMap::from([(name(2), record)]));
+    assert_eq!(group.cluster().repairs, BTreeMap::from([(name(2), record)]));
 }
 
 #[test]
-fn chores_and_quarantines_are_for_known_servers_of_this_epoch_without_an_attempt() {
+fn repairs_and_quarantines_are_for_known_servers_of_this_epoch_without_an_attempt() {
     let commands =
-        |epoch, server| [chore(epoch, server, StepKind::MakeReadOnly), quarantine(epoch, server)];
+        |epoch, server| [repair(epoch, server, StepKind::MakeReadOnly), quarantine(epoch, server)];
     for command in commands(3, 2) {
         assert_eq!(refuse(&mut Group::adopted(), command), wrong_epoch(3, 0));
     }
@@ -857,38 +863,42 @@ fn chores_and_quarantines_are_for_known_servers_of_this_epoch_without_an_attempt
 fn readmitted_acker_is_logged_when_its_step_begins_and_a_member_when_it_ends() {
     let mut group = Group::repointing();
     group.apply(close(1, promoted(&[])));
-    group.apply(chore(1, 1, follow(2, true)));
-    let step = group.cluster().chores[&name(1)].id;
-    assert_eq!(group.cluster().regimes[0].ackers, names(&[3]));
+    group.apply(repair(1, 1, follow(2, true)));
+    let step = group.cluster().repairs[&name(1)].id;
+    assert_eq!(group.cluster().primary_terms[0].ackers, names(&[3]));
     group.begin(step);
-    assert_eq!(group.cluster().regimes[0].ackers, names(&[1, 3]));
+    assert_eq!(group.cluster().primary_terms[0].ackers, names(&[1, 3]));
     group.end(step, failed());
-    assert_eq!(group.cluster().regimes[0].ackers, names(&[1, 3]), "never smaller than the truth");
+    assert_eq!(
+        group.cluster().primary_terms[0].ackers,
+        names(&[1, 3]),
+        "never smaller than the truth"
+    );
     group.begin(step);
     group.end(step, met(&run(1, 9)));
     assert_eq!(group.cluster().members[&name(1)].standing, Standing::Member);
-    assert!(group.cluster().chores.is_empty());
+    assert!(group.cluster().repairs.is_empty());
 }
 
 #[test]
 fn server_that_acknowledges_no_more_is_taken_out_when_that_was_read_back() {
     let mut group = Group::with(definition(4));
-    group.apply(chore(0, 4, follow(1, false)));
-    let step = group.cluster().chores[&name(4)].id;
+    group.apply(repair(0, 4, follow(1, false)));
+    let step = group.cluster().repairs[&name(4)].id;
     group.begin(step);
-    assert_eq!(group.cluster().regimes[0].ackers, names(&[2, 3, 4]));
+    assert_eq!(group.cluster().primary_terms[0].ackers, names(&[2, 3, 4]));
     group.end(step, met(&run(1, 9).union(&run(4, 1))));
     // What it may have acknowledged must be on the others; its own transactions need not.
-    let regime = Regime { base: run(1, 9), ..regime_of_db1() };
-    assert_eq!(group.cluster().regimes, [regime]);
+    let primary_term = PrimaryTerm { base: run(1, 9), ..primary_term_of_db1() };
+    assert_eq!(group.cluster().primary_terms, [primary_term]);
 }
 
 #[test]
 fn dropped_addresses_are_remembered() {
     let mut group = Group::repointing();
     group.apply(close(1, promoted(&[3])));
-    group.apply(chore(1, 3, StepKind::DropVips { vips: vec![vip()] }));
-    let step = group.cluster().chores[&name(3)].id;
+    group.apply(repair(1, 3, StepKind::DropVips { vips: vec![vip()] }));
+    let step = group.cluster().repairs[&name(3)].id;
     group.begin(step);
     group.end(step, met(&run(1, 9)));
     let former = Standing::Former { vips_dropped: true };
@@ -896,13 +906,13 @@ fn dropped_addresses_are_remembered() {
 }
 
 #[test]
-fn quarantine_takes_the_chore_away_and_keeps_the_reason() {
+fn quarantine_takes_the_repair_away_and_keeps_the_reason() {
     let mut group = Group::adopted();
-    group.apply(chore(0, 3, StepKind::MakeReadOnly));
+    group.apply(repair(0, 3, StepKind::MakeReadOnly));
     assert_eq!(group.apply(quarantine(0, 3)), Reply::Ok);
     let standing = Standing::Quarantined { errant: run(3, 1), findings: None, saved: None };
     assert_eq!(group.cluster().members[&name(3)].standing, standing);
-    assert!(group.cluster().chores.is_empty());
+    assert!(group.cluster().repairs.is_empty());
 }
 
 #[test]
@@ -981,8 +991,8 @@ fn guard_counts_no_more_once_the_managers_begin_to_open_its_server() {
     let mut group = in_fenced_mode();
     assert_eq!(group.apply(guards(1, Some(guard(true)))), Reply::Ok);
     let goal = StepKind::Reopen { acks: 0 };
-    group.apply(chore(0, 1, goal));
-    let step = group.cluster().chores[&name(1)].id;
+    group.apply(repair(0, 1, goal));
+    let step = group.cluster().repairs[&name(1)].id;
     assert_eq!(group.cluster().members[&name(1)].guard, Some(guard(true)));
     assert_eq!(group.begin(step), Reply::Ok);
     assert_eq!(group.cluster().members[&name(1)].guard, None);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ClusterState;
 use crate::model::{
-    ClusterDefinition, Election, GtidSet, Regime, Rejection, ServerName, StepEvidence, StepId,
+    ClusterDefinition, Election, GtidSet, PrimaryTerm, Rejection, ServerName, StepEvidence, StepId,
     WitnessDefinition, WitnessTask,
 };
 
@@ -115,18 +115,18 @@ impl ClusterState {
 
     /// An earlier group may have left the witnesses acknowledging. The number of acknowledgements is agreed once they are
     /// admitted.
-    pub(super) fn adopt_witnesses(&mut self, regime: &mut Regime) {
+    pub(super) fn adopt_witnesses(&mut self, primary_term: &mut PrimaryTerm) {
         for (name, witness) in &mut self.witnesses {
             witness.disown();
             (witness.may_acknowledge, witness.sources) = (true, None);
-            regime.ackers.insert(name.clone());
-            regime.acks = 0;
+            primary_term.ackers.insert(name.clone());
+            primary_term.acks = 0;
         }
     }
 
     /// At the point of no return. Only the copies of the election's ackers go on: any other copy may have transactions that
     /// the new primary lacks. A witness that was not sealed stays an acker if it may still follow that server.
-    pub(super) fn carry_witnesses(&mut self, election: &Election, new: &mut Regime) {
+    pub(super) fn carry_witnesses(&mut self, election: &Election, new: &mut PrimaryTerm) {
         for (name, witness) in &mut self.witnesses {
             if election.ackers.contains(name) {
                 witness.sources.iter_mut().for_each(|it| _ = it.insert(new.primary.clone()));
@@ -137,7 +137,7 @@ impl ClusterState {
             let may_follow = witness.sources.as_ref().is_none_or(|it| it.contains(&new.primary));
             new.ackers.extend((witness.may_acknowledge && may_follow).then(|| name.clone()));
         }
-        let paired = self.regimes.last().map(|it| it.paired.intersection(&new.ackers));
+        let paired = self.primary_terms.last().map(|it| it.paired.intersection(&new.ackers));
         new.paired = paired.into_iter().flatten().cloned().collect::<BTreeSet<_>>();
     }
 
@@ -148,7 +148,8 @@ impl ClusterState {
         task: &WitnessTask,
         step: StepId,
     ) {
-        let (Some(witness), Some(regime)) = (self.witnesses.get_mut(name), self.regimes.last_mut())
+        let (Some(witness), Some(primary_term)) =
+            (self.witnesses.get_mut(name), self.primary_terms.last_mut())
         else {
             return;
         };
@@ -159,9 +160,12 @@ impl ClusterState {
             }
             WitnessTask::Acknowledge { copy, is_paired } if witness.copy.as_ref() == Some(copy) => {
                 (witness.is_admitted, witness.may_acknowledge) = (true, true);
-                witness.sources.iter_mut().for_each(|it| _ = it.insert(regime.primary.clone()));
-                regime.ackers.insert(name.clone());
-                regime.paired.extend(is_paired.then(|| name.clone()));
+                witness
+                    .sources
+                    .iter_mut()
+                    .for_each(|it| _ = it.insert(primary_term.primary.clone()));
+                primary_term.ackers.insert(name.clone());
+                primary_term.paired.extend(is_paired.then(|| name.clone()));
             }
             WitnessTask::Acknowledge { .. } | WitnessTask::Seal { .. } | WitnessTask::Forget => {}
         }
@@ -177,14 +181,14 @@ impl ClusterState {
 
     /// A removed witness can acknowledge to no server. The other ackers must hold its transactions.
     pub(super) fn dismiss_witness(&mut self, name: &ServerName, received: &GtidSet) {
-        if let (Some(witness), Some(regime)) =
-            (self.witnesses.get_mut(name), self.regimes.last_mut())
+        if let (Some(witness), Some(primary_term)) =
+            (self.witnesses.get_mut(name), self.primary_terms.last_mut())
         {
             witness.disown();
             witness.may_acknowledge = false;
-            regime.ackers.remove(name);
-            regime.paired.remove(name);
-            regime.base = regime.base.union(received);
+            primary_term.ackers.remove(name);
+            primary_term.paired.remove(name);
+            primary_term.base = primary_term.base.union(received);
         }
     }
 
@@ -196,7 +200,7 @@ impl ClusterState {
         evidence: &StepEvidence,
     ) {
         let is_idle = self.witnesses.get(name).is_some_and(|it| !it.may_acknowledge)
-            && self.regime().is_some_and(|it| !it.ackers.contains(name));
+            && self.primary_term().is_some_and(|it| !it.ackers.contains(name));
         if let StepEvidence::Sealed { holding } = evidence {
             self.dismiss_witness(name, &holding.received);
         } else if *task == WitnessTask::Forget && is_idle {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::host;
 use crate::{
-    decide::{StepOrder, rules::copy::only_on_request},
+    decide::{StepOrder, rules::server::copy::only_on_request},
     model::{Copier, Micros, OldData},
     ports::{
         Certainty, Clock, CopyCommand, Mysql, Place, PortError, Ports, Remote, RemoteCommand,
@@ -52,7 +52,7 @@ impl Failure {
     pub(super) fn sentence(&self, order: &StepOrder) -> String {
         let Place { cluster, server, .. } = &order.place;
         match self {
-            Self::CannotKeep(why) if order.leeway.copier == Copier::Backup => {
+            Self::CannotKeep(why) if order.step_options.copier == Copier::Backup => {
                 format!("mariadb-backup needs a place beside the data of {}: {why}", server.name)
             }
             Self::CannotKeep(why) => only_on_request(cluster, &server.name, why),
@@ -102,10 +102,10 @@ pub(super) async fn prepare<P: Ports>(
     let deadline = ports.clock().now().plus(order.deadline);
     let command = CopyCommand::Prepare {
         run: run_of(order),
-        copier: order.leeway.copier.clone(),
+        copier: order.step_options.copier.clone(),
         variables: ports.mysql().file_variables(&order.place, deadline).await?,
-        bytes: order.leeway.donor_bytes,
-        repeats: order.leeway.has_run_hook,
+        bytes: order.step_options.donor_bytes,
+        repeats: order.step_options.has_run_hook,
     };
     let said = accepted(on_host(ports, order, command).await?)?;
     match after(&said, CopyCommand::INTO) {
@@ -136,7 +136,7 @@ pub(super) async fn discard<P: Ports>(ports: &P, order: &StepOrder) {
 
 /// Tells the host that the rebuild is over, in case the run that has started mysqld could not.
 pub(super) async fn conclude<P: Ports>(ports: &P, order: &StepOrder) {
-    if order.leeway.old_data != OldData::Overwritten {
+    if order.step_options.old_data != OldData::Overwritten {
         drop(on_host(ports, order, CopyCommand::Confirm).await);
     }
 }

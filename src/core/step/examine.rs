@@ -66,13 +66,13 @@ pub(super) async fn run<P: Ports, S: Session>(
     match session.trail(extra, &suspicion.known, deadline()).await {
         Ok(trail) => {
             let suspicion = &with_recovered(ports, order, suspicion, &trail).await;
-            let mut trail = trail.since(order.leeway.waits_since);
+            let mut trail = trail.since(order.step_options.waits_since);
             let mut findings = classify::judge(extra, suspicion, &facts.executed, &trail);
             // SQL shows no error log on MariaDB, and no rotated file on MySQL.
             if !findings.is_all_proved() && !suspicion.unreceived.is_empty() {
-                let since_ms = order.leeway.succession.as_ref().map(|it| it.wall_ms);
+                let since_ms = order.step_options.succession.as_ref().map(|it| it.wall_ms);
                 let of_host = ports.log_marks(&order.place, since_ms, deadline()).await;
-                let of_host = of_host.and_then(|it| it.since(order.leeway.waits_since).marks);
+                let of_host = of_host.and_then(|it| it.since(order.step_options.waits_since).marks);
                 if let Some(marks) = of_host.filter(|it| tells_more(it, trail.marks.as_deref())) {
                     trail.marks = Some(marks);
                     findings = classify::judge(extra, suspicion, &facts.executed, &trail);

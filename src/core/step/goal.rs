@@ -17,7 +17,7 @@ pub use self::{
     next::{Next, Run},
     replication::torn,
     replication::{is_applier_held, is_receiver_held},
-    writes::{harmless, has_ended_writes, keep_out},
+    writes::{has_ended_writes, keep_out, next_demotion},
 };
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,7 +57,7 @@ pub fn witnesses(order: &StepOrder) -> Vec<ServerName> {
             // only if its acknowledgements are needed. A binlog witness may fail to write, so it is not relied on.
             let others: BTreeSet<_> = ackers.difference(&order.revoked).cloned().collect();
             let is_enough =
-                others.iter().filter(|it| !order.leeway.witnesses.contains_key(*it)).count()
+                others.iter().filter(|it| !order.step_options.witnesses.contains_key(*it)).count()
                     >= *acks as usize;
             let ackers = if is_enough { &others } else { ackers };
             ackers.union(recruits).cloned().collect()
@@ -144,7 +144,7 @@ pub fn is_of_promotion(order: &StepOrder) -> bool {
         StepKind::Detach | StepKind::MakeReady { .. } | StepKind::OpenForWrites { .. }
     );
     let follows = matches!(&order.record.goal, StepKind::Follow { source, .. } if !order.revoked.contains(source) && order.primary.as_ref() == Some(source));
-    !order.is_chore && order.record.runs.is_empty() && (is_promoted || follows)
+    !order.is_repair && order.record.runs.is_empty() && (is_promoted || follows)
 }
 
 /// The next action. `seen` holds the witnesses that answered.
@@ -158,7 +158,7 @@ pub fn next(
     // The acknowledgements that replicas must give beside those of the witnesses.
     let of_replicas = |acks: &u32| (*acks as usize).saturating_sub(run.witnesses);
     let by_place = facts.goes_by_place();
-    let duties = &order.leeway.duties;
+    let duties = &order.step_options.duties;
     let moved = &duties.moved;
     let rotate = SqlAction::from(Adjustment::RotateLog);
     let then_act = |next: Next, action: Option<SqlAction>| match next {
@@ -166,8 +166,8 @@ pub fn next(
         next => next,
     };
     match &order.record.goal {
-        StepKind::StopReceiver if order.was_replaced && harmless(facts).is_some() => {
-            harmless(facts).map_or(Next::Wait, Next::Act)
+        StepKind::StopReceiver if order.was_replaced && next_demotion(facts).is_some() => {
+            next_demotion(facts).map_or(Next::Wait, Next::Act)
         }
         StepKind::StopReceiver if by_place => place::stop_receiver(order, facts, run),
         StepKind::Rescue { rescue } if by_place => place::rescue(facts, rescue, run),
@@ -178,7 +178,7 @@ pub fn next(
                 next => next,
             }
         }
-        StepKind::Level { .. } if order.leeway.rotates_log && acts == 0 => Next::Act(rotate),
+        StepKind::Level { .. } if order.step_options.rotates_log && acts == 0 => Next::Act(rotate),
         StepKind::Level { source } => level(facts, seen.get(source)),
         StepKind::CloseForWrites { candidate, ackers, acks } => {
             match outside::stop(facts, moved).or_else(|| stop_events(facts, duties, run)) {
@@ -195,7 +195,8 @@ pub fn next(
         // The earlier the rotation, the likelier that the other replicas have the whole old file. A step that finds the
         // receiver stopped must change nothing.
         StepKind::StopReceiver => {
-            let is_due = order.leeway.rotates_log && acts > 0 && run.last.as_ref() != Some(&rotate);
+            let is_due =
+                order.step_options.rotates_log && acts > 0 && run.last.as_ref() != Some(&rotate);
             then_act(stop_receiver(order, facts, run), is_due.then_some(rotate))
         }
         StepKind::CatchUp { donor, target } => {
@@ -204,7 +205,7 @@ pub fn next(
         StepKind::Apply { target } => hurried(order, facts, apply(facts, target)),
         // The channel of a failed run may still wait for a witness that does not answer.
         StepKind::Rescue { .. }
-            if order.leeway.holder.is_some()
+            if order.step_options.holder.is_some()
                 && order.record.has_failed()
                 && acts == 0
                 && facts.rescue.is_some() =>
@@ -214,8 +215,8 @@ pub fn next(
         StepKind::Rescue { rescue: wanted } => hurried(order, facts, rescue(facts, wanted, run)),
         StepKind::Durability { level } => durability(order, facts, *level, acts),
         StepKind::Detach => match detach(facts, run) {
-            Next::Act(SqlAction::ForgetSource) if order.leeway.keeps_source => Next::Met,
-            Next::Act(SqlAction::SetSemiSyncReplica { .. }) if order.leeway.is_uncounted => {
+            Next::Act(SqlAction::ForgetSource) if order.step_options.keeps_source => Next::Met,
+            Next::Act(SqlAction::SetSemiSyncReplica { .. }) if order.step_options.is_uncounted => {
                 Next::Met
             }
             next => next,
@@ -243,7 +244,7 @@ pub fn next(
                     open_for_writes(order, facts),
                     outside::start(facts, moved)
                         .or_else(|| resume_events(duties, run))
-                        .filter(|_| order.is_chore),
+                        .filter(|_| order.is_repair),
                 ),
                 next => next,
             }
@@ -261,7 +262,7 @@ pub fn next(
         StepKind::Wake => wake(order, facts, acts),
         StepKind::MakeRoom => make_room(order, facts, run),
         StepKind::TakeDuties { duties } => take_duties(facts, duties, run),
-        StepKind::MakeReadOnly => harmless(facts).map_or(Next::Met, Next::Act),
+        StepKind::MakeReadOnly => next_demotion(facts).map_or(Next::Met, Next::Act),
         StepKind::Arm { acks, ackers, by: _ } => {
             let is_enough = connected(order, seen, ackers) >= of_replicas(acks);
             arm(order, facts, (*acks, is_enough), acts)
@@ -318,7 +319,7 @@ pub fn then(order: &StepOrder, facts: &ServerFacts, done: &SqlAction) -> Option<
         }
         (StepKind::Detach, SqlAction::ForgetSource) => {
             let acknowledges = facts.semi_sync.as_ref().is_some_and(|it| it.replica_enabled);
-            (acknowledges && !order.leeway.is_uncounted)
+            (acknowledges && !order.step_options.is_uncounted)
                 .then_some(SqlAction::SetSemiSyncReplica { on: false })
         }
         _ => None,

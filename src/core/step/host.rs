@@ -41,7 +41,8 @@ pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mo
         return end(ports, order, began, StepOutcome::failed(HostFault::OtherHost.sentence()))
             .await;
     }
-    let others = order.others.values().filter(|place| order.is_chore && place.server.ssh.is_some());
+    let others =
+        order.others.values().filter(|place| order.is_repair && place.server.ssh.is_some());
     let (mut text, holding) = release(ports, order, others, RELEASE).await;
     let limit = match matches!(order.record.goal, StepKind::SaveExtra { .. }) {
         true => SAVE,
@@ -198,7 +199,7 @@ async fn perform<P: Ports>(
     let (publisher, place, token) = (ports.publisher(), &order.place, order.token);
     match order.record.goal.publication() {
         Some(Publication::Publish(endpoint)) => {
-            let is_released = order.is_handover || order.leeway.are_vips_released;
+            let is_released = order.is_handover || order.step_options.are_vips_released;
             *text += &publisher.publish(endpoint, place, token, is_released, deadline).await?;
         }
         Some(Publication::Withdraw(endpoints)) => {
@@ -206,7 +207,7 @@ async fn perform<P: Ports>(
                 *text += &publisher.withdraw(endpoint, place, token, deadline).await?;
             }
         }
-        None if order.record.goal == StepKind::StartServer && order.leeway.may_be_swapped => {
+        None if order.record.goal == StepKind::StartServer && order.step_options.may_be_swapped => {
             super::copy::resume(ports, order).await?;
         }
         None => {

@@ -69,7 +69,7 @@ pub(super) fn failed_at(order: &StepOrder, obstacle: Obstacle, why: String) -> S
 /// after a stall the leader must probe again (safety invariant 3).
 pub(super) fn is_void<P: Ports>(ports: &P, order: &StepOrder, began: Mono) -> bool {
     let is_first = matches!(order.record.goal, StepKind::StopReceiver | StepKind::Fence { .. })
-        || (order.record.goal.shuts() || order.record.goal.seals()) && !order.is_chore;
+        || (order.record.goal.shuts() || order.record.goal.seals()) && !order.is_repair;
     is_first && ports.has_stalled_since(began)
 }
 

@@ -67,7 +67,7 @@ fn may_start_from(order: &StepOrder, facts: &ServerFacts) -> bool {
 
 /// Whether clients wait for the step, and its goal needs no fact that a brief probe leaves out.
 fn is_brief(order: &StepOrder) -> bool {
-    goal::is_of_promotion(order) || !order.is_chore && order.record.goal == StepKind::StopReceiver
+    goal::is_of_promotion(order) || !order.is_repair && order.record.goal == StepKind::StopReceiver
 }
 
 /// Probes the server and the others, in parallel where the order does not matter. While clients wait for a server to

@@ -36,9 +36,10 @@ pub(super) fn stop_receiver(order: &StepOrder, facts: &ServerFacts, run: &Run) -
     let Some(replica) = &facts.replica else { return Next::Met };
     // Stopped on its way behind a new primary: what it has received beyond that place is that one's.
     let source = &replica.source_uuid;
-    let joint = order.logs.joints.last().filter(|joint| joint.after.place_in(source).is_none());
-    let joint = joint.and_then(|joint| joint.before.place_in(source));
-    if joint.as_ref() == Some(&replica.applied_to) && replica.applier != Applier::On {
+    let mapping =
+        order.logs.mappings.last().filter(|mapping| mapping.after.place_in(source).is_none());
+    let mapping = mapping.and_then(|mapping| mapping.before.place_in(source));
+    if mapping.as_ref() == Some(&replica.applied_to) && replica.applier != Applier::On {
         return match replica.receiver {
             Receiver::Off => Next::Met,
             Receiver::On | Receiver::Connecting => Next::Act(SqlAction::StopReceiver),
@@ -219,10 +220,10 @@ pub(super) fn detach(facts: &ServerFacts, run: &Run) -> Option<Next> {
 fn read_on(
     readable: &BTreeSet<String>,
     replica: &ReplicaFacts,
-    joint: LogPoint,
+    mapping: LogPoint,
     run: &Run,
 ) -> Option<Next> {
-    let lacks = joint.is_beyond(&replica.applied_to);
+    let lacks = mapping.is_beyond(&replica.applied_to);
     let is_told = matches!(run.last, Some(SqlAction::ReadUntil { .. }));
     Some(match (&replica.applier, &replica.receiver, &replica.receiver_error) {
         (Applier::Broken { code, text }, _, _) if lacks && is_told => {
@@ -240,9 +241,9 @@ fn read_on(
         _ if lacks && !readable.contains(&replica.source_uuid) => Next::Impossible(format!(
             "it lacks transactions before {}:{} in the binary log of {}, and that part of the log \
              is no longer available",
-            joint.file, joint.position, replica.source_host
+            mapping.file, mapping.position, replica.source_host
         )),
-        _ if lacks => Next::Act(SqlAction::ReadUntil { to: joint }),
+        _ if lacks => Next::Act(SqlAction::ReadUntil { to: mapping }),
         _ => return None,
     })
 }
@@ -290,9 +291,10 @@ pub(super) fn aim(
         if (&replica.source_host, replica.source_port) == (&host, port) {
             return None;
         }
-        let joint = theirs.executed.place_in(&replica.source_uuid);
-        let next = match joint.filter(|joint| order.is_chore || replica.applied_to == *joint) {
-            Some(joint) => read_on(&order.readable, replica, joint, run),
+        let mapping = theirs.executed.place_in(&replica.source_uuid);
+        let next = match mapping.filter(|mapping| order.is_repair || replica.applied_to == *mapping)
+        {
+            Some(mapping) => read_on(&order.readable, replica, mapping, run),
             None => rest(replica, run),
         };
         if next.is_some() {
@@ -302,7 +304,7 @@ pub(super) fn aim(
     // It may have more than was there at that place, and lack what comes later: then it would execute some twice.
     let is_all = |at: &LogPoint| {
         let there = GtidSet::before(&theirs.uuid, at).unwrap_or_default();
-        facts.executed.is_subset(&there.joined(&order.logs.joints))
+        facts.executed.is_subset(&there.joined(&order.logs.mappings))
     };
     let Some(at) = facts.executed.place_in(&theirs.uuid).filter(is_all) else {
         let lacks = theirs.executed.minus(&facts.executed);
@@ -323,7 +325,10 @@ mod tests {
     use crate::{
         decide::view::place,
         fixture::*,
-        model::{Epoch, Joint, Known, LogPiece, Logs, StepId, StepKind, StepRecord, Term, Token},
+        model::{
+            Epoch, Known, LogPiece, Logs, PositionMapping, StepId, StepKind, StepRecord, Term,
+            Token,
+        },
     };
 
     fn point(position: u64) -> LogPoint {
@@ -499,12 +504,12 @@ mod tests {
             known: Known::default(),
             deadline: Micros(10_000_000),
             opened_at: None,
-            is_chore: false,
+            is_repair: false,
             is_handover: false,
             is_scripted: false,
             is_on_other_host: false,
             was_replaced: false,
-            leeway: Default::default(),
+            step_options: Default::default(),
             publish: None,
             donor_filters: None,
             readable: BTreeSet::new(),
@@ -516,8 +521,9 @@ mod tests {
     fn new_source_is_followed_from_where_the_two_logs_meet_and_not_from_anywhere_else() {
         let options = LinkOptions::default();
         let goal = StepKind::Follow { source: name(3), acker: false, options: options.clone() };
-        let joints = vec![Joint { before: log(1, 500), after: log(3, 70), is_exact: true }];
-        let logs = Logs { joints, ..Logs::default() };
+        let mappings =
+            vec![PositionMapping { before: log(1, 500), after: log(3, 70), is_exact: true }];
+        let logs = Logs { mappings, ..Logs::default() };
         let act = |stands: u64| {
             let mut facts = resting(|facts| {
                 facts.semi_sync = None;
@@ -549,9 +555,9 @@ mod tests {
     /// The new primary died while db2 was on its way to it.
     #[test]
     fn straggler_that_is_frozen_executes_nothing_beyond_where_the_new_primary_took_over() {
-        let joint = Joint { before: log(1, 500), after: log(3, 70), is_exact: true };
+        let mapping = PositionMapping { before: log(1, 500), after: log(3, 70), is_exact: true };
         let order = StepOrder {
-            logs: Logs { joints: vec![joint], ..Logs::default() },
+            logs: Logs { mappings: vec![mapping], ..Logs::default() },
             ..order(StepKind::StopReceiver)
         };
         let act = |stands: u64, receiver: Receiver| {

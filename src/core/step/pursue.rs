@@ -229,7 +229,7 @@ impl<P: Ports> Pursuit<'_, P> {
             "it had received only a part of {torn}, and has kept that part: a table such as MyISAM cannot \
              roll back"
         );
-        let obstacle = self.order.leeway.may_record_torn.then_some(Obstacle::Torn);
+        let obstacle = self.order.step_options.may_record_torn.then_some(Obstacle::Torn);
         Break(StepOutcome::Failed { why, obstacle })
     }
 
@@ -245,7 +245,7 @@ impl<P: Ports> Pursuit<'_, P> {
         self.deadline = self.now().plus(self.order.deadline);
         // A hook changes the server's own files.
         let is_whole = probe.facts.replica_is_running()
-            && !matches!(self.order.leeway.copier, Copier::Hook(_));
+            && !matches!(self.order.step_options.copier, Copier::Hook(_));
         self.has_stopped_for_copy = is_whole;
         self.act(SqlAction::StopReplica, probe).await
     }
@@ -266,7 +266,9 @@ impl<P: Ports> Pursuit<'_, P> {
         self.check_tables().await?;
         match self.fetch(donor).await {
             Ok(()) => self.run.has_copied = true,
-            Err(Failure::CannotKeep(_)) if order.leeway.old_data == OldData::KeptIfPossible => {
+            Err(Failure::CannotKeep(_))
+                if order.step_options.old_data == OldData::KeptIfPossible =>
+            {
                 self.drop_copy().await;
                 self.run.overwrites = true;
             }
@@ -283,13 +285,14 @@ impl<P: Ports> Pursuit<'_, P> {
 
     async fn fetch(&mut self, donor: &Place) -> Result<(), Failure> {
         let (ports, order) = (self.ports, self.order);
-        let folder = match self.run.overwrites || order.leeway.old_data == OldData::Overwritten {
-            true => None,
-            false => copy::prepare(ports, order).await?,
-        };
+        let folder =
+            match self.run.overwrites || order.step_options.old_data == OldData::Overwritten {
+                true => None,
+                false => copy::prepare(ports, order).await?,
+            };
         self.has_folder = folder.is_some();
         let (ends, limit) = ((donor, &order.place), self.now().plus(copy::LONGEST));
-        match (&order.leeway.copier, folder) {
+        match (&order.step_options.copier, folder) {
             (Copier::Hook(name), folder) => {
                 if folder.is_some() {
                     copy::keep(ports, order).await?;
@@ -327,7 +330,7 @@ impl<P: Ports> Pursuit<'_, P> {
         self.has_folder = false;
         Break(StepOutcome::Failed {
             why: "the copy is in place, and mysqld restarts on it".to_owned(),
-            obstacle: order.leeway.needs_copy.then_some(Obstacle::Restart),
+            obstacle: order.step_options.needs_copy.then_some(Obstacle::Restart),
         })
     }
 
@@ -456,7 +459,7 @@ impl<P: Ports> Pursuit<'_, P> {
             Ok(done) => done,
             Err(error) => return Break(broken_act(action, &error)),
         };
-        if order.leeway.needs_copy && matches!(action, SqlAction::Clone { .. }) {
+        if order.step_options.needs_copy && matches!(action, SqlAction::Clone { .. }) {
             let why = "the clone is complete, and mysqld restarts".into();
             return Break(StepOutcome::Failed { why, obstacle: Some(Obstacle::Restart) });
         }
@@ -542,7 +545,7 @@ impl<P: Ports> Pursuit<'_, P> {
 
     /// Copies missing transactions from another host, and starts applying them.
     async fn carry(&mut self, missing: Rescue, probe: &Probe) -> Round {
-        if let Some(holder) = &self.order.leeway.holder {
+        if let Some(holder) = &self.order.step_options.holder {
             let fetch = witness::fetch(self.ports, self.order, holder)
                 .await
                 .map_or_else(Break, Continue)?;
@@ -605,7 +608,7 @@ impl<P: Ports> Pursuit<'_, P> {
         let (ports, order) = (self.ports, self.order);
         let pause = AT_WORK.min(Micros(order.deadline.0 / 2));
         let is_due = still_for >= pause && probe.now.since(self.asked_at) >= pause;
-        if order.is_chore || !is_due || still_for.0 >= order.deadline.0 * LONGEST_TRANSACTION {
+        if order.is_repair || !is_due || still_for.0 >= order.deadline.0 * LONGEST_TRANSACTION {
             return false;
         }
         self.asked_at = probe.now;
@@ -673,7 +676,7 @@ fn has_work(facts: &ServerFacts) -> bool {
 fn acks_waited_for(order: &StepOrder, facts: &ServerFacts) -> Option<u32> {
     let own = facts.executed.of_history(&facts.uuid);
     let has_released =
-        order.leeway.succession.as_ref().is_some_and(|it| !own.is_subset(&it.received));
+        order.step_options.succession.as_ref().is_some_and(|it| !own.is_subset(&it.received));
     let semi_sync = facts.semi_sync.as_ref().filter(|_| facts.is_writable() && !has_released)?;
     semi_sync.is_armed(1).then_some(semi_sync.acks)
 }

@@ -42,7 +42,7 @@ pub(super) fn is_busy(order: &StepOrder, facts: &ServerFacts, run: &Run, still: 
         false => facts.rescue.as_ref(),
     };
     matches!(order.record.goal, StepKind::Rescue { .. } | StepKind::CatchUp { .. })
-        && order.leeway.holder.is_none()
+        && order.step_options.holder.is_none()
         && applier == Some(&Applier::On)
         && (is_brought || !order.record.has_failed())
         && still.0 < order.deadline.0 * LONGEST
@@ -153,7 +153,7 @@ pub(super) async fn carry<P: Ports>(
     let order = RescueOrder {
         from,
         to: order.place.clone(),
-        token: Token { seq: order.leeway.host_seq.unwrap_or(order.token.seq), ..order.token },
+        token: Token { seq: order.step_options.host_seq.unwrap_or(order.token.seq), ..order.token },
         next: rest[..next].to_vec(),
         to_come: rest.iter().map(LogPiece::bytes).sum(),
         rescue,

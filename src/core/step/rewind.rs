@@ -45,7 +45,7 @@ pub(super) async fn perform<P: Ports>(
                 Ok(found) => found,
                 Err(why) => return missed(why),
             };
-            let marks = trail.since(order.leeway.waits_since).marks.unwrap_or_default();
+            let marks = trail.since(order.step_options.waits_since).marks.unwrap_or_default();
             if let Some(why) = objection(order, &tail, &marks) {
                 return missed(why);
             }
@@ -64,7 +64,7 @@ pub(super) async fn perform<P: Ports>(
             }
         }
         RewindTask::Cut { tail, saved } => {
-            let next = order.leeway.next_identity.clone().unwrap_or_default();
+            let next = order.step_options.next_identity.clone().unwrap_or_default();
             let cut = RewindCommand::Cut { tail: tail.clone(), saved: saved.clone(), next };
             // MariaDB's recovery may take hours. Each command waits for a few seconds, so other commands get their turn on the host.
             let end = ports.clock().now().plus(super::copy::LONGEST);

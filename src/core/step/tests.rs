@@ -34,12 +34,12 @@ fn order(target: u64, goal: StepKind) -> StepOrder {
         known: Known::default(),
         deadline: Micros(10_000_000),
         opened_at: None,
-        is_chore: false,
+        is_repair: false,
         is_handover: false,
         is_scripted: false,
         is_on_other_host: false,
         was_replaced: false,
-        leeway: Default::default(),
+        step_options: Default::default(),
         publish: None,
         donor_filters: None,
     }
@@ -297,7 +297,8 @@ fn rewound_mariadb_gets_its_position_before_a_channel_starts() {
 fn switchover_moves_no_mariadb_acker_whose_applier_was_just_restarted() {
     let is_refused = |applier_id| {
         let (mut order, mut facts) = (order(2, follow(true)), of_mariadb(replica(|_| {})));
-        (order.leeway.applier_ids, facts.conditions.applier_ids) = (vec![7], vec![applier_id]);
+        (order.step_options.applier_ids, facts.conditions.applier_ids) =
+            (vec![7], vec![applier_id]);
         matches!(next(&order, &facts, &BTreeMap::new(), &after(0)), Next::Impossible(_))
     };
     assert_eq!([7, 8].map(is_refused), [false, true]);
@@ -488,14 +489,14 @@ fn replica_that_does_not_know_how_far_it_had_applied_begins_anew_behind_the_prim
 
 #[test]
 fn repair_discards_a_relay_log_that_a_power_cut_has_torn() {
-    let next = |is_chore, uptime_seconds, receiver| {
+    let next = |is_repair, uptime_seconds, receiver| {
         let applier = Applier::Broken { code: 13121, text: "relay log read failure".into() };
         let facts = replica(|link| (link.receiver, link.applier) = (receiver, applier));
         let options = LinkOptions::default();
         let follow = order(2, StepKind::Follow { source: name(1), acker: true, options });
         let seen = [(name(1), primary_facts(1, run(1, 9)))].into();
         let facts = ServerFacts { uptime_seconds, ..facts };
-        super::goal::next(&StepOrder { is_chore, ..follow }, &facts, &seen, &after(0))
+        super::goal::next(&StepOrder { is_repair, ..follow }, &facts, &seen, &after(0))
     };
     let forget = Next::Act(SqlAction::ForgetSource);
     assert_eq!(next(true, 5, Receiver::On), Next::Act(SqlAction::StopReceiver));
@@ -651,10 +652,10 @@ fn server_that_was_told_to_wait_for_acknowledgements_is_opened_at_once() {
 fn only_an_acker_of_a_promotion_is_started_directly_after_it_was_repointed() {
     let (host, account) = ("10.0.0.3".into(), "repl2".into());
     let repoint = SqlAction::RepointReceiver { host, port: 3306, account };
-    let after = |acker, is_chore| {
+    let after = |acker, is_repair| {
         let goal = StepKind::Follow { source: name(3), acker, options: LinkOptions::default() };
         then(
-            &StepOrder { primary: Some(name(3)), is_chore, ..order(2, goal) },
+            &StepOrder { primary: Some(name(3)), is_repair, ..order(2, goal) },
             &replica(off),
             &repoint,
         )
@@ -910,7 +911,7 @@ fn clone_goes_beside_the_data_of_a_server_that_no_account_can_write_to() {
     let seen = [1, 3].map(|it| (name(it), primary_facts(it, run(1, 9)))).into();
     for old_data in [OldData::Kept, OldData::KeptIfPossible] {
         let mut order = order(2, StepKind::Rebuild { donor: name(3), extra: run(2, 2) });
-        order.leeway.old_data = old_data;
+        order.step_options.old_data = old_data;
         let mut facts = ServerFacts { executed: run(1, 9).union(&run(2, 2)), ..alone() };
         let copied = Run { has_copied: true, ..Run::default() };
         assert_eq!(next(&order, &facts, &seen, &Run::default()), Next::Copy);
@@ -960,7 +961,7 @@ fn backup_and_hook_copy_under_the_proofs_of_a_clone_and_a_hook_that_changes_noth
     use crate::model::Copier;
     let with = |copier: &Copier, has_copied, primarys| {
         let mut order = order(2, StepKind::Rebuild { donor: name(3), extra: run(2, 2) });
-        order.leeway.copier = copier.clone();
+        order.step_options.copier = copier.clone();
         let facts = ServerFacts { executed: run(1, primarys).union(&run(2, 2)), ..alone() };
         let seen = [1, 3].map(|it| (name(it), primary_facts(it, run(1, 9)))).into();
         next(&order, &facts, &seen, &Run { has_copied, ..Run::default() })
@@ -979,7 +980,7 @@ fn backup_and_hook_copy_under_the_proofs_of_a_clone_and_a_hook_that_changes_noth
         assert!(matches!(refused, Next::Impossible(_)), "{refused:?}");
     }
     let mut order = order(2, StepKind::Rebuild { donor: name(3), extra: run(2, 2) });
-    order.leeway.copier = hook.clone();
+    order.step_options.copier = hook.clone();
     let seen = [1, 3].map(|it| (name(it), primary_facts(it, run(1, 9)))).into();
     let of_clean =
         |has_copied| next(&order, &alone(), &seen, &Run { has_copied, ..Run::default() });
@@ -1241,7 +1242,7 @@ fn mysql_5_6_receives_from_its_donor_until_it_has_executed_the_target() {
 #[test]
 fn new_primary_keeps_its_stopped_channel_if_it_is_told_to() {
     let mut order = order(2, StepKind::Detach);
-    order.leeway.keeps_source = true;
+    order.step_options.keeps_source = true;
     let detach = |facts: &ServerFacts| next(&order, facts, &BTreeMap::new(), &after(0));
     assert_eq!(detach(&replica(|_| {})), Next::Act(SqlAction::StopReplica));
     assert_eq!(
@@ -1271,7 +1272,7 @@ fn only_a_recent_read_back_of_the_candidates_own_acker_replaces_a_probe() {
     assert!(is_new_acker(&open, &acker, recent));
     assert!(!is_new_acker(&open, &acker, Micros(25_000)));
     assert!(!is_new_acker(&open, &replica_facts(3, 1, run(1, 9)), recent));
-    assert!(!is_new_acker(&StepOrder { is_chore: true, ..open.clone() }, &acker, recent));
+    assert!(!is_new_acker(&StepOrder { is_repair: true, ..open.clone() }, &acker, recent));
     assert!(!is_new_acker(&StepOrder { is_scripted: true, ..open }, &acker, recent));
     assert!(!is_new_acker(&order(2, StepKind::Detach), &acker, recent));
 }
@@ -1281,7 +1282,7 @@ fn server_with_all_gtids_is_cloned_if_its_rows_are_in_doubt() {
     let mut order = order(2, StepKind::Rebuild { donor: name(3), extra: GtidSet::empty() });
     let seen = [1, 3].map(|it| (name(it), primary_facts(it, run(1, 9)))).into();
     assert_eq!(next(&order, &alone(), &seen, &Run::default()), Next::Met);
-    order.leeway.needs_copy = true;
+    order.step_options.needs_copy = true;
     assert_eq!(next(&order, &alone(), &seen, &Run::default()), Next::Copy);
 }
 

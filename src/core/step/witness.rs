@@ -34,7 +34,7 @@ pub(super) async fn run<P: Ports>(
     if let Err(error) = begin(ports, order).await {
         return End::NotBegun(error);
     }
-    let outcome = match order.leeway.command.as_deref() {
+    let outcome = match order.step_options.command.as_deref() {
         _ if is_void(ports, order, began) => stalled(),
         Some(command) => {
             perform(ports, order, task, command).await.unwrap_or_else(|error| failure(task, &error))
@@ -123,7 +123,10 @@ fn failure(task: &WitnessTask, error: &PortError) -> StepOutcome {
 }
 
 fn place(order: &StepOrder, name: &ServerName) -> Option<Place> {
-    Some(Place { server: order.leeway.witnesses.get(name)?.as_server(), ..order.place.clone() })
+    Some(Place {
+        server: order.step_options.witnesses.get(name)?.as_server(),
+        ..order.place.clone()
+    })
 }
 
 async fn glance<P: Ports>(ports: &P, order: &StepOrder, name: &ServerName) -> Option<WitnessFacts> {
@@ -152,7 +155,7 @@ pub(super) async fn acknowledging<P: Ports>(ports: &P, order: &StepOrder) -> BTr
         (is_ready || copy.acknowledges_to((&primary.server.host, primary.server.port)))
             .then(|| name.clone())
     };
-    let witnesses = ackers.iter().filter(|name| order.leeway.witnesses.contains_key(*name));
+    let witnesses = ackers.iter().filter(|name| order.step_options.witnesses.contains_key(*name));
     together(witnesses.map(acknowledges).collect()).await.into_iter().flatten().collect()
 }
 
@@ -163,7 +166,7 @@ pub(super) async fn fetch<P: Ports>(
     name: &ServerName,
 ) -> Result<SqlAction, StepOutcome> {
     let failed = |why| failed_at(order, Obstacle::Origin, why);
-    let found = place(order, name).zip(order.leeway.witnesses.get(name));
+    let found = place(order, name).zip(order.step_options.witnesses.get(name));
     let (place, witness) = found.ok_or_else(|| failed(format!("witness {name} is not defined")))?;
     let ticket = ports.witnesses().ticket(&place, ports.clock().now().plus(CALL)).await;
     let ticket = ticket.map_err(|error| failed(error.to_string()))?;
@@ -172,5 +175,5 @@ pub(super) async fn fetch<P: Ports>(
 
 /// A count that grows while the witness of a recovery sends its copy.
 pub(super) async fn sent<P: Ports>(ports: &P, order: &StepOrder) -> Option<u64> {
-    Some(glance(ports, order, order.leeway.holder.as_ref()?).await?.copy?.moved_bytes)
+    Some(glance(ports, order, order.step_options.holder.as_ref()?).await?.copy?.moved_bytes)
 }

@@ -1,7 +1,7 @@
 //! What does the log need of the library that keeps it on the disk?
 //!
 //! An ordered map whose writes can be read at once and become durable with the next flush. Whether its
-//! content is whole is not its business: the log's own checksums and its floor tell that.
+//! content is whole is not its business: the log's own checksums and its high-water mark tell that.
 
 use std::{fmt, io, path::Path};
 

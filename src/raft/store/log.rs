@@ -24,7 +24,7 @@ use tokio::sync::oneshot;
 use super::{
     Ledger, Points, REMEDY, StoreError, disk,
     engine::{Change, Engine, Kind},
-    floor::{Ballot, Floor, FloorFile, Point},
+    high_water::{Ballot, HighWater, HighWaterFile, Point},
     meter::Meter,
     record::{self, Assembler, Flaw, log_key, name_key},
     sync::{Done, Effect, Job, Syncer},
@@ -73,7 +73,7 @@ struct Inner {
 }
 
 impl LogStore {
-    /// Opens or creates the log under `dir` and checks all of it against its floor.
+    /// Opens or creates the log under `dir` and checks all of it against its high-water mark.
     pub(super) fn open(
         dir: &Path,
         manager: u64,
@@ -88,36 +88,38 @@ impl LogStore {
             return Err(StoreError::OtherEngine { dir: dir.into(), found, wanted: kind });
         }
         let data = path.join(kind.file());
-        let floor = match (FloorFile::open(dir)?, data.exists()) {
-            (Some(floor), true) => floor,
-            (Some(floor), false) if floor.floor.is_untouched() => floor,
-            (Some(floor), false) => return Err(below(dir, &floor.floor, "no log at all")),
-            (None, false) => FloorFile::create(dir, manager)?,
+        let high_water = match (HighWaterFile::open(dir)?, data.exists()) {
+            (Some(high_water), true) => high_water,
+            (Some(high_water), false) if high_water.high_water.is_untouched() => high_water,
+            (Some(high_water), false) => {
+                return Err(below(dir, &high_water.high_water, "no log at all"));
+            }
+            (None, false) => HighWaterFile::create(dir, manager)?,
             (None, true) => {
                 let flaw = Flaw::new(
                     "the high-water mark file",
                     "the file is missing, although a Raft log exists",
                 );
-                return Err(StoreError::Damaged { path: super::floor::path(dir), flaw });
+                return Err(StoreError::Damaged { path: super::high_water::path(dir), flaw });
             }
         };
         guard(&path, kind, || {
             let unreadable = |e| unreadable(&path, e);
             let engine: Arc<dyn Engine> = kind.open(&path).map_err(unreadable)?.into();
             let mut records = engine.scan(&[], &[u8::MAX]).map_err(unreadable)?;
-            if records.next().is_none() && floor.floor.is_untouched() {
+            if records.next().is_none() && high_water.high_water.is_untouched() {
                 let written = prepare(&*engine, manager);
                 written.map_err(|e| StoreError::io("write", &path, e))?;
             }
             drop(records);
             make_directories_durable(dir, &path)?;
-            let (identity, points) = check(dir, &*engine, manager, &floor.floor)?;
+            let (identity, points) = check(dir, &*engine, manager, &high_water.high_water)?;
             let (jobs, queue) = mpsc::channel();
             let meter = Meter::default();
             let syncer = Syncer {
                 engine: engine.clone(),
                 path: data,
-                floor,
+                high_water,
                 meter: meter.clone(),
                 fatal: fatal.clone(),
                 _lock: lock.clone(),
@@ -322,7 +324,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         }
         let end = last.max(points.purged);
-        // The floor first: else a crash in between would look like a loss.
+        // The high-water mark first: else a crash in between would look like a loss.
         self.durable(Effect::Cut(end.map(Point::from))).await?;
         let mut batch = vec![];
         self.remove(&mut batch, last.map_or(0, |last| last.index + 1), u64::MAX)?;
@@ -385,12 +387,12 @@ fn make_directories_durable(dir: &Path, path: &Path) -> Result<(), StoreError> {
     all().map_err(|e| StoreError::io("fsync", path, e))
 }
 
-/// Reads everything once and compares it with the floor.
+/// Reads everything once and compares it with the high-water mark.
 fn check(
     dir: &Path,
     engine: &dyn Engine,
     manager: u64,
-    floor: &Floor,
+    high_water: &HighWater,
 ) -> Result<(Identity, Points), StoreError> {
     let path = dir.join(DIR);
     let damaged = |flaw| StoreError::flawed(&path, flaw);
@@ -398,7 +400,7 @@ fn check(
     let read = |name| Ok::<_, StoreError>((name_key(name), get(name)?));
     let (key, format) = read(FORMAT)?;
     let Some(format) = format else {
-        return Err(below(dir, floor, "a log without its first record"));
+        return Err(below(dir, high_water, "a log without its first record"));
     };
     let format: u32 = record::unseal_json(&key, &format).map_err(damaged)?;
     if format != record::FORMAT {
@@ -408,7 +410,7 @@ fn check(
     let missing = || damaged(Flaw::new("record \"identity\"", "it is missing"));
     let identity: Identity =
         record::unseal_json(&key, &identity.ok_or_else(missing)?).map_err(damaged)?;
-    for stored in [identity.manager, floor.manager] {
+    for stored in [identity.manager, high_water.manager] {
         if stored != manager {
             return Err(StoreError::WrongManager { dir: dir.into(), stored, wanted: manager });
         }
@@ -419,7 +421,7 @@ fn check(
     let purged = purged.map(|r| record::unseal_json(&key, &r)).transpose().map_err(damaged)?;
     let last = scan(engine, &path, purged)?;
     let points = Points { vote, last, purged };
-    compare(dir, floor, &identity, &points)?;
+    compare(dir, high_water, &identity, &points)?;
     Ok((identity, points))
 }
 
@@ -448,33 +450,33 @@ fn scan(
 
 fn compare(
     dir: &Path,
-    floor: &Floor,
+    high_water: &HighWater,
     identity: &Identity,
     points: &Points,
 ) -> Result<(), StoreError> {
     let group = identity.group.map(|(group, _)| group);
-    if floor.group.is_some() && floor.group != group {
-        return Err(below(dir, floor, &group_text(group)));
+    if high_water.group.is_some() && high_water.group != group {
+        return Err(below(dir, high_water, &group_text(group)));
     }
     let vote = points.vote.map(Ballot::from);
-    let is_same_vote = vote == floor.vote;
+    let is_same_vote = vote == high_water.vote;
     let is_later_vote =
-        vote.map(|v| (v.term, v.committed)) > floor.vote.map(|v| (v.term, v.committed));
+        vote.map(|v| (v.term, v.committed)) > high_water.vote.map(|v| (v.term, v.committed));
     if !is_same_vote && !is_later_vote {
-        return Err(below(dir, floor, &vote_text(vote)));
+        return Err(below(dir, high_water, &vote_text(vote)));
     }
     let last = points.last.map(Point::from);
     let index = |point: Option<Point>| point.map(|p| p.index);
-    if last < floor.last || index(last) < index(floor.last) {
-        return Err(below(dir, floor, &last_text(last)));
+    if last < high_water.last || index(last) < index(high_water.last) {
+        return Err(below(dir, high_water, &last_text(last)));
     }
     Ok(())
 }
 
-fn below(dir: &Path, floor: &Floor, found: &str) -> StoreError {
-    let Floor { group, vote, last, .. } = floor;
+fn below(dir: &Path, high_water: &HighWater, found: &str) -> StoreError {
+    let HighWater { group, vote, last, .. } = high_water;
     let wanted = [group_text(*group), vote_text(*vote), last_text(*last)].join(", ");
-    StoreError::BelowFloor { dir: dir.to_owned(), wanted, found: found.to_owned() }
+    StoreError::BelowHighWater { dir: dir.to_owned(), wanted, found: found.to_owned() }
 }
 
 fn group_text(group: Option<GroupId>) -> String {

@@ -224,7 +224,7 @@ impl RaftLogStorage<TypeConfig> for MemoryStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        // As on the disk, where the floor is lowered first.
+        // As on the disk, where the high-water mark is lowered first.
         self.settled().await?;
         self.book().written.entries.split_off(&last.map_or(0, |last| last.index + 1));
         Ok(())

@@ -3,7 +3,7 @@
 //! ```text
 //!   DIR/LOCK        held by the process that uses the directory
 //!   DIR/log/        sled or redb: format, identity, vote, committed, purge marker, entries
-//!   DIR/floor       what the log must not be below (`floor`)
+//!   DIR/floor       what the log must not be below (`high_water`)
 //!   DIR/snapshot    the last snapshot (`snapshot`)
 //! ```
 //!
@@ -11,7 +11,7 @@
 //! forgotten a vote or an entry, and must not vote again under its old identity.
 
 pub mod engine;
-pub mod floor;
+pub mod high_water;
 pub mod log;
 pub mod memory;
 pub mod meter;
@@ -87,7 +87,7 @@ pub enum StoreError {
         "data directory {} has lost data that this manager had acknowledged: expected at least \
          {wanted}, found {found}; {}", dir.display(), REMEDY
     )]
-    BelowFloor { dir: PathBuf, wanted: String, found: String },
+    BelowHighWater { dir: PathBuf, wanted: String, found: String },
     /// The directory was copied or restored.
     #[error(
         "data directory {} is a copy, and the original may have acknowledged more since it was \

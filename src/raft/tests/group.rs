@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     Change, Compaction, ConfirmError, FormError, Leadership, MemberNode, Node, NodeOptions,
-    ProposeError, Reply, Status, Timings, TransferError, listen, server, store::floor,
+    ProposeError, Reply, Status, Timings, TransferError, listen, server, store::high_water,
     types::State,
 };
 
@@ -446,7 +446,7 @@ async fn a_manager_whose_disk_was_copied_finds_the_original_and_not_itself() {
     hosts.kill(id);
     let copied = hosts.data(9);
     copy_contents(&hosts.data(id), &copied);
-    floor::as_on_a_copied_disk(&copied);
+    high_water::as_on_a_copied_disk(&copied);
     let copy = start(id, &copied, free_address(), hosts.tls(id), State::FORMAT);
     assert_eq!(copy.node.double().await, None, "nobody else runs");
     hosts.start(id);
@@ -611,7 +611,7 @@ async fn a_rolled_back_manager_notices_when_the_leader_calls() {
 }
 
 fn copy_contents(from: &Path, to: &Path) {
-    // sled's file is replaced, the floor is overwritten in place.
+    // sled's file is replaced, the high-water mark is overwritten in place.
     let _ = std::fs::remove_dir_all(to.join("log"));
     let from = from.join(".");
     let mut cp = std::process::Command::new("cp");

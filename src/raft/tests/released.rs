@@ -13,7 +13,7 @@ use super::{
 use crate::{
     fatal::Fatal,
     golden,
-    store::{self, Ledger, Opened, floor},
+    store::{self, Ledger, Opened, high_water},
     types::{Command, Reply, State},
 };
 
@@ -52,7 +52,7 @@ async fn gives_the_exported_state(commit: &str, format: u32) {
     let data = dir.path().join("manager");
     let export = fs::read(golden::path(&format!("released/{commit}/export.json"))).unwrap();
     let export: Value = serde_json::from_slice(&export).unwrap();
-    floor::as_on_a_copied_disk(&data);
+    high_water::as_on_a_copied_disk(&data);
     let Opened { mut log, mut machine } = store::open(&data, 1, None, &Fatal::default()).unwrap();
     assert_eq!(export["group"], log.group().unwrap().0.to_string());
 
@@ -84,7 +84,7 @@ impl Recording {
         let dir = golden::unpack(folder.join("commands.tar.gz").to_str().unwrap());
         let data = dir.path().join("manager");
         let export = serde_json::from_slice(&fs::read(dir.path().join("export.json")).unwrap());
-        floor::as_on_a_copied_disk(&data);
+        high_water::as_on_a_copied_disk(&data);
         let Opened { mut log, mut machine } =
             store::open(&data, 1, None, &Fatal::default()).unwrap();
         assert_eq!(machine.applied(), None, "the log has no snapshot");

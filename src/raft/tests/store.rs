@@ -20,7 +20,7 @@ use super::{get, put};
 use crate::{
     fatal::Fatal,
     group::GroupId,
-    store::{self, Ledger, Opened, StoreError, engine::Kind, floor, log::LogStore},
+    store::{self, Ledger, Opened, StoreError, engine::Kind, high_water, log::LogStore},
     types::{Command, Entry, LogId, State, TypeConfig, Vote},
 };
 
@@ -167,7 +167,7 @@ async fn a_copied_directory_is_refused() {
     assert!(matches!(error(&to), StoreError::Copied { .. }));
 }
 
-/// What is missing when the log of before `later` is put back under the floor of after it.
+/// What is missing when the log of before `later` is put back under the high-water mark of after it.
 async fn rolled_back(kind: Kind, later: impl AsyncFnOnce(&mut LogStore)) -> String {
     let dir = with_entries(kind, 5).await;
     settle(dir.path());
@@ -181,13 +181,13 @@ async fn rolled_back(kind: Kind, later: impl AsyncFnOnce(&mut LogStore)) -> Stri
     fs::remove_dir_all(dir.path().join("log")).expect("removed");
     copy(&old, &dir.path().join("log"));
     match error(dir.path()) {
-        StoreError::BelowFloor { found, .. } => found,
+        StoreError::BelowHighWater { found, .. } => found,
         other => panic!("wanted BelowFloor, found {other}"),
     }
 }
 
 #[tokio::test]
-async fn an_older_log_under_the_same_floor_is_refused() {
+async fn an_older_log_under_the_same_high_water_is_refused() {
     for kind in Kind::ALL {
         let append = async |log: &mut LogStore| {
             log.blocking_append([entry(3, 5)]).await.expect("appended");
@@ -198,7 +198,7 @@ async fn an_older_log_under_the_same_floor_is_refused() {
 }
 
 #[tokio::test]
-async fn an_older_vote_under_the_same_floor_is_refused() {
+async fn an_older_vote_under_the_same_high_water_is_refused() {
     for kind in Kind::ALL {
         let vote = async |log: &mut LogStore| {
             log.save_vote(&Vote::new(4, 2)).await.expect("saved");
@@ -209,25 +209,25 @@ async fn an_older_vote_under_the_same_floor_is_refused() {
 }
 
 #[tokio::test]
-async fn an_emptied_log_is_refused_and_so_is_a_missing_floor() {
+async fn an_emptied_log_is_refused_and_so_is_a_missing_high_water() {
     for kind in Kind::ALL {
         let dir = with_entries(kind, 5).await;
         settle(dir.path());
         fs::rename(dir.path().join("log"), dir.path().join("away")).expect("moved");
-        assert!(matches!(error(dir.path()), StoreError::BelowFloor { .. }));
+        assert!(matches!(error(dir.path()), StoreError::BelowHighWater { .. }));
         fs::rename(dir.path().join("away"), dir.path().join("log")).expect("moved");
         opened(dir.path());
         settle(dir.path());
-        fs::remove_file(floor::path(dir.path())).expect("removed");
+        fs::remove_file(high_water::path(dir.path())).expect("removed");
         assert!(matches!(error(dir.path()), StoreError::Damaged { .. }));
     }
 }
 
 #[tokio::test]
-async fn one_torn_floor_record_is_survived_two_are_not() {
+async fn one_torn_high_water_record_is_survived_two_are_not() {
     let dir = with_entries(Kind::Sled, 5).await;
     settle(dir.path());
-    let file = File::options().write(true).open(floor::path(dir.path())).expect("a floor");
+    let file = File::options().write(true).open(high_water::path(dir.path())).expect("a floor");
     file.write_all_at(b"torn", 20).expect("written");
     opened(dir.path());
     settle(dir.path());
@@ -323,7 +323,7 @@ async fn a_flipped_bit_in_any_file_is_refused_or_changes_nothing() {
                 let (offset, bit) = (whole.len() * n / 16, 1 << (n % 8));
                 let mut flipped = whole.clone();
                 flipped[offset] ^= bit;
-                // In place: the floor knows its inode.
+                // In place: the high-water mark knows its inode.
                 fs::write(&path, flipped).expect("written");
                 if let Ok(Opened { mut log, machine }) = open(dir.path()) {
                     let what = format!("{}, offset {offset}, bit {bit}", path.display());

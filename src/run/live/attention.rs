@@ -18,7 +18,7 @@ use conclave_core::{
 use tokio::sync::{Mutex, watch};
 
 use super::{Inner, Live, Signals};
-use crate::api::desk::Pacing;
+use crate::api::handle::Pacing;
 
 /// How long an operator's request waits for the polls that it has woken.
 const POLLS: Micros = Micros(1_000_000);

@@ -15,7 +15,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{ClusterView, StepOrder, View, Wish, suspect::Ping},
+    decide::{ClusterView, OperatorRequest, StepOrder, View, suspect::Ping},
     model::{
         Amount, Audit, Ballot, ClusterName, Family, GtidSet, ManagerId, Micros, Millis, Mono,
         Nonce, Observation, Policy, Progress, Refusal, Route, ServerName, StepId, StepOutcome,
@@ -37,7 +37,7 @@ use self::attention::{Bells, Vote};
 pub(super) use self::leadership::frame;
 use crate::{
     adapters::{clock::SystemClock, mysql::MhaLock},
-    api::desk::Pacing,
+    api::handle::Pacing,
     contain::{self, Panic, Unpoisoned},
 };
 
@@ -629,14 +629,14 @@ impl Live {
     ///
     /// # Errors
     /// Another request is waiting.
-    pub fn wish(
+    pub fn submit(
         &self,
         cluster: &ClusterName,
-        wish: Wish,
+        request: OperatorRequest,
         answers: mpsc::UnboundedSender<String>,
         now: Mono,
     ) -> Result<(), String> {
-        self.request(cluster, wish, (answers, oneshot::channel().0), now)
+        self.request(cluster, request, (answers, oneshot::channel().0), now)
     }
 
     /// A dry run waits for the list of the primary's busy sessions, until it calls [`Live::surveyed_enough`].
@@ -694,7 +694,7 @@ impl Live {
     }
 
     /// Answers the operator's request with this sentence.
-    pub fn answer_wish(&self, cluster: &ClusterName, sentence: &str) {
+    pub fn answer_request(&self, cluster: &ClusterName, sentence: &str) {
         self.refuse(cluster, sentence, Vec::new());
     }
 
@@ -737,7 +737,7 @@ impl Live {
             // An operator who has gone away must not keep the next one waiting.
             let requester = inner.signals.get_mut(cluster).map(|it| &mut it.requester);
             if requester.and_then(|it| it.take_if(|it| it.sentences.is_closed())).is_some() {
-                inner.observer.end_wish(cluster);
+                inner.observer.end_request(cluster);
             }
             if let Err(panic) = contain::call(|| inner.observer.add_to(&mut view, cluster)) {
                 inner.note_panic(cluster, None, &panic);
@@ -771,19 +771,19 @@ impl Live {
         self.inner.lock().unpoisoned()
     }
 
-    /// [`Live::wish`], with a second channel that gets the refusals before the first gets their sentence.
+    /// [`Live::submit`], with a second channel that gets the refusals before the first gets their sentence.
     pub(super) fn request(
         &self,
         cluster: &ClusterName,
-        wish: Wish,
+        request: OperatorRequest,
         (sentences, refusals): (mpsc::UnboundedSender<String>, oneshot::Sender<Vec<Refusal>>),
         now: Mono,
     ) -> Result<(), String> {
         let mut inner = self.lock(now);
-        if inner.observer.notes(cluster, now).wish.is_some() {
+        if inner.observer.notes(cluster, now).request.is_some() {
             return Err(format!("another operator's request for {cluster} is in progress"));
         }
-        inner.observer.wish(cluster, wish, now);
+        inner.observer.submit(cluster, request, now);
         let signals = inner.signals(cluster);
         signals.requester = Some(Requester { sentences, refusals });
         signals.awaits_polls = signals.end_rest().then_some(now);
@@ -794,7 +794,7 @@ impl Live {
     /// Refuses the operator's request.
     pub(super) fn refuse(&self, cluster: &ClusterName, sentence: &str, refusals: Vec<Refusal>) {
         let mut inner = self.held();
-        inner.observer.end_wish(cluster);
+        inner.observer.end_request(cluster);
         if let Some(requester) = inner.signals(cluster).requester.take() {
             // The operator may have gone away. The answer is in the log too.
             let _ = requester.refusals.send(refusals);

@@ -18,7 +18,7 @@ use crate::{
         },
     },
     api::{
-        desk::Desk,
+        handle::ManagerHandle,
         service::{Asker, asker},
     },
     clock::wall_ms,
@@ -135,7 +135,7 @@ impl Worker<'_> {
             }
             Rotation::Drop => {
                 mysql.set_passwords(place, user, Passwords::Only(used), deadline).await?;
-                self.service.desk().note_rotation(name, account);
+                self.service.handle().note_rotation(name, account);
                 Ok(())
             }
         }

@@ -13,14 +13,14 @@ use conclave_core::{
     state::ClusterState,
 };
 
-use super::desk::Office;
+use super::handle::Office;
 use crate::{
     adapters::{
         clock::SystemClock,
         mysql::{MysqlPort, MysqlSession},
         ssh::SshPort,
     },
-    api::{desk::Desk, service::Service},
+    api::{handle::ManagerHandle, service::Service},
 };
 
 /// The longest run of a task. No repair of its server begins meanwhile.
@@ -59,9 +59,11 @@ async fn perform(
     task: &Task,
     session: Option<MysqlSession>,
 ) -> Ended<Vec<String>> {
-    let (desk, group) = (service.desk(), service.desk().group());
-    let (mysql, (remote, _)) =
-        desk.mysql().zip(desk.hosts()).ok_or_else(|| failure("this manager has no connections"))?;
+    let (handle, group) = (service.handle(), service.handle().group());
+    let (mysql, (remote, _)) = handle
+        .mysql()
+        .zip(handle.hosts())
+        .ok_or_else(|| failure("this manager has no connections"))?;
     let cluster = group.cluster(&place.cluster).map_err(failure)?;
     let mut worker = Worker {
         service,
@@ -119,7 +121,7 @@ impl Worker<'_> {
             Task::Account(account) => self.make_account(account).await,
             Task::CopyAccount(account) => self.copy_account(account).await,
             Task::TryAccount(account) => {
-                let found = self.service.desk().try_account(&place.cluster, account).await;
+                let found = self.service.handle().try_account(&place.cluster, account).await;
                 found.fault("the leader", account).map_or(Ok(()), |why| Err(failure(why)))
             }
             Task::Password { account, hosts, phase } => self.rotate((account, hosts), *phase).await,
@@ -183,7 +185,7 @@ impl Worker<'_> {
     /// Kills mysqld as the fence does, but leaves its unit and its addresses to the failover.
     async fn crash(&mut self) -> Ended {
         let (place, uuid) = (self.place, self.facts().await?.uuid);
-        if self.service.desk().with_probes(&place.cluster, |seen| {
+        if self.service.handle().with_probes(&place.cluster, |seen| {
             seen.audits.get(&place.server.name).is_some_and(|it| it.has(&HostFault::OtherHost))
         }) {
             return Err(failure(HostFault::OtherHost.sentence()));

@@ -13,7 +13,8 @@ use conclave_core::{
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{
-    adapters::mysql::compare::Trouble, api::desk::Desk, clock::wall_ms, run::desk::Office,
+    adapters::mysql::compare::Trouble, api::handle::ManagerHandle, clock::wall_ms,
+    run::handle::Office,
 };
 
 /// The time for which a pass waits for a server that it cannot read.
@@ -45,7 +46,7 @@ impl From<Trouble> for Halt {
 }
 
 pub(super) struct Book {
-    pub desk: Arc<Office>,
+    pub handle: Arc<Office>,
     pub cluster: ClusterName,
     id: u64,
     /// The record on which the present walk rests.
@@ -73,10 +74,10 @@ pub(super) struct Book {
 }
 
 impl Book {
-    pub fn new(desk: Arc<Office>, cluster: ClusterName, id: u64) -> Self {
+    pub fn new(handle: Arc<Office>, cluster: ClusterName, id: u64) -> Self {
         let now = Instant::now();
         Self {
-            desk,
+            handle,
             cluster,
             id,
             turn: 0,
@@ -98,7 +99,7 @@ impl Book {
     }
 
     pub fn pass(&self) -> Option<Shared<Pass>> {
-        let group = self.desk.group();
+        let group = self.handle.group();
         let cluster = group.get(&self.cluster)?;
         cluster
             .pass
@@ -120,7 +121,7 @@ impl Book {
 
     /// Starts from the record, and waits until the pass may read.
     pub async fn open(&mut self) -> Result<(Shared<Pass>, Vec<Replica>), Halt> {
-        let epoch = self.desk.group().get(&self.cluster).map(|it| it.epoch);
+        let epoch = self.handle.group().get(&self.cluster).map(|it| it.epoch);
         let (pass, epoch) = self.pass().zip(epoch).ok_or(Halt::Interrupted)?;
         (self.turn, self.epoch, self.tally, self.works_since) =
             (pass.turn, epoch, pass.tally, Instant::now());
@@ -156,7 +157,7 @@ impl Book {
         let began = Instant::now();
         let mut waiting: Option<(Wait, Instant)> = None;
         loop {
-            let view = self.desk.snapshot_of(&self.cluster).view;
+            let view = self.handle.snapshot_of(&self.cluster).view;
             let cluster = view.group.get(&self.cluster).filter(|it| it.epoch == self.epoch);
             let pass = cluster.and_then(|_| self.pass()).ok_or(Halt::Interrupted)?;
             let (recorded, turn) = (pass.wait.clone(), verify::next(&view, &self.cluster, self.id));
@@ -249,7 +250,7 @@ impl Book {
             if lasted.as_secs() >= seconds {
                 return Ok(has_waited);
             }
-            let view = self.desk.snapshot_of(&self.cluster).view;
+            let view = self.handle.snapshot_of(&self.cluster).view;
             if matches!(
                 verify::next(&view, &self.cluster, self.id),
                 None | Some(Turn::Record(_) | Turn::Stop(_))
@@ -274,7 +275,7 @@ impl Book {
         self.tally.worked_ms += u64::try_from(worked.as_millis()).unwrap_or(0);
         let (mut findings, mut runs) =
             (std::mem::take(&mut self.findings), std::mem::take(&mut self.runs));
-        if self.desk.group().format < GroupState::OUTLASTS_QUIET {
+        if self.handle.group().format < GroupState::OUTLASTS_QUIET {
             findings.retain(|it| !it.found.needs_format_23());
             self.tally.listing = 0;
         }
@@ -300,7 +301,7 @@ impl Book {
 
     async fn propose(&self, change: PassChange) -> Result<(), Halt> {
         let command = Command::Verify { cluster: self.cluster.clone(), change, wall_ms: wall_ms() };
-        self.desk.propose(command).await.map(drop).map_err(|error| {
+        self.handle.propose(command).await.map(drop).map_err(|error| {
             tracing::debug!(cluster = %self.cluster, %error, "the progress of conclave verify was not recorded");
             Halt::Interrupted
         })

@@ -26,7 +26,7 @@ use tokio::{
 };
 
 use self::book::{Book, Halt, PATIENCE};
-use super::desk::Office;
+use super::handle::Office;
 use crate::{
     adapters::mysql::compare::{Trouble, TroubleKind},
     contain,
@@ -36,7 +36,7 @@ use crate::{
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Keeps one task for each running pass while this manager leads. The tasks end with this future.
-pub(super) async fn run(node: Node, desk: Arc<Office>) {
+pub(super) async fn run(node: Node, handle: Arc<Office>) {
     let (mut state, mut leadership) = (node.state(), node.leadership());
     let mut tasks = JoinSet::new();
     let mut running: BTreeMap<(ClusterName, u64, u64), AbortHandle> = BTreeMap::new();
@@ -53,7 +53,7 @@ pub(super) async fn run(node: Node, desk: Arc<Office>) {
         for key in due {
             running
                 .entry(key.clone())
-                .or_insert_with(|| tasks.spawn(pursue(Book::new(desk.clone(), key.0, key.1))));
+                .or_insert_with(|| tasks.spawn(pursue(Book::new(handle.clone(), key.0, key.1))));
         }
         while tasks.try_join_next().is_some() {}
         sleep(PAUSE).await;

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     adapters::mysql::compare::{Layout, Listed, Table, Trouble, TroubleKind},
-    api::desk::Desk,
+    api::handle::ManagerHandle,
 };
 
 /// The work for one definition, as a number of bytes.
@@ -51,9 +51,9 @@ struct Walk<'a> {
 /// Runs the pass from its recorded place to its end.
 pub(super) async fn run(book: &mut Book, seen: &mut Seen) -> Result<(), Halt> {
     let (pass, replicas) = book.open().await?;
-    let group = book.desk.group();
+    let group = book.handle.group();
     let (cluster, mysql) =
-        group.get(&book.cluster).zip(book.desk.mysql()).ok_or(Halt::Interrupted)?;
+        group.get(&book.cluster).zip(book.handle.mysql()).ok_or(Halt::Interrupted)?;
     let open = async |name: &ServerName| {
         Ok::<_, Halt>(mysql.reader(&place(cluster, name).ok_or(Halt::Interrupted)?).await?)
     };

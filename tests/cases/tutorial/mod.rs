@@ -147,13 +147,13 @@ fn prepare(hosts: &Logs) {
     prepare_on(hosts, &hosts.0[0]);
 }
 
-fn prepare_on(hosts: &Logs, desk: &Host) {
-    package(&desk.srv());
+fn prepare_on(hosts: &Logs, handle: &Host) {
+    package(&handle.srv());
     for host in &hosts.0 {
         let is_booted = || try_on(host, "systemctl is-active multi-user.target").status.success();
         stand::wait("systemd to boot", is_booted);
     }
-    on(desk, "mv /srv/conclave_*.deb .");
+    on(handle, "mv /srv/conclave_*.deb .");
 }
 
 /// Runs the page's commands on db1, and returns their output.

@@ -33,7 +33,7 @@ fn follow(site: &Site, section: &str, (theirs, ours): (&str, &str)) -> String {
     let block = page.split(section).nth(1).unwrap().split("```sh\n").nth(1).unwrap();
     let block = block.split("```").next().unwrap().replace(theirs, ours);
     let block = block.replace("restart app1", "restart app1 --yes");
-    let said = on_within(SOON * 8, site.desk(), &format!("exec 2>&1\n{block}"));
+    let said = on_within(SOON * 8, site.handle(), &format!("exec 2>&1\n{block}"));
     println!("{said}");
     site.await_protection();
     said
@@ -142,7 +142,7 @@ fn managers_and_witnesses_and_proxies_start_again_after_all_their_disks_were_ful
     protect(&site, "--witnesses --proxy=127.0.0.1:4306");
     for host in servers {
         on(
-            site.desk(),
+            site.handle(),
             &format!("ssh {} conclave join - <conclave-app1/proxy.bundle", host.name()),
         );
     }
@@ -178,7 +178,7 @@ fn managers_and_witnesses_and_proxies_start_again_after_all_their_disks_were_ful
     site.await_writes();
     free(in_order[2]);
     stand::wait("the end of the pause", || {
-        try_on(site.desk(), "conclave resume app1").status.success()
+        try_on(site.handle(), "conclave resume app1").status.success()
     });
     site.await_protection();
     let old = site.primary();
@@ -214,7 +214,7 @@ fn hosts_with_rust_coreutils_and_sudo_rs_heal_and_harden_stops_their_automatic_u
     site.start_group_with("--mode quorum --heal --ssh-user dba");
     stand::wait("the note", || site.status().contains("note.automatic_updates"));
     on(
-        site.desk(),
+        site.handle(),
         "{ conclave cluster harden app1 || true; } | grep 'out of unattended-upgrades'",
     );
     site.manual("conclave cluster harden app1 --apply");

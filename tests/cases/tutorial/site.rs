@@ -24,7 +24,7 @@ pub struct Site {
     pub hosts: Logs,
     product: Product,
     /// The host of the operator and of the application.
-    desk: &'static str,
+    handle: &'static str,
     began: Instant,
     _systemds: Vec<Process>,
     _lab: Lab,
@@ -76,7 +76,14 @@ impl Site {
                     ssh db$n 'cat >/etc/mysql/conf.d/site.cnf && systemctl restart mysql' & done; wait"
             ),
         );
-        Self { hosts, product, desk: "db1", began: Instant::now(), _systemds: systemds, _lab: lab }
+        Self {
+            hosts,
+            product,
+            handle: "db1",
+            began: Instant::now(),
+            _systemds: systemds,
+            _lab: lab,
+        }
     }
 
     /// Three servers from Debian's own package, and an operator on db4.
@@ -115,11 +122,18 @@ impl Site {
             {install} {client}; {link}; dpkg -i conclave_*.deb; for job in $jobs; do wait $job; done"
         );
         on_within(stand::SOON * 5, &hosts.0[3], &script);
-        Self { hosts, product, desk: "db4", began: Instant::now(), _systemds: systemds, _lab: lab }
+        Self {
+            hosts,
+            product,
+            handle: "db4",
+            began: Instant::now(),
+            _systemds: systemds,
+            _lab: lab,
+        }
     }
 
-    pub fn desk(&self) -> &Host {
-        self.host(self.desk)
+    pub fn handle(&self) -> &Host {
+        self.host(self.handle)
     }
 
     pub fn host(&self, name: &str) -> &Host {
@@ -157,12 +171,12 @@ impl Site {
 
     pub fn start_writer(&self) {
         on(self.host("db1"), "ip address add 10.77.200.100/24 dev eth0");
-        on(self.desk(), WRITER);
+        on(self.handle(), WRITER);
         self.await_writes();
     }
 
     pub fn await_writes(&self) {
-        let count = || on(self.desk(), "wc -l </run/acknowledged");
+        let count = || on(self.handle(), "wc -l </run/acknowledged");
         let before = count();
         stand::wait("an acknowledged write", || count() != before);
     }
@@ -170,7 +184,7 @@ impl Site {
     /// Stops the writer, and finds each acknowledged row on the server.
     pub fn check_rows(&self, server: &Host) {
         let acknowledged = on(
-            self.desk(),
+            self.handle(),
             "touch /run/stop; while [ -e /run/stop ]; do sleep 0.05; done; cat /run/acknowledged",
         );
         let rows = value(server, "SELECT item FROM shop.orders");
@@ -183,7 +197,7 @@ impl Site {
     /// Runs a command of the manual on the operator's host, and returns all its output.
     pub fn manual(&self, command: &str) -> String {
         assert!(is_in_manual(command), "the manual lacks: {command}");
-        let output = on(self.desk(), &format!("{command} 2>&1"));
+        let output = on(self.handle(), &format!("{command} 2>&1"));
         println!("[{:.1?}] # {command}\n{output}", self.began.elapsed());
         output
     }
@@ -194,7 +208,7 @@ impl Site {
 
     pub fn start_group_with(&self, flags: &str) {
         on(
-            self.desk(),
+            self.handle(),
             "for host in db1 db2 db3; do (scp conclave_*.deb $host:/tmp/conclave.deb && ssh $host dpkg -i /tmp/conclave.deb) & done; wait",
         );
         self.manual(&format!(
@@ -203,10 +217,10 @@ impl Site {
         ));
         let joins =
             "for n in 1 2 3; do ssh root@db$n conclave join - <conclave-app1/m$n.bundle; done";
-        let said = on(self.desk(), joins);
-        if self.desk != "db1" {
+        let said = on(self.handle(), joins);
+        if self.handle != "db1" {
             on(
-                self.desk(),
+                self.handle(),
                 "mkdir -p /etc/conclave; sed 's|\"tls/|\"/root/conclave-app1/tls/|' conclave-app1/client.toml >/etc/conclave/client.toml",
             );
         }
@@ -215,7 +229,7 @@ impl Site {
     }
 
     pub fn status(&self) -> String {
-        String::from_utf8_lossy(&try_on(self.desk(), "conclave status app1").stdout).into_owned()
+        String::from_utf8_lossy(&try_on(self.handle(), "conclave status app1").stdout).into_owned()
     }
 
     pub fn first_lines(&self) -> String {
@@ -223,7 +237,7 @@ impl Site {
     }
 
     pub fn cluster(&self, name: &str) -> Value {
-        let status = try_on(self.desk(), &format!("conclave status {name} -o json")).stdout;
+        let status = try_on(self.handle(), &format!("conclave status {name} -o json")).stdout;
         serde_json::from_slice::<Value>(&status).unwrap_or_default()["clusters"][0].clone()
     }
 
@@ -232,7 +246,8 @@ impl Site {
     }
 
     pub fn await_ok(&self, cluster: &str) {
-        let is_ok = || try_on(self.desk(), &format!("conclave status {cluster}")).status.success();
+        let is_ok =
+            || try_on(self.handle(), &format!("conclave status {cluster}")).status.success();
         stand::wait(&format!("the status of {cluster} to be OK"), is_ok);
     }
 

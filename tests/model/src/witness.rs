@@ -9,8 +9,9 @@ use std::collections::BTreeSet;
 use conclave_core::{
     decide::coverage,
     model::{
-        Epoch, GtidSet, Holding, LogPoint, Millis, Regime, ServerName, Term, Token, WitnessChange,
-        WitnessCommand, WitnessCopy, WitnessDuty, WitnessFacts, WitnessSource, WitnessTask,
+        Epoch, GtidSet, Holding, LogPoint, Millis, PrimaryTerm, ServerName, Term, Token,
+        WitnessChange, WitnessCommand, WitnessCopy, WitnessDuty, WitnessFacts, WitnessSource,
+        WitnessTask,
     },
 };
 use stateright::{Model, Property};
@@ -293,7 +294,7 @@ impl Witnesses {
             Event::Acknowledge(n) if self.may_acknowledge(state, n) => state.acks[n] = true,
             Event::Commit => {
                 let acks = state.acks.iter().filter(|it| **it).count();
-                state.is_acknowledged = acks >= self.regime().acks as usize;
+                state.is_acknowledged = acks >= self.primary_term().acks as usize;
             }
             Event::PowerCut(n) if !state.has_lost_power => self.cut_power(state, n),
             Event::Wipe(n) if !state.witnesses[n].is_new => {
@@ -391,16 +392,17 @@ impl Witnesses {
                 .map(|(name, _)| (*name).into())
                 .collect()
         };
-        let (regime, usable) = (self.regime(), named(&|held| held != Held::LeftOut || has_it));
-        let is_safe = coverage::is_revoked(&regime, &named(&|_| true))
-            && coverage::is_covered(&regime, &usable, &GtidSet::empty());
+        let (primary_term, usable) =
+            (self.primary_term(), named(&|held| held != Held::LeftOut || has_it));
+        let is_safe = coverage::is_revoked(&primary_term, &named(&|_| true))
+            && coverage::is_covered(&primary_term, &usable, &GtidSet::empty());
         is_safe.then_some(has_it)
     }
 
-    fn regime(&self) -> Regime {
+    fn primary_term(&self) -> PrimaryTerm {
         let ackers = &NAMES[..if self.is_paired { REPLICA } else { NAMES.len() }];
         let ackers: BTreeSet<ServerName> = ackers.iter().map(|name| (*name).into()).collect();
-        Regime {
+        PrimaryTerm {
             primary: "db1".into(),
             epoch: Epoch(0),
             paired: if self.is_paired { ackers.clone() } else { BTreeSet::new() },

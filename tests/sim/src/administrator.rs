@@ -76,9 +76,9 @@ impl World {
                 let source = self.servers[ix].link.as_ref().map(|link| &link.source);
                 let is_behind = source == Some(&self.servers[primary].address);
                 // It lacks what nobody's log has any more.
-                let chore = state.chores.get(&self.names[ix]);
+                let repair = state.repairs.get(&self.names[ix]);
                 // Whatever else is in the way is a matter of the managers.
-                let why = chore.and_then(|chore| chore.outcome()).and_then(|it| it.why());
+                let why = repair.and_then(|repair| repair.outcome()).and_then(|it| it.why());
                 let is_stuck = why.is_some_and(|why| why.contains("1236"));
                 let is_out = matches!(standing, Some(Standing::Quarantined { .. })) && !is_behind;
                 let is_wanted = is_out || is_stuck || told.contains(&self.names[ix]);
@@ -154,7 +154,7 @@ impl World {
         let mut out = servers.chain(witnesses.filter(|it| state.definition.witness(it).is_some()));
         let untold = out.find(|name| !problems.iter().any(|it| it.server() == Some(name)));
         let is_lowered = state.definition.mode == conclave_core::model::Mode::Quorum
-            && state.regime()?.acks < state.definition.acks;
+            && state.primary_term()?.acks < state.definition.acks;
         match untold {
             Some(name) => Some(format!("{name} is out of service, and status does not say so")),
             None => (is_lowered && !problems.iter().any(|it| it.code() == "problem.acks_lowered"))

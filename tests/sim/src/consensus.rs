@@ -182,7 +182,7 @@ impl World {
         self.consensus.states.push(state.clone());
         if let Some(cluster) = state.clusters.get(&self.cluster) {
             let steps = cluster.attempt.iter().flat_map(|attempt| &attempt.steps);
-            for step in steps.chain(cluster.chores.values()) {
+            for step in steps.chain(cluster.repairs.values()) {
                 self.goals.entry(step.id).or_insert_with(|| step.goal.clone());
             }
         }
@@ -529,10 +529,10 @@ fn told(command: &Command) -> String {
         ),
         Command::Undo { why, .. } => format!(" {why}"),
         Command::CloseAttempt { outcome, .. } => format!(" {outcome:?}"),
-        Command::PlanChore { planned, .. } => {
+        Command::PlanRepair { planned, .. } => {
             format!(" {} on {}", planned.goal.code(), planned.target)
         }
-        Command::DropChore { step, .. } => format!(" {step}"),
+        Command::DropRepair { step, .. } => format!(" {step}"),
         Command::Quarantine { server, errant, .. } => format!(" {server} {errant}"),
         Command::Rejoin { server, rejoin, .. } => format!(" {server} {:?}", rejoin.discard),
         Command::Guard { server, .. } | Command::Lapse { server, .. } => format!(" {server}"),

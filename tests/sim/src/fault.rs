@@ -1,7 +1,7 @@
 //! Random faults, each with its own end, and the healing of everything.
 
 use conclave_core::{
-    decide::Wish,
+    decide::OperatorRequest,
     model::{Actor, Discard, Millis, Mode, Rejoin, Switchover},
     state::{Command, Standing},
 };
@@ -49,7 +49,7 @@ pub enum Fault {
     /// A person unmasks a fenced server and starts it.
     Unmask,
     /// An operator asks for a failover.
-    Wish,
+    OperatorRequest,
     /// An operator asks for a planned switchover.
     Switch,
     /// An operator changes who acknowledges, or for how many a commit waits from the next failover
@@ -124,7 +124,7 @@ impl Fault {
         Fault::KillBoth,
         Fault::KillNext,
         Fault::Unmask,
-        Fault::Wish,
+        Fault::OperatorRequest,
         Fault::Switch,
         Fault::Redefine,
         Fault::Pause,
@@ -158,7 +158,7 @@ impl Fault {
             Fault::KillBoth => "kill_both",
             Fault::KillNext => "kill_next",
             Fault::Unmask => "unmask",
-            Fault::Wish => "wish",
+            Fault::OperatorRequest => "wish",
             Fault::Switch => "switch",
             Fault::Redefine => "redefine",
             Fault::Pause => "pause",
@@ -246,8 +246,8 @@ impl World {
             }
             Fault::KillNext => self.kill_next(),
             Fault::Unmask => (0..self.servers.len()).for_each(|ix| self.unmask(ix)),
-            Fault::Wish => self.wish_something(),
-            Fault::Switch => self.wish_to_switch(),
+            Fault::OperatorRequest => self.request_something(),
+            Fault::Switch => self.request_to_switch(),
             Fault::Redefine => self.redefine(server),
             Fault::Pause => {
                 let (cluster, actor) = (self.cluster.clone(), operator());
@@ -586,14 +586,14 @@ impl World {
 
     /// Vouches for a death only where it is true and stays so for a while: anything else would be
     /// the operator's fault.
-    fn wish_something(&mut self) {
+    fn request_something(&mut self) {
         let primary = self.primary();
         let is_dead = !self.servers[primary].is_running && self.hosts[primary].is_masked;
         let wanted = match self.rng.chance(50) {
             true => self.rng.pick(&self.names.clone()).cloned(),
             false => None,
         };
-        let wish = Wish {
+        let request = OperatorRequest {
             actor: Actor::Group,
             wanted,
             asserted_dead: is_dead && self.definition.mode == Mode::Fenced,
@@ -602,11 +602,11 @@ impl World {
             switchover: None,
             accepts_loss: false,
         };
-        self.note(|_| format!("FAULT operator wishes {wish:?}"));
-        self.wish("ann", wish);
+        self.note(|_| format!("FAULT operator wishes {request:?}"));
+        self.submit("ann", request);
     }
 
-    fn wish_to_switch(&mut self) {
+    fn request_to_switch(&mut self) {
         let wanted = match self.rng.chance(50) {
             true => self.rng.pick(&self.names.clone()).cloned(),
             false => None,
@@ -617,7 +617,7 @@ impl World {
             cuts: self.rng.chance(50),
             long_s: None,
         };
-        let wish = Wish {
+        let request = OperatorRequest {
             actor: Actor::Group,
             wanted,
             asserted_dead: false,
@@ -626,7 +626,7 @@ impl World {
             switchover: Some(plan),
             accepts_loss: false,
         };
-        self.note(|_| format!("FAULT operator wishes {wish:?}"));
-        self.wish("ann", wish);
+        self.note(|_| format!("FAULT operator wishes {request:?}"));
+        self.submit("ann", request);
     }
 }

@@ -61,8 +61,8 @@ impl Run {
         let deadline_ms = Switchover::DEADLINE;
         let plan = Switchover { deadline_ms, leaves_old: false, cuts: false, long_s: None };
         for _ in 0..5 {
-            self.wish("ann", |wish| {
-                (wish.wanted, wish.switchover) = (Some(wanted.clone()), Some(plan.clone()));
+            self.submit("ann", |request| {
+                (request.wanted, request.switchover) = (Some(wanted.clone()), Some(plan.clone()));
             });
             if self.comes(3_000, |world| world.primary() == ix) {
                 break;

@@ -1,7 +1,7 @@
 //! A run: a world, its tasks, and what a test or a random run does to it.
 
 use conclave_core::{
-    decide::Wish,
+    decide::OperatorRequest,
     model::{Actor, Applier, GtidSet, LinkOptions, Mode, Receiver, gtid::server_identity},
     ports::ProposeError,
     state::{ClusterState, Command, Reply, Standing},
@@ -167,8 +167,8 @@ impl Run {
     }
 
     /// An operator asks for a failover.
-    pub fn wish(&mut self, operator: &str, change: impl FnOnce(&mut Wish)) {
-        let mut wish = Wish {
+    pub fn submit(&mut self, operator: &str, change: impl FnOnce(&mut OperatorRequest)) {
+        let mut request = OperatorRequest {
             actor: Actor::Operator { name: operator.into() },
             wanted: None,
             asserted_dead: false,
@@ -177,8 +177,8 @@ impl Run {
             switchover: None,
             accepts_loss: false,
         };
-        change(&mut wish);
-        self.world(|world| world.wish(operator, wish));
+        change(&mut request);
+        self.world(|world| world.submit(operator, request));
     }
 
     /// What operators were told, by all managers.
@@ -291,10 +291,10 @@ impl World {
         // Fewer cannot be made to wait for more.
         let here = primary.dumps.values().filter(|dump| dump.is_semi).count();
         let is_possible = here >= wanted as usize;
-        if let Some(regime) = state.regime().filter(|_| is_quorum && is_possible)
-            && (regime.acks != wanted || primary.semi.acks != wanted)
+        if let Some(primary_term) = state.primary_term().filter(|_| is_quorum && is_possible)
+            && (primary_term.acks != wanted || primary.semi.acks != wanted)
         {
-            let (agreed, set) = (regime.acks, primary.semi.acks);
+            let (agreed, set) = (primary_term.acks, primary.semi.acks);
             return Some(format!("{wanted} are to acknowledge, {agreed} are agreed, {set} set"));
         }
         let others = (0..self.servers.len()).filter(|other| *other != ix);
@@ -357,15 +357,15 @@ impl World {
         if link.receiver != Receiver::On || link.applier != Applier::On {
             return Some(format!("{name} does not replicate"));
         }
-        let regime = state.regime()?;
-        let is_wanted = state.definition.ackers_of(&regime.primary).contains(name);
-        let is_so = (regime.ackers.contains(name), server.is_acker());
+        let primary_term = state.primary_term()?;
+        let is_wanted = state.definition.ackers_of(&primary_term.primary).contains(name);
+        let is_so = (primary_term.ackers.contains(name), server.is_acker());
         // One too many is kept while the others are too few.
-        let wanted = state.definition.ackers_of(&regime.primary);
+        let wanted = state.definition.ackers_of(&primary_term.primary);
         let others = wanted.iter().filter_map(|name| self.ix(name));
         let acknowledge = others.filter(|ix| self.servers[*ix].is_acker_of(primary));
         let witnesses = self.witnesses.iter().filter(|it| it.is_acker_of(primary));
-        let is_needed = acknowledge.count() + witnesses.count() < regime.acks as usize;
+        let is_needed = acknowledge.count() + witnesses.count() < primary_term.acks as usize;
         let is_right = is_so == (is_wanted, is_wanted) || is_needed && is_so == (true, true);
         if state.definition.mode == Mode::Quorum && !is_right {
             return Some(format!("{name} is to acknowledge: {is_wanted}; logged, does: {is_so:?}"));

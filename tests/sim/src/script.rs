@@ -48,7 +48,9 @@ impl World {
         };
         let group = self.consensus.newest();
         let cluster = group.get(&order.cluster).filter(|it| it.epoch == order.token.epoch);
-        let Some(acks) = cluster.and_then(|cluster| Some(cluster.regime()?.acks)) else { return };
+        let Some(acks) = cluster.and_then(|cluster| Some(cluster.primary_term()?.acks)) else {
+            return;
+        };
         if !self.servers[new].is_running {
             return;
         }

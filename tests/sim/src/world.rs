@@ -6,7 +6,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::Wish,
+    decide::OperatorRequest,
     model::{Attempt, ClusterDefinition, ClusterName, ServerName, StepId, StepKind},
     observe::schedule::Load,
     state::{ClusterState, Command},
@@ -120,7 +120,7 @@ pub struct World {
     /// The sum of all quiet spans, by which [`World::clock`] is ahead of the executor's time.
     pub quiet: Micros,
     /// The failovers and switchovers that operators have asked for.
-    pub wishes: Vec<Wish>,
+    pub requests: Vec<OperatorRequest>,
     /// The commands that operators have given.
     pub orders: Vec<Command>,
     /// The votes that a primary is down.
@@ -194,7 +194,7 @@ impl World {
             keeps_applied: false,
             weeks: 0,
             quiet: 0,
-            wishes: Vec::new(),
+            requests: Vec::new(),
             orders: Vec::new(),
             down_votes: Vec::new(),
             forgotten: Vec::new(),

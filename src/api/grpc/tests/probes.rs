@@ -6,8 +6,8 @@ use super::{Pair, caller};
 use crate::{
     api::{
         advice,
-        desk::Pacing,
         document::StatusDocument,
+        handle::Pacing,
         pb::{ClusterApplyRequest, StatusRequest},
         scene::app1,
     },

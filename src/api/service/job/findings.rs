@@ -17,7 +17,7 @@ use secrecy::{ExposeSecret, SecretString};
 use crate::{
     adapters::{clock::SystemClock, mysql::MysqlPort},
     api::{
-        desk::Desk,
+        handle::ManagerHandle,
         service::{Asker, Service},
     },
 };
@@ -38,23 +38,23 @@ struct Inquiry<'a, D> {
     found: Findings,
 }
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) async fn findings(
         &self,
         asker: &Asker,
         name: &ClusterName,
         kind: &Kind,
     ) -> Result<Findings, PortError> {
-        let group = self.desk.group();
+        let group = self.handle.group();
         let known = group
             .get(name)
             .filter(|it| it.no_routine().is_ok())
-            .and_then(|it| Some((it, place(it, it.primary()?)?, self.desk.mysql()?)));
+            .and_then(|it| Some((it, place(it, it.primary()?)?, self.handle.mysql()?)));
         let Some((cluster, primary, mysql)) = known else { return Ok(Findings::default()) };
         let mut inquiry =
             Inquiry { service: self, asker, mysql, cluster, primary, found: Findings::default() };
         if matches!(kind, Kind::Harden { .. } | Kind::Prepare | Kind::Add { .. }) {
-            self.desk.audit_now(name).await;
+            self.handle.audit_now(name).await;
         }
         match kind {
             Kind::Harden { gtids } => inquiry.settings(*gtids).await,
@@ -63,7 +63,7 @@ impl<D: Desk> Service<D> {
             Kind::Add { server, makes_account, .. } => {
                 inquiry.newcomer(server, *makes_account).await?
             }
-            Kind::Drill { .. } => self.desk.survey(name).await,
+            Kind::Drill { .. } => self.handle.survey(name).await,
             Kind::Account { .. }
             | Kind::Restart { .. }
             | Kind::Rebuild { .. }
@@ -74,7 +74,7 @@ impl<D: Desk> Service<D> {
     }
 }
 
-impl<D: Desk> Inquiry<'_, D> {
+impl<D: ManagerHandle> Inquiry<'_, D> {
     fn places(&self) -> Vec<Place> {
         self.cluster.members.keys().filter_map(|it| place(self.cluster, it)).collect()
     }
@@ -84,7 +84,7 @@ impl<D: Desk> Inquiry<'_, D> {
     }
 
     async fn settings(&mut self, gets_gtids: bool) {
-        let view = self.service.desk.snapshot_of(&self.primary.cluster).view;
+        let view = self.service.handle.snapshot_of(&self.primary.cluster).view;
         for at in self.places() {
             let facts = routine::facts(&view, &at.cluster)
                 .find(|(name, _)| **name == at.server.name)
@@ -189,7 +189,7 @@ impl<D: Desk> Inquiry<'_, D> {
         })?;
         if let Some((remote, _)) = self
             .service
-            .desk
+            .handle
             .hosts()
             .filter(|_| Copier::of(definition, server, &found.facts) == Ok(Copier::Backup))
         {

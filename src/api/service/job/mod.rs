@@ -18,8 +18,8 @@ use crate::{
     adapters::clock::SystemClock,
     api::{
         build,
-        desk::Desk,
         document::job::JobDocument,
+        handle::ManagerHandle,
         pb::{Document, JobKind, JobRequest},
     },
     clock::wall_ms,
@@ -62,7 +62,7 @@ fn refused(reasons: &[String]) -> JobDocument {
     }
 }
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) async fn job(&self, asker: &Asker, ask: JobRequest) -> Result<Document, ApiError> {
         let name = &ClusterName::from(ask.cluster.as_str());
         let answer = match ask.kind() {
@@ -122,8 +122,12 @@ impl<D: Desk> Service<D> {
             Ok(found) => found,
             Err(error) => return Ok(refused(&[error.why])),
         };
-        match routine::plan(&self.desk.snapshot_of(name).view, name, (&kind, asker.actor()), &found)
-        {
+        match routine::plan(
+            &self.handle.snapshot_of(name).view,
+            name,
+            (&kind, asker.actor()),
+            &found,
+        ) {
             Err(reasons) => Ok(refused(&reasons)),
             Ok(routine) if is_dry || routine.item().is_none() => Ok(build::routine::plan(&routine)),
             Ok(routine) => {
@@ -178,7 +182,7 @@ impl<D: Desk> Service<D> {
 
     /// Zero stands for any id.
     fn routine(&self, name: &ClusterName, id: u64) -> Result<Routine, ApiError> {
-        let group = self.desk.group();
+        let group = self.handle.group();
         let purge = || group.retired.get(name)?.purge.as_deref();
         match group.get(name).and_then(|it| it.routine.as_deref()).or_else(purge) {
             Some(it) if id == 0 || id == it.id => Ok(it.clone()),
@@ -194,15 +198,15 @@ impl<D: Desk> Service<D> {
     async fn progress(&self, name: &ClusterName, id: u64) -> Result<JobDocument, ApiError> {
         // A new leader may not have applied the routine's beginning yet.
         if self.routine(name, id).is_err() {
-            self.desk.catch_up(PATIENCE).await;
+            self.handle.catch_up(PATIENCE).await;
         }
-        let (routine, view) = (self.routine(name, id)?, self.desk.snapshot_of(name).view);
+        let (routine, view) = (self.routine(name, id)?, self.handle.snapshot_of(name).view);
         let mut progress = build::routine::progress(&view, name, &routine);
         let guest =
             routine.guest.as_ref().filter(|_| matches!(routine.item(), Some(Item::Copy { .. })));
         let rebuilt = match routine.item() {
             Some(Item::Rejoin { server, extra: Some(_), .. }) => {
-                view.group.get(name).and_then(|it| it.chores.get(server))
+                view.group.get(name).and_then(|it| it.repairs.get(server))
             }
             _ => None,
         };
@@ -212,7 +216,7 @@ impl<D: Desk> Service<D> {
         });
         let target = guest.map(|it| &it.server.name).or(rebuilt.map(|it| &it.target));
         if let Some((mysql, at)) =
-            self.desk.mysql().zip(target.and_then(|it| place(view.group.get(name)?, it)))
+            self.handle.mysql().zip(target.and_then(|it| place(view.group.get(name)?, it)))
         {
             progress.copied = mysql
                 .clone_progress(&at, SystemClock.after(PATIENCE / 3))

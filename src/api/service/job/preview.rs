@@ -7,15 +7,15 @@ use conclave_core::{
 
 use crate::{
     api::{
-        desk::Desk,
         document::job::JobDocument,
+        handle::ManagerHandle,
         pb::{DrainRequest, InterveneRequest, Intervention, JobKind, JobRequest},
         service::{ApiError, Asker, Call, Service},
     },
     config,
 };
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) fn preview(
         &self,
         asker: &Asker,
@@ -38,7 +38,7 @@ impl<D: Desk> Service<D> {
     fn preview_apply(&self, name: &ClusterName, argument: &str) -> Result<JobDocument, String> {
         let (definition, known): (ClusterDefinition, u64) =
             serde_json::from_slice(argument.as_bytes()).map_err(|it| it.to_string())?;
-        let group = self.desk.group();
+        let group = self.handle.group();
         let cluster = group.cluster(name).map_err(|it| it.to_string())?;
         let merged = routine::merge(cluster, definition, known);
         let lines = config::difference::between(&cluster.definition, &merged.definition);
@@ -82,7 +82,7 @@ impl<D: Desk> Service<D> {
             is_over: false,
         };
         self.dry_run(asker, &Call::Drain(ask)).map_err(|it| it.message)?;
-        let view = self.desk.snapshot_of(name).view;
+        let view = self.handle.snapshot_of(name).view;
         let why = routine::drain_ends_protection(&view, name, &server.into());
         let notes = why.map(|why| {
             format!("{name} has no automatic failover while {server} is drained: {why}")

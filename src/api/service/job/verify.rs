@@ -12,15 +12,15 @@ use conclave_core::{
 use crate::{
     api::{
         build,
-        desk::Desk,
         document::verify::VerifyRequest,
+        handle::ManagerHandle,
         pb::{Document, JobKind, JobRequest},
         service::{ApiError, Asker, Service, document, route::PATIENCE},
     },
     clock::wall_ms,
 };
 
-impl<D: Desk> Service<D> {
+impl<D: ManagerHandle> Service<D> {
     pub(super) async fn verify(
         &self,
         asker: &Asker,
@@ -46,7 +46,7 @@ impl<D: Desk> Service<D> {
             _ => (ask.id, Vec::new()),
         };
         let answer = |pass: &Pass| {
-            let group = self.desk.group();
+            let group = self.handle.group();
             let report = build::verify::report(
                 group.cluster(name).map_err(|it| ApiError::not_found(it.to_string()))?,
                 pass,
@@ -71,7 +71,7 @@ impl<D: Desk> Service<D> {
         }
         // A new leader may not have applied the beginning yet.
         if self.passes(name).iter().all(|it| it.id < id) {
-            self.desk.catch_up(PATIENCE).await;
+            self.handle.catch_up(PATIENCE).await;
         }
         let passes = self.passes(name);
         let pass = passes.iter().find(|it| id == 0 || it.id == id).ok_or_else(|| match passes.is_empty() {
@@ -83,7 +83,7 @@ impl<D: Desk> Service<D> {
 
     /// The last pass, and then the last check beside a pass.
     fn passes(&self, name: &ClusterName) -> Vec<Shared<Pass>> {
-        let group = self.desk.group();
+        let group = self.handle.group();
         group
             .get(name)
             .into_iter()
@@ -123,7 +123,7 @@ impl<D: Desk> Service<D> {
             why: format!("replaced by a pass of {}", asker.name),
         });
         let is_beside = stop.is_none()
-            && self.desk.group().get(name).is_some_and(|it| it.running_pass().is_some());
+            && self.handle.group().get(name).is_some_and(|it| it.running_pass().is_some());
         if is_beside && (scope.is_whole() || running.len() > 1) {
             return Err(refused(format!(
                 "another pass is running, and only one check of a schema or a table can run beside it; `conclave verify {name} --show` \
@@ -133,7 +133,7 @@ impl<D: Desk> Service<D> {
         if !self.has_format(GroupState::VERIFIES_BY_TABLE).await {
             return Err(refused("a manager runs an older version; upgrade it first".into()));
         }
-        let view = self.desk.snapshot_of(name).view;
+        let view = self.handle.snapshot_of(name).view;
         let pass =
             Box::new(verify::plan(&view, name, scope, rate, asker.actor()).map_err(refused)?);
         let id = pass.id;

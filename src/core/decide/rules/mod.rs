@@ -1,97 +1,11 @@
 //! The rules behind [`super::tick`], one module for each question. No two modules import each other.
+//!
+//! A folder uses only the earlier ones: `server`, `detection`, `routing`, `failover`, `repair`, `status`.
+//! `tests/layers.rs` lists the exceptions.
 
-#[doc(hidden)]
-pub mod abandon;
-pub mod ackers;
-pub(crate) mod aside;
-#[doc(hidden)]
-pub mod assess;
-mod awaited;
-pub mod backlog;
-pub mod candidate;
-pub mod chain;
-pub mod check;
-pub mod classify;
-pub(crate) mod copy;
-pub mod coverage;
-pub(in crate::decide) mod crash;
-#[doc(hidden)]
-pub mod doubt;
-pub mod durability;
-mod entrant;
-pub mod errant;
-pub mod fault;
-pub mod fence;
-pub mod filter;
-pub mod first_commit;
-pub(crate) mod fitness;
-pub mod forecast;
-pub mod forgetful;
-pub mod former;
-mod gap;
-pub mod gate;
-pub mod handover;
-pub mod harden;
-#[doc(hidden)]
-pub mod headline;
-pub mod heal;
-pub mod hear;
-mod history;
-mod hosts;
-pub mod identity;
-pub mod interval;
-pub mod lag;
-pub mod learn;
-pub mod lease;
-pub mod listing;
-pub mod loss;
-pub mod mail;
-pub mod mariadb;
-pub mod member;
-pub mod newcomer;
-pub(crate) mod next;
-pub mod note;
-pub mod order;
-pub mod owner;
-pub mod peak;
-pub mod places;
-pub mod postponement;
-mod power;
-pub mod preflight;
-pub mod problem;
-pub mod progress;
-pub mod prospect;
-pub mod protection;
-pub mod publish;
-pub mod publisher;
-mod ranking;
-pub mod readiness;
-pub mod reconnect;
-pub mod rejoin;
-pub mod relief;
-pub mod remedy;
-pub mod replace;
-pub mod request;
-pub mod requirement;
-pub mod reroute;
-pub mod rescue;
-pub mod rewind;
-pub mod routine;
-mod size;
-pub mod stage;
-pub mod stopped;
-pub mod stuck;
-pub mod successor;
-pub mod suspect;
-pub mod switchover;
-pub mod tail;
-pub mod traits;
-mod tries;
-pub mod upkeep;
-mod variables;
-pub mod verdict;
-pub mod verify;
-mod vip;
-pub mod vouch;
-pub mod witness;
-mod xa;
+pub mod detection;
+pub mod failover;
+pub mod repair;
+pub mod routing;
+pub mod server;
+pub mod status;

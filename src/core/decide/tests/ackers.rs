@@ -2,27 +2,27 @@
 
 use super::{seen, short};
 use crate::{
-    decide::{View, ackers::Attendance, gate, problem, upkeep, vouch::Vouches},
+    decide::{View, ackers::Attendance, gate, problem, tasks, vouch::Vouches},
     fixture::*,
     model::{
         Actor, ClusterDefinition, DeadAckerPolicy, LastAckerPolicy, Micros, Millis, Mono,
-        Observation, Problem, Receiver, Refusal, Regime, ServerFacts, StepKind, Term,
+        Observation, PrimaryTerm, Problem, Receiver, Refusal, ServerFacts, StepKind, Term,
     },
     state::Command,
 };
 
 fn moves(view: &View) -> Vec<String> {
     let (cluster, seen) = super::parts(view);
-    short(&upkeep::next(view, cluster, seen, Term(TERM)))
+    short(&tasks::next(view, cluster, seen, Term(TERM)))
 }
 
 /// The goal that is planned for db1.
 fn goal(view: &View) -> Option<StepKind> {
     let (cluster, seen) = super::parts(view);
-    let moves = upkeep::next(view, cluster, seen, Term(TERM));
+    let moves = tasks::next(view, cluster, seen, Term(TERM));
     moves.into_iter().find_map(|each| match each {
         crate::decide::Move::Propose { command } => match *command {
-            Command::PlanChore { planned, .. } if planned.target == name(1) => Some(planned.goal),
+            Command::PlanRepair { planned, .. } if planned.target == name(1) => Some(planned.goal),
             _ => None,
         },
         _ => None,
@@ -39,8 +39,8 @@ fn group(change: impl FnOnce(&mut ClusterDefinition)) -> Group {
     Group::with(definition)
 }
 
-fn regime(group: &mut Group) -> &mut Regime {
-    group.cluster_mut().regimes.last_mut().expect("db1 was adopted")
+fn primary_term(group: &mut Group) -> &mut PrimaryTerm {
+    group.cluster_mut().primary_terms.last_mut().expect("db1 was adopted")
 }
 
 fn facts(view: &mut View, server: u64) -> &mut ServerFacts {
@@ -60,7 +60,7 @@ fn gone(view: &mut View, server: u64, for_ms: u64) {
 fn another_number_is_armed_when_enough_acknowledge() {
     let raised = group(|definition| definition.acks = 2);
     let mut group = group(|definition| definition.acks = 2);
-    regime(&mut group).acks = 1;
+    primary_term(&mut group).acks = 1;
     assert_eq!(goal(&view(&raised, healthy())), None, "agreed already");
     let mut view = view(&group, healthy());
     assert_eq!(goal(&view), arm(2));
@@ -74,11 +74,11 @@ fn another_number_is_armed_when_enough_acknowledge() {
 #[test]
 fn fewer_are_armed_and_again_until_the_server_waits_for_no_more() {
     let mut group = Group::adopted();
-    regime(&mut group).acks = 2;
+    primary_term(&mut group).acks = 2;
     let mut view = view(&group, healthy());
     facts(&mut view, 1).semi_sync.get_or_insert_default().acks = 2;
     assert_eq!(goal(&view), arm(1));
-    regime(&mut group).acks = 1;
+    primary_term(&mut group).acks = 1;
     let mut view = crate::fixture::view(&group, healthy());
     facts(&mut view, 1).semi_sync.get_or_insert_default().acks = 2;
     assert_eq!(goal(&view), arm(1), "agreed, and not set");
@@ -87,7 +87,7 @@ fn fewer_are_armed_and_again_until_the_server_waits_for_no_more() {
 #[test]
 fn nothing_is_changed_while_paused_or_in_doubt() {
     let mut group = group(|definition| definition.acks = 2);
-    regime(&mut group).acks = 1;
+    primary_term(&mut group).acks = 1;
     let mut doubtful = view(&group, healthy());
     seen(&mut doubtful).doubt = Some(Micros(1_000));
     assert_eq!(goal(&doubtful), None);
@@ -115,7 +115,7 @@ fn lost_ackers_are_waited_for_or_the_number_is_lowered_and_raised_again() {
     let mut one = view(&group, healthy());
     gone(&mut one, 3, 100_000);
     assert_eq!(goal(&one), None, "one of two is enough");
-    regime(&mut group).acks = 0;
+    primary_term(&mut group).acks = 0;
     let problems = problem::list(&lost(&group, 5_000), &"app1".into());
     assert_eq!(problems[0], Problem::AcksLowered { primary: name(1), acks: 0, wanted: 1 });
     assert!(problems[0].is_critical());
@@ -148,11 +148,11 @@ fn restarted_primary_without_anybody_to_acknowledge_is_opened_for_fewer_by_polic
             StepKind::OpenForWrites { acks, ackers: names(&[2, 3]), recruits: Default::default() };
         let planned = crate::state::Planned { target: name(1), goal: opens };
         let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
-        group.apply(Command::PlanChore { cluster, epoch, planned });
-        let step = group.cluster().chores[&name(1)].id;
+        group.apply(Command::PlanRepair { cluster, epoch, planned });
+        let step = group.cluster().repairs[&name(1)].id;
         group.begin(step);
         // Fewer are agreed on before they are set.
-        assert_eq!(regime(&mut group).acks, acks);
+        assert_eq!(primary_term(&mut group).acks, acks);
         acks
     };
     assert_eq!(opened_for(LastAckerPolicy::Wait), 1);
@@ -203,7 +203,7 @@ fn dead_acker_is_locked_out_if_others_are_enough_and_the_policy_says_so() {
 fn member_that_was_locked_out_is_let_in_when_it_asks_for_it() {
     let mut group = Group::adopted();
     group.cluster_mut().locks.insert(name(1), names(&[3]));
-    regime(&mut group).ackers = names(&[2]);
+    primary_term(&mut group).ackers = names(&[2]);
     let mut dead = view(&group, healthy());
     gone(&mut dead, 3, 100);
     assert_eq!(moves(&dead), [""; 0]);
@@ -252,7 +252,7 @@ fn sessions_that_wait_in_vain_are_woken() {
 #[test]
 fn attendance_knows_since_when_somebody_is_missing_and_nothing_is_committed() {
     let group = Group::adopted();
-    let regime = &group.cluster().regimes[0];
+    let primary_term = &group.cluster().primary_terms[0];
     let at = |second: u64, server, facts| Observation {
         server: name(server),
         at: Mono(second * 1_000_000),
@@ -265,7 +265,7 @@ fn attendance_knows_since_when_somebody_is_missing_and_nothing_is_committed() {
     };
     let mut attendance = Attendance::default();
     let mut record = |look| {
-        attendance.record(regime, ("10.0.0.1", 3306), &look);
+        attendance.record(primary_term, ("10.0.0.1", 3306), &look);
         (attendance.absent().get(&name(2)).copied(), attendance.stuck())
     };
     let since = |second: u64| Some(Mono(second * 1_000_000));
@@ -289,7 +289,7 @@ fn primary_that_does_not_wait_is_named_with_its_setting() {
     let mut loose = primary_facts(1, run(1, 9));
     loose.semi_sync.get_or_insert_default().wait_no_replica = false;
     let mut vouches = Vouches::default();
-    vouches.record(&group.cluster().regimes[0], &look(1, loose));
+    vouches.record(&group.cluster().primary_terms[0], &look(1, loose));
     let why = "its commits did not wait for 1 acknowledgement(s): \
                rpl_semi_sync_source_wait_no_replica is OFF";
     assert_eq!(vouches.unarmed().as_deref(), Some(why));
@@ -314,8 +314,8 @@ fn leaving_acker_stays_while_a_step_raises_the_number() {
     let mut group = with_a_leaving_acker();
     let planned = crate::state::Planned { target: name(1), goal: arm(2).unwrap() };
     let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
-    group.apply(Command::PlanChore { cluster, epoch, planned });
-    let step = group.cluster().chores[&name(1)].id;
+    group.apply(Command::PlanRepair { cluster, epoch, planned });
+    let step = group.cluster().repairs[&name(1)].id;
     group.begin(step);
     let mut view = view(&group, healthy());
     seen(&mut view).running.insert(step, NOW);

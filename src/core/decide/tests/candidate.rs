@@ -321,7 +321,7 @@ fn tail_of_the_primary_on_one_server_alone_is_not_errant() {
 fn tail_of_an_earlier_primary_is_not_errant_even_if_its_successor_was_never_seen() {
     let mut group = Group::adopted();
     // db1 took over with transactions of db9, which one server alone has received so far.
-    group.cluster_mut().regimes[0].base = run(9, 4).union(&run(1, 5));
+    group.cluster_mut().primary_terms[0].base = run(9, 4).union(&run(1, 5));
     let ahead = run(9, 4).union(&run(1, 9));
     let behind = run(9, 2).union(&run(1, 9));
     let sets = received(&[(2, behind), (3, ahead.clone())]);

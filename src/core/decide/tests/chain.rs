@@ -2,7 +2,7 @@
 
 use super::{facts_of, ranking, repairs, seen};
 use crate::{
-    decide::{Move, View, case::Case, problem, rules::publish, view::Contact},
+    decide::{Move, View, case::Case, problem, rules::routing::vip_placement, view::Contact},
     fixture::*,
     model::{
         Applier, ClusterDefinition, Micros, Millis, Problem, Receiver, Route, SemiSync, ServerName,
@@ -46,7 +46,7 @@ fn lose(view: &mut View, server: u64, for_ms: u64) {
 fn moves(view: &View) -> Vec<(ServerName, ServerName)> {
     let of = |each: Move| {
         let Move::Propose { command } = each else { return None };
-        let Command::PlanChore { planned, .. } = *command else { return None };
+        let Command::PlanRepair { planned, .. } = *command else { return None };
         let StepKind::Follow { source, .. } = planned.goal else { return None };
         Some((planned.target, source))
     };
@@ -150,7 +150,7 @@ fn replica_of_a_relay_that_has_stopped_gets_no_readers() {
     let readers = |view: &View| {
         let (cluster, seen) = (view.group.clusters.values().next(), view.clusters.values().next());
         let case = Case { view, cluster: cluster.unwrap(), seen: seen.unwrap() };
-        publish::reader_homes(case).into_iter().cloned().collect::<Vec<_>>()
+        vip_placement::reader_homes(case).into_iter().cloned().collect::<Vec<_>>()
     };
     let mut view = view_with(4);
     assert_eq!(readers(&view), [2, 3, 4, 5].map(name));

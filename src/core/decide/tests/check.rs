@@ -9,10 +9,14 @@ use crate::{
         case::Case,
         gate,
         rules::{
-            check::{self, Effect, TABLE},
-            errant::changes_no_row,
-            loss, rejoin, traits,
-            vouch::Vouches,
+            failover::loss,
+            repair::rejoin,
+            server::{
+                check::{self, Effect, TABLE},
+                errant::changes_no_row,
+                traits,
+                vouch::Vouches,
+            },
         },
     },
     fixture::*,
@@ -91,7 +95,7 @@ fn each_row_that_refuses_a_failover_warns_and_stops_the_count_of_acknowledgement
         let (cluster, seen) = parts(&view);
         let mut vouches = Vouches::default();
         for look in seen.observations.values().rev() {
-            vouches.record(cluster.regime().unwrap(), look);
+            vouches.record(cluster.primary_term().unwrap(), look);
         }
         assert!(vouches.unarmed().is_some(), "{code}");
     }
@@ -161,7 +165,7 @@ fn server_that_acknowledges_under_the_identity_of_a_stopped_acker_stops_the_coun
         for (server, facts) in [(1, &primary), (3, &stopped)] {
             let at = NOW.plus(crate::model::Millis(millis));
             let look = crate::model::Observation { at, ..look(server, facts.clone()) };
-            vouches.record(group.cluster().regime().unwrap(), &look);
+            vouches.record(group.cluster().primary_term().unwrap(), &look);
         }
         vouches.unarmed().is_some()
     };

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{bereft_view, parts, seen, short};
 use crate::{
-    decide::{Move, View, Wish, candidate, gate, order, progress, rules::stage, tick},
+    decide::{
+        Move, OperatorRequest, View, candidate, gate, order, progress, rules::failover::stage, tick,
+    },
     fixture::*,
     model::{
         Answer, Applier, ClusterDefinition, GtidSet, Micros, Mode, Obstacle, Policy, PromotionRule,
@@ -67,7 +69,7 @@ fn fail(group: &mut Group, code: &str, obstacle: Obstacle) {
 #[test]
 fn primary_that_is_dead_from_the_start_gets_its_identity_from_the_replicas() {
     let mut group = group(|_| {});
-    group.cluster_mut().regimes.clear();
+    group.cluster_mut().primary_terms.clear();
     let adopted = |view: &View| {
         let Some(Move::Propose { command }) = tick(view).pop() else {
             panic!("nothing is adopted")
@@ -139,7 +141,7 @@ fn switchover_accepts_a_pair_and_equal_filters() {
             cuts: false,
             long_s: None,
         };
-        let wish = Wish {
+        let request = OperatorRequest {
             actor: ann(),
             wanted: None,
             asserted_dead: false,
@@ -148,7 +150,7 @@ fn switchover_accepts_a_pair_and_equal_filters() {
             switchover: Some(plan),
             accepts_loss: false,
         };
-        gate::refusals(&view, &"app1".into(), Some(&wish))
+        gate::refusals(&view, &"app1".into(), Some(&request))
             .iter()
             .map(|it| it.code())
             .collect::<Vec<_>>()
@@ -185,7 +187,7 @@ fn undo_points_the_candidate_back_from_its_donor() {
     group.apply(undo(stage::undo(group.cluster(), group.attempt(), "")));
     let Move::Run { order } = next(&group).remove(0) else { panic!("no step runs") };
     assert_eq!(
-        (&order.record.goal, &order.leeway.donor),
+        (&order.record.goal, &order.step_options.donor),
         (&StepKind::ResumeReceiver, &Some(name(3)))
     );
     let mut facts = replica_facts(2, 3, run(1, 8));
@@ -254,7 +256,7 @@ fn steps_for_servers_on_one_host_show_its_turnstile_one_number() {
             else {
                 panic!("no order")
             };
-            order.leeway.host_seq
+            order.step_options.host_seq
         });
         (shown.collect::<Vec<_>>(), group.steps("catch_up")[1].seq)
     };

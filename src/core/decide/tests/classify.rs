@@ -30,8 +30,8 @@ fn replaced() -> Group {
 fn cut(group: &mut Group, waited_for: Option<u32>) {
     let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
     let planned = Planned { target: name(1), goal: StepKind::MakeReadOnly };
-    group.apply(Command::PlanChore { cluster, epoch, planned });
-    let step = group.cluster().chores[&name(1)].id;
+    group.apply(Command::PlanRepair { cluster, epoch, planned });
+    let step = group.cluster().repairs[&name(1)].id;
     assert_eq!(group.begin(step), Reply::Ok);
     let StepOutcome::Done { mut evidence } = met(&run(1, 9)) else { panic!("it is met") };
     if let crate::model::StepEvidence::Server { waited_for: found, .. } = &mut evidence {

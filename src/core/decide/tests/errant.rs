@@ -6,7 +6,7 @@ use crate::{
         Move, View,
         errant::{self, NoInjection},
         gate, order, progress,
-        rules::stage,
+        rules::failover::stage,
     },
     fixture::*,
     model::{
@@ -95,7 +95,7 @@ fn clean_replica_goes_before_a_preferred_errant_one_which_may_follow_it() {
     else {
         panic!("no order")
     };
-    assert_eq!(order.leeway.errant, run(2, 1));
+    assert_eq!(order.step_options.errant, run(2, 1));
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn with_foreign_uuid(probed: impl FnOnce(&mut View)) -> errant::Errant {
     probed(&mut view);
     let received = [(name(2), run(1, 9)), (name(3), run(1, 9).union(&run(77, 1)))].into();
     let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
-    let field = crate::decide::rules::candidate::rank(case, &received, None);
+    let field = crate::decide::rules::failover::candidate::rank(case, &received, None);
     assert_eq!(run(77, 1).is_subset(&field.target), field.errant.is_empty());
     field.errant
 }
@@ -224,14 +224,16 @@ fn mariadb_transaction_with_a_foreign_server_id_is_errant_if_another_replica_has
         }
         let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
         let received = (2..).map(name).zip(sets).collect();
-        crate::decide::rules::candidate::rank(case, &received, None).errant.contains_key(&name(3))
+        crate::decide::rules::failover::candidate::rank(case, &received, None)
+            .errant
+            .contains_key(&name(3))
     };
     assert_eq!(["0-1-9", "0-1-11"].map(is_errant), [false, true]);
 }
 
 #[test]
 fn comment_before_a_harmless_statement_is_skipped_unless_the_server_executes_it() {
-    use crate::decide::rules::errant::is_inert;
+    use crate::decide::rules::server::errant::is_inert;
     assert!(is_inert("use `app`; /* ApplicationName=DBeaver */ ANALYZE TABLE t"));
     assert!(!is_inert("/* ANALYZE */ TRUNCATE t"));
     assert!(!is_inert("/*!50000 DELETE FROM t -- */ ANALYZE TABLE t"));
@@ -240,7 +242,7 @@ fn comment_before_a_harmless_statement_is_skipped_unless_the_server_executes_it(
 #[test]
 fn empty_transactions_may_resolve_the_quarantine_of_a_former_primary_that_had_rejoined() {
     use crate::{
-        decide::rules::errant::no_injection,
+        decide::rules::server::errant::no_injection,
         state::{Command, Standing},
     };
     let is_refused = |standing| {
@@ -265,7 +267,11 @@ fn accepted_statement_of_another_mariadb_replica_overtakes_no_local_statement() 
     let is_past = |executed: &str| {
         let mut facts = replica_facts(2, 1, set(executed));
         facts.uuid = crate::model::gtid::server_identity(2);
-        crate::decide::rules::errant::has_replicated_past(group.cluster(), &facts, &set("0-2-758"))
+        crate::decide::rules::server::errant::has_replicated_past(
+            group.cluster(),
+            &facts,
+            &set("0-2-758"),
+        )
     };
     assert!(!is_past("0-1-757,0-2-758,0-3-759") && is_past("0-1-760,0-2-758,0-3-759"));
 }

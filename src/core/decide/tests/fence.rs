@@ -104,8 +104,8 @@ fn undone_attempt_opens_the_primary_that_it_has_closed_over_sql() {
         why: "a test".into(),
         at_us: None,
     };
-    let (forgetful, whole) = (undo(Vec::new()), undo(steps));
-    assert!(matches!(group.apply(forgetful), crate::state::Reply::Rejected { .. }));
+    let (no_log_updates, whole) = (undo(Vec::new()), undo(steps));
+    assert!(matches!(group.apply(no_log_updates), crate::state::Reply::Rejected { .. }));
     assert!(!matches!(group.apply(whole), crate::state::Reply::Rejected { .. }));
 }
 

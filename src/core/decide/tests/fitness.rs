@@ -3,7 +3,7 @@
 use super::{facts_of, parts, ranking};
 use crate::{
     balancer::{CutOff, Knowledge},
-    decide::{View, forecast, gate, rejoin, upkeep},
+    decide::{View, forecast, gate, rejoin, tasks},
     fixture::*,
     model::{Durability, GtidSet},
     state::{Member, Standing},
@@ -28,7 +28,7 @@ fn purposes(view: &View) -> String {
         is_taken_over: false,
         now: NOW,
     };
-    let is_reader = upkeep::reader_homes(view, cluster, seen).contains(&&name(2));
+    let is_reader = tasks::reader_homes(view, cluster, seen).contains(&&name(2));
     assert_eq!(
         balancer.replica(&name(2), None).is_ok(),
         is_reader,

@@ -2,7 +2,7 @@
 
 use super::{facts_of, ranking, seen};
 use crate::{
-    decide::{View, case::Case, forecast, rules::check},
+    decide::{View, case::Case, forecast, rules::server::check},
     fixture::*,
     model::*,
 };
@@ -53,7 +53,8 @@ fn manager_that_starts_after_the_primarys_death_knows_its_harmful_settings_from_
     let setup =
         Setup { variables, binlog_filters: "binlog_do_db = app".into(), ..Setup::default() };
     seen(&mut before).audits.entry(name(1)).or_default().setup = Some((NOW, setup));
-    let learnt = crate::decide::rules::learn::next(Case::of(&before, &"app1".into()).unwrap());
+    let learnt =
+        crate::decide::rules::detection::learn::next(Case::of(&before, &"app1".into()).unwrap());
     let Some(crate::decide::Move::Propose { command }) = learnt else { panic!("{learnt:?}") };
     assert!(!format!("{command:?}").contains("secret"));
     group.apply(*command);
@@ -61,7 +62,7 @@ fn manager_that_starts_after_the_primarys_death_knows_its_harmful_settings_from_
     let after = view(&group, bereft());
     assert_eq!(certain_risks(&after), ["logged_rows"]);
     let loss = forecast::list(&after, &"app1".into())[0].possible_loss;
-    assert_eq!(loss, Some(crate::decide::rules::forecast::PossibleLoss::UnloggedRows));
+    assert_eq!(loss, Some(crate::decide::rules::status::forecast::PossibleLoss::UnloggedRows));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::{bereft_view, parts, seen};
 use crate::{
     decide::{
-        View, Wish, forecast,
+        OperatorRequest, View, forecast,
         gate::{self, Fault, refusals},
     },
     fixture::*,
@@ -18,8 +18,8 @@ fn all(view: &View) -> Vec<Refusal> {
     refusals(view, &"app1".into(), None)
 }
 
-fn wish() -> Wish {
-    Wish {
+fn request() -> OperatorRequest {
+    OperatorRequest {
         actor: ann(),
         wanted: None,
         asserted_dead: false,
@@ -30,8 +30,8 @@ fn wish() -> Wish {
     }
 }
 
-fn wished(view: &View, wish: &Wish) -> Vec<Refusal> {
-    refusals(view, &"app1".into(), Some(wish))
+fn requested(view: &View, request: &OperatorRequest) -> Vec<Refusal> {
+    refusals(view, &"app1".into(), Some(request))
 }
 
 /// A group in another mode.
@@ -60,8 +60,8 @@ fn another_manager_on_the_primary_stands_in_the_way_until_somebody_vouches() {
     let who = "mha@10.0.0.9:4711, connection 17".to_owned();
     seen(&mut view).rival = Some(who.clone());
     assert_eq!(all(&view), [Refusal::OtherManager { who: who.clone() }]);
-    assert_eq!(wished(&view, &wish()), [Refusal::OtherManager { who }]);
-    assert_eq!(wished(&view, &Wish { asserted_dead: true, ..wish() }), []);
+    assert_eq!(requested(&view, &request()), [Refusal::OtherManager { who }]);
+    assert_eq!(requested(&view, &OperatorRequest { asserted_dead: true, ..request() }), []);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn unknown_cluster_has_no_primary() {
 #[test]
 fn cluster_without_a_primary_is_refused_by_that_alone() {
     let mut group = Group::adopted();
-    group.cluster_mut().regimes.clear();
+    group.cluster_mut().primary_terms.clear();
     let why = "the managers have not identified a primary yet".to_owned();
     assert_eq!(all(&bereft_view(&group)), [Refusal::NoPrimary { why }]);
 }
@@ -99,7 +99,7 @@ fn paused_cluster() {
     group.apply(Command::Pause { cluster, actor, reason: "disks".into() });
     let view = bereft_view(&group);
     assert_eq!(all(&view), [Refusal::Paused { by: "ann (disks)".into() }]);
-    assert_eq!(wished(&view, &wish()), []);
+    assert_eq!(requested(&view, &request()), []);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn policy_that_is_not_automatic() {
     group.cluster_mut().definition.policy.automatic = false;
     let view = bereft_view(&group);
     assert_eq!(all(&view), [Refusal::NotAutomatic]);
-    assert_eq!(wished(&view, &wish()), []);
+    assert_eq!(requested(&view, &request()), []);
 }
 
 #[test]
@@ -127,8 +127,8 @@ fn last_failover_interval_unless_waived() {
     let view = bereft_view(&group);
     let refusal = Refusal::LastFailoverInterval { left_s: 60, minutes: 10 };
     assert_eq!(all(&view), std::slice::from_ref(&refusal));
-    assert_eq!(wished(&view, &wish()), [refusal]);
-    assert_eq!(wished(&view, &Wish { interval_waived: true, ..wish() }), []);
+    assert_eq!(requested(&view, &request()), [refusal]);
+    assert_eq!(requested(&view, &OperatorRequest { interval_waived: true, ..request() }), []);
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn pause_after_an_undone_attempt() {
     let mut view = bereft_view(&Group::adopted());
     seen(&mut view).aborted_at = Some(NOW.minus(Millis(1000)));
     assert_eq!(all(&view), [Refusal::RetryPause { left_ms: 2000 }]);
-    assert_eq!(wished(&view, &wish()), []);
+    assert_eq!(requested(&view, &request()), []);
     seen(&mut view).aborted_at = Some(NOW.minus(Millis(3000)));
     assert_eq!(all(&view), []);
 }
@@ -170,7 +170,7 @@ fn primary_that_a_replica_hears() {
     let refusal = Refusal::StillHeard { by: vec![name(3)] };
     assert_eq!(all(&view), std::slice::from_ref(&refusal));
     // Whoever vouches for its death is wrong.
-    assert_eq!(wished(&view, &Wish { asserted_dead: true, ..wish() }), [refusal]);
+    assert_eq!(requested(&view, &OperatorRequest { asserted_dead: true, ..request() }), [refusal]);
 }
 
 #[test]
@@ -180,21 +180,21 @@ fn no_replica_reached_for_the_second_key() {
         tally.ballots.values_mut().for_each(|counted| counted.ballot.hearing.clear());
     }
     assert_eq!(all(&view), [Refusal::NoReplicaReached]);
-    assert_eq!(wished(&view, &Wish { asserted_dead: true, ..wish() }), []);
+    assert_eq!(requested(&view, &OperatorRequest { asserted_dead: true, ..request() }), []);
 }
 
 #[test]
-fn live_primary_is_not_replaced_by_a_wish() {
+fn live_primary_is_not_replaced_by_a_request() {
     let mut view = view(&Group::adopted(), healthy());
     seen(&mut view).tally = Some(tally(Epoch(0), [Answer::Up, Answer::Down, Answer::Up]));
-    assert_eq!(wished(&view, &wish()), [Refusal::PrimaryAlive { server: name(1) }]);
-    let vouched = Wish { asserted_dead: true, ..wish() };
-    assert_eq!(wished(&view, &vouched), [Refusal::PrimaryAlive { server: name(1) }]);
+    assert_eq!(requested(&view, &request()), [Refusal::PrimaryAlive { server: name(1) }]);
+    let vouched = OperatorRequest { asserted_dead: true, ..request() };
+    assert_eq!(requested(&view, &vouched), [Refusal::PrimaryAlive { server: name(1) }]);
     // One manager that has an answer is enough to refute whoever vouches for the death.
     let answers = [Answer::Down, Answer::Down, Answer::Up];
     seen(&mut view).tally = Some(tally(Epoch(0), answers));
-    assert_eq!(wished(&view, &vouched), [Refusal::PrimaryAlive { server: name(1) }]);
-    assert_eq!(wished(&view, &wish()), []);
+    assert_eq!(requested(&view, &vouched), [Refusal::PrimaryAlive { server: name(1) }]);
+    assert_eq!(requested(&view, &request()), []);
 }
 
 #[test]
@@ -203,15 +203,15 @@ fn word_of_an_operator_stands_in_for_ballots_only_once_all_managers_were_waited_
     let mut partial = tally(Epoch(0), [Answer::Down, Answer::Unknown, Answer::Up]);
     partial.ballots.remove(&crate::model::ManagerId(3));
     seen(&mut view).tally = Some(partial.clone());
-    let vouched = Wish { asserted_dead: true, ..wish() };
+    let vouched = OperatorRequest { asserted_dead: true, ..request() };
     let refusal = Refusal::NotDown { down: 1, needed: 2, voters: 3 };
-    assert_eq!(wished(&view, &vouched), [refusal]);
+    assert_eq!(requested(&view, &vouched), [refusal]);
     seen(&mut view).asked_at = Some(NOW.minus(Millis(1500)));
-    assert_eq!(wished(&view, &vouched), []);
+    assert_eq!(requested(&view, &vouched), []);
     seen(&mut view).asked_at = None;
     partial.ballots = tally(Epoch(0), [Answer::Down, Answer::Unknown, Answer::Unknown]).ballots;
     seen(&mut view).tally = Some(partial);
-    assert_eq!(wished(&view, &vouched), []);
+    assert_eq!(requested(&view, &vouched), []);
 }
 
 #[test]
@@ -221,8 +221,8 @@ fn old_up_ballots_do_not_keep_a_primary_alive() {
     old.ballots.values_mut().for_each(|counted| counted.age = Micros(5_000_000));
     seen(&mut view).tally = Some(old);
     let refusal = Refusal::NotDown { down: 0, needed: 2, voters: 3 };
-    assert_eq!(wished(&view, &wish()), [refusal]);
-    assert_eq!(wished(&view, &Wish { asserted_dead: true, ..wish() }), []);
+    assert_eq!(requested(&view, &request()), [refusal]);
+    assert_eq!(requested(&view, &OperatorRequest { asserted_dead: true, ..request() }), []);
 }
 
 #[test]
@@ -330,7 +330,7 @@ fn nobody_reached() {
 #[test]
 fn what_was_there_before_the_primary_must_be_reached_too() {
     let mut group = Group::adopted();
-    group.cluster_mut().regimes[0].base = run(1, 10);
+    group.cluster_mut().primary_terms[0].base = run(1, 10);
     assert_eq!(all(&bereft_view(&group)), [no_coverage(&[2, 3])]);
 }
 
@@ -352,7 +352,7 @@ fn no_fence_without_a_login_in_fenced_mode() {
     let view = bereft_view(&group);
     let why = no_rung("the server has no ssh login in the cluster configuration", UNREACHED);
     assert_eq!(all(&view), [Refusal::NoFence { server: name(1), why }]);
-    assert_eq!(wished(&view, &Wish { asserted_dead: true, ..wish() }), []);
+    assert_eq!(requested(&view, &OperatorRequest { asserted_dead: true, ..request() }), []);
 }
 
 #[test]
@@ -430,11 +430,11 @@ fn wanted_server_that_is_unfit_or_unknown() {
     let refused = |server: u64, why: &str| {
         vec![Refusal::CandidateRefused { server: name(server), why: why.into() }]
     };
-    let want = |server| Wish { wanted: Some(name(server)), ..wish() };
-    assert_eq!(wished(&view, &want(3)), []);
-    assert_eq!(wished(&view, &want(2)), refused(2, "it has promotion = \"never\""));
-    assert_eq!(wished(&view, &want(1)), refused(1, "it is not a replica of this cluster"));
-    assert_eq!(wished(&view, &want(9)), refused(9, "it is not a replica of this cluster"));
+    let want = |server| OperatorRequest { wanted: Some(name(server)), ..request() };
+    assert_eq!(requested(&view, &want(3)), []);
+    assert_eq!(requested(&view, &want(2)), refused(2, "it has promotion = \"never\""));
+    assert_eq!(requested(&view, &want(1)), refused(1, "it is not a replica of this cluster"));
+    assert_eq!(requested(&view, &want(9)), refused(9, "it is not a replica of this cluster"));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{bereft_view, seen, short};
 use crate::{
-    decide::{View, Wish, handover},
+    decide::{OperatorRequest, View, handover},
     fixture::*,
     model::{ClusterDefinition, ManagerId, Micros, Millis, Mode, Route},
 };
@@ -73,7 +73,7 @@ fn lead_is_handed_over_once_in_a_while_and_not_while_an_operator_waits() {
     assert_eq!(next(&view), [""; 0]);
     view.handed_at = Some(NOW.minus(Millis(10_000)));
     assert_eq!(next(&view), [OVER]);
-    seen(&mut view).wish = Some(Wish {
+    seen(&mut view).request = Some(OperatorRequest {
         actor: ann(),
         wanted: None,
         asserted_dead: false,

@@ -8,7 +8,7 @@ use crate::{
         View, harden,
         harden::{Admission, Hardening},
         requirement::Remedy,
-        upkeep,
+        tasks,
     },
     fixture::*,
     model::{Actor, Millis, Setting, StepKind, Term},
@@ -17,7 +17,7 @@ use crate::{
 
 fn moves(view: &View) -> Vec<String> {
     let (cluster, seen) = super::parts(view);
-    short(&upkeep::next(view, cluster, seen, Term(TERM)))
+    short(&tasks::next(view, cluster, seen, Term(TERM)))
 }
 
 /// A healthy cluster whose primary flushes lazily and does not wait.
@@ -53,10 +53,10 @@ fn what_a_person_asked_for_is_run_and_what_the_group_planned_and_wants_no_more_i
     let mut group = Group::adopted();
     let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
     let planned = plans(&lax(&group)).remove(0);
-    assert_eq!(group.apply(Command::PlanChore { cluster, epoch, planned }), Reply::Ok);
+    assert_eq!(group.apply(Command::PlanRepair { cluster, epoch, planned }), Reply::Ok);
     assert_eq!(moves(&lax(&group)), ["run harden db1"]);
     assert_eq!(plans(&lax(&group)), [], "it is under way");
-    let step = group.cluster().chores[&name(1)].id;
+    let step = group.cluster().repairs[&name(1)].id;
     for _ in 0..harden::RUNS {
         assert_eq!(group.begin(step), Reply::Ok);
         assert_eq!(group.end(step, failed()), Reply::Ok);
@@ -66,11 +66,11 @@ fn what_a_person_asked_for_is_run_and_what_the_group_planned_and_wants_no_more_i
     let goal = StepKind::Arm { acks: 0, ackers: names(&[2, 3]), by: Actor::Group };
     let planned = Planned { target: name(1), goal };
     let cluster = "app1".into();
-    assert_eq!(group.apply(Command::PlanChore { cluster, epoch, planned }), Reply::Ok);
+    assert_eq!(group.apply(Command::PlanRepair { cluster, epoch, planned }), Reply::Ok);
     assert_eq!(moves(&view(&group, healthy())), ["propose drop_chore"]);
     assert_eq!(plans(&lax(&group)), [], "the group's own comes first");
-    let (cluster, step) = ("app1".into(), group.cluster().chores[&name(1)].id);
-    assert_eq!(group.apply(Command::DropChore { cluster, step }), Reply::Ok);
+    let (cluster, step) = ("app1".into(), group.cluster().repairs[&name(1)].id);
+    assert_eq!(group.apply(Command::DropRepair { cluster, step }), Reply::Ok);
     assert_eq!(plans(&lax(&group)).len(), 1);
 }
 
@@ -82,7 +82,7 @@ fn relink(account: Option<&str>) -> StepKind {
 
 fn plan(group: &mut Group, planned: Planned) {
     let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
-    assert_eq!(group.apply(Command::PlanChore { cluster, epoch, planned }), Reply::Ok);
+    assert_eq!(group.apply(Command::PlanRepair { cluster, epoch, planned }), Reply::Ok);
 }
 
 /// Two replicas whose heartbeats come every 30 s.
@@ -111,7 +111,7 @@ fn links_are_changed_one_after_the_other() {
     assert_eq!(plans(&slow(&group)), wanted);
     wanted.into_iter().for_each(|planned| self::plan(&mut group, planned));
     assert_eq!(moves(&slow(&group)), ["run relink db2"]);
-    let step = group.cluster().chores[&name(2)].id;
+    let step = group.cluster().repairs[&name(2)].id;
     let mut view = slow(&group);
     seen(&mut view).running.insert(step, NOW);
     assert_eq!(moves(&view), [""; 0], "db3 waits for the end of it");
@@ -190,7 +190,7 @@ fn definition_names_the_new_account_once_the_link_uses_it() {
     let mut group = sharing();
     let planned = Planned { target: name(3), goal: relink(Some("repl_db3")) };
     plan(&mut group, planned);
-    let step = group.cluster().chores[&name(3)].id;
+    let step = group.cluster().repairs[&name(3)].id;
     let version = group.cluster().version;
     assert_eq!(group.begin(step), Reply::Ok);
     assert_eq!(group.cluster().definition.sharing_account(&name(3)), [&name(2)], "until then");

@@ -72,10 +72,14 @@ fn inherited_record_starts_no_server_and_copies_none() {
         let mut view = view_of(group);
         seen(&mut view).observations.insert(name(1), look(1, replica_facts(1, 2, run(1, 9))));
         let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
-        crate::decide::rules::heal::is_in_doubt(case, &name(3), &case.cluster.members[&name(3)])
+        crate::decide::rules::repair::heal::is_in_doubt(
+            case,
+            &name(3),
+            &case.cluster.members[&name(3)],
+        )
     };
     assert!(!wants_copy(&group));
-    assert!(crate::decide::rules::doubt::awaits_pass(group.cluster()));
+    assert!(crate::decide::rules::server::doubt::awaits_pass(group.cluster()));
     group.cluster_mut().members.get_mut(&name(3)).unwrap().way_back.has_inherited_doubt = false;
     assert!(wants_copy(&group));
 }

@@ -6,7 +6,7 @@ use crate::{
         View,
         case::Case,
         identity, problem, rejoin, routine,
-        rules::{self, newcomer::Newcomer},
+        rules::{self, repair::newcomer::Newcomer},
     },
     fixture::*,
     model::{
@@ -84,7 +84,7 @@ fn accept(group: &mut Group, server: u64, uuid: String) {
 }
 
 fn remove(group: &mut Group, server: u64) {
-    group.cluster_mut().regimes[0].ackers.remove(&name(server));
+    group.cluster_mut().primary_terms[0].ackers.remove(&name(server));
     let definition = Box::new(group.cluster().definition.without(&name(server)));
     let reply = group.apply(Command::ApplyDefinition { definition, replaces: None, actor: ann() });
     assert!(matches!(reply, Reply::Version { .. }), "{reply}");
@@ -93,8 +93,8 @@ fn remove(group: &mut Group, server: u64) {
 fn finish(group: &mut Group, server: u64, goal: StepKind) {
     let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
     let planned = Planned { target: name(server), goal };
-    group.apply(Command::PlanChore { cluster, epoch, planned });
-    let step = group.cluster().chores[&name(server)].id;
+    group.apply(Command::PlanRepair { cluster, epoch, planned });
+    let step = group.cluster().repairs[&name(server)].id;
     assert_eq!((group.begin(step), group.end(step, met(&all()))), (Reply::Ok, Reply::Ok));
 }
 
@@ -290,7 +290,7 @@ fn former_primary_that_is_restored_before_its_examination_does_not_keep_its_iden
 fn on_mariadb(group: &mut Group, id: u32, executed: &str) -> View {
     let ids = [id, 2, 3];
     (1..).zip(ids).for_each(|(at, id)| member(group, at).uuid = Some(server_identity(id)));
-    group.cluster_mut().regimes[0].base = set("0-1-9");
+    group.cluster_mut().primary_terms[0].base = set("0-1-9");
     let is_member = member(group, 1).standing == Standing::Member;
     let db1 = if is_member { replica_facts(1, 2, all()) } else { detached(1, all()) };
     let mut view = with_db1(group, db1);
@@ -355,7 +355,7 @@ fn lost_server_id_line_is_named_and_written_again() {
             (Some(HostReport { boot_server_id: Some(id), ..Default::default() }), NOW);
         seen(&mut view).audits.insert(name(1), audit);
         let repair =
-            rules::identity::on_replica(Case::of(&view, &"app1".into()).unwrap(), &name(1));
+            rules::server::identity::on_replica(Case::of(&view, &"app1".into()).unwrap(), &name(1));
         (problems(&view).contains("server_id = 7936001 at boot"), repair)
     };
     let task = RewindTask::RenewIdentity { uuid: server_identity(7_936_001) };

@@ -4,14 +4,19 @@ use std::sync::Arc;
 
 use super::{bereft_view, facts_of, parts, ranking, seen};
 use crate::{
-    decide::{Move, View, Wish, abandon, gate, tick},
+    decide::{Move, OperatorRequest, View, abandon, gate, tick},
     fixture::*,
     model::{Cause, GtidSet, Millis, Opening, Outcome, Refusal, ServerFacts},
     state::{Command, GroupState, Member, Reply, Standing},
 };
 
-fn wish() -> Wish {
-    Wish { wanted: None, asserted_dead: false, interval_waived: false, ..super::tick::wish() }
+fn request() -> OperatorRequest {
+    OperatorRequest {
+        wanted: None,
+        asserted_dead: false,
+        interval_waived: false,
+        ..super::tick::request()
+    }
 }
 
 fn newest(group: &Group) -> View {
@@ -20,13 +25,13 @@ fn newest(group: &Group) -> View {
     view
 }
 
-fn codes(view: &View, wish: &Wish) -> Vec<&'static str> {
+fn codes(view: &View, request: &OperatorRequest) -> Vec<&'static str> {
     let name = &parts(view).0.definition.name;
-    gate::refusals(view, name, Some(wish)).iter().map(Refusal::code).collect()
+    gate::refusals(view, name, Some(request)).iter().map(Refusal::code).collect()
 }
 
-fn opening_for(mut view: View, wish: Wish) -> Option<Opening> {
-    seen(&mut view).wish = Some(wish);
+fn opening_for(mut view: View, request: OperatorRequest) -> Option<Opening> {
+    seen(&mut view).request = Some(request);
     tick(&view).into_iter().find_map(|next| {
         let Move::Propose { command } = next else { return None };
         let Command::OpenAttempt { opening, .. } = *command else { return None };
@@ -60,7 +65,7 @@ fn abandoned_promotion_keeps_its_candidate_on_record_and_starts_no_interval() {
     let mut group = Group::passed();
     abandon(&mut group);
     let cluster = group.cluster();
-    assert_eq!((cluster.regimes.len(), cluster.primary()), (1, Some(&name(2))));
+    assert_eq!((cluster.primary_terms.len(), cluster.primary()), (1, Some(&name(2))));
     assert_eq!(
         (cluster.formers().into_iter().collect::<Vec<_>>(), &cluster.last_failover),
         (vec![&name(1)], &None)
@@ -70,14 +75,14 @@ fn abandoned_promotion_keeps_its_candidate_on_record_and_starts_no_interval() {
 
 #[test]
 fn operators_failover_supersedes_only_an_attempt_that_may_not_succeed_without_it() {
-    let asserted = || Wish { asserted_dead: true, ..wish() };
+    let asserted = || OperatorRequest { asserted_dead: true, ..request() };
     let running = || {
         let mut view = newest(&super::freezing());
         seen(&mut view).progress_at = NOW;
         view
     };
-    assert!(opening_for(running(), wish()).is_none());
-    assert!(codes(&running(), &wish()).contains(&"gate.attempt_open"));
+    assert!(opening_for(running(), request()).is_none());
+    assert!(codes(&running(), &request()).contains(&"gate.attempt_open"));
     assert!(
         opening_for(running(), asserted())
             .is_some_and(|it| it.cause == Cause::Manual && it.asserted_dead)
@@ -85,7 +90,7 @@ fn operators_failover_supersedes_only_an_attempt_that_may_not_succeed_without_it
 
     let mut still = running();
     seen(&mut still).progress_at = NOW.minus(Millis(5_000));
-    assert!(opening_for(still, wish()).is_some());
+    assert!(opening_for(still, request()).is_some());
 
     let mut older = running();
     Arc::make_mut(&mut older.group).format = GroupState::HAS_INTERVENTIONS - 1;
@@ -94,7 +99,7 @@ fn operators_failover_supersedes_only_an_attempt_that_may_not_succeed_without_it
 
 #[test]
 fn accepted_loss_overrides_the_coverage_and_never_allows_a_second_primary() {
-    let accepts = Wish { accepts_loss: true, ..wish() };
+    let accepts = OperatorRequest { accepts_loss: true, ..request() };
     let mut view = newest(&Group::adopted());
     seen(&mut view).logins.clear();
     seen(&mut view).vouched.clear();
@@ -103,20 +108,20 @@ fn accepted_loss_overrides_the_coverage_and_never_allows_a_second_primary() {
         .iter_mut()
         .flat_map(|it| it.ballots.values_mut())
         .for_each(|it| it.ballot.vouched.clear());
-    assert_eq!(codes(&view, &wish()), ["gate.no_coverage"]);
+    assert_eq!(codes(&view, &request()), ["gate.no_coverage"]);
     assert!(codes(&view, &accepts).is_empty());
 
     // db3 could still acknowledge the commits of db1.
     seen(&mut view).observations.insert(name(3), no_look(3));
     assert_eq!(codes(&view, &accepts), ["gate.no_fence"]);
-    assert!(codes(&view, &Wish { asserted_dead: true, ..accepts }).is_empty());
+    assert!(codes(&view, &OperatorRequest { asserted_dead: true, ..accepts }).is_empty());
 }
 
 /// db2 is the primary on record and is down. db3 is a member, and db1 has returned with `executed`.
 fn after_return(executed: GtidSet) -> View {
     let mut group = Group::passed();
     abandon(&mut group);
-    let base = group.cluster().regime().unwrap().base.clone();
+    let base = group.cluster().primary_term().unwrap().base.clone();
     let former = ServerFacts { replica: None, ..replica_facts(1, 2, base.union(&executed)) };
     let mut view = view(&group, [look(1, former), no_look(2), look(3, replica_facts(3, 1, base))]);
     Arc::make_mut(&mut view.group).format = GroupState::FORMAT;
@@ -160,9 +165,10 @@ fn new_identity_is_accepted_for_a_replica_only_and_never_twice_in_a_cluster() {
     assert!(accept(1, 9).to_string().contains("db1 is the primary"));
     assert!(accept(3, 2).to_string().contains("same identity as db2"));
     assert_eq!(accept(3, 9), Reply::Ok);
-    let (member, regime) = (&group.cluster().members[&name(3)], group.cluster().regime().unwrap());
+    let (member, primary_term) =
+        (&group.cluster().members[&name(3)], group.cluster().primary_term().unwrap());
     assert!(member.uuid == Some(uuid(9)) && matches!(member.standing, Standing::Former { .. }));
-    assert!(regime.ackers.contains(&name(3)));
+    assert!(primary_term.ackers.contains(&name(3)));
 }
 
 fn with_filters(executed: &str, unlogged: &str) -> ServerFacts {

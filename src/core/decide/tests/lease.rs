@@ -2,7 +2,7 @@
 
 use super::{bereft_view, parts, seen, short};
 use crate::{
-    decide::{View, gate, gate::Fault, lease::left, problem, progress, upkeep},
+    decide::{View, gate, gate::Fault, lease::left, problem, progress, tasks},
     fixture::*,
     model::{
         ClusterDefinition, Epoch, Guard, Lease, Micros, Millis, Mode, Mono, Problem, Refusal,
@@ -91,7 +91,7 @@ fn primary_that_its_guard_keeps_closed_is_told_from_one_that_somebody_made_read_
 #[test]
 fn primary_that_takes_writes_without_a_lease_is_relied_on_no_more() {
     let group = guarded(Some(guard(true)));
-    let chores = |granted_ago: u64, is_open: bool| {
+    let repairs = |granted_ago: u64, is_open: bool| {
         let mut view = view(&group, healthy());
         if !is_open {
             let mut facts = primary_facts(1, run(1, 9));
@@ -100,12 +100,12 @@ fn primary_that_takes_writes_without_a_lease_is_relied_on_no_more() {
         }
         view.leads_since = NOW.minus(Millis(granted_ago));
         let (cluster, seen) = parts(&view);
-        let moves = short(&upkeep::next(&view, cluster, seen, Term(TERM)));
+        let moves = short(&tasks::next(&view, cluster, seen, Term(TERM)));
         moves.into_iter().filter(|it| it == "propose guard").count()
     };
-    assert_eq!(chores(15_000, true), 0);
-    assert_eq!(chores(16_000, true), 1);
-    assert_eq!(chores(16_000, false), 0);
+    assert_eq!(repairs(15_000, true), 0);
+    assert_eq!(repairs(16_000, true), 1);
+    assert_eq!(repairs(16_000, false), 0);
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn primary_that_its_guard_has_closed_is_opened_once_the_group_is_there_again() {
         let mut view = view(&group, healthy());
         seen(&mut view).observations.insert(name(1), look(1, facts));
         let (cluster, seen) = parts(&view);
-        let moves = short(&upkeep::next(&view, cluster, seen, Term(TERM)));
+        let moves = short(&tasks::next(&view, cluster, seen, Term(TERM)));
         let opened = moves.iter().filter(|it| *it == "plan reopen db1").count();
         assert_eq!(opened, expected, "{moves:?}");
         assert_eq!(left(&view, cluster, seen, &name(1)), Some(LEASE.is_over()));
@@ -134,7 +134,7 @@ fn waiting_commit_that_a_replica_has_received_does_not_keep_the_primary_offline(
         let mut view = view(&group, healthy());
         seen(&mut view).observations.insert(name(1), look(1, facts));
         let (cluster, seen) = parts(&view);
-        short(&upkeep::next(&view, cluster, seen, Term(TERM))).contains(&"plan reopen db1".into())
+        short(&tasks::next(&view, cluster, seen, Term(TERM))).contains(&"plan reopen db1".into())
     };
     assert!(is_reopened(run(1, 9).minus(&run(1, 8))));
     assert!(!is_reopened(Default::default()), "the primary has lost its ninth transaction");
@@ -146,14 +146,14 @@ fn planned_reopen_outlasts_the_guard_and_ends_once_the_primary_is_writable() {
     let mut group = guarded(None);
     let planned = Planned { target: name(1), goal: StepKind::Reopen { acks: 0 } };
     let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
-    assert_eq!(group.apply(Command::PlanChore { cluster, epoch, planned }), Reply::Ok);
+    assert_eq!(group.apply(Command::PlanRepair { cluster, epoch, planned }), Reply::Ok);
     let moves = |group: &Group, is_read_only: bool| {
         let mut facts = primary_facts(1, run(1, 9));
         (facts.read_only, facts.super_read_only) = (is_read_only, is_read_only);
         let mut view = view(group, healthy());
         seen(&mut view).observations.insert(name(1), look(1, facts));
         let (cluster, seen) = parts(&view);
-        let mut moves = short(&upkeep::next(&view, cluster, seen, Term(TERM)));
+        let mut moves = short(&tasks::next(&view, cluster, seen, Term(TERM)));
         moves.retain(|it| it.contains("reopen") || it.contains("drop_chore"));
         moves
     };
@@ -161,7 +161,7 @@ fn planned_reopen_outlasts_the_guard_and_ends_once_the_primary_is_writable() {
     assert_eq!(moves(&group, false), ["propose drop_chore"]);
 
     let (cluster, step) =
-        (group.cluster().definition.name.clone(), group.cluster().chores[&name(1)].id);
+        (group.cluster().definition.name.clone(), group.cluster().repairs[&name(1)].id);
     assert_eq!(group.apply(Command::BeginStep { cluster: cluster.clone(), step }), Reply::Ok);
     let outcome = StepOutcome::failed("no answer".to_owned());
     let (begun_in, took_us) = (Term(TERM), Micros(0));

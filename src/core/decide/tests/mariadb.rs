@@ -40,7 +40,7 @@ fn requirements_have_the_names_of_mariadb() {
 
 #[test]
 fn relay_log_counts_only_while_the_same_applier_runs() {
-    let regime = Group::adopted().cluster().regimes[0].clone();
+    let primary_term = Group::adopted().cluster().primary_terms[0].clone();
     let mut vouches = Vouches::default();
     // Probes the primary and then db2, one second later each.
     let mut is_intact = |second: u64, applier_id: u64, applier: Applier| {
@@ -51,7 +51,7 @@ fn relay_log_counts_only_while_the_same_applier_runs() {
         let mut acker = replica_facts(2, 1, run(1, 9));
         (acker.conditions.applier_ids, link(&mut acker).applier) = (vec![applier_id], applier);
         let looks = [at(second, 1, primary_facts(1, run(1, 9))), at(second + 1, 2, acker)];
-        looks.iter().for_each(|look| vouches.record(&regime, look));
+        looks.iter().for_each(|look| vouches.record(&primary_term, look));
         vouches.standing(looks.iter()).contains(&name(2))
     };
     assert!(!is_intact(10, 7, Applier::On), "the primary's probe is older than the applier's");

@@ -12,7 +12,6 @@ mod errant;
 mod fence;
 mod fitness;
 mod forecast;
-mod forgetful;
 mod gate;
 mod handover;
 mod harden;
@@ -25,6 +24,7 @@ mod interventions;
 mod lease;
 mod mail;
 mod mariadb;
+mod no_log_updates;
 mod note;
 mod old_cluster;
 mod people;
@@ -42,10 +42,10 @@ mod rescue;
 mod routine;
 mod switchover;
 mod tail;
+mod tasks;
 mod tick;
 mod trials;
 mod untidy;
-mod upkeep;
 mod verdict;
 mod verify;
 mod vip;
@@ -85,7 +85,7 @@ fn short(moves: &[Move]) -> Vec<String> {
     let short = |each: &Move| match each {
         Move::Ask { primary, .. } => format!("ask {primary}"),
         Move::Propose { command } => match &**command {
-            Command::PlanChore { planned, .. } => {
+            Command::PlanRepair { planned, .. } => {
                 format!("plan {} {}", planned.goal.code(), planned.target)
             }
             Command::Quarantine { server, errant, .. } => format!("quarantine {server} {errant}"),
@@ -107,7 +107,7 @@ fn short(moves: &[Move]) -> Vec<String> {
 /// The moves of the leader outside an attempt.
 fn repairs(view: &View) -> Vec<Move> {
     let (cluster, seen) = parts(view);
-    crate::decide::upkeep::next(view, cluster, seen, crate::model::Term(TERM))
+    crate::decide::tasks::next(view, cluster, seen, crate::model::Term(TERM))
 }
 
 /// The state of a server in a view, to be changed.

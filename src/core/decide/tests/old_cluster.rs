@@ -6,7 +6,11 @@ use super::*;
 use crate::{
     decide::{
         case::Case,
-        rules::{candidate, classify, errant, rejoin, rescue, stopped},
+        rules::{
+            failover::{candidate, rescue},
+            repair::{classify, rejoin},
+            server::{errant, stopped},
+        },
     },
     model::{Attempt, Cause, Discard, Election, Obstacle, Outcome, Stage, StepKind, Switchover},
     state::{GroupState, Standing},
@@ -23,9 +27,10 @@ fn close(group: &mut Group, mut attempt: Attempt) {
     cluster.epoch = cluster.epoch.next();
     attempt.id.epoch = cluster.epoch;
     if let Some(entry) = attempt.stage.point_of_no_return() {
-        attempt.revokes = cluster.regimes.clone();
-        let regime = cluster.regimes.last_mut().unwrap();
-        (regime.primary, regime.epoch) = (entry.election.candidate.clone(), cluster.epoch);
+        attempt.revokes = cluster.primary_terms.clone();
+        let primary_term = cluster.primary_terms.last_mut().unwrap();
+        (primary_term.primary, primary_term.epoch) =
+            (entry.election.candidate.clone(), cluster.epoch);
     }
     cluster.remember(attempt);
 }

@@ -149,7 +149,7 @@ fn primary_that_the_servers_agree_on_is_adopted_without_a_promise_of_acknowledge
     assert_eq!(group.apply(command.clone()), Reply::Ok);
     let (cluster, old) = (group.cluster(), &group.cluster().members[&name(1)]);
     assert_eq!((cluster.primary(), cluster.epoch), (Some(&name(2)), Epoch(1)));
-    assert_eq!(cluster.regime().map(|it| it.acks), Some(0));
+    assert_eq!(cluster.primary_term().map(|it| it.acks), Some(0));
     assert!(matches!(old.standing, Standing::Former { .. }) && old.way_back.was_replaced_by_hand);
 }
 
@@ -305,7 +305,7 @@ fn reading_of_a_transaction_ends_when_the_server_loses_its_gtid() {
     group.cluster_mut().members.get_mut(&name(2)).unwrap().traits.harmless = Some(run(2, 1));
     let mut view = view(&group, healthy());
     let (cluster, seen) = (group.cluster(), seen(&mut view));
-    let traits = crate::decide::rules::traits::known(cluster, seen, &name(2), NOW);
+    let traits = crate::decide::rules::server::traits::known(cluster, seen, &name(2), NOW);
     assert_eq!(traits.harmless, Some(GtidSet::empty()));
 }
 
@@ -419,7 +419,7 @@ fn group_that_may_not_adopt_a_moved_primary_says_why() {
     let view = moved(&watching);
     assert!(obstacle(&view).contains("only watch"));
     let moved = problem::list(&view, &"app1".into()).pop().unwrap();
-    let remedy = crate::decide::rules::remedy::of_problem(&view, &"app1".into(), &moved);
+    let remedy = crate::decide::rules::status::remedy::of_problem(&view, &"app1".into(), &moved);
     assert!(remedy.as_ref().is_some_and(|it| it.contains("cluster remove")), "{remedy:?}");
     assert_eq!(proposals(&view), []);
 }

@@ -2,12 +2,13 @@
 
 use super::{bereft_view, seen, short};
 use crate::{
-    decide::{Move, View, gate, order, problem, progress, switchover, upkeep},
+    decide::{Move, View, gate, order, problem, progress, switchover, tasks},
     fixture::*,
     model::{
-        Applied, Applier, ClusterDefinition, DiskLog, Election, GtidSet, Joint, LogPiece, LogPoint,
-        Micros, Millis, Mode, Observation, Obstacle, PromotionRule, Receiver, Refusal, Rescue,
-        ServerFacts, StepEvidence, StepId, StepKind, StepOutcome, Switchover, Term,
+        Applied, Applier, ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, LogPoint,
+        Micros, Millis, Mode, Observation, Obstacle, PositionMapping, PromotionRule, Receiver,
+        Refusal, Rescue, ServerFacts, StepEvidence, StepId, StepKind, StepOutcome, Switchover,
+        Term,
     },
     state::{Command, GroupState, Planned, Reply, Standing},
 };
@@ -43,7 +44,7 @@ fn replica(server: u64, source: u64, position: u64) -> Observation {
 
 fn group(mode: Mode) -> Group {
     let mut group = Group::with(ClusterDefinition { mode, ..definition(3) });
-    group.cluster_mut().regimes[0].base = log(1, 200);
+    group.cluster_mut().primary_terms[0].base = log(1, 200);
     group
 }
 
@@ -131,7 +132,7 @@ fn cluster_without_gtids_is_adopted_unless_the_mode_or_some_servers_need_them() 
         group.apply(Command::ApplyDefinition { definition, replaces: None, actor: ann() });
         let view = view(&group, looks);
         let (cluster, seen) = super::parts(&view);
-        upkeep::discover(&view, cluster, seen)
+        tasks::discover(&view, cluster, seen)
     };
     let all = || vec![primary(1, 500), replica(2, 1, 500), replica(3, 1, 300)];
     assert_eq!(found(Mode::Fenced, all()), Ok(name(1)));
@@ -151,7 +152,7 @@ fn it_has_no_problem_and_is_handed_over_unless_the_mode_or_some_servers_need_gti
     assert_eq!(problem::list(&view, &"app1".into()), []);
     let (cluster, seen) = super::parts(&view);
     let unsupported = |what: &str| Refusal::Unsupported { server: name(1), what: what.into() };
-    let wish = crate::decide::Wish {
+    let request = crate::decide::OperatorRequest {
         actor: ann(),
         wanted: None,
         asserted_dead: false,
@@ -162,14 +163,14 @@ fn it_has_no_problem_and_is_handed_over_unless_the_mode_or_some_servers_need_gti
     };
     let (deadline_ms, long_s) = (Switchover::DEADLINE, None);
     let plan = Switchover { deadline_ms, leaves_old: false, cuts: false, long_s };
-    let refused = switchover::refusals(&view, cluster, seen, &wish, &plan);
+    let refused = switchover::refusals(&view, cluster, seen, &request, &plan);
     let is_unsupported = |refusal: &Refusal| refusal.code() == "gate.unsupported";
     assert!(!refused.iter().any(is_unsupported), "{refused:?}");
     let mut mixed = looks();
     mixed[2] = look(3, replica_facts(3, 1, run(1, 9)));
     let view = crate::fixture::view(&group(Mode::Fenced), mixed);
     let (cluster, seen) = super::parts(&view);
-    let refused = switchover::refusals(&view, cluster, seen, &wish, &plan);
+    let refused = switchover::refusals(&view, cluster, seen, &request, &plan);
     assert!(refused.contains(&unsupported(crate::decide::places::MIXED)), "{refused:?}");
     let view = crate::fixture::view(&group(Mode::Quorum), looks());
     let (cluster, seen) = super::parts(&view);
@@ -209,7 +210,7 @@ fn each_replica_is_brought_what_it_lacks_the_new_primary_first() {
     let step = group.steps("rescue")[1];
     end(&mut group, step, at(log(1, 900), Some((1, 900))));
     assert_eq!(short(&next(&group)), ["run follow db3"]);
-    let joined = log(1, 900).joined(&group.cluster().joints);
+    let joined = log(1, 900).joined(&group.cluster().mappings);
     assert_eq!(joined.place_in(&uuid(2)), Some(point(70)));
 }
 
@@ -349,9 +350,10 @@ fn without_it_the_others_are_brought_level_from_relay_logs_before_the_new_primar
 fn replaced() -> Group {
     let mut group = group(Mode::Fenced);
     let cluster = group.cluster_mut();
-    cluster.regimes[0].primary = name(2);
-    cluster.regimes[0].base = log(1, 900);
-    cluster.joints = vec![Joint { before: log(1, 900), after: log(2, 70), is_exact: true }];
+    cluster.primary_terms[0].primary = name(2);
+    cluster.primary_terms[0].base = log(1, 900);
+    cluster.mappings =
+        vec![PositionMapping { before: log(1, 900), after: log(2, 70), is_exact: true }];
     cluster.members.get_mut(&name(1)).expect("db1 is defined").standing =
         Standing::Former { vips_dropped: true };
     group
@@ -370,7 +372,7 @@ fn former_primary_is_kept_out_with_what_its_log_has_beyond_and_taken_in_behind_t
     let moves = |former: ServerFacts| {
         let view = seeing(&group, [look(1, former), replica(3, 2, 400)]);
         let (cluster, seen) = super::parts(&view);
-        short(&upkeep::next(&view, cluster, seen, Term(TERM)))
+        short(&tasks::next(&view, cluster, seen, Term(TERM)))
     };
     let alone = |position| {
         let facts = without_gtids(primary_facts(1, log(1, position)));
@@ -394,7 +396,7 @@ fn replica_that_was_left_behind_with_less_is_to_be_made_anew_and_status_says_so(
     group.cluster_mut().members.get_mut(&name(3)).expect("db3 is defined").standing = former;
     let view = seeing(&group, [no_look(1), replica(3, 1, 800)]);
     let (cluster, seen) = super::parts(&view);
-    assert_eq!(short(&upkeep::next(&view, cluster, seen, Term(TERM))), [""; 0]);
+    assert_eq!(short(&tasks::next(&view, cluster, seen, Term(TERM))), [""; 0]);
     let problems = problem::list(&view, &"app1".into());
     let says = |problem: &crate::model::Problem| {
         problem.code() == "problem.replica_broken"
@@ -403,7 +405,7 @@ fn replica_that_was_left_behind_with_less_is_to_be_made_anew_and_status_says_so(
     assert!(problems.iter().any(says), "{problems:?}");
     let view = seeing(&group, [primary(1, 950), replica(3, 1, 800)]);
     let (cluster, seen) = super::parts(&view);
-    let moves = short(&upkeep::next(&view, cluster, seen, Term(TERM)));
+    let moves = short(&tasks::next(&view, cluster, seen, Term(TERM)));
     assert!(
         moves.contains(&"plan follow db3".into()),
         "db1 runs again and has the rest: {moves:?}"
@@ -419,7 +421,7 @@ fn replica_that_follows_the_former_primary_on_is_left_there_and_has_nothing_of_i
         let (cluster, seen) = super::parts(&view);
         let problems = problem::list(&view, &"app1".into());
         let codes: Vec<_> = problems.iter().map(crate::model::Problem::code).collect();
-        let moves = short(&upkeep::next(&view, cluster, seen, Term(TERM)));
+        let moves = short(&tasks::next(&view, cluster, seen, Term(TERM)));
         (moves.iter().any(|it| it.contains("quarantine db3")), codes.contains(&"problem.errant"))
     };
     assert_eq!(moves(&group, primary(1, 950)), (true, true), "db1 may have written by itself");
@@ -431,7 +433,7 @@ fn replica_that_follows_the_former_primary_on_is_left_there_and_has_nothing_of_i
 #[test]
 fn replica_that_keeps_its_relay_logs_is_the_donor() {
     let mut group = Group::with(ClusterDefinition { mode: Mode::Fenced, ..definition(4) });
-    group.cluster_mut().regimes[0].base = log(1, 200);
+    group.cluster_mut().primary_terms[0].base = log(1, 200);
     group.cluster_mut().definition.servers[1].promotion = PromotionRule::Prefer;
     group.open();
     group.meet("fence", &GtidSet::empty());

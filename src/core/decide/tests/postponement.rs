@@ -148,7 +148,10 @@ fn fence_follows_the_vip_and_the_repoint_stage_follows_the_fence() {
     group.meet("open_for_writes", &run(1, 9));
     assert_eq!(moves(&group), ["run take_vip db2"]);
     let Move::Run { order } = &next(&promoting_view(&group, 350))[0] else { panic!("no step") };
-    assert!(order.leeway.are_vips_released, "the old host must not be reported as a duplicate");
+    assert!(
+        order.step_options.are_vips_released,
+        "the old host must not be reported as a duplicate"
+    );
     group.meet("take_vip", &run(1, 9));
     assert_eq!(moves(&group), ["run fence db1"]);
     group.meet("fence", &run(1, 9));

@@ -73,7 +73,7 @@ fn host_without_what_a_rescue_needs_is_told_beforehand() {
 #[test]
 fn cluster_that_was_not_adopted() {
     let mut group = Group::adopted();
-    group.cluster_mut().regimes.clear();
+    group.cluster_mut().primary_terms.clear();
     let why = |text: &str| Problem::NoPrimary { why: text.into() };
     assert_eq!(
         all(&view(&group, healthy())),

@@ -1,11 +1,11 @@
-//! Hindrances from audits, and their effect on the ranking, the forecast and the ballot.
+//! Blockers from audits, and their effect on the ranking, the forecast and the ballot.
 
 use super::{parts, seen};
 use crate::{
     decide::{View, forecast, problem, readiness},
     fixture::*,
     model::{
-        Account, Blockage, Hindrance, HostReport, Lock, LockKind, LoginFault, Mono, Password,
+        Account, Blockage, Blocker, HostReport, Lock, LockKind, LoginFault, Mono, Password,
         Refusal, Setup, StallPolicy,
     },
 };
@@ -65,9 +65,9 @@ fn password_differs_only_if_the_managers_password_is_right_on_the_primary() {
             seen(&mut view).audits.entry(name(server)).or_default().setup = Some((NOW, setup));
         }
         let (cluster, seen) = parts(&view);
-        let hindrances = readiness::of_candidate(&view, cluster, seen, &name(2));
-        hindrances.into_iter().find_map(|it| match it {
-            Hindrance::Login { replica, fault, .. } if replica == name(3) => Some(fault),
+        let blockers = readiness::of_candidate(&view, cluster, seen, &name(2));
+        blockers.into_iter().find_map(|it| match it {
+            Blocker::Login { replica, fault, .. } if replica == name(3) => Some(fault),
             _ => None,
         })
     };
@@ -131,7 +131,7 @@ fn status_names_a_stall_until_an_audit_finds_its_end() {
 fn missing_route_and_rotated_password_end_the_forecast_of_a_failover() {
     let faults = |view: &View| -> Vec<LoginFault> {
         let login = |it: &Refusal| match it {
-            Refusal::NotReady { hindrance: Hindrance::Login { fault, .. }, .. } => Some(*fault),
+            Refusal::NotReady { blocker: Blocker::Login { fault, .. }, .. } => Some(*fault),
             _ => None,
         };
         outlook(view).refusals.iter().filter_map(login).collect()

@@ -3,7 +3,7 @@
 use super::{
     bereft_view, seen, short,
     switchover::lost_primary,
-    tick::{lost_candidate, wish},
+    tick::{lost_candidate, request},
 };
 use crate::{
     decide::{View, tick},
@@ -80,6 +80,6 @@ fn login_to_a_replicas_host_does_not_delay_a_failover() {
 #[test]
 fn operators_failover_does_not_wait_after_an_outage() {
     let mut view = view(Route::Host(name(1)), 3_000, 0, 12_000);
-    seen(&mut view).wish = Some(wish());
+    seen(&mut view).request = Some(request());
     assert!(fails_over(&view));
 }

@@ -53,14 +53,14 @@ fn replica_that_a_restart_left_stopped_a_week_ago_is_started() {
 fn server_that_a_clone_has_emptied_is_no_candidate_no_donor_and_no_reader() {
     use crate::decide::{
         case::Case,
-        rules::{publish, rejoin},
+        rules::{repair::rejoin, routing::vip_placement},
     };
     let mut view = view(&Group::adopted(), healthy());
     facts_of(&mut view, 2).conditions.is_emptied = true;
     let case = Case::of(&view, &"app1".into()).unwrap();
     assert_eq!(super::ranking(&view, Some(2)).pop().unwrap().against, [Conditions::EMPTIED]);
     assert_eq!(rejoin::donor(case, &name(3)), Some(name(1)));
-    assert_eq!(publish::reader_homes(case), [&name(3)]);
+    assert_eq!(vip_placement::reader_homes(case), [&name(3)]);
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn primary_that_its_guard_has_left_in_offline_mode_is_discovered() {
     let mut view = view(&Group::adopted(), healthy());
     facts_of(&mut view, 1).offline = true;
     let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
-    assert_eq!(crate::decide::rules::upkeep::discover(case), Ok(name(1)));
+    assert_eq!(crate::decide::rules::repair::tasks::discover(case), Ok(name(1)));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::{
         View,
         case::Case,
         rejoin::{Plan, plan},
-        rules, upkeep,
+        rules, tasks,
     },
     fixture::*,
     model::{
@@ -55,7 +55,7 @@ fn agree(group: &mut Group, discard: Discard) -> Reply {
 
 fn moves(view: &View) -> Vec<String> {
     let (cluster, seen) = parts(view);
-    short(&upkeep::next(view, cluster, seen, Term(TERM)))
+    short(&tasks::next(view, cluster, seen, Term(TERM)))
 }
 
 #[test]
@@ -121,8 +121,8 @@ fn new_leader_starts_a_server_that_is_down_in_the_middle_of_its_rebuild() {
     assert_eq!(agree(&mut group, Discard::Proved), Reply::Ok);
     let goal = StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
     let (planned, epoch) = (Planned { target: name(3), goal }, group.cluster().epoch);
-    group.apply(Command::PlanChore { cluster: "app1".into(), epoch, planned });
-    assert_eq!(group.begin(group.cluster().chores[&name(3)].id), Reply::Ok);
+    group.apply(Command::PlanRepair { cluster: "app1".into(), epoch, planned });
+    assert_eq!(group.begin(group.cluster().repairs[&name(3)].id), Reply::Ok);
     let mut view = view_of(&group, returned());
     seen(&mut view).observations.insert(name(3), no_look(3));
     assert_eq!(moves(&view), ["plan start_server db3"]);
@@ -224,16 +224,16 @@ fn server_is_rebuilt_then_follows_and_who_wanted_it_is_remembered() {
     assert_eq!(moves(&view_of(&group, returned())), [""; 0]);
     assert_eq!(agree(&mut group, Discard::Proved), Reply::Ok);
     assert_eq!(moves(&view_of(&group, returned())), ["plan rebuild db3"]);
-    let chore = |goal: StepKind, outcome: StepOutcome, group: &mut Group| {
+    let repair = |goal: StepKind, outcome: StepOutcome, group: &mut Group| {
         let planned = Planned { target: name(3), goal };
         let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
-        group.apply(Command::PlanChore { cluster, epoch, planned });
-        let step = group.cluster().chores[&name(3)].id;
+        group.apply(Command::PlanRepair { cluster, epoch, planned });
+        let step = group.cluster().repairs[&name(3)].id;
         assert_eq!(group.begin(step), Reply::Ok);
         assert_eq!(group.end(step, outcome), Reply::Ok);
     };
     let rebuild = || StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
-    chore(rebuild(), StepOutcome::Unknown { why: "it stopped".into() }, &mut group);
+    repair(rebuild(), StepOutcome::Unknown { why: "it stopped".into() }, &mut group);
     // It is down, and nobody said what starts it.
     let mut down = view_of(&group, returned());
     seen(&mut down).observations.insert(name(3), no_look(3));
@@ -243,24 +243,24 @@ fn server_is_rebuilt_then_follows_and_who_wanted_it_is_remembered() {
     down.group = std::sync::Arc::new(group.state.clone());
     assert_eq!(moves(&down), ["plan start_server db3"]);
     // Started, it brings its donor's source along, which is forgotten first.
-    group.cluster_mut().chores.clear();
+    group.cluster_mut().repairs.clear();
     let mut copy = replica_facts(3, 1, run(1, 9));
     copy.semi_sync = Some(Default::default());
     link(&mut copy).receiver = crate::model::Receiver::Off;
     link(&mut copy).applier = crate::model::Applier::Off;
     assert_eq!(moves(&view_of(&group, copy.clone())), ["plan rebuild db3"]);
-    chore(rebuild(), met(&run(1, 9)), &mut group);
+    repair(rebuild(), met(&run(1, 9)), &mut group);
     copy.replica = None;
     assert_eq!(moves(&view_of(&group, copy)), ["plan follow db3"]);
     let view = view_of(&group, returned());
     let (cluster, seen) = parts(&view);
     let follow = crate::decide::stage::follow(cluster, seen, (&name(3), &name(1)), true);
-    chore(follow, met(&run(1, 9)), &mut group);
+    repair(follow, met(&run(1, 9)), &mut group);
     let member = &group.cluster().members[&name(3)];
     let (discard, extra) = (Discard::Proved, run(3, 2));
-    let wish = Rejoin { actor: ann(), discard, extra, is_started: false };
+    let request = Rejoin { actor: ann(), discard, extra, is_started: false };
     let found = (&member.standing, &member.rejoin, &member.rejoined);
-    assert_eq!(found, (&Standing::Member, &None, &Some(wish)));
+    assert_eq!(found, (&Standing::Member, &None, &Some(request)));
 }
 
 /// Nobody else is left, and without an acker it is not opened again.
@@ -333,8 +333,8 @@ fn fenced_former_primary_is_started_once_when_an_operator_wants_it_back() {
     assert_eq!(moves(&down(&group)), ["plan start_server db3"]);
     let planned = Planned { target: name(3), goal: StepKind::StartServer };
     let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
-    group.apply(Command::PlanChore { cluster, epoch, planned });
-    let step = group.cluster().chores[&name(3)].id;
+    group.apply(Command::PlanRepair { cluster, epoch, planned });
+    let step = group.cluster().repairs[&name(3)].id;
     group.begin(step);
     group.end(step, met(&run(1, 9)));
     // It goes through its logs, or fails to: starting it again would help neither.
@@ -365,8 +365,8 @@ fn server_of_an_interrupted_hook_stays_out_until_it_is_rebuilt_or_vouched_for() 
     let goal = StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
     let (cluster, epoch) = (|| "app1".into(), group.cluster().epoch);
     let planned = Planned { target: name(3), goal };
-    group.apply(Command::PlanChore { cluster: cluster(), epoch, planned });
-    assert_eq!(group.begin(group.cluster().chores[&name(3)].id), Reply::Ok);
+    group.apply(Command::PlanRepair { cluster: cluster(), epoch, planned });
+    assert_eq!(group.begin(group.cluster().repairs[&name(3)].id), Reply::Ok);
     group.apply(Command::Quarantine {
         cluster: cluster(),
         epoch,
@@ -389,17 +389,17 @@ fn server_of_an_interrupted_hook_stays_out_until_it_is_rebuilt_or_vouched_for() 
 #[test]
 fn primary_that_awaits_its_first_acker_is_a_donor() {
     let mut group = quarantined(0);
-    group.cluster_mut().regimes[0].is_open = false;
+    group.cluster_mut().primary_terms[0].is_open = false;
     let donor = |group: &Group| {
         let mut view = view_of(group, returned());
         super::facts_of(&mut view, 1).read_only = true;
         super::facts_of(&mut view, 2).replica = None;
-        rules::rejoin::donor(Case::of(&view, &"app1".into()).unwrap(), &name(3))
+        rules::repair::rejoin::donor(Case::of(&view, &"app1".into()).unwrap(), &name(3))
     };
     assert_eq!(donor(&group), None);
     let goal = StepKind::OpenForWrites { acks: 1, ackers: [name(3)].into(), recruits: [].into() };
     let (planned, epoch) = (Planned { target: name(1), goal }, group.cluster().epoch);
-    group.apply(Command::PlanChore { cluster: "app1".into(), epoch, planned });
+    group.apply(Command::PlanRepair { cluster: "app1".into(), epoch, planned });
     assert_eq!(donor(&group), Some(name(1)));
 }
 
@@ -411,21 +411,21 @@ fn failed_rebuild_gets_a_number_that_its_host_accepts_and_keeps_its_runs() {
     group.cluster_mut().members.get_mut(&name(3)).unwrap().renewal =
         Some(crate::model::identity::Renewal::Written);
     assert_eq!(agree(&mut group, Discard::All), Reply::Ok);
-    let plan_chore = |group: &mut Group, server, goal| {
+    let plan_repair = |group: &mut Group, server, goal| {
         let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
         let planned = Planned { target: name(server), goal };
-        assert_eq!(group.apply(Command::PlanChore { cluster, epoch, planned }), Reply::Ok);
-        group.cluster().chores[&name(server)].id
+        assert_eq!(group.apply(Command::PlanRepair { cluster, epoch, planned }), Reply::Ok);
+        group.cluster().repairs[&name(server)].id
     };
     let rebuild = || StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
-    let step = plan_chore(&mut group, 3, rebuild());
-    plan_chore(&mut group, 2, StepKind::TakeVip { vip: vip() });
-    group.cluster_mut().chores.remove(&name(2));
+    let step = plan_repair(&mut group, 3, rebuild());
+    plan_repair(&mut group, 2, StepKind::TakeVip { vip: vip() });
+    group.cluster_mut().repairs.remove(&name(2));
     group.begin(step);
     group.end(step, failed());
     assert_eq!(moves(&view_of(&group, returned())), ["plan rebuild db3"]);
     assert_eq!(moves(&view_of(&group, of_mariadb(returned()))), ["plan rebuild db3"]);
-    plan_chore(&mut group, 3, rebuild());
-    assert_eq!(group.cluster().chores[&name(3)].runs.len(), 1);
+    plan_repair(&mut group, 3, rebuild());
+    assert_eq!(group.cluster().repairs[&name(3)].runs.len(), 1);
     assert_eq!(moves(&view_of(&group, of_mariadb(returned()))), ["run rebuild db3"]);
 }

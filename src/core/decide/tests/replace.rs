@@ -1,8 +1,8 @@
 //! The replacement of a candidate whose promotion is stuck.
 
-use super::{bereft_view, parts, seen, tick::wish};
+use super::{bereft_view, parts, seen, tick::request};
 use crate::{
-    decide::{View, Wish, replace, stuck, view::Contact},
+    decide::{OperatorRequest, View, replace, stuck, view::Contact},
     fixture::*,
     model::{Blockage, GtidSet, Micros, Millis, ServerFacts, StepKind, gtid::Origin},
 };
@@ -26,10 +26,10 @@ fn standing_still_in(mut group: Group, goal: &str, ms: u64) -> View {
 /// Whether status reports a stuck step, and whether an operator's request counts as one for another candidate.
 fn stuck_and_heard(view: &View) -> (bool, bool) {
     let (cluster, seen) = parts(view);
-    let wish = Wish { wanted: Some(name(3)), ..wish() };
+    let request = OperatorRequest { wanted: Some(name(3)), ..request() };
     (
         stuck::find(view, seen, cluster.attempt.as_ref().unwrap()).is_some(),
-        replace::decide(view, cluster, seen, Some(&wish)).is_some(),
+        replace::decide(view, cluster, seen, Some(&request)).is_some(),
     )
 }
 

@@ -616,10 +616,11 @@ fn undone_attempt_gets_old_by_the_real_clock_and_from_its_end() {
             at_us,
         });
         let now_ms = opening(Epoch(0)).wall_ms + (took_minutes + pause_minutes) * MINUTE;
-        let is_repeated = crate::decide::rules::rescue::is_to_be_repeated(group.cluster(), now_ms);
+        let is_repeated =
+            crate::decide::rules::failover::rescue::is_to_be_repeated(group.cluster(), now_ms);
         group.open();
         group.cluster_mut().attempt.as_mut().unwrap().opening.wall_ms = now_ms;
-        (is_repeated, crate::decide::rules::rescue::recent(group.cluster()).count())
+        (is_repeated, crate::decide::rules::failover::rescue::recent(group.cluster()).count())
     };
     assert_eq!([is_recent(0, 1), is_recent(90, 1)], [(true, 2); 2]);
     assert_eq!([is_recent(0, 11), is_recent(0, 90 * 24 * 60)], [(false, 1); 2]);

@@ -2,7 +2,9 @@
 
 use super::{parts, seen, short};
 use crate::{
-    decide::{LastWrites, Move, StepOrder, View, Wish, gate::refusals, progress, stage, tick},
+    decide::{
+        LastWrites, Move, OperatorRequest, StepOrder, View, gate::refusals, progress, stage, tick,
+    },
     fixture::*,
     model::{
         Answer, Applier, Blockage, Busy, Cause, Closing, ClusterDefinition, Epoch, GtidSet,
@@ -17,8 +19,8 @@ fn plan() -> Switchover {
     Switchover { deadline_ms: Switchover::DEADLINE, leaves_old: false, cuts: false, long_s: None }
 }
 
-fn wish() -> Wish {
-    Wish {
+fn request() -> OperatorRequest {
+    OperatorRequest {
         actor: ann(),
         wanted: None,
         asserted_dead: false,
@@ -35,16 +37,16 @@ fn well(group: &Group) -> View {
     let epoch = group.cluster().epoch;
     seen(&mut view).tally = Some(tally(epoch, [Answer::Up, Answer::Up, Answer::Up]));
     seen(&mut view).survey = Some((NOW, Ok(Survey::default())));
-    seen(&mut view).wish = Some(wish());
+    seen(&mut view).request = Some(request());
     view
 }
 
 fn all(view: &View) -> Vec<Refusal> {
-    refusals(view, &"app1".into(), Some(&wish()))
+    refusals(view, &"app1".into(), Some(&request()))
 }
 
-fn codes(view: &View, wish: &Wish) -> Vec<&'static str> {
-    refusals(view, &"app1".into(), Some(wish)).iter().map(Refusal::code).collect()
+fn codes(view: &View, request: &OperatorRequest) -> Vec<&'static str> {
+    refusals(view, &"app1".into(), Some(request)).iter().map(Refusal::code).collect()
 }
 
 /// Changes what a server was seen to be.
@@ -80,7 +82,7 @@ fn probe_again(view: &mut View) {
 }
 
 fn is_refused(view: &View) -> bool {
-    tick(view).iter().any(|it| matches!(it, Move::Say { answers_wish: true, .. }))
+    tick(view).iter().any(|it| matches!(it, Move::Say { answers_request: true, .. }))
 }
 
 #[test]
@@ -109,7 +111,7 @@ fn refusal_for_a_lock_waits_for_an_audit_that_began_after_the_request() {
         }
     };
     audit(&mut view, NOW.minus(Millis(100)));
-    assert_eq!(codes(&view, &wish()), ["gate.not_ready"]);
+    assert_eq!(codes(&view, &request()), ["gate.not_ready"]);
     assert!(!is_refused(&view));
     audit(&mut view, NOW);
     assert!(is_refused(&view));
@@ -128,7 +130,7 @@ fn primary_that_is_not_up_or_takes_no_writes() {
 #[test]
 fn server_asked_for_that_is_the_primary_unknown_or_unfit() {
     let view = well(&Group::adopted());
-    let asked = |server| Wish { wanted: Some(name(server)), ..wish() };
+    let asked = |server| OperatorRequest { wanted: Some(name(server)), ..request() };
     let why = |server| match &refusals(&view, &"app1".into(), Some(&asked(server)))[..] {
         [Refusal::CandidateRefused { why, .. }] => why.clone(),
         other => panic!("{other:?}"),
@@ -144,7 +146,7 @@ fn server_asked_for_that_is_the_primary_unknown_or_unfit() {
 
 #[test]
 fn candidate_that_is_behind_broken_or_follows_somebody_else() {
-    let asked = Wish { wanted: Some(name(2)), ..wish() };
+    let asked = OperatorRequest { wanted: Some(name(2)), ..request() };
     let with = |of: &dyn Fn(&mut ServerFacts)| {
         let mut view = well(&Group::adopted());
         change(&mut view, 2, |facts| of(facts));
@@ -171,12 +173,12 @@ fn filters_versions_and_settings_of_the_new_set() {
     }
     change(&mut view, 2, |facts| facts.sync_binlog = 0);
     change(&mut view, 3, |facts| link(facts).filters = "Replicate_Do_DB: app".into());
-    let asked = Wish { wanted: Some(name(2)), ..wish() };
+    let asked = OperatorRequest { wanted: Some(name(2)), ..request() };
     let found = codes(&view, &asked);
     assert_eq!(found, ["gate.filters", "gate.requirement", "gate.older_version"]);
     // The old primary may stay out of it; a replica that is older may not.
     let left = Switchover { leaves_old: true, ..plan() };
-    let found = codes(&view, &Wish { switchover: Some(left), ..asked.clone() });
+    let found = codes(&view, &OperatorRequest { switchover: Some(left), ..asked.clone() });
     assert_eq!(found.iter().filter(|code| **code == "gate.older_version").count(), 0);
     change(&mut view, 3, |facts| facts.version = "9.7.4".into());
     assert_eq!(codes(&view, &asked)[0], "gate.candidate_refused");
@@ -190,7 +192,7 @@ fn servers_that_would_refuse_the_managers_steps() {
             let lacking = ["SYSTEM_VARIABLES_ADMIN".to_owned()].into();
             facts.inbound.get_or_insert_default().lacking = lacking;
         });
-        assert_eq!(codes(&view, &wish()), ["gate.requirement"], "db{server}");
+        assert_eq!(codes(&view, &request()), ["gate.requirement"], "db{server}");
     }
 }
 
@@ -211,7 +213,7 @@ fn servers_without_super_read_only_are_handed_over_too() {
 fn acker_that_is_not_reached_leaves_the_primary_unrevoked() {
     let mut view = well(&Group::adopted());
     seen(&mut view).observations.insert(name(3), no_look(3));
-    assert_eq!(codes(&view, &wish()), ["gate.no_coverage"]);
+    assert_eq!(codes(&view, &request()), ["gate.no_coverage"]);
 }
 
 #[test]
@@ -230,13 +232,14 @@ fn sessions_that_have_been_busy_for_long_are_asked_for_unless_they_may_be_cut() 
     with(&mut view, busy(Work::Transaction, 2));
     assert_eq!(all(&view), []);
     let strict = Switchover { long_s: Some(2), ..plan() };
-    let strict = Wish { switchover: Some(strict), ..wish() };
+    let strict = OperatorRequest { switchover: Some(strict), ..request() };
     assert_eq!(codes(&view, &strict), ["gate.sessions_in_the_way"]);
     for work in [busy(Work::Transaction, 9), busy(Work::Statement, 9), busy(Work::Locks, 0)] {
         with(&mut view, work.clone());
         let sessions = vec![work.to_string()];
         assert_eq!(all(&view), [Refusal::SessionsInTheWay { server: name(1), sessions }]);
-        let cuts = Wish { switchover: Some(Switchover { cuts: true, ..plan() }), ..wish() };
+        let cuts =
+            OperatorRequest { switchover: Some(Switchover { cuts: true, ..plan() }), ..request() };
         assert_eq!(codes(&view, &cuts), Vec::<&str>::new());
     }
     let binlog_filters = "binlog_ignore_db = test".to_owned();
@@ -244,7 +247,7 @@ fn sessions_that_have_been_busy_for_long_are_asked_for_unless_they_may_be_cut() 
     seen(&mut view).survey = Some((NOW, Ok(filtered)));
     assert_eq!(all(&view), [Refusal::Filters { server: name(1), what: binlog_filters }]);
     seen(&mut view).survey = Some((Mono(NOW.0 - 2_000_000), Ok(Survey::default())));
-    assert_eq!(codes(&view, &wish()), ["gate.not_surveyed"]);
+    assert_eq!(codes(&view, &request()), ["gate.not_surveyed"]);
 }
 
 #[test]
@@ -254,14 +257,15 @@ fn who_cannot_be_seen_is_not_taken_for_nobody_unless_everybody_may_be_cut() {
     let survey = Survey { hidden: hidden.clone(), ..Survey::default() };
     seen(&mut view).survey = Some((NOW, Ok(survey)));
     assert_eq!(all(&view), [Refusal::NotSurveyed { server: name(1), why: hidden }]);
-    let cuts = Wish { switchover: Some(Switchover { cuts: true, ..plan() }), ..wish() };
+    let cuts =
+        OperatorRequest { switchover: Some(Switchover { cuts: true, ..plan() }), ..request() };
     assert_eq!(codes(&view, &cuts), Vec::<&str>::new());
 }
 
 #[test]
 fn whoever_rehearses_it_has_managers_asked_at_once_and_is_told_first_who_holds_locks() {
     let mut view = well(&Group::adopted());
-    (seen(&mut view).wish, seen(&mut view).last_ask) = (None, Some(NOW.minus(Millis(500))));
+    (seen(&mut view).request, seen(&mut view).last_ask) = (None, Some(NOW.minus(Millis(500))));
     assert!(!short(&tick(&view)).iter().any(|told| told.starts_with("ask")));
     seen(&mut view).is_survey_wanted = true;
     assert!(short(&tick(&view)).iter().any(|told| told.starts_with("ask")));
@@ -283,7 +287,7 @@ fn whoever_rehearses_it_has_managers_asked_at_once_and_is_told_first_who_holds_l
 fn open_attempt_or_an_unknown_primary_refuses_at_once() {
     let mut group = Group::adopted();
     group.open();
-    assert_eq!(codes(&well(&group), &wish()), ["gate.attempt_open"]);
+    assert_eq!(codes(&well(&group), &request()), ["gate.attempt_open"]);
 }
 
 #[test]
@@ -308,10 +312,10 @@ fn all_that_stands_against_it_is_listed_together_also_if_the_candidate_is_unfit(
     };
     seen(&mut view).survey = Some((NOW, Ok(Survey { busy: vec![locks], ..Survey::default() })));
     let rest = ["gate.filters", "gate.requirement", "gate.sessions_in_the_way"];
-    let asked = Wish { wanted: Some(name(2)), ..wish() };
+    let asked = OperatorRequest { wanted: Some(name(2)), ..request() };
     let expected = [&["gate.candidate_refused", "gate.lagging"], &rest[..]].concat();
     assert_eq!(codes(&view, &asked), expected);
-    assert_eq!(codes(&view, &wish()), [&["gate.no_candidate"], &rest[..]].concat());
+    assert_eq!(codes(&view, &request()), [&["gate.no_candidate"], &rest[..]].concat());
     // What is held against it is said once.
     let broken = |facts: &mut ServerFacts| {
         link(facts).applier = Applier::Broken { code: 1062, text: "duplicate".into() };
@@ -340,7 +344,7 @@ fn opened_with(plan: Switchover) -> Group {
 
 fn opened_in(mut group: Group, plan: Switchover) -> Group {
     let mut view = well(&group);
-    seen(&mut view).wish = Some(Wish { switchover: Some(plan), ..wish() });
+    seen(&mut view).request = Some(OperatorRequest { switchover: Some(plan), ..request() });
     let moves = tick(&view);
     let [Move::Propose { command }] = &moves[..] else { panic!("{:?}", short(&moves)) };
     assert!(matches!(group.apply((**command).clone()), Reply::Opened { .. }));
@@ -351,7 +355,7 @@ fn opened_in(mut group: Group, plan: Switchover) -> Group {
 fn at_work(group: &Group) -> View {
     let mut view = well(group);
     change(&mut view, 3, |facts| link(facts).source_host = "10.0.0.2".into());
-    seen(&mut view).wish = None;
+    seen(&mut view).request = None;
     seen(&mut view).opened_at = Some(NOW);
     view
 }
@@ -735,7 +739,7 @@ fn old_primary_is_a_member_at_the_end_or_left_out_as_asked() {
         let old = &group.cluster().members[&name(1)];
         assert_eq!(old.left_out.is_some(), leaves_old);
         assert_eq!(group.cluster().formers().contains(&name(1)), leaves_old);
-        let ackers = &group.cluster().regime().expect("a primary").ackers;
+        let ackers = &group.cluster().primary_term().expect("a primary").ackers;
         assert_eq!(ackers.contains(&name(1)), !leaves_old);
     }
 }

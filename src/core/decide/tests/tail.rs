@@ -2,7 +2,7 @@
 
 use super::{bereft_view, parts, seen, short};
 use crate::{
-    decide::{Move, View, classify::by_record, progress, rules::mail, tick},
+    decide::{Move, View, classify::by_record, progress, rules::failover::mail, tick},
     fixture::*,
     model::{
         ClusterDefinition, DiskLog, Doubt, Election, Evidence, Findings, GtidSet, MailDefinition,
@@ -109,13 +109,13 @@ fn replaced(answer: Option<Process>) -> Group {
 
 fn repair(group: &mut Group, goal: StepKind, outcome: StepOutcome) {
     let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
-    group.apply(Command::PlanChore { cluster, epoch, planned: Planned { target: name(1), goal } });
-    let step = group.cluster().chores[&name(1)].id;
+    group.apply(Command::PlanRepair { cluster, epoch, planned: Planned { target: name(1), goal } });
+    let step = group.cluster().repairs[&name(1)].id;
     assert_eq!((group.begin(step), group.end(step, outcome)), (Reply::Ok, Reply::Ok));
 }
 
 fn follow(group: &mut Group) {
-    let goal = crate::decide::rules::stage::follow(
+    let goal = crate::decide::rules::failover::stage::follow(
         group.cluster(),
         &Default::default(),
         (&name(1), &name(2)),
@@ -258,7 +258,7 @@ fn proved_tail_changes_the_reason_and_sends_no_mail() {
 #[test]
 fn server_that_returns_with_an_older_backup_shows_nothing_of_its_tail() {
     let mut group = replaced(None);
-    let goal = crate::decide::rules::stage::follow(
+    let goal = crate::decide::rules::failover::stage::follow(
         group.cluster(),
         &Default::default(),
         (&name(1), &name(2)),

@@ -2,7 +2,7 @@
 
 use super::{bereft_view, seen, short};
 use crate::{
-    decide::{Move, View, Wish, tick},
+    decide::{Move, OperatorRequest, View, tick},
     fixture::*,
     model::{
         Answer, Cause, Epoch, Hearing, LastAckerPolicy, Micros, Millis, Receiver, RestartPolicy,
@@ -15,8 +15,8 @@ fn moves(view: &View) -> Vec<String> {
     short(&tick(view))
 }
 
-pub(super) fn wish() -> Wish {
-    Wish {
+pub(super) fn request() -> OperatorRequest {
+    OperatorRequest {
         actor: ann(),
         wanted: Some(name(3)),
         asserted_dead: true,
@@ -40,7 +40,7 @@ fn what_came_with_a_newer_format_is_proposed_once_all_managers_read_it() {
     let mut group = Group::adopted();
     let planned = Planned { target: name(3), goal: StepKind::TakeVip { vip: vip() } };
     let cluster = "app1".into();
-    group.apply(Command::PlanChore { cluster, epoch: Epoch(0), planned });
+    group.apply(Command::PlanRepair { cluster, epoch: Epoch(0), planned });
     assert_eq!(moves(&view(&group, healthy())), [""; 0], "a chore that nobody needs stays");
     let mut newer = view(&group, healthy());
     newer.format = 2;
@@ -99,11 +99,11 @@ fn dead_primary_opens_an_attempt_with_its_tally_as_evidence() {
 }
 
 #[test]
-fn wish_opens_an_attempt_in_its_operators_name() {
+fn request_opens_an_attempt_in_its_operators_name() {
     let mut group = Group::adopted();
     group.cluster_mut().definition.policy.automatic = false;
     let mut view = bereft_view(&group);
-    seen(&mut view).wish = Some(wish());
+    seen(&mut view).request = Some(request());
     let moves = tick(&view);
     let [Move::Propose { command }] = &moves[..] else { panic!("one proposal, {moves:?}") };
     let Command::OpenAttempt { opening, .. } = &**command else { panic!("an opening") };
@@ -113,9 +113,9 @@ fn wish_opens_an_attempt_in_its_operators_name() {
 }
 
 #[test]
-fn refused_wish_is_answered_with_every_reason_once_all_have_voted_or_time_is_up() {
+fn refused_request_is_answered_with_every_reason_once_all_have_voted_or_time_is_up() {
     let mut view = view(&Group::adopted(), healthy());
-    seen(&mut view).wish = Some(wish());
+    seen(&mut view).request = Some(request());
     seen(&mut view).asked_at = Some(NOW.minus(Millis(100)));
     let mut some = tally(Epoch(0), [Answer::Up, Answer::Up, Answer::Up]);
     some.ballots.pop_last();
@@ -130,17 +130,17 @@ fn refused_wish_is_answered_with_every_reason_once_all_have_voted_or_time_is_up(
     assert_eq!(moves(&view), [""; 0], "the probes are older than the request");
     seen(&mut view).observations.values_mut().for_each(|look| look.at = NOW);
     assert_eq!(moves(&view), [refused]);
-    seen(&mut view).wish = Some(Wish { asserted_dead: false, ..wish() });
+    seen(&mut view).request = Some(OperatorRequest { asserted_dead: false, ..request() });
     seen(&mut view).tally = Some(tally(Epoch(0), [Answer::Unknown; 3]));
     assert_eq!(moves(&view), [""; 0], "the managers have not pinged this primary yet");
 }
 
 #[test]
-fn wish_during_an_attempt_is_refused_at_once() {
+fn request_during_an_attempt_is_refused_at_once() {
     let mut group = Group::adopted();
     group.open();
     let mut view = bereft_view(&group);
-    seen(&mut view).wish = Some(wish());
+    seen(&mut view).request = Some(request());
     let said = moves(&view).into_iter().find(|each| each.starts_with("say"));
     let refused =
         "say refused: gate.attempt_open: another failover or switchover is still running (epoch 1)";
@@ -246,12 +246,12 @@ fn primary_that_its_ackers_ask_in_vain_is_replaced_by_policy_or_on_an_operators_
     group.cluster_mut().definition.policy.last_acker = LastAckerPolicy::Failover;
     assert_eq!(opened(&deserted(&group, 59_999)), None);
     assert_eq!(opened(&deserted(&group, 60_000)), Some(Cause::AckersLost));
-    let wish = Wish { wanted: None, asserted_dead: false, ..wish() };
+    let request = OperatorRequest { wanted: None, asserted_dead: false, ..request() };
     let mut view = deserted(&group, 4_999);
-    seen(&mut view).wish = Some(wish.clone());
+    seen(&mut view).request = Some(request.clone());
     assert_eq!(opened(&view), None);
     let mut view = deserted(&group, 5_000);
-    seen(&mut view).wish = Some(wish);
+    seen(&mut view).request = Some(request);
     assert_eq!(opened(&view), Some(Cause::AckersLost));
 }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs, path::Path};
 use super::seen;
 use crate::{
     decide::{
-        View, Wish,
+        OperatorRequest, View,
         case::Case,
         check::{self, TABLE},
         forecast, gate, harden,
@@ -13,7 +13,7 @@ use crate::{
         note,
         protection::{Level, Reason, Signs},
         rewind::{self, Hurdle, Way},
-        rules::{self, check::Remedy},
+        rules::{self, server::check::Remedy},
         view::Contact,
     },
     fixture::*,
@@ -123,8 +123,11 @@ fn candidate_that_cannot_get_the_writer_vip_is_passed_over_and_refuses_a_switcho
     let mut view = audited(&group());
     let lacks = |interface: &str| vec![HostFault::NoInterface { interface: interface.into() }];
     let is_refused = |view: &View| {
-        let refusals =
-            gate::refusals(view, &"app1".into(), Some(&Wish::switchover(ann(), Some(name(2)))));
+        let refusals = gate::refusals(
+            view,
+            &"app1".into(),
+            Some(&OperatorRequest::switchover(ann(), Some(name(2)))),
+        );
         refusals.iter().any(|it| matches!(it, Refusal::NotReady { .. }))
     };
     host(&mut view, 2).faults = lacks("of-a-reader");
@@ -146,7 +149,7 @@ fn unit_without_control_gets_no_drop_in_and_a_plain_unit_is_printed() {
     assert_eq!(level(&view), Level::AtRisk);
     assert!(matches!(way_back(&view), Way::Copy(Hurdle::NoControl, _)));
     let needs = harden::list(&view, &"app1".into()).remove(0).needs;
-    let [rules::check::Need { remedy: Remedy::Hand { text }, .. }] = &needs[..] else {
+    let [rules::server::check::Need { remedy: Remedy::Hand { text }, .. }] = &needs[..] else {
         panic!("{needs:?}")
     };
     assert!(text.contains("User=db\nExecStart=/opt/mysql/bin/mysqld --datadir=/data\n"), "{text}");
@@ -180,7 +183,7 @@ fn crashed_mariadb() -> (Group, StepKind) {
 fn mariadb_is_truncated_only_with_a_new_server_id_and_while_a_running_server_has_the_kept_writes() {
     let next = |group: &Group, primary: Observation| {
         let view = view(group, [primary, no_look(2), no_look(3)]);
-        rules::rewind::next(Case::of(&view, &"app1".into()).unwrap(), &name(3))
+        rules::repair::rewind::next(Case::of(&view, &"app1".into()).unwrap(), &name(3))
     };
     let running = || healthy().remove(0);
     let (group, cut) = crashed_mariadb();
@@ -197,14 +200,14 @@ fn mariadb_is_truncated_only_with_a_new_server_id_and_while_a_running_server_has
 
 #[test]
 fn healing_starts_no_mariadb_with_its_tail_while_every_other_server_is_silent() {
-    use rules::next::{Awaited, Next};
+    use rules::server::next::{Awaited, Next};
     let next = |actor: Actor| {
         let (mut group, _) = crashed_mariadb();
         let (discard, extra) = (Discard::Nothing, GtidSet::default());
         group.cluster_mut().members.get_mut(&name(3)).unwrap().rejoin =
             Some(Rejoin { actor, discard, extra, is_started: false });
         let view = view(&group, [no_look(1), no_look(2), no_look(3)]);
-        rules::upkeep::of_server(Case::of(&view, &"app1".into()).unwrap(), &name(3))
+        rules::repair::tasks::of_server(Case::of(&view, &"app1".into()).unwrap(), &name(3))
     };
     assert_eq!(next(Actor::Group), Next::Wait(Awaited::OtherServer));
     assert_eq!(next(Actor::Operator { name: "ann".into() }), Next::Run(StepKind::StartServer));
@@ -215,11 +218,14 @@ fn recovery_of_mariadb_is_awaited_after_an_attempt_has_cancelled_its_step() {
     let (mut group, goal) = crashed_mariadb();
     let planned = crate::state::Planned { target: name(3), goal: goal.clone() };
     let epoch = group.cluster().epoch;
-    group.apply(crate::state::Command::PlanChore { cluster: "app1".into(), epoch, planned });
-    group.begin(group.cluster().chores[&name(3)].id);
-    group.cluster_mut().chores.clear();
+    group.apply(crate::state::Command::PlanRepair { cluster: "app1".into(), epoch, planned });
+    group.begin(group.cluster().repairs[&name(3)].id);
+    group.cluster_mut().repairs.clear();
     let view = view(&group, [healthy().remove(0), no_look(2), no_look(3)]);
-    assert_eq!(rules::rewind::next(Case::of(&view, &"app1".into()).unwrap(), &name(3)), Some(goal));
+    assert_eq!(
+        rules::repair::rewind::next(Case::of(&view, &"app1".into()).unwrap(), &name(3)),
+        Some(goal)
+    );
 }
 
 #[test]
@@ -238,7 +244,7 @@ fn rewind_that_fails_on_a_host_that_answers_is_a_problem_with_its_reason() {
         goal,
         runs: vec![failure; 3],
     };
-    group.cluster_mut().chores.insert(name(3), task);
+    group.cluster_mut().repairs.insert(name(3), task);
     group.cluster_mut().members.get_mut(&name(3)).unwrap().rejoin = Some(Rejoin {
         actor: Actor::Group,
         discard: Discard::Nothing,
@@ -247,7 +253,7 @@ fn rewind_that_fails_on_a_host_that_answers_is_a_problem_with_its_reason() {
     });
     let mut view = view(&group, [healthy().remove(0), healthy().remove(1), no_look(3)]);
     let is_named = |view: &View| {
-        let problems = rules::problem::list(view, &"app1".into());
+        let problems = rules::status::problem::list(view, &"app1".into());
         problems.iter().any(|it| matches!(it, Problem::Unhealed { why, .. } if why == "a test"))
     };
     seen(&mut view).logins.insert(name(3), Ok(()));
@@ -263,8 +269,8 @@ fn rows_of_mariadb_stay_in_doubt_unless_its_truncating_recovery_succeeds() {
         let (mut group, goal) = crashed_mariadb();
         let (epoch, rewind) = (group.cluster().epoch, result(&goal));
         let planned = crate::state::Planned { target: name(3), goal };
-        group.apply(crate::state::Command::PlanChore { cluster: "app1".into(), epoch, planned });
-        let step = group.cluster().chores[&name(3)].id;
+        group.apply(crate::state::Command::PlanRepair { cluster: "app1".into(), epoch, planned });
+        let step = group.cluster().repairs[&name(3)].id;
         group.begin(step);
         if let Some(rewind) = rewind {
             group.end(step, StepOutcome::Done { evidence: StepEvidence::Rewind { rewind } });
@@ -324,8 +330,9 @@ fn copy_is_forecast_only_if_one_donor_meets_the_conditions_of_the_clone() {
 #[test]
 fn donor_with_another_page_size_is_passed_over() {
     let mut view = audited(&group());
-    let donor =
-        |view: &View| rules::rejoin::donor(Case::of(view, &"app1".into()).unwrap(), &name(3));
+    let donor = |view: &View| {
+        rules::repair::rejoin::donor(Case::of(view, &"app1".into()).unwrap(), &name(3))
+    };
     assert_eq!(donor(&view), Some(name(2)));
     for (server, size) in [(1, "16384"), (2, "8192"), (3, "16384")] {
         setup(&mut view, server).variables.insert("innodb_page_size".into(), size.into());

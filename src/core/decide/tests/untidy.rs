@@ -15,7 +15,10 @@ fn replica_that_has_long_received_nothing_gets_no_readers_in_an_outage() {
         seen(&mut view).seen_writable = Some(NOW);
         seen(&mut view).stale_since.insert(name(3), NOW.minus(Millis(stopped_ms)));
         let (cluster, seen) = parts(&view);
-        assert_eq!(rules::listing::listing(cluster, seen, true).unwrap().readers.len(), readers);
+        assert_eq!(
+            rules::routing::listing::listing(cluster, seen, true).unwrap().readers.len(),
+            readers
+        );
     }
 }
 
@@ -23,8 +26,12 @@ fn replica_that_has_long_received_nothing_gets_no_readers_in_an_outage() {
 fn rejoin_of_a_drained_server_is_refused() {
     let mut group = Group::adopted();
     group.cluster_mut().members.get_mut(&name(3)).unwrap().left_out = Some(ann());
-    let plan =
-        rules::rejoin::plan(&view(&group, healthy()), &"app1".into(), &name(3), Discard::All);
+    let plan = rules::repair::rejoin::plan(
+        &view(&group, healthy()),
+        &"app1".into(),
+        &name(3),
+        Discard::All,
+    );
     assert!(plan.refusals[0].contains("conclave undrain app1 db3"), "{:?}", plan.refusals);
 }
 
@@ -32,7 +39,7 @@ fn rejoin_of_a_drained_server_is_refused() {
 fn delayed_replica_does_not_stand_in_for_a_drained_candidate() {
     let mut view = view(&Group::adopted(), healthy());
     link(facts_of(&mut view, 3)).delay_seconds = 3600;
-    let why = rules::routine::drain_ends_protection(&view, &"app1".into(), &name(2));
+    let why = rules::repair::routine::drain_ends_protection(&view, &"app1".into(), &name(2));
     assert_eq!(why.unwrap(), "no other replica can be promoted");
 }
 
@@ -60,7 +67,7 @@ fn after_restart_of_db2() -> View {
 fn is_db2_barred(view: &View) -> bool {
     let case = crate::decide::case::Case::of(view, &"app1".into()).unwrap();
     let received = [2, 3].map(|it| (name(it), case.facts(&name(it)).unwrap().received())).into();
-    let ranking = rules::candidate::rank(case, &received, None).ranking;
+    let ranking = rules::failover::candidate::rank(case, &received, None).ranking;
     let against = &ranking.iter().find(|it| it.server == name(2)).unwrap().against;
     against.iter().any(|it| it.contains("XA RECOVER"))
 }
@@ -101,6 +108,6 @@ fn status_names_the_unfinished_promotion_after_its_replacement_was_undone() {
     second.outcome = Some(Outcome::Aborted { why: "no acker".into(), unfinished: Vec::new() });
     cluster.history.extend([first.into(), second.into()]);
     let view = view(&group, [no_look(1), look(2, replica_facts(2, 1, run(1, 9)))]);
-    let problems = rules::problem::list(&view, &"app1".into());
+    let problems = rules::status::problem::list(&view, &"app1".into());
     assert!(problems.iter().any(|it| it.code() == "problem.promotion_unfinished"), "{problems:?}");
 }

@@ -156,17 +156,17 @@ fn each_mistake_in_the_witnesses_of_a_cluster_file_is_named() {
     }
 }
 
-fn begin_chore(group: &mut Group, target: ServerName, goal: StepKind) -> StepId {
+fn begin_repair(group: &mut Group, target: ServerName, goal: StepKind) -> StepId {
     let planned = Planned { target: target.clone(), goal };
-    let plan = Command::PlanChore { cluster: "app1".into(), epoch: Epoch(0), planned };
+    let plan = Command::PlanRepair { cluster: "app1".into(), epoch: Epoch(0), planned };
     assert_eq!(group.apply(plan), Reply::Ok);
-    let step = group.cluster().chores[&target].id;
+    let step = group.cluster().repairs[&target].id;
     assert_eq!(group.begin(step), Reply::Ok);
     step
 }
 
 fn finish_task(group: &mut Group, number: u64, task: WitnessTask, evidence: StepEvidence) {
-    let step = begin_chore(group, w(number), StepKind::Witness { task });
+    let step = begin_repair(group, w(number), StepKind::Witness { task });
     assert_eq!(group.end(step, StepOutcome::Done { evidence }), Reply::Ok);
 }
 
@@ -186,8 +186,9 @@ fn admitted() -> Group {
         let task = WitnessTask::Acknowledge { copy: copy_of(&group, number), is_paired: false };
         finish_task(&mut group, number, task, stored());
     }
-    let ackers = group.cluster().regimes[0].ackers.clone();
-    let arm = begin_chore(&mut group, name(1), StepKind::Arm { acks: 2, ackers, by: Actor::Group });
+    let ackers = group.cluster().primary_terms[0].ackers.clone();
+    let arm =
+        begin_repair(&mut group, name(1), StepKind::Arm { acks: 2, ackers, by: Actor::Group });
     assert_eq!(group.end(arm, met(&run(1, 5))), Reply::Ok);
     group
 }
@@ -200,19 +201,19 @@ fn redefine(group: &mut Group, change: impl FnOnce(&mut ClusterDefinition)) -> R
 
 #[test]
 fn adopted_cluster_counts_its_witnesses_as_ackers_and_promises_no_acknowledgement_yet() {
-    let regime = Group::with(witnessed()).cluster().regimes[0].clone();
-    assert_eq!((regime.ackers, regime.acks), (set(&["db2", "w1", "w2", "w3"]), 0));
-    assert_eq!(admitted().cluster().regimes[0].acks, 2);
+    let primary_term = Group::with(witnessed()).cluster().primary_terms[0].clone();
+    assert_eq!((primary_term.ackers, primary_term.acks), (set(&["db2", "w1", "w2", "w3"]), 0));
+    assert_eq!(admitted().cluster().primary_terms[0].acks, 2);
 }
 
 #[test]
 fn witness_stops_counting_when_its_new_copy_begins_and_stays_an_acker() {
     let mut group = admitted();
     let task = WitnessTask::Copy { directory: "b".into() };
-    let step = begin_chore(&mut group, w(2), StepKind::Witness { task });
+    let step = begin_repair(&mut group, w(2), StepKind::Witness { task });
     assert_eq!(copy_of(&group, 2), format!("b-{}", step.seq));
     assert_eq!(group.cluster().witnesses[&w(2)].admitted(), None);
-    assert!(group.cluster().regimes[0].ackers.contains(&w(2)));
+    assert!(group.cluster().primary_terms[0].ackers.contains(&w(2)));
 }
 
 #[test]
@@ -229,7 +230,7 @@ fn acknowledging_witness_keeps_its_address_and_its_account_until_it_is_removed()
     assert!(is_refused(reused, "witness w3 is not removed yet"));
     let replaced = redefine(&mut group, |it| it.policy.witnesses[2] = witness(4));
     assert_eq!(replaced, Reply::Version { version: 2 });
-    assert_eq!(group.cluster().regimes[0].ackers, set(&["db2", "w1", "w2", "w3"]));
+    assert_eq!(group.cluster().primary_terms[0].ackers, set(&["db2", "w1", "w2", "w3"]));
 }
 
 #[test]
@@ -238,8 +239,8 @@ fn removed_witness_leaves_its_transactions_as_a_debt_of_the_other_ackers() {
     redefine(&mut group, |it| it.policy.witnesses[2] = witness(4));
     let seal = WitnessTask::Seal { copy: copy_of(&group, 3) };
     finish_task(&mut group, 3, seal, StepEvidence::Sealed { holding: holding(2, 12) });
-    let regime = group.cluster().regimes[0].clone();
-    assert_eq!((regime.ackers, regime.base), (set(&["db2", "w1", "w2"]), run(1, 12)));
+    let primary_term = group.cluster().primary_terms[0].clone();
+    assert_eq!((primary_term.ackers, primary_term.base), (set(&["db2", "w1", "w2"]), run(1, 12)));
     finish_task(&mut group, 3, WitnessTask::Forget, stored());
     assert!(group.cluster().witnesses.keys().eq(&set(&["w1", "w2", "w4"])));
 }
@@ -285,8 +286,8 @@ fn point_of_no_return_keeps_only_the_copies_of_the_elections_ackers() {
     let cluster = group.cluster();
     let records = cluster.witnesses.values().map(|it| (it.is_admitted, it.may_acknowledge));
     assert_eq!(records.collect::<Vec<_>>(), [(true, true), (false, false), (false, true)]);
-    assert_eq!(cluster.regimes[0].recruited, set(&["db2", "w1", "w2"]));
-    assert_eq!(cluster.regimes[1].ackers, set(&["w1", "w3"]), "w3 was not sealed");
+    assert_eq!(cluster.primary_terms[0].recruited, set(&["db2", "w1", "w2"]));
+    assert_eq!(cluster.primary_terms[1].ackers, set(&["w1", "w3"]), "w3 was not sealed");
 }
 
 /// The primary is dead, db2 has its transactions up to 9, and these witnesses answer.
@@ -362,8 +363,8 @@ fn with_one_acknowledgement() -> Group {
     for number in [1, 2] {
         finish_task(&mut group, number, WitnessTask::Copy { directory: "a".into() }, stored());
     }
-    let regime = group.cluster_mut().regimes.last_mut().unwrap();
-    (regime.acks, regime.ackers) = (1, set(&["w3"]));
+    let primary_term = group.cluster_mut().primary_terms.last_mut().unwrap();
+    (primary_term.acks, primary_term.ackers) = (1, set(&["w3"]));
     group
 }
 
@@ -380,11 +381,11 @@ fn next_tasks(group: &Group, acks: u32, is_w3_up: bool) -> (Option<StepKind>, Op
         seen(&mut view).witnesses.insert(w(number), WitnessProbe { at: NOW, seen: Ok(found) });
     }
     let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
-    let of_primary = match rules::ackers::goal(case, case.facts(&name(1)).unwrap()) {
+    let of_primary = match rules::server::ackers::goal(case, case.facts(&name(1)).unwrap()) {
         Some(StepKind::Arm { acks, .. }) => Some(acks),
         _ => None,
     };
-    (rules::witness::upkeep::goal(case, &w(1)), of_primary)
+    (rules::server::witness::tasks::goal(case, &w(1)), of_primary)
 }
 
 #[test]
@@ -394,7 +395,7 @@ fn witness_on_the_primarys_host_is_admitted_only_after_commits_wait_for_two_acke
     assert_eq!(next_tasks(&group, 1, true), (None, Some(2)));
 
     let arm = StepKind::Arm { acks: 2, ackers: set(&["w1", "w3"]), by: Actor::Group };
-    begin_chore(&mut group, name(1), arm);
+    begin_repair(&mut group, name(1), arm);
     assert_eq!(next_tasks(&group, 1, true).0, None);
     let task = WitnessTask::Acknowledge { copy: copy_of(&group, 1), is_paired: false };
     assert_eq!(next_tasks(&group, 2, true).0, Some(StepKind::Witness { task: task.clone() }));

@@ -3,7 +3,7 @@
 use std::{borrow::Cow, collections::BTreeSet};
 
 use super::{BinlogServer, ClusterDefinition, ServerDefinition};
-use crate::model::{Regime, ServerName, WitnessDefinition};
+use crate::model::{PrimaryTerm, ServerName, WitnessDefinition};
 
 /// A host from which the managers can read a binlog.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +35,7 @@ impl<'a> LogHolder<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct AckQuorum<'a> {
     pub(crate) ackers: Cow<'a, BTreeSet<ServerName>>,
-    /// See [`Regime::paired`].
+    /// See [`PrimaryTerm::paired`].
     pub(crate) paired: Cow<'a, BTreeSet<ServerName>>,
     /// Zero: replication is asynchronous.
     pub(crate) acks: u32,
@@ -51,7 +51,7 @@ impl AckQuorum<'_> {
     }
 }
 
-impl Regime {
+impl PrimaryTerm {
     pub(crate) fn ack_quorum(&self) -> AckQuorum<'_> {
         let (ackers, paired) = (Cow::Borrowed(&self.ackers), Cow::Borrowed(&self.paired));
         AckQuorum { ackers, paired, acks: self.acks }

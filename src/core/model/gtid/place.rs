@@ -7,7 +7,7 @@
 //!   UUID@binlog.000003:500                        everything before that place
 //!   UUID@binlog.000003:300..binlog.000004:158     what is between two places
 //! ```
-//! A new primary has a log of its own, which the others follow from then on: a [`Joint`] says where
+//! A new primary has a log of its own, which the others follow from then on: a [`PositionMapping`] says where
 //! the two logs meet.
 
 use std::{collections::BTreeMap, fmt};
@@ -25,7 +25,7 @@ const FILES: u64 = 1 << 26;
 
 /// Where the log of a new primary goes on from that of the old one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Joint {
+pub struct PositionMapping {
     /// What the new primary had executed when it took over.
     pub before: GtidSet,
     /// What its own log held then: the same transactions.
@@ -38,7 +38,7 @@ pub struct Joint {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Logs {
     /// Where the logs of its primaries meet.
-    pub joints: Vec<Joint>,
+    pub mappings: Vec<PositionMapping>,
     /// Whose log is behind an address: a replica that was sent there does not know it before it connects.
     pub owners: BTreeMap<(String, u16), String>,
     /// How far each server's own log went, by identity: one that was made anew numbers its files anew, and the
@@ -103,14 +103,14 @@ impl GtidSet {
 
     /// The same, told by the logs of all who were primary, too.
     #[must_use]
-    pub fn joined(&self, joints: &[Joint]) -> Self {
+    pub fn joined(&self, mappings: &[PositionMapping]) -> Self {
         let mut all = self.clone();
         // What one adds may be what the next one asks for.
-        for joint in joints.iter().flat_map(|_| joints) {
-            if joint.after.is_subset(&all) {
-                all = all.union(&joint.before);
-            } else if joint.is_exact && joint.before.is_subset(&all) {
-                all = all.union(&joint.after);
+        for mapping in mappings.iter().flat_map(|_| mappings) {
+            if mapping.after.is_subset(&all) {
+                all = all.union(&mapping.before);
+            } else if mapping.is_exact && mapping.before.is_subset(&all) {
+                all = all.union(&mapping.after);
             }
         }
         all
@@ -250,16 +250,16 @@ mod tests {
 
     /// db1's log up to 300 is db2's up to 700, and db2's up to 900 is db3's up to 200.
     #[test]
-    fn whoever_has_the_one_side_of_a_joint_has_the_other() {
-        let joint = |before: GtidSet, after| Joint { before, after, is_exact: true };
+    fn whoever_has_the_one_side_of_a_mapping_has_the_other() {
+        let mapping = |before: GtidSet, after| PositionMapping { before, after, is_exact: true };
         let (a, b, c) = ("a.000001", "b.000001", "c.000001");
         let third = "5e11fa47-71ca-11e1-9e33-c80aa9429562";
-        let joints = [
-            joint(before(A, a, 300), before(B, b, 700)),
-            joint(before(B, b, 900), before(third, c, 200)),
+        let mappings = [
+            mapping(before(A, a, 300), before(B, b, 700)),
+            mapping(before(B, b, 900), before(third, c, 200)),
         ];
         let of = |set: GtidSet| {
-            let all = set.joined(&joints);
+            let all = set.joined(&mappings);
             [A, B, third].map(|uuid| all.place_in(uuid).map(|place| place.position))
         };
         assert_eq!(of(before(A, a, 299)), [Some(299), None, None]);
@@ -267,7 +267,7 @@ mod tests {
         assert_eq!(of(before(A, a, 350)), [Some(350), Some(700), None], "it has 50 bytes more");
         assert_eq!(of(before(B, b, 700)), [Some(300), Some(700), None]);
         assert_eq!(of(before(third, c, 500)), [Some(300), Some(900), Some(500)]);
-        let vague = [Joint { is_exact: false, ..joints[0].clone() }];
+        let vague = [PositionMapping { is_exact: false, ..mappings[0].clone() }];
         let all = before(A, a, 300).joined(&vague);
         assert_eq!(all.place_in(B), None, "db2 may have had more of db1's log");
         assert!(before(A, a, 300).is_subset(&before(B, b, 700).joined(&vague)));

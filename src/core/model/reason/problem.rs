@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::codes::{OTHER_MANAGER, codes, names, read_lock, verb};
-use crate::model::{Blockage, Hindrance, PublisherFault, ServerName, WitnessFaultKind};
+use crate::model::{Blockage, Blocker, PublisherFault, ServerName, WitnessFaultKind};
 
 codes! {
     /// A fault of a cluster. [`crate::decide::problem`] finds them.
@@ -407,17 +407,17 @@ codes! {
     }
 
     /// A step of a failover would not work on this server, or would take long.
-    NotReady { server: ServerName, hindrance: Hindrance } => {
+    NotReady { server: ServerName, blocker: Blocker } => {
         code: "problem.not_ready",
         server: Some(server),
-        sentence: format!("{server} is not ready for a failover: {}", hindrance.sentence()),
+        sentence: format!("{server} is not ready for a failover: {}", blocker.sentence()),
         cause: "The managers check each server for locks, accounts, privileges and binary logs. They \
             also check that fencing and a VIP move would work on each host. A server with a \
             finding is promoted last.",
-        remedy: hindrance.remedy(),
+        remedy: blocker.remedy(),
         examples: [Self::NotReady {
             server: "db2".into(),
-            hindrance: Hindrance::Blocked { by: read_lock() },
+            blocker: Blocker::Blocked { by: read_lock() },
         }],
     }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::codes::{OTHER_MANAGER, codes, names, read_lock, verb};
-use crate::model::{Epoch, Hindrance, Micros, ServerName};
+use crate::model::{Blocker, Epoch, Micros, ServerName};
 
 codes! {
     /// Why no attempt is opened. The gate lists every reason that applies.
@@ -418,21 +418,21 @@ codes! {
     }
 
     /// The best candidate could not be promoted as it is now. The failover of a primary that may be alive waits. Any
-    /// other failover begins, and ends when the hindrance does.
-    NotReady { server: ServerName, hindrance: Hindrance } => {
+    /// other failover begins, and ends when the blocker does.
+    NotReady { server: ServerName, blocker: Blocker } => {
         code: "gate.not_ready",
         server: Some(server),
         sentence: format!(
             "{server} is the best candidate, but is not ready to become the primary: {}",
-            hindrance.sentence()
+            blocker.sentence()
         ),
         cause: "The managers check each server for locks, accounts and binary logs. With this \
             finding, a failover waits until the cause is removed, and a primary that may be \
             alive is left running. A switchover is refused.",
-        remedy: hindrance.remedy(),
+        remedy: blocker.remedy(),
         examples: [Self::NotReady {
             server: "db2".into(),
-            hindrance: Hindrance::Blocked { by: read_lock() },
+            blocker: Blocker::Blocked { by: read_lock() },
         }],
     }
 

@@ -102,7 +102,7 @@ impl Polls {
     /// Begins a poll. Returns whether it may be a brief one.
     pub fn begin(&mut self, cluster: &ClusterState, now: Mono) -> bool {
         // A step may have changed settings that only a full poll reads.
-        let steps = Some((cluster.next_seq, cluster.chores.len()));
+        let steps = Some((cluster.next_seq, cluster.repairs.len()));
         let has_stepped = std::mem::replace(&mut self.steps, steps) != steps;
         self.full.take_if(|(_, until)| *until <= now || has_stepped);
         self.full.is_some()

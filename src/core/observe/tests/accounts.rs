@@ -4,7 +4,7 @@ use super::Manager;
 use crate::{
     decide::readiness,
     fixture::*,
-    model::{Account, Hindrance, LoginFault, Password, Setup, StepKind, StepOutcome},
+    model::{Account, Blocker, LoginFault, Password, Setup, StepKind, StepOutcome},
     state::{Command, Planned, Reply},
 };
 
@@ -28,8 +28,8 @@ impl Manager {
     fn repair(&mut self, server: u64, goal: StepKind, outcome: StepOutcome) {
         let (cluster, epoch) = (self.cluster(), self.group.cluster().epoch);
         let planned = Planned { target: name(server), goal };
-        self.group.apply(Command::PlanChore { cluster, epoch, planned });
-        let step = self.group.cluster().chores[&name(server)].id;
+        self.group.apply(Command::PlanRepair { cluster, epoch, planned });
+        let step = self.group.cluster().repairs[&name(server)].id;
         self.group.begin(step);
         self.observer.agreed(&self.group.state, self.now);
         self.pass(1);
@@ -42,9 +42,9 @@ impl Manager {
         let view = view(&self.group, healthy());
         let mut seen = self.observer.seen(&self.cluster()).unwrap().clone();
         seen.observations = view.clusters[&self.cluster()].observations.clone();
-        let hindrances = readiness::of_candidate(&view, self.group.cluster(), &seen, &name(2));
-        let fault = hindrances.into_iter().find_map(|it| match it {
-            Hindrance::Login { replica, fault, .. } if replica == name(3) => Some(fault),
+        let blockers = readiness::of_candidate(&view, self.group.cluster(), &seen, &name(2));
+        let fault = blockers.into_iter().find_map(|it| match it {
+            Blocker::Login { replica, fault, .. } if replica == name(3) => Some(fault),
             _ => None,
         });
         (fault, seen.is_setup_outdated(&name(2)))
@@ -129,6 +129,6 @@ fn rotation_ends_the_warning_about_the_expiry_of_that_password_alone() {
     seen.audits.entry(name(2)).or_default().rehearsal.expiring =
         [(user(), 2), ("other".into(), 5)].into();
     seen.account_changes.rotated(&user(), manager.now);
-    let warning = Hindrance::PasswordsExpire { accounts: ["other".to_owned()].into(), days: 5 };
+    let warning = Blocker::PasswordsExpire { accounts: ["other".to_owned()].into(), days: 5 };
     assert_eq!(readiness::of_any_role(manager.group.cluster(), seen, &name(2)), [warning]);
 }

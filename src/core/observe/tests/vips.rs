@@ -55,8 +55,8 @@ fn server_that_takes_the_writer_vip_back_is_named_for_a_minute() {
 fn probe_during(goal: StepKind, failures: usize) -> (Manager, StepId) {
     let mut manager = Manager::new();
     let (cluster, planned) = (manager.cluster(), Planned { target: name(3), goal });
-    manager.group.apply(Command::PlanChore { cluster: cluster.clone(), epoch: Epoch(0), planned });
-    let step = manager.group.cluster().chores[&name(3)].id;
+    manager.group.apply(Command::PlanRepair { cluster: cluster.clone(), epoch: Epoch(0), planned });
+    let step = manager.group.cluster().repairs[&name(3)].id;
     for _ in 0..failures {
         manager.group.begin(step);
         manager.group.end(step, failed());
@@ -76,7 +76,7 @@ fn knows_vip(manager: &Manager) -> bool {
 fn probe_outlasts(goal: StepKind, failures: usize) -> bool {
     let (mut manager, step) = probe_during(goal, failures);
     let cluster = manager.cluster();
-    manager.group.apply(Command::DropChore { cluster: cluster.clone(), step });
+    manager.group.apply(Command::DropRepair { cluster: cluster.clone(), step });
     manager.observer.agreed(&manager.group.state, manager.now);
     manager.observer.step_ended(&cluster, step, manager.now);
     knows_vip(&manager)

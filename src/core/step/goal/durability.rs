@@ -15,7 +15,7 @@ pub(super) fn durability(
 ) -> Next {
     let act = |change| Next::Act(SqlAction::SetLogSync { change });
     let is_marked = facts.sync_binlog == Durability::MARK;
-    match (level, is_marked, order.leeway.is_unflushed) {
+    match (level, is_marked, order.step_options.is_unflushed) {
         (_, false, true) => Next::Impossible(
             "mysqld restarted while its commits were not flushed, so it may have lost rows".into(),
         ),
@@ -46,7 +46,7 @@ pub(super) fn hurried(order: &StepOrder, facts: &ServerFacts, next: Next) -> Nex
     if next == Next::Wait && waits_in_vain && facts.super_read_only && facts.replica.is_some() {
         return Next::Act(SqlAction::SetSemiSyncSource { on: false, acks: 0 });
     }
-    let may_defer = order.leeway.is_unflushed && facts.sync_binlog == Durability::MARK;
+    let may_defer = order.step_options.is_unflushed && facts.sync_binlog == Durability::MARK;
     match next == Next::Wait && may_defer && facts.flush_log == 1 {
         true => Next::Act(SqlAction::SetLogSync { change: LogSync::DeferRedoLog }),
         false => next,

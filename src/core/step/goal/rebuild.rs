@@ -6,7 +6,7 @@ use super::next::{Next, Run};
 use crate::{
     decide::{
         StepOrder,
-        rules::{member, rejoin},
+        rules::{repair::rejoin, server::member},
     },
     model::{
         Applier, Copier, Family, GtidSet, Inventory, OldData, Receiver, ReplicaFacts, ServerFacts,
@@ -27,18 +27,20 @@ pub(super) fn rebuild(
         return Next::Wait;
     };
     // A replica skips the events of its own server id, so only the clone can bring these.
-    let own = primary.executed.of_server(&facts.uuid).union(&order.leeway.skipped);
+    let own = primary.executed.of_server(&facts.uuid).union(&order.step_options.skipped);
     // A hook that has failed may have set the GTIDs and loaded half of the rows.
-    let is_whole = match order.leeway.copier {
+    let is_whole = match order.step_options.copier {
         Copier::Hook(_) => run.has_copied,
-        Copier::Clone | Copier::Backup => !facts.conditions.is_emptied && !order.leeway.needs_copy,
+        Copier::Clone | Copier::Backup => {
+            !facts.conditions.is_emptied && !order.step_options.needs_copy
+        }
     } && !facts.has_nothing_of(primary)
         && !rejoin::has_drifted(facts)
         && !facts.conditions.is_past_expiry
         && primary.purged.is_subset(&facts.executed);
     if is_whole && facts.executed.common(extra).is_empty() && own.is_subset(&facts.executed) {
         // The managers' own copy has the donor's binlog state.
-        if order.leeway.copier == Copier::Backup && facts.conditions.looks_restored {
+        if order.step_options.copier == Copier::Backup && facts.conditions.looks_restored {
             return Next::Impossible("it was restored from a backup meanwhile".into());
         }
         return tidy(facts, run);
@@ -50,7 +52,7 @@ pub(super) fn rebuild(
         return Next::Impossible("it is writable".into());
     }
     let Some(theirs) = seen.get(donor) else { return Next::Wait };
-    if let Some(unfit) = order.leeway.copier.rejects(facts, (&place.server, theirs)) {
+    if let Some(unfit) = order.step_options.copier.rejects(facts, (&place.server, theirs)) {
         return Next::Impossible(unfit.to_string());
     }
     let errant = member::errant(primary, theirs);
@@ -65,11 +67,11 @@ pub(super) fn rebuild(
     }
     if is_replicating(facts) {
         // The copy stops replication itself, once the host has accepted it.
-        let may_be_refused = order.leeway.old_data == OldData::Kept && !run.has_copied;
+        let may_be_refused = order.step_options.old_data == OldData::Kept && !run.has_copied;
         return if may_be_refused { Next::Copy } else { Next::Act(SqlAction::StopReplica) };
     }
-    let overwrites = run.overwrites || order.leeway.old_data == OldData::Overwritten;
-    match (&order.leeway.copier, run.has_copied) {
+    let overwrites = run.overwrites || order.step_options.old_data == OldData::Overwritten;
+    match (&order.step_options.copier, run.has_copied) {
         (Copier::Clone, false) if overwrites => {}
         // A write that comes after the last probe would be only in the old data.
         (Copier::Clone, false) if !facts.super_read_only => {
@@ -105,11 +107,12 @@ pub(in crate::step) fn rows_at_stake(
     order: &StepOrder,
     (donor, tables): (&ServerName, &Inventory),
 ) -> Option<String> {
-    let lost = tables.others.iter().find(|(engine, _)| order.leeway.copier.loses_rows_of(engine));
+    let lost =
+        tables.others.iter().find(|(engine, _)| order.step_options.copier.loses_rows_of(engine));
     if let Some((engine, table)) = lost {
         return Some(crate::model::not_cloned(donor.as_str(), table, engine));
     }
-    (!tables.is_complete && !order.leeway.is_donor_transactional).then(|| {
+    (!tables.is_complete && !order.step_options.is_donor_transactional).then(|| {
         format!(
             "the managers cannot rule out tables other than InnoDB, whose rows a clone would lose; run \
              GRANT REFERENCES ON *.* TO the account {}",

@@ -57,7 +57,7 @@ pub(super) fn catch_up(
         && (!has_failed || theirs.is_some_and(is_delayed))
         && theirs.is_some_and(|it| holds_back(it, &lacks));
     let is_refused = run.has_started && has_channels(facts) && is_refused_by(order, facts, donor);
-    let is_errant = order.leeway.is_donor_errant;
+    let is_errant = order.step_options.is_donor_errant;
     let is_only_way = theirs.is_some()
         && (omitted.is_some() || is_refused || is_errant)
         && !facts.has_one_channel();

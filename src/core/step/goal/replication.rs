@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::{
     channel::{applying, has_last_writes, is_level},
     next::{Next, Run},
-    writes::harmless,
+    writes::next_demotion,
 };
 use crate::{
-    decide::{StepOrder, rules::member},
+    decide::{StepOrder, rules::server::member},
     model::{
         Applier, Family, GtidSet, LinkOptions, Micros, Receiver, ReplicaFacts, ServerFacts,
         ServerName, StepKind,
@@ -25,8 +25,8 @@ use crate::{
 /// that an operator has stopped, outside `quorum` mode: the record must show that the step changed nothing.
 pub(super) fn stop_receiver(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Next {
     let applier = facts.replica.as_ref().map(|replica| &replica.applier);
-    let is_left_alone = order.leeway.is_uncounted
-        && order.leeway.keeps_receiver
+    let is_left_alone = order.step_options.is_uncounted
+        && order.step_options.keeps_receiver
         && facts.has_receiver_stopped_on_request();
     match (facts.family(), facts.is_receiver_off(), applier) {
         (Family::MariaDb, false, Some(Applier::Off)) if run.acts == 0 => {
@@ -72,13 +72,13 @@ pub(super) fn follow(
 ) -> Next {
     let repoint = Repoint { order, facts, source };
     if let Some(link) = facts.replica.as_ref().filter(|it| !repoint.is_new(it))
-        && order.is_chore
-        && order.leeway.is_drained
+        && order.is_repair
+        && order.step_options.is_drained
         && !acker
     {
         return stop_acknowledging(facts, link, run);
     }
-    let known = &order.leeway.applier_ids;
+    let known = &order.step_options.applier_ids;
     if run.acts == 0 && !known.is_empty() && *known != facts.conditions.applier_ids {
         return Next::Impossible(
             "its applier was stopped a moment ago, so it may have discarded its relay log".into(),
@@ -94,13 +94,13 @@ pub(super) fn follow(
     }
     let run = &Run { is_applier_held: repoint.holds_applier(theirs, run), ..run.clone() };
     // MariaDB accepts events with its own server_id only as a semi-sync replica.
-    let lacks_own = order.is_chore
-        && (acker || order.leeway.is_uncounted)
+    let lacks_own = order.is_repair
+        && (acker || order.step_options.is_uncounted)
         && facts.can_fetch_its_own()
         && !theirs.executed.of_origins(&[&facts.uuid]).is_subset(&facts.executed);
     let acker = acker || lacks_own;
     // Outside `quorum` mode semi-sync is the user's own, and its flag stays.
-    let is_own = order.leeway.is_uncounted && !acker;
+    let is_own = order.step_options.is_uncounted && !acker;
     let flag = acker || is_own && facts.semi_sync.as_ref().is_some_and(|it| it.replica_enabled);
     if let Some(next) = repoint.configure(theirs, flag, options, run) {
         return next;
@@ -168,7 +168,7 @@ impl Repoint<'_> {
         {
             return Some(Next::Act(SqlAction::StopApplier));
         }
-        let prepared = harmless(facts).map(Next::Act).or_else(|| unrescue(facts, run));
+        let prepared = next_demotion(facts).map(Next::Act).or_else(|| unrescue(facts, run));
         prepared.or_else(|| set_position(facts, run))
     }
 
@@ -180,7 +180,7 @@ impl Repoint<'_> {
         run: &Run,
     ) -> Option<Next> {
         let Self { order, facts, source } = *self;
-        let mut errant = member::errant(theirs, facts).minus(&order.leeway.errant);
+        let mut errant = member::errant(theirs, facts).minus(&order.step_options.errant);
         // The replica may be ahead of a relay or of the candidate of a switchover, by transactions that the primary is still writing.
         if let Some(primary) = order.primary.as_ref().filter(|primary| *primary != source)
             && !errant.is_empty()
@@ -222,7 +222,7 @@ impl Repoint<'_> {
         let new_link = facts.replica.as_ref().filter(|link| self.is_new(link));
         let has_half =
             facts.has_one_channel() && new_link.is_some_and(|link| link.applier.is_cut_short());
-        let stays = order.leeway.relays.contains(source) && new_link.is_none();
+        let stays = order.step_options.relays.contains(source) && new_link.is_none();
         (run.is_applier_held || has_half) && (can_resend || stays)
     }
 
@@ -244,7 +244,7 @@ impl Repoint<'_> {
                 ),
             });
         }
-        if order.is_chore
+        if order.is_repair
             && order.primary.as_ref() == Some(source)
             && facts.has_torn_relay_log(theirs)
         {
@@ -260,7 +260,7 @@ impl Repoint<'_> {
         }
         let own_link = facts.replica.as_ref().filter(|link| !self.is_new(link));
         if let Some(link) =
-            own_link.filter(|_| order.leeway.renews_password && !run.has_renewed_password)
+            own_link.filter(|_| order.step_options.renews_password && !run.has_renewed_password)
         {
             return Some(renew_password(order, facts, link, run));
         }
@@ -290,10 +290,10 @@ impl Repoint<'_> {
     fn start(&self, replica: &ReplicaFacts, acker: bool, run: &Run) -> Option<Next> {
         let order = self.order;
         // A receiver acknowledges beside a failed applier, and the new primary may have no other acker.
-        let needs_applier =
-            !run.is_applier_held && (order.is_chore || !acker || replica.receiver == Receiver::Off);
+        let needs_applier = !run.is_applier_held
+            && (order.is_repair || !acker || replica.receiver == Receiver::Off);
         // A change of source leaves the receiver's last error in place.
-        let is_untouched = run.acts == 0 && (order.is_chore || order.record.runs.is_empty());
+        let is_untouched = run.acts == 0 && (order.is_repair || order.record.runs.is_empty());
         let is_error_current = run.has_started || is_untouched;
         Some(match (&replica.receiver, &replica.receiver_error, &replica.applier) {
             (Receiver::Off, Some((code, text)), _)
@@ -350,7 +350,7 @@ const RECONNECT: Micros = Micros(1_500_000);
 /// Whether a receiver that is connecting is restarted now. An attempt does that once. A repair task does it after each
 /// failed try, because the source may have room for only a moment.
 fn may_be_woken(order: &StepOrder, link: &ReplicaFacts, run: &Run) -> bool {
-    !run.has_started || order.is_chore && link.receiver_error.is_some() && run.waited >= RECONNECT
+    !run.has_started || order.is_repair && link.receiver_error.is_some() && run.waited >= RECONNECT
 }
 
 /// Stores the manager's password in the channel. A release that needs both threads stopped for that discards its relay
@@ -430,7 +430,7 @@ pub fn torn(before: &ServerFacts, after: &ServerFacts) -> GtidSet {
 pub fn is_applier_held(order: &StepOrder, facts: &ServerFacts) -> bool {
     let StepKind::Follow { source, acker, .. } = &order.record.goal else { return false };
     // No step stops the applier of a replica that stays behind its relay.
-    let is_relay = order.leeway.relays.contains(source)
+    let is_relay = order.step_options.relays.contains(source)
         && order.primary.as_ref().is_some_and(|it| !order.revoked.contains(it));
     let source = order.others.get(source).map(|place| (&*place.server.host, place.server.port));
     let is_held = |link: &ReplicaFacts| {
@@ -439,8 +439,8 @@ pub fn is_applier_held(order: &StepOrder, facts: &ServerFacts) -> bool {
         let is_broken = *acker && link.applier.has_failed() && !facts.has_lost_its_place();
         (is_stopped || is_broken) && link.auto_position && (!is_repointed || is_relay)
     };
-    !order.leeway.starts_applier
-        && !order.is_chore
+    !order.step_options.starts_applier
+        && !order.is_repair
         && !order.revoked.contains(&order.place.server.name)
         && facts.changes_links()
         && facts.replica.as_ref().is_some_and(is_held)
@@ -450,14 +450,14 @@ pub fn is_applier_held(order: &StepOrder, facts: &ServerFacts) -> bool {
 /// stays stopped, unless the replica is to acknowledge.
 pub fn is_receiver_held(order: &StepOrder, facts: &ServerFacts) -> bool {
     let StepKind::Follow { source, acker: false, .. } = &order.record.goal else { return false };
-    if order.is_chore && order.leeway.is_drained {
+    if order.is_repair && order.step_options.is_drained {
         return facts.has_receiver_stopped_on_request() && !facts.replica_is_running();
     }
     // An earlier failover has stopped a receiver that still names an older primary.
-    let sources = order.revoked.iter().chain(&order.leeway.relays).chain([source]);
+    let sources = order.revoked.iter().chain(&order.step_options.relays).chain([source]);
     let mut sources = sources.filter_map(|name| order.others.get(name));
-    order.leeway.keeps_receiver
-        && !order.is_chore
+    order.step_options.keeps_receiver
+        && !order.is_repair
         && !order.revoked.contains(&order.place.server.name)
         && facts.has_receiver_stopped_on_request()
         && facts.replica.as_ref().is_some_and(|link| sources.any(|it| link.follows(&it.server)))
@@ -501,7 +501,7 @@ pub(super) fn aim(
     // A backup lock forbids stopping the applier, so the applier is left running where that is possible.
     // A repointed applier commits the part of a statement that it cannot roll back, and no probe would show that.
     let may_tear =
-        facts.conditions.has_partial_transaction && order.leeway.has_nontransactional_tables;
+        facts.conditions.has_partial_transaction && order.step_options.has_nontransactional_tables;
     let may_run = options.is_some() && facts.changes_links() && replica.auto_position && !may_tear;
     if may_run && replica.applier == Applier::On {
         return Some(Next::Act(SqlAction::RepointReceiver {
@@ -523,10 +523,10 @@ pub(super) fn aim(
 /// that this source is safe to read from.
 fn read_on(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Option<Next> {
     let replica = facts.replica.as_ref()?;
-    let may_start = order.is_chore && run.last != Some(SqlAction::StartReplica);
+    let may_start = order.is_repair && run.last != Some(SqlAction::StartReplica);
     match (&replica.receiver, &replica.applier) {
         (_, Applier::On) if replica.is_untold => Some(Next::Wait),
-        (Receiver::On | Receiver::Connecting, Applier::On) => order.is_chore.then_some(Next::Wait),
+        (Receiver::On | Receiver::Connecting, Applier::On) => order.is_repair.then_some(Next::Wait),
         (_, _) => may_start.then_some(Next::Act(SqlAction::StartReplica)),
     }
 }
@@ -565,7 +565,7 @@ pub(super) fn detach(facts: &ServerFacts, run: &Run) -> Next {
 /// Points a server back at the primary if the undone attempt has pointed it at a donor. A broken applier keeps its
 /// relay log, for a person to look at.
 fn leave_donor(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Option<Next> {
-    let donor = order.others.get(order.leeway.donor.as_ref()?)?;
+    let donor = order.others.get(order.step_options.donor.as_ref()?)?;
     let link = facts
         .replica
         .as_ref()
@@ -583,7 +583,7 @@ pub(super) fn resume(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Next 
         return next;
     }
     let is_of = |replica: &ReplicaFacts, place: &Place| replica.follows(&place.server);
-    let mut relays = order.leeway.relays.iter().filter_map(|name| order.others.get(name));
+    let mut relays = order.step_options.relays.iter().filter_map(|name| order.others.get(name));
     let relay = relays.find(|relay| facts.replica.as_ref().is_some_and(|link| is_of(link, relay)));
     let source = relay.or_else(|| order.others.get(order.primary.as_ref()?));
     // The replica may reach the primary at another address than the configured one.
@@ -600,7 +600,7 @@ pub(super) fn resume(order: &StepOrder, facts: &ServerFacts, run: &Run) -> Next 
             }
             // A binlog recovery stops the applier too.
             let is_held = run.acts == 0
-                && !order.leeway.starts_applier
+                && !order.step_options.starts_applier
                 && facts.changes_links()
                 && replica.auto_position
                 && facts.conditions.were_threads_switched;

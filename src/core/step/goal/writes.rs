@@ -133,11 +133,11 @@ pub(super) fn make_ready(
     // A candidate whose channel could not be removed becomes writable once its relay log is applied.
     let is_applying =
         |link: &ReplicaFacts| link.applier == Applier::On && !link.is_applied(&facts.executed);
-    if !order.is_handover && !order.is_chore && facts.replica.as_ref().is_some_and(is_applying) {
+    if !order.is_handover && !order.is_repair && facts.replica.as_ref().is_some_and(is_applying) {
         return Next::Wait;
     }
     if connected(order, seen, ackers) < of_replicas {
-        return match facts.offline && facts.super_read_only && !order.is_chore {
+        return match facts.offline && facts.super_read_only && !order.is_repair {
             // `offline_mode` keeps its ackers from logging in.
             true => Next::Act(SqlAction::SetOffline { on: false }),
             false => Next::Wait,
@@ -155,7 +155,8 @@ pub(super) fn make_ready(
 ///
 /// A server without `super_read_only` stays read-only under the global read lock, so that it can still be replaced.
 pub(super) fn open_for_writes(order: &StepOrder, facts: &ServerFacts) -> Next {
-    let is_held = order.leeway.is_read_locked && !order.is_chore && !facts.has_super_read_only();
+    let is_held =
+        order.step_options.is_read_locked && !order.is_repair && !facts.has_super_read_only();
     match (facts.read_only || facts.super_read_only, facts.offline) {
         (true, _) if is_held => Next::Impossible(
             "a session holds the global read lock (FLUSH TABLES WITH READ LOCK) and would block every \
@@ -164,7 +165,7 @@ pub(super) fn open_for_writes(order: &StepOrder, facts: &ServerFacts) -> Next {
         ),
         (true, _) => Next::Act(SqlAction::SetWritable),
         (false, true) => Next::Act(SqlAction::SetOffline { on: false }),
-        (false, false) if facts.conditions.is_read_locked && !order.is_chore => Next::Impossible(
+        (false, false) if facts.conditions.is_read_locked && !order.is_repair => Next::Impossible(
             "read_only is off, but a session holds the global read lock (FLUSH TABLES WITH READ LOCK) and \
              blocks every commit; end that session with KILL"
                 .into(),
@@ -267,7 +268,7 @@ pub(super) fn arm(
 
 /// The next action that demotes a server which may have clients. The clients are disconnected first, because a session
 /// that waits for an acknowledgement gets OK when semi-sync is switched off (docs/internals/quorum-requirements.md, measured).
-pub fn harmless(facts: &ServerFacts) -> Option<SqlAction> {
+pub fn next_demotion(facts: &ServerFacts) -> Option<SqlAction> {
     let is_source = facts.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.source_enabled);
     if (is_source || !facts.read_only) && !facts.offline && facts.has_offline_mode() {
         return Some(SqlAction::SetOffline { on: true });

@@ -277,7 +277,7 @@ async fn spin(
     loop {
         log.wanted().await;
         if let ms @ 1.. = flush_ms.load(Ordering::Relaxed) {
-            sync_with_floor(&log, Duration::from_millis(ms)).await;
+            sync_with_high_water(&log, Duration::from_millis(ms)).await;
             continue;
         }
         let ms = rng.between(0, longest_ms.load(Ordering::Relaxed));
@@ -288,8 +288,8 @@ async fn spin(
     }
 }
 
-/// Flushes the log and then the floor, as the real store does. Only a vote waits for the second flush.
-async fn sync_with_floor(log: &MemoryStore, each: Duration) {
+/// Flushes the log and then the high-water mark, as the real store does. Only a vote waits for the second flush.
+async fn sync_with_high_water(log: &MemoryStore, each: Duration) {
     let flush = async || {
         let _flushing = log.meter().flushing();
         time::sleep(each).await;

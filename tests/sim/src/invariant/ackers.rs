@@ -24,19 +24,20 @@ impl Invariant for Ackers {
         }
         let group = world.consensus.newest();
         let Some(cluster) = of(&group, &world.cluster) else { return Ok(()) };
-        for regime in &cluster.regimes {
-            let Some(ix) = world.ix(&regime.primary) else { continue };
+        for primary_term in &cluster.primary_terms {
+            let Some(ix) = world.ix(&primary_term.primary) else { continue };
             let primary = &world.servers[ix];
             if primary.is_loose {
                 self.exempt.insert(ix);
             }
-            let is_open = primary.is_writable() && regime.is_open && !self.exempt.contains(&ix);
+            let is_open =
+                primary.is_writable() && primary_term.is_open && !self.exempt.contains(&ix);
             let waits_for = if primary.semi.source { primary.semi.acks } else { 0 };
-            if is_open && waits_for < regime.acks && world.epoch() == regime.epoch.0 {
-                let (name, acks) = (&regime.primary, regime.acks);
+            if is_open && waits_for < primary_term.acks && world.epoch() == primary_term.epoch.0 {
+                let (name, acks) = (&primary_term.primary, primary_term.acks);
                 return Err(format!("commits on {name} wait for {waits_for}, agreed are {acks}"));
             }
-            if regime.acks == 0 {
+            if primary_term.acks == 0 {
                 continue;
             }
             // One that was locked out has lost its connection there, whatever it knows of it yet:
@@ -45,8 +46,8 @@ impl Invariant for Ackers {
             let real =
                 others.filter(|(_, w)| w.source == ix && w.boot == primary.boot && w.is_semi);
             let mut real = real.map(|(client, _)| world.client_name(client));
-            if let Some(name) = real.find(|name| !regime.ackers.contains(*name)) {
-                let of = &regime.primary;
+            if let Some(name) = real.find(|name| !primary_term.ackers.contains(*name)) {
+                let of = &primary_term.primary;
                 return Err(format!("{name} acknowledges commits of {of} and is not on record"));
             }
         }

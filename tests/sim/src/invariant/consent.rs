@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    decide::Wish,
+    decide::OperatorRequest,
     model::{Cause, Discard, Opening},
     state::{ClusterState, Command, Reply},
 };
@@ -11,7 +11,7 @@ use conclave_core::{
 use super::{Event, Invariant, of};
 use crate::world::World;
 
-/// The operators' requests that have opened an attempt, by their place in [`World::wishes`].
+/// The operators' requests that have opened an attempt, by their place in [`World::requests`].
 #[derive(Default)]
 pub struct Consent {
     spent: BTreeSet<usize>,
@@ -33,12 +33,12 @@ impl Consent {
         if !words.contains(&true) {
             return Ok(());
         }
-        let gives_all = |wish: &Wish| {
-            let given = [wish.asserted_dead, wish.accepts_loss, wish.interval_waived];
+        let gives_all = |request: &OperatorRequest| {
+            let given = [request.asserted_dead, request.accepts_loss, request.interval_waived];
             words.into_iter().zip(given).all(|(is_on_record, is_given)| is_given || !is_on_record)
         };
-        let mut wishes = world.wishes.iter().enumerate();
-        let found = wishes.find(|(at, wish)| !self.spent.contains(at) && gives_all(wish));
+        let mut requests = world.requests.iter().enumerate();
+        let found = requests.find(|(at, request)| !self.spent.contains(at) && gives_all(request));
         let (at, _) = found.ok_or_else(|| {
             format!("no operator has asked for [asserted death, loss, waiver] = {words:?}")
         })?;

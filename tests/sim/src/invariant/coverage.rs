@@ -27,8 +27,10 @@ impl Invariant for Coverage {
                 // One that was revoked while the statement was on its way has a successor.
                 let group = world.consensus.newest();
                 let cluster = of(&group, &world.cluster).filter(|it| it.epoch > token.epoch);
-                let regime = cluster.and_then(|cluster| cluster.regimes.last());
-                if regime.is_some_and(|regime| regime.primary != world.names[*server]) {
+                let primary_term = cluster.and_then(|cluster| cluster.primary_terms.last());
+                if primary_term
+                    .is_some_and(|primary_term| primary_term.primary != world.names[*server])
+                {
                     return Ok(());
                 }
                 self.newest = Some((*server, world.sim.now()));

@@ -37,7 +37,7 @@ impl Invariant for Discarded {
         let Some(member) = of(&group, &world.cluster).and_then(|c| c.members.get(name)) else {
             return Err(format!("{name} is replaced and not on record"));
         };
-        let Some(wish) = &member.rejoin else {
+        let Some(request) = &member.rejoin else {
             return Err(format!("{name} is replaced, and nobody wanted that"));
         };
         let none = GtidSet::empty();
@@ -45,16 +45,16 @@ impl Invariant for Discarded {
             Standing::Quarantined { errant, findings, saved: Some(_) } => {
                 (errant, findings.as_ref().is_some_and(Findings::is_all_proved))
             }
-            Standing::Member | Standing::Former { .. } if wish.actor == Actor::Group => {
+            Standing::Member | Standing::Former { .. } if request.actor == Actor::Group => {
                 (&none, true)
             }
             standing => return Err(format!("{name} is replaced as {standing:?}")),
         };
-        if wish.discard == Discard::Nothing || wish.discard == Discard::Proved && !is_proved {
-            return Err(format!("{name} is replaced for {:?}", wish.discard));
+        if request.discard == Discard::Nothing || request.discard == Discard::Proved && !is_proved {
+            return Err(format!("{name} is replaced for {:?}", request.discard));
         }
-        if into.is_none() && wish.discard != Discard::All {
-            return Err(format!("{name} is overwritten for {:?}", wish.discard));
+        if into.is_none() && request.discard != Discard::All {
+            return Err(format!("{name} is overwritten for {:?}", request.discard));
         }
         let here = &world.servers[*server];
         let source = &world.servers[world.primary()];
@@ -69,9 +69,9 @@ impl Invariant for Discarded {
         {
             return Err(format!("{name} loses {trx:?}, which is in no saved file"));
         }
-        let acknowledged = world.ledger.acknowledged().filter(|_| wish.discard != Discard::All);
+        let acknowledged = world.ledger.acknowledged().filter(|_| request.discard != Discard::All);
         if let Some(trx) = acknowledged.filter_map(|write| write.trx).find(gone) {
-            return Err(format!("{name} loses the acknowledged {trx:?} for {:?}", wish.discard));
+            return Err(format!("{name} loses the acknowledged {trx:?} for {:?}", request.discard));
         }
         let own = errant.of_origins(&[&here.uuid]);
         if here.next_uuid.is_some() || own.is_empty() {

@@ -54,7 +54,7 @@ impl Invariant for Establish {
         let Some(cluster) = of(&group, &world.cluster) else { return Ok(()) };
         match event {
             Event::Committed { .. } => {
-                let primaries = cluster.regimes.iter().filter_map(|it| world.ix(&it.primary));
+                let primaries = cluster.primary_terms.iter().filter_map(|it| world.ix(&it.primary));
                 self.primaries.extend(primaries.map(|ix| (cluster.epoch, ix)));
                 Ok(())
             }
@@ -103,7 +103,8 @@ impl Establish {
             _ => return Err(format!("{name} is opened by a step that is not on record")),
         };
         let is_late = token.epoch < cluster.epoch;
-        let is_logged = cluster.regimes.iter().any(|regime| regime.primary == *name);
+        let is_logged =
+            cluster.primary_terms.iter().any(|primary_term| primary_term.primary == *name);
         if !(is_logged || is_late && self.primaries.contains(&(token.epoch, ix))) {
             return Err(format!("{name} is opened without the point of no return"));
         }
@@ -124,7 +125,9 @@ impl Establish {
             cluster.attempt.iter().chain(cluster.last_closed()).any(|it| it.opening.accepts_loss);
         let is_lowered = (is_accepted
             || cluster.definition.policy.last_acker == LastAckerPolicy::Lower)
-            && cluster.regime().is_some_and(|regime| regime.primary == *name && regime.acks == 0);
+            && cluster.primary_term().is_some_and(|primary_term| {
+                primary_term.primary == *name && primary_term.acks == 0
+            });
         if *acks == 0 && is_lowered {
             return Ok(());
         }
@@ -143,7 +146,8 @@ impl Establish {
 /// Opened by a step of an older epoch, and revoked since.
 fn is_harmless(world: &World, cluster: &ClusterState, ix: Ix, token: Token) -> Result<(), String> {
     let name = &world.names[ix];
-    let is_revoked = cluster.regimes.last().is_some_and(|regime| regime.primary != *name);
+    let is_revoked =
+        cluster.primary_terms.last().is_some_and(|primary_term| primary_term.primary != *name);
     let is_promised = cluster.definition.mode == Mode::Quorum;
     match token.epoch < cluster.epoch && is_revoked && is_promised && can_acknowledge(world, ix) {
         true => Err(format!("{name} was revoked, is opened late and can acknowledge")),
@@ -151,7 +155,7 @@ fn is_harmless(world: &World, cluster: &ClusterState, ix: Ix, token: Token) -> R
     }
 }
 
-/// Within an attempt; a chore publishes a primary that is in force.
+/// Within an attempt; a repair task publishes a primary that is in force.
 fn publishes(cluster: &ClusterState, token: Token) -> Result<(), String> {
     let Some(attempt) = &cluster.attempt else { return Ok(()) };
     let is_open = attempt

@@ -27,7 +27,7 @@ impl Invariant for NoReturn {
         let (Some(old), Some(new)) = (of(before, &world.cluster), of(state, &world.cluster)) else {
             return Ok(());
         };
-        if new.regimes.len() > 1 && new.attempt.is_none() {
+        if new.primary_terms.len() > 1 && new.attempt.is_none() {
             return Err("more than one regime without an open attempt".into());
         }
         let Some(was) =

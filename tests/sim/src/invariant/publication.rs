@@ -87,7 +87,7 @@ fn is_quiet(world: &World, cluster: &ClusterState, primary: Ix) -> bool {
     };
     // A `promoting` hook that an abandoned failover still owes comes before the address, and the script may hang or fail.
     let awaits_script = world.hook_trouble != (0, 0)
-        && cluster.chores.get(&world.names[primary]).is_some_and(|it| {
+        && cluster.repairs.get(&world.names[primary]).is_some_and(|it| {
             matches!(&it.goal, StepKind::Hook { call } if call.event == HookEvent::Promoting)
                 && world.calls.contains_key(&it.id)
         });

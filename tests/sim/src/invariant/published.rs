@@ -63,20 +63,19 @@ impl Invariant for Published {
 
 impl Published {
     fn note_opening(&mut self, cluster: &ClusterState) {
-        let Some(regime) = cluster.regime() else { return };
+        let Some(primary_term) = cluster.primary_term() else { return };
         // No step records that a script has made the primary writable. It stays open in the next attempt.
-        let was_open = self
-            .opened
-            .iter()
-            .any(|((_, name), promoted)| (name, *promoted) == (&regime.primary, regime.epoch));
-        if regime.is_open
+        let was_open = self.opened.iter().any(|((_, name), promoted)| {
+            (name, *promoted) == (&primary_term.primary, primary_term.epoch)
+        });
+        if primary_term.is_open
             || was_open
             || cluster
                 .attempt
                 .as_ref()
                 .is_none_or(|it| it.opening.leaves_read_only || it.stage.code() == "undo")
         {
-            self.opened.insert((cluster.epoch, regime.primary.clone()), regime.epoch);
+            self.opened.insert((cluster.epoch, primary_term.primary.clone()), primary_term.epoch);
         }
     }
 }

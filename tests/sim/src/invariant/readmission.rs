@@ -47,11 +47,15 @@ impl Invariant for Readmission {
         // Locked out there, it acknowledges nothing until it is let in, which is logged beforehand.
         let is_locked =
             world.ix(source).is_some_and(|ix| world.servers[ix].locked.contains(server));
-        let regime = cluster.regimes.iter().find(|regime| regime.primary == *source);
+        let primary_term =
+            cluster.primary_terms.iter().find(|primary_term| primary_term.primary == *source);
         // The candidate of a switchover takes no writes yet: the point of no return logs those that are there.
-        let is_ahead = regime.is_none()
+        let is_ahead = primary_term.is_none()
             && cluster.attempt.as_ref().is_some_and(|attempt| attempt.moves_ahead(wanted));
-        if !is_locked && !is_ahead && !regime.is_some_and(|regime| regime.ackers.contains(name)) {
+        if !is_locked
+            && !is_ahead
+            && !primary_term.is_some_and(|primary_term| primary_term.ackers.contains(name))
+        {
             return Err(format!("{name} is made an acker of {source} before it is logged as one"));
         }
         let Some(primary) = world.ix(source).map(|ix| &world.servers[ix]) else { return Ok(()) };

@@ -1,7 +1,7 @@
 //! The loop: refresh, tick, perform. One match performs every move.
 
 use conclave_core::{
-    decide::{self, Move, StepOrder, Wish},
+    decide::{self, Move, OperatorRequest, StepOrder},
     model::{Actor, Epoch, Micros as Span, Mono, Route, StepId, process::Process},
     ports::{Mysql, Place, ProposeError},
     state::{Command, Reply},
@@ -70,15 +70,15 @@ impl Ctx {
             Move::Survey { place } => self.survey(id, *place),
             Move::AskHost { place } => self.ask_host(id, &place),
             Move::HandOver { to, why } => self.hand_over(id, to.0, &why),
-            Move::Say { sentence, answers_wish, .. } => {
+            Move::Say { sentence, answers_request, .. } => {
                 let mut world = self.world();
                 let name = world.cluster.clone();
                 world.note(|_| format!("m{id} says: {sentence}"));
                 if let Some(manager) = world.managers.get_mut(&id)
-                    && answers_wish
+                    && answers_request
                 {
                     manager.said.push(sentence);
-                    manager.observer.end_wish(&name);
+                    manager.observer.end_request(&name);
                 }
             }
         }
@@ -245,7 +245,7 @@ impl World {
         let Some(manager) = self.managers.get_mut(&id) else { return false };
         let now = Mono(self.sim.now() + manager.ahead);
         manager.observer.trouble(&self.cluster, now).is_some()
-            || manager.observer.seen(&self.cluster).is_some_and(|seen| seen.wish.is_some())
+            || manager.observer.seen(&self.cluster).is_some_and(|seen| seen.request.is_some())
     }
 
     fn tick_pause(&mut self, id: u64) -> u64 {
@@ -253,7 +253,7 @@ impl World {
         let manager = &self.managers[&id];
         let cluster = manager.view.group.clusters.get(&self.cluster);
         let is_busy =
-            cluster.is_some_and(|c| c.attempt.is_some() || !c.chores.is_empty()) || is_alert;
+            cluster.is_some_and(|c| c.attempt.is_some() || !c.repairs.is_empty()) || is_alert;
         if is_busy && manager.view.term.is_some() { TICKS.0 } else { TICKS.1 }
     }
 
@@ -301,14 +301,14 @@ impl World {
     }
 
     /// An operator asks the leader for a failover.
-    pub fn wish(&mut self, operator: &str, wish: Wish) {
+    pub fn submit(&mut self, operator: &str, request: OperatorRequest) {
         let name = self.cluster.clone();
         let Some(leader) = self.consensus.leader() else { return };
-        self.wishes.push(wish.clone());
+        self.requests.push(request.clone());
         let actor = Actor::Operator { name: operator.into() };
         if let Some(manager) = self.managers.get_mut(&leader) {
             let now = Mono(self.sim.now() + manager.ahead);
-            manager.observer.wish(&name, Wish { actor, ..wish }, now);
+            manager.observer.submit(&name, OperatorRequest { actor, ..request }, now);
             manager.bells.end_rest();
         }
     }

@@ -151,7 +151,7 @@ impl Manager {
     }
 
     fn absorb(&mut self, now: Mono, name: &ClusterName, group: Arc<GroupState>) {
-        let was_asked = self.observer.seen(name).is_some_and(|seen| seen.wish.is_some());
+        let was_asked = self.observer.seen(name).is_some_and(|seen| seen.request.is_some());
         let opened = self.observer.agreed(&group, now);
         self.said.extend(opened.iter().filter(|_| was_asked).map(|id| format!("opened {id}")));
         (self.view.group, self.is_at_rest) = (group, false);
@@ -159,7 +159,7 @@ impl Manager {
         self.bells.end_rest();
     }
 
-    /// Ends steps that are no longer in the record: their attempt is over, or their chore was replaced.
+    /// Ends steps that are no longer in the record: their attempt is over, or their repair task was replaced.
     /// One that has acted is left to say so. As the product's leader does.
     fn end_stray_steps(&mut self, now: Mono, name: &ClusterName) {
         let Some(cluster) = self.view.group.clusters.get(name) else { return };

@@ -1,7 +1,7 @@
 //! The `conclave` commands of a story or a remedy. They reach the leader as the requests of the real command line do.
 
 use conclave_core::{
-    decide::{View, Wish, abandon, gate, rejoin, upkeep, verify},
+    decide::{OperatorRequest, View, abandon, gate, rejoin, tasks, verify},
     model::{
         Actor, Discard, Refusal, Rejoin, ServerName, Switchover,
         comparison::{PassChange, Scope},
@@ -21,9 +21,9 @@ pub(super) fn operator() -> Actor {
 pub(super) const SWITCHOVER: Switchover =
     Switchover { deadline_ms: Switchover::DEADLINE, leaves_old: false, cuts: false, long_s: None };
 
-pub(super) fn wish(arguments: &[&str]) -> Wish {
+pub(super) fn request(arguments: &[&str]) -> OperatorRequest {
     let has = |flag| arguments.contains(&flag);
-    Wish {
+    OperatorRequest {
         actor: operator(),
         wanted: arguments.windows(2).find(|it| it[0] == "--to").map(|it| it[1].into()),
         asserted_dead: has("--old-primary-is-dead"),
@@ -38,16 +38,15 @@ impl Simulated {
     pub(super) fn command(&mut self, arguments: &[&str]) -> Result<(), String> {
         let cluster = self.run.world(|world| world.cluster.clone());
         let has = |flag| arguments.contains(&flag);
-        let wish = wish(arguments);
+        let request = request(arguments);
         match arguments {
-            ["failover", ..] if wish.asserted_dead && self.run.state().primary().is_none() => {
-                let adoption =
-                    self.with_view(|view| upkeep::adoption_of_lost(view, &cluster))??;
+            ["failover", ..] if request.asserted_dead && self.run.state().primary().is_none() => {
+                let adoption = self.with_view(|view| tasks::adoption_of_lost(view, &cluster))??;
                 self.propose(adoption)?;
-                self.request(wish)
+                self.request(request)
             }
-            ["failover", ..] => self.request(wish),
-            ["switchover", _] => self.request(wish),
+            ["failover", ..] => self.request(request),
+            ["switchover", _] => self.request(request),
             ["routine", "cancel", _] => {
                 let id = self.run.state().routine.ok_or("no routine is running")?.id;
                 self.change(conclave_core::state::RoutineChange::Cancel {
@@ -129,9 +128,9 @@ impl Simulated {
     }
 
     /// Waits until the request is refused, or its attempt has ended.
-    fn request(&mut self, wish: Wish) -> Result<(), String> {
+    fn request(&mut self, request: OperatorRequest) -> Result<(), String> {
         let (epoch, answers) = (self.run.state().epoch.0, self.run.said().len());
-        self.run.world(|world| world.wish("operator", wish.clone()));
+        self.run.world(|world| world.submit("operator", request.clone()));
         let count = |world: &crate::world::World| {
             world.managers.values().map(|it| it.said.len()).sum::<usize>()
         };
@@ -147,7 +146,7 @@ impl Simulated {
                     .text(it, it.remedy());
                 format!("{}. {}", it.code(), filled(&text, it.server()))
             };
-            gate::refusals(view, &cluster, Some(&wish))
+            gate::refusals(view, &cluster, Some(&request))
                 .iter()
                 .map(printed)
                 .collect::<Vec<_>>()

@@ -12,7 +12,7 @@ use conclave_search::Operation;
 
 use super::{
     Simulated,
-    commands::{SWITCHOVER, operator, wish},
+    commands::{SWITCHOVER, operator, request},
 };
 
 impl Simulated {
@@ -22,7 +22,7 @@ impl Simulated {
         let kind = match operation {
             Operation::Switchover => {
                 self.run.world(|world| {
-                    world.wish("operator", wish(&["switchover", "app1", "--to", server]))
+                    world.submit("operator", request(&["switchover", "app1", "--to", server]))
                 });
                 return Ok(());
             }

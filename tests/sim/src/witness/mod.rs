@@ -302,7 +302,7 @@ impl World {
             let witness = &self.witnesses[self.witness_ix(name)?];
             let is_in_place = record.admitted() == witness.copy.as_ref().map(|it| &it.id)
                 && witness.is_acker_of(self.primary())
-                && state.regime()?.ackers.contains(name);
+                && state.primary_term()?.ackers.contains(name);
             match state.definition.witness(name) {
                 None => Some(format!("witness {name} is not removed")),
                 Some(_) if is_in_place || !witness.is_serving() || witness.is_full => None,

@@ -30,12 +30,12 @@ fn redefine(run: &mut Run, change: impl FnOnce(&mut ClusterDefinition)) {
 }
 
 fn acks(run: &Run) -> (u32, u32) {
-    let agreed = run.state().regime().map_or(0, |regime| regime.acks);
+    let agreed = run.state().primary_term().map_or(0, |primary_term| primary_term.acks);
     (agreed, run.world(|world| world.servers[0].semi.acks))
 }
 
 fn acker_count(run: &Run) -> usize {
-    run.state().regime().map_or(0, |regime| regime.ackers.len())
+    run.state().primary_term().map_or(0, |primary_term| primary_term.ackers.len())
 }
 
 fn goes_on(run: &mut Run) {
@@ -53,7 +53,7 @@ fn number_is_raised_and_lowered_while_clients_write_and_the_leader_is_lost() {
     let leader = run.leader();
     run.world(|world| world.kill_manager(leader));
     run.until(10_000, "two to be agreed on", |world| {
-        world.state().is_some_and(|state| state.regime().is_some_and(|r| r.acks == 2))
+        world.state().is_some_and(|state| state.primary_term().is_some_and(|r| r.acks == 2))
     });
     assert_eq!(acks(&run), (2, 2));
     goes_on(&mut run);
@@ -80,7 +80,7 @@ fn primary_that_dies_right_after_the_number_was_raised_loses_nothing() {
     run.pass(3_000);
     redefine(&mut run, |definition| definition.acks = 2);
     run.until(10_000, "two to be agreed on", |world| {
-        world.state().is_some_and(|state| state.regime().is_some_and(|r| r.acks == 2))
+        world.state().is_some_and(|state| state.primary_term().is_some_and(|r| r.acks == 2))
     });
     // Two of five lost: with two acknowledgements three of four ackers are enough.
     run.world(|world| {
@@ -131,7 +131,7 @@ fn dead_acker_is_locked_out_so_that_the_others_are_enough_and_let_in_when_it_is_
     run.pass(3_000);
     assert_eq!(acker_count(&run), 4, "it may come back");
     run.until(10_000, "it to be locked out", |world| {
-        world.state().is_some_and(|state| state.regime().is_some_and(|r| r.ackers.len() == 3))
+        world.state().is_some_and(|state| state.primary_term().is_some_and(|r| r.ackers.len() == 3))
     });
     assert!(run.world(|world| world.servers[0].locked.contains(&4)));
     run.pass(1_000);
@@ -143,7 +143,7 @@ fn dead_acker_is_locked_out_so_that_the_others_are_enough_and_let_in_when_it_is_
             && world.servers[4].is_acker()
             && world
                 .state()
-                .is_some_and(|state| state.regime().is_some_and(|r| r.ackers.len() == 4))
+                .is_some_and(|state| state.primary_term().is_some_and(|r| r.ackers.len() == 4))
     });
     run.settle(10_000);
 }
@@ -158,7 +158,7 @@ fn acker_that_reconnects_by_itself_is_recorded_before_its_account_is_unlocked() 
     run.pass(3_000);
     run.world(|world| world.kill_server(4));
     run.until(30_000, "db5 to be locked out", |world| {
-        world.state().is_some_and(|state| state.regime().is_some_and(|r| r.ackers.len() == 3))
+        world.state().is_some_and(|state| state.primary_term().is_some_and(|r| r.ackers.len() == 3))
     });
     super::cut_managers_from(&run, 4);
     run.world(|world| world.start_server(4));
@@ -201,7 +201,7 @@ fn primary_dies_after_a_dead_acker_was_locked_out_and_is_replaced() {
     run.pass(3_000);
     run.world(|world| world.kill_server(4));
     run.until(20_000, "it to be locked out", |world| {
-        world.state().is_some_and(|state| state.regime().is_some_and(|r| r.ackers.len() == 3))
+        world.state().is_some_and(|state| state.primary_term().is_some_and(|r| r.ackers.len() == 3))
     });
     run.pass(1_000);
     run.world(|world| world.kill_server(0));
@@ -289,7 +289,7 @@ fn last_acker_lost_hangs_or_lowers_the_number_and_raises_it_again() {
         world.start_server(2);
     });
     run.until(20_000, "one to be agreed on again", |world| {
-        world.state().is_some_and(|state| state.regime().is_some_and(|r| r.acks == 1))
+        world.state().is_some_and(|state| state.primary_term().is_some_and(|r| r.acks == 1))
     });
     assert_eq!(acks(&run), (1, 1));
     run.settle(10_000);
@@ -333,7 +333,7 @@ fn primary_that_restarts_without_anybody_to_acknowledge_is_opened_where_the_poli
     for run in [&mut waits, &mut run] {
         run.world(|world| (1..3).for_each(|ix| world.start_server(ix)));
         run.until(20_000, "one to be agreed on again", |world| {
-            world.state().is_some_and(|state| state.regime().is_some_and(|r| r.acks == 1))
+            world.state().is_some_and(|state| state.primary_term().is_some_and(|r| r.acks == 1))
         });
         run.settle(20_000);
         goes_on(run);
@@ -354,8 +354,8 @@ fn higher_number_is_not_waited_for_as_long_as_writes_go_on() {
     run.world(|world| (2..5).for_each(|ix| world.kill_server(ix)));
     run.pass(15_000);
     let state = run.state();
-    let chore = state.chores.get(&"db1".into());
-    assert!(chore.is_none_or(|chore| chore.has_failed()), "it waits on and on: {chore:?}");
+    let repair = state.repairs.get(&"db1".into());
+    assert!(repair.is_none_or(|repair| repair.has_failed()), "it waits on and on: {repair:?}");
     goes_on(&mut run);
     run.world(|world| (2..5).for_each(|ix| world.start_server(ix)));
     run.settle(30_000);

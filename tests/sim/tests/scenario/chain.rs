@@ -60,8 +60,8 @@ fn switchover_to_each_server_of_the_chain_and_back_keeps_the_declared_sources() 
         long_s: None,
     };
     for (epoch, to) in (1..).zip(["db2", "db5", "db3", "db4", "db1"]) {
-        run.wish("ann", |wish| {
-            (wish.wanted, wish.switchover) = (Some(to.into()), Some(plan.clone()))
+        run.submit("ann", |request| {
+            (request.wanted, request.switchover) = (Some(to.into()), Some(plan.clone()))
         });
         closed(&mut run, 10_000, epoch);
         assert_eq!(outcomes(&run).pop(), Some(Some(Outcome::Promoted { left_behind: [].into() })));

@@ -32,11 +32,11 @@ fn killed_primary_is_replaced_and_no_acknowledged_write_is_lost() {
         after.map(|write| write.server)
     });
     assert_eq!(first, Some(1));
-    let chores = run.world(|world| {
+    let repairs = run.world(|world| {
         let trace = world.trace.iter().flatten();
         trace.filter(|line| line.contains("plan_chore")).cloned().collect::<Vec<_>>()
     });
-    assert_eq!(chores, [""; 0], "nothing was tried on the dying primary");
+    assert_eq!(repairs, [""; 0], "nothing was tried on the dying primary");
 }
 
 #[test]
@@ -177,11 +177,11 @@ fn primary_cut_from_its_replicas_only_is_replaced_after_a_while_where_the_policy
 fn primary_cut_from_its_replicas_only_is_replaced_when_an_operator_says_so() {
     let mut run = deserted(&Setup::quorum());
     run.pass(2_000);
-    run.wish("ann", |_| {});
+    run.submit("ann", |_| {});
     run.pass(3_000);
     assert!(run.said()[0].contains("gate.primary_alive"), "{:?}", run.said());
     run.pass(8_000);
-    run.wish("ann", |_| {});
+    run.submit("ann", |_| {});
     left(&mut run);
 }
 
@@ -472,7 +472,7 @@ fn fenced_mode_without_the_host_is_undone_until_an_operator_vouches() {
     let first = outcomes(&run).remove(0);
     assert!(matches!(first, Some(Outcome::Aborted { .. })), "{first:?}");
     assert_eq!(run.primary(), "db1");
-    run.wish("ann", |wish| wish.asserted_dead = true);
+    run.submit("ann", |request| request.asserted_dead = true);
     run.until(60_000, "a promotion", |world| world.primary() == 1);
     run.settle(20_000);
     assert!(run.said().iter().any(|said| said.starts_with("opened")), "{:?}", run.said());

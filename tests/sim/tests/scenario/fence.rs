@@ -30,8 +30,8 @@ fn fenced_primary_stays_down_over_a_restart_of_its_host_until_an_operator_wants_
     let rejoin =
         Rejoin { actor: Actor::Group, discard: Discard::Nothing, extra, is_started: false };
     let (cluster, epoch) = ("app1".into(), Epoch(1));
-    let wish = Command::Rejoin { cluster, epoch, server: "db1".into(), rejoin };
-    run.operate(wish).expect("it is agreed on");
+    let request = Command::Rejoin { cluster, epoch, server: "db1".into(), rejoin };
+    run.operate(request).expect("it is agreed on");
     run.until(10_000, "it to be started", |world| world.servers[0].is_running);
     run.settle(30_000);
 }

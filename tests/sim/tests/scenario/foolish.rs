@@ -150,7 +150,7 @@ fn failover_keeps_every_acknowledged_write_although_each_replica_was_written_to(
     run.world(|world| world.kill_server(0));
     run.pass(3_000);
     assert_eq!(run.primary(), "db1", "only an operator lets errant rows spread");
-    run.wish("ann", |wish| wish.wanted = Some("db2".into()));
+    run.submit("ann", |request| request.wanted = Some("db2".into()));
     closed(&mut run, 5_000, 1);
     let election = run.state().election().cloned().expect("a server was promoted");
     assert_eq!((election.errant.len(), election.ackers.len()), (2, 1));

@@ -86,7 +86,7 @@ fn acker_that_answers_slowly_is_stopped_before_anybody_is_elected() {
     run.settle(30_000);
 }
 
-/// Up for long, so that whoever finds its receiver stopped takes it for a person's wish.
+/// Up for long, so that whoever finds its receiver stopped takes it for a person's request.
 #[test]
 fn stop_that_waits_at_an_acker_until_the_attempt_is_undone_is_not_made() {
     let mut setup = Setup::quorum().aged().traced();

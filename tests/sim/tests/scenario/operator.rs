@@ -1,4 +1,4 @@
-//! Operators: wishes, pauses, and the last-failover interval.
+//! Operators: requests, pauses, and the last-failover interval.
 
 use conclave_core::{
     model::{
@@ -84,7 +84,7 @@ fn operator_may_fail_over_a_paused_cluster_to_the_server_of_their_choice() {
     run.pass(1_000);
     run.world(|world| world.kill_server(0));
     run.pass(3_000);
-    run.wish("ann", |wish| wish.wanted = Some("db3".into()));
+    run.submit("ann", |request| request.wanted = Some("db3".into()));
     closed(&mut run, 5_000, 1);
     assert_eq!(run.primary(), "db3");
     run.settle(5_000);
@@ -112,10 +112,10 @@ fn new_primary_is_left_read_only_by_policy_until_its_cluster_is_resumed() {
 }
 
 #[test]
-fn wish_against_a_live_primary_is_refused_with_the_reason() {
+fn request_against_a_live_primary_is_refused_with_the_reason() {
     let mut run = Run::new(&Setup::quorum().traced());
     run.pass(3_000);
-    run.wish("ann", |_| {});
+    run.submit("ann", |_| {});
     run.pass(3_000);
     assert_eq!(run.state().epoch.0, 0);
     assert_eq!(run.said().len(), 1, "{:?}", run.said());
@@ -133,7 +133,7 @@ fn operators_word_does_not_replace_a_primary_that_its_replicas_hear() {
             cut_managers_from(&run, 0);
             run.pass(wait);
             let since = run.executor.sim().now();
-            run.wish("ann", |wish| wish.asserted_dead = true);
+            run.submit("ann", |request| request.asserted_dead = true);
             run.pass(3_000);
             assert_eq!(run.state().epoch.0, 0, "{mode:?} {wait}: {:?}", run.said());
             assert!(run.said()[0].contains("gate.still_heard"), "{:?}", run.said());
@@ -150,9 +150,9 @@ fn two_operators_at_once_get_one_failover() {
     run.pass(3_000);
     run.world(|world| world.kill_server(0));
     run.pass(2_000);
-    run.wish("ann", |wish| wish.wanted = Some("db2".into()));
+    run.submit("ann", |request| request.wanted = Some("db2".into()));
     run.pass(15);
-    run.wish("bob", |wish| wish.wanted = Some("db3".into()));
+    run.submit("bob", |request| request.wanted = Some("db3".into()));
     run.pass(10_000);
     assert_eq!(run.state().epoch.0, 1, "{:?}", run.said());
     run.settle(5_000);
@@ -170,7 +170,7 @@ fn last_failover_interval_refuses_the_second_and_an_operator_may_waive_it() {
     run.pass(10_000);
     assert_eq!(run.state().epoch.0, 1);
     assert_eq!(refusals(&run), ["gate.last_failover_interval"]);
-    run.wish("ann", |wish| wish.interval_waived = true);
+    run.submit("ann", |request| request.interval_waived = true);
     closed(&mut run, 5_000, 2);
     run.world(|world| world.unmask(1));
     run.settle(20_000);

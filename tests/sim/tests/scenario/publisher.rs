@@ -31,7 +31,9 @@ fn steps(run: &Run, code: &str) -> Vec<StepRecord> {
 
 fn switch(run: &mut Run, deadline_ms: Millis) {
     let plan = Switchover { deadline_ms, leaves_old: false, cuts: false, long_s: None };
-    run.wish("ann", |wish| (wish.wanted, wish.switchover) = (Some("db2".into()), Some(plan)));
+    run.submit("ann", |request| {
+        (request.wanted, request.switchover) = (Some("db2".into()), Some(plan))
+    });
 }
 
 #[test]

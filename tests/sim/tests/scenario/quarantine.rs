@@ -56,6 +56,6 @@ fn switchover_does_not_wait_for_transactions_that_only_quarantined_servers_have(
         cuts: false,
         long_s: None,
     };
-    run.wish("ann", |wish| wish.switchover = Some(plan));
+    run.submit("ann", |request| request.switchover = Some(plan));
     promotes_without_the_errant_transactions(run);
 }

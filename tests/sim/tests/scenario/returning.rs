@@ -34,7 +34,7 @@ fn clean_former_primary_is_rejoined_and_acknowledges_again() {
     bring_back(&run, 0);
     run.settle(10_000);
     assert_eq!(run.state().members[&"db1".into()].standing, Standing::Member);
-    assert!(run.state().regimes[0].ackers.contains(&"db1".into()));
+    assert!(run.state().primary_terms[0].ackers.contains(&"db1".into()));
 }
 
 #[test]

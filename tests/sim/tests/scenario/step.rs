@@ -283,9 +283,9 @@ fn cut_replicas_off(run: &Run) {
 }
 
 fn switch(run: &mut Run, deadline_ms: Millis) {
-    run.wish("ann", |wish| {
-        wish.wanted = Some("db2".into());
-        wish.switchover =
+    run.submit("ann", |request| {
+        request.wanted = Some("db2".into());
+        request.switchover =
             Some(Switchover { deadline_ms, leaves_old: false, cuts: false, long_s: None });
     });
 }
@@ -439,7 +439,7 @@ fn dead_acker_that_is_back(ambush: Ambush) -> Run {
     run.pass(3_000);
     run.world(|world| world.kill_server(4));
     run.until(20_000, "it to be locked out", |world| {
-        world.state().is_some_and(|state| state.regime().is_some_and(|r| r.ackers.len() == 3))
+        world.state().is_some_and(|state| state.primary_term().is_some_and(|r| r.ackers.len() == 3))
     });
     lay(&run, ambush);
     run.world(|world| world.start_server(4));
@@ -451,7 +451,7 @@ fn plan(mut run: Run, ambush: Ambush, target: &str, goal: StepKind) -> Run {
     lay(&run, ambush);
     let planned = Planned { target: target.into(), goal };
     let reply =
-        run.operate(Command::PlanChore { cluster: "app1".into(), epoch: Epoch(0), planned });
+        run.operate(Command::PlanRepair { cluster: "app1".into(), epoch: Epoch(0), planned });
     assert!(reply.is_ok() || run.world(|world| world.ambush.is_none()), "{reply:?}");
     run
 }

@@ -49,9 +49,9 @@ fn healthy(setup: &Setup) -> Run {
 }
 
 fn switch(run: &mut Run, to: Option<&str>) {
-    run.wish("ann", |wish| {
-        wish.wanted = to.map(Into::into);
-        wish.switchover = Some(plan());
+    run.submit("ann", |request| {
+        request.wanted = to.map(Into::into);
+        request.switchover = Some(plan());
     });
 }
 
@@ -116,7 +116,7 @@ fn candidate_of_a_switchover_lost_for_good_past_the_point_of_no_return_is_supers
         run.world(|world| world.power_off(1));
         closed(&mut run, 30_000, 2);
         assert_eq!((run.primary(), outcomes(&run)), ("db3".into(), vec!["superseded", "promoted"]));
-        let ackers = run.state().regime().expect("a primary").ackers.clone();
+        let ackers = run.state().primary_term().expect("a primary").ackers.clone();
         assert!(ackers.contains(&"db1".into()), "{step}: {ackers:?}");
         run.world(|world| (0..3).for_each(|ix| world.unmask(ix)));
         run.settle(60_000);
@@ -397,8 +397,8 @@ fn switchover_to_the_primary_itself_or_from_a_dead_one_is_refused_with_the_reaso
 #[test]
 fn old_primary_that_is_left_out_waits_for_its_operator_and_comes_back() {
     let mut run = healthy(&Setup::quorum().traced());
-    run.wish("ann", |wish| {
-        wish.switchover = Some(Switchover { leaves_old: true, ..plan() });
+    run.submit("ann", |request| {
+        request.switchover = Some(Switchover { leaves_old: true, ..plan() });
     });
     closed(&mut run, 5_000, 1);
     run.pass(10_000);
@@ -412,8 +412,8 @@ fn old_primary_that_is_left_out_waits_for_its_operator_and_comes_back() {
 #[test]
 fn deadline_of_a_switchover_is_kept_in_its_record() {
     let mut run = healthy(&Setup::quorum().traced());
-    run.wish("ann", |wish| {
-        wish.switchover = Some(Switchover { deadline_ms: Millis(1_234), ..plan() });
+    run.submit("ann", |request| {
+        request.switchover = Some(Switchover { deadline_ms: Millis(1_234), ..plan() });
     });
     closed(&mut run, 5_000, 1);
     let state = run.state();
@@ -428,9 +428,9 @@ fn switchover_to_a_slow_candidate_is_undone_at_its_deadline() {
     // The backlog outlasts the deadline, but the lag is too short to refuse the switchover.
     run.world(|world| world.servers[1].apply_us = 250_000);
     run.pass(50);
-    run.wish("ann", |wish| {
-        wish.wanted = Some("db2".into());
-        wish.switchover = Some(Switchover { deadline_ms: Millis(1_000), ..plan() });
+    run.submit("ann", |request| {
+        request.wanted = Some("db2".into());
+        request.switchover = Some(Switchover { deadline_ms: Millis(1_000), ..plan() });
     });
     closed(&mut run, 2_000, 1);
     let outcome = run.state().last_closed().and_then(|attempt| attempt.outcome.clone());

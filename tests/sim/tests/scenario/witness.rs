@@ -62,8 +62,8 @@ pub(super) fn replace_w3(run: &mut Run) {
 
 fn ackers(run: &Run) -> (Vec<String>, u32) {
     let state = run.state();
-    let regime = state.regime().expect("a primary");
-    (regime.ackers.iter().map(ToString::to_string).collect(), regime.acks)
+    let primary_term = state.primary_term().expect("a primary");
+    (primary_term.ackers.iter().map(ToString::to_string).collect(), primary_term.acks)
 }
 
 fn names(all: &str) -> Vec<String> {
@@ -261,9 +261,9 @@ fn switchover_takes_the_witnesses_along_with_their_copies() {
         let mut run = started(&setup);
         let (before, since) = (run.state().witnesses, run.ctx.sim.now());
         let deadline_ms = Switchover::DEADLINE;
-        run.wish("ann", |wish| {
-            wish.wanted = Some("db2".into());
-            wish.switchover =
+        run.submit("ann", |request| {
+            request.wanted = Some("db2".into());
+            request.switchover =
                 Some(Switchover { deadline_ms, leaves_old: false, cuts: false, long_s: None });
         });
         fails_over(&mut run, 1);
@@ -284,9 +284,9 @@ fn old_primary_takes_writes_again_if_the_only_candidate_is_lost_in_a_switchover(
             let (moment, blow) = (Moment::BeforeCommit, Blow::Stall(0));
             world.ambush = Some(Ambush { step: Some(step), moment, skip: 0, blow });
         });
-        run.wish("ann", |wish| {
+        run.submit("ann", |request| {
             let deadline_ms = Switchover::DEADLINE;
-            wish.switchover =
+            request.switchover =
                 Some(Switchover { deadline_ms, leaves_old: false, cuts: false, long_s: None });
         });
         run.until(8_000, step, |world| world.ambush.is_none());

@@ -6,7 +6,7 @@ use crate::{
         Move,
         case::Case,
         forecast,
-        rules::{doubt, forecast::PossibleLoss, loss},
+        rules::{failover::loss, server::doubt, status::forecast::PossibleLoss},
     },
     model::{ApplierError, DataReport, Election, GtidSet, MissingRows, Mono, Setup},
 };

@@ -8,8 +8,8 @@ use crate::{
     decide::{
         View, check, note, problem, rejoin,
         rules::{
-            fitness,
-            verify::{self, Turn},
+            repair::verify::{self, Turn},
+            server::fitness,
         },
     },
     fixture::*,

@@ -1,0 +1,41 @@
+//! Decides what is true of one server or witness: its checks, its transactions, its acknowledgements, and the doubts
+//! about its rows. These rules start no attempt. Begin at [`fitness`], which says what a server may be used for.
+
+pub mod ackers;
+pub(crate) mod aside;
+pub mod backlog;
+pub mod chain;
+pub mod check;
+pub(crate) mod copy;
+pub(crate) mod crash;
+pub mod doubt;
+pub mod durability;
+pub mod errant;
+pub mod fault;
+pub mod filter;
+pub(crate) mod fitness;
+pub(crate) mod gap;
+pub mod harden;
+pub(crate) mod history;
+pub(crate) mod hosts;
+pub mod identity;
+pub mod lag;
+pub mod lease;
+pub mod mariadb;
+pub mod member;
+pub(crate) mod new_acker;
+pub(crate) mod next;
+pub mod no_log_updates;
+pub mod owner;
+pub mod peak;
+pub mod places;
+pub mod readiness;
+pub mod requirement;
+pub(crate) mod size;
+pub mod stopped;
+pub mod traits;
+pub(crate) mod tries;
+pub(crate) mod variables;
+pub mod vouch;
+pub mod witness;
+pub(crate) mod xa;

@@ -1,0 +1,345 @@
+//! What would happen now if this or that broke, and what a failover would consist of. The same
+//! rules as for the real thing, asked in advance.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::pending_probes;
+use crate::{
+    decide::{
+        case::Case,
+        rules::{
+            failover::{
+                candidate::{self, Ranker},
+                gate::{self, Fault},
+                loss, prospect, request, stage, switchover,
+            },
+            server::{errant, filter, hosts},
+        },
+        view::{ClusterView, OperatorRequest, View},
+    },
+    model::{
+        ClusterName, Election, GtidSet, Millis, Observation, Ranked, Refusal, ServerName, StepKind,
+    },
+    state::Planned,
+};
+
+/// What one fault would lead to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Forecast {
+    /// The fault, for a sentence: "the process of db1 dies".
+    pub fault: String,
+    /// The fault as a code: `process`, `process_and_leader` or `host`.
+    #[serde(default)]
+    pub code: String,
+    /// Who would be promoted, if anybody.
+    pub to: Option<ServerName>,
+    /// How long the first commit would wait for that server's applier, and then for the receivers of its ackers.
+    #[serde(default)]
+    pub catch_up_ms: Millis,
+    /// Why nobody would.
+    pub refusals: Vec<Refusal>,
+    /// The acknowledged writes that the failover could lose. Without it, the report denies a loss.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub possible_loss: Option<PossibleLoss>,
+    /// The refusals or the loss last only until a fresh probe, a fresh vote or a first audit ends.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_probes: bool,
+    /// The server is applying one long transaction or DDL statement, whose rest `catch_up_ms` cannot count.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_catch_up_open: bool,
+}
+
+/// Acknowledged writes that a cluster's own set-up does not protect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum PossibleLoss {
+    /// The candidate has replication filters.
+    FilteredRows,
+    /// The mode is not `quorum`, and the primary's binlog could not be read.
+    LastWrites,
+    /// The primary has binlog filters.
+    UnloggedRows,
+    /// The rows of the candidate, or of a replica that it may catch up from, are in doubt.
+    DoubtedRows,
+    /// A premise is false or unchecked, so the report would not rule a loss out.
+    UnmetRequirement,
+}
+
+impl PossibleLoss {
+    /// The words after "could lose".
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::FilteredRows => "the rows that its replication filters skip",
+            Self::LastWrites => "the last writes, if the old primary's binlog cannot be read",
+            Self::UnloggedRows => "the rows that the primary's binlog filters omit",
+            Self::DoubtedRows => "the rows that a server in doubt may lack",
+            Self::UnmetRequirement => "writes, because a requirement is not met",
+        }
+    }
+}
+
+/// What a failover would do, without doing it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DryRun {
+    /// Reasons not to.
+    pub refusals: Vec<Refusal>,
+    /// All servers, best first.
+    pub ranking: Vec<Ranked>,
+    /// Stage and step, in order.
+    pub steps: Vec<(String, Planned)>,
+}
+
+/// The faults that operators ask about. The gate and the ranking get the observations as each fault would leave them.
+pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
+    let Some(case) = Case::of(view, name) else { return Vec::new() };
+    let Case { cluster, seen, .. } = case;
+    let Some(primary) = cluster.primary() else { return Vec::new() };
+    let other = crate::decide::rules::server::owner::replaced(case)
+        .and(seen.rival.clone())
+        .map(|who| Refusal::Replaced { who });
+    if let Some(refusal) =
+        other.or_else(|| Some(crate::decide::rules::detection::successor::find(case)?.refusal()))
+    {
+        return vec![Forecast {
+            fault: format!("mysqld on {primary} dies"),
+            code: "process".into(),
+            to: None,
+            catch_up_ms: Millis(0),
+            refusals: vec![refusal],
+            possible_loss: None,
+            awaits_probes: false,
+            is_catch_up_open: false,
+        }];
+    }
+    let without_process = after(case, BTreeSet::from([primary]));
+    let process = Case { seen: &without_process, ..case };
+    let mut ranker = Ranker::new(process, Default::default());
+    let field = ranker.rank(&prospect::received(process));
+    let against = gate::feasible_by(&mut ranker, Fault::Process, None);
+    // What stands against the lesser fault is not said twice.
+    let leader = match against.is_empty() {
+        true => gate::feasible_by(&mut ranker, Fault::ProcessAndLeader, None)
+            .into_iter()
+            .chain(gate::leaderless(view, seen))
+            .collect(),
+        false => against.clone(),
+    };
+    let neighbours: BTreeSet<&ServerName> =
+        cluster.members.keys().filter(|it| hosts::is_lost_with(case, primary, it)).collect();
+    let without_host = (!neighbours.is_empty()).then(|| after(process, neighbours));
+    let host = without_host.as_ref().map(|seen| Case { seen, ..case });
+    let survivors = host.map(|host| {
+        ranker = Ranker::new(host, Default::default());
+        ranker.rank(&prospect::received(host))
+    });
+    let has_risks = loss::premises(process).next().is_some();
+    let usual = Prospect::of(case, &field, Fault::Process, has_risks);
+    vec![
+        usual.forecast("process", format!("mysqld on {primary} dies"), against),
+        usual.forecast(
+            "process_and_leader",
+            format!("mysqld on {primary} and the leader die"),
+            leader,
+        ),
+        Prospect {
+            reads_binlog: false,
+            ..survivors
+                .or((!cluster.witnesses.is_empty()).then_some(field))
+                .map_or(usual, |it| Prospect::of(case, &it, Fault::Host, has_risks))
+        }
+        .forecast(
+            "host",
+            format!("the host of {primary} is lost"),
+            gate::feasible_by(&mut ranker, Fault::Host, None),
+        ),
+    ]
+}
+
+/// The observations as the next probes would leave them after the death of these servers.
+fn after(case: Case<'_>, dead: BTreeSet<&ServerName>) -> ClusterView {
+    let (mut seen, at) = (case.seen.clone(), case.view.now);
+    for server in dead {
+        seen.observe(
+            Observation { server: server.clone(), at, seen: Err("it would be down".into()) },
+            at,
+        );
+    }
+    seen
+}
+
+/// How the steps of a failover would go for the best candidate. The running primary is evidence for that.
+struct Prospect<'a> {
+    case: Case<'a>,
+    to: Option<ServerName>,
+    not_ready: Option<Refusal>,
+    catch_up: Millis,
+    /// The leader could read the dead primary's binlog.
+    reads_binlog: bool,
+    /// The report would name an unmet premise.
+    has_risks: bool,
+}
+
+impl<'a> Prospect<'a> {
+    fn of(case: Case<'a>, field: &candidate::Field, fault: Fault, has_risks: bool) -> Self {
+        let errant = field.best.as_ref().and_then(|best| field.errant.get_key_value(best));
+        Self {
+            has_risks: has_risks
+                || errant.is_some_and(|(best, it)| errant::may_change_rows(case, best, it)),
+            case,
+            to: field.best.clone(),
+            not_ready: prospect::not_ready_after(case, field, fault),
+            catch_up: Millis(
+                prospect::delays(case, field, fault).iter().map(|delay| delay.ms.0).sum(),
+            ),
+            reads_binlog: case.cluster.primary().and_then(|it| case.seen.logins.get(it))
+                == Some(&Ok(())),
+        }
+    }
+
+    fn forecast(&self, code: &str, fault: String, against: Vec<Refusal>) -> Forecast {
+        let mut refusals = gate::standing(self.case);
+        refusals.extend(against);
+        refusals.extend(self.not_ready.clone());
+        let to = self.to.clone().filter(|_| refusals.is_empty());
+        let possible_loss = to.as_ref().and_then(|to| self.possible_loss(to));
+        Forecast {
+            awaits_probes: match possible_loss {
+                Some(loss) => {
+                    loss == PossibleLoss::UnmetRequirement && pending_probes::are_risks(self.case)
+                }
+                None => pending_probes::are_refusals(self.case, &refusals),
+            },
+            possible_loss,
+            is_catch_up_open: to.as_ref().is_some_and(|it| {
+                crate::decide::rules::server::backlog::is_at_long_work(self.case, it)
+            }),
+            code: code.into(),
+            fault,
+            to,
+            catch_up_ms: if refusals.is_empty() { self.catch_up } else { Millis(0) },
+            refusals,
+        }
+    }
+
+    fn possible_loss(&self, to: &ServerName) -> Option<PossibleLoss> {
+        let Case { cluster, seen, .. } = self.case;
+        let losses = [
+            (filter::own(seen, to).is_some(), PossibleLoss::FilteredRows),
+            (filter::of_primary(cluster, seen).is_some(), PossibleLoss::UnloggedRows),
+            (
+                !cluster.definition.mode.keeps_every_write() && !self.reads_binlog,
+                PossibleLoss::LastWrites,
+            ),
+            (self.rests_on_doubt(to), PossibleLoss::DoubtedRows),
+            (self.has_risks, PossibleLoss::UnmetRequirement),
+        ];
+        losses.into_iter().find_map(|(is_so, loss)| is_so.then_some(loss))
+    }
+
+    fn rests_on_doubt(&self, to: &ServerName) -> bool {
+        let Case { cluster, seen, .. } = self.case;
+        let received = seen.last_answer(to).map(|it| it.received()).unwrap_or_default();
+        let mut donors = cluster.members.keys().filter(|it| *it != to && !cluster.is_primary(it));
+        !crate::decide::rules::server::doubt::of(self.case, to).is_empty()
+            || donors.any(|it| {
+                self.case.facts(it).is_some()
+                    && crate::decide::rules::server::doubt::of_donor(self.case, it, &received)
+                        .is_some()
+            })
+    }
+}
+
+/// The field of candidates by what the servers have received so far.
+pub fn rank(
+    view: &View,
+    name: &ClusterName,
+    wanted: Option<&ServerName>,
+) -> Option<candidate::Field> {
+    let case = Case::of(view, name)?;
+    Some(prospect::field(case, candidate::Choice { wanted, accepts_loss: false }))
+}
+
+/// What a failover by this request would refuse or do.
+pub fn dry_run(view: &View, name: &ClusterName, request: &OperatorRequest) -> DryRun {
+    let refusals = request::refusals(view, name, Some(request));
+    let field = Case::of(view, name).map(|case| prospect::field(case, request.into()));
+    let ranking = field.as_ref().map(|field| field.ranking.clone()).unwrap_or_default();
+    let mut steps = Vec::new();
+    if let (Some(case), Some(field)) = (Case::of(view, name), &field)
+        && let Some(best) = &field.best
+    {
+        let Case { cluster, seen, .. } = case;
+        let mut recruits = case.reached();
+        recruits.retain(|server| !cluster.is_primary(server));
+        // The old primary is closed over SQL or powered off only where it cannot be fenced over SSH.
+        let has_ssh =
+            |name: &ServerName| cluster.definition.server(name).is_some_and(|it| it.ssh.is_some());
+        let is_due = |it: &Planned| !it.goal.is_fallback() || !has_ssh(&it.target);
+        let freeze = match &request.switchover {
+            Some(plan) => switchover::steps(case, request, plan),
+            None => stage::freeze(cluster).into_iter().filter(is_due).collect(),
+        };
+        let is_ahead = |planned: &Planned| {
+            let is_following = matches!(planned.goal, StepKind::Follow { .. });
+            is_following
+                && freeze.iter().any(|it| it.target == planned.target && it.goal == planned.goal)
+        };
+        let returns = request.switchover.as_ref().is_some_and(|plan| !plan.leaves_old);
+        let old = cluster.primary().filter(|_| returns).cloned();
+        let sealed = crate::decide::rules::server::witness::standing(case);
+        let able = recruits.iter().chain(&sealed).cloned().chain(old).collect();
+        let ackers = gate::ackers_for(cluster, best, &able, field);
+        let most = u32::try_from(ackers.len()).ok().filter(|_| request.accepts_loss);
+        let election = Election {
+            candidate: best.clone(),
+            donor: None,
+            target: field.target.clone(),
+            ackers,
+            acks: gate::wanted_acks(cluster).min(most.unwrap_or(u32::MAX)),
+            ranking: ranking.clone(),
+            loss: String::new(),
+            rescues: Vec::new(),
+            levels_all: false,
+            may_lack_rows: false,
+            tails: Default::default(),
+            link: None,
+            errant: Default::default(),
+            sealed,
+            recruits,
+        };
+        // Nothing is left to recover once the candidate has executed the last write.
+        let recover = match request.switchover {
+            Some(_) => Vec::new(),
+            None => stage::recover(&election, &GtidSet::empty()),
+        };
+        let mut promote = stage::promote(cluster, seen, &election);
+        let stays_read_only =
+            request.switchover.is_none() && stage::leaves_read_only(cluster, Some(request));
+        let is_left_out = |planned: &Planned| {
+            stays_read_only && matches!(planned.goal, StepKind::OpenForWrites { .. })
+        };
+        promote.retain(|planned| !is_ahead(planned) && !is_left_out(planned));
+        let repoint = stage::repoint(cluster, seen, &election);
+        let stages =
+            [("freeze", freeze), ("recover", recover), ("promote", promote), ("repoint", repoint)];
+        let named = |stage: &'static str, steps: Vec<Planned>| {
+            steps.into_iter().map(move |step| (stage.to_owned(), step))
+        };
+        steps = stages.into_iter().flat_map(|(stage, steps)| named(stage, steps)).collect();
+    }
+    DryRun { refusals, ranking, steps }
+}
+
+/// Whether a primary that the managers replace can acknowledge no further write, even if no manager reaches it.
+#[doc(hidden)]
+pub fn is_fenced_by_acks(view: &View, name: &ClusterName) -> bool {
+    Case::of(view, name).is_some_and(|case| {
+        let waits = case.cluster.definition.mode.counts_acks()
+            && case.cluster.primary_term().is_some_and(|it| it.acks > 0);
+        let is_known = case.cluster.members.keys().any(|it| case.seen.last_answer(it).is_some());
+        waits && is_known && crate::decide::rules::server::check::risks(case).is_empty()
+    })
+}

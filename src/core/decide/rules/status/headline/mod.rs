@@ -1,0 +1,271 @@
+//! The one cause that an operator must know first, and the one thing to do about it.
+
+mod consequence;
+mod outage;
+
+use super::{
+    forecast::Forecast,
+    remedy::{self, Advice},
+};
+use crate::{
+    decide::{
+        case::Case,
+        rules::{
+            repair::tasks,
+            server::{
+                hosts,
+                next::{Awaited, Next},
+            },
+        },
+        view::View,
+    },
+    model::{
+        ClusterName, Discard, Problem, Refusal,
+        routine::{Item, Kind, Routine},
+    },
+    state::{ClusterState, Standing},
+};
+
+/// The results of the rules that status rests on.
+#[derive(Clone, Copy, Debug)]
+pub struct Assessment<'a> {
+    pub problems: &'a [Problem],
+    pub forecasts: &'a [Forecast],
+    /// The gate's refusals of this moment.
+    pub refusals: &'a [Refusal],
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Situation {
+    Outage,
+    /// An operator has paused the cluster, drained a server, or begun a routine.
+    Maintenance,
+    SetAside,
+    /// The managers are taking a server back.
+    Healing,
+    /// A server returns only after an operator's act.
+    Rejoin,
+    Setup,
+    Interval,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Headline {
+    pub situation: Situation,
+    /// A clause.
+    pub cause: String,
+    /// The end of an announced maintenance, in milliseconds since 1970.
+    pub until_ms: Option<u64>,
+    pub remedy: String,
+    /// The command in that remedy, unless it needs a repair or a choice first.
+    pub command: Option<String>,
+}
+
+/// The top of a cluster's status.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Account {
+    /// `None`: the cluster needs no operator, or only the warnings in its list of problems do.
+    pub headline: Option<Headline>,
+    /// For each problem, whether the headline or another problem has its cause and its remedy.
+    pub is_consequence: Vec<bool>,
+}
+
+/// The headline, and the problems that follow from another one.
+pub fn of(view: &View, name: &ClusterName, found: Assessment<'_>) -> Account {
+    let Some(case) = Case::of(view, name) else { return Account::default() };
+    let mut is_consequence: Vec<bool> =
+        found.problems.iter().map(|it| consequence::of_another(case, found.problems, it)).collect();
+    let entries: Vec<&Problem> =
+        found.problems.iter().zip(&is_consequence).filter(|it| !it.1).map(|it| it.0).collect();
+    let headline = headline(case, found, &entries);
+    if let Some((headline, subject)) = &headline {
+        for (problem, is_folded) in found.problems.iter().zip(&mut is_consequence) {
+            *is_folded |= consequence::of_headline(
+                case,
+                (headline.situation, *subject),
+                found.problems,
+                problem,
+            );
+        }
+    }
+    Account { headline: headline.map(|it| it.0), is_consequence }
+}
+
+/// With the problem that it is about.
+fn headline<'a>(
+    case: Case<'_>,
+    found: Assessment<'_>,
+    entries: &[&'a Problem],
+) -> Option<(Headline, Option<&'a Problem>)> {
+    let Case { cluster, .. } = case;
+    let critical = |is_wanted: fn(&Problem) -> bool| {
+        entries.iter().copied().find(|it| it.is_critical() && is_wanted(it))
+    };
+    let of_problem = |problem: &'a Problem| {
+        let text = remedy::advice(case, problem).text(case, problem);
+        Some((advised(Situation::Outage, problem.sentence(), text), Some(problem)))
+    };
+    if let Some(problem) =
+        critical(|it| matches!(it, Problem::AttemptStuck { .. } | Problem::SoleHolder { .. }))
+    {
+        return of_problem(problem);
+    }
+    if cluster.attempt.is_some() {
+        return None;
+    }
+    match critical(|it| matches!(it, Problem::PrimaryDown { .. })).or(critical(|_| true)) {
+        Some(problem @ Problem::PrimaryDown { primary }) => {
+            Some((outage::of(case, primary, found)?, Some(problem)))
+        }
+        Some(problem) => of_problem(problem),
+        None => {
+            let alone = |it| (it, None);
+            maintenance(cluster)
+                .map(alone)
+                .or_else(|| absent(case, entries))
+                .or_else(|| unprotected(cluster, found).map(alone))
+        }
+    }
+}
+
+fn advised(situation: Situation, cause: String, remedy: String) -> Headline {
+    Headline { situation, cause, until_ms: None, command: None, remedy }
+}
+
+fn commanded(situation: Situation, cause: String, lead: &str, command: String) -> Headline {
+    Headline {
+        command: Some(command.clone()),
+        ..advised(situation, cause, format!("{lead} `{command}`."))
+    }
+}
+
+/// A former primary or a quarantined server. One that needs an operator comes first.
+fn absent<'a>(case: Case<'_>, entries: &[&'a Problem]) -> Option<(Headline, Option<&'a Problem>)> {
+    let Case { cluster, .. } = case;
+    let of_absent = entries.iter().filter_map(|problem| {
+        let server = problem.server().filter(|_| consequence::rank(problem).is_some())?;
+        let member = cluster.members.get(server).filter(|it| it.standing != Standing::Member)?;
+        Some((*problem, server, member, remedy::advice(case, problem)))
+    });
+    let (problem, server, member, advice) =
+        of_absent.min_by_key(|it| matches!(it.3, Advice::Automatic(_)))?;
+    let remedy = advice.text(case, problem);
+    if !matches!(advice, Advice::Automatic(_)) {
+        return Some((advised(Situation::Rejoin, problem.sentence(), remedy), Some(problem)));
+    }
+    let cause = if hosts::is_silent(case, server) {
+        format!("the host of {server} does not answer")
+    } else if member.rejoin.as_ref().is_some_and(|it| it.discard != Discard::Nothing) {
+        format!("{server} is getting a copy of the data")
+    } else if tasks::of_server(case, server) == Next::Wait(Awaited::Start) {
+        format!("{server} is starting")
+    } else {
+        format!("{server} is rejoining")
+    };
+    Some((advised(Situation::Healing, cause, remedy), Some(problem)))
+}
+
+fn maintenance(cluster: &ClusterState) -> Option<Headline> {
+    let name = &cluster.definition.name;
+    if let Some(routine) = cluster.running_routine() {
+        return of_routine(cluster, routine);
+    }
+    let aside = cluster.members.iter().find_map(|(server, it)| Some((server, it.set_aside_for()?)));
+    if let Some((server, seen)) = aside.filter(|_| cluster.pause.is_none()) {
+        let cause = Problem::SetAside { server: server.clone(), seen }.sentence();
+        let lead = format!("When your work on {server} is done, run");
+        return Some(commanded(
+            Situation::SetAside,
+            cause,
+            &lead,
+            format!("conclave undrain {name} {server}"),
+        ));
+    }
+    let (cause, until_ms, command) = match &cluster.pause {
+        Some(pause) => (
+            format!("paused by {}", pause.by()),
+            cluster.pause_ends_ms,
+            format!("conclave resume {name}"),
+        ),
+        None => cluster.members.iter().find_map(|(server, member)| {
+            let by = member.left_out.as_ref()?.words();
+            Some((
+                format!("{server} is drained by {by}"),
+                member.drain_ends_ms,
+                format!("conclave undrain {name} {server}"),
+            ))
+        })?,
+    };
+    Some(Headline {
+        until_ms,
+        ..commanded(Situation::Maintenance, cause, "To end the maintenance, run", command)
+    })
+}
+
+/// A routine ends its own pause and its own drains. An operator's `resume` or `undrain` would break it.
+fn of_routine(cluster: &ClusterState, routine: &Routine) -> Option<Headline> {
+    let name = &cluster.definition.name;
+    let drained = cluster.members.iter().find(|(_, it)| it.left_out.is_some()).map(|(it, _)| it);
+    let state = match (drained, &cluster.pause) {
+        (Some(server), _) => format!("{server} is drained"),
+        (None, pause) => pause.as_ref().map(|_| "failover is paused".to_owned())?,
+    };
+    let cause = format!("{state} during {} by {}", routine.kind.code(), routine.actor.words());
+    let remedy = match (&routine.kind, routine.item()) {
+        (Kind::Restart { .. }, Some(Item::Operator(_))) => format!(
+            "If its terminal was closed, repeat `conclave cluster restart {name}` with its --command, and add --resume."
+        ),
+        (_, _) => "The managers go on. No command is needed.".into(),
+    };
+    Some(advised(Situation::Maintenance, cause, remedy))
+}
+
+/// The cluster works, and no failure of its primary would lead to a failover.
+fn unprotected(cluster: &ClusterState, findings: Assessment<'_>) -> Option<Headline> {
+    let name = &cluster.definition.name;
+    if cluster.definition.policy.watch_only {
+        let command = format!("conclave cluster protect {name}");
+        return Some(commanded(
+            Situation::Setup,
+            Refusal::WatchOnly.sentence(),
+            "To protect the cluster, run",
+            command,
+        ));
+    }
+    let refusals = &findings
+        .forecasts
+        .first()
+        .filter(|_| findings.forecasts.iter().all(|it| !it.refusals.is_empty()))?
+        .refusals;
+    let is_unmet =
+        |it: &Problem| matches!(it, Problem::Requirement { .. } | Problem::NoGtids { .. });
+    let is_of_setup =
+        |it: &Refusal| matches!(it, Refusal::Requirement { .. } | Refusal::Unsupported { .. });
+    let awaits_witnesses =
+        !cluster.witnesses.is_empty() && cluster.primary_term().is_some_and(|it| it.acks == 0);
+    if findings.problems.iter().any(is_unmet)
+        && (awaits_witnesses || refusals.iter().any(is_of_setup))
+    {
+        let is_alone = findings.problems.iter().filter(|it| is_unmet(it)).count() == 1;
+        let cause = match refusals.iter().find(|it| is_of_setup(it)) {
+            Some(refusal) if is_alone && !awaits_witnesses => refusal.sentence(),
+            _ => {
+                format!("its servers are not set up for {} mode", cluster.definition.mode.as_str())
+            }
+        };
+        return Some(commanded(
+            Situation::Setup,
+            cause,
+            "Run",
+            format!("conclave cluster harden {name} --apply"),
+        ));
+    }
+    let [interval @ Refusal::LastFailoverInterval { .. }] = &refusals[..] else { return None };
+    let command = format!("conclave cluster end-interval {name}");
+    Some(commanded(
+        Situation::Interval,
+        interval.sentence(),
+        "If you know why the last primary failed, run",
+        command,
+    ))
+}
