@@ -15,6 +15,7 @@ impl World {
             if unlogged.starts_with("ALTER USER") {
                 return self.one_statement(unlogged, ix, named);
             }
+            let unlogged = unlogged.replace("SERVER_ID", &(named + 1).to_string());
             let id = unlogged.strip_suffix(')').and_then(|it| it.rsplit_once('(')?.1.parse().ok());
             match id.filter(|it| conclave_search::UNLOGGED_ROWS.contains(it)) {
                 Some(id) => self.insert_unlogged(ix, id),
