@@ -110,6 +110,7 @@ impl Site for Servers<'_> {
                 loss: text(&it["loss"]),
                 denies_loss: it["is_loss_ruled_out"] == true,
                 is_unexamined: it["loss_form"] == "not_examined",
+                names_tail: it["loss_form"] == "lost",
             })
         };
         reports.filter_map(report).collect()

@@ -104,6 +104,8 @@ pub struct Report {
     pub denies_loss: bool,
     /// It has found no loss, and has not examined the old primary yet.
     pub is_unexamined: bool,
+    /// It names transactions that only the returned old primary has.
+    pub names_tail: bool,
 }
 
 /// An acknowledged write.

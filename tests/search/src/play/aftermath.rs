@@ -122,9 +122,11 @@ impl Play<'_> {
                 Some(Class::Process(fault)) => !before.status.forecasts[fault].may_lose,
                 Some(_) => true,
             };
-        if let Some(report) =
-            reports.first().filter(|it| is_denied && !it.denies_loss && !it.is_unexamined)
-        {
+        // Nobody has watched the commits of an isolated primary, so nothing proves that they got no OK.
+        let was_unwatched = matches!(self.class(), Some(Class::Host));
+        let agrees =
+            |it: &Report| it.denies_loss || it.is_unexamined || was_unwatched && it.names_tail;
+        if let Some(report) = reports.first().filter(|it| is_denied && !agrees(it)) {
             let how = format!("the forecast named no loss, and the report says: {}", report.loss);
             self.broken(Statement::TrueForecast, how);
         }

@@ -243,6 +243,7 @@ impl Site for Simulated {
                 loss: it.loss(),
                 denies_loss: it.rules_loss_out(),
                 is_unexamined: it.loss_form().code() == "not_examined",
+                names_tail: it.loss_form().code() == "lost",
             })
             .collect()
     }
