@@ -5,7 +5,6 @@ pub mod api;
 pub mod cli;
 pub mod clock;
 pub mod config;
-#[doc(hidden)]
 pub mod contain;
 mod durable;
 #[cfg(test)]

@@ -25,7 +25,6 @@ pub mod publisher;
 pub mod secrets;
 pub mod ssh;
 pub mod watchdog;
-#[doc(hidden)]
 pub mod witness;
 
 /// A reset or a refusal is sent by a living kernel for a process that is not there. A route that

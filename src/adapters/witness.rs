@@ -94,7 +94,6 @@ impl Peers for Lines {
 
 /// A manager's port to the witnesses. The default one has no certificate and no passwords.
 #[derive(Clone, Default)]
-#[doc(hidden)]
 pub struct WitnessPort {
     lines: Arc<Lines>,
     logins: Option<(Arc<Secrets>, Arc<MysqlPort>)>,

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{
-    decide::{ClusterView, check, view::place},
+    decide::{ClusterView, case::Case, rules::server::check, view::place},
     model::{Account, ClusterDefinition, Mono, Password, ServerDefinition, ServerName, Setup},
     observe::unwatched,
     ports::Trouble,
@@ -77,11 +77,12 @@ pub fn findings(
         }
     }
     let view = unwatched::view(definition.clone(), seen, primary);
-    out.extend(
-        check::named(&view, &definition.name, &[check::REPLICATION_ACCOUNTS])
-            .iter()
-            .map(super::build::finding::for_check),
-    );
+    if let Some(case) = Case::of(&view, &definition.name) {
+        let is_of_accounts = |it: &check::Check| it.code == check::REPLICATION_ACCOUNTS;
+        let found =
+            definition.servers.iter().flat_map(|it| check::of_server(case, it, is_of_accounts));
+        out.extend(found.map(|it| super::build::finding::for_check(&it)));
+    }
     out
 }
 

@@ -2,7 +2,11 @@
 //! scripts would stumble over, each with its remedy.
 
 use conclave_core::{
-    decide::{View, check, forecast, preflight, problem},
+    decide::{
+        View,
+        case::Case,
+        rules::status::{forecast, preflight, problem},
+    },
     model::{Blocker, ClusterName, Problem, ServerName},
 };
 
@@ -25,7 +29,8 @@ pub fn replication(
     let problems = problem::list(view, name);
     let mut findings: Vec<FindingDocument> =
         problems.iter().map(|found| of_problem(view, name, found)).collect();
-    findings.extend(check::advice(view, name).iter().map(super::build::finding::for_check));
+    let advice = Case::of(view, name).map(preflight::advice).unwrap_or_default();
+    findings.extend(advice.iter().map(super::build::finding::for_check));
     findings.extend(preflight::lags(view, name, lag_s).into_iter().map(|found| FindingDocument {
         code: None,
         what: format!("{} {}", found.server, found.what),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_core::{
     decide::{
-        errant::{self, MOST_INJECTED, NoInjection},
+        rules::server::errant::{self, MOST_INJECTED, NoInjection},
         view::place,
     },
     model::{GtidSet, ServerFacts},

@@ -6,10 +6,15 @@ use std::{collections::BTreeMap, future::Future, sync::Arc};
 use conclave_core::{
     decide::{
         ClusterView, OperatorRequest, View,
-        forecast::{self, DryRun, Forecast},
-        gate,
-        harden::Admission,
-        problem,
+        case::Case,
+        rules::{
+            failover::request,
+            server::harden::Admission,
+            status::{
+                forecast::{self, DryRun, Forecast},
+                problem,
+            },
+        },
     },
     model::{ClusterName, Epoch, Problem, Ranked, Refusal, ServerName},
     ports::ProposeError,
@@ -130,19 +135,16 @@ pub trait ManagerHandle: Send + Sync + 'static {
     ) -> impl Future<Output = Admission> + Send;
 
     /// Audits each server's setup, host and data now, so that the next snapshot shows an operator's latest changes.
-    #[doc(hidden)]
     fn audit_now(&self, _cluster: &ClusterName) -> impl Future<Output = ()> + Send {
         async {}
     }
 
     /// Audits the hosts that may get the writer VIP now, because a switchover must not rest on an older finding.
-    #[doc(hidden)]
     fn audit_vip_hosts(&self, _cluster: &ClusterName) -> impl Future<Output = ()> + Send {
         async {}
     }
 
     /// Tells the audits that an account has a new password.
-    #[doc(hidden)]
     fn note_rotation(&self, _cluster: &ClusterName, _account: &str) {}
 
     /// Asks the host of each server that has a service unit which signal ends it (`KillSignal`).
@@ -157,13 +159,11 @@ pub trait ManagerHandle: Send + Sync + 'static {
     }
 
     /// Its connections to the database hosts, and its hooks.
-    #[doc(hidden)]
     fn hosts(&self) -> Option<(&crate::adapters::ssh::SshPort, &crate::adapters::hook::HookPort)> {
         None
     }
 
     /// Notes a proxy's report. `None`: this manager takes no further proxy of the cluster.
-    #[doc(hidden)]
     fn proxy_port(
         &self,
         _cluster: &ClusterName,
@@ -210,7 +210,6 @@ pub trait ManagerHandle: Send + Sync + 'static {
 }
 
 /// The sources of a manager's answer to a proxy.
-#[doc(hidden)]
 pub struct ProxyPort {
     pub state: tokio::sync::watch::Receiver<Arc<GroupState>>,
     pub cut_off: conclave_core::balancer::CutOff,
@@ -272,8 +271,10 @@ impl Findings {
     /// Asks the decisions.
     pub fn of(view: &View, cluster: &ClusterName) -> Self {
         Self::contained(|| Self {
-            ranking: forecast::rank(view, cluster, None).map(|it| it.ranking).unwrap_or_default(),
-            refusals: once(gate::refusals(view, cluster, None)),
+            ranking: forecast::rank(Case { view, cluster, seen: None })
+                .map(|it| it.ranking)
+                .unwrap_or_default(),
+            refusals: once(request::refusals(Case { view, cluster, seen: None })),
             ..Self::for_status(view, cluster)
         })
     }
@@ -283,7 +284,11 @@ impl Findings {
         Self::contained(|| {
             let problems = problem::list(view, cluster);
             let is_down = problems.iter().any(|it| matches!(it, Problem::PrimaryDown { .. }));
-            let refusals = if is_down { gate::refusals(view, cluster, None) } else { Vec::new() };
+            let refusals = if is_down {
+                request::refusals(Case { view, cluster, seen: None })
+            } else {
+                Vec::new()
+            };
             Self { problems, forecasts: forecast::list(view, cluster), refusals, ..Self::default() }
         })
     }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{ClusterView, OperatorRequest, harden},
+    decide::{ClusterView, OperatorRequest, rules::server::harden},
     model::{
         Actor, Answer, Applier, Attempt, Boot, Cause, ClusterName, Epoch, GtidSet, Hearing, Micros,
         Mode,

@@ -61,7 +61,6 @@ impl Format {
     ///
     /// # Errors
     /// A format before MySQL 5.0's, an unknown kind of checksum, or too few bytes.
-    #[doc(hidden)]
     pub fn parse(at: u64, raw: &[u8]) -> Result<Self, Fault> {
         let body = raw.get(HEADER as usize..).unwrap_or_default();
         let mut reader = Reader(body);
@@ -121,7 +120,6 @@ impl Format {
     }
 
     /// The same, but it ends nowhere: whoever executes it has come no further in the source's log.
-    #[doc(hidden)]
     pub fn placeless_head(&self) -> Vec<u8> {
         self.head_that_ends(0)
     }
@@ -142,7 +140,6 @@ impl Format {
     }
 
     /// The event by which a receiver says in which file of its source's the next ones are.
-    #[doc(hidden)]
     pub fn rotate_to(&self, file: &str, position: u64) -> Vec<u8> {
         const ROTATE: u8 = 4;
         self.made_up(ROTATE, &[&position.to_le_bytes(), file.as_bytes()].concat())

@@ -147,7 +147,6 @@ pub fn previous_gtids(body: &[u8]) -> Option<GtidSet> {
 }
 
 /// The reverse of [`previous_gtids`]. A request for the binlog has the same encoding.
-#[doc(hidden)]
 pub fn encode_gtids(set: &GtidSet) -> Vec<u8> {
     let of_mysql = || {
         set.intervals().filter_map(|(origin, runs)| match origin {

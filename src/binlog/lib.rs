@@ -22,7 +22,6 @@
 
 mod body;
 mod chain;
-#[doc(hidden)]
 pub mod cut;
 mod event;
 mod fault;
@@ -46,7 +45,6 @@ pub use chain::{Chain, Files, Head, LogFile, Previous, Scan, SourcePoint, head};
 pub use event::{Header, Kind};
 pub use fault::{Fault, FileFault};
 pub use format::{Checksum, Family, Format};
-#[doc(hidden)]
 pub use gtid::encode_gtids;
 pub use gtid::{Gtid, previous_gtids};
 pub use mariadb::{MariaGtid, MariaPosition};

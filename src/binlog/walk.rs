@@ -440,11 +440,9 @@ pub struct Event {
 
 impl Event {
     /// So many of its first bytes are enough for [`Event::of_start`].
-    #[doc(hidden)]
     pub const START: usize = 68 << 10;
 
     /// Reads an event of a transaction, or a rotate event, from its first bytes. The error says why it is malformed.
-    #[doc(hidden)]
     pub fn of_start(format: &Format, len: u32, start: Vec<u8>) -> Result<Self, String> {
         let mut walk = Walk { format: Some(format.clone()), ..Walk::of_share(len.into()) };
         walk.window.fill(0, start);

@@ -1,6 +1,6 @@
 //! `conclave explain`.
 
-use conclave_core::decide::check;
+use conclave_core::decide::rules::server::check;
 
 use super::{
     Done, Failure, Output,

@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal, stdin};
 
-use conclave_core::decide::protection::Reason as Cause;
+use conclave_core::decide::rules::status::protection::Reason as Cause;
 use conclave_core::model::routine::Kind;
 
 use super::{

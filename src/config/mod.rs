@@ -21,7 +21,6 @@ mod reference_tests;
 pub(crate) mod setting;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod witness;
 
 use std::{fmt, io, path::Path};

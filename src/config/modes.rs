@@ -1,7 +1,13 @@
 //! Says which modes some servers allow, and which changes each mode needs. The findings come from the managers' table of checks.
 
 use conclave_core::{
-    decide::{View, assess, check::Finding, mariadb},
+    decide::{
+        View,
+        rules::{
+            server::{check::Finding, mariadb},
+            status::assess,
+        },
+    },
     model::{ClusterName, Family, Guarantee, Mode, ServerFacts, Setting, Syntax},
 };
 use serde::Serialize;

@@ -161,7 +161,6 @@ impl Knowledge<'_> {
 
     /// Whether a check should wait before it fails. A short time without a majority is no evidence against a server, and a
     /// failed check makes a load balancer close that server's sessions.
-    #[doc(hidden)]
     pub fn is_premature(&self, failure: Failure) -> bool {
         let limit = match self.cut_off {
             CutOff::StopAfter(limit) => limit,

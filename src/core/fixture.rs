@@ -173,7 +173,7 @@ impl Group {
 
     /// Opens an attempt with the steps that tick would plan.
     pub fn open(&mut self) -> Reply {
-        let steps = crate::decide::stage::freeze(self.cluster());
+        let steps = crate::decide::rules::failover::stage::freeze(self.cluster());
         let expected = self.cluster().epoch;
         let opening = Box::new(opening(expected));
         self.apply(Command::OpenAttempt { cluster: "app1".into(), expected, opening, steps })
@@ -214,7 +214,7 @@ impl Group {
     /// Elects db2, which has everything to apply.
     pub fn elect(&mut self) {
         let election = election();
-        let steps = crate::decide::stage::recover(&election, &GtidSet::empty());
+        let steps = crate::decide::rules::failover::stage::recover(&election, &GtidSet::empty());
         let reply = self.apply(Command::Elect {
             cluster: "app1".into(),
             epoch: Epoch(1),
@@ -236,7 +236,8 @@ impl Group {
     pub fn pass(&mut self) {
         self.meet("apply", &run(1, 9));
         let view = ClusterView::default();
-        let steps = crate::decide::stage::promote(self.cluster(), &view, &election());
+        let steps =
+            crate::decide::rules::failover::stage::promote(self.cluster(), &view, &election());
         let reply = self.apply(Command::PassPointOfNoReturn {
             cluster: "app1".into(),
             epoch: Epoch(1),
@@ -268,7 +269,8 @@ impl Group {
         let mut group = Self::adopted();
         group.open();
         group.meet("stop_receiver", &run(1, 9));
-        let steps = crate::decide::stage::undo(group.cluster(), group.attempt(), "");
+        let steps =
+            crate::decide::rules::failover::stage::undo(group.cluster(), group.attempt(), "");
         let reply = group.apply(undo(steps));
         assert!(matches!(reply, Reply::Opened { .. }), "{reply}");
         group

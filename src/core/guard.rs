@@ -183,7 +183,6 @@ impl Keeper {
 
     /// A deed begins. [`Keeper::has_closed`] must be stored before the deed changes the server: a guard that dies in between
     /// would otherwise leave a read-only primary that the managers do not make writable again.
-    #[doc(hidden)]
     pub fn begin(&mut self, deed: Deed) {
         self.is_closing = self.was_open && deed == Deed::Close;
     }

@@ -16,6 +16,3 @@ pub mod observe;
 pub mod ports;
 pub mod state;
 pub mod step;
-
-#[doc(inline)]
-pub use self::decide::newcomer;

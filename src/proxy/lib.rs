@@ -7,8 +7,6 @@
 //!
 //! This crate serves the `conclave` program. Its items may change in any release.
 
-#![doc(hidden)]
-
 mod accept;
 mod backend;
 pub mod beacon;

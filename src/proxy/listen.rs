@@ -37,7 +37,6 @@ const PAUSE: Duration = Duration::from_millis(20);
 const LAST: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum StartError {
     #[error("cannot listen on {0}: {1}; choose another address, or stop the program that uses it")]
     Listen(SocketAddr, io::Error),

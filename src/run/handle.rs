@@ -4,7 +4,11 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use conclave_core::{
     balancer::CutOff,
-    decide::{ClusterView, OperatorRequest, awaits_probes, harden::Admission, view::place},
+    decide::{
+        ClusterView, OperatorRequest,
+        rules::{failover::request::awaits_probes, server::harden::Admission},
+        view::place,
+    },
     model::{ClusterName, Epoch, Mono, ProxyReport, Refusal, ServerName, Term},
     ports::{Clock, ProposeError, Trouble},
     state::{Command, GroupState, Reply, Word},

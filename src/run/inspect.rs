@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use conclave_core::{
-    decide::{ClusterView, errant, view::place},
+    decide::{ClusterView, rules::server::errant, view::place},
     model::{
         AuditKind, ClusterName, DataReport, GtidSet, HostFault, HostReport, Micros, Mono,
         OptionalCheck, ServerName,

@@ -8,7 +8,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{self, Move, StepOrder, View, handover},
+    decide::{self, Move, StepOrder, View, rules::failover::handover},
     model::{ClusterName, ManagerId, Micros, Mono, StepId, StepKind, StepOutcome, Term},
     observe::change::{self, Due},
     ports::{Clock, Mysql, Place, PortError, Ports, ProposeError},
@@ -347,7 +347,8 @@ impl Loop {
         self.live.asks_host(&place, began);
         let (world, live, node) = (self.world.clone(), self.live.clone(), self.node.clone());
         self.tasks.spawn(async move {
-            let asking = world.remote().process(&place, began.plus(decide::HOST_DEADLINE));
+            let asking =
+                world.remote().process(&place, began.plus(decide::rules::failover::tail::DEADLINE));
             let answer = contain::future(Box::pin(asking)).await;
             let (cluster, server) = (&place.cluster, &place.server.name);
             tracing::debug!(%cluster, %server, "the host has answered: {:?}", answer.as_ref().ok());

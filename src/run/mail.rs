@@ -1,7 +1,7 @@
 //! What do a mail and `report_script` say of a failover? MHA's words first, then our report.
 
 use conclave_core::{
-    decide::stage,
+    decide::rules::failover::stage,
     model::{HookCall, ServerName},
     ports::HookOrder,
     state::GroupState,

@@ -3,7 +3,7 @@
 use std::{pin::pin, time::Duration};
 
 use conclave_core::{
-    decide::suspect::Ping,
+    decide::rules::detection::suspect::Ping,
     model::{ClusterName, MhaHook, MhaScript, Millis, Mono, PingType, Policy, ServerName},
     observe::schedule::{Line, Pause, Pings, between_reports, durations::REPORT},
     ports::{Clock, Place},

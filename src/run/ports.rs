@@ -8,7 +8,7 @@ use conclave_core::model::{
     rewind::{Miss, Tail},
 };
 use conclave_core::{
-    decide::may_leave_clients_hanging,
+    decide::rules::routing::vip_placement::may_leave_clients_hanging,
     model::{Amount, ClusterName, Endpoint, GtidSet, Mono, ProxyReport, Rejection, StepId, Token},
     ports::{
         Clock, Consensus, Destinations, Place, PortError, Ports, ProposeError, Publisher,

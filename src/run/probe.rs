@@ -68,7 +68,6 @@ pub struct Supervisor {
     /// How often it probes.
     pub pace: Pace,
     /// The binlog witnesses.
-    #[doc(hidden)]
     pub witnesses: crate::adapters::witness::WitnessPort,
 }
 

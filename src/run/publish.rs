@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use conclave_core::{
-    decide::listing,
+    decide::rules::routing::listing,
     model::{
         ClusterName, Comparison, Destination, PublishError, PublishOrder, PublisherStatus, Term,
         Token,

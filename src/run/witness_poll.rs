@@ -2,8 +2,8 @@
 
 use conclave_core::{
     decide::{
+        rules::server::witness::report::{candidates, executed_by_all},
         view::{WitnessProbe, place},
-        witness::{candidates, executed_by_all},
     },
     model::{ClusterName, ServerName},
     ports::Clock,

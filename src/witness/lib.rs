@@ -5,7 +5,6 @@
 //!
 //! This crate serves the `conclave` program. Its items may change in any release.
 
-#![doc(hidden)]
 // The witness measures silence and the age of files. No decision about safety depends on a clock.
 #![allow(clippy::disallowed_methods)]
 

@@ -130,7 +130,7 @@ fn printable(statement: &str) -> String {
         .into_iter()
         .filter_map(|word| Some(upper.find(word)? + word.len()))
         .min()
-        .filter(|_| !conclave_core::decide::errant::is_inert_on_mariadb(statement));
+        .filter(|_| !conclave_core::decide::rules::server::errant::is_inert_on_mariadb(statement));
     let shown =
         secret.map_or_else(|| statement.to_owned(), |end| format!("{} ***", &statement[..end]));
     let mut line: String =
@@ -319,7 +319,7 @@ mod tests {
             statements,
             ["flush privileges", "ANALYZE UPDATE w SET n = 1", "Update_rows_v1 on app.w"]
         );
-        let is_inert = conclave_core::decide::errant::is_inert_on_mariadb;
+        let is_inert = conclave_core::decide::rules::server::errant::is_inert_on_mariadb;
         assert!(is_inert(statements[0]) && !is_inert(statements[1]));
     }
 

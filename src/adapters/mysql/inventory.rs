@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{
-    decide::errant,
+    decide::rules::server::errant,
     model::{GtidSet, Inventory, Mono, NontransactionalTables},
     ports::{Place, PortError},
 };
@@ -43,7 +43,6 @@ impl MysqlPort {
     ///
     /// # Errors
     /// The server did not answer in time.
-    #[doc(hidden)]
     pub async fn nontransactional_tables(
         &self,
         place: &Place,

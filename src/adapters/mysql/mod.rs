@@ -68,7 +68,6 @@ pub use neighbours::{Neighbours, Registration};
 pub use newcomer::CloneProgress;
 pub use ping::{PingOutcome, Pinger};
 pub(crate) use read::{Poll, Sight};
-#[doc(hidden)]
 pub use rehearsal::{Denials, Rehearsed};
 pub(crate) use routine::{Passwords, create_account, grant_all};
 pub use sentry::{MhaLock, Sentry};

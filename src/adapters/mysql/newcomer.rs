@@ -2,8 +2,8 @@
 //! **Source:** MySQL manual, "Monitoring Cloning Operations" and "Stopping a Cloning Operation".
 
 use conclave_core::{
+    decide::rules::repair::newcomer::{LastClone, Newcomer},
     model::Mono,
-    newcomer::{LastClone, Newcomer},
     ports::{Mysql, Place, PortError},
 };
 use mysql_async::Row;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::readiness::is_like,
+    decide::rules::server::readiness::is_like,
     model::{Account, LoginFault, Micros, Mono, Password, Rehearsal},
     ports::{Clock, Place, PortError},
 };
@@ -48,7 +48,6 @@ enum Refusal {
 
 /// The last failed login of each account. Quick repeats could lock the account, or make the server delay its logins.
 #[derive(Default)]
-#[doc(hidden)]
 pub struct Denials(BTreeMap<String, Denial>);
 
 struct Denial {
@@ -69,7 +68,6 @@ impl Denials {
 
 /// The end of a rehearsal.
 #[derive(Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Rehearsed {
     Done(Rehearsal),
     /// The server has no free connection, which the audit of blockages reports.
@@ -83,7 +81,6 @@ impl MysqlPort {
     ///
     /// # Errors
     /// The managers' account got no working connection.
-    #[doc(hidden)]
     pub async fn rehearse(
         &self,
         place: &Place,

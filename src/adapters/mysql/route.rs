@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use conclave_core::{
-    decide::readiness::is_like,
+    decide::rules::server::readiness::is_like,
     model::{Mono, RouteLogin, RouteTrial, Unproved},
     ports::Place,
 };

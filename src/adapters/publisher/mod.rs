@@ -87,7 +87,6 @@ impl PublisherPort {
     }
 
     /// Whether the destination refuses this manager's secret. It changes nothing.
-    #[doc(hidden)]
     pub async fn is_denied(&self, order: &PublishOrder, deadline: Mono) -> bool {
         let error = if let PublisherKind::Proxysql(groups) = &order.destination.publisher.kind {
             let call = &self.call(order, deadline);
@@ -100,7 +99,6 @@ impl PublisherPort {
 
     /// Names a server whose address a successful write leaves out. A reader in DNS counts, because DNS could not follow
     /// a failover to it.
-    #[doc(hidden)]
     pub async fn omission(&self, order: &PublishOrder) -> Option<PublishError> {
         let (listing, kind) = (&order.listing, &order.destination.publisher.kind);
         let mut servers = Vec::new();

@@ -1,7 +1,7 @@
 //! The files that `conclave cluster harden` puts on a database host, and their removal.
 
 use conclave_core::{
-    decide::requirement::Remedy,
+    decide::rules::server::check::Remedy,
     model::{Boot, Mono, Token},
     ports::{Place, PortError},
 };

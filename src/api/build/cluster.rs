@@ -2,10 +2,16 @@
 
 use conclave_core::{
     decide::{
-        ClusterView, View, check,
-        headline::{self as top, Assessment},
-        note,
-        protection::Signs,
+        ClusterView, View,
+        case::Case,
+        rules::{
+            server::check,
+            status::{
+                headline::{self as top, Assessment},
+                note,
+                protection::Signs,
+            },
+        },
     },
     model::{Attempt, ClusterName, Mono, Note, Problem, Route, Tally},
     state::ClusterState,
@@ -31,13 +37,14 @@ pub(super) fn document(
     let cluster = view.group.clusters.get(name)?;
     let nothing_seen = ClusterView::default();
     let seen = view.clusters.get(name).unwrap_or(&nothing_seen);
-    let left_ms = conclave_core::decide::interval::left_ms(view, cluster);
+    let left_ms = conclave_core::decide::rules::failover::interval::left_ms(view, cluster);
     let primary = cluster.primary();
     let primary_term_acks = cluster.primary_term().map_or(0, |primary_term| primary_term.acks);
     let step = |record| sentence::live_step(record, seen, view.now);
     let publishers = publisher::documents(cluster, seen);
     let failing = publisher::failing(&publishers);
-    let checked = crate::contain::call(|| check::findings(view, name));
+    let case = Case::of(view, name);
+    let checked = crate::contain::call(|| case.map(check::findings).unwrap_or_default());
     let risks: Vec<_> =
         checked.iter().flatten().filter(|it| !it.check.stake.is_empty()).cloned().collect();
     let left = check::guarantees(cluster.definition.mode, &risks);
@@ -107,7 +114,13 @@ pub(super) fn document(
             .map(|since| view.now.since(*since).0 / 1_000_000),
         heals: cluster.definition.policy.heal,
         way_back: super::way_back::forecast(view, name),
-        awaited_audits: check::awaited_audits(view, name).iter().map(ToString::to_string).collect(),
+        awaited_audits: cluster
+            .definition
+            .servers
+            .iter()
+            .filter(|it| case.is_some_and(|case| check::awaits_audit(case, it)))
+            .map(|it| it.name.to_string())
+            .collect(),
         attempt: cluster.attempt.as_ref().map(|open| attempt(open, seen, view.now)),
         last_attempt: cluster.last_closed().map(last_attempt),
         interval_left_s: left_ms.div_ceil(1000),

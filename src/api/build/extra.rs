@@ -1,7 +1,7 @@
 //! What does a returned server have that the primary lacks, and can it have been acknowledged?
 
 use conclave_core::{
-    decide::rejoin::Plan,
+    decide::rules::repair::rejoin::Plan,
     model::{Attempt, Doubt, ServerName},
     state::{ClusterState, Standing},
 };

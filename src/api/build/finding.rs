@@ -1,7 +1,7 @@
 //! The findings of the table of checks, for status and for `conclave check replication`.
 
 use conclave_core::{
-    decide::check::{Effect, Finding},
+    decide::rules::server::check::{Effect, Finding},
     model::ServerName,
 };
 

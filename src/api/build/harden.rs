@@ -2,9 +2,11 @@
 
 use conclave_core::{
     decide::{
-        View, harden,
-        harden::Hardening,
-        requirement::{Need, Remedy},
+        View,
+        rules::server::{
+            check::{Need, Remedy},
+            harden::{self, Hardening},
+        },
         view::FRESH,
     },
     model::{ClusterName, ServerDefinition, ServerFacts, Setting, Syntax},

@@ -1,6 +1,6 @@
-//! Puts the answer of [`conclave_core::decide::headline`] into the status document.
+//! Puts the answer of [`conclave_core::decide::rules::status::headline`] into the status document.
 
-use conclave_core::decide::headline as rule;
+use conclave_core::decide::rules::status::headline as rule;
 
 use crate::{
     api::document::{Headline, Situation},

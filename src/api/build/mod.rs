@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use conclave_core::{
     decide::{
         View,
-        forecast::{DryRun, Forecast},
+        rules::status::forecast::{DryRun, Forecast},
     },
     model::{ClusterName, Ranked, Refusal},
     state::{ClusterState, GroupState},

@@ -1,9 +1,9 @@
-//! Puts the answer of [`conclave_core::decide::protection`] into the status document, with a sentence.
+//! Puts the answer of [`conclave_core::decide::rules::status::protection`] into the status document, with a sentence.
 
 use conclave_core::{
-    decide::{
-        check,
-        protection::{Outcome, Reason, Signs},
+    decide::rules::{
+        server::check,
+        status::protection::{Outcome, Reason, Signs},
     },
     model::{Guarantee, Note},
 };

@@ -1,7 +1,7 @@
 //! The documents of a routine.
 
 use conclave_core::{
-    decide::{View, routine::waits_for},
+    decide::{View, rules::repair::routine::waits_for},
     model::{
         ClusterName,
         routine::{Ending, Item, Routine},

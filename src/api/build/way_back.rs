@@ -3,7 +3,7 @@
 use conclave_core::{
     decide::{
         View,
-        rewind::{self, Way},
+        rules::repair::rewind::{self, Way},
     },
     model::{
         Attempt, ClusterName,

@@ -3,7 +3,7 @@
 use conclave_core::{
     decide::{
         View,
-        witness::{self, Report, Role},
+        rules::server::witness::report::{self as witness, Report, Role},
     },
     model::ClusterName,
 };

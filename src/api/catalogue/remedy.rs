@@ -4,7 +4,7 @@
 use conclave_core::{
     decide::{
         View,
-        remedy::{self, fill},
+        rules::status::remedy::{self, fill},
     },
     model::{ClusterDefinition, ClusterName, Mode, Note, Problem, Refusal},
 };
@@ -61,7 +61,7 @@ fn in_this_setup(definition: &ClusterDefinition, problem: &Problem) -> Option<&'
     }
     let Problem::Former { server } = problem else { return None };
     let server = definition.server(server)?;
-    Some(match conclave_core::decide::rejoin::can_start(server) {
+    Some(match conclave_core::decide::rules::server::member::can_start(server) {
         true => "Run `conclave rejoin CLUSTER SERVER`. It also starts mysqld if that is stopped.",
         false => {
             "Start mysqld on SERVER if it is stopped, then run `conclave rejoin CLUSTER SERVER`."

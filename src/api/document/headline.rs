@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 /// How far a cluster is protected against the failure of its primary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct ProtectionDocument {
     /// `full`, `checking`, `partial`, `at_risk`, `changing`, `unknown` or `missing`. Only `full` means "protected".
     pub level: String,
@@ -20,7 +19,6 @@ pub struct ProtectionDocument {
 
 /// The one cause that an operator must know first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct Headline {
     /// The kind of cause.
     pub situation: Situation,
@@ -36,7 +34,6 @@ pub struct Headline {
 /// The kinds of [`Headline`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Situation {
     /// The cluster has a critical problem.
     Outage,
@@ -57,7 +54,6 @@ pub enum Situation {
 
 /// The way on which a crashed primary becomes a replica again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct WayBackDocument {
     /// The server.
     pub server: String,

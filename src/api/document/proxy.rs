@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 /// One `conclave proxy`, by its newest report.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct ProxyDocument {
     /// Its name.
     pub name: String,

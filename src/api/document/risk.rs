@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 /// A premise of a guarantee that is false, or that the managers could not check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct RiskDocument {
     /// The code of the check, such as `read_only_boot`.
     pub check: String,
@@ -17,7 +16,6 @@ pub struct RiskDocument {
 
 /// A check that a server fails, or whose result is not known. A check without a finding is true.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct CheckFinding {
     /// The code of the check; `conclave explain CODE` describes it.
     pub check: String,

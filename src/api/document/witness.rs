@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 /// One binlog witness, by its newest answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct WitnessDocument {
     /// Its name.
     pub name: String,

@@ -10,7 +10,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{OperatorRequest, harden::Admission},
+    decide::{OperatorRequest, rules::server::harden::Admission},
     model::{Actor, Cause, ClusterName, Epoch, Refusal, ServerName},
     ports::ProposeError,
     state::{Command, GroupState, Reply, Word},

@@ -1,13 +1,12 @@
 //! The calls that change a cluster's definition or the standing of its servers.
 
 use conclave_core::{
-    decide::{rejoin, routine},
+    decide::rules::repair::{rejoin, routine},
     model::{
         ClusterDefinition, ClusterName, Discard, Epoch, GtidSet, Rejoin, ServerName,
         gtid::ParseError,
     },
-    state::Standing,
-    state::{Amendment, Command, GroupState, Reply},
+    state::{Amendment, Command, GroupState, Reply, Standing},
 };
 
 use super::{

@@ -1,7 +1,7 @@
 //! The call behind `conclave errant`.
 
 use conclave_core::{
-    decide::doubt,
+    decide::rules::server::doubt,
     model::{ClusterName, GtidSet},
 };
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use conclave_core::{
-    decide::harden::{self, Admission, Hardening},
+    decide::rules::server::harden::{self, Admission, Hardening},
     model::{ClusterName, StepKind},
     state::{Amendment, Command, Planned},
 };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conclave_core::{
-    decide::{abandon, identity, successor},
+    decide::rules::{detection::successor, failover::abandon, server::identity},
     model::{ClusterName, MissingRows, ServerName},
     state::{Command, GroupState},
 };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_core::{
     balancer::{CutOff, Knowledge},
-    decide::{forecast, view::place},
+    decide::{rules::status::forecast, view::place},
     model::{
         ClusterName, Millis, Proxies, ProxyAnswer, ProxyReport, Routing, ServerName, ServerTls,
     },

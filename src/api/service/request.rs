@@ -1,7 +1,7 @@
 //! Requests for a failover or a switchover, and their dry runs.
 
 use conclave_core::{
-    decide::{OperatorRequest, tasks},
+    decide::{OperatorRequest, case::Case, rules::repair::tasks},
     model::{ClusterName, Millis, Refusal, ServerName, Switchover},
     state::{Command, GroupState},
 };
@@ -125,7 +125,10 @@ impl<D: ManagerHandle> Service<D> {
         if self.handle.group().get(name).is_none_or(|cluster| cluster.primary().is_some()) {
             return Ok(None);
         }
-        let adoption = tasks::adoption_of_lost(&self.handle.snapshot_of(name).view, name);
+        let snapshot = self.handle.snapshot_of(name);
+        let case =
+            Case::of(&snapshot.view, name).ok_or_else(|| format!("there is no cluster {name}"));
+        let adoption = case.and_then(tasks::adoption_of_lost);
         adoption.map(Some).map_err(|why| no_primary(name, why))
     }
 

@@ -1,6 +1,6 @@
 //! Whether a failover would work now: the one-line answer, and the reasons behind it.
 
-use conclave_core::decide::protection::Level;
+use conclave_core::decide::rules::status::protection::Level;
 
 use super::layout::{Paint, reason, width_of, wrap};
 use crate::api::{

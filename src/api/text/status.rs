@@ -1,6 +1,6 @@
 //! The status and the list of clusters.
 
-use conclave_core::decide::protection::Level;
+use conclave_core::decide::rules::status::protection::Level;
 
 use super::{
     layout::{Paint, ago, columns, reason, wrap},

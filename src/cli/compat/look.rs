@@ -11,7 +11,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{ClusterView, View, assess as rules, view::place},
+    decide::{ClusterView, View, rules::status::assess as rules, view::place},
     model::{Actor, ClusterDefinition, Micros, ServerFacts, SshTarget, gtid},
     observe::unwatched,
     ports::{Clock, HookOrder, Mysql, Place},

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use conclave_core::{
-    decide::{View, assess, check::Effect},
+    decide::{
+        View,
+        rules::{server::check::Effect, status::assess},
+    },
     model::{ClusterDefinition, ClusterName, Mode, Mono, ServerFacts, Setting},
     observe::unwatched,
 };

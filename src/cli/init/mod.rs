@@ -280,7 +280,7 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
     let mut findings =
         Findings::new(&topology, &definition, modes::assess(&view, &definition.name));
     findings.notes.extend_from_slice(&imported.notes);
-    let notes = conclave_core::decide::note::of_definition(&definition)
+    let notes = conclave_core::decide::rules::status::note::of_definition(&definition)
         .into_iter()
         .filter(|it| !args.check && (args.proxy.is_none() || *it != Note::NoClientRoute));
     findings.notes.extend(notes.map(|it| {

@@ -27,7 +27,6 @@ pub struct Found {
     /// Account that it replicates with.
     pub replication_account: Option<String>,
     /// Its settings and tables, if they were read.
-    #[doc(hidden)]
     pub audit: conclave_core::model::Audit,
 }
 

@@ -11,7 +11,6 @@ use crate::{
 
 impl Knowledge<'_> {
     /// The servers to which a proxy sends its clients.
-    #[doc(hidden)]
     pub fn routing(&self) -> Routing {
         let Self { cluster, seen, .. } = *self;
         let (phase, writes) = self.writes();
@@ -49,7 +48,6 @@ impl Knowledge<'_> {
     }
 
     /// All servers of the cluster, with their addresses.
-    #[doc(hidden)]
     pub fn servers(&self) -> Vec<Listed> {
         self.cluster.definition.servers.iter().map(Into::into).collect()
     }

@@ -3,7 +3,7 @@
 use super::rules::repair::routine;
 use super::{
     rules::{
-        detection::{learn, reconnect, successor},
+        detection::{learn, reconnect, successor, verdict},
         failover::{
             abandon, first_commit, gate, handover, interval, mail, progress, prospect, replace,
             request, restarted_primary, stage, switchover, tail, vip_failure,
@@ -56,7 +56,6 @@ pub fn tick_clusters(view: &View) -> Vec<Move> {
 }
 
 /// The part of [`tick_clusters`] for one cluster.
-#[doc(hidden)]
 pub fn tick_one(view: &View, name: &ClusterName) -> Vec<Move> {
     let Some((case, term)) = Case::of(view, name).zip(view.term) else { return Vec::new() };
     known_to_all(view, tick_cluster(case, term))
@@ -146,7 +145,7 @@ fn ask(case: Case<'_>, primary: &ServerName, request: Option<&OperatorRequest>) 
     let may_supersede = cluster.attempt.as_ref().is_none_or(|attempt| {
         attempt.stage.point_of_no_return().is_some() || attempt.opening.cause.switchover().is_some()
     });
-    let is_wanted = cluster.attempt.as_ref().is_some_and(progress::wants_ballots);
+    let is_wanted = cluster.attempt.as_ref().is_some_and(verdict::wants_ballots);
     let is_overridden =
         seen.request.as_ref().is_some_and(|request| request::superseding(case, request).is_some());
     let pause =

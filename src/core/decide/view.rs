@@ -65,15 +65,12 @@ pub struct ClusterView {
     /// The newest probe of each server.
     pub observations: BTreeMap<ServerName, Observation>,
     /// The newest probe of each witness.
-    #[doc(hidden)]
     pub witnesses: BTreeMap<ServerName, WitnessProbe>,
     /// Newest audit of each server; missing: none yet.
     pub audits: BTreeMap<ServerName, Audit>,
     /// The addresses behind the host name of each server and witness. A name of this manager's own machine also has 127.0.0.1.
-    #[doc(hidden)]
     pub resolved: BTreeMap<ServerName, BTreeSet<IpAddr>>,
     /// The recent changes of replication accounts, which those audits may not show yet.
-    #[doc(hidden)]
     pub account_changes: crate::model::AccountChanges,
     /// Whether each server still receives from the primary, as this manager judges.
     pub hearing: BTreeMap<ServerName, Hearing>,
@@ -86,24 +83,18 @@ pub struct ClusterView {
     /// The transactions that this manager has seen committed on the primary.
     pub committed: GtidSet,
     /// The transactions of each replica and witness that the running primary was seen to lack. No set is empty.
-    #[doc(hidden)]
     pub surplus: BTreeMap<ServerName, GtidSet>,
     /// The transactions of other origins that an operator has removed from the running primary's history.
-    #[doc(hidden)]
     pub dropped: GtidSet,
     /// On MariaDB: the transactions that two witnesses of this primary were seen to hold. Their commits need no further copy.
-    #[doc(hidden)]
     pub paired: GtidSet,
     /// The changes by a person that this manager has seen and that are not on record yet, each with its time.
-    #[doc(hidden)]
     pub interferences: BTreeMap<ServerName, (crate::model::Interference, Mono)>,
     /// The servers whose applier this manager has seen fail, each with [`crate::model::RowsDoubt::errors`] at that time. The
     /// error is on record once that number differs.
-    #[doc(hidden)]
     pub applier_errors: BTreeMap<ServerName, u32>,
     /// The epoch and the presence of an attempt at the last probe, and since when this manager has seen them so. An older probe
     /// may show the roles from before a failover.
-    #[doc(hidden)]
     pub stage: Option<((crate::model::Epoch, bool), Mono)>,
     /// The last answer of each server whose newest probe has failed.
     pub last_answers: BTreeMap<ServerName, ServerFacts>,
@@ -116,7 +107,6 @@ pub struct ClusterView {
     /// Since when each server was not seen to acknowledge the primary's commits.
     pub absent: BTreeMap<ServerName, Mono>,
     /// Since when each replica has not been seen replicating closely enough for readers.
-    #[doc(hidden)]
     pub stale_since: BTreeMap<ServerName, Mono>,
     /// Since when sessions wait on the primary while nothing is committed.
     pub stuck: Option<Mono>,
@@ -154,34 +144,27 @@ pub struct ClusterView {
     /// The servers that would be writable after a restart, according to their last probe.
     pub start_open: BTreeSet<ServerName>,
     /// The fenced servers whose unit an operator, a package or a boot has tried to start.
-    #[doc(hidden)]
     pub skipped_starts: BTreeSet<ServerName>,
     /// When this manager last saw the primary writable.
     pub seen_writable: Option<Mono>,
     /// The start time of its mysqld then.
-    #[doc(hidden)]
     pub writable_start: Option<u64>,
     /// Names a manager outside this group that holds MHA's lock on the primary, or MHA's failover lock on another
     /// server, as of the last successful check.
     pub rival: Option<String>,
     /// The holder of MHA's lock on the primary is a manager of another Conclave group.
-    #[doc(hidden)]
     pub is_rival_a_group: bool,
     /// A server has the marker of a later group, which has taken the cluster over.
-    #[doc(hidden)]
     pub is_taken_over: bool,
     /// This manager has not checked that lock since its start, since it got the cluster, or since it reached no server.
-    #[doc(hidden)]
     pub awaits_lock_check: bool,
     /// The UUID of the server that answers at each VIP, or why no server answers; missing: not probed.
     pub vips: BTreeMap<String, Result<String, String>>,
     /// The earlier probes of each VIP. A step that may move a VIP empties `vips`, and leaves these.
-    #[doc(hidden)]
     pub vip_histories: BTreeMap<String, crate::model::VipHistory>,
     /// The leader's comparisons of each publisher's destination; missing: not compared yet.
     pub publishers: BTreeMap<String, PublisherStatus>,
     /// The proxies that report to this manager.
-    #[doc(hidden)]
     pub proxies: crate::model::Proxies,
     /// When each server's host was checked for the prerequisites of binlog recovery, and which are absent; missing: not
     /// checked yet.
@@ -212,7 +195,6 @@ pub struct ClusterView {
 
 /// One manager's probe of one witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct WitnessProbe {
     /// When the probe began.
     pub at: Mono,
@@ -327,22 +309,16 @@ pub struct StepOptions {
     /// The tool that rebuilds the server.
     pub copier: crate::model::Copier,
     /// Whether a copy may overwrite the server's data.
-    #[doc(hidden)]
     pub old_data: crate::model::OldData,
     /// The size of the donor's tables, if an audit has added them up.
-    #[doc(hidden)]
     pub donor_bytes: Option<u64>,
     /// The server's files and a copy may have begun to change places.
-    #[doc(hidden)]
     pub may_be_swapped: bool,
     /// A rebuild hook has begun on the server, and has not succeeded.
-    #[doc(hidden)]
     pub has_run_hook: bool,
     /// The failover that has replaced the server as the primary, for its demotion and its examination.
-    #[doc(hidden)]
     pub succession: Option<Box<crate::model::rewind::Succession>>,
     /// See [`crate::model::Traits::waits_since`].
-    #[doc(hidden)]
     pub waits_since: Option<u64>,
     /// The identity that a cut of the binlog gives to the server.
     pub next_identity: Option<String>,
@@ -382,7 +358,6 @@ pub struct StepOptions {
     /// The donor of a rebuild has only transactional tables, by an audit or by an operator's word.
     pub is_donor_transactional: bool,
     /// The server's GTIDs say nothing about its rows, so only a completed clone ends its rebuild.
-    #[doc(hidden)]
     pub needs_copy: bool,
     /// The server may be promoted, and replicas would wait while it searches its large binary log file.
     pub rotates_log: bool,
@@ -391,13 +366,10 @@ pub struct StepOptions {
     /// An operator has drained this member.
     pub is_drained: bool,
     /// The cluster's witnesses.
-    #[doc(hidden)]
     pub witnesses: BTreeMap<ServerName, WitnessDefinition>,
     /// The order of a step on a witness.
-    #[doc(hidden)]
     pub command: Option<Box<WitnessCommand>>,
     /// The witness from which this run of a binlog recovery fetches.
-    #[doc(hidden)]
     pub holder: Option<ServerName>,
 }
 
@@ -513,7 +485,6 @@ impl ClusterView {
     }
 
     /// Whether a server's accounts have changed since the last audit of its setup began, or its XA transactions need another look.
-    #[doc(hidden)]
     pub fn is_setup_outdated(&self, server: &ServerName) -> bool {
         let setup = self.audits.get(server).and_then(|it| it.setup.as_ref());
         setup.is_some_and(|(began, own)| {
@@ -533,7 +504,6 @@ impl ClusterView {
     }
 
     /// A witness's answer to a recent probe.
-    #[doc(hidden)]
     pub fn witness(&self, name: &ServerName, now: Mono) -> Option<&WitnessFacts> {
         self.witnesses.get(name).filter(|it| now.since(it.at) <= FRESH)?.seen.as_ref().ok()
     }
@@ -640,7 +610,6 @@ impl ClusterView {
     }
 
     /// Records the audit of a server's fence agent. Returns whether it differs from the last one.
-    #[doc(hidden)]
     pub fn audit_power(&mut self, server: &ServerName, audit: PowerAudit, now: Mono) -> bool {
         // Management controllers often miss one request, and that must not move the leadership.
         let was_usable = self
@@ -667,7 +636,6 @@ impl ClusterView {
 impl View {
     /// Whether a failover or a switchover may have changed the server since its newest probe began. A new probe follows within a
     /// moment, and status draws no conclusion from the old one.
-    #[doc(hidden)]
     pub fn predates_change(
         &self,
         (cluster, seen): (&ClusterState, &ClusterView),

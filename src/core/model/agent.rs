@@ -50,7 +50,6 @@ impl Agent {
     }
 
     /// Whether it is one of VMware's fence agents.
-    #[doc(hidden)]
     pub fn is_for_vmware(&self) -> bool {
         matches!(
             self.name.as_str(),
@@ -59,7 +58,6 @@ impl Agent {
     }
 
     /// The provider and the name of an OCF agent. A name without a provider is one of `resource-agents`.
-    #[doc(hidden)]
     pub fn ocf_name(&self) -> (&str, &str) {
         let name = self.name.strip_prefix("ocf:").unwrap_or(&self.name);
         name.split_once(':').unwrap_or(("heartbeat", name))
@@ -193,7 +191,6 @@ fn is_word(text: &str) -> bool {
 
 /// A host's power, as its fence agent reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Power {
     On,
     Off,
@@ -201,7 +198,6 @@ pub enum Power {
 
 /// Whether a fence agent's "off" can be believed. An agent that points at a stopped or missing machine always says "off".
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum AgentTrust {
     /// The agent has not reported the host as on to this manager.
     Unproved,
@@ -215,7 +211,6 @@ pub enum AgentTrust {
 
 /// One manager's checks of one server's fence agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct PowerAudit {
     pub agent: Agent,
     pub trust: AgentTrust,

@@ -169,7 +169,6 @@ pub struct Setup {
     /// Privileges that the managers' account needs and lacks, as `GRANT` names them.
     pub lacking: BTreeSet<String>,
     /// The privileges for a copy that it lacks.
-    #[doc(hidden)]
     pub lacking_for_copy: BTreeSet<String>,
     /// The cluster's replication accounts; `None` if the managers may not read them.
     pub accounts: Option<Vec<Account>>,
@@ -208,8 +207,6 @@ pub struct Setup {
 
 /// The result of trying the logins and privileges that a failover needs on a server, over new connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-#[doc(hidden)]
 pub struct Rehearsal {
     /// Why the managers' account gets no new connection, although open connections work.
     pub refusal: Option<String>,
@@ -292,7 +289,6 @@ pub struct HostReport {
     /// The servers to which the host's last try to connect had no result.
     pub undecided: BTreeSet<ServerName>,
     /// The last try of the route to each other server and each witness. The two sets above follow from it.
-    #[doc(hidden)]
     pub routes: BTreeMap<ServerName, RouteTrial>,
     /// The global addresses of the host's interfaces.
     pub addresses: BTreeSet<IpAddr>,
@@ -303,37 +299,27 @@ pub struct HostReport {
     /// The epoch of the highest fencing token that the host has stored for the cluster.
     pub token_epoch: super::Epoch,
     /// The size of its InnoDB tables; `None`: the audit has not added them up.
-    #[doc(hidden)]
     pub data_bytes: Option<u64>,
     /// The free space beside them.
-    #[doc(hidden)]
     pub free_bytes: Option<u64>,
     /// How systemd would have to start its mysqld.
-    #[doc(hidden)]
     pub launch: Option<super::Launch>,
     /// unattended-upgrades would upgrade its package.
-    #[doc(hidden)]
     pub updates_itself: bool,
     /// It is a clone, and refuses the login in `/etc/mysql/debian.cnf`.
-    #[doc(hidden)]
     pub refuses_maintenance: bool,
     /// Its unit would not wait for the managers after a crash.
-    #[doc(hidden)]
     pub lacks_delay: bool,
     /// The host lacks a program for a copy with `mariadb-backup`.
-    #[doc(hidden)]
     pub lacks_backup_tool: bool,
     /// The number and the bytes of the folders in `DATA_DIR.extra` that are older than a week.
-    #[doc(hidden)]
     pub old_saves: Option<(u64, u64)>,
     /// The files that rebuilds have left.
-    #[doc(hidden)]
     pub kept_data: Vec<super::KeptData>,
 }
 
 impl HostReport {
     /// Replaces the results of the routes.
-    #[doc(hidden)]
     pub fn set_routes(&mut self, routes: BTreeMap<ServerName, RouteTrial>) {
         let peers = |is_wanted: fn(&RouteTrial) -> bool| {
             routes.iter().filter(|(_, it)| is_wanted(it)).map(|(peer, _)| peer.clone()).collect()
@@ -346,7 +332,6 @@ impl HostReport {
 
 /// The part of an audit that may take long on a large server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct DataReport {
     /// See [`Traits::tables`]. `None`: the managers' account does not see every table.
     pub tables: Option<NontransactionalTables>,
@@ -382,13 +367,10 @@ pub struct Audit {
     /// The newest rehearsal. Only the leader makes one.
     pub rehearsal: Rehearsal,
     /// When that rehearsal began.
-    #[doc(hidden)]
     pub rehearsed_at: Mono,
     /// The checks of the server's fence agent.
-    #[doc(hidden)]
     pub power: Option<super::PowerAudit>,
     /// When the audits began under the present configuration.
-    #[doc(hidden)]
     pub begun_at: Mono,
     /// Each audit whose newest run has failed: the start of the first failed run, the time up to the last one, and the error.
     failures: BTreeMap<AuditKind, (Mono, Micros, String)>,
@@ -433,7 +415,6 @@ impl Audit {
     }
 
     /// Takes the setup that was asked for at `began`, unless a newer one is known.
-    #[doc(hidden)]
     pub fn record_setup(&mut self, began: Mono, mut setup: Setup) {
         let before = self.setup.as_ref();
         if before.is_some_and(|(other, _)| *other > began) {
@@ -447,13 +428,11 @@ impl Audit {
         self.succeed(AuditKind::Setup);
     }
 
-    #[doc(hidden)]
     pub fn succeed(&mut self, kind: AuditKind) {
         self.failures.remove(&kind);
     }
 
     /// Notes a failed audit of a server that answers its probes.
-    #[doc(hidden)]
     pub fn fail(&mut self, kind: AuditKind, began: Mono, why: String) {
         if kind == AuditKind::Setup {
             self.unread = Some(why.clone());
@@ -463,13 +442,11 @@ impl Audit {
     }
 
     /// Notes a failed audit that is not repeated.
-    #[doc(hidden)]
     pub fn give_up(&mut self, kind: AuditKind, why: String) {
         self.failures.insert(kind, (Mono::default(), Micros::MAX, why));
     }
 
     /// The newest error of a failing audit, and whether the audit has failed for longer than its patience.
-    #[doc(hidden)]
     pub fn failure(&self, kind: AuditKind) -> Option<(&str, bool)> {
         self.failures.get(&kind).map(|(_, span, why)| (why.as_str(), *span >= kind.patience()))
     }
@@ -508,7 +485,6 @@ impl Audit {
 }
 
 /// Entries of [`Setup::variables`] that are no system variables.
-#[doc(hidden)]
 impl Setup {
     /// Whether a MariaDB server has restarted since this audit.
     pub(crate) fn is_of_earlier_start(&self, facts: &super::ServerFacts) -> bool {
@@ -518,12 +494,9 @@ impl Setup {
     pub const HIGH_BINLOG_NUMBER: &str = "binlog file number above 990000";
     pub const REDO_LOG: &str = "Innodb_redo_log_enabled";
     /// The end of the server's TLS certificate, as the server words it.
-    #[doc(hidden)]
     pub const CERTIFICATE_END: &str = "Ssl_server_not_after";
     /// The days until then, if they are at most [`Self::CERTIFICATE_NOTICE`]; zero: the certificate has expired.
-    #[doc(hidden)]
     pub const CERTIFICATE_DAYS: &str = "days left of the certificate";
-    #[doc(hidden)]
     pub const CERTIFICATE_NOTICE: u64 = 30;
     pub const NAMED_ZONES: &str = "the list of named time zones";
 }

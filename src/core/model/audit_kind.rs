@@ -4,7 +4,6 @@ use super::Micros;
 
 /// One of the audits that a manager repeats on each server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[doc(hidden)]
 pub enum AuditKind {
     /// Locks and hanging commits.
     Activity,

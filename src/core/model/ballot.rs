@@ -153,7 +153,6 @@ impl Ballot {
 }
 
 /// The smallest majority of so many voters.
-#[doc(hidden)]
 pub fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
@@ -192,7 +191,6 @@ impl Tally {
     }
 
     /// The primary's own transactions that any counted manager has seen committed.
-    #[doc(hidden)]
     pub fn committed(&self) -> GtidSet {
         GtidSet::union_of(self.counted().map(|counted| &counted.ballot.committed))
     }

@@ -6,7 +6,6 @@ use super::{ClusterDefinition, Family, ServerDefinition, ServerFacts, ServerName
 
 /// The tool that copies a donor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Copier {
     /// MySQL's clone plugin.
     #[default]
@@ -69,7 +68,6 @@ impl Copier {
 
 /// The fate of the data that a copy replaces.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum OldData {
     /// It stays on the host, or there is no copy.
     #[default]
@@ -82,7 +80,6 @@ pub enum OldData {
 
 /// The files that a rebuild has left on a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct KeptData {
     /// One folder for each disk.
     pub folders: Vec<String>,
@@ -114,7 +111,6 @@ fn clones_between(donor: &ServerFacts, recipient: &ServerFacts) -> bool {
 
 /// A donor that the clone plugin would refuse.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum UnfitDonor {
     /// The donor runs `version`, and the recipient runs a release that cannot use its files.
     OtherRelease { name: ServerName, version: String, recipient: String },

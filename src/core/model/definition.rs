@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
 pub use self::key::{KeyKind, PolicyKey};
 pub use self::mode::Mode;
 pub use self::policy::{
@@ -125,7 +124,6 @@ impl BinlogServer {
 
 impl ServerDefinition {
     /// A server of which only the name and the address are known.
-    #[doc(hidden)]
     pub fn at(name: ServerName, host: &str, port: u16) -> Self {
         Self {
             name,
@@ -201,7 +199,6 @@ pub struct ClusterDefinition {
 
 impl ClusterDefinition {
     /// The accounts with which the other servers would replicate from this one; none if it is never promoted.
-    #[doc(hidden)]
     pub fn accounts_to_follow(
         &self,
         server: &ServerDefinition,
@@ -292,7 +289,6 @@ impl ClusterDefinition {
     }
 
     /// The agent that powers off this server's host in a failover. `quorum` mode needs no fence, and calls no agent.
-    #[doc(hidden)]
     pub fn fence_agent(&self, server: &ServerName) -> Option<&Agent> {
         self.policy.fence_agents.get(server).filter(|_| !self.mode.counts_acks())
     }
@@ -303,7 +299,6 @@ impl ClusterDefinition {
     }
 
     /// With `acks = 1`, the primary and two replicas allow commits without one replica. A failover needs each further acker too.
-    #[doc(hidden)]
     pub const ENOUGH_ACKERS: usize = 3;
 
     /// The servers other than `primary` that are to acknowledge its commits.

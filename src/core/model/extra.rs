@@ -1,5 +1,5 @@
 //! What a returning server has that its primary lacks: can it have been acknowledged? Values only;
-//! [`crate::decide::classify`] judges.
+//! [`crate::decide::rules::repair::classify`] judges.
 
 use serde::{Deserialize, Serialize};
 
@@ -137,7 +137,6 @@ pub struct Trail {
     /// Its error log, oldest first, as far back as it goes; `None`: it cannot be read.
     pub marks: Option<Vec<LogMark>>,
     /// The time of the last [`LogMark::TimedOut`], in seconds since 1970 by the server's clock.
-    #[doc(hidden)]
     pub timed_out_at: Option<u64>,
 }
 

@@ -76,7 +76,6 @@ impl Applier {
 
     /// Whether it has stopped at a transaction that a person may then skip. The managers repair a lost position (1872, 13124)
     /// and a repeated sequence number without a skip, and 1053 is a shutdown.
-    #[doc(hidden)]
     pub fn invites_skip(&self) -> bool {
         self.has_failed()
             && !matches!(
@@ -157,7 +156,6 @@ impl LinkOptions {
     const DELAY: &str = "DELAY";
 
     /// The `SOURCE_DELAY` of a new channel. Probes leave it out, so no server takes it from another one.
-    #[doc(hidden)]
     pub fn delay_seconds(&self) -> Option<u64> {
         self.security.get(Self::DELAY)?.parse().ok()
     }
@@ -443,28 +441,23 @@ pub struct Conditions {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub applier_ids: Vec<u64>,
     /// MariaDB: `Handler_rollback`. A row event that fails raises it.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollbacks: Option<u64>,
     /// MySQL 8: the time of the newest entry in its error log for which [`Applier::invites_skip`] holds, in microseconds since
     /// 1970. Only a poll of a replica asks for it.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applier_failed_at: Option<u64>,
     /// MariaDB: it runs with `init_rpl_role = SLAVE`, so crash recovery truncates its binary log.
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub truncates_binlog: bool,
     /// MariaDB: the source has refused the replica's position, because its binlogs of that time have expired.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub is_past_expiry: bool,
     /// MariaDB: `gtid_binlog_state` is empty beside a set `gtid_slave_pos`, although the server logs its replicated transactions.
     /// A restored backup looks like that, and its position is the one that the backup's server has had as a replica.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub looks_restored: bool,
     /// MariaDB: the binlog ends behind `gtid_slave_pos`, with transactions of an earlier `server_id`. `gtid_current_pos` omits them.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub has_stale_position: bool,
     /// [`ServerFacts::boot`] comes from a persisted value, which overrides the option files.
@@ -499,20 +492,16 @@ pub struct Conditions {
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub is_emptied: bool,
     /// The error that hides [`Self::is_emptied`].
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clone_error: Option<String>,
     /// The account may read no table, so the probe lacks the channel's options and the start-up settings.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub is_tableless: bool,
     /// The server wrote its first binary log file when `gtid_purged` last changed. No purge does that.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "super::is_no")]
     pub purged_in_first_binlog: bool,
     /// MySQL: its own transactions that are in the binlog and wait for an acknowledgement. `gtid_executed` lacks them.
     /// A probe asks only a server that takes no writes.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub committing: GtidSet,
 }
@@ -630,7 +619,6 @@ impl ServerFacts {
     }
 
     /// See [`Applier::invites_skip`].
-    #[doc(hidden)]
     pub fn invites_skip(&self) -> bool {
         self.replica.as_ref().is_some_and(|link| link.applier.invites_skip())
     }
@@ -656,7 +644,6 @@ impl ServerFacts {
     }
 
     /// Major, minor and patch version.
-    #[doc(hidden)]
     pub fn numbers(&self) -> (u32, u32, u32) {
         let mut parts = self.version.split(['.', '-']).map(|part| part.parse().unwrap_or(0));
         let mut next = || parts.next().unwrap_or(0);

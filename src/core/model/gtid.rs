@@ -287,7 +287,6 @@ impl GtidSet {
     }
 
     /// Each origin, with its intervals in rising order.
-    #[doc(hidden)]
     pub fn intervals(&self) -> impl Iterator<Item = (&Origin, &[Interval])> {
         self.origins.iter().map(|(origin, runs)| (origin, &runs[..]))
     }
@@ -346,7 +345,6 @@ impl GtidSet {
 
     /// Whether a MariaDB server with `executed` has gone on replicating after these local transactions. Its position in
     /// each of their domains is then another server's, so no replica and no source is asked for them.
-    #[doc(hidden)]
     pub fn is_overtaken_in(&self, executed: &Self) -> bool {
         self.newest().all(|(domain, server, last)| {
             executed
@@ -368,7 +366,6 @@ impl GtidSet {
 
     /// Only the transactions with one server's present `server_id`. On MySQL that includes those of an earlier `server_uuid`.
     #[must_use]
-    #[doc(hidden)]
     pub fn of_server(&self, identity: &str) -> Self {
         self.only(|origin| match origin {
             Origin::Uuid { uuid, .. } => super::identity::leads_to(uuid, identity),
@@ -378,7 +375,6 @@ impl GtidSet {
 
     /// Only the transactions that one server has numbered, also those with an earlier `server_id`.
     #[must_use]
-    #[doc(hidden)]
     pub fn of_history(&self, identity: &str) -> Self {
         let of_ids = self.only(|origin| {
             matches!(origin, Origin::Domain { server, .. }

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// One such change. A later variant outweighs an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Interference {
     /// The replica has lost its channel, as by `RESET REPLICA ALL`.
     ChannelRemoved,

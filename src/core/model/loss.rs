@@ -157,7 +157,6 @@ impl Attempt {
     }
 
     /// The choice of the candidate, unless none was made or the attempt is undone.
-    #[doc(hidden)]
     pub fn election(&self) -> Option<&Election> {
         match &self.stage {
             Stage::Recover { election } => Some(election),

@@ -9,7 +9,6 @@ use super::GtidSet;
 /// The part of a server's doubt that formats before 23 have no field for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[doc(hidden)]
 pub struct RowsDoubt {
     pub reasons: BTreeSet<MissingRows>,
     /// The reasons that a pass of `conclave verify` could not end. The leader begins no further pass for them.
@@ -22,7 +21,6 @@ pub struct RowsDoubt {
 
 /// An applier's error after which a person may have skipped a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ApplierError {
     /// See [`super::Conditions::applier_failed_at`].
     pub logged_at: Option<u64>,
@@ -39,7 +37,6 @@ impl RowsDoubt {
 /// One such reason. A rebuild, a clean pass of `conclave verify`, or `conclave server accept` clears all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[doc(hidden)]
 pub enum MissingRows {
     /// The server has committed a part of a transaction under that transaction's GTID.
     HalfStatement,

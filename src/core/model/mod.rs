@@ -8,10 +8,8 @@ mod audit_kind;
 pub mod ballot;
 pub mod blocker;
 pub mod channel;
-#[doc(hidden)]
 pub mod comparison;
 mod copier;
-#[doc(hidden)]
 pub mod crash;
 pub mod definition;
 mod durability;
@@ -22,7 +20,6 @@ pub mod facts;
 pub mod gtid;
 pub mod hook;
 pub mod id;
-#[doc(hidden)]
 pub mod identity;
 mod interference;
 mod layout;
@@ -43,13 +40,10 @@ mod receive_rate;
 pub mod record;
 pub mod rescue;
 pub mod retry;
-#[doc(hidden)]
 pub mod rewind;
 mod route_trial;
-#[doc(hidden)]
 pub mod routine;
 mod task;
-#[doc(hidden)]
 pub use task::{GtidMode, Rotation, Task};
 pub mod setting;
 pub(crate) mod sql;
@@ -65,19 +59,15 @@ mod vip_history;
 mod witness;
 
 pub(crate) use account_change::AccountChange;
-#[doc(hidden)]
 pub use account_change::AccountChanges;
 pub use agent::Agent;
-#[doc(hidden)]
 pub use agent::{AgentTrust, Power, PowerAudit};
 pub use apply_rate::ApplyRate;
 pub use audit::{
     Account, Audit, Blockage, DataReport, Duties, Event, Files, HostFault, HostReport, Lock,
     LockKind, Password, Rehearsal, Setup,
 };
-#[doc(hidden)]
 pub use audit_kind::AuditKind;
-#[doc(hidden)]
 pub use ballot::majority;
 pub use ballot::{Answer, Ballot, CountedBallot, Evidence, Hearing, Route, Tally};
 pub use blocker::{Blocker, LoginFault};
@@ -87,7 +77,6 @@ pub use definition::{
     PingType, Policy, PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget,
     StallPolicy, Vip,
 };
-#[doc(hidden)]
 pub use definition::{KeyKind, PolicyKey};
 pub use durability::{Durability, LogSync};
 pub use endpoint::{Endpoint, Publication};
@@ -101,19 +90,16 @@ pub use facts::{
 pub use gtid::{GtidSet, Interval, Logs, Origin, PositionMapping};
 pub use hook::{HookCall, HookDefinition, HookEvent, MhaHook, MhaScript};
 pub use id::{ClusterName, Epoch, FailoverId, ManagerId, Nonce, ServerName, StepId, Term, Token};
-#[doc(hidden)]
 pub use interference::Interference;
 pub use layout::Layout;
 pub use lease::{Backing, Charge, Guard, Lease};
 pub use mail::{MailDefinition, MailTls};
-#[doc(hidden)]
 pub use missing_rows::{ApplierError, MissingRows, RowsDoubt};
 pub use optional_check::OptionalCheck;
 pub use premise::{
     Assumption, Guarantee, Inventory, Launch, NontransactionalTables, Supervision, Traits,
     not_cloned,
 };
-#[doc(hidden)]
 pub use proxy::{
     Proxies, ProxyAnswer, ProxyReport, Routing, RoutingVersion, ServerTls, UserVariables, Writes,
 };
@@ -133,21 +119,17 @@ pub use record::{
 };
 pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Obstacle, Progress, Rescue, Unit};
 pub use retry::Retry;
-#[doc(hidden)]
 pub use route_trial::{ChannelTls, RouteLogin, RouteTrial, Unproved};
 pub use setting::Setting;
 pub use stopwatch::Stopwatches;
 pub use switchover::{Busy, Closing, Survey, Switchover, Work};
 pub use syntax::Syntax;
 pub use time::{Micros, Millis, Mono};
-#[doc(hidden)]
 pub use vip_history::VipHistory;
-#[doc(hidden)]
 pub use witness::{
     Holding, Ticket, WitnessChange, WitnessCommand, WitnessCopy, WitnessDefinition, WitnessDuty,
     WitnessFacts, WitnessFault, WitnessFaultKind, WitnessRefusal, WitnessSource, WitnessTask,
 };
-#[doc(hidden)]
 pub use {
     copier::{Copier, KeptData, OldData, UnfitDonor},
     orderly::OrderlyStop,
@@ -159,7 +141,6 @@ fn is_no(value: &bool) -> bool {
 }
 
 /// A number of bytes for people: `27 MB`, or `1.4 GB`.
-#[doc(hidden)]
 pub fn size(bytes: u64) -> String {
     match bytes {
         1_000_000_000.. => format!("{}.{} GB", bytes / 1_000_000_000, bytes / 100_000_000 % 10),

@@ -19,7 +19,6 @@ pub enum Actor {
 
 impl Actor {
     /// The words after "by".
-    #[doc(hidden)]
     pub fn words(&self) -> String {
         match self {
             Self::Group => "the group".into(),

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// A check that leaves traces on a server or a host, or that can be costly there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum OptionalCheck {
     /// The logins from each database host to the other servers.
     Routes,

@@ -4,7 +4,6 @@ use super::{Attempt, StepEvidence};
 
 /// The request that systemd had for the old primary's unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum OrderlyStop {
     /// mysqld is to stay down.
     Stop,
@@ -24,7 +23,6 @@ impl OrderlyStop {
 
 impl Attempt {
     /// The host keeps the finding of the fence's first run, and each later run repeats it.
-    #[doc(hidden)]
     pub fn orderly_stop(&self) -> Option<OrderlyStop> {
         let fence = self.fences().find(|step| step.target == self.old_primary)?;
         let outcomes = fence.runs.iter().filter_map(|run| run.outcome.as_ref());

@@ -8,8 +8,6 @@ use super::{Boot, GtidSet, Mode};
 
 /// One half of Conclave's promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-#[doc(hidden)]
 pub enum Guarantee {
     /// A failover loses no acknowledged write.
     NoLostWrite,
@@ -43,7 +41,6 @@ impl Guarantee {
 /// the premise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Assumption {
     /// Every server boots read-only.
     ReadOnlyBoot,
@@ -86,7 +83,6 @@ pub type NontransactionalTables = BTreeMap<String, String>;
 /// The systemd unit that runs a mysqld.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-#[doc(hidden)]
 pub enum Supervision {
     /// No service manager runs it.
     None,
@@ -117,7 +113,6 @@ impl Supervision {
 
 /// The command line of a running mysqld, and the owner of its data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Launch {
     pub user: String,
     /// The program is the first.
@@ -127,7 +122,6 @@ pub struct Launch {
 /// Evidence about one server that a failover needs after the server has died. Each field may be unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[doc(hidden)]
 pub struct Traits {
     /// Whether the server takes writes after its next start.
     pub boot: Boot,
@@ -238,7 +232,6 @@ impl Traits {
 
 /// The tables of a donor, for the proof that its copy has all rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Inventory {
     /// One table of each other engine than InnoDB, by engine. A clone copies no rows of these.
     pub others: NontransactionalTables,
@@ -248,7 +241,6 @@ pub struct Inventory {
 
 /// Why `donor` cannot be cloned while it has this table.
 /// **Source:** MySQL manual, "Clone Plugin Limitations".
-#[doc(hidden)]
 pub fn not_cloned(donor: &str, table: &str, engine: &str) -> String {
     format!(
         "table {table} on {donor} uses {engine}, and a clone copies the rows of InnoDB tables only; convert \

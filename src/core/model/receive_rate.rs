@@ -10,7 +10,6 @@ const WINDOW: Micros = Micros(8_000_000);
 
 /// The progress of one receiver since it fell behind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct ReceiveRate {
     /// The time of the last probe, and the position that the receiver had reached.
     last: Option<(Mono, LogPoint)>,

@@ -228,7 +228,6 @@ pub struct Mark {
 /// writable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[doc(hidden)]
 pub enum FirstCommit {
     /// It waits for the ackers to receive earlier transactions.
     Waits,
@@ -274,7 +273,6 @@ pub struct Attempt {
 
 impl Attempt {
     /// The failed step that was to lead the applications to the new primary. Without a writer VIP, every publisher must have failed.
-    #[doc(hidden)]
     pub fn failed_route(&self) -> Option<&StepRecord> {
         let candidate = &self.election()?.candidate;
         let steps = || self.steps.iter().filter(|it| it.target == *candidate);
@@ -328,7 +326,6 @@ impl Attempt {
     }
 
     /// The transactions of each witness that was read back as sealed, with the copy that is on record.
-    #[doc(hidden)]
     pub fn sealed(&self) -> BTreeMap<ServerName, Holding> {
         let holding = |step: &StepRecord| {
             let StepEvidence::Sealed { holding } = step.met()? else { return None };
@@ -480,13 +477,11 @@ impl Attempt {
     }
 
     /// When the new primary's first commit was seen in that state, since the attempt began.
-    #[doc(hidden)]
     pub fn first_commit(&self, state: FirstCommit) -> Option<Micros> {
         self.marks.iter().find(|mark| mark.what == state.code())?.at_us
     }
 
     /// Whether the new primary's first commit was last seen waiting for its ackers.
-    #[doc(hidden)]
     pub fn awaits_first_commit(&self) -> bool {
         self.first_commit(FirstCommit::Waits).is_some()
             && self.first_commit(FirstCommit::Acknowledged).is_none()

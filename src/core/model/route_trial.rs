@@ -21,7 +21,6 @@ pub enum RouteLogin {
 
 /// The TLS files of a channel, as paths on the replica's host. An empty path stands for none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct ChannelTls {
     pub ca: String,
     pub ca_path: String,

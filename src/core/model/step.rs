@@ -249,14 +249,12 @@ pub enum StepKind {
         account: String,
     },
     /// A step of the rewind of a crashed primary.
-    #[doc(hidden)]
     Rewind {
         /// The step.
         #[serde(flatten)]
         task: RewindTask,
     },
     /// Finds out how a mysqld with relaxed flushing has ended. The step changes nothing.
-    #[doc(hidden)]
     ExamineCrash {
         /// The process.
         relaxed: super::crash::Relaxed,
@@ -423,13 +421,11 @@ Self::ResumeReceiver =>        ("resume_receiver",  Server, 1,  &[Undo]),
     }
 
     /// Whether the step calls a fence agent.
-    #[doc(hidden)]
     pub fn powers_off(&self) -> bool {
         self.hook().is_some_and(|call| call.fence_agent.is_some())
     }
 
     /// Whether the step is a fence that runs only if the fence over SSH does not help.
-    #[doc(hidden)]
     pub fn is_fallback(&self) -> bool {
         self.shuts() || self.powers_off()
     }
@@ -555,19 +551,16 @@ pub enum StepEvidence {
         holding: Holding,
     },
     /// The state of a rewind.
-    #[doc(hidden)]
     Rewind {
         /// That state.
         rewind: Rewind,
     },
     /// The record of a failover for its old primary.
-    #[doc(hidden)]
     Succession {
         /// That record.
         succession: Box<Succession>,
     },
     /// The end of a mysqld with relaxed flushing.
-    #[doc(hidden)]
     Ended {
         /// That end.
         ending: super::crash::Ending,

@@ -4,7 +4,6 @@ use super::{Family, ServerFacts, Setting};
 
 /// How one server names its variables and its replication statements. The default is MySQL 8.4's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Syntax {
     family: Family,
     version: (u32, u32, u32),

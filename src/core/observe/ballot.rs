@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Observer, change};
 use crate::{
-    decide::{readiness, rules::server::member, view::FRESH},
+    decide::{
+        rules::server::{member, readiness},
+        view::FRESH,
+    },
     model::{
         Answer, Ballot, ClusterName, Epoch, Evidence, Hearing, ManagerId, Micros, Mono, Nonce,
         ServerName, Tally,

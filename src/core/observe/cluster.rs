@@ -13,12 +13,11 @@ use super::{
 use crate::{
     decide::{
         ClusterView,
-        ackers::Attendance,
-        hear::Tracker,
-        rules::server::{harden, member},
-        suspect::PingHistory,
+        rules::{
+            detection::{hear::Tracker, suspect::PingHistory},
+            server::{ackers::Attendance, harden, member, vouch::Vouches},
+        },
         view::{FRESH, WitnessProbe},
-        vouch::Vouches,
     },
     model::{
         AccountChange, Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId,

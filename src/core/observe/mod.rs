@@ -8,11 +8,9 @@ pub mod change;
 mod cluster;
 mod interference;
 mod leadership;
-#[doc(hidden)]
 pub mod monitor_lock;
 mod process;
 pub mod rest;
-#[doc(hidden)]
 pub mod schedule;
 mod surplus;
 #[cfg(test)]
@@ -31,7 +29,7 @@ use self::{cluster::Watch, leadership::Leadership};
 use crate::{
     decide::{
         ClusterView, OperatorRequest, StepOrder, View,
-        suspect::{Ping, PingHistory},
+        rules::detection::suspect::{Ping, PingHistory},
         view::{FRESH, WitnessProbe},
     },
     model::{
@@ -217,7 +215,6 @@ impl Observer {
 
     /// Records a probe of a witness. Returns whether it shows a change that may call for a decision, and the pause before
     /// the next probe.
-    #[doc(hidden)]
     pub fn probed_witness(
         &mut self,
         state: &ClusterState,

@@ -1,4 +1,4 @@
-//! The view of servers that no manager watches yet. A command asks [`crate::decide::assess`] about it.
+//! The view of servers that no manager watches yet. A command asks [`crate::decide::rules::status::assess`] about it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -7,7 +7,6 @@ use crate::model::{GtidSet, Ticket};
 
 /// A change that removes an obstacle to replication.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Adjustment {
     /// Raise `max_connections`.
     RaiseConnections,

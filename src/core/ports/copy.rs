@@ -6,7 +6,6 @@ use crate::model::Copier;
 
 /// `run` names one run of a step. A command does nothing with the copy of another run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum CopyCommand {
     /// Checks the room, makes a folder beside the server's files, and prints it after [`Self::INTO`].
     Prepare {

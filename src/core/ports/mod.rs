@@ -21,9 +21,7 @@ mod destination;
 mod publisher;
 mod witness;
 
-#[doc(hidden)]
 pub use self::copy::CopyCommand;
-#[doc(hidden)]
 pub use self::witness::Witnesses;
 pub use self::{
     action::Adjustment,
@@ -294,7 +292,6 @@ pub struct Done {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemoteCommand {
     /// A command of a copy.
-    #[doc(hidden)]
     Copy {
         /// The server's identity, if it is known.
         uuid: Option<String>,
@@ -399,7 +396,6 @@ pub enum RemoteCommand {
         prefix: String,
     },
     /// A command of a rewind.
-    #[doc(hidden)]
     Rewind {
         /// The server's identity.
         uuid: String,
@@ -414,7 +410,6 @@ pub enum RemoteCommand {
 
 /// The commands of a rewind on the server's host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum RewindCommand {
     /// Make the unit wait for the managers after a crash.
     DelayStart { log_bin: String },
@@ -580,7 +575,6 @@ pub trait Hooks: Send + Sync {
     ///
     /// # Errors
     /// As [`Hooks::call`].
-    #[doc(hidden)]
     fn rebuild(
         &self,
         name: &str,
@@ -645,7 +639,6 @@ pub trait Mysql: Send + Sync {
     }
 
     /// A server's enabled events; `None` if it does not tell.
-    #[doc(hidden)]
     fn enabled_events(
         &self,
         _place: &Place,
@@ -658,7 +651,6 @@ pub trait Mysql: Send + Sync {
     ///
     /// # Errors
     /// Nothing was done.
-    #[doc(hidden)]
     fn inventory(
         &self,
         place: &Place,
@@ -672,7 +664,6 @@ pub trait Mysql: Send + Sync {
     ///
     /// # Errors
     /// Nothing was done.
-    #[doc(hidden)]
     fn file_variables(
         &self,
         place: &Place,
@@ -762,7 +753,6 @@ pub trait Remote: Send + Sync {
     ///
     /// # Errors
     /// The data of both servers is unchanged.
-    #[doc(hidden)]
     fn back_up(
         &self,
         _ends: (&Place, &Place),
@@ -851,19 +841,16 @@ pub trait Ports: Send + Sync {
     }
 
     /// The binlog witnesses.
-    #[doc(hidden)]
     fn witnesses(&self) -> &impl Witnesses {
         &witness::Unsupported
     }
     /// The newest reports of the cluster's proxies, without those that have fallen silent.
-    #[doc(hidden)]
     fn proxies(&self, _cluster: &ClusterName) -> Vec<crate::model::ProxyReport> {
         Vec::new()
     }
 
     /// The marks in the error log of a running server, and in its rotated files. `None`: its host shows none. They begin with
     /// [`crate::model::LogMark::Ready`] if the files reach back to `since_ms`.
-    #[doc(hidden)]
     fn log_marks(
         &self,
         _place: &Place,
@@ -885,7 +872,6 @@ pub trait Ports: Send + Sync {
     }
 
     /// When a server's host has started, in seconds since 1970 by its own clock. `None`: the host does not answer.
-    #[doc(hidden)]
     fn booted_at(
         &self,
         _place: &Place,
@@ -898,7 +884,6 @@ pub trait Ports: Send + Sync {
     ///
     /// # Errors
     /// The files could not be read.
-    #[doc(hidden)]
     #[allow(clippy::type_complexity)]
     fn read_tail(
         &self,
@@ -914,7 +899,6 @@ pub trait Ports: Send + Sync {
     }
 
     /// The bytes that the running clone into a server has copied, and their total.
-    #[doc(hidden)]
     fn cloned(
         &self,
         _place: &Place,
@@ -927,7 +911,6 @@ pub trait Ports: Send + Sync {
     ///
     /// # Errors
     /// A part of the change may have been made.
-    #[doc(hidden)]
     fn perform(
         &self,
         _at: (&Place, Token),

@@ -83,7 +83,6 @@ impl ClusterState {
 
 impl Member {
     /// The change for which the managers have set the server aside. `None` for a server that an operator has drained.
-    #[doc(hidden)]
     pub fn set_aside_for(&self) -> Option<Interference> {
         self.aside.filter(|_| self.left_out == Some(Actor::Group))
     }

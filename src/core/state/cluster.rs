@@ -100,62 +100,48 @@ pub struct Member {
     pub proved_ms: Option<u64>,
     /// The facts for its return after a crash as the primary.
     #[serde(default, skip_serializing_if = "crate::model::rewind::WayBack::is_empty")]
-    #[doc(hidden)]
     pub way_back: crate::model::rewind::WayBack,
     /// A person's change, for which the managers leave the server alone. [`Self::left_out`] is set too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub aside: Option<crate::model::Interference>,
     /// See [`crate::model::MissingRows::HistoryReplaced`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub has_new_history: bool,
     /// The number of recorded reloads and rebuilds. It tells a follower that the leader has dealt with a change of the data.
     #[serde(default, skip_serializing_if = "is_zero")]
-    #[doc(hidden)]
     pub replacements: u32,
     /// See [`crate::model::MissingRows::Unlogged`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub has_skipped_unlogged: bool,
     /// [`Self::missing_rows`] lists the whole doubt.
     #[serde(default, skip_serializing_if = "crate::model::RowsDoubt::is_empty")]
-    #[doc(hidden)]
     pub doubt: crate::model::RowsDoubt,
     /// Its errant transactions for which a primary has committed empty ones. These have that primary's `server_id`, so
     /// replication returns them after a restore from an older backup.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
-    #[doc(hidden)]
     pub injected: GtidSet,
     /// The results of `conclave verify`.
     #[serde(default, skip_serializing_if = "Compared::is_empty")]
-    #[doc(hidden)]
     pub compared: Compared,
     /// The managers have begun to change its `server_uuid`, and its mysqld has not started with the new one yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub renewal: Option<crate::model::identity::Renewal>,
     /// The transactions of its earlier identities that were proved never acknowledged, and were discarded. Another server may
     /// still have them.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
-    #[doc(hidden)]
     pub discarded: GtidSet,
     /// The errant transactions that it has numbered under its present identity. A reader may still have them after the server
     /// has lost them.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
-    #[doc(hidden)]
     pub numbered: GtidSet,
     /// The epoch of a primary, and the start of a mysqld that ran here before this server became that primary's acker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub entrant: Option<(Epoch, u64)>,
     /// Its last mysqld that was seen with relaxed flushing, until that process flushes again or its end is examined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub relaxed: Option<crate::model::crash::Relaxed>,
     /// See [`crate::model::MissingRows::Crashed`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub has_crashed_unflushed: bool,
 }
 
@@ -188,11 +174,9 @@ pub struct ClusterState {
     /// Every defined server.
     pub members: BTreeMap<ServerName, Member>,
     /// The defined witnesses, and those that are being removed.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub witnesses: BTreeMap<ServerName, super::Witness>,
     /// The identities that members have had. Each also stands for those that have preceded it.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub identities: BTreeMap<String, super::PastIdentity>,
     /// Set while automatic failover is off.
@@ -241,11 +225,9 @@ pub struct ClusterState {
     pub routine: Option<Shared<crate::model::routine::Routine>>,
     /// The running pass of `conclave verify`, or the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub pass: Option<Shared<Pass>>,
     /// The last pass over one schema or table that has begun beside another pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub check: Option<Shared<Pass>>,
     /// Number of the next step.
     pub next_seq: u64,

@@ -418,7 +418,6 @@ pub enum Command {
         by_ms: u64,
     },
     /// Sets [`super::Member::aside`].
-    #[doc(hidden)]
     SetAside {
         /// The cluster.
         cluster: ClusterName,
@@ -430,7 +429,6 @@ pub enum Command {
         seen: Option<crate::model::Interference>,
     },
     /// Takes the primary that a person has promoted, and begins the next epoch.
-    #[doc(hidden)]
     Readopt {
         /// The cluster.
         cluster: ClusterName,
@@ -442,7 +440,6 @@ pub enum Command {
         executed: GtidSet,
     },
     /// Changes the cluster's pass of `conclave verify`.
-    #[doc(hidden)]
     Verify {
         /// The cluster.
         cluster: ClusterName,
@@ -452,7 +449,6 @@ pub enum Command {
         wall_ms: u64,
     },
     /// A server has started with the `server_uuid` that the managers have given to it.
-    #[doc(hidden)]
     RenewIdentity {
         /// The cluster.
         cluster: ClusterName,
@@ -462,7 +458,6 @@ pub enum Command {
         uuid: String,
     },
     /// Sets [`super::Member::entrant`].
-    #[doc(hidden)]
     NoteEntrant {
         /// The cluster.
         cluster: ClusterName,
@@ -474,7 +469,6 @@ pub enum Command {
         started_at: Option<u64>,
     },
     /// Adds a reason to the doubt about a server's rows.
-    #[doc(hidden)]
     DoubtRows {
         /// The cluster.
         cluster: ClusterName,
@@ -487,7 +481,6 @@ pub enum Command {
         error: Option<crate::model::ApplierError>,
     },
     /// Sets [`super::Member::relaxed`].
-    #[doc(hidden)]
     NoteFlushing {
         /// The cluster.
         cluster: ClusterName,

@@ -50,18 +50,15 @@ impl Member {
 }
 
 impl ClusterState {
-    #[doc(hidden)]
     pub fn running_pass(&self) -> Option<&Pass> {
         self.pass.as_deref().filter(|it| it.ended_ms.is_none())
     }
 
     /// The last pass, and the last check beside a pass.
-    #[doc(hidden)]
     pub fn passes(&self) -> impl Iterator<Item = &Pass> {
         self.pass.as_deref().into_iter().chain(self.check.as_deref())
     }
 
-    #[doc(hidden)]
     pub fn running_passes(&self) -> impl Iterator<Item = &Pass> {
         self.passes().filter(|it| it.ended_ms.is_none())
     }
@@ -72,7 +69,6 @@ impl ClusterState {
     }
 
     /// The primary, if it may lack rows that another server has.
-    #[doc(hidden)]
     pub fn doubted_primary(&self) -> Option<&ServerName> {
         let primary = self.primary()?;
         let member = self.members.get(primary)?;

@@ -7,7 +7,6 @@ use crate::model::{
 
 impl Member {
     /// The recorded reasons why the server may lack rows.
-    #[doc(hidden)]
     pub fn missing_rows(&self) -> impl Iterator<Item = MissingRows> {
         MissingRows::ALL.into_iter().filter(|reason| self.has_doubt(*reason))
     }

@@ -419,7 +419,7 @@ fn group_state_in_every_stage_is_written_as_it_was_and_read_back() {
 fn commands_of_format_20_are_written_as_they_were_and_read_back() {
     use super::RoutineChange;
     use crate::{
-        decide::routine,
+        decide::rules::repair::routine,
         fixture,
         model::routine::{Ending, Kind},
     };
@@ -471,7 +471,7 @@ fn commands_for_changes_by_hand_are_written_as_they_were_and_read_back() {
 #[test]
 fn commands_of_a_comparison_are_written_as_they_were_and_read_back() {
     use crate::{
-        decide::verify,
+        decide::rules::repair::verify,
         model::comparison::{self as it, Absence, Found, PassChange, PassStep},
     };
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_verify.json");
@@ -561,7 +561,7 @@ fn commands_of_format_22_are_written_as_they_were_and_read_back() {
 #[test]
 fn commands_of_a_comparison_by_table_are_written_as_they_were_and_read_back() {
     use crate::{
-        decide::verify,
+        decide::rules::repair::verify,
         model::comparison::{self as it, Found, PassChange, PassStep},
     };
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/commands_verify_by_table.json");

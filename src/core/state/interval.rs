@@ -1,4 +1,4 @@
-//! The record of a cluster's last-failover interval. [`crate::decide::interval`] measures it.
+//! The record of a cluster's last-failover interval. [`crate::decide::rules::failover::interval`] measures it.
 
 use serde::{Deserialize, Serialize};
 

@@ -41,19 +41,15 @@ use std::collections::BTreeMap;
 pub use access::{Access, AccessChange, ApiToken, AuditEntry, Role};
 pub use cluster::{ClusterState, Member, Pause, Standing};
 pub use command::{Command, Planned, Reply};
-#[doc(hidden)]
 pub use identity::PastIdentity;
 pub use inheritance::Inheritance;
 pub use interval::LastFailover;
 pub use learn::HeldDuties;
 pub use lease::{Runs, Word};
-#[doc(hidden)]
 pub use routine::Amendment;
-#[doc(hidden)]
 pub use routine_record::RoutineChange;
 use serde::{Deserialize, Serialize};
 pub use shared::Shared;
-#[doc(hidden)]
 pub use witness::Witness;
 
 use crate::model::{ClusterName, Epoch, Rejection};
@@ -126,35 +122,27 @@ impl GroupState {
     /// From this format on, each cluster has its own measure of the last-failover interval, and an archive of attempts.
     pub const OUTLASTS_QUIET: u32 = 23;
     /// From this format on, the record follows a server's change of its `server_uuid`, and its relaxed flushing.
-    #[doc(hidden)]
     pub const RENEWS_IDENTITIES: u32 = 22;
     /// The first format that counts the events for which the record has no room.
-    #[doc(hidden)]
     pub const COUNTS_OMITTED_EVENTS: u32 = 22;
     /// From this format on, `conclave verify` records a result for each table.
-    #[doc(hidden)]
     pub const VERIFIES_BY_TABLE: u32 = 22;
     /// From this format on, an abandoned promotion keeps each drain, and [`Command::AcceptIdentity`] clears every
     /// [`crate::model::MissingRows`].
-    #[doc(hidden)]
     pub const HEALS_IN_PLACE: u32 = 21;
     /// The format that came with [`Command::Routine`].
-    #[doc(hidden)]
     pub const RECORDS_ROUTINES: u32 = 20;
 
     /// The format that came with pauses and drains that expire, [`Amendment`], the switch to GTIDs, rotated passwords, and
     /// rebuilds without the clone plugin.
-    #[doc(hidden)]
     pub const HAS_ROUTINES: u32 = 16;
 
     /// The format that came with abandoned and superseded attempts, accepted losses, identities and errant transactions,
     /// former primaries that serve in a failover, and [`crate::model::StepKind::MakeRoom`].
-    #[doc(hidden)]
     pub const HAS_INTERVENTIONS: u32 = 15;
 
     /// The format that came with [`crate::model::Traits`], [`crate::model::Policy::assume`],
     /// [`crate::model::Obstacle::Torn`], and guards in `quorum` mode.
-    #[doc(hidden)]
     pub const CHECKS_PREMISES: u32 = 14;
 
     /// The format that came with failovers that leave the new primary read-only.

@@ -16,7 +16,6 @@ pub struct Amendment {
 
 impl ClusterState {
     /// Whether a pause or a drain has reached its end. An attempt keeps its drained servers until it is over.
-    #[doc(hidden)]
     pub fn has_expired(&self, wall_ms: u64) -> bool {
         let drains = self.members.values().map(|it| it.drain_ends_ms);
         self.attempt.is_none()

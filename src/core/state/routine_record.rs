@@ -33,13 +33,11 @@ fn not_now<T>(why: impl Into<String>) -> Result<T, Rejection> {
 
 impl ClusterState {
     /// The routine that has not ended.
-    #[doc(hidden)]
     pub fn running_routine(&self) -> Option<&Routine> {
         self.routine.as_deref().filter(|it| it.item().is_some())
     }
 
     /// Whether a purge has passed [`Item::Leave`].
-    #[doc(hidden)]
     pub fn is_leaving(&self) -> bool {
         self.running_routine().is_some_and(|it| it.done.contains(&(Item::Leave, Ending::Done)))
     }
@@ -50,7 +48,6 @@ impl ClusterState {
 
     /// # Errors
     /// A routine is running.
-    #[doc(hidden)]
     pub fn no_routine(&self) -> Result<(), Rejection> {
         let name = &self.definition.name;
         self.running_routine().map_or(Ok(()), |it| not_now(format!(

@@ -49,7 +49,6 @@ impl ClusterState {
 
     /// # Errors
     /// This group has left the cluster to another one, or only watches it.
-    #[doc(hidden)]
     pub fn is_own(&self) -> Result<(), Rejection> {
         if self.definition.policy.watch_only {
             return Err(Rejection::Refused { refusal: Refusal::WatchOnly });

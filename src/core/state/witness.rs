@@ -42,7 +42,6 @@ impl Witness {
 
 impl ClusterState {
     /// The replication account of a server or a witness.
-    #[doc(hidden)]
     pub fn account_of(&self, name: &ServerName) -> Option<&String> {
         let of_witness = || self.witnesses.get(name).map(|it| &it.definition.replication_account);
         self.definition.server(name).map(|it| &it.replication_account).or_else(of_witness)

@@ -2,7 +2,7 @@
 
 use super::journal::{broken, wrong_identity};
 use crate::{
-    decide::{StepOrder, classify},
+    decide::{StepOrder, rules::repair::classify},
     model::{
         FileEnd, GtidSet, LogMark, StepEvidence, StepOutcome, Suspicion, Trail,
         crash::{Ending, Relaxed},

@@ -4,7 +4,6 @@
 //! over that same connection. Once a newer leader holds the lock, no pending statement of an older leader can reach the
 //! server.
 
-#[doc(hidden)]
 pub mod copy;
 mod examine;
 pub mod goal;
@@ -91,7 +90,6 @@ pub async fn run<P: Ports>(ports: &P, order: &StepOrder) -> End {
 }
 
 /// Records that a run, which began at `began`, has ended with an unknown effect. It counts as a failed try.
-#[doc(hidden)]
 pub async fn abandon<P: Ports>(ports: &P, order: &StepOrder, began: Mono, why: String) -> End {
     end(ports, order, began, StepOutcome::Unknown { why }).await
 }

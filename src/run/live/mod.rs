@@ -15,7 +15,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::{ClusterView, OperatorRequest, StepOrder, View, suspect::Ping},
+    decide::{ClusterView, OperatorRequest, StepOrder, View, rules::detection::suspect::Ping},
     model::{
         Amount, Audit, Ballot, ClusterName, Family, GtidSet, ManagerId, Micros, Millis, Mono,
         Nonce, Observation, Policy, Progress, Refusal, Route, ServerName, StepId, StepOutcome,

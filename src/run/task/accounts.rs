@@ -1,7 +1,7 @@
 //! The tasks that create accounts and replace passwords.
 
 use conclave_core::{
-    decide::harden::Admission,
+    decide::rules::server::harden::Admission,
     model::Rotation,
     ports::{Session, SqlAction},
 };

@@ -1,7 +1,7 @@
 //! The tasks of the switch to GTIDs, and those that add GTIDs to a server.
 
 use conclave_core::{
-    decide::errant,
+    decide::rules::server::errant,
     model::{Family, GtidMode, GtidSet},
     ports::Place,
 };

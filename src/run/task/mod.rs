@@ -7,7 +7,7 @@ mod removal;
 use std::time::Duration;
 
 use conclave_core::{
-    decide::{requirement::Remedy, view::place},
+    decide::{rules::server::check::Remedy, view::place},
     model::{HostFault, Mono, ServerName, Task, Token},
     ports::{Clock, CopyCommand, Place, PortError, Remote, RemoteCommand, Session, Trouble},
     state::ClusterState,

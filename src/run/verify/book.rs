@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use conclave_core::{
-    decide::verify::{self, Load, Replica, Turn},
+    decide::rules::repair::verify::{self, Load, Replica, Turn},
     model::{
         ClusterName, Epoch, ServerName,
         comparison::{Cursor, Finding, Pass, PassChange, PassStep, Progress, Run, Tally, Wait},

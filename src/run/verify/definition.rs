@@ -1,7 +1,7 @@
 //! Compares the definition of one object.
 
 use conclave_core::{
-    decide::verify::Dispute,
+    decide::rules::repair::verify::Dispute,
     model::comparison::{Differences, Found, Holder, Instance, Omission, Pass},
 };
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::verify::{Dispute, Replica, Ruling},
+    decide::rules::repair::verify::{Dispute, Replica, Ruling},
     model::comparison::{Holder, Omission},
 };
 use futures::join;

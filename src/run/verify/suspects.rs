@@ -6,7 +6,7 @@ use std::{
 };
 
 use conclave_core::{
-    decide::verify::Dispute,
+    decide::rules::repair::verify::Dispute,
     model::comparison::{Differences, Found, Holder, Instance, Omission},
 };
 use futures::join;

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    decide::coverage,
+    decide::rules::failover::coverage,
     model::{
         Epoch, GtidSet, Holding, LogPoint, Millis, PrimaryTerm, ServerName, Term, Token,
         WitnessChange, WitnessCommand, WitnessCopy, WitnessDuty, WitnessFacts, WitnessSource,

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    decide::problem,
+    decide::rules::status::problem,
     model::{LinkOptions, Problem, Receiver, ServerName, WitnessDuty},
     state::{ClusterState, Command, Standing},
 };

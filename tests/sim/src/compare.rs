@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use conclave_core::{
     decide::{
         Move,
-        verify::{self, Replica, Turn},
+        rules::repair::verify::{self, Replica, Turn},
     },
     model::comparison::{
         Differences, Finding, Found, Object, ObjectKind, Omission, PassChange, PassStep, Progress,

@@ -1,7 +1,7 @@
 //! Publishers: a store with compare-and-set for each destination, its faults, and the leader's comparison loop.
 
 use conclave_core::{
-    decide::listing,
+    decide::rules::routing::listing,
     model::{
         Destination, Entries, Epoch, Listing, Mono, PublishError, PublishOrder, PublisherFault,
         PublisherStatus, Reading, ServerName, Stamp, StepId, Token,

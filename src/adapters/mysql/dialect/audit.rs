@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use conclave_core::{
-    decide::check::variable_names,
+    decide::rules::server::check::variable_names,
     model::{Blockage, Event, Lock, LockKind},
 };
 use mysql_async::Row;

@@ -4,8 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use conclave_core::{
     decide::{
-        harden::Admission,
-        routine::{self, Findings, Rotated},
+        rules::{
+            repair::routine::{self, Findings, Rotated},
+            server::harden::Admission,
+        },
         view::place,
     },
     model::{ClusterName, Copier, Family, Mono, Password, ServerDefinition, routine::Kind},

@@ -5,7 +5,7 @@ mod preview;
 mod verify;
 
 use conclave_core::{
-    decide::{routine, view::place},
+    decide::{rules::repair::routine, view::place},
     model::{
         ClusterName,
         routine::{Ending, Item, Kind, Routine},

@@ -1,7 +1,7 @@
 //! The consequences of `conclave cluster apply`, `conclave drain` and the commands without a plan, before they act.
 
 use conclave_core::{
-    decide::routine,
+    decide::rules::repair::routine,
     model::{ClusterDefinition, ClusterName},
 };
 

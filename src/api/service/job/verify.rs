@@ -1,7 +1,7 @@
 //! The calls that start, show and cancel a pass of `conclave verify`. The leader's task does the reading.
 
 use conclave_core::{
-    decide::verify,
+    decide::rules::repair::verify,
     model::{
         Actor, ClusterName,
         comparison::{Pass, PassChange, Scope},

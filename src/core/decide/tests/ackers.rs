@@ -2,7 +2,16 @@
 
 use super::{seen, short};
 use crate::{
-    decide::{View, ackers::Attendance, gate, problem, tasks, vouch::Vouches},
+    decide::{
+        View,
+        case::Case,
+        rules::{
+            failover::request,
+            repair::tasks,
+            server::{ackers::Attendance, vouch::Vouches},
+            status::problem,
+        },
+    },
     fixture::*,
     model::{
         Actor, ClusterDefinition, DeadAckerPolicy, LastAckerPolicy, Micros, Millis, Mono,
@@ -13,13 +22,13 @@ use crate::{
 
 fn moves(view: &View) -> Vec<String> {
     let (cluster, seen) = super::parts(view);
-    short(&tasks::next(view, cluster, seen, Term(TERM)))
+    short(&tasks::next(Case { view, cluster, seen }, Term(TERM)))
 }
 
 /// The goal that is planned for db1.
 fn goal(view: &View) -> Option<StepKind> {
     let (cluster, seen) = super::parts(view);
-    let moves = tasks::next(view, cluster, seen, Term(TERM));
+    let moves = tasks::next(Case { view, cluster, seen }, Term(TERM));
     moves.into_iter().find_map(|each| match each {
         crate::decide::Move::Propose { command } => match *command {
             Command::PlanRepair { planned, .. } if planned.target == name(1) => Some(planned.goal),
@@ -126,7 +135,7 @@ fn lost_ackers_are_waited_for_or_the_number_is_lowered_and_raised_again() {
     assert_eq!(goal(&view(&group, healthy())), arm(1));
     // With nobody to vouch for what is acknowledged, nothing is promoted.
     let bereft = super::bereft_view(&group);
-    let refusals = gate::refusals(&bereft, &"app1".into(), None);
+    let refusals = request::refusals(&bereft, &"app1".into(), None);
     let coverage = |refusal: &Refusal| matches!(refusal, Refusal::NoCoverage { acks: 0, .. });
     assert!(refusals.iter().any(coverage), "{refusals:?}");
 }

@@ -2,7 +2,13 @@
 
 use super::{facts_of, seen};
 use crate::{
-    decide::{View, forecast, gate, headline, problem, remedy},
+    decide::{
+        View,
+        rules::{
+            failover::request,
+            status::{forecast, headline, problem, remedy},
+        },
+    },
     fixture::*,
     model::{Applier, Hearing, Micros, Mono, Problem, Receiver},
 };
@@ -11,7 +17,7 @@ use crate::{
 fn told(view: &View) -> (String, Vec<(&'static str, String)>) {
     let name = "app1".into();
     let (problems, forecasts) = (problem::list(view, &name), forecast::list(view, &name));
-    let refusals = gate::refusals(view, &name, None);
+    let refusals = request::refusals(view, &name, None);
     let found =
         headline::Assessment { problems: &problems, forecasts: &forecasts, refusals: &refusals };
     let top = headline::of(view, &name, found);

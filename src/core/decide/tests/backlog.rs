@@ -2,7 +2,10 @@
 
 use super::{facts_of, ranking, repairs, seen, short};
 use crate::{
-    decide::{View, forecast, problem},
+    decide::{
+        View,
+        rules::status::{forecast, problem},
+    },
     fixture::*,
     model::{Durability, Epoch, Millis, Observation, Problem},
     state::{Command, Reply},

@@ -6,7 +6,8 @@ use super::seen;
 use crate::{
     decide::{
         View,
-        candidate::{Field, rank},
+        case::Case,
+        rules::failover::candidate::{Field, rank},
     },
     fixture::*,
     model::{
@@ -28,7 +29,7 @@ fn ranked(group: &Group, received: &BTreeMap<ServerName, GtidSet>, wanted: Optio
 
 fn ranked_in(view: &View, received: &BTreeMap<ServerName, GtidSet>, wanted: Option<u64>) -> Field {
     let (cluster, seen) = super::parts(view);
-    rank(view, cluster, seen, received, wanted.map(name).as_ref())
+    rank(Case { view, cluster, seen }, received, wanted.map(name).as_ref())
 }
 
 /// The order of the servers, each with its reasons against.

@@ -2,7 +2,12 @@
 
 use super::{facts_of, ranking, repairs, seen};
 use crate::{
-    decide::{Move, View, case::Case, problem, rules::routing::vip_placement, view::Contact},
+    decide::{
+        Move, View,
+        case::Case,
+        rules::{routing::vip_placement, status::problem},
+        view::Contact,
+    },
     fixture::*,
     model::{
         Applier, ClusterDefinition, Micros, Millis, Problem, Receiver, Route, SemiSync, ServerName,
@@ -100,7 +105,7 @@ fn transaction_written_on_a_relay_is_errant_although_its_replicas_have_it() {
     for server in [4, 5] {
         facts_of(&mut view, server).executed = run(1, 9).union(&run(4, 1));
     }
-    let field = crate::decide::forecast::rank(&view, &"app1".into(), None).unwrap();
+    let field = crate::decide::rules::status::forecast::rank(&view, &"app1".into(), None).unwrap();
     assert_eq!((field.target, field.errant.into_keys().collect()), (run(1, 9), names(&[4, 5])));
 }
 

@@ -7,9 +7,8 @@ use crate::{
     decide::{
         View,
         case::Case,
-        gate,
         rules::{
-            failover::loss,
+            failover::{loss, request},
             repair::rejoin,
             server::{
                 check::{self, Effect, TABLE},
@@ -137,7 +136,7 @@ fn transaction_that_one_manager_saw_committed_and_no_replica_has_refuses_the_fai
         let mut view = bereft_view(&Group::adopted());
         let ballots = &mut seen(&mut view).tally.as_mut().unwrap().ballots;
         ballots.get_mut(&ManagerId(3)).unwrap().ballot.committed = run(1, last);
-        gate::refusals(&view, &"app1".into(), None).iter().map(Refusal::code).collect::<Vec<_>>()
+        request::refusals(&view, &"app1".into(), None).iter().map(Refusal::code).collect::<Vec<_>>()
     };
     assert!(refusals(9).is_empty());
     assert_eq!(refusals(10), ["gate.writes_missing"]);

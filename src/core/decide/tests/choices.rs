@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use super::{bereft_view, parts, seen, short};
 use crate::{
     decide::{
-        Move, OperatorRequest, View, candidate, gate, order, progress, rules::failover::stage, tick,
+        Move, OperatorRequest, View,
+        case::Case,
+        rules::failover::{candidate, order, progress, request, stage},
+        tick,
     },
     fixture::*,
     model::{
@@ -31,7 +34,7 @@ fn facts(view: &mut View, server: u64) -> &mut ServerFacts {
 fn next(group: &Group) -> Vec<Move> {
     let view = bereft_view(group);
     let (cluster, seen) = parts(&view);
-    progress::next(&view, cluster, seen, group.attempt(), Term(TERM))
+    progress::next(Case { view: &view, cluster, seen }, group.attempt(), Term(TERM))
 }
 
 fn undo_reason(group: &Group) -> Option<String> {
@@ -118,7 +121,7 @@ fn preferred_replica_that_is_a_file_or_many_bytes_behind_goes_last() {
         (read_to.file, read_to.position) = (file.into(), position);
         let received = BTreeMap::from([(name(2), run(1, 8)), (name(3), run(1, 9))]);
         let (cluster, seen) = parts(&view);
-        candidate::rank(&view, cluster, seen, &received, None).best.unwrap()
+        candidate::rank(Case { view: &view, cluster, seen }, &received, None).best.unwrap()
     };
     assert_eq!(best(1000, false, ("binlog.000003", 1157)), name(2));
     assert_eq!(best(1000, false, ("binlog.000003", 1158)), name(3));
@@ -150,7 +153,7 @@ fn switchover_accepts_a_pair_and_equal_filters() {
             switchover: Some(plan),
             accepts_loss: false,
         };
-        gate::refusals(&view, &"app1".into(), Some(&request))
+        request::refusals(&view, &"app1".into(), Some(&request))
             .iter()
             .map(|it| it.code())
             .collect::<Vec<_>>()
@@ -252,7 +255,7 @@ fn steps_for_servers_on_one_host_show_its_turnstile_one_number() {
         let shown = group.steps("catch_up").into_iter().map(|step| {
             let step = group.attempt().step(step).unwrap();
             let Some(Move::Run { order }) =
-                order::due(&view, cluster, seen, step, Term(TERM), Micros(0))
+                order::due(Case { view: &view, cluster, seen }, step, Term(TERM), Micros(0))
             else {
                 panic!("no order")
             };

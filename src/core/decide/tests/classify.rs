@@ -1,7 +1,7 @@
 //! What a returned server has extra: proved never acknowledged, or not.
 
 use crate::{
-    decide::classify::{by_record, judge},
+    decide::rules::repair::classify::{by_record, judge},
     fixture::*,
     model::{
         Doubt, FileEnd, GtidSet, LogFile, LogMark, Mode, Outcome, StepKind, StepOutcome, Suspicion,

@@ -4,9 +4,11 @@ use super::{bereft_view, facts_of, parts, seen};
 use crate::{
     decide::{
         Move, View,
-        errant::{self, NoInjection},
-        gate, order, progress,
-        rules::failover::stage,
+        case::Case,
+        rules::{
+            failover::{order, progress, request, stage},
+            server::errant::{self, NoInjection},
+        },
     },
     fixture::*,
     model::{
@@ -38,7 +40,7 @@ fn dead(group: &Group, errant: &[u64]) -> View {
 }
 
 fn refusals(view: &View) -> Vec<&'static str> {
-    gate::refusals(view, &"app1".into(), None).iter().map(|it| it.code()).collect()
+    request::refusals(view, &"app1".into(), None).iter().map(|it| it.code()).collect()
 }
 
 fn elect(group: &mut Group, errant: &[u64]) -> Election {
@@ -52,7 +54,7 @@ fn elect(group: &mut Group, errant: &[u64]) -> Election {
     group.meet("read_log", &GtidSet::empty());
     let view = dead(group, errant);
     let (cluster, seen) = parts(&view);
-    let moves = progress::next(&view, cluster, seen, group.attempt(), Term(TERM));
+    let moves = progress::next(Case { view: &view, cluster, seen }, group.attempt(), Term(TERM));
     let [Move::Propose { command }] = &moves[..] else { panic!("{moves:?}") };
     let Command::Elect { election, .. } = &**command else { panic!("{command}") };
     assert_eq!(command.since() == GroupState::TOLERATES_ERRANT, !election.errant.is_empty());
@@ -91,7 +93,8 @@ fn clean_replica_goes_before_a_preferred_errant_one_which_may_follow_it() {
     let view = dead(&group, &[2]);
     let (cluster, seen) = parts(&view);
     let follow = group.attempt().step(group.steps("follow")[0]).unwrap();
-    let Some(Move::Run { order }) = order::due(&view, cluster, seen, follow, Term(TERM), Micros(0))
+    let Some(Move::Run { order }) =
+        order::due(Case { view: &view, cluster, seen }, follow, Term(TERM), Micros(0))
     else {
         panic!("no order")
     };

@@ -2,7 +2,14 @@
 
 use super::{bereft_view, parts, seen, short};
 use crate::{
-    decide::{View, gate, gate::Fault, progress, stage},
+    decide::{
+        View,
+        case::Case,
+        rules::{
+            failover::{gate, progress, stage},
+            server::fault::Fault,
+        },
+    },
     fixture::*,
     model::{ClusterDefinition, GtidSet, Millis, Mode, Refusal, StepOutcome, Term},
     state::Command,
@@ -28,7 +35,7 @@ fn answering(group: &Group) -> View {
 
 fn next(view: &View) -> Vec<crate::decide::Move> {
     let (cluster, seen) = parts(view);
-    progress::next(view, cluster, seen, cluster.attempt.as_ref().unwrap(), Term(TERM))
+    progress::next(Case { view, cluster, seen }, cluster.attempt.as_ref().unwrap(), Term(TERM))
 }
 
 #[test]
@@ -135,7 +142,7 @@ fn primary_that_answers_now_can_be_closed_and_a_dead_one_could_not() {
     group.cluster_mut().definition.servers[0].ssh = None;
     let refuses = |view: &View, fault: Fault| {
         let (cluster, seen) = parts(view);
-        !gate::feasible(view, cluster, seen, fault, None).is_empty()
+        !gate::feasible(Case { view, cluster, seen }, fault, None).is_empty()
     };
     let view = answering(&group);
     assert_eq!([Fault::Present, Fault::Process].map(|fault| refuses(&view, fault)), [false, true]);
@@ -155,7 +162,8 @@ fn killing_a_primary_that_would_come_back_writable_is_no_proof_unless_its_servic
         let mut view = bereft_view(&group);
         seen(&mut view).start_open.extend(is_open.then(|| name(1)));
         let (cluster, seen) = parts(&view);
-        let mut refusals = gate::feasible(&view, cluster, seen, Fault::Process, None).into_iter();
+        let mut refusals =
+            gate::feasible(Case { view: &view, cluster, seen }, Fault::Process, None).into_iter();
         refusals
             .any(|it| matches!(it, Refusal::NoFence { why, .. } if why.contains("set its service")))
     };

@@ -3,7 +3,11 @@
 use super::{facts_of, parts, ranking};
 use crate::{
     balancer::{CutOff, Knowledge},
-    decide::{View, forecast, gate, rejoin, tasks},
+    decide::{
+        View,
+        case::Case,
+        rules::{failover::gate, repair::rejoin, routing::vip_placement, status::forecast},
+    },
     fixture::*,
     model::{Durability, GtidSet},
     state::{Member, Standing},
@@ -28,7 +32,7 @@ fn purposes(view: &View) -> String {
         is_taken_over: false,
         now: NOW,
     };
-    let is_reader = tasks::reader_homes(view, cluster, seen).contains(&&name(2));
+    let is_reader = vip_placement::reader_homes(Case { view, cluster, seen }).contains(&&name(2));
     assert_eq!(
         balancer.replica(&name(2), None).is_ok(),
         is_reader,
@@ -38,7 +42,7 @@ fn purposes(view: &View) -> String {
         ("first", ranked[0].server == name(2)),
         ("candidate", ranked.iter().any(|it| it.server == name(2) && it.against.is_empty())),
         ("acker", gate::ackers_for(cluster, &name(3), &names(&[2, 3]), &field).contains(&name(2))),
-        ("donor", rejoin::donor(view, cluster, seen, &name(3)) == Some(name(2))),
+        ("donor", rejoin::donor(Case { view, cluster, seen }, &name(3)) == Some(name(2))),
         ("reader", is_reader),
     ];
     all.into_iter().filter(|it| it.1).map(|it| it.0).collect::<Vec<_>>().join(" ")

@@ -2,7 +2,11 @@
 
 use super::{facts_of, ranking, seen};
 use crate::{
-    decide::{View, case::Case, forecast, rules::server::check},
+    decide::{
+        View,
+        case::Case,
+        rules::{server::check, status::forecast},
+    },
     fixture::*,
     model::*,
 };

@@ -3,8 +3,13 @@
 use super::{bereft_view, parts, seen};
 use crate::{
     decide::{
-        OperatorRequest, View, forecast,
-        gate::{self, Fault, refusals},
+        OperatorRequest, View,
+        case::Case,
+        rules::{
+            failover::{gate, request::refusals},
+            server::fault::Fault,
+            status::forecast,
+        },
     },
     fixture::*,
     model::{
@@ -264,7 +269,7 @@ fn way_to_the_dead_primarys_host_stands_in_for_coverage_but_not_for_ackers() {
     assert_eq!(all(&view), []);
     let (cluster, parts) = parts(&view);
     for fault in [Fault::Host, Fault::ProcessAndLeader] {
-        let refusals = gate::feasible(&view, cluster, parts, fault, None);
+        let refusals = gate::feasible(Case { view: &view, cluster, seen: parts }, fault, None);
         assert!(matches!(&refusals[..], [Refusal::NoCoverage { .. }]), "{refusals:?}");
     }
     seen(&mut view).observations.insert(name(3), no_look(3));
@@ -402,7 +407,11 @@ fn lost_host_is_no_fence_in_fenced_mode_and_no_matter_in_the_others() {
     for (mode, expected) in modes {
         let view = bereft_view(&group_in(mode));
         let (cluster, seen) = parts(&view);
-        assert_eq!(gate::feasible(&view, cluster, seen, Fault::Host, None), expected, "{mode:?}");
+        assert_eq!(
+            gate::feasible(Case { view: &view, cluster, seen }, Fault::Host, None),
+            expected,
+            "{mode:?}"
+        );
     }
 }
 
@@ -474,7 +483,7 @@ fn lost_candidate_is_superseded_whatever_pauses_and_intervals_say() {
     let (cluster, seen) = parts(&view);
     // Nobody is left to acknowledge; the former primary is no acker.
     let few = Refusal::TooFewAckers { candidate: name(3), left: 0, acks: 1 };
-    assert_eq!(gate::superseding(&view, cluster, seen), [few]);
+    assert_eq!(gate::superseding(Case { view: &view, cluster, seen }), [few]);
 }
 
 #[test]
@@ -489,7 +498,10 @@ fn candidate_that_nobody_began_to_open_is_superseded_without_anybody_vouching_fo
         seen(&mut view).vouched.clear();
         seen(&mut view).observations.insert(name(2), no_look(2));
         let (cluster, seen) = parts(&view);
-        gate::superseding(&view, cluster, seen).iter().map(Refusal::code).collect::<Vec<_>>()
+        gate::superseding(Case { view: &view, cluster, seen })
+            .iter()
+            .map(Refusal::code)
+            .collect::<Vec<_>>()
     };
     // It had acknowledged nothing, and what it had executed is on db3 as well.
     assert_eq!(refusals(&group), ["gate.too_few_ackers"]);

@@ -2,7 +2,7 @@
 
 use super::{bereft_view, seen, short};
 use crate::{
-    decide::{OperatorRequest, View, handover},
+    decide::{OperatorRequest, View, rules::failover::handover},
     fixture::*,
     model::{ClusterDefinition, ManagerId, Micros, Millis, Mode, Route},
 };

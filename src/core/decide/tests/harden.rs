@@ -5,10 +5,15 @@ use std::collections::BTreeMap;
 use super::{seen, short};
 use crate::{
     decide::{
-        View, harden,
-        harden::{Admission, Hardening},
-        requirement::Remedy,
-        tasks,
+        View,
+        case::Case,
+        rules::{
+            repair::tasks,
+            server::{
+                check::{self, Remedy},
+                harden::{self, Admission, Hardening},
+            },
+        },
     },
     fixture::*,
     model::{Actor, Millis, Setting, StepKind, Term},
@@ -17,7 +22,7 @@ use crate::{
 
 fn moves(view: &View) -> Vec<String> {
     let (cluster, seen) = super::parts(view);
-    short(&tasks::next(view, cluster, seen, Term(TERM)))
+    short(&tasks::next(Case { view, cluster, seen }, Term(TERM)))
 }
 
 /// A healthy cluster whose primary flushes lazily and does not wait.
@@ -203,7 +208,7 @@ fn definition_names_the_new_account_once_the_link_uses_it() {
 fn unit_that_ends_mysqld_in_order_is_named_and_one_that_nobody_asked_is_no_certainty() {
     let of = |found: Result<&str, &str>| {
         let found = found.map(str::to_owned).map_err(str::to_owned);
-        harden::of_unit("mysql", &found).map(|need| (need.what, need.is_certain))
+        check::kill_signal_in("mysql", &found).map(|need| (need.what, need.is_certain))
     };
     assert_eq!(of(Ok("9")), None);
     let what = "KillSignal=SIGKILL in its unit mysql (it is 15)";

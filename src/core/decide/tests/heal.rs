@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{facts_of, repairs, seen};
 use crate::{
-    decide::{Move, View, rejoin},
+    decide::{Move, View, rules::repair::rejoin},
     fixture::*,
     model::{
         Discard, Doubt, Epoch, Findings, Micros, OrderlyStop, Outcome, Saved, Stage, StepEvidence,

@@ -1,7 +1,7 @@
 //! Whether a replica hears the primary.
 
 use crate::{
-    decide::hear::Tracker,
+    decide::rules::detection::hear::Tracker,
     fixture::*,
     model::{Hearing, Micros, Mono, Observation, Policy, Receiver, ServerFacts},
 };

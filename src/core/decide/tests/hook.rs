@@ -2,7 +2,11 @@
 
 use super::{bereft_view, seen, short};
 use crate::{
-    decide::{Move, progress, stage},
+    decide::{
+        Move,
+        case::Case,
+        rules::failover::{progress, stage},
+    },
     fixture::*,
     model::{
         ClusterDefinition, Election, Epoch, GtidSet, HookDefinition, HookEvent, MhaHook, MhaScript,
@@ -36,8 +40,11 @@ fn moves(group: &Group) -> Vec<String> {
     let ago = |step| (step, NOW.minus(Millis(60_000)));
     seen(&mut view).ended = ended.into_iter().map(ago).collect();
     let (cluster, seen) = super::parts(&view);
-    let moves: Vec<Move> =
-        progress::next(&view, cluster, seen, cluster.attempt.as_ref().unwrap(), Term(TERM));
+    let moves: Vec<Move> = progress::next(
+        Case { view: &view, cluster, seen },
+        cluster.attempt.as_ref().unwrap(),
+        Term(TERM),
+    );
     short(&moves)
 }
 
@@ -283,7 +290,7 @@ fn address_is_given_to_the_new_primary_before_it_is_open_and_once_its_commits_wi
 fn pass(group: &mut Group) {
     let view = bereft_view(group);
     let (cluster, seen) = super::parts(&view);
-    let next = progress::next(&view, cluster, seen, group.attempt(), Term(TERM));
+    let next = progress::next(Case { view: &view, cluster, seen }, group.attempt(), Term(TERM));
     let [Move::Propose { command }] = &next[..] else { panic!("{:?}", short(&next)) };
     assert!(matches!(**command, Command::PassPointOfNoReturn { .. }), "{command:?}");
     group.apply((**command).clone());
@@ -318,7 +325,7 @@ fn script_is_told_of_the_new_primary_once_its_commits_will_wait_and_it_is_opened
             None => seen.observations.remove(&name(2)),
         };
         let (cluster, seen) = super::parts(&view);
-        short(&progress::next(&view, cluster, seen, group.attempt(), Term(TERM)))
+        short(&progress::next(Case { view: &view, cluster, seen }, group.attempt(), Term(TERM)))
     };
     let moves = |group: &Group| moves_as(group, true, None);
     assert_eq!(moves(&group), ["run make_ready db2"]);
@@ -354,7 +361,11 @@ fn script_is_not_called_on_an_old_probe_or_after_a_failure_to_enable_semi_sync()
         super::seen(&mut view).observations.insert(name(2), probe);
         super::seen(&mut view).ended.insert(ready, NOW.minus(Millis(ended)));
         let (cluster, seen) = super::parts(&view);
-        let moves = short(&progress::next(&view, cluster, seen, group.attempt(), Term(TERM)));
+        let moves = short(&progress::next(
+            Case { view: &view, cluster, seen },
+            group.attempt(),
+            Term(TERM),
+        ));
         moves.contains(&"run hook db2".to_owned())
     };
     assert!(is_called(&group, 10, 20, None) && is_called(&group, 30, 10, Some(20)));

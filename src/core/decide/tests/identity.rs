@@ -5,8 +5,12 @@ use crate::{
     decide::{
         View,
         case::Case,
-        identity, problem, rejoin, routine,
-        rules::{self, repair::newcomer::Newcomer},
+        rules::{
+            self,
+            repair::{newcomer::Newcomer, rejoin, routine},
+            server::identity,
+            status::problem,
+        },
     },
     fixture::*,
     model::{
@@ -100,8 +104,12 @@ fn finish(group: &mut Group, server: u64, goal: StepKind) {
 
 fn follow(group: &mut Group, server: u64) {
     let seen = Default::default();
-    let goal =
-        crate::decide::stage::follow(group.cluster(), &seen, (&name(server), &name(2)), true);
+    let goal = crate::decide::rules::failover::stage::follow(
+        group.cluster(),
+        &seen,
+        (&name(server), &name(2)),
+        true,
+    );
     finish(group, server, goal);
 }
 

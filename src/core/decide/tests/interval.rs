@@ -1,7 +1,7 @@
 //! The last-failover interval, under managers of any age.
 
 use crate::{
-    decide::{Move, interval, tick_group},
+    decide::{Move, rules::failover::interval, tick_group},
     fixture::*,
     model::{ClusterDefinition, Epoch, ManagerId, Millis, Mono, Outcome, Term},
     observe::Observer,

@@ -4,7 +4,15 @@ use std::sync::Arc;
 
 use super::{bereft_view, facts_of, parts, ranking, seen};
 use crate::{
-    decide::{Move, OperatorRequest, View, abandon, gate, tick},
+    decide::{
+        Move, OperatorRequest, View,
+        case::Case,
+        rules::{
+            failover::{abandon, gate, request},
+            server::fault::Fault,
+        },
+        tick,
+    },
     fixture::*,
     model::{Cause, GtidSet, Millis, Opening, Outcome, Refusal, ServerFacts},
     state::{Command, GroupState, Member, Reply, Standing},
@@ -27,7 +35,7 @@ fn newest(group: &Group) -> View {
 
 fn codes(view: &View, request: &OperatorRequest) -> Vec<&'static str> {
     let name = &parts(view).0.definition.name;
-    gate::refusals(view, name, Some(request)).iter().map(Refusal::code).collect()
+    request::refusals(view, name, Some(request)).iter().map(Refusal::code).collect()
 }
 
 fn opening_for(mut view: View, request: OperatorRequest) -> Option<Opening> {
@@ -130,7 +138,7 @@ fn after_return(executed: GtidSet) -> View {
 
 fn feasible(view: &View) -> Vec<&'static str> {
     let (cluster, seen) = parts(view);
-    gate::feasible(view, cluster, seen, gate::Fault::Present, None)
+    gate::feasible(Case { view, cluster, seen }, Fault::Present, None)
         .iter()
         .map(Refusal::code)
         .collect()

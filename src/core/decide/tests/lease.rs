@@ -2,7 +2,16 @@
 
 use super::{bereft_view, parts, seen, short};
 use crate::{
-    decide::{View, gate, gate::Fault, lease::left, problem, progress, tasks},
+    decide::{
+        View,
+        case::Case,
+        rules::{
+            failover::{gate, progress},
+            repair::tasks,
+            server::{fault::Fault, lease::left},
+            status::problem,
+        },
+    },
     fixture::*,
     model::{
         ClusterDefinition, Epoch, Guard, Lease, Micros, Millis, Mode, Mono, Problem, Refusal,
@@ -25,7 +34,7 @@ fn guarded(guard: Option<Guard>) -> Group {
 
 fn refusals(view: &View, fault: Fault) -> Vec<Refusal> {
     let (cluster, seen) = parts(view);
-    gate::feasible(view, cluster, seen, fault, None)
+    gate::feasible(Case { view, cluster, seen }, fault, None)
 }
 
 #[test]
@@ -54,7 +63,7 @@ fn after(group: &Group, granted: u64, led: u64) -> Vec<String> {
     (view.leads_since, seen(&mut view).progress_at) = (led, Mono(1_000_000_000));
     let (cluster, seen) = parts(&view);
     let attempt = cluster.attempt.as_ref().expect("it is open");
-    short(&progress::next(&view, cluster, seen, attempt, Term(TERM)))
+    short(&progress::next(Case { view: &view, cluster, seen }, attempt, Term(TERM)))
 }
 
 #[test]
@@ -100,7 +109,7 @@ fn primary_that_takes_writes_without_a_lease_is_relied_on_no_more() {
         }
         view.leads_since = NOW.minus(Millis(granted_ago));
         let (cluster, seen) = parts(&view);
-        let moves = short(&tasks::next(&view, cluster, seen, Term(TERM)));
+        let moves = short(&tasks::next(Case { view: &view, cluster, seen }, Term(TERM)));
         moves.into_iter().filter(|it| it == "propose guard").count()
     };
     assert_eq!(repairs(15_000, true), 0);
@@ -118,10 +127,10 @@ fn primary_that_its_guard_has_closed_is_opened_once_the_group_is_there_again() {
         let mut view = view(&group, healthy());
         seen(&mut view).observations.insert(name(1), look(1, facts));
         let (cluster, seen) = parts(&view);
-        let moves = short(&tasks::next(&view, cluster, seen, Term(TERM)));
+        let moves = short(&tasks::next(Case { view: &view, cluster, seen }, Term(TERM)));
         let opened = moves.iter().filter(|it| *it == "plan reopen db1").count();
         assert_eq!(opened, expected, "{moves:?}");
-        assert_eq!(left(&view, cluster, seen, &name(1)), Some(LEASE.is_over()));
+        assert_eq!(left(Case { view: &view, cluster, seen }, &name(1)), Some(LEASE.is_over()));
     }
 }
 
@@ -134,7 +143,8 @@ fn waiting_commit_that_a_replica_has_received_does_not_keep_the_primary_offline(
         let mut view = view(&group, healthy());
         seen(&mut view).observations.insert(name(1), look(1, facts));
         let (cluster, seen) = parts(&view);
-        short(&tasks::next(&view, cluster, seen, Term(TERM))).contains(&"plan reopen db1".into())
+        short(&tasks::next(Case { view: &view, cluster, seen }, Term(TERM)))
+            .contains(&"plan reopen db1".into())
     };
     assert!(is_reopened(run(1, 9).minus(&run(1, 8))));
     assert!(!is_reopened(Default::default()), "the primary has lost its ninth transaction");
@@ -153,7 +163,7 @@ fn planned_reopen_outlasts_the_guard_and_ends_once_the_primary_is_writable() {
         let mut view = view(group, healthy());
         seen(&mut view).observations.insert(name(1), look(1, facts));
         let (cluster, seen) = parts(&view);
-        let mut moves = short(&tasks::next(&view, cluster, seen, Term(TERM)));
+        let mut moves = short(&tasks::next(Case { view: &view, cluster, seen }, Term(TERM)));
         moves.retain(|it| it.contains("reopen") || it.contains("drop_chore"));
         moves
     };

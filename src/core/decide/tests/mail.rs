@@ -2,7 +2,10 @@
 
 use super::{bereft_view, parts, short};
 use crate::{
-    decide::{mail, progress, stage},
+    decide::{
+        case::Case,
+        rules::failover::{mail, progress, stage},
+    },
     fixture::*,
     model::{
         ClusterDefinition, Epoch, GtidSet, MailDefinition, MailTls, Millis, Outcome, StepEvidence,
@@ -35,7 +38,7 @@ fn group() -> Group {
 fn close(group: &mut Group) {
     let view = bereft_view(group);
     let (cluster, seen) = parts(&view);
-    let moves = progress::next(&view, cluster, seen, group.attempt(), Term(TERM));
+    let moves = progress::next(Case { view: &view, cluster, seen }, group.attempt(), Term(TERM));
     assert_eq!(short(&moves), ["propose close_attempt"]);
     let outcome = stage::outcome(group.cluster(), group.attempt()).expect("it can end");
     let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
@@ -47,7 +50,7 @@ fn close(group: &mut Group) {
 fn next(group: &Group) -> Option<String> {
     let view = bereft_view(group);
     let (cluster, seen) = parts(&view);
-    let found = mail::next(&view, cluster, seen, Term(TERM));
+    let found = mail::next(Case { view: &view, cluster, seen }, Term(TERM));
     found.map(|found| short(&[found]).concat())
 }
 

@@ -2,7 +2,10 @@
 
 use super::{facts_of, repairs, short};
 use crate::{
-    decide::{mariadb, problem, vouch::Vouches},
+    decide::rules::{
+        server::{mariadb, vouch::Vouches},
+        status::problem,
+    },
     fixture::*,
     model::{Applier, Mono, Observation, Problem, Receiver, ServerFacts},
     state::Standing,

@@ -53,7 +53,7 @@ mod witness;
 mod yielding;
 
 use crate::{
-    decide::{ClusterView, Move, View},
+    decide::{ClusterView, Move, View, case::Case},
     fixture::*,
     model::{Answer, Epoch, Mono},
     state::{ClusterState, Command},
@@ -107,7 +107,10 @@ fn short(moves: &[Move]) -> Vec<String> {
 /// The moves of the leader outside an attempt.
 fn repairs(view: &View) -> Vec<Move> {
     let (cluster, seen) = parts(view);
-    crate::decide::tasks::next(view, cluster, seen, crate::model::Term(TERM))
+    crate::decide::rules::repair::tasks::next(
+        Case { view, cluster, seen },
+        crate::model::Term(TERM),
+    )
 }
 
 /// The state of a server in a view, to be changed.
@@ -118,7 +121,11 @@ fn facts_of(view: &mut View, server: u64) -> &mut crate::model::ServerFacts {
 
 /// The candidates of a view, the best one first.
 fn ranking(view: &View, wanted: Option<u64>) -> Vec<crate::model::Ranked> {
-    let field = crate::decide::forecast::rank(view, &"app1".into(), wanted.map(name).as_ref());
+    let field = crate::decide::rules::status::forecast::rank(
+        view,
+        &"app1".into(),
+        wanted.map(name).as_ref(),
+    );
     field.expect("app1 is defined").ranking
 }
 

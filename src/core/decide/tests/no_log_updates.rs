@@ -2,7 +2,11 @@
 
 use super::{bereft_view, parts, seen};
 use crate::{
-    decide::{Move, View, candidate, progress, rescue},
+    decide::{
+        Move, View,
+        case::Case,
+        rules::failover::{candidate, progress, rescue},
+    },
     fixture::*,
     model::{
         Attempt, ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, Mode, Outcome,
@@ -33,7 +37,7 @@ fn sight(group: &Group, have: [&str; 2]) -> View {
 fn next(group: &Group, have: [&str; 2]) -> Move {
     let view = sight(group, have);
     let (cluster, seen) = parts(&view);
-    progress::next(&view, cluster, seen, group.attempt(), Term(TERM)).remove(0)
+    progress::next(Case { view: &view, cluster, seen }, group.attempt(), Term(TERM)).remove(0)
 }
 
 /// db1 is fenced, and db2 and db3 are stopped with that.
@@ -194,7 +198,7 @@ fn against_db3(group: &Group) -> Vec<String> {
     seen(&mut view).observations.insert(name(1), look(1, server(1, "0-1-20")));
     let (cluster, seen) = parts(&view);
     let received = [(name(1), gtids("0-1-20")), (name(3), gtids("0-1-15"))].into();
-    let ranking = candidate::rank(&view, cluster, seen, &received, None).ranking;
+    let ranking = candidate::rank(Case { view: &view, cluster, seen }, &received, None).ranking;
     ranking.into_iter().find(|it| it.server == name(3)).expect("it is ranked").against
 }
 

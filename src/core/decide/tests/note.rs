@@ -2,7 +2,7 @@
 
 use super::facts_of;
 use crate::{
-    decide::{View, note},
+    decide::{View, rules::status::note},
     fixture::*,
     model::*,
 };

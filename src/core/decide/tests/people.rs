@@ -3,9 +3,17 @@
 use super::{bereft_view, facts_of, ranking, repairs, seen, short};
 use crate::{
     decide::{
-        Move, View, gate, problem, rejoin,
-        remedy::{self, Remedy},
-        successor, tick_clusters,
+        Move, View,
+        rules::{
+            detection::successor,
+            failover::request,
+            repair::rejoin,
+            status::{
+                problem,
+                remedy::{self, Remedy},
+            },
+        },
+        tick_clusters,
     },
     fixture::*,
     model::{
@@ -115,7 +123,7 @@ fn server_that_is_set_aside_acknowledges_for_a_new_primary_only_with_super_read_
     seen(&mut view).last_answers.insert(name(1), primary_facts(1, run(1, 9)));
     facts_of(&mut view, 2).replica = None;
     let refusals = |view: &View| {
-        Vec::from_iter(gate::refusals(view, &"app1".into(), None).iter().map(Refusal::code))
+        Vec::from_iter(request::refusals(view, &"app1".into(), None).iter().map(Refusal::code))
     };
     assert_eq!(refusals(&view), [""; 0]);
     open(facts_of(&mut view, 2));

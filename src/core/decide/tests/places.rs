@@ -2,7 +2,16 @@
 
 use super::{bereft_view, seen, short};
 use crate::{
-    decide::{Move, View, gate, order, problem, progress, switchover, tasks},
+    decide::{
+        Move, View,
+        case::Case,
+        rules::{
+            failover::{gate, order, progress, switchover},
+            repair::tasks,
+            server::fault::Fault,
+            status::problem,
+        },
+    },
     fixture::*,
     model::{
         Applied, Applier, ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, LogPoint,
@@ -51,7 +60,7 @@ fn group(mode: Mode) -> Group {
 fn next(group: &Group) -> Vec<Move> {
     let view = bereft_view(group);
     let (cluster, seen) = super::parts(&view);
-    progress::next(&view, cluster, seen, group.attempt(), Term(TERM))
+    progress::next(Case { view: &view, cluster, seen }, group.attempt(), Term(TERM))
 }
 
 /// A server read back at that place of its source's log.
@@ -132,7 +141,7 @@ fn cluster_without_gtids_is_adopted_unless_the_mode_or_some_servers_need_them() 
         group.apply(Command::ApplyDefinition { definition, replaces: None, actor: ann() });
         let view = view(&group, looks);
         let (cluster, seen) = super::parts(&view);
-        tasks::discover(&view, cluster, seen)
+        tasks::discover(Case { view: &view, cluster, seen })
     };
     let all = || vec![primary(1, 500), replica(2, 1, 500), replica(3, 1, 300)];
     assert_eq!(found(Mode::Fenced, all()), Ok(name(1)));
@@ -163,19 +172,25 @@ fn it_has_no_problem_and_is_handed_over_unless_the_mode_or_some_servers_need_gti
     };
     let (deadline_ms, long_s) = (Switchover::DEADLINE, None);
     let plan = Switchover { deadline_ms, leaves_old: false, cuts: false, long_s };
-    let refused = switchover::refusals(&view, cluster, seen, &request, &plan);
+    let refused = switchover::refusals(Case { view: &view, cluster, seen }, &request, &plan);
     let is_unsupported = |refusal: &Refusal| refusal.code() == "gate.unsupported";
     assert!(!refused.iter().any(is_unsupported), "{refused:?}");
     let mut mixed = looks();
     mixed[2] = look(3, replica_facts(3, 1, run(1, 9)));
     let view = crate::fixture::view(&group(Mode::Fenced), mixed);
     let (cluster, seen) = super::parts(&view);
-    let refused = switchover::refusals(&view, cluster, seen, &request, &plan);
-    assert!(refused.contains(&unsupported(crate::decide::places::MIXED)), "{refused:?}");
+    let refused = switchover::refusals(Case { view: &view, cluster, seen }, &request, &plan);
+    assert!(
+        refused.contains(&unsupported(crate::decide::rules::server::places::MIXED)),
+        "{refused:?}"
+    );
     let view = crate::fixture::view(&group(Mode::Quorum), looks());
     let (cluster, seen) = super::parts(&view);
-    let refused = gate::feasible(&view, cluster, seen, gate::Fault::Process, None);
-    assert!(refused.contains(&unsupported(crate::decide::places::NO_QUORUM)), "{refused:?}");
+    let refused = gate::feasible(Case { view: &view, cluster, seen }, Fault::Process, None);
+    assert!(
+        refused.contains(&unsupported(crate::decide::rules::server::places::NO_QUORUM)),
+        "{refused:?}"
+    );
 }
 
 #[test]
@@ -225,7 +240,7 @@ fn log_is_read_from_where_a_replica_stands_that_is_late_to_stop() {
     let view = view(&group, vec![replica(2, 1, 500), replica(3, 1, 300)]);
     let (cluster, seen) = super::parts(&view);
     let read = group.attempt().step(group.steps("read_log")[0]).expect("it is planned");
-    let order = order::due(&view, cluster, seen, read, Term(TERM), Micros(0));
+    let order = order::due(Case { view: &view, cluster, seen }, read, Term(TERM), Micros(0));
     let Some(Move::Run { order }) = order else { panic!("wanted it to be read") };
     assert_eq!(order.known.up_to, Some(point(300)));
 }
@@ -264,8 +279,8 @@ fn preferred_replica_gives_way_if_it_cannot_get_those_relay_logs() {
     let step = group.steps("catch_up")[0];
     (0..3).for_each(|_| end(&mut group, step, failed_at(Obstacle::Host)));
     let Command::Undo { why, .. } = proposed(&next(&group)) else { panic!("it goes on") };
-    assert!(crate::decide::rescue::is_repeated(&why), "{why}");
-    assert_eq!(crate::decide::rescue::failures_on(group.cluster(), &name(3)), 1);
+    assert!(crate::model::Retry::of(&why).is_some(), "{why}");
+    assert_eq!(crate::decide::rules::failover::rescue::failures_on(group.cluster(), &name(3)), 1);
 }
 
 #[test]
@@ -305,7 +320,8 @@ fn replica_that_gets_on_with_relay_logs_is_waited_for_unless_it_may_stay_behind(
         let mut view = bereft_view(&group);
         seen(&mut view).running.insert(step, NOW.minus(Millis(20_000)));
         let (cluster, seen) = super::parts(&view);
-        let moves = progress::next(&view, cluster, seen, group.attempt(), Term(TERM));
+        let moves =
+            progress::next(Case { view: &view, cluster, seen }, group.attempt(), Term(TERM));
         assert_eq!(short(&moves), expected);
     }
 }
@@ -372,7 +388,7 @@ fn former_primary_is_kept_out_with_what_its_log_has_beyond_and_taken_in_behind_t
     let moves = |former: ServerFacts| {
         let view = seeing(&group, [look(1, former), replica(3, 2, 400)]);
         let (cluster, seen) = super::parts(&view);
-        short(&tasks::next(&view, cluster, seen, Term(TERM)))
+        short(&tasks::next(Case { view: &view, cluster, seen }, Term(TERM)))
     };
     let alone = |position| {
         let facts = without_gtids(primary_facts(1, log(1, position)));
@@ -396,7 +412,7 @@ fn replica_that_was_left_behind_with_less_is_to_be_made_anew_and_status_says_so(
     group.cluster_mut().members.get_mut(&name(3)).expect("db3 is defined").standing = former;
     let view = seeing(&group, [no_look(1), replica(3, 1, 800)]);
     let (cluster, seen) = super::parts(&view);
-    assert_eq!(short(&tasks::next(&view, cluster, seen, Term(TERM))), [""; 0]);
+    assert_eq!(short(&tasks::next(Case { view: &view, cluster, seen }, Term(TERM))), [""; 0]);
     let problems = problem::list(&view, &"app1".into());
     let says = |problem: &crate::model::Problem| {
         problem.code() == "problem.replica_broken"
@@ -405,7 +421,7 @@ fn replica_that_was_left_behind_with_less_is_to_be_made_anew_and_status_says_so(
     assert!(problems.iter().any(says), "{problems:?}");
     let view = seeing(&group, [primary(1, 950), replica(3, 1, 800)]);
     let (cluster, seen) = super::parts(&view);
-    let moves = short(&tasks::next(&view, cluster, seen, Term(TERM)));
+    let moves = short(&tasks::next(Case { view: &view, cluster, seen }, Term(TERM)));
     assert!(
         moves.contains(&"plan follow db3".into()),
         "db1 runs again and has the rest: {moves:?}"
@@ -421,7 +437,7 @@ fn replica_that_follows_the_former_primary_on_is_left_there_and_has_nothing_of_i
         let (cluster, seen) = super::parts(&view);
         let problems = problem::list(&view, &"app1".into());
         let codes: Vec<_> = problems.iter().map(crate::model::Problem::code).collect();
-        let moves = short(&tasks::next(&view, cluster, seen, Term(TERM)));
+        let moves = short(&tasks::next(Case { view: &view, cluster, seen }, Term(TERM)));
         (moves.iter().any(|it| it.contains("quarantine db3")), codes.contains(&"problem.errant"))
     };
     assert_eq!(moves(&group, primary(1, 950)), (true, true), "db1 may have written by itself");
@@ -450,7 +466,8 @@ fn replica_that_keeps_its_relay_logs_is_the_donor() {
             seen(&mut view).observations.insert(name(server), look);
         }
         let (cluster, seen) = super::parts(&view);
-        let moves = progress::next(&view, cluster, seen, group.attempt(), Term(TERM));
+        let moves =
+            progress::next(Case { view: &view, cluster, seen }, group.attempt(), Term(TERM));
         let Command::Elect { election, .. } = proposed(&moves) else { panic!("{moves:?}") };
         assert_eq!((election.candidate, election.donor), (name(2), Some(name(donor))));
     }

@@ -2,7 +2,7 @@
 
 use super::{bereft_view, freezing, parts, seen, short};
 use crate::{
-    decide::{Move, View, progress},
+    decide::{Move, View, case::Case, rules::failover::progress},
     fixture::*,
     model::{Evidence, HookDefinition, HookEvent, Micros, Millis, Mode, Term},
     state::GroupState,
@@ -27,7 +27,7 @@ fn view_at(group: &Group, age: u64) -> View {
 
 fn next(view: &View) -> Vec<Move> {
     let (cluster, seen) = parts(view);
-    progress::next(view, cluster, seen, cluster.attempt.as_ref().unwrap(), Term(TERM))
+    progress::next(Case { view, cluster, seen }, cluster.attempt.as_ref().unwrap(), Term(TERM))
 }
 
 fn fences(view: &View) -> bool {

@@ -2,7 +2,7 @@
 
 use super::seen;
 use crate::{
-    decide::preflight,
+    decide::rules::status::preflight,
     fixture::*,
     model::{GtidSet, Observation, ServerFacts},
 };

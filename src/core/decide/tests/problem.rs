@@ -2,7 +2,7 @@
 
 use super::{bereft_view, seen};
 use crate::{
-    decide::{View, problem},
+    decide::{View, rules::status::problem},
     fixture::*,
     model::{
         Answer, Applier, Boot, Epoch, Hearing, Micros, Mode, Observation, Problem, Receiver,

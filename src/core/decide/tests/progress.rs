@@ -4,7 +4,11 @@ use std::collections::BTreeSet;
 
 use super::{bereft_view, seen, short};
 use crate::{
-    decide::{Move, View, progress, stage},
+    decide::{
+        Move, View,
+        case::Case,
+        rules::failover::{progress, stage},
+    },
     fixture::*,
     model::{
         Answer, ClusterDefinition, Epoch, GtidSet, Micros, Millis, Mode, Outcome, Receiver, Stage,
@@ -16,7 +20,7 @@ use crate::{
 fn next(view: &View) -> Vec<Move> {
     let (cluster, seen) = super::parts(view);
     let attempt = cluster.attempt.as_ref().expect("an attempt is open");
-    progress::next(view, cluster, seen, attempt, Term(TERM))
+    progress::next(Case { view, cluster, seen }, attempt, Term(TERM))
 }
 
 /// An attempt in stage Freeze whose fence is due at once, because db1 refuses connections.

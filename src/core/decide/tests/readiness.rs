@@ -2,7 +2,14 @@
 
 use super::{parts, seen};
 use crate::{
-    decide::{View, forecast, problem, readiness},
+    decide::{
+        View,
+        case::Case,
+        rules::{
+            server::{check, readiness},
+            status::{forecast, problem},
+        },
+    },
     fixture::*,
     model::{
         Account, Blockage, Blocker, HostReport, Lock, LockKind, LoginFault, Mono, Password,
@@ -65,7 +72,7 @@ fn password_differs_only_if_the_managers_password_is_right_on_the_primary() {
             seen(&mut view).audits.entry(name(server)).or_default().setup = Some((NOW, setup));
         }
         let (cluster, seen) = parts(&view);
-        let blockers = readiness::of_candidate(&view, cluster, seen, &name(2));
+        let blockers = check::blockers(Case { view: &view, cluster, seen }, &name(2));
         blockers.into_iter().find_map(|it| match it {
             Blocker::Login { replica, fault, .. } if replica == name(3) => Some(fault),
             _ => None,

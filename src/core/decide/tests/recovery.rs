@@ -109,7 +109,7 @@ fn replica_whose_gtids_were_reset_while_it_was_connected_is_no_candidate_and_nee
     let facts = facts_of(&mut view, 2);
     facts.executed = GtidSet::run(&uuid(1), 8, 9);
     link(facts).retrieved = GtidSet::run(&uuid(1), 8, 9);
-    let problems = crate::decide::problem::list(&view, &"app1".into());
+    let problems = crate::decide::rules::status::problem::list(&view, &"app1".into());
     assert!(problems.iter().any(|it| it.code() == "problem.cannot_follow"), "{problems:?}");
     let against = super::ranking(&view, Some(2)).pop().unwrap().against;
     assert!(against.contains(&MissingRows::HistoryReplaced.sentence().into()), "{against:?}");
@@ -126,7 +126,7 @@ fn hole_that_a_reset_leaves_in_a_replicas_gtids_differs_from_a_gap_of_its_parall
         let facts = facts_of(&mut view, 2);
         facts.executed = set(replica);
         link(facts).retrieved = set(primary);
-        let problems = crate::decide::problem::list(&view, &"app1".into());
+        let problems = crate::decide::rules::status::problem::list(&view, &"app1".into());
         problems.iter().any(|it| it.code() == "problem.cannot_follow")
     };
     for (primary, replica, was_reset_seen, expected) in [

@@ -5,8 +5,13 @@ use crate::{
     decide::{
         View,
         case::Case,
-        rejoin::{Plan, plan},
-        rules, tasks,
+        rules::{
+            self,
+            repair::{
+                rejoin::{Plan, plan},
+                tasks,
+            },
+        },
     },
     fixture::*,
     model::{
@@ -55,7 +60,7 @@ fn agree(group: &mut Group, discard: Discard) -> Reply {
 
 fn moves(view: &View) -> Vec<String> {
     let (cluster, seen) = parts(view);
-    short(&tasks::next(view, cluster, seen, Term(TERM)))
+    short(&tasks::next(Case { view, cluster, seen }, Term(TERM)))
 }
 
 #[test]
@@ -254,7 +259,8 @@ fn server_is_rebuilt_then_follows_and_who_wanted_it_is_remembered() {
     assert_eq!(moves(&view_of(&group, copy)), ["plan follow db3"]);
     let view = view_of(&group, returned());
     let (cluster, seen) = parts(&view);
-    let follow = crate::decide::stage::follow(cluster, seen, (&name(3), &name(1)), true);
+    let follow =
+        crate::decide::rules::failover::stage::follow(cluster, seen, (&name(3), &name(1)), true);
     repair(follow, met(&run(1, 9)), &mut group);
     let member = &group.cluster().members[&name(3)];
     let (discard, extra) = (Discard::Proved, run(3, 2));

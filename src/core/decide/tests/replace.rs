@@ -2,7 +2,12 @@
 
 use super::{bereft_view, parts, seen, tick::request};
 use crate::{
-    decide::{OperatorRequest, View, replace, stuck, view::Contact},
+    decide::{
+        OperatorRequest, View,
+        case::Case,
+        rules::failover::{replace, stuck},
+        view::Contact,
+    },
     fixture::*,
     model::{Blockage, GtidSet, Micros, Millis, ServerFacts, StepKind, gtid::Origin},
 };
@@ -29,7 +34,7 @@ fn stuck_and_heard(view: &View) -> (bool, bool) {
     let request = OperatorRequest { wanted: Some(name(3)), ..request() };
     (
         stuck::find(view, seen, cluster.attempt.as_ref().unwrap()).is_some(),
-        replace::decide(view, cluster, seen, Some(&request)).is_some(),
+        replace::decide(Case { view, cluster, seen }, Some(&request)).is_some(),
     )
 }
 

@@ -3,7 +3,7 @@
 
 use super::{bereft_view, seen, short};
 use crate::{
-    decide::{Move, StepOrder, View, progress},
+    decide::{Move, StepOrder, View, case::Case, rules::failover::progress},
     fixture::*,
     model::{
         Applied, ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, LogPoint, Millis, Mode,
@@ -16,7 +16,7 @@ use crate::{
 fn next(view: &View) -> Vec<crate::decide::Move> {
     let (cluster, seen) = super::parts(view);
     let attempt = cluster.attempt.as_ref().expect("an attempt is open");
-    progress::next(view, cluster, seen, attempt, Term(TERM))
+    progress::next(Case { view, cluster, seen }, attempt, Term(TERM))
 }
 
 fn moves(group: &Group) -> Vec<String> {
@@ -71,7 +71,7 @@ fn elect(group: &mut Group) -> Election {
     let command = Command::Elect {
         cluster: "app1".into(),
         epoch: group.cluster().epoch,
-        steps: crate::decide::stage::recover(&election, &run(1, 9)),
+        steps: crate::decide::rules::failover::stage::recover(&election, &run(1, 9)),
         election: Box::new(election.clone()),
         at_us: None,
     };
@@ -292,7 +292,7 @@ fn undone(group: &mut Group) {
     let (epoch, why) = (group.cluster().epoch, "a test".to_owned());
     let cluster = || "app1".into();
     let outcome = Outcome::Aborted { why: why.clone(), unfinished: Vec::new() };
-    let steps = crate::decide::stage::undo(group.cluster(), group.attempt(), &why);
+    let steps = crate::decide::rules::failover::stage::undo(group.cluster(), group.attempt(), &why);
     let undo = Command::Undo { cluster: cluster(), epoch, why, steps, at_us: None };
     let replies = [undo, Command::CloseAttempt { cluster: cluster(), epoch, outcome, at_us: None }]
         .map(|command| group.apply(command));
@@ -475,7 +475,7 @@ fn log_that_was_purged_or_not_read_to_its_end_covers_nothing() {
 #[test]
 fn operators_word_gives_the_fence_a_moment_since_what_is_not_seen_dead_is_not_read() {
     let mut group = Group::with(defined(Mode::Fenced, 3, Policy::default()));
-    let steps = crate::decide::stage::freeze(group.cluster());
+    let steps = crate::decide::rules::failover::stage::freeze(group.cluster());
     let expected = group.cluster().epoch;
     let opening = crate::model::Opening { asserted_dead: true, ..opening(expected) };
     let opening = Box::new(opening);

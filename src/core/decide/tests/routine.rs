@@ -2,7 +2,7 @@
 
 use super::{facts_of, seen};
 use crate::{
-    decide::{problem, routine},
+    decide::rules::{repair::routine, status::problem},
     fixture::*,
     model::{Millis, Problem, routine::Kind},
     state::{Amendment, Command, Reply},

@@ -3,7 +3,10 @@
 use super::{parts, seen, short};
 use crate::{
     decide::{
-        LastWrites, Move, OperatorRequest, StepOrder, View, gate::refusals, progress, stage, tick,
+        LastWrites, Move, OperatorRequest, StepOrder, View,
+        case::Case,
+        rules::failover::{progress, request::refusals, stage},
+        tick,
     },
     fixture::*,
     model::{
@@ -363,7 +366,7 @@ fn at_work(group: &Group) -> View {
 fn next(view: &View) -> Vec<Move> {
     let (cluster, seen) = parts(view);
     let attempt = cluster.attempt.as_ref().expect("an attempt is open");
-    progress::next(view, cluster, seen, attempt, Term(TERM))
+    progress::next(Case { view, cluster, seen }, attempt, Term(TERM))
 }
 
 fn moves(group: &Group) -> Vec<String> {

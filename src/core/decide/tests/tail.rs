@@ -2,7 +2,15 @@
 
 use super::{bereft_view, parts, seen, short};
 use crate::{
-    decide::{Move, View, classify::by_record, progress, rules::failover::mail, tick},
+    decide::{
+        Move, View,
+        case::Case,
+        rules::{
+            failover::{mail, progress},
+            repair::classify::by_record,
+        },
+        tick,
+    },
     fixture::*,
     model::{
         ClusterDefinition, DiskLog, Doubt, Election, Evidence, Findings, GtidSet, MailDefinition,
@@ -46,7 +54,7 @@ fn hearing(group: &Group, answer: Option<Process>, age: Millis) -> View {
 
 fn next(view: &View) -> Vec<Move> {
     let (cluster, seen) = parts(view);
-    progress::next(view, cluster, seen, cluster.attempt.as_ref().unwrap(), Term(TERM))
+    progress::next(Case { view, cluster, seen }, cluster.attempt.as_ref().unwrap(), Term(TERM))
 }
 
 fn moves(group: &Group, answer: Process) -> Vec<String> {
@@ -66,7 +74,11 @@ fn election(view: &View) -> Election {
 /// Ends the failover with every step met.
 fn finish(group: &mut Group, election: Election) {
     let (cluster, epoch) = (group.cluster().definition.name.clone(), group.cluster().epoch);
-    let promotion = crate::decide::stage::promote(group.cluster(), &Default::default(), &election);
+    let promotion = crate::decide::rules::failover::stage::promote(
+        group.cluster(),
+        &Default::default(),
+        &election,
+    );
     let mail = mail::plan(group.cluster(), group.attempt(), Some(&name(2)), "");
     let election = Box::new(election);
     group.apply(Command::Elect {

@@ -2,7 +2,16 @@
 
 use super::{seen, short};
 use crate::{
-    decide::{View, gate, problem, tasks},
+    decide::{
+        View,
+        case::Case,
+        rules::{
+            failover::gate,
+            repair::tasks,
+            server::{fault::Fault, member},
+            status::problem,
+        },
+    },
     fixture::*,
     model::{
         Applier, ClusterDefinition, Findings, GtidSet, Micros, Millis, Mode, Observation, Problem,
@@ -13,7 +22,7 @@ use crate::{
 
 fn moves(view: &View) -> Vec<String> {
     let (cluster, seen) = super::parts(view);
-    short(&tasks::next(view, cluster, seen, Term(TERM)))
+    short(&tasks::next(Case { view, cluster, seen }, Term(TERM)))
 }
 
 /// The moves for a healthy group in which one server looks like that.
@@ -93,7 +102,7 @@ fn primary_is_adopted_when_one_server_takes_writes_and_all_others_follow_it() {
     let why = |looks: Vec<Observation>| {
         let view = view(&group, looks);
         let (cluster, seen) = super::parts(&view);
-        tasks::discover(&view, cluster, seen)
+        tasks::discover(Case { view: &view, cluster, seen })
     };
     assert_eq!(why(healthy()), Ok(name(1)));
     let but = |at: usize, facts: ServerFacts| {
@@ -176,7 +185,7 @@ fn dead_server_that_all_others_name_is_adopted_in_best_effort_mode_only() {
         group.apply(Command::ApplyDefinition { definition, replaces: None, actor: ann() });
         let view = view(&group, looks);
         let (cluster, seen) = super::parts(&view);
-        tasks::discover(&view, cluster, seen)
+        tasks::discover(Case { view: &view, cluster, seen })
     };
     let silent = |text: &str| Err(format!("the managers have not reached {text} yet"));
     assert_eq!(found(Mode::BestEffort, bereft()), Ok(name(1)));
@@ -222,7 +231,7 @@ fn second_name_of_a_server_is_never_taken_for_one_of_its_own() {
     let view = view(&group, looks);
     assert_eq!(moves(&view), [""; 0]);
     let (cluster, seen) = super::parts(&view);
-    let refusals = gate::feasible(&view, cluster, seen, gate::Fault::Process, None);
+    let refusals = gate::feasible(Case { view: &view, cluster, seen }, Fault::Process, None);
     assert!(refusals.iter().any(|r| r.code() == "gate.no_coverage"), "{refusals:?}");
     let found = problem::list(&view, &"app1".into());
     let same = Problem::SameServer { server: name(3), other: name(2), uuid: uuid(2) };
@@ -294,7 +303,12 @@ fn replica_that_a_person_stopped_long_after_its_start_is_left_alone() {
 fn replica_whose_receiver_a_lost_leader_stopped_is_put_back_however_long_it_has_been_up() {
     let mut group = Group::adopted();
     let seen = crate::decide::ClusterView::default();
-    let goal = crate::decide::stage::follow(group.cluster(), &seen, (&name(3), &name(1)), true);
+    let goal = crate::decide::rules::failover::stage::follow(
+        group.cluster(),
+        &seen,
+        (&name(3), &name(1)),
+        true,
+    );
     planned(&mut group, 3, goal);
     let mut stopped = replica_facts(3, 1, run(1, 9));
     link(&mut stopped).receiver = Receiver::Off;
@@ -310,7 +324,12 @@ fn replica_whose_step_a_new_definition_ended_half_way_is_put_back() {
     let mut group = Group::adopted();
     let begin = |group: &mut Group| {
         let seen = crate::decide::ClusterView::default();
-        let goal = crate::decide::stage::follow(group.cluster(), &seen, (&name(3), &name(1)), true);
+        let goal = crate::decide::rules::failover::stage::follow(
+            group.cluster(),
+            &seen,
+            (&name(3), &name(1)),
+            true,
+        );
         planned(group, 3, goal);
         let step = group.cluster().repairs[&name(3)].id;
         assert_eq!(group.begin(step), Reply::Ok);
@@ -343,7 +362,7 @@ fn server_that_an_operator_works_on_is_drained_and_then_left_alone_until_it_is_w
     assert_eq!(leave(&mut group, 3, Some(ann())), Reply::Ok);
     assert!(matches!(leave(&mut group, 2, Some(ann())), Reply::Rejected { .. }), "it is needed");
     assert_eq!(moves(&view(&group, healthy())), ["plan follow db3"]);
-    let goal = crate::decide::stage::follow(
+    let goal = crate::decide::rules::failover::stage::follow(
         group.cluster(),
         &crate::decide::ClusterView::default(),
         (&name(3), &name(1)),
@@ -464,7 +483,8 @@ fn addresses_that_cannot_be_dropped_do_not_keep_a_server_out_for_ever() {
     let view = view(&group, healthy());
     let (cluster, seen) = super::parts(&view);
     let options = crate::model::LinkOptions::default();
-    let follow = crate::decide::stage::follow(cluster, seen, (&name(3), &name(1)), true);
+    let follow =
+        crate::decide::rules::failover::stage::follow(cluster, seen, (&name(3), &name(1)), true);
     assert_eq!(follow, StepKind::Follow { source: name(1), acker: true, options });
     planned(&mut group, 3, follow);
     assert_eq!(with(&group, 3, booted(3)), ["run follow db3"]);
@@ -558,7 +578,7 @@ fn primary_never_seen_writable_was_restarted_if_it_is_young() {
     let is_restarted = |uptime| {
         let mut facts = restarted();
         facts.uptime_seconds = uptime;
-        tasks::is_restarted(&facts, None, NOW)
+        member::is_restarted(&facts, None, NOW)
     };
     assert!(is_restarted(599) && !is_restarted(600));
 }
@@ -674,7 +694,7 @@ fn acker_is_not_dismissed_while_the_others_are_too_few() {
     // Needed and restarted, it acknowledges again.
     seen(&mut idle).observations.insert(name(3), look(3, booted(3)));
     let (cluster, seen) = super::parts(&idle);
-    let moves = tasks::next(&idle, cluster, seen, Term(TERM));
+    let moves = tasks::next(Case { view: &idle, cluster, seen }, Term(TERM));
     let [crate::decide::Move::Propose { command }] = &moves[..] else { panic!("{moves:?}") };
     let Command::PlanRepair { planned, .. } = &**command else { panic!("{command:?}") };
     assert!(matches!(planned.goal, StepKind::Follow { acker: true, .. }), "{planned:?}");

@@ -93,7 +93,7 @@ fn dead_primary_opens_an_attempt_with_its_tally_as_evidence() {
         cluster: "app1".into(),
         expected: Epoch(0),
         opening: Box::new(crate::model::Opening { tally, ..opening(Epoch(0)) }),
-        steps: crate::decide::stage::freeze(Group::adopted().cluster()),
+        steps: crate::decide::rules::failover::stage::freeze(Group::adopted().cluster()),
     };
     assert_eq!(**command, expected);
 }

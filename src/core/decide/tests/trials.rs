@@ -7,13 +7,21 @@ use crate::{
     decide::{
         OperatorRequest, View,
         case::Case,
-        check::{self, TABLE},
-        forecast, gate, harden,
-        headline::Assessment,
-        note,
-        protection::{Level, Reason, Signs},
-        rewind::{self, Hurdle, Way},
-        rules::{self, server::check::Remedy},
+        rules::{
+            self,
+            failover::request,
+            repair::rewind::{self, Hurdle, Way},
+            server::{
+                check::{self, Remedy, TABLE},
+                harden,
+            },
+            status::{
+                forecast,
+                headline::Assessment,
+                note,
+                protection::{Level, Reason, Signs},
+            },
+        },
         view::Contact,
     },
     fixture::*,
@@ -87,7 +95,9 @@ fn setup(view: &mut View, server: u64) -> &mut Setup {
 fn level(view: &View) -> Level {
     let name = &"app1".into();
     let found = Assessment { problems: &[], forecasts: &forecast::list(view, name), refusals: &[] };
-    Reason::of(&Signs::of(view, name, found, &check::findings(view, name))).row().0
+    Reason::of(&Signs::of(view, name, found, &check::findings(Case::of(view, name).unwrap())))
+        .row()
+        .0
 }
 
 fn way_back(view: &View) -> Way {
@@ -123,7 +133,7 @@ fn candidate_that_cannot_get_the_writer_vip_is_passed_over_and_refuses_a_switcho
     let mut view = audited(&group());
     let lacks = |interface: &str| vec![HostFault::NoInterface { interface: interface.into() }];
     let is_refused = |view: &View| {
-        let refusals = gate::refusals(
+        let refusals = request::refusals(
             view,
             &"app1".into(),
             Some(&OperatorRequest::switchover(ann(), Some(name(2)))),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    decide::verdict::{Outcome, count},
+    decide::rules::detection::verdict::{Outcome, count},
     fixture::*,
     model::{Answer, Epoch, Hearing, ManagerId, Micros, Policy, Tally},
 };

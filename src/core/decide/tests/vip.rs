@@ -1,7 +1,7 @@
 //! The writer VIP after a failover, and as the other managers see it.
 
 use super::{repairs, seen, short};
-use crate::{decide::problem, fixture::*, model::*};
+use crate::{decide::rules::status::problem, fixture::*, model::*};
 
 #[test]
 fn writer_vip_is_taken_from_a_replica_only_if_that_has_been_the_primary() {

@@ -4,7 +4,11 @@ use std::collections::BTreeSet;
 
 use super::{bereft_view, seen};
 use crate::{
-    decide::{View, gate, rules, view::WitnessProbe},
+    decide::{
+        View,
+        rules::{self, failover::request},
+        view::WitnessProbe,
+    },
     fixture::*,
     model::*,
     state::{Command, Planned, Reply},
@@ -305,7 +309,7 @@ fn with_witnesses(group: &Group, answers: &[(u64, Holding)]) -> View {
 }
 
 fn refusals(view: &View) -> Vec<&'static str> {
-    gate::refusals(view, &"app1".into(), None).iter().map(Refusal::code).collect()
+    request::refusals(view, &"app1".into(), None).iter().map(Refusal::code).collect()
 }
 
 #[test]
@@ -327,14 +331,14 @@ fn witness_with_a_full_disk_covers_the_old_primary_and_is_no_acker_of_the_new_on
     let copy = probe.seen.as_mut().unwrap().copy.as_mut().unwrap();
     copy.fault = Some(WitnessFault { kind: WitnessFaultKind::Disk, why: "full".into() });
     let too_few = Refusal::TooFewAckers { candidate: name(2), left: 1, acks: 2 };
-    assert_eq!(gate::refusals(&view, &"app1".into(), None), [too_few]);
+    assert_eq!(request::refusals(&view, &"app1".into(), None), [too_few]);
 }
 
 #[test]
 fn copy_that_begins_after_the_replicas_transactions_counts_only_if_another_copy_fills_the_gap() {
     let found = |other| {
         let view = with_witnesses(&admitted(), &[(2, holding(11, 14)), (3, other)]);
-        gate::refusals(&view, &"app1".into(), None)
+        request::refusals(&view, &"app1".into(), None)
     };
     assert_eq!(found(holding(9, 11)), []);
     let gtids = GtidSet::run(&uuid(1), 11, 11).to_string();
@@ -419,8 +423,9 @@ fn witness_under_another_name_of_the_primarys_host_is_lost_with_that_host() {
     let mut group = admitted();
     group.cluster_mut().witnesses.get_mut(&w(1)).unwrap().definition.host = "m1".into();
     let mut view = with_witnesses(&group, &[(1, holding(2, 9)), (2, holding(2, 9))]);
-    let after_host_loss =
-        |view: &View| crate::decide::forecast::list(view, &"app1".into()).remove(2).to;
+    let after_host_loss = |view: &View| {
+        crate::decide::rules::status::forecast::list(view, &"app1".into()).remove(2).to
+    };
     let addresses = BTreeSet::from([[10, 0, 9, 1].into()]);
     seen(&mut view).resolved.insert(w(1), addresses.clone());
     assert_eq!(after_host_loss(&view), Some(name(2)));

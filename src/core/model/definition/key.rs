@@ -132,7 +132,6 @@ macro_rules! policy {
             /// The systems in which the primary and the readers are published. They are here for the same reason.
             pub publishers: Vec<crate::model::PublisherDefinition>,
             /// The cluster's binlog witnesses. They are here for the same reason.
-            #[doc(hidden)]
             pub witnesses: Vec<crate::model::WitnessDefinition>,
             /// The servers' fence agents. They are here for the same reason.
             pub fence_agents: std::collections::BTreeMap<crate::model::ServerName, crate::model::Agent>,
@@ -170,7 +169,6 @@ macro_rules! policy {
 
         impl Policy {
             /// Every key of `[policy]`, with its value.
-            #[doc(hidden)]
             pub fn keys(&self) -> Vec<super::PolicyKey> {
                 let default = Self::default();
                 vec![$(super::PolicyKey {

@@ -88,13 +88,11 @@ impl ClusterDefinition {
     }
 
     /// The witness of that name.
-    #[doc(hidden)]
     pub fn witness(&self, name: &ServerName) -> Option<&WitnessDefinition> {
         self.policy.witnesses.iter().find(|it| it.name == *name)
     }
 
     /// The replication accounts of the servers and the witnesses.
-    #[doc(hidden)]
     pub fn replication_accounts(&self) -> BTreeSet<&str> {
         let of_servers = self.servers.iter().map(|it| it.replication_account.as_str());
         of_servers.chain(self.policy.witnesses.iter().map(|it| &*it.replication_account)).collect()

@@ -48,7 +48,6 @@ macro_rules! codes {
             }
 
             /// The usual cause, for the manual.
-            #[doc(hidden)]
             pub fn cause(&self) -> &'static str {
                 match self { $(Self::$variant $({ $($field),* })? => $cause,)* }
             }
@@ -65,7 +64,6 @@ macro_rules! codes {
             }
 
             /// One example of each code.
-            #[doc(hidden)]
             pub fn examples() -> Vec<Self> {
                 let mut all = Vec::new();
                 $(all.extend($examples);)*

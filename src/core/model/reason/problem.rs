@@ -6,7 +6,7 @@ use super::codes::{OTHER_MANAGER, codes, names, read_lock, verb};
 use crate::model::{Blockage, Blocker, PublisherFault, ServerName, WitnessFaultKind};
 
 codes! {
-    /// A fault of a cluster. [`crate::decide::problem`] finds them.
+    /// A fault of a cluster. [`crate::decide::rules::status::problem`] finds them.
     pub enum Problem;
     /// Whether it needs an operator or a failover now. `conclave status` then exits with 2 instead of 1.
     pub fn is_critical;

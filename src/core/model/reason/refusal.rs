@@ -497,8 +497,7 @@ codes! {
 }
 
 impl Refusal {
-    /// The command that overrides this refusal at the cost of acknowledged writes. [`crate::decide::remedy`] says when it is offered.
-    #[doc(hidden)]
+    /// The command that overrides this refusal at the cost of acknowledged writes. [`crate::decide::rules::status::remedy`] says when it is offered.
     pub fn last_resort(&self) -> Option<&'static str> {
         match self {
             Self::TooFewAckers { .. } => Some(

@@ -2,7 +2,7 @@
 
 use super::{Load, Pause, Rank, Until, durations::*};
 use crate::{
-    decide::suspect::FRESH_EVERY,
+    decide::rules::detection::suspect::FRESH_EVERY,
     model::{Micros, Millis, Mono, PingType, Policy},
 };
 

@@ -34,7 +34,6 @@ pub enum Attention {
 
 impl Observer {
     /// Records a poll. Returns whether it shows a change that may call for a decision, and why the server is polled next.
-    #[doc(hidden)]
     pub fn polled(
         &mut self,
         state: &ClusterState,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::{Load, durations::*};
 use crate::{
-    decide::{ClusterView, readiness::is_like},
+    decide::{ClusterView, rules::server::readiness::is_like},
     model::{
         Account, ChannelTls, Family, LinkOptions, Millis, Mono, OptionalCheck, Password,
         RouteLogin, RouteTrial, ServerDefinition, ServerName, Unproved,

@@ -2,7 +2,10 @@
 
 use super::Manager;
 use crate::{
-    decide::readiness,
+    decide::{
+        case::Case,
+        rules::server::{check, readiness},
+    },
     fixture::*,
     model::{Account, Blocker, LoginFault, Password, Setup, StepKind, StepOutcome},
     state::{Command, Planned, Reply},
@@ -42,7 +45,10 @@ impl Manager {
         let view = view(&self.group, healthy());
         let mut seen = self.observer.seen(&self.cluster()).unwrap().clone();
         seen.observations = view.clusters[&self.cluster()].observations.clone();
-        let blockers = readiness::of_candidate(&view, self.group.cluster(), &seen, &name(2));
+        let blockers = check::blockers(
+            Case { view: &view, cluster: self.group.cluster(), seen: &seen },
+            &name(2),
+        );
         let fault = blockers.into_iter().find_map(|it| match it {
             Blocker::Login { replica, fault, .. } if replica == name(3) => Some(fault),
             _ => None,

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    decide::problem,
+    decide::rules::status::problem,
     fixture::{failed, healthy, uuid, view, vip},
     model::{Epoch, StepKind, rewind::RewindTask},
     state::{Command, Planned},

@@ -62,6 +62,5 @@ pub struct Run {
     /// young to tell.
     pub candidate_rate: Option<u64>,
     /// The number of witnesses among the goal's ackers that acknowledge the primary's commits.
-    #[doc(hidden)]
     pub witnesses: usize,
 }

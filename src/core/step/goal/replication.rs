@@ -416,7 +416,6 @@ pub(super) fn stores_position(facts: &ServerFacts) -> Option<SqlAction> {
 
 /// The transactions that a server shows as executed after its applier was stopped, and had not wholly received `before`.
 /// The applier could not roll them back.
-#[doc(hidden)]
 pub fn torn(before: &ServerFacts, after: &ServerFacts) -> GtidSet {
     let link =
         before.replica.as_ref().filter(|it| it.auto_position && it.receiver == Receiver::Off);

@@ -296,7 +296,6 @@ pub fn next_demotion(facts: &ServerFacts) -> Option<SqlAction> {
 /// The next action of a guard in `quorum` mode. Semi-sync stays enabled, because the server may still be the primary.
 /// `offline_mode` stops reads too. On MariaDB a `KILL` could answer OK to waiting commits, so no client is disconnected. If
 /// commits wait there, the statement does not return, and the guard ends mysqld with SIGKILL.
-#[doc(hidden)]
 pub fn keep_out(facts: &ServerFacts) -> Option<SqlAction> {
     let action = match facts.has_offline_mode() {
         true => SqlAction::CutClients,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    decide::{check::TABLE, note},
+    decide::rules::{server::check::TABLE, status::note},
     model::Family,
 };
 use conclave_lab::{

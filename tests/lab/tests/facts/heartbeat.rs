@@ -1,5 +1,5 @@
 //! What moves on a replica while its source lives, and what still moves after it hung, was killed or
-//! was cut off? (safety invariant 3b, `decide::hear`.)
+//! was cut off? (safety invariant 3b, `decide::rules::detection::hear`.)
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use conclave_lab::{Host, Lab, LabSpec, Result, Session, Writer, WriterSpec, now_
 
 use crate::{SOON, restore};
 
-/// Everything that `decide::hear` goes by, and what it might: state, count and time of heartbeats,
+/// Everything that `decide::rules::detection::hear` goes by, and what it might: state, count and time of heartbeats,
 /// received set, and the transaction that is under way; and how far it has read.
 const LOOK: &str = "SELECT service_state, count_received_heartbeats, last_heartbeat_timestamp, \
     received_transaction_set, queueing_transaction, last_queued_transaction \

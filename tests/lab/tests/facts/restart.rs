@@ -1,5 +1,5 @@
 //! What does an acker that was killed, or whose host lost its power, still have of what it received
-//! and had not applied? (docs/internals/safety-argument.md, `decide::vouch`.)
+//! and had not applied? (docs/internals/safety-argument.md, `decide::rules::server::vouch`.)
 //!
 //! The lab's power-off ends all processes of a host, but the machine keeps what they wrote: it is no
 //! test of `sync_relay_log`. So what is durable when an acker acknowledges is seen by its calls.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use conclave_core::{
-    decide::gate,
+    decide::rules::failover::request,
     model::{Cause, Outcome, Refusal, Rejection, Term},
     state::{ClusterState, Command, GroupState, Reply},
 };
@@ -132,7 +132,7 @@ impl Time {
             return Ok(());
         }
         self.asked_at = now;
-        let refusals = gate::refusals(view, &world.cluster, None);
+        let refusals = request::refusals(view, &world.cluster, None);
         let refusal = refusals.iter().find(|it| is_of_interval(it));
         match (refusal, self.running_for(world)) {
             (Some(refusal), _) => self.judge_refusal(refusal),

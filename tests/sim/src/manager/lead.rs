@@ -1,7 +1,7 @@
 //! The loop: refresh, tick, perform. One match performs every move.
 
 use conclave_core::{
-    decide::{self, Move, OperatorRequest, StepOrder},
+    decide::{self, Move, OperatorRequest, StepOrder, case::Case},
     model::{Actor, Epoch, Micros as Span, Mono, Route, StepId, process::Process},
     ports::{Mysql, Place, ProposeError},
     state::{Command, Reply},
@@ -47,8 +47,12 @@ impl Ctx {
         let mut world = self.world();
         let field = world.managers.get(&id).and_then(|manager| {
             let (cluster, seen) = manager.view.cluster(&world.cluster)?;
-            let received = decide::stage::received(cluster.attempt.as_ref()?);
-            Some(decide::candidate::rank(&manager.view, cluster, seen, &received, None))
+            let received = cluster.attempt.as_ref()?.received();
+            Some(decide::rules::failover::candidate::rank(
+                Case { view: &manager.view, cluster, seen },
+                &received,
+                None,
+            ))
         });
         world.note(|_| match field {
             Some(field) => format!("m{id} target {}: {:?}", field.target, field.ranking),
@@ -160,7 +164,7 @@ impl Ctx {
         let ctx = self.clone();
         self.sim.spawn(owner, async move {
             let (here, there) = (Node::Manager(id), Node::Host(ix));
-            let until = ctx.sim.now() + decide::HOST_DEADLINE.0;
+            let until = ctx.sim.now() + decide::rules::failover::tail::DEADLINE.0;
             let has_ssh = ctx.world().hosts[ix].has_ssh;
             let mut answer = None;
             if has_ssh && ctx.travel(here, there, until).await {

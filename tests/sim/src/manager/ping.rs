@@ -3,7 +3,7 @@
 use std::pin::pin;
 
 use conclave_core::{
-    decide::suspect::Ping,
+    decide::rules::detection::suspect::Ping,
     model::{Micros, Millis, Mono, PingType, Policy},
     observe::schedule::{Line, Pings, between_reports, durations::NEW_PRIMARY},
     ports::Trouble,

@@ -1,7 +1,14 @@
 //! The `conclave` commands of a story or a remedy. They reach the leader as the requests of the real command line do.
 
 use conclave_core::{
-    decide::{OperatorRequest, View, abandon, gate, rejoin, tasks, verify},
+    decide::{
+        OperatorRequest, View,
+        case::Case,
+        rules::{
+            failover::{abandon, request},
+            repair::{rejoin, tasks, verify},
+        },
+    },
     model::{
         Actor, Discard, Refusal, Rejoin, ServerName, Switchover,
         comparison::{PassChange, Scope},
@@ -41,7 +48,11 @@ impl Simulated {
         let request = request(arguments);
         match arguments {
             ["failover", ..] if request.asserted_dead && self.run.state().primary().is_none() => {
-                let adoption = self.with_view(|view| tasks::adoption_of_lost(view, &cluster))??;
+                let adoption = self.with_view(|view| {
+                    tasks::adoption_of_lost(
+                        Case::of(view, &cluster).ok_or("there is no such cluster")?,
+                    )
+                })??;
                 self.propose(adoption)?;
                 self.request(request)
             }
@@ -142,11 +153,12 @@ impl Simulated {
         let cluster = self.run.state().definition.name;
         Err(self.with_view(|view| {
             let printed = |it: &Refusal| {
-                let text = conclave_core::decide::remedy::of_refusal(view, &cluster, it)
-                    .text(it, it.remedy());
+                let text =
+                    conclave_core::decide::rules::status::remedy::of_refusal(view, &cluster, it)
+                        .text(it, it.remedy());
                 format!("{}. {}", it.code(), filled(&text, it.server()))
             };
-            gate::refusals(view, &cluster, Some(&request))
+            request::refusals(view, &cluster, Some(&request))
                 .iter()
                 .map(printed)
                 .collect::<Vec<_>>()

@@ -8,7 +8,14 @@ mod statements;
 use std::collections::BTreeSet;
 
 use conclave_core::{
-    decide::{check, forecast, gate, headline, problem, protection, remedy},
+    decide::{
+        case::Case,
+        rules::{
+            failover::request,
+            server::check,
+            status::{forecast, headline, problem, protection, remedy},
+        },
+    },
     model::{Attempt, Epoch, Mode, Policy, Problem, Refusal, ServerName},
 };
 use conclave_search::{
@@ -303,9 +310,9 @@ impl World {
         let (cluster, _) = view.cluster(&self.cluster).filter(|_| view.term.is_some())?;
         let (problems, forecasts) =
             (problem::list(view, &self.cluster), forecast::list(view, &self.cluster));
-        let findings = check::findings(view, &self.cluster);
+        let findings = check::findings(Case::of(view, &self.cluster)?);
         // `conclave explain` has the refusals of the present moment.
-        let present = gate::refusals(view, &self.cluster, None);
+        let present = request::refusals(view, &self.cluster, None);
         let found =
             headline::Assessment { problems: &problems, forecasts: &forecasts, refusals: &present };
         let signs = protection::Signs::of(view, &self.cluster, found, &findings);

@@ -1,7 +1,7 @@
 //! The command of a story, and the part of it that runs in the operator's terminal.
 
 use conclave_core::{
-    decide::routine::{self, Findings, Rotated},
+    decide::rules::repair::routine::{self, Findings, Rotated},
     model::{
         Switchover,
         routine::{Ending, Item, Kind},

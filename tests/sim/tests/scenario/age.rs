@@ -252,7 +252,10 @@ fn undone_failover_is_no_recent_attempt_at_an_outage_weeks_later() {
         age(&mut run, quiet);
         run.world(|world| world.kill_server(0));
         run.until(30_000, "the next failover", |world| world.is_failing_over());
-        assert_eq!(conclave_core::decide::rescue::recent(&run.state()).count(), recent);
+        assert_eq!(
+            conclave_core::decide::rules::failover::rescue::recent(&run.state()).count(),
+            recent
+        );
         run.check();
     }
 }

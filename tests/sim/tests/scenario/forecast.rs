@@ -1,7 +1,7 @@
 //! The forecast before a single fault names the new primary and the report's line on loss.
 
 use conclave_core::{
-    decide::forecast,
+    decide::rules::status::forecast,
     model::{Mode, PromotionRule},
 };
 use conclave_sim::{run::Run, setup::Setup, world::World};

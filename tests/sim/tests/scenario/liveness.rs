@@ -4,7 +4,7 @@
 //! the stuck step. The cluster recovers completely once the server completes the statement.
 
 use conclave_core::{
-    decide::{forecast, problem},
+    decide::rules::status::{forecast, problem},
     model::{Attempt, Millis, Mode, Outcome, Problem, PromotionRule},
     ports::SqlAction,
 };

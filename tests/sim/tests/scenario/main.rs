@@ -60,7 +60,8 @@ fn refusals(run: &Run) -> Vec<&'static str> {
     run.world(|world| {
         let (leader, name) = (world.consensus.leader(), world.cluster.clone());
         let Some(leader) = leader.and_then(|id| world.managers.get(&id)) else { return Vec::new() };
-        let refusals = conclave_core::decide::gate::refusals(&leader.view, &name, None);
+        let refusals =
+            conclave_core::decide::rules::failover::request::refusals(&leader.view, &name, None);
         refusals.iter().map(Refusal::code).collect()
     })
 }
@@ -70,7 +71,7 @@ fn problems(run: &Run) -> Vec<&'static str> {
     run.world(|world| {
         let (leader, name) = (world.consensus.leader(), world.cluster.clone());
         let Some(leader) = leader.and_then(|id| world.managers.get(&id)) else { return Vec::new() };
-        let problems = conclave_core::decide::problem::list(&leader.view, &name);
+        let problems = conclave_core::decide::rules::status::problem::list(&leader.view, &name);
         problems.iter().map(|problem| problem.code()).collect()
     })
 }

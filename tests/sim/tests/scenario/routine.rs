@@ -2,7 +2,7 @@
 //! cluster that is neither paused nor drained.
 
 use conclave_core::{
-    decide::routine::{self, Findings, Rotated},
+    decide::rules::repair::routine::{self, Findings, Rotated},
     model::{
         Actor, GtidMode, Mode, Switchover,
         routine::{Ending, Item, Kind, Routine},

@@ -56,23 +56,17 @@ pub struct Field {
     /// The servers that have purged errant transactions. No replica could connect to one of them.
     pub unfollowable: BTreeSet<ServerName>,
     /// The witnesses that must give the candidate no transaction.
-    #[doc(hidden)]
     pub diverged: BTreeSet<ServerName>,
     /// The servers whose binary logs will not have all that they have received. Their appliers are delayed, blocked or stopped,
     /// or may have skipped a transaction that `best` lacks.
-    #[doc(hidden)]
     pub held: BTreeSet<ServerName>,
     /// The servers that are set aside, and may acknowledge if the others are too few.
-    #[doc(hidden)]
     pub recallable: BTreeSet<ServerName>,
     /// The servers of `tolerated` whose errant transactions change no row.
-    #[doc(hidden)]
     pub harmless: BTreeSet<ServerName>,
     /// The witnesses of which one may acknowledge the first commits of `best` alone.
-    #[doc(hidden)]
     pub stand_ins: BTreeSet<ServerName>,
     /// The witnesses on the host of `best`, which must not acknowledge its commits alone.
-    #[doc(hidden)]
     pub beside: BTreeSet<ServerName>,
 }
 

@@ -1,7 +1,5 @@
 //! Every reason not to open an attempt, all at once.
 
-pub use crate::decide::rules::server::fault::Fault;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
@@ -15,6 +13,7 @@ use crate::{
             detection::verdict::{self, Verdict},
             server::{
                 ackers, crash,
+                fault::Fault,
                 fitness::{self, Purpose},
                 hosts, lease, mariadb, member, places, vouch, witness,
             },

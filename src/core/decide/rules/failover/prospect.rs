@@ -9,7 +9,7 @@ use super::{
 use crate::{
     decide::{
         case::Case,
-        rules::server::{backlog, errant, member, readiness, traits, witness},
+        rules::server::{backlog, errant, fault::Fault, member, readiness, traits, witness},
     },
     model::{
         Applier, Blocker, Family, GtidSet, Micros, Millis, Receiver, Refusal, ReplicaFacts,
@@ -38,14 +38,14 @@ pub(crate) fn received(case: Case<'_>) -> BTreeMap<ServerName, GtidSet> {
 
 /// The refusal if the best candidate could not take writes after its promotion.
 pub(crate) fn not_ready(case: Case<'_>, field: &candidate::Field) -> Option<Refusal> {
-    not_ready_after(case, field, gate::Fault::Present)
+    not_ready_after(case, field, Fault::Present)
 }
 
 /// [`not_ready`], without the witnesses that this fault takes.
 pub(crate) fn not_ready_after(
     case: Case<'_>,
     field: &candidate::Field,
-    fault: gate::Fault,
+    fault: Fault,
 ) -> Option<Refusal> {
     let Case { cluster, .. } = case;
     let server = field.best.clone()?;
@@ -63,7 +63,7 @@ pub(crate) fn not_ready_after(
         })
     });
     // MariaDB keeps a source's temporary tables for one replication connection, and a fetch uses another one.
-    let may_fetch = fault != gate::Fault::Present && !cluster.witnesses.is_empty();
+    let may_fetch = fault != Fault::Present && !cluster.witnesses.is_empty();
     if may_fetch && case.facts(&server).is_some_and(|it| it.conditions.has_temporary_tables) {
         let what = "it replicates a temporary table, which transactions from a witness could not use; every server needs binlog_format = ROW".into();
         blockers.push(Blocker::Setting { what, is_fatal: true });
@@ -177,7 +177,7 @@ pub(crate) struct Delay {
 }
 
 /// The waits of the first commit, which follow one another.
-pub(crate) fn delays(case: Case<'_>, field: &candidate::Field, fault: gate::Fault) -> Vec<Delay> {
+pub(crate) fn delays(case: Case<'_>, field: &candidate::Field, fault: Fault) -> Vec<Delay> {
     let Some(server) = field.best.clone() else { return Vec::new() };
     let mut able = case.reached();
     able.retain(|name| !case.cluster.is_set_apart(name));

@@ -3,14 +3,11 @@
 //! The candidate runs, so it is not killed. The new attempt takes its lock, reads it back as read-only, and
 //! goes on with it as a replica (safety invariant 9). Without GTIDs it is replaced only if it has taken no write.
 
-use super::{
-    gate::{self, Fault},
-    prospect, stage, stuck,
-};
+use super::{gate, prospect, stage, stuck};
 use crate::{
     decide::{
         case::Case,
-        rules::server::places,
+        rules::server::{fault::Fault, places},
         view::{ClusterView, OperatorRequest},
     },
     model::{

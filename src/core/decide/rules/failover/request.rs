@@ -1,12 +1,10 @@
 //! Chooses the rules that answer a request for a failover or a switchover.
 
-use super::{
-    gate::{self, Fault},
-    prospect, replace, switchover,
-};
+use super::{gate, prospect, replace, switchover};
 use crate::{
     decide::{
         case::Case,
+        rules::server::fault::Fault,
         view::{OperatorRequest, View},
     },
     model::{Answer, Cause, ClusterName, Evidence, Micros, Mono, Refusal, Stage},

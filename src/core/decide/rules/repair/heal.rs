@@ -11,7 +11,7 @@ use crate::{
             detection::verdict,
             failover::postponement,
             server::{
-                ackers, check, crash, doubt, errant, fitness,
+                ackers, check, crash, doubt, errant, fitness, member,
                 next::{self, Awaited, Next},
                 traits,
             },
@@ -273,7 +273,7 @@ fn is_start_wanted(case: Case<'_>, server: &ServerName) -> bool {
     let last = cluster.closed().rev().find(|attempt| attempt.stage.point_of_no_return().is_some());
     let Some((last, defined)) = last.zip(cluster.definition.server(server)) else { return false };
     let (policy, boot) = (&cluster.definition.policy, traits::of(case, server).boot);
-    let is_wanted = policy.heal && rejoin::can_start(defined)
+    let is_wanted = policy.heal && member::can_start(defined)
         || policy.rejoin
             && policy.repair
             && boot == Boot::ReadOnly

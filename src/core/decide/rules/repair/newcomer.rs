@@ -127,7 +127,6 @@ pub fn plan(
 
 /// Everything that a clone would destroy. The server's own transactions do not count: they made the managers' account.
 /// The reasons why a tool other than the clone plugin must not overwrite the server.
-#[doc(hidden)]
 pub fn refusals(
     primary: &ServerFacts,
     members: &BTreeMap<ServerName, ServerFacts>,

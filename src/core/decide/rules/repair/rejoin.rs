@@ -4,7 +4,6 @@
 //! with errant transactions is rebuilt from a copy once these are saved.
 
 use super::rewind;
-pub use crate::decide::rules::server::member::can_start;
 use crate::{
     decide::{
         case::Case,
@@ -86,7 +85,7 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         let is_former = matches!(member.standing, Standing::Former { .. });
         // An interrupted rebuild leaves its server fenced.
         match (is_former || member.rejoin.is_some() || is_copied_on_request(case, server, discard))
-            && cluster.definition.server(server).is_some_and(can_start)
+            && cluster.definition.server(server).is_some_and(member::can_start)
         {
             true => {
                 let rewinds =

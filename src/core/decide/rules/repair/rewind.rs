@@ -6,7 +6,7 @@ use crate::{
         case::Case,
         rules::{
             failover::{gate, order},
-            server::{copy, fitness, identity, member, traits, variables},
+            server::{copy, fault::Fault, fitness, identity, member, traits, variables},
         },
         view::View,
     },
@@ -254,7 +254,7 @@ pub(crate) fn release(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
             lost.is_some_and(|since| view.now.since(*since) > UNDECIDED)
                 || lost.is_some() && !gate::standing(case).is_empty()
                 || gate::dead(case, None).is_empty()
-                    && gate::feasible(case, gate::Fault::Present, None).iter().any(is_lasting)
+                    && gate::feasible(case, Fault::Present, None).iter().any(is_lasting)
         }
         (false, Some(_)) => {
             cluster.repairs.get(server).is_none_or(|it| it.goal == StepKind::Unfence)

@@ -3,7 +3,7 @@
 //! A replica follows its nearest declared relay that works, or else the primary. It leaves a relay soon after the relay
 //! has failed, and returns only when the relay has been healthy for a while.
 
-pub use super::check::unfit_relay;
+use super::check::unfit_relay;
 use super::member;
 use crate::{
     decide::{case::Case, view::ClusterView},

@@ -34,14 +34,12 @@ pub(crate) fn is_tolerable(case: Case<'_>, set: &GtidSet) -> bool {
 }
 
 /// Whether these are local transactions of a MariaDB server that has gone on replicating since.
-#[doc(hidden)]
 pub fn is_overtaken(facts: &ServerFacts, set: &GtidSet) -> bool {
     set.is_subset(&facts.executed.of_origins(&[&facts.uuid]))
         && set.is_overtaken_in(&facts.executed)
 }
 
 /// [`is_overtaken`] for facts that include the accepted GTIDs. Another replica's local statement has overtaken nothing here.
-#[doc(hidden)]
 pub fn has_replicated_past(cluster: &ClusterState, facts: &ServerFacts, set: &GtidSet) -> bool {
     is_overtaken(facts, set) && set.is_overtaken_in(&facts.executed.minus(&cluster.accepted))
 }
@@ -72,7 +70,6 @@ pub(crate) fn is_of_needed_replica(
 }
 
 /// Whether a statement from a binary log is sure to change no row of an application.
-#[doc(hidden)]
 pub fn changes_no_row(statement: &str) -> bool {
     const HARMLESS: [&str; 15] = [
         "FLUSH ",
@@ -95,13 +92,11 @@ pub fn changes_no_row(statement: &str) -> bool {
 }
 
 /// Whether a statement from a binary log leaves a server as it was. An empty transaction can take its place.
-#[doc(hidden)]
 pub fn is_inert(statement: &str) -> bool {
     begins_with(statement, &["FLUSH ", "ANALYZE ", "OPTIMIZE "])
 }
 
 /// [`is_inert`] for MariaDB, whose `ANALYZE UPDATE` changes rows. A restarted server also logs that a MEMORY table is empty.
-#[doc(hidden)]
 pub fn is_inert_on_mariadb(statement: &str) -> bool {
     begins_with(statement, &["FLUSH ", "ANALYZE TABLE", "OPTIMIZE "])
         || begins_with(statement, &["TRUNCATE ", "DELETE FROM "])

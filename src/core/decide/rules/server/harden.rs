@@ -2,7 +2,7 @@
 //! cluster harden`. Nothing here is done by the group on its own.
 //!
 //! A replication account for a server that shares one comes in this order, so that whoever leads next
-//! can log in with it, and no account is locked in vain (`decide::ackers`):
+//! can log in with it, and no account is locked in vain (`decide::rules::server::ackers`):
 //!
 //! ```text
 //!   every manager has its password -> made on the primary -> every manager is let in with it
@@ -11,7 +11,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use super::check::kill_signal_in as of_unit;
 use super::check::{self, Need, Remedy, Subject};
 use crate::{
     decide::{
@@ -58,7 +57,6 @@ pub enum Admission {
 
 impl Admission {
     /// Why this manager cannot use the account, with the remedy.
-    #[doc(hidden)]
     pub fn fault(&self, manager: &str, account: &str) -> Option<String> {
         match self {
             Self::LetIn => None,

@@ -484,7 +484,6 @@ pub(crate) fn accounts_of<'a>(
 }
 
 /// SQL's `LIKE`, without regard to case.
-#[doc(hidden)]
 pub fn is_like(text: &str, pattern: &str) -> bool {
     let rest = |text: &str| text.chars().skip(1).collect::<String>();
     match (text.chars().next(), pattern.chars().next()) {

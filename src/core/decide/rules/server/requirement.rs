@@ -1,10 +1,6 @@
-//! The views of [`super::check::TABLE`] that other crates call.
+//! Selects the rows of [`super::check::TABLE`] that a switchover and the ranking ask for.
 
-use super::check::{self, Check, Effect, Subject};
-pub use super::{
-    check::{Need, Remedy, gtid_link_of as of_link, seconds},
-    mariadb::NO_QUORUM,
-};
+use super::check::{self, Check, Effect, Need, Subject};
 use crate::{
     decide::case::Case,
     model::{Mode, ServerDefinition, ServerFacts},
@@ -24,14 +20,6 @@ pub fn of(case: Case<'_>, server: &ServerDefinition) -> Vec<Need> {
     found.extend(check::unmet(Subject::by_own_answer(case.cluster, server, facts), of_switchover));
     found.sort_by_key(|unmet| check::TABLE.iter().position(|it| it.code == unmet.check.code));
     found.into_iter().map(|it| it.need).collect()
-}
-
-/// The requirements for which nothing is refused, and which the server itself reports as unmet.
-pub fn beside(cluster: &ClusterState, server: &ServerDefinition, facts: &ServerFacts) -> Vec<Need> {
-    let found = check::unmet(Subject::by_own_answer(cluster, server, facts), |it| {
-        it.effect == Effect::Warns
-    });
-    found.into_iter().map(|it| it.need).filter(|need| need.is_certain).collect()
 }
 
 /// The privileges that the managers' account lacks, in every mode.

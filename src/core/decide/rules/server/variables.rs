@@ -252,7 +252,6 @@ pub(crate) const CLONE_PLUGIN: &str = "clone_buffer_size";
 pub(crate) const TABLESPACE_FOLDERS: &str = "innodb_directories";
 
 /// The names of the variables that the audit must read.
-#[doc(hidden)]
 pub fn variable_names() -> impl Iterator<Item = &'static str> {
     let variables =
         PREMISES.into_iter().chain(&UNUSABLE).chain(&DOUBTFUL).flat_map(|it| it.variables);

@@ -254,7 +254,6 @@ impl Vouches {
     }
 
     /// The transactions that were seen committed on `primary`.
-    #[doc(hidden)]
     pub fn committed(&self, primary: &ServerName) -> GtidSet {
         if self.primary.as_ref() == Some(primary) {
             self.committed.clone()
@@ -679,10 +678,8 @@ mod tests {
     fn following(group: &Group, uptime: u64) -> (StepOrder, StepOutcome) {
         let view = view(group, bereft());
         let (cluster, seen) = view.cluster(&"app1".into()).unwrap();
-        let moves = crate::decide::progress::next(
-            &view,
-            cluster,
-            seen,
+        let moves = crate::decide::rules::failover::progress::next(
+            crate::decide::case::Case { view: &view, cluster, seen },
             cluster.attempt.as_ref().unwrap(),
             crate::model::Term(TERM),
         );

@@ -12,10 +12,9 @@ use crate::{
         rules::{
             failover::{
                 candidate::{self, Ranker},
-                gate::{self, Fault},
-                loss, prospect, request, stage, switchover,
+                gate, loss, prospect, request, stage, switchover,
             },
-            server::{errant, filter, hosts},
+            server::{errant, fault::Fault, filter, hosts},
         },
         view::{ClusterView, OperatorRequest, View},
     },
@@ -54,7 +53,6 @@ pub struct Forecast {
 /// Acknowledged writes that a cluster's own set-up does not protect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum PossibleLoss {
     /// The candidate has replication filters.
     FilteredRows,
@@ -334,7 +332,6 @@ pub fn dry_run(view: &View, name: &ClusterName, request: &OperatorRequest) -> Dr
 }
 
 /// Whether a primary that the managers replace can acknowledge no further write, even if no manager reaches it.
-#[doc(hidden)]
 pub fn is_fenced_by_acks(view: &View, name: &ClusterName) -> bool {
     Case::of(view, name).is_some_and(|case| {
         let waits = case.cluster.definition.mode.counts_acks()

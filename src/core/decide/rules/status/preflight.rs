@@ -37,7 +37,6 @@ pub fn list(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
 }
 
 /// The replicas that lag more than the caller allows.
-#[doc(hidden)]
 pub fn lags(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
     let Some(case) = Case::of(view, name) else { return Vec::new() };
     let lagging = |ServerDefinition { name, .. }: &ServerDefinition| {

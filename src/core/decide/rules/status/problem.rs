@@ -125,7 +125,7 @@ fn of_delays(case: Case<'_>) -> Option<Problem> {
         prospect::delays(
             case,
             &prospect::field(case, Default::default()),
-            crate::decide::rules::failover::gate::Fault::Host,
+            crate::decide::rules::server::fault::Fault::Host,
         )
     })?;
     let total: u64 = delays.iter().map(|delay| delay.ms.0).sum();

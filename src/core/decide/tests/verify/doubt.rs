@@ -4,9 +4,11 @@ use super::{super::repairs, *};
 use crate::{
     decide::{
         Move,
-        case::Case,
-        forecast,
-        rules::{failover::loss, server::doubt, status::forecast::PossibleLoss},
+        rules::{
+            failover::loss,
+            server::doubt,
+            status::forecast::{self, PossibleLoss},
+        },
     },
     model::{ApplierError, DataReport, Election, GtidSet, MissingRows, Mono, Setup},
 };

@@ -6,10 +6,15 @@ mod tables;
 use super::{bereft_view, facts_of, ranking, seen};
 use crate::{
     decide::{
-        View, check, note, problem, rejoin,
+        View,
+        case::Case,
         rules::{
-            repair::verify::{self, Turn},
-            server::fitness,
+            repair::{
+                rejoin,
+                verify::{self, Turn},
+            },
+            server::{check, fitness},
+            status::{note, problem},
         },
     },
     fixture::*,
@@ -89,7 +94,9 @@ fn doubts(group: &Group) -> Vec<&'static str> {
 }
 
 fn is_at_risk(view: &View) -> bool {
-    check::findings(view, &"app1".into()).iter().any(|it| it.check.code == "equal_rows")
+    check::findings(Case::of(view, &"app1".into()).unwrap())
+        .iter()
+        .any(|it| it.check.code == "equal_rows")
 }
 
 #[test]

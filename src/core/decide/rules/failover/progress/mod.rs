@@ -15,8 +15,6 @@ mod recover;
 mod switch;
 mod tail;
 
-pub use crate::decide::rules::detection::verdict::wants_ballots;
-
 use crate::{
     decide::{
         case::Case,

@@ -5,7 +5,7 @@ use crate::{
     decide::{
         case::Case,
         rules::server::{
-            check::Remedy,
+            check::{self, Remedy},
             harden::{self, Hardening},
             traits, variables, witness,
         },
@@ -42,7 +42,7 @@ pub(super) fn newer_drop_in(case: Case<'_>, server: &ServerName) -> Option<Item>
         return None;
     };
     let is_killed = case.cluster.definition.mode.counts_acks()
-        && harden::of_unit(&name, &Ok(kill_signal)).is_none();
+        && check::kill_signal_in(&name, &Ok(kill_signal)).is_none();
     is_killed.then(|| Item::task(server, Task::DropIn { unit: name, only_updates: true }))
 }
 

@@ -4,7 +4,11 @@ use super::turn::{PATIENCE_S, Turn, Verdict};
 use crate::{
     decide::{
         case::Case,
-        rules::{failover::order, repair::rejoin, server::traits},
+        rules::{
+            failover::order,
+            repair::rejoin,
+            server::{member, traits},
+        },
     },
     model::{
         Actor, ClusterDefinition, Copier, Discard, GtidSet, Obstacle, Rejoin, ServerName, StepKind,
@@ -44,7 +48,7 @@ pub(super) fn copy(turn: Turn<'_>, failures: usize) -> Verdict<'_> {
     let Some(why) = step.outcome().and_then(|it| it.why()) else { return Verdict::Run(step) };
     let start = Item::Step(name.clone(), StepKind::StartServer);
     let can_start =
-        rejoin::can_start(&guest.server) || traits::copier(case, name) == Ok(Copier::Backup);
+        member::can_start(&guest.server) || traits::copier(case, name) == Ok(Copier::Backup);
     let was_started = routine.done.last().is_some_and(|(it, _)| *it == start);
     match step.obstacle() {
         Some(Obstacle::Down) if can_start && !was_started => {

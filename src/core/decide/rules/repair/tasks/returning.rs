@@ -95,7 +95,7 @@ pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
     let was_killed = request.actor == Actor::Group
         && request.discard == Discard::Nothing
         && defined.ssh.is_some();
-    if !was_killed && !rejoin::can_start(defined) {
+    if !was_killed && !member::can_start(defined) {
         return Next::NeedsOperator(Cause::Down);
     }
     match rewind::next(case, server) {

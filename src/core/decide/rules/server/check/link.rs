@@ -1,6 +1,6 @@
 //! The checks on a replica's channel.
 
-use super::{Need, Remedy, Subject, data, seconds};
+use super::{Need, Remedy, Subject, data, need::seconds};
 use crate::{
     decide::{case::Case, rules::server::filter},
     model::{Applier, Family, Millis, ReplicaFacts, ServerFacts, Setting},

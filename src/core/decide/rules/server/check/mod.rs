@@ -20,8 +20,8 @@ pub(crate) use self::{accounts::application_accounts, trials::untried_agent};
 pub use self::{
     accounts::managers_privileges,
     boot::kill_signal_in,
-    link::{gtid_link_of, unfit_relay},
-    need::{Need, Remedy, seconds},
+    link::unfit_relay,
+    need::{Need, Remedy},
     semi_sync::{Acker, unknown_ackers},
     subject::Subject,
     table::{
@@ -42,7 +42,6 @@ use crate::{
 
 /// One row of [`TABLE`].
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Check {
     /// The stable name in JSON documents and in the manual.
     pub code: &'static str,
@@ -77,7 +76,6 @@ enum Test {
 
 /// The consequence of a failed check. Status warns of the first four.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Effect {
     /// The gate refuses a failover and a switchover.
     RefusesFailover,
@@ -99,7 +97,6 @@ pub enum Effect {
 
 /// A check that a server fails, or whose result is not known.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Finding {
     /// The row.
     pub check: &'static Check,
@@ -264,7 +261,7 @@ pub fn findings(case: Case<'_>) -> Vec<Finding> {
 }
 
 /// Whether the first result of an audit or of a route of this server is still to come.
-pub(crate) fn awaits_audit(case: Case<'_>, server: &ServerDefinition) -> bool {
+pub fn awaits_audit(case: Case<'_>, server: &ServerDefinition) -> bool {
     validity::awaits_audit(case, server) || trials::awaits_route(case, server)
 }
 

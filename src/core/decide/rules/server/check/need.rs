@@ -122,11 +122,9 @@ pub fn seconds(millis: u64) -> f64 {
 
 impl Remedy {
     /// The drop-in of [`Remedy::KillSignal`]. An orderly shutdown answers OK to commits that wait for an acknowledgement.
-    #[doc(hidden)]
     pub const UNIT: [&str; 3] = ["[Service]", "KillSignal=SIGKILL", "ExecStop="];
 
     /// The statement that gives the running server an assignment of [`Remedy::Options`].
-    #[doc(hidden)]
     pub fn set_global(assignment: &str) -> String {
         format!("SET GLOBAL {assignment}")
     }
@@ -137,7 +135,6 @@ impl Remedy {
     }
 
     /// Statements, one per line. A line that begins with `--` is an instruction for the operator.
-    #[doc(hidden)]
     pub fn lines_in(&self, syntax: Syntax) -> Vec<String> {
         match self {
             Remedy::Set(setting) => syntax.statements(*setting),

@@ -8,7 +8,7 @@ use crate::{
             failover::gate,
             repair::{rejoin, tasks},
             server::{
-                ackers, crash, errant, hosts,
+                ackers, crash, errant, hosts, member,
                 next::{Awaited, Cause, Next},
             },
         },
@@ -263,7 +263,7 @@ fn refusal(case: Case<'_>, server: &ServerName, discard: Discard) -> Option<Stri
 fn of_request(case: Case<'_>, server: &ServerName, problem: Option<&Problem>) -> Advice {
     let Case { cluster, .. } = case;
     let is_down = case.facts(server).is_none();
-    if is_down && !cluster.definition.server(server).is_some_and(rejoin::can_start) {
+    if is_down && !cluster.definition.server(server).is_some_and(member::can_start) {
         return operator(
             match cluster.definition.policy.rejoin && cluster.definition.policy.repair {
                 true => "Start mysqld on SERVER. The managers then take it back.",

@@ -8,6 +8,7 @@ use crate::{
             failover::{gate, request},
             repair::tasks,
             server::{
+                fault::Fault,
                 hosts,
                 next::{Awaited, Cause, Next},
             },
@@ -106,7 +107,7 @@ impl Failover {
 /// The mildest `conclave failover` that the gate would accept. `None`: no flag is enough.
 pub(crate) fn failover(case: Case<'_>) -> Option<Failover> {
     let Case { view, cluster, .. } = case;
-    let ignores_interval = crate::decide::interval::left_ms(view, cluster) > 0;
+    let ignores_interval = crate::decide::rules::failover::interval::left_ms(view, cluster) > 0;
     let is_accepted = |it: &Failover| {
         let request = OperatorRequest {
             interval_waived: it.ignores_interval,
@@ -177,7 +178,7 @@ fn helpful_undrain<'a>(case: Case<'a>, refusal: &Refusal) -> Option<&'a ServerNa
         let mut cluster = case.cluster.clone();
         let returning = cluster.members.iter_mut().filter(|(name, _)| servers.contains(name));
         returning.for_each(|(_, it)| (it.left_out, it.aside) = (None, None));
-        let left = gate::feasible(Case { cluster: &cluster, ..case }, gate::Fault::Present, None);
+        let left = gate::feasible(Case { cluster: &cluster, ..case }, Fault::Present, None);
         left.iter().all(|it| it.code() != refusal.code())
     };
     let alone = drained.iter().find(|it| helps(&[it]));
