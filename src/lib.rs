@@ -6,7 +6,6 @@ pub mod cli;
 pub mod clock;
 pub mod config;
 pub mod contain;
-mod durable;
 #[cfg(test)]
 mod golden;
 mod grace;
@@ -16,6 +15,8 @@ pub mod node;
 pub mod run;
 pub mod tls;
 pub mod turnstile;
+
+use conclave_durable as durable;
 
 pub use conclave_binlog as binlog;
 pub use conclave_raft as raft;

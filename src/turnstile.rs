@@ -23,6 +23,7 @@ use std::{
 };
 
 use conclave_core::model::{Epoch, Mono, Term, Token};
+use conclave_durable::Draft;
 use nix::{
     sys::signal::{Signal, killpg},
     unistd::Pid,
@@ -267,12 +268,8 @@ impl Request {
     }
 
     fn remember(&self, home: &Path) -> io::Result<()> {
-        let (new, path) = (self.file(home, ".new"), self.file(home, ""));
-        let mut file = File::create(&new)?;
-        writeln!(file, "{} {} {}", self.token.epoch, self.token.term, self.token.seq)?;
-        file.sync_all()?;
-        fs::rename(&new, &path)?;
-        File::open(home)?.sync_all()
+        let line = format!("{} {} {}\n", self.token.epoch, self.token.term, self.token.seq);
+        Draft::new(&self.file(home, ""), 0o666)?.with(line.as_bytes())?.commit()
     }
 
     /// A log that cannot be written stops nothing.
@@ -288,18 +285,18 @@ impl Request {
                 continue;
             }
             if fs::metadata(&path).is_ok_and(|meta| meta.len() > LOG_BYTES) {
-                let _ = shorten(&path, &self.file(home, ".log.new"));
+                let _ = shorten(&path);
             }
             return;
         }
     }
 }
 
-fn shorten(path: &Path, new: &Path) -> io::Result<()> {
+fn shorten(path: &Path) -> io::Result<()> {
     let text = fs::read(path)?;
     let lines: Vec<&[u8]> = text.split_inclusive(|byte| *byte == b'\n').collect();
-    fs::write(new, lines[lines.len().saturating_sub(LOG_LINES)..].concat())?;
-    fs::rename(new, path)
+    let kept = lines[lines.len().saturating_sub(LOG_LINES)..].concat();
+    Draft::new(path, 0o666)?.with(&kept)?.rename()
 }
 
 /// How long this host has been up, in hundredths of a second.

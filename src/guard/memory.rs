@@ -5,6 +5,7 @@ use std::{fs, io::ErrorKind, path::Path};
 
 use anyhow::Context;
 use conclave_core::model::{Charge, Lease, Micros};
+use conclave_durable::Draft;
 use serde::{Deserialize, Serialize};
 
 /// Written whenever it changes.
@@ -55,8 +56,7 @@ impl Memory {
         if let Some(home) = path.parent() {
             fs::create_dir_all(home).with_context(what)?;
         }
-        let new = path.with_extension("new");
-        fs::write(&new, serde_json::to_vec(self)?).with_context(what)?;
-        fs::rename(&new, path).with_context(what)
+        let draft = Draft::new(path, 0o666).with_context(what)?;
+        draft.with(&serde_json::to_vec(self)?).and_then(Draft::rename).with_context(what)
     }
 }

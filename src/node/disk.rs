@@ -4,11 +4,12 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io::{self, Write},
-    os::unix::fs::{FileExt, OpenOptionsExt},
+    os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
 
+use conclave_durable::Draft;
 use thiserror::Error;
 
 use crate::binlog::{
@@ -187,8 +188,7 @@ fn not_found(dirs: &[PathBuf], wanted: &str) -> DiskError {
 #[derive(Debug)]
 pub struct NewFile {
     path: PathBuf,
-    part: PathBuf,
-    file: File,
+    draft: Draft,
 }
 
 impl NewFile {
@@ -197,19 +197,14 @@ impl NewFile {
     /// # Errors
     /// It cannot be made.
     pub fn begin(path: &Path) -> Result<Self, DiskError> {
-        let mut name = path.file_name().unwrap_or_default().to_owned();
-        name.push(format!(".part{}", std::process::id()));
-        let part = path.with_file_name(name);
-        let mut options = File::options();
-        options.write(true).create(true).truncate(true).mode(0o600);
-        let file = options.open(&part);
-        let file = file.map_err(|cause| io_error(format!("make {}", part.display()), cause))?;
-        Ok(Self { path: path.into(), part, file })
+        let draft = Draft::unique(path, 0o600);
+        let draft = draft.map_err(|cause| io_error(format!("make {}", path.display()), cause))?;
+        Ok(Self { path: path.into(), draft })
     }
 
     /// Where it is while it is not whole.
     pub fn part(&self) -> &Path {
-        &self.part
+        self.draft.path()
     }
 
     /// Puts it in its place.
@@ -217,25 +212,15 @@ impl NewFile {
     /// # Errors
     /// It cannot be written to disk or renamed.
     pub fn finish(self) -> Result<(), DiskError> {
-        let what = || format!("finish {}", self.path.display());
-        let done = self.file.sync_all().and_then(|()| fs::rename(&self.part, &self.path));
-        done.map_err(|cause| io_error(what(), cause))?;
-        let dir = self.path.parent().filter(|dir| !dir.as_os_str().is_empty());
-        let dir = File::open(dir.unwrap_or(Path::new(".")));
-        dir.and_then(|dir| dir.sync_all()).map_err(|cause| io_error(what(), cause))
-    }
-}
-
-impl Drop for NewFile {
-    fn drop(&mut self) {
-        // Renamed, or of no use.
-        let _ = fs::remove_file(&self.part);
+        self.draft
+            .commit()
+            .map_err(|cause| io_error(format!("finish {}", self.path.display()), cause))
     }
 }
 
 impl Sink for NewFile {
     async fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
-        self.file.write_all(bytes).map_err(|error| error.to_string())
+        self.draft.file().write_all(bytes).map_err(|error| error.to_string())
     }
 }
 

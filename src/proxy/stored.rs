@@ -1,12 +1,12 @@
 //! The file with which a proxy starts while no manager answers. It holds no password.
 
 use std::{
-    fs,
-    io::{self, Write},
+    fs, io,
     path::{Path, PathBuf},
 };
 
 use conclave_core::model::ProxyAnswer;
+use conclave_durable::Draft;
 use serde::{Deserialize, Serialize};
 
 use crate::shared::Settings;
@@ -41,14 +41,8 @@ impl Stored {
 
     /// After a failure the file is gone, because its route is outdated.
     pub(crate) fn write(&self, path: &Path) -> io::Result<()> {
-        let draft = path.with_extension(format!("{}.new", std::process::id()));
-        let write = || {
-            let mut file = fs::File::create(&draft)?;
-            file.write_all(&serde_json::to_vec(self)?)?;
-            file.sync_all()?;
-            fs::rename(&draft, path)
-        };
-        write().inspect_err(|_| drop([&draft, path].map(fs::remove_file)))
+        let write = || Draft::unique(path, 0o666)?.with(&serde_json::to_vec(self)?)?.commit();
+        write().inspect_err(|_| drop(fs::remove_file(path)))
     }
 }
 

@@ -20,6 +20,7 @@ use std::{
 
 use conclave_binlog::{Format, Gtid};
 use conclave_core::model::{Epoch, GtidSet, Holding, Term, Token, WitnessDuty, WitnessSource};
+use conclave_durable::Draft;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -269,12 +270,7 @@ impl Store {
     pub(crate) fn change(&mut self, change: impl FnOnce(&mut Record)) -> io::Result<()> {
         let mut record = self.record.clone();
         change(&mut record);
-        let part = self.dir.join("copy.part");
-        let mut file = create(&part)?;
-        file.write_all(&envelope::encode(&record)?)?;
-        file.sync_all()?;
-        fs::rename(&part, self.dir.join(RECORD))?;
-        File::open(&self.dir)?.sync_all()?;
+        Draft::new(&self.dir.join(RECORD), 0o600)?.with(&envelope::encode(&record)?)?.commit()?;
         self.record = record;
         Ok(())
     }

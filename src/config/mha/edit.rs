@@ -1,11 +1,7 @@
 //! How does a server's block get into a file, or out of it, while all the rest stays as it was
 //! written: comments, order, blanks?
 
-use std::{
-    fs::{self, File},
-    io::{self, Write},
-    path::Path,
-};
+use std::path::Path;
 
 use super::{
     Parameter,
@@ -88,7 +84,8 @@ pub fn with_block(
 /// # Errors
 /// It cannot be replaced; nothing was changed.
 pub fn write(conf: &Path, text: &[u8]) -> Result<(), ConfigError> {
-    replace(conf, text).map_err(|error| refusal(conf, None, format!("write it: {error}")))
+    conclave_durable::edit(conf, text)
+        .map_err(|error| refusal(conf, None, format!("write it: {error}")))
 }
 
 /// Takes a block out; what stands behind its last entry stays. `false`: it was not there.
@@ -163,27 +160,4 @@ fn head(line: &[u8]) -> Option<String> {
 fn quoted(value: &str) -> String {
     let is_plain = value.trim_ascii() == value && !value.ends_with(['\'', '"']);
     if is_plain { value.to_owned() } else { format!("'{value}'") }
-}
-
-/// Whoever reads the file meanwhile sees all of the old or all of the new one.
-fn replace(conf: &Path, text: &[u8]) -> io::Result<()> {
-    let conf = conf.canonicalize()?;
-    let name = conf.file_name().unwrap_or_default().to_string_lossy();
-    let new = conf.with_file_name(format!(".{name}.{}", std::process::id()));
-    let old = conf.metadata()?;
-    let write = || {
-        let mut file = File::options().write(true).create_new(true).open(&new)?;
-        file.set_permissions(old.permissions())?;
-        let owner = std::os::unix::fs::MetadataExt::uid(&old);
-        let group = std::os::unix::fs::MetadataExt::gid(&old);
-        // Only root may give files away; who else may write here keeps it.
-        let _ = std::os::unix::fs::fchown(&file, Some(owner), Some(group));
-        file.write_all(text)?;
-        file.sync_all()?;
-        fs::rename(&new, &conf)
-    };
-    write().inspect_err(|_| {
-        // What is left is of no use; the error is the one to tell.
-        let _ = fs::remove_file(&new);
-    })
 }

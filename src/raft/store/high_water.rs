@@ -15,13 +15,14 @@
 //! crash at any point leaves a store at or above its high-water mark.
 
 use std::{
-    fs::{self, File},
-    io::{self, Write},
-    os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt},
+    fs::File,
+    io,
+    os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
     time::UNIX_EPOCH,
 };
 
+use conclave_durable::Draft;
 use serde::{Deserialize, Serialize};
 
 use super::{StoreError, record};
@@ -130,12 +131,10 @@ impl HighWaterFile {
     /// # Errors
     /// The file cannot be written.
     pub fn create(dir: &Path, manager: u64) -> Result<Self, StoreError> {
-        let (path, tmp) = (path(dir), dir.join("floor.tmp"));
+        let path = path(dir);
         let made = || -> io::Result<Self> {
-            let mut options = File::options();
-            let file = options.read(true).write(true).create(true).truncate(true).mode(0o600);
-            let mut file = file.open(&tmp)?;
-            file.write_all(&vec![b' '; 2 * STRIDE as usize])?;
+            let draft = Draft::new(&path, 0o600)?.with(&vec![b' '; 2 * STRIDE as usize])?;
+            let file = draft.file().try_clone()?;
             let (inode, born_ns) = mark(&file)?;
             let (vote, last, group) = (None, None, None);
             let version = record::FORMAT;
@@ -143,9 +142,7 @@ impl HighWaterFile {
                 HighWater { version, seq: 0, inode, born_ns, manager, group, vote, last };
             let mut made = Self { file, high_water };
             made.write()?;
-            made.file.sync_all()?;
-            fs::rename(&tmp, &path)?;
-            File::open(dir)?.sync_all()?;
+            draft.commit()?;
             Ok(made)
         };
         made().map_err(|e| StoreError::io("create", &path, e))

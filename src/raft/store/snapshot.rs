@@ -4,12 +4,9 @@
 //!   crc (8 hex digits) ' ' format ' ' length of the head ' ' | head (JSON metadata) | state (JSON)
 //! ```
 
-use std::{
-    fs::{self, File},
-    io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
-    path::Path,
-};
+use std::{fs, io, path::Path};
+
+use conclave_durable::Draft;
 
 use super::{
     StoreError,
@@ -29,15 +26,8 @@ pub fn write(path: &Path, meta: &SnapshotMeta, state: &[u8]) -> io::Result<()> {
     let mut body = format!("{} {} ", record::FORMAT, head.len()).into_bytes();
     body.extend_from_slice(&head);
     body.extend_from_slice(state);
-    let tmp = path.with_extension("tmp");
-    let mut options = File::options();
-    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&tmp)?;
-    file.write_all(format!("{:08x} ", crc32c::crc32c(&body)).as_bytes())?;
-    file.write_all(&body)?;
-    file.sync_all()?;
-    fs::rename(&tmp, path)?;
-    let dir = path.parent().unwrap_or(Path::new("."));
-    File::open(dir)?.sync_all()
+    let crc = format!("{:08x} ", crc32c::crc32c(&body));
+    Draft::new(path, 0o600)?.with(crc.as_bytes())?.with(&body)?.commit()
 }
 
 /// Reads the snapshot; `None` if there is none.
