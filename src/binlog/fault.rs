@@ -6,14 +6,14 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Fault {
     /// It begins with something else.
-    #[error("the file is not a binary log: it should begin with fe 62 69 6e, found {found}")]
+    #[error("the file is not a binary log: it should begin with fe62696e, found {found}")]
     NotALog {
         /// The first bytes, in hexadecimal.
         found: String,
     },
     /// MySQL's `binlog_encryption`.
     #[error(
-        "the file is encrypted (it begins with fd 62 69 6e): only the server with its keyring can \
+        "the file is encrypted (it begins with fd62696e): only the server with its keyring can \
          read it"
     )]
     Encrypted,

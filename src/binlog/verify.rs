@@ -58,7 +58,7 @@ impl Verify {
         let magic = self.magic.min(bytes.len());
         let done = MAGIC.len() - self.magic;
         if bytes[..magic] != MAGIC[done..][..magic] {
-            let found = format!("{:02x?}", &bytes[..magic]);
+            let found = hex::encode(&bytes[..magic]);
             return Err(Fault::NotALog { found });
         }
         self.magic -= magic;

@@ -232,8 +232,7 @@ impl Walk {
             return Err(Stop::Fault(Fault::Encrypted));
         }
         if magic != MAGIC {
-            let found = magic.iter().map(|byte| format!("{byte:02x} ")).collect::<String>();
-            return Err(Stop::Fault(Fault::NotALog { found: found.trim_end().into() }));
+            return Err(Stop::Fault(Fault::NotALog { found: hex::encode(magic) }));
         }
         let header = self.raw_header(FIRST)?;
         if header.kind() != Kind::Format {

@@ -17,7 +17,6 @@ use crate::{
     protocol::{
         Reader, error_code,
         handshake::{CACHING_SHA2, Greeting, LOGIN_PACKET, Login, PLUGIN_AUTH, RELAYED, SSL},
-        hex,
     },
     route::{Port, Route, Standing},
     shared::Shared,
@@ -89,7 +88,7 @@ impl Credentials {
         let digest = Sha256::digest(
             [&self.secret.as_ref()?.native_hash(), &self.nonce[..], fingerprint].concat(),
         );
-        Some([&[1], hex(&digest).as_bytes()].concat())
+        Some([&[1], hex::encode_upper(digest).as_bytes()].concat())
     }
 }
 
@@ -245,13 +244,10 @@ impl Dialogue<'_> {
             return Some(known);
         }
         let account = self.backend.query(OWN_ACCOUNT).await.ok()?;
-        account.value().split(|it| *it == b'*').find_map(|rest| {
-            let hash = rest
-                .get(..40)?
-                .chunks(2)
-                .map(|it| u8::from_str_radix(str::from_utf8(it).ok()?, 16).ok());
-            Secret::of_native(&hash.collect::<Option<Vec<u8>>>()?, nonce, proof)
-        })
+        account
+            .value()
+            .split(|it| *it == b'*')
+            .find_map(|rest| Secret::of_native(&hex::decode(rest.get(..40)?).ok()?, nonce, proof))
     }
 
     /// The server sees only the proxy's TLS, so the proxy applies the server's demands to a client without it.

@@ -38,15 +38,13 @@ impl GroupId {
     /// # Errors
     /// Not 16 bytes.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, NotAGroupId> {
-        let sixteen = bytes.try_into();
-        let hex = || bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        sixteen.map(Self).map_err(|_| NotAGroupId { found: hex() })
+        bytes.try_into().map(Self).map_err(|_| NotAGroupId { found: hex::encode(bytes) })
     }
 }
 
 impl fmt::Display for GroupId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 
@@ -60,11 +58,7 @@ impl FromStr for GroupId {
     type Err = NotAGroupId;
 
     fn from_str(text: &str) -> Result<Self, NotAGroupId> {
-        let wrong = || NotAGroupId { found: text.to_owned() };
-        if text.len() != 32 || !text.bytes().all(|b| b.is_ascii_hexdigit()) {
-            return Err(wrong());
-        }
-        u128::from_str_radix(text, 16).map(|n| Self(n.to_be_bytes())).map_err(|_| wrong())
+        hex::FromHex::from_hex(text).map(Self).map_err(|_| NotAGroupId { found: text.to_owned() })
     }
 }
 

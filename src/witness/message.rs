@@ -28,7 +28,7 @@ impl Login {
     /// Lets a manager compare a witness's login with its own. The directory's identity is the salt.
     pub fn digest(&self, directory: &str) -> String {
         let text = format!("{directory}\0{}\0{:?}\0{}", self.password, self.ssl_mode, self.ssl_ca);
-        Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(Sha256::digest(text))
     }
 }
 

@@ -26,7 +26,7 @@ pub(super) fn compare(password: &[u8], hash: &[u8]) -> Password {
 
 /// `mysql_native_password`.
 fn native(password: &[u8]) -> String {
-    Sha1::digest(Sha1::digest(password)).iter().map(|byte| format!("{byte:02X}")).collect()
+    hex::encode_upper(Sha1::digest(Sha1::digest(password)))
 }
 
 /// The digest of `caching_sha2_password`. Libraries for it cut the salt at 16 bytes, and MySQL uses 20.

@@ -77,7 +77,7 @@ pub(crate) struct Stored {
 
 pub(crate) fn digest(text: &str) -> String {
     use sha2::Digest;
-    sha2::Sha256::digest(text).iter().fold(String::new(), |hex, byte| format!("{hex}{byte:02x}"))
+    hex::encode(sha2::Sha256::digest(text))
 }
 
 /// The libraries read these entries from files.

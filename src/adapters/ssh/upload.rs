@@ -215,7 +215,7 @@ impl<'a> Upload<'a> {
         let wanted = self.sent.finish();
         let found: Vec<&str> = self.said.lines().collect();
         match wanted == found {
-            true => Ok((bytes, hex(&Sha256::digest(wanted.join("\n").as_bytes())))),
+            true => Ok((bytes, hex::encode(Sha256::digest(wanted.join("\n").as_bytes())))),
             false => Err(format!(
                 "the file was uploaded, but it is damaged on the disk: its cksum values should be {}, but are {}",
                 wanted.join(", "),
@@ -227,10 +227,6 @@ impl<'a> Upload<'a> {
 
 fn is_sum(line: &str) -> bool {
     line.split(' ').count() == 2 && line.bytes().all(|byte| byte == b' ' || byte.is_ascii_digit())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

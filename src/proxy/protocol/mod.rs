@@ -130,7 +130,3 @@ pub(crate) fn error_text(packet: &[u8]) -> String {
     let text = String::from_utf8_lossy(packet.get(start..).unwrap_or_default());
     format!("error {} ({text})", error_code(packet))
 }
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02X}")).collect()
-}

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     backend::Backend,
     fault::{Fault, Refusal},
-    protocol::{command, hex},
+    protocol::command,
     sql::Unmovable,
 };
 
@@ -82,7 +82,7 @@ pub(super) async fn catch_up(
     let Some((position, b"1")) = found.pairs().next() else { return Err(Refusal::Stale.into()) };
     let sql = format!(
         "SELECT {wait}(_utf8mb4 x'{}', {:.3}) LIMIT 1",
-        hex(position),
+        hex::encode_upper(position),
         limit.as_secs_f64().max(0.001)
     );
     if replica.query(&sql).await?.value() == b"0" { Ok(()) } else { Err(Refusal::Stale.into()) }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     backend::Found,
-    protocol::{Malformed, Reader, hex},
+    protocol::{Malformed, Reader},
 };
 
 /// These variables decide results, so a session keeps their values even if the next server has other defaults.
@@ -79,7 +79,7 @@ impl Value {
             {
                 it.into()
             }
-            Ok(_) | Err(_) => format!("_utf8mb4 x'{}'", hex(text)),
+            Ok(_) | Err(_) => format!("_utf8mb4 x'{}'", hex::encode_upper(text)),
         }
     }
 }

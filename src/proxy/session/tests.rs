@@ -49,7 +49,7 @@ async fn play(mut wire: Wire, value: &str, log: Log) -> Result<(), Fault> {
         let row = match sql.matches("@@session.").count() {
             _ if sql.starts_with("SHOW CREATE USER") => vec![format!(
                 "*{}",
-                crate::protocol::hex(
+                hex::encode_upper(
                     &crate::passwords::Secret::Password(b"right".to_vec().into()).native_hash()
                 )
             )],

@@ -66,10 +66,6 @@ fn place(key: &[u8]) -> Result<(u64, u16), Flaw> {
     both.ok_or_else(|| Flaw::new(describe(key), "expected a log key of 11 bytes"))
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ")
-}
-
 fn describe(key: &[u8]) -> String {
     match key.split_first() {
         Some((0, name)) => format!("record \"{}\"", String::from_utf8_lossy(name)),
@@ -77,7 +73,7 @@ fn describe(key: &[u8]) -> String {
             let index = rest[..8].iter().fold(0u64, |n, b| n << 8 | u64::from(*b));
             format!("log entry {index}, part {}", u16::from(rest[8]) << 8 | u16::from(rest[9]))
         }
-        Some(_) | None => format!("record with the unknown key {}", hex(key)),
+        Some(_) | None => format!("record with the unknown key {}", hex::encode(key)),
     }
 }
 
@@ -99,7 +95,11 @@ pub fn unseal<'a>(key: &[u8], record: &'a [u8]) -> Result<&'a [u8], Flaw> {
     };
     let wanted = crc32c::crc32c_append(crc32c::crc32c(key), body).to_le_bytes();
     if wanted != head {
-        let what = format!("checksum mismatch: computed {}, stored {}", hex(&wanted), hex(head));
+        let what = format!(
+            "checksum mismatch: computed {}, stored {}",
+            hex::encode(wanted),
+            hex::encode(head)
+        );
         return Err(Flaw::new(describe(key), what));
     }
     Ok(body)

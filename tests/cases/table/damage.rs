@@ -81,11 +81,7 @@ pub fn log_that_cannot_be_read_is_told_with_the_reason_and_all_of_it_is_rescued_
         ),
         // As binlog_encryption makes it.
         (first_byte("375"), first_byte("376"), "only the server with its keyring can read it"),
-        (
-            first_byte("000"),
-            first_byte("376"),
-            "not a binary log: it should begin with fe 62 69 6e",
-        ),
+        (first_byte("000"), first_byte("376"), "not a binary log: it should begin with fe62696e"),
     ];
     let replicas = || {
         let of =

@@ -239,10 +239,7 @@ impl Column {
     /// `name = value` for a report.
     pub fn shown(&self, value: &str) -> String {
         const LONGEST: usize = 64;
-        let decoded = || {
-            let byte = |at: usize| u8::from_str_radix(value.get(at..at + 2)?, 16).ok();
-            String::from_utf8((0..value.len()).step_by(2).map(byte).collect::<Option<_>>()?).ok()
-        };
+        let decoded = || String::from_utf8(hex::decode(value).ok()?).ok();
         let whole = match &self.kind {
             _ if value == NULL => NULL.into(),
             Type::Text(charset) => {

@@ -58,7 +58,7 @@ pub(crate) fn quote(text: &str) -> String {
 /// The hash of `mysql_native_password`.
 pub(in crate::adapters::mysql) fn native_hash(password: &SecretString) -> String {
     let twice = Sha1::digest(Sha1::digest(password.expose_secret()));
-    twice.iter().fold("*".to_owned(), |hash, byte| format!("{hash}{byte:02X}"))
+    format!("*{}", hex::encode_upper(twice))
 }
 
 pub(super) fn lacks_public_key(options: &LinkOptions) -> bool {
