@@ -26,7 +26,9 @@ fn all() -> Vec<RemoteCommand> {
 
 #[test]
 fn a_quoted_word_comes_out_of_the_shell_as_it_went_in() {
-    for word in ["", "a b", "o'brien", "$(id) `id` $HOME", "a\\n\n*", "--x", "''"] {
+    for word in
+        ["", "a b", "o'brien", "$(id) `id` $HOME", "a\\n\n*", "--x", "''", "{a,b}", "~", "a'^b!"]
+    {
         let echo = format!("printf %s {}", quote(word));
         let output = Command::new("sh").arg("-c").arg(echo).output().unwrap();
         assert_eq!(String::from_utf8(output.stdout).unwrap(), word);

@@ -1,8 +1,8 @@
-//! Words for the shell on a host.
+//! Words for a shell: on a host, in a hook's script, or in a command that a user copies.
 
 /// One word for sh, whatever it holds. The shell has no NUL: it is dropped, and no cluster file may contain one.
 pub(crate) fn quote(text: &str) -> String {
-    format!("'{}'", text.replace('\0', "").replace('\'', r"'\''"))
+    shlex::try_quote(&text.replace('\0', "")).unwrap_or_default().into_owned()
 }
 
 /// Lines that give shell variables these values.

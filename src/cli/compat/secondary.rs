@@ -15,6 +15,7 @@ use tokio::{io::AsyncWriteExt, process::Command};
 
 use super::options::Given;
 use crate::adapters::ssh::script::{Script, script};
+use crate::adapters::ssh::shell::quote;
 use crate::{
     cli::{Done, Failure},
     config::mha::escape,
@@ -62,7 +63,6 @@ pub(super) async fn run(given: &Given) -> Done {
 
 /// All of it goes over the standard input: nothing shows in a list of processes.
 fn script(given: &Given, master: &str) -> String {
-    let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let target = format!(
         "{} {} {}",
         quote(master),

@@ -12,11 +12,8 @@ use std::{path::PathBuf, process::Command};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 
 use self::files::{Pack, Request};
-use super::{
-    Failure,
-    init::hosts::{self, quote},
-    reach::Reach,
-};
+use super::{Failure, init::hosts, reach::Reach};
+use crate::adapters::ssh::shell::quote;
 
 /// The way to the managers' hosts.
 #[derive(Clone, Debug, clap::Args)]

@@ -9,11 +9,14 @@ use std::{
     process::{Command, Stdio},
 };
 
-use conclave_core::model::{SshTarget, escape};
+use conclave_core::model::SshTarget;
 
 use super::{address::Cidr, ask};
 use crate::{
-    adapters::ssh::script::{Script, script},
+    adapters::ssh::{
+        script::{Script, script},
+        shell::quote,
+    },
     cli::Failure,
 };
 
@@ -284,14 +287,6 @@ fn in_home(path: &str) -> PathBuf {
     match (path.strip_prefix("~/"), std::env::home_dir()) {
         (Some(rest), Some(home)) => home.join(rest),
         _ => path.into(),
-    }
-}
-
-/// One word for sh.
-pub(in crate::cli) fn quote(text: &str) -> String {
-    match escape::for_script(text) == text && !text.is_empty() && !text.contains(['\'', '\t']) {
-        true => text.to_owned(),
-        false => crate::adapters::ssh::shell::quote(text),
     }
 }
 

@@ -17,11 +17,12 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     bundle::{self, Bundle, File, Readers},
-    hosts::{self, quote},
+    hosts,
     proxy::ProxyBundle,
     witnesses,
 };
 use crate::{
+    adapters::ssh::shell::quote,
     api::{client, document::Health},
     cli::{
         Done, Failure, members,

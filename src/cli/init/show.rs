@@ -6,9 +6,9 @@ use conclave_core::model::{ClusterDefinition, Mode, WitnessDefinition};
 use serde::Serialize;
 
 use super::{
-    bundle::Manager, hosts::quote, login::SslMode, look::Look, output::Plan, topology::Topology,
-    witnesses::UNIT,
+    bundle::Manager, login::SslMode, look::Look, output::Plan, topology::Topology, witnesses::UNIT,
 };
+use crate::adapters::ssh::shell::quote;
 use crate::api::{
     build::finding,
     document::{CheckFinding, FORMAT},

@@ -248,7 +248,6 @@ fn passwords_of_shell_metacharacters_survive_a_real_shell() {
         let said = |word: &str| application::run(&format!("printf '%s|' {word}")).0;
         let escaped = escape::for_script(password);
         assert_eq!(said(&escape::for_shell(password)), format!("{escaped}|"));
-        assert_eq!(said(&escape::for_mysql(password)), format!("{password}|"));
         assert_eq!(escape::from_script(&escaped), password);
     }
     assert_eq!(escape::for_script("a$b"), r"a\$b");

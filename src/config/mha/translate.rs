@@ -12,7 +12,8 @@ use conclave_core::model::{
 };
 use secrecy::{ExposeSecret, SecretString};
 
-use super::{Application, Mail, Server, Topology, escape, fate, topology};
+use super::{Application, Mail, Server, Topology, fate, topology};
+use crate::adapters::ssh::shell::quote;
 use crate::input::toml::quote as quoted;
 
 /// What a running server says of itself beside the file. Nothing is known of one that was not reached.
@@ -66,7 +67,7 @@ impl Script {
     /// A shell script that calls it with its own arguments. It reads `CONCLAVE_SERVER` and
     /// `CONCLAVE_OLD_PRIMARY` where servers differ.
     pub fn text(&self) -> String {
-        let quoted = |dir: &PathBuf| escape::for_mysql(&dir.display().to_string());
+        let quoted = |dir: &PathBuf| quote(&dir.display().to_string());
         // The host's clean-up may have removed the directory, and a script with an absolute path does not need it.
         let enter =
             self.dir.as_ref().map(|dir| format!("cd {} 2>/dev/null || cd /\n", quoted(dir)));
@@ -392,10 +393,10 @@ impl<'a> Maker<'a> {
     fn scripts(&mut self) -> Vec<Script> {
         let ssh = |server: &Server, name: &str| match server.ssh.options.is_empty() {
             true => String::new(),
-            false => format!(" --{name}={}", escape::for_mysql(&server.ssh.options)),
+            false => format!(" --{name}={}", quote(&server.ssh.options)),
         };
         let conf = self.application.file.display().to_string();
-        let conf = format!(" --conf={}", escape::for_mysql(&conf));
+        let conf = format!(" --conf={}", quote(&conf));
         let mut out = Vec::new();
         for contract in MhaScript::ALL {
             let line_of = |server: &Server| {

@@ -94,7 +94,7 @@ impl KeptData {
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._+-".contains(it);
         let word = |it: &String| match it.chars().all(is_plain) {
             true => it.clone(),
-            false => format!("'{}'", it.replace('\'', r"'\''")),
+            false => super::escape::single_quoted(it),
         };
         format!("rm -r {}", Vec::from_iter(self.folders.iter().map(word)).join(" "))
     }

@@ -35,10 +35,10 @@ pub fn from_script(escaped: &str) -> String {
 
 /// The same as one word of a shell's command line.
 pub fn for_shell(value: &str) -> String {
-    for_mysql(&for_script(value))
+    single_quoted(&for_script(value))
 }
 
-/// The plain value as one word of a shell's command line.
-pub fn for_mysql(value: &str) -> String {
+/// One word for sh. The core has no library for that; the other crates use `shlex`.
+pub(super) fn single_quoted(value: &str) -> String {
     format!("'{}'", value.replace('\'', r"'\''"))
 }
