@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal, stdout};
 
-use unicode_width::UnicodeWidthStr;
+use textwrap::{core::Word, wrap_algorithms::wrap_first_fit};
 
 use super::safe::safe;
 use crate::api::{document::ReasonDocument, pb::End};
@@ -86,25 +86,15 @@ pub(crate) fn ago(us: u64) -> String {
 /// Breaks a text at spaces: the first line is put after `first`, the others are indented by
 /// `indent` columns. Ends with a line feed.
 pub(crate) fn wrap(first: &str, indent: usize, text: &str) -> String {
-    let mut out = first.to_owned();
-    let mut column = width_of(first);
-    let mut is_begun = false;
-    for word in &words(text) {
-        let width = width_of(word);
-        if is_begun && column + 1 + width > WIDTH {
-            out += "\n";
-            out += &" ".repeat(indent);
-            column = indent;
-        } else if is_begun {
-            out += " ";
-            column += 1;
-        }
-        out += word;
-        column += width;
-        is_begun = true;
-    }
-    out.truncate(out.trim_end().len());
-    out + "\n"
+    let words = words(text);
+    let words =
+        words.iter().map(|word| Word { word, whitespace: " ", penalty: "", width: width_of(word) });
+    let widths = [width_of(first), indent].map(|taken| WIDTH.saturating_sub(taken) as f64);
+    let line = |words: &[Word<'_>]| Vec::from_iter(words.iter().map(|it| it.word)).join(" ");
+    let lines =
+        Vec::from_iter(wrap_first_fit(&Vec::from_iter(words), &widths).into_iter().map(line));
+    let text = first.to_owned() + &lines.join(&format!("\n{:indent$}", ""));
+    format!("{}\n", text.trim_end())
 }
 
 /// The words of a text. A command in backticks counts as one word, so that it can be copied whole.
@@ -158,23 +148,12 @@ pub(crate) fn columns(indent: usize, rows: &[Vec<String>]) -> Vec<String> {
 
 /// Columns that a text takes: colours take none.
 pub(crate) fn width_of(text: &str) -> usize {
-    let mut is_escape = false;
-    let is_seen = |c: &char| {
-        let was_escape = is_escape;
-        is_escape = *c == '\x1b' || (is_escape && *c != 'm');
-        !(was_escape || is_escape)
-    };
-    text.chars().filter(is_seen).collect::<String>().width()
+    console::measure_text_width(text)
 }
 
 /// Cuts a text to a number of columns.
 pub(crate) fn cut(text: &str, width: usize) -> String {
-    if text.width() <= width {
-        return text.to_owned();
-    }
-    let starts = text.char_indices().map(|(end, _)| &text[..end]);
-    let kept = starts.take_while(|start| start.width() + 2 <= width).last();
-    format!("{}..", kept.unwrap_or_default())
+    console::truncate_str(text, width, "..").into_owned()
 }
 
 /// A text that ends in a long list, without the later items. JSON has the whole text.
