@@ -111,7 +111,7 @@ fn clusters(file: &Path) -> Result<Vec<Lost>, Failure> {
     }
     let wrong = |why: String| Failure::refused(format!("{}: {why}", file.display()));
     let text =
-        input::read_text(file, Limit::Export).map_err(|error| wrong(input::reason(&error)))?;
+        input::read_strict(file, Limit::Export).map_err(|error| wrong(input::reason(&error)))?;
     let export = Export::parse(&text).map_err(wrong)?;
     let age_ms =
         crate::clock::wall_ms().saturating_sub(export.wall_ms).saturating_sub(CLOCK_ERROR_MS);

@@ -70,7 +70,7 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
 fn of_file(file: &Path, what: &str) -> Result<Document, Failure> {
     let wrong = |why: String| Failure::refused(format!("{}: {why}", file.display()));
     let text =
-        input::read_text(file, Limit::Export).map_err(|error| wrong(input::reason(&error)))?;
+        input::read_strict(file, Limit::Export).map_err(|error| wrong(input::reason(&error)))?;
     let group = Export::parse(&text).map_err(wrong)?.state;
     let attempt = report::find(&group, what).map_err(wrong)?;
     let cluster = group.cluster(attempt.cluster()).map_err(|error| wrong(error.to_string()))?;

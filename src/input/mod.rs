@@ -1,12 +1,11 @@
 //! Reads every file that users write. `docs/reference/input.md` describes the result for users.
 //!
 //! ```text
-//!   file --size limit--> bytes --encoding, line ends--> text --toml / plain / ini--> clean text, notes
+//!   file --size limit--> bytes --decode--> text --toml / plain / ini--> clean text, notes
 //! ```
 //! Errors are [`io::Error`]s, so a caller handles a refused file like a missing one. [`reason`] words them.
 
 pub mod character;
-mod encoding;
 mod home;
 #[cfg(test)]
 mod tests;
@@ -14,6 +13,7 @@ pub mod toml;
 pub mod value;
 
 use std::{
+    borrow::Cow,
     fs::File,
     io::{self, ErrorKind, Read},
     path::Path,
@@ -92,8 +92,30 @@ pub fn show_notes(file: &str, notes: &[Note]) -> Vec<String> {
 /// This many bytes are read first, to refuse a binary file without reading the rest.
 const FIRST_BYTES: u64 = 4096;
 
-/// Reads a file or a pipe, and converts UTF-16 to UTF-8.
-fn read_unicode(path: &Path, limit: Limit) -> io::Result<Vec<u8>> {
+/// The cause for a line or a value in which [`decode`] has replaced bytes.
+pub(crate) const NOT_UTF8: &str = "is not in UTF-8; save the file as UTF-8";
+
+fn refused(text: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, text)
+}
+
+/// Decodes UTF-8, or UTF-16 with a byte order mark, and drops the mark. Other bytes become U+FFFD, and the flag says so.
+pub(crate) fn decode(bytes: &[u8]) -> (Cow<'_, str>, bool) {
+    let (text, _, has_errors) = encoding_rs::UTF_8.decode(bytes);
+    (text, has_errors)
+}
+
+fn without_nul(text: Cow<'_, str>) -> io::Result<String> {
+    match text.contains('\0') {
+        false => Ok(text.into_owned()),
+        true => Err(refused(
+            "the file contains NUL bytes, so it is not text, or it is in UTF-32 or in UTF-16 without a byte order \
+             mark; check the file name, or save the file as UTF-8",
+        )),
+    }
+}
+
+fn read(path: &Path, limit: Limit) -> io::Result<Vec<u8>> {
     let most = limit.mebibytes() << 20;
     let mut file = File::open(path)?;
     if file.metadata()?.len() > most {
@@ -101,43 +123,57 @@ fn read_unicode(path: &Path, limit: Limit) -> io::Result<Vec<u8>> {
     }
     let mut bytes = Vec::new();
     file.by_ref().take(FIRST_BYTES).read_to_end(&mut bytes)?;
-    encoding::detect(&bytes)?;
+    without_nul(decode(&bytes).0)?;
     // A pipe or a device has no size, and may have no end.
     file.take(most + 1 - bytes.len() as u64).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > most {
         return Err(limit.exceeded());
     }
-    encoding::to_utf8(bytes)
+    Ok(bytes)
 }
 
-/// Reads a text file for a caller that writes it back. Lines end in LF or CRLF, and there is no byte order
-/// mark. Bytes of other encodings, such as comments in GBK, are unchanged.
+/// Reads a file or a pipe as text. Bytes that cannot be decoded become U+FFFD, which the parsers accept in comments only.
 ///
 /// # Errors
 /// The file cannot be read, is too large, or is not text.
-pub fn read_bytes(path: &Path, limit: Limit) -> io::Result<Vec<u8>> {
-    read_unicode(path, limit).map(encoding::without_lone_cr)
+pub fn read_text(path: &Path, limit: Limit) -> io::Result<String> {
+    without_nul(decode(&read(path, limit)?).0)
 }
 
-/// Reads a text file. Lines end in LF or CRLF. Bytes that are not UTF-8 become U+FFFD, which the parsers accept
-/// in comments only.
+/// Reads a file that has no comments, such as an export.
 ///
 /// # Errors
-/// As for [`read_bytes`].
-pub fn read_text(path: &Path, limit: Limit) -> io::Result<String> {
-    let text = String::from_utf8(read_bytes(path, limit)?);
-    Ok(text.unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
+/// As for [`read_text`], or a byte cannot be decoded.
+pub fn read_strict(path: &Path, limit: Limit) -> io::Result<String> {
+    match decode(&read(path, limit)?) {
+        (text, false) => without_nul(text),
+        (_, true) => Err(refused("the file is not in UTF-8; save it as UTF-8")),
+    }
+}
+
+/// Reads a file for a caller that writes it back. UTF-16 becomes UTF-8, and the byte order mark is dropped. Bytes of other
+/// encodings, such as comments in GBK, are unchanged.
+///
+/// # Errors
+/// As for [`read_text`].
+pub fn read_bytes(path: &Path, limit: Limit) -> io::Result<Vec<u8>> {
+    let bytes = read(path, limit)?;
+    let text = without_nul(decode(&bytes).0)?;
+    Ok(match bytes.as_slice() {
+        [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] => text.into_bytes(),
+        [0xEF, 0xBB, 0xBF, rest @ ..] | rest => rest.to_vec(),
+    })
 }
 
 /// Reads a file in which invisible characters and indentation never have a meaning: a PEM file, an SSH key,
 /// `known_hosts` or `~/.ssh/config`.
 ///
 /// # Errors
-/// As for [`read_bytes`].
+/// As for [`read_text`].
 pub fn read_plain(path: &Path, limit: Limit) -> io::Result<String> {
     let text = read_text(path, limit)?;
     let mut plain = String::with_capacity(text.len());
-    for line in text.lines() {
+    for line in text.lines().flat_map(|line| line.trim_end_matches('\r').split('\r')) {
         plain.push_str(character::plain(line).trim_ascii());
         plain.push('\n');
     }
@@ -147,12 +183,9 @@ pub fn read_plain(path: &Path, limit: Limit) -> io::Result<String> {
 /// Reads a file that holds one password. Line ends after the password are dropped.
 ///
 /// # Errors
-/// As for [`read_bytes`], or the password is not UTF-8.
+/// As for [`read_strict`].
 pub fn read_password(path: &Path) -> io::Result<String> {
-    let text = String::from_utf8(read_unicode(path, Limit::Config)?).map_err(|_| {
-        io::Error::new(ErrorKind::InvalidData, "the file is not in UTF-8; save it as UTF-8")
-    })?;
-    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+    Ok(read_strict(path, Limit::Config)?.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 /// Why a file was not read, as a sentence that follows the file's name.

@@ -18,25 +18,41 @@ fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
 }
 
 #[test]
-fn every_encoding_and_line_end_gives_the_same_lines() {
-    for end in ["\n", "\r\n", "\r", "\r\r\n"] {
-        for mark in ["", "\u{FEFF}"] {
-            let text = format!("{mark}a = 1{end}{end}b = \"机房🙂\"{end}");
-            let (little, big) = (utf16(&text, u16::to_le_bytes), utf16(&text, u16::to_be_bytes));
-            for bytes in [text.as_bytes(), &little, &big] {
-                assert_eq!(lines_of(bytes).unwrap(), ["a = 1", "", "b = \"机房🙂\""], "{bytes:?}");
-            }
+fn utf8_and_marked_utf16_give_the_same_lines() {
+    for end in ["\n", "\r\n"] {
+        let text = format!("a = 1{end}{end}b = \"机房🙂\"{end}");
+        let marked = format!("\u{FEFF}{text}");
+        let (little, big) = (utf16(&marked, u16::to_le_bytes), utf16(&marked, u16::to_be_bytes));
+        for bytes in [text.as_bytes(), marked.as_bytes(), &little, &big] {
+            assert_eq!(lines_of(bytes).unwrap(), ["a = 1", "", "b = \"机房🙂\""], "{bytes:?}");
+            let for_editing = read_as(bytes, |path| read_bytes(path, Limit::Config));
+            assert_eq!(for_editing.unwrap(), text.as_bytes());
         }
     }
 }
 
 #[test]
+fn bytes_of_another_encoding_survive_an_edit_and_are_refused_in_a_password() {
+    let latin = b"caf\xE9\n";
+    assert_eq!(read_as(latin, |path| read_bytes(path, Limit::Config)).unwrap(), latin);
+    assert!(read_as(latin, read_password).unwrap_err().contains("not in UTF-8"));
+}
+
+#[test]
+fn lone_cr_in_toml_is_named_even_behind_a_comment() {
+    for text in ["# note\ra = 1\r", "a = 1\r\r\n"] {
+        assert!(toml::clean(text).mistake.unwrap().text.contains("CR without an LF"), "{text:?}");
+    }
+    assert_eq!(toml::clean("# note\r\na = 1 # note\r\n").mistake, None);
+}
+
+#[test]
 fn file_that_is_not_text_is_refused_with_the_cause() {
-    let appended = [utf16("\u{FEFF}a = 1\n", u16::to_le_bytes), b"b = 22\n".to_vec()].concat();
+    let unmarked = utf16("a = 1\n", u16::to_le_bytes);
     let cases = [
         (&b"\xFF\xFE\0\0a\0\0\0"[..], "UTF-32"),
         (b"\xFEbin\0\0\0", "NUL bytes"),
-        (&appended, "does not continue in it"),
+        (&unmarked, "UTF-16 without a byte order mark"),
     ];
     for (bytes, cause) in cases {
         let said = lines_of(bytes).unwrap_err();

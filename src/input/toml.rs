@@ -1,7 +1,7 @@
 //! Prepares a TOML text for the parser: removes pasted characters, and keeps every line at its number.
 
 use super::{
-    Note,
+    NOT_UTF8, Note,
     character::{is_invisible, is_odd_space, is_zero_width, name},
     value,
 };
@@ -36,8 +36,6 @@ impl Lines {
 /// Keys are cut to this length in notes.
 const KEY_BYTES: usize = 64;
 
-const NOT_UTF8: &str = "this line is not in UTF-8; save the file as UTF-8";
-
 /// Cleans a text. Comments may be in any encoding.
 pub fn clean(text: &str) -> Cleaned {
     let mut out = Cleaned::default();
@@ -48,7 +46,7 @@ pub fn clean(text: &str) -> Cleaned {
     while let Some(c) = rest.chars().next() {
         let mut length = c.len_utf8();
         match c {
-            '#' => length = rest.find('\n').unwrap_or(rest.len()),
+            '#' => length = rest.find(['\r', '\n']).unwrap_or(rest.len()),
             '"' | '\'' => {
                 let (quote, inner, end) = string(rest);
                 length = quote.len() + inner.len() + end.len();
@@ -87,7 +85,7 @@ impl Cleaned {
     /// `key` is empty for a string that is itself a key or a section's name.
     fn push_string(&mut self, line: usize, key: &str, [quote, inner, end]: [&str; 3]) {
         if inner.contains(char::REPLACEMENT_CHARACTER) {
-            self.refuse(line, NOT_UTF8.to_owned());
+            self.refuse(line, format!("this line {NOT_UTF8}"));
         }
         let cleaned = value::clean(key, inner);
         self.text.extend([quote, &cleaned.value, end]);
@@ -101,7 +99,11 @@ impl Cleaned {
     fn check(&mut self, line: usize, c: char, rest: &str) {
         let text = match c {
             _ if self.mistake.is_some() => return,
-            char::REPLACEMENT_CHARACTER => NOT_UTF8.to_owned(),
+            char::REPLACEMENT_CHARACTER => format!("this line {NOT_UTF8}"),
+            '\r' if !rest.starts_with("\r\n") => {
+                "this line has a CR without an LF; save the file with LF or CRLF line ends"
+                    .to_owned()
+            }
             '`' if rest.starts_with("```") => {
                 "this line is a Markdown code fence (```); delete it".to_owned()
             }

@@ -38,7 +38,7 @@ impl Login {
         let doing = || format!("read {}", file.display());
         let text = crate::input::read_text(file, crate::input::Limit::Config)
             .map_err(|cause| io_error(doing(), cause))?;
-        Ok(self.or(&Self::parse(&text)))
+        Ok(self.or(&Self::parse(&text).map_err(|cause| io_error(doing(), cause))?))
     }
 
     fn or(self, other: &Self) -> Self {
@@ -53,7 +53,7 @@ impl Login {
 
     /// The section as clients read it: `key = value`, blanks and quotes round the value left out;
     /// later lines win.
-    fn parse(text: &str) -> Self {
+    fn parse(text: &str) -> std::io::Result<Self> {
         let mut login = Self::default();
         let mut is_client = false;
         for line in text.lines().map(str::trim) {
@@ -67,6 +67,11 @@ impl Login {
                 .find_map(|quote| value.strip_prefix(*quote)?.strip_suffix(*quote));
             let value = inner.unwrap_or(value).to_owned();
             match key.trim() {
+                key @ ("socket" | "host" | "user" | "password")
+                    if value.contains(char::REPLACEMENT_CHARACTER) =>
+                {
+                    return Err(std::io::Error::other(format!("{key} {}", crate::input::NOT_UTF8)));
+                }
                 "socket" => login.socket = Some(value),
                 "host" => login.host = Some(value),
                 "port" => login.port = value.parse().ok(),
@@ -75,7 +80,7 @@ impl Login {
                 _ => {}
             }
         }
-        login
+        Ok(login)
     }
 
     /// As the driver wants it.

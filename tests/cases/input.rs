@@ -8,13 +8,12 @@ use super::local::{Local, Said, cluster_toml, conclave};
 const CNF: &str = "[server default]\nuser = adm\nrepl_user = rep\nport = 1\n\n[server1]\n\
                    hostname = 127.0.0.11\n[server2]\nhostname = 127.0.0.12\n";
 
-/// The same text as Windows, an old Mac or a web page delivers it.
+/// The same text as Windows or a web page delivers it.
 fn variants(text: &str) -> Vec<Vec<u8>> {
     let windows = format!("\u{FEFF}{}", text.replace('\n', "\r\n"));
     vec![
         windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         windows.into_bytes(),
-        text.replace('\n', "\r").into_bytes(),
         text.replace(' ', "\u{A0}").replace('\n', "\n\u{200B}").into_bytes(),
         [b"# \xd6\xd0\xce\xc4\n", text.as_bytes()].concat(),
     ]
@@ -51,6 +50,16 @@ fn every_kind_of_file_gives_the_same_result_however_it_was_saved() {
             let said = conclave(args);
             assert_eq!((said.code, &said.stdout), (Some(0), &clean.stdout), "{file}: {said:?}");
         }
+        // MHA ends a line at a lone CR, and TOML does not.
+        fs::write(file, text.replace('\n', "\r")).unwrap();
+        let said = conclave(args);
+        if file.ends_with(".cnf") {
+            assert_eq!((said.code, &said.stdout), (Some(0), &clean.stdout), "{file}: {said:?}");
+        } else {
+            let names_cause = format!("{said:?}").contains("CR without an LF");
+            assert!(said.code != Some(0) && names_cause, "{file}: {said:?}");
+        }
+        fs::write(file, text).unwrap();
     }
     assert_eq!(local.ask(&[1], &["group", "export", &export]).code, Some(0));
     let report = ["report", "app1", "--from", &export];

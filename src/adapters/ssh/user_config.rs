@@ -146,6 +146,9 @@ impl Found {
     fn take(&mut self, keyword: &str, value: &str) -> Result<(), String> {
         let is_none = value.eq_ignore_ascii_case("none");
         match keyword {
+            "hostname" | "user" if value.contains(char::REPLACEMENT_CHARACTER) => {
+                return Err(format!("the value {}", input::NOT_UTF8));
+            }
             "hostname" => _ = self.host_name.get_or_insert_with(|| value.to_owned()),
             "user" => _ = self.user.get_or_insert_with(|| value.to_owned()),
             "port" if self.port.is_none() => {

@@ -272,7 +272,7 @@ fn restore(config: &Path, pack: &Pack, id: Option<u64>, is_dry: bool) -> Result<
     }
     if let Some(id) = id {
         let file = File::read(config).map_err(failed(config))?;
-        let text = String::from_utf8_lossy(&file.content()).into_owned();
+        let text = crate::input::decode(&file.content()).0.into_owned();
         let old =
             text.lines().find(|line| line.split('=').next().is_some_and(|key| key.trim() == "id"));
         let old = old.ok_or_else(|| {

@@ -57,7 +57,7 @@ pub(super) fn with_managers(mut pack: Pack, all: &[String], config: &Path) -> Re
 
 fn edit(pack: &mut Pack, path: &Path, change: impl FnOnce(&mut toml::Table)) -> Result<(), String> {
     let Some(file) = pack.file(path) else { return Ok(()) };
-    let table = String::from_utf8_lossy(&file.content()).parse::<toml::Table>();
+    let table = crate::input::decode(&file.content()).0.parse::<toml::Table>();
     let mut table =
         table.map_err(|_| format!("{} in the backup is not valid TOML", path.display()))?;
     change(&mut table);

@@ -1,16 +1,15 @@
 //! Questions on the terminal. Without a terminal, a question takes its default or names the missing flag.
 
 use std::{
-    fs::File,
-    io::{IsTerminal, Read, stderr, stdin},
+    io::{IsTerminal, stderr, stdin},
     path::Path,
 };
 
 use secrecy::SecretString;
 
-use crate::cli::Failure;
+use crate::{cli::Failure, input};
 
-/// The longest password file.
+/// The longest password.
 const PASSWORD_BYTES: usize = 1024;
 
 /// Standard input and the standard error output are a terminal.
@@ -82,15 +81,12 @@ pub(super) fn password(question: &str, flag: &str) -> Result<SecretString, Failu
 /// Reads a file that holds one password and at most a line end.
 pub(super) fn password_file(path: &Path) -> Result<SecretString, Failure> {
     let wrong = |why: &str| Failure::usage(format!("password file {}: {why}", path.display()));
-    let mut text = String::new();
-    let read = File::open(path)
-        .and_then(|file| file.take(PASSWORD_BYTES as u64 + 1).read_to_string(&mut text));
-    if read.map_err(|error| wrong(&error.to_string()))? > PASSWORD_BYTES {
+    let password = input::read_password(path).map_err(|error| wrong(&input::reason(&error)))?;
+    if password.len() > PASSWORD_BYTES {
         return Err(wrong(&format!("it is longer than {PASSWORD_BYTES} bytes")));
     }
-    let password = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
     if password.is_empty() || password.contains(['\r', '\n']) {
         return Err(wrong("it must hold the password as its only line"));
     }
-    Ok(password.to_owned().into())
+    Ok(password.into())
 }

@@ -8,6 +8,7 @@ pub(super) use super::address::Manager;
 use super::{address::Address, login::SslMode, witnesses};
 
 use crate::input::toml::quote as quoted;
+use crate::input::{self, Limit};
 
 /// The longest bundle.
 pub(super) const MOST_BYTES: u64 = 4 << 20;
@@ -201,8 +202,8 @@ pub(super) fn client_toml(managers: &[Manager], dir: &Path, holder: &str) -> Str
 }
 
 pub(super) fn read(path: &Path) -> Result<String, String> {
-    std::fs::read_to_string(path)
-        .map_err(|error| format!("cannot read {}: {error}", path.display()))
+    input::read_text(path, Limit::Config)
+        .map_err(|error| format!("cannot read {}: {}", path.display(), input::reason(&error)))
 }
 
 fn quoted_path(path: &Path) -> String {

@@ -11,7 +11,7 @@ use std::{
 
 use conclave_core::model::SshTarget;
 
-use super::{address::Cidr, ask};
+use super::{address::Cidr, ask, bundle::read};
 use crate::{
     adapters::ssh::{
         script::{Script, script},
@@ -159,10 +159,6 @@ impl Ssh {
 
     /// Reads the chosen key, or makes a new one in `dir`.
     pub fn key(&self, dir: &Path, cluster: &str) -> Result<Option<Key>, String> {
-        let read = |file: &Path| {
-            fs::read_to_string(file)
-                .map_err(|error| format!("cannot read {}: {error}", file.display()))
-        };
         if !self.new_ssh_key {
             let private = self.ssh_key.as_deref().map(read).transpose()?;
             return Ok(private.map(|private| Key { private, public: None }));

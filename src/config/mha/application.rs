@@ -254,7 +254,7 @@ impl Notes {
     fn doubts(&mut self, block: &Block, entry: &Entry, parameter: &Parameter) {
         let (key, value) = (parameter.name, entry.value.as_str());
         if value.contains(char::REPLACEMENT_CHARACTER) {
-            self.add(Some(entry.line), format!("{key}: expected text in UTF-8"));
+            self.add(Some(entry.line), format!("{key} {}", crate::input::NOT_UTF8));
         }
         if block.name == DEFAULTS && parameter.scope == Scope::Server {
             let text = format!("{key} has no effect in [{DEFAULTS}]: it belongs to a server");

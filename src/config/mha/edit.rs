@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::{
     Parameter,
-    ini::{self, Line},
+    ini::{self, Line, lines, text_of},
 };
 use crate::config::{ConfigError, Mistake};
 use crate::input::{Limit, read_bytes};
@@ -108,7 +108,7 @@ pub fn delete_block(conf: &Path, block: &str) -> Result<bool, ConfigError> {
                 continue;
             }
         }
-        match (is_inside, ini::read_line(&plain(line))) {
+        match (is_inside, ini::read_line(&text_of(line))) {
             (false, _) => out.extend(line),
             (true, Line::Nothing) => behind.extend(line),
             (true, Line::Block(_) | Line::Entry(..) | Line::Unclear) => behind.clear(),
@@ -138,19 +138,9 @@ fn refusal(conf: &Path, line: Option<usize>, text: String) -> ConfigError {
     ConfigError { file, mistakes, advice: String::new() }
 }
 
-/// Lines with their ends, in whatever encoding.
-fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
-    text.split_inclusive(|byte| *byte == b'\n')
-}
-
-/// A line without its end.
-fn plain(line: &[u8]) -> String {
-    String::from_utf8_lossy(line).trim_end_matches(['\n', '\r']).to_owned()
-}
-
 /// The name of the block that begins in this line.
 fn head(line: &[u8]) -> Option<String> {
-    match ini::read_line(&plain(line)) {
+    match ini::read_line(&text_of(line)) {
         Line::Block(name) => Some(name.to_owned()),
         Line::Nothing | Line::Entry(..) | Line::Unclear => None,
     }

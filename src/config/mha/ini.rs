@@ -29,6 +29,26 @@ pub(super) enum Line<'t> {
     Unclear,
 }
 
+/// The lines with their ends. As in MHA, a line ends in LF, CR LF, CR CR LF or CR.
+pub(super) fn lines(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let at = rest.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(rest.len());
+        let end = match rest[at..] {
+            [b'\r', b'\r', b'\n', ..] => 3,
+            [b'\r', b'\n', ..] => 2,
+            [_, ..] => 1,
+            [] => 0,
+        };
+        let line = rest.split_off(..at + end)?;
+        (!line.is_empty()).then_some(line)
+    })
+}
+
+/// One of [`lines`], without its end.
+pub(super) fn text_of(line: &[u8]) -> String {
+    String::from_utf8_lossy(line).trim_end_matches(['\n', '\r']).to_owned()
+}
+
 /// Reads one line, without its end.
 pub(super) fn read_line(line: &str) -> Line<'_> {
     let text = line.trim_start_matches(is_blank);
@@ -122,8 +142,8 @@ impl Ini {
     pub(super) fn parse(text: &str) -> Self {
         let mut out = Self::default();
         let mut current = None;
-        for (line, text) in text.lines().enumerate().map(|(at, text)| (at + 1, text)) {
-            match read_line(text) {
+        for (line, text) in (1..).zip(lines(text.as_bytes())) {
+            match read_line(&text_of(text)) {
                 Line::Nothing => {}
                 Line::Block(name) => current = Some(out.begin(&plain(name), line)),
                 Line::Entry(key, value) => {
@@ -189,6 +209,13 @@ mod tests {
     use super::*;
 
     const CLEAN: &str = "[server default]\n# why\nuser = adm ; why\npassword = 'a b'\n\n[server1]\nhostname = db1\n";
+
+    #[test]
+    fn lines_end_as_in_mha() {
+        for end in ["\r\n", "\r", "\r\r\n"] {
+            assert_eq!(Ini::parse(&CLEAN.replace('\n', end)), Ini::parse(CLEAN), "{end:?}");
+        }
+    }
 
     #[test]
     fn text_pasted_from_a_web_page_has_the_blocks_of_the_clean_one() {

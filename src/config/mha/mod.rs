@@ -258,7 +258,7 @@ impl Application {
             user: user.map_or_else(|| "root".to_owned(), |user| user.name),
         };
         // Comments may be in any encoding; what is no UTF-8 becomes a mark that values are searched for.
-        application::load(conf, &String::from_utf8_lossy(text), global, &world)
+        application::load(conf, &crate::input::decode(text).0, global, &world)
     }
 
     /// Whether other servers run on its host.

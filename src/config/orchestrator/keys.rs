@@ -8,7 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::{config::Mistake, input::character};
+use crate::{
+    config::Mistake,
+    input::{NOT_UTF8, character},
+};
 
 pub(super) struct Keys {
     all: BTreeMap<String, Value>,
@@ -72,7 +75,7 @@ impl Keys {
                 format!("the key {key} has a space or an invisible character; remove it")
             }
             [(_, value)] if value.to_string().contains('\u{fffd}') => {
-                format!("{key} is not in UTF-8; save the file as UTF-8")
+                format!("{key} {NOT_UTF8}")
             }
             [(_, value)] => match T::deserialize(value) {
                 Ok(value) => return Some(value),
