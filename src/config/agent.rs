@@ -66,20 +66,14 @@ pub(super) fn of_vip(section: &Section<'_, '_>) -> Option<Box<Agent>> {
     Some(Box::new(Agent { name: name?, options, secrets: BTreeMap::new(), deadline_ms }))
 }
 
-/// The agent's keys, each as `KEY = VALUE`.
-pub(super) fn to_toml(agent: &Agent, quoted: fn(&str) -> String) -> Vec<String> {
-    let table = |key: &str, values: &BTreeMap<String, String>| {
-        let pairs: Vec<String> =
-            values.iter().map(|(name, value)| format!("{name} = {}", quoted(value))).collect();
-        (!pairs.is_empty()).then(|| format!("{key} = {{ {} }}", pairs.join(", ")))
-    };
-    let keys = [
-        Some(format!("agent = {}", quoted(&agent.name))),
-        table("options", &agent.options),
-        table("secrets", &agent.secrets),
-        Some(format!("deadline_ms = {}", agent.deadline_ms.0)),
-    ];
-    keys.into_iter().flatten().collect()
+/// The agent's keys.
+pub(super) fn to_table(agent: &Agent) -> toml_edit::Table {
+    super::writer::table! {
+        agent: agent.name,
+        options: Some(&agent.options).filter(|it| !it.is_empty()),
+        secrets: Some(&agent.secrets).filter(|it| !it.is_empty()),
+        deadline_ms: agent.deadline_ms.0,
+    }
 }
 
 #[cfg(test)]

@@ -11,10 +11,12 @@ use conclave_core::model::{
     ServerDefinition, ServerName, SshTarget, Vip, WitnessDefinition,
 };
 use serde_json::Value;
+use toml_edit::{Item, Table};
 
 use super::{
     ConfigError, agent, publisher, read,
     reader::{self, Section},
+    writer::{self, nest, sections, table, value},
 };
 use crate::{
     input::{MAX_SERVERS, quoted},
@@ -485,161 +487,126 @@ fn policy(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Policy 
 
 /// A definition as a file that [`parse`] reads back to the same.
 pub fn to_toml(definition: &ClusterDefinition) -> String {
-    let quoted = crate::input::toml::quote;
-    let login = |ssh: &SshTarget| {
-        let user = Some(&ssh.user).filter(|user| !user.is_empty());
-        let user = user.map(|user| format!(", user = {}", quoted(user))).unwrap_or_default();
-        format!("ssh = {{ host = {}, port = {}{user} }}\n", quoted(&ssh.host), ssh.port)
-    };
-    let word = |words: &[(&'static str, PromotionRule)], rule| {
-        words.iter().find(|(_, found)| *found == rule).map_or("allow", |(name, _)| name)
-    };
-    let mut out = format!(
-        "name = {}\nmode = \"{}\"\nacks = {}\nadmin_account = {}\n",
-        quoted(definition.name.as_str()),
-        definition.mode.as_str(),
-        definition.acks,
-        quoted(&definition.admin_account)
-    );
-    for server in &definition.servers {
-        out += &format!(
-            "\n[[server]]\nname = {}\nhost = {}\nport = {}\nrack = {}\npromotion = \"{}\"\n\
-             acker = {}\nreplication_account = {}\n",
-            quoted(server.name.as_str()),
-            quoted(&server.host),
-            server.port,
-            quoted(&server.rack),
-            word(&PROMOTION_WORDS, server.promotion),
-            server.acker,
-            quoted(&server.replication_account)
-        );
-        if let Some(zone) = definition.policy.layout.zones.get(&server.name) {
-            out += &format!("zone = {}\n", quoted(zone));
-        }
-        if let Some(source) = definition.policy.layout.sources.get(&server.name) {
-            out += &format!("source = {}\n", quoted(source.as_str()));
-        }
-        if server.may_lag {
-            out += "may_lag = true\n";
-        }
-        if server.may_be_left_behind {
-            out += "may_be_left_behind = true\n";
-        }
-        if !server.data_dir.is_empty() {
-            out += &format!("data_dir = {}\n", quoted(&server.data_dir));
-        }
-        if let Some(log_bin) = &server.log_bin {
-            out += &format!("log_bin = {}\n", quoted(log_bin));
-        }
-        if let Some(service) = &server.service {
-            out += &format!("service = {}\n", quoted(service));
-        }
-        if let Some(account) = &server.admin_account {
-            out += &format!("admin_account = {}\n", quoted(account));
-        }
-        if let Some(host) = &server.script_host {
-            out += &format!("script_host = {}\n", quoted(host));
-        }
-        if let Some(file) = &server.pid_file {
-            out += &format!("pid_file = {}\n", quoted(file));
-        }
-        if let Some(fence) = definition.policy.fence_agents.get(&server.name) {
-            out.extend(agent::to_toml(fence, quoted).iter().map(|key| format!("fence.{key}\n")));
-        }
-        if let Some(ssh) = &server.ssh {
-            out += &login(ssh);
-        }
-    }
-    for host in &definition.binlog_servers {
-        out += &format!(
-            "\n[[binlog_server]]\nname = {}\nhost = {}\nlog_bin = {}\n{}",
-            quoted(&host.name.0),
-            quoted(&host.ssh.host),
-            quoted(&host.log_bin),
-            login(&host.ssh)
-        );
-    }
-    for witness in &definition.policy.witnesses {
-        out += &format!(
-            "\n[[witness]]\nname = {}\nhost = {}\nport = {}\nreplication_account = {}\n",
-            quoted(witness.name.as_str()),
-            quoted(&witness.host),
-            witness.port,
-            quoted(&witness.replication_account)
-        );
-    }
-    let writers = definition.writer.iter().map(|vip| ("[vip.writer]", vip));
-    for (head, vip) in writers.chain(definition.readers.iter().map(|vip| ("[[vip.reader]]", vip))) {
-        out += &format!(
-            "\n{head}\naddress = \"{}/{}\"\ninterface = {}\n",
-            vip.address,
-            vip.prefix,
-            quoted(&vip.interface)
-        );
-        out.extend(
-            vip.agent.iter().flat_map(|it| agent::to_toml(it, quoted)).map(|key| key + "\n"),
-        );
-    }
-    out.extend(definition.policy.publishers.iter().map(|it| publisher::to_toml(it, quoted)));
-    for hook in &definition.hooks {
-        let on: Vec<String> = hook.on.iter().map(|event| quoted(event.as_str())).collect();
-        let when = match &hook.mha {
-            None => format!("on = [{}]\n", on.join(", ")),
-            Some(mha) => format!(
-                "mha = \"{}\"\ntrusted = {}\npassword = \"{}\"\n",
-                mha.script.as_str(),
-                mha.is_trusted,
-                if mha.hides_passwords { "environment" } else { "argument" }
-            ),
-        };
-        out += &format!(
-            "\n[[hook]]\nname = {}\n{when}deadline_ms = {}\nrequired = {}\n",
-            quoted(&hook.name),
-            hook.deadline_ms.0,
-            hook.required
-        );
-    }
-    if let Some(mail) = &definition.mail {
-        let to: Vec<String> = mail.to.iter().map(|address| quoted(address)).collect();
-        out += &format!(
-            "\n[mail]\nto = [{}]\nfrom = {}\nserver = {}\ntls = \"{}\"\n",
-            to.join(", "),
-            quoted(&mail.from),
-            quoted(&format!("{}:{}", mail.host, mail.port)),
-            mail.tls.as_str()
-        );
-        if let Some(user) = &mail.user {
-            out += &format!("user = {}\n", quoted(user));
-        }
-        out += &format!("deadline_ms = {}\n", mail.deadline_ms.0);
-    }
     // Without these parts, a policy is plain keys and values, so its own form is the file's.
-    let policy = Policy {
+    let plain = Policy {
         layout: Layout::default(),
         publishers: Vec::new(),
         witnesses: Vec::new(),
         fence_agents: BTreeMap::new(),
         ..definition.policy.clone()
     };
-    let mut text = toml::to_string(&policy).unwrap_or_default();
+    let mut policy = value(&plain).into_table().unwrap_or_default();
     // A stored configuration leaves its own defaults out, and a file has other ones.
-    let written: toml::Table = text.parse().unwrap_or_default();
-    for (key, of_file) in policy.keys().into_iter().zip(Policy::of_empty_file().keys()) {
-        if key.value != of_file.value && !written.contains_key(key.name) {
-            text += &format!("{} = {}\n", key.name, key.value);
-        }
-    }
-    out + "\n[policy]\n" + &text
+    policy.extend(changed_policy(definition));
+    with_policy(definition, policy)
 }
 
 /// [`to_toml`] without the policy keys that have their defaults.
 pub(crate) fn to_toml_without_policy(definition: &ClusterDefinition) -> String {
-    let whole = to_toml(definition);
-    let head = whole.rsplit_once("\n[policy]\n").map_or(whole.as_str(), |(head, _)| head);
+    let mut policy = changed_policy(definition);
+    policy
+        .decor_mut()
+        .set_prefix("\n# Every key has a default. The sample app1.toml explains them.\n");
+    with_policy(definition, policy)
+}
+
+fn changed_policy(definition: &ClusterDefinition) -> Table {
     let keys = definition.policy.keys().into_iter().zip(Policy::of_empty_file().keys());
-    let set = keys.filter(|(key, default)| key.value != default.value);
-    let set: String = set.map(|(key, _)| format!("{} = {}\n", key.name, key.value)).collect();
-    format!(
-        "{head}\n# Every key has a default. The sample app1.toml explains them.\n[policy]\n{set}"
-    )
+    let changed = keys.filter(|(key, default)| key.value != default.value);
+    changed.map(|(key, _)| (key.name, value(&key.value))).collect()
+}
+
+fn with_policy(definition: &ClusterDefinition, policy: Table) -> String {
+    let mut top = table! {
+        name: definition.name,
+        mode: definition.mode.as_str(),
+        acks: definition.acks,
+        admin_account: definition.admin_account,
+    };
+    top["server"] =
+        sections(definition.servers.iter().map(|it| server_table(it, &definition.policy)));
+    top["binlog_server"] = sections(definition.binlog_servers.iter().map(|host| {
+        let mut table = table! { name: host.name.0, host: host.ssh.host, log_bin: host.log_bin };
+        table["ssh"] = ssh_table(&host.ssh);
+        table
+    }));
+    top["witness"] = sections(definition.policy.witnesses.iter().map(|it| {
+        table! { name: it.name, host: it.host, port: it.port, replication_account: it.replication_account }
+    }));
+    nest(
+        &mut top,
+        &["vip", "writer"],
+        definition.writer.as_ref().map_or(Item::None, |it| vip_table(it).into()),
+    );
+    nest(&mut top, &["vip", "reader"], sections(definition.readers.iter().map(vip_table)));
+    top["publisher"] = sections(definition.policy.publishers.iter().map(publisher::to_table));
+    top["hook"] = sections(definition.hooks.iter().map(hook_table));
+    top.extend(definition.mail.iter().map(|mail| ("mail", mail_table(mail))));
+    top["policy"] = policy.into();
+    writer::text(top)
+}
+
+fn server_table(server: &ServerDefinition, policy: &Policy) -> Table {
+    let promotion = PROMOTION_WORDS.iter().find(|(_, rule)| *rule == server.promotion);
+    let mut table = table! {
+        name: server.name,
+        host: server.host,
+        port: server.port,
+        rack: server.rack,
+        promotion: promotion.map(|(word, _)| word),
+        acker: server.acker,
+        replication_account: server.replication_account,
+        zone: policy.layout.zones.get(&server.name),
+        source: policy.layout.sources.get(&server.name),
+        may_lag: server.may_lag.then_some(true),
+        may_be_left_behind: server.may_be_left_behind.then_some(true),
+        data_dir: Some(&server.data_dir).filter(|it| !it.is_empty()),
+        log_bin: server.log_bin,
+        service: server.service,
+        admin_account: server.admin_account,
+        script_host: server.script_host,
+        pid_file: server.pid_file,
+    };
+    if let Some(agent) = policy.fence_agents.get(&server.name) {
+        let mut fence = agent::to_table(agent);
+        fence.set_dotted(true);
+        table["fence"] = fence.into();
+    }
+    table.extend(server.ssh.iter().map(|ssh| ("ssh", ssh_table(ssh))));
+    table
+}
+
+fn ssh_table(ssh: &SshTarget) -> Item {
+    let user = Some(&ssh.user).filter(|user| !user.is_empty());
+    table! { host: ssh.host, port: ssh.port, user: user }.into_inline_table().into()
+}
+
+fn vip_table(vip: &Vip) -> Table {
+    let mut table =
+        table! { address: format!("{}/{}", vip.address, vip.prefix), interface: vip.interface };
+    table.extend(vip.agent.as_deref().map(agent::to_table).unwrap_or_default());
+    table
+}
+
+fn hook_table(hook: &HookDefinition) -> Table {
+    table! {
+        name: hook.name,
+        on: hook.mha.is_none().then(|| Vec::from_iter(hook.on.iter().map(|event| event.as_str()))),
+        mha: hook.mha.map(|it| it.script.as_str()),
+        trusted: hook.mha.map(|it| it.is_trusted),
+        password: hook.mha.map(|it| if it.hides_passwords { "environment" } else { "argument" }),
+        deadline_ms: hook.deadline_ms.0,
+        required: hook.required,
+    }
+}
+
+fn mail_table(mail: &MailDefinition) -> Table {
+    table! {
+        to: mail.to,
+        from: mail.from,
+        server: format!("{}:{}", mail.host, mail.port),
+        tls: mail.tls.as_str(),
+        user: mail.user,
+        deadline_ms: mail.deadline_ms.0,
+    }
 }

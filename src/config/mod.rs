@@ -22,6 +22,7 @@ pub(crate) mod setting;
 #[cfg(test)]
 mod tests;
 pub mod witness;
+pub(crate) mod writer;
 
 use std::{fmt, io, path::Path};
 

@@ -4,7 +4,7 @@ use conclave_core::model::{
     DnsRecords, Hostgroups, Millis, PublisherDefinition, PublisherKind, TsigAlgorithm,
 };
 
-use super::reader::Section;
+use super::{reader::Section, writer::table};
 
 /// Reads the keys of one kind. The second argument is the cluster's name.
 type Reader = fn(&Section<'_, '_>, &str) -> PublisherKind;
@@ -120,45 +120,35 @@ fn kubernetes(section: &Section<'_, '_>, _: &str) -> PublisherKind {
     PublisherKind::Kubernetes { namespace: section.need("namespace", section.text("namespace")) }
 }
 
-/// The table that [`read`] reads back to the same. `quoted` makes a TOML string.
-pub(super) fn to_toml(publisher: &PublisherDefinition, quoted: fn(&str) -> String) -> String {
-    let addresses: Vec<String> = publisher.addresses.iter().map(|it| quoted(it)).collect();
-    let text = |text: &str| Some(quoted(text));
-    let mut keys = vec![
-        ("kind", text(publisher.kind.as_str())),
-        ("name", text(&publisher.name)),
-        ("addresses", Some(format!("[{}]", addresses.join(", ")))),
-        ("deadline_ms", Some(publisher.deadline_ms.0.to_string())),
-    ];
-    match &publisher.kind {
-        PublisherKind::Consul { key } => keys.push(("key", text(key))),
-        PublisherKind::Etcd { key, user } => {
-            keys.extend([("key", text(key)), ("user", user.as_deref().map(quoted))]);
-        }
-        PublisherKind::Dns(records) => {
-            let algorithm = ALGORITHMS.iter().find(|(_, it)| *it == records.tsig_algorithm);
-            keys.extend([
-                ("zone", text(&records.zone)),
-                ("writer_name", text(&records.writer_name)),
-                ("reader_name", records.reader_name.as_deref().map(quoted)),
-                ("ttl_seconds", Some(records.ttl_seconds.to_string())),
-                ("tsig_key", text(&records.tsig_key)),
-                ("tsig_algorithm", algorithm.map(|(word, _)| quoted(word))),
-            ]);
-        }
-        PublisherKind::Webhook { repeat_ms } => {
-            keys.push(("repeat_ms", Some(repeat_ms.0.to_string())))
-        }
-        PublisherKind::Proxysql(groups) => keys.extend([
-            ("user", text(&groups.user)),
-            ("writer_hostgroup", Some(groups.writer.to_string())),
-            ("reader_hostgroup", groups.reader.map(|id| id.to_string())),
-            ("drain_ms", Some(groups.drain_ms.0.to_string())),
-        ]),
-        PublisherKind::Kubernetes { namespace } => keys.push(("namespace", text(namespace))),
-    }
-    let lines = keys.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}\n", value?)));
-    format!("\n[[publisher]]\n{}", lines.collect::<String>())
+/// The table that [`read`] reads back to the same.
+pub(super) fn to_table(publisher: &PublisherDefinition) -> toml_edit::Table {
+    let mut table = table! {
+        kind: publisher.kind.as_str(),
+        name: publisher.name,
+        addresses: publisher.addresses,
+        deadline_ms: publisher.deadline_ms.0,
+    };
+    table.extend(match &publisher.kind {
+        PublisherKind::Consul { key } => table! { key: key },
+        PublisherKind::Etcd { key, user } => table! { key: key, user: user },
+        PublisherKind::Dns(records) => table! {
+            zone: records.zone,
+            writer_name: records.writer_name,
+            reader_name: records.reader_name,
+            ttl_seconds: records.ttl_seconds,
+            tsig_key: records.tsig_key,
+            tsig_algorithm: ALGORITHMS.iter().find(|it| it.1 == records.tsig_algorithm).map(|it| it.0),
+        },
+        PublisherKind::Webhook { repeat_ms } => table! { repeat_ms: repeat_ms.0 },
+        PublisherKind::Proxysql(groups) => table! {
+            user: groups.user,
+            writer_hostgroup: groups.writer,
+            reader_hostgroup: groups.reader,
+            drain_ms: groups.drain_ms.0,
+        },
+        PublisherKind::Kubernetes { namespace } => table! { namespace: namespace },
+    });
+    table
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::{
     NOT_UTF8, Note,
-    character::{is_invisible, is_odd_space, is_zero_width, name},
+    character::{is_odd_space, is_zero_width, name},
     value,
 };
 
@@ -142,15 +142,4 @@ fn string(text: &str) -> (&str, &str, &str) {
         }
     }
     (quote, body, "")
-}
-
-/// A TOML string on one line. Control characters and invisible ones are escapes, so that they reach no terminal
-/// and are read back unchanged.
-pub(crate) fn quote(text: &str) -> String {
-    let escaped = |c: char| match c {
-        '"' | '\\' => format!("\\{c}"),
-        c if c.is_control() || is_invisible(c) => format!("\\u{:04X}", u32::from(c)),
-        c => c.to_string(),
-    };
-    format!("\"{}\"", text.chars().map(escaped).collect::<String>())
 }

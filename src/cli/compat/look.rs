@@ -37,6 +37,7 @@ use crate::{
     cli::waits::SERVER_ANSWER,
     cli::{Failure, assess},
     config::mha::{self, Application, Choice, Found, Server, Translation},
+    config::writer::{self, table},
 };
 
 /// What the servers say.
@@ -407,16 +408,10 @@ fn defined(definition: &ClusterDefinition) -> Result<GroupState, Failure> {
 fn ssh_secrets(application: &Application) -> String {
     let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
     let keys = keys(application, &home);
-    let quoted = |path: &PathBuf| crate::input::toml::quote(&path.to_string_lossy());
-    let Some((first, more)) = keys.split_first() else {
-        return "[ssh]\naccept_any_host_key = true\n".into();
-    };
-    let more: Vec<String> = more.iter().map(quoted).collect();
-    format!(
-        "[ssh]\nkey_file = {}\nmore_key_files = [{}]\naccept_any_host_key = true\n",
-        quoted(first),
-        more.join(", ")
-    )
+    let keys = Vec::from_iter(keys.iter().map(|path| path.to_string_lossy()));
+    let ssh =
+        table! { key_file: keys.first(), more_key_files: keys.get(1..), accept_any_host_key: true };
+    writer::text([("ssh", ssh)].into_iter().collect())
 }
 
 /// The keys that `ssh_options` name, or else every key in `~/.ssh` that needs no passphrase.

@@ -21,6 +21,7 @@ use crate::{
         secrets::Secrets,
     },
     cli::Failure,
+    config::writer::{self, nest, table},
 };
 
 /// Passwords by account.
@@ -252,12 +253,13 @@ async fn fault(
 
 /// The passwords as tables of `secrets.toml`.
 pub(super) fn to_toml(cluster: &str, passwords: &Passwords) -> SecretString {
-    let table = |(account, password): (&String, &SecretString)| {
-        let table = toml::toml! { password = (password.expose_secret()) };
-        (account.clone(), toml::Value::Table(table))
-    };
-    let mysql: toml::Table = passwords.iter().map(table).collect();
-    let within =
-        |key: &str, table| toml::Table::from_iter([(key.to_owned(), toml::Value::Table(table))]);
-    within("cluster", within(cluster, within("mysql", mysql))).to_string().into()
+    let mut top = toml_edit::Table::new();
+    for (account, password) in passwords {
+        nest(
+            &mut top,
+            &["cluster", cluster, "mysql", account],
+            table! { password: password.expose_secret() },
+        );
+    }
+    writer::text(top).into()
 }

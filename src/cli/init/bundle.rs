@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub(super) use super::address::Manager;
 use super::{address::Address, login::SslMode, witnesses};
 
-use crate::input::toml::quote as quoted;
+use crate::config::writer::{self, nest, table, value};
 use crate::input::{self, Limit};
 
 /// The longest bundle.
@@ -112,10 +112,10 @@ impl Bundle {
         witness_dir: &Path,
     ) -> Vec<File> {
         let mut files = Vec::new();
-        // Returns the file's path as a TOML string.
+        // Returns the file's path.
         let mut add = |name: &str, text: &str, readers| {
             files.push(File { name: name.to_owned(), text: text.to_owned(), readers });
-            quoted_path(&dir.join(name))
+            dir.join(name).display().to_string()
         };
         let cert = add(&self.cert_name(), &self.manager.cert, Readers::All);
         let key = add(&format!("tls/m{}.key", self.id), &self.manager.key, Readers::Manager);
@@ -133,7 +133,8 @@ impl Bundle {
         if let Some(ssh) = &self.ssh {
             let key = add("ssh/key", &ssh.key, Readers::Manager);
             let known_hosts = add("ssh/known_hosts", &ssh.known_hosts, Readers::All);
-            secrets += &format!("\n[ssh]\nkey_file = {key}\nknown_hosts = {known_hosts}\n");
+            let ssh = table! { key_file: key, known_hosts: known_hosts };
+            secrets = format!("{secrets}\n{}", writer::text([("ssh", ssh)].into_iter().collect()));
         }
         let secrets = add("secrets.toml", &secrets, Readers::Manager);
 
@@ -144,27 +145,26 @@ impl Bundle {
             false if address.host.starts_with("127.") => &address.host,
             false => "0.0.0.0",
         };
-        let listen = |port| Address { host: host.to_owned(), port };
-        let mut manager = format!(
-            "id = {}\nrack = {}\nlisten = \"{}\"\nadvertise = {}\ndata_dir = {}\nsecrets = {secrets}\n\
-             hooks_dir = {}\n\n[tls]\nca = {ca}\ncert = {cert}\nkey = {key}\n",
-            self.id,
-            quoted(rack),
-            listen(address.port),
-            quoted(&address.to_string()),
-            quoted_path(data_dir),
-            quoted_path(&dir.join("hooks")),
-        );
-        let witness = format!(
-            "listen = \"{}\"\ndata_dir = {}\n\n[tls]\nca = {ca}\ncert = {cert}\nkey = {key}\n",
-            listen(witnesses::address(&self.managers, self.id - 1).port),
-            quoted_path(witness_dir),
-        );
-        if let Some(port) = self.http_port {
-            manager += &format!("\n[http]\nlisten = \"{}\"\n", listen(port));
+        let listen = |port| Address { host: host.to_owned(), port }.to_string();
+        let mut manager = table! {
+            id: self.id,
+            rack: rack,
+            listen: listen(address.port),
+            advertise: address.to_string(),
+            data_dir: data_dir.to_string_lossy(),
+            secrets: secrets,
+            hooks_dir: dir.join("hooks").to_string_lossy(),
+        };
+        let mut witness = table! {
+            listen: listen(witnesses::address(&self.managers, self.id - 1).port),
+            data_dir: witness_dir.to_string_lossy(),
+        };
+        for file in [&mut manager, &mut witness] {
+            file["tls"] = table! { ca: ca, cert: cert, key: key }.into();
         }
+        manager.extend(self.http_port.map(|port| ("http", table! { listen: listen(port) })));
         let MysqlTlsFiles { ssl_mode, ca, client } = &self.mysql;
-        manager += &format!("\n[mysql.clusters.{cluster}]\nssl_mode = \"{}\"\n", ssl_mode.as_str());
+        let mut mysql = table! { ssl_mode: ssl_mode.as_str() };
         let client = client.as_ref().filter(|_| *ssl_mode != SslMode::Disabled);
         for (key, name, text, readers) in [
             ("ssl_ca", "ca.pem", ca.as_ref(), Readers::All),
@@ -172,12 +172,12 @@ impl Bundle {
             ("ssl_key", "client.key", client.map(|it| &it.key), Readers::Manager),
         ] {
             if let Some(text) = text {
-                let file = add(&format!("mysql/{cluster}/{name}"), text, readers);
-                manager += &format!("{key} = {file}\n");
+                mysql[key] = value(&add(&format!("mysql/{cluster}/{name}"), text, readers));
             }
         }
-        add("manager.toml", &manager, Readers::All);
-        add(witnesses::CONFIG, &witness, Readers::All);
+        nest(&mut manager, &["mysql", "clusters", cluster], mysql);
+        add("manager.toml", &writer::text(manager), Readers::All);
+        add(witnesses::CONFIG, &writer::text(witness), Readers::All);
         files
     }
 }
@@ -189,23 +189,15 @@ pub(super) fn definition_name(cluster: &str) -> String {
 
 /// `client.toml` for this holder's certificate in `dir/tls`.
 pub(super) fn client_toml(managers: &[Manager], dir: &Path, holder: &str) -> String {
-    let addresses: Vec<String> =
-        managers.iter().map(|it| quoted(&it.address.to_string())).collect();
-    let file = |name: &str| quoted_path(&dir.join("tls").join(name));
-    format!(
-        "managers = [{}]\n\n[tls]\nca = {}\ncert = {}\nkey = {}\n",
-        addresses.join(", "),
-        file("ca.pem"),
-        file(&format!("{holder}.pem")),
-        file(&format!("{holder}.key"))
-    )
+    let addresses = Vec::from_iter(managers.iter().map(|it| it.address.to_string()));
+    let file = |name: &str| dir.join("tls").join(name).display().to_string();
+    let (cert, key) = (file(&format!("{holder}.pem")), file(&format!("{holder}.key")));
+    let mut top = table! { managers: addresses };
+    top["tls"] = table! { ca: file("ca.pem"), cert: cert, key: key }.into();
+    writer::text(top)
 }
 
 pub(super) fn read(path: &Path) -> Result<String, String> {
     input::read_text(path, Limit::Config)
         .map_err(|error| format!("cannot read {}: {}", path.display(), input::reason(&error)))
-}
-
-fn quoted_path(path: &Path) -> String {
-    quoted(&path.to_string_lossy())
 }

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     cli::Failure,
     config::orchestrator::{self, Answers, Question, Settings},
+    config::writer::{self, nest, table},
     input::visible,
     node,
 };
@@ -117,17 +118,18 @@ impl Import {
             "Disable orchestrator's recoveries before the managers watch this cluster. Never let both fail over."
                 .into(),
         );
-        let mut secrets = toml::Table::new();
+        let mut secrets = toml_edit::Table::new();
         if let Some(token) = consul_token {
-            let password = toml::toml! { password = (token.expose_secret()) };
-            let path = [orchestrator::PUBLISHER, "publisher", definition.name.as_str(), "cluster"];
-            let within = |inner, key: &str| {
-                [(key.to_owned(), toml::Value::Table(inner))].into_iter().collect()
-            };
-            secrets = path.into_iter().fold(password, within);
+            let path = ["cluster", definition.name.as_str(), "publisher", orchestrator::PUBLISHER];
+            nest(&mut secrets, &path, table! { password: token.expose_secret() });
         }
         let ignored_keys = ignored.iter().map(|key| visible(key)).collect();
-        Imported { scripts: made.scripts, secrets: secrets.to_string().into(), notes, ignored_keys }
+        Imported {
+            scripts: made.scripts,
+            secrets: writer::text(secrets).into(),
+            notes,
+            ignored_keys,
+        }
     }
 }
 

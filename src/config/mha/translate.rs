@@ -14,7 +14,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use super::{Application, Mail, Server, Topology, fate, topology};
 use crate::adapters::ssh::shell::quote;
-use crate::input::toml::quote as quoted;
+use crate::config::writer::{self, nest, table};
 
 /// What a running server says of itself beside the file. Nothing is known of one that was not reached.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -581,7 +581,7 @@ fn secrets(
     application: &Application,
     definition: &ClusterDefinition,
 ) -> (SecretString, BTreeSet<String>) {
-    let cluster = &definition.name;
+    let cluster = definition.name.as_str();
     let mut known: BTreeMap<&str, &SecretString> = BTreeMap::new();
     let pairs = || application.servers.iter().zip(&definition.servers);
     for (server, defined) in pairs().rev() {
@@ -591,26 +591,28 @@ fn secrets(
     for server in application.servers.iter().rev() {
         known.insert(&server.user, &server.password);
     }
-    let mut text = format!("# Passwords of cluster {cluster}, for this manager alone.\n");
+    let mut top = toml_edit::Table::new();
+    let mut add = |path: &[&str], password: &SecretString| {
+        let path = [&["cluster", cluster], path].concat();
+        nest(&mut top, &path, table! { password: password.expose_secret() });
+    };
     for (account, password) in &known {
-        let (account, password) = (quoted(account), quoted(password.expose_secret()));
-        text += &format!("\n[cluster.{cluster}.mysql.{account}]\npassword = {password}\n");
+        add(&["mysql", account], password);
     }
     for (server, defined) in pairs() {
-        let (name, password) = (&defined.name, server.password.expose_secret());
-        if known[server.user.as_str()].expose_secret() != password {
-            let (account, password) = (quoted(&server.user), quoted(password));
-            text += &format!(
-                "\n[cluster.{cluster}.server.{name}.mysql.{account}]\npassword = {password}\n"
-            );
+        if known[server.user.as_str()].expose_secret() != server.password.expose_secret() {
+            add(&["server", defined.name.as_str(), "mysql", &server.user], &server.password);
         }
     }
     if let Some(Mail { definition, password: Some(password) }) = &application.mail
         && let Some(user) = &definition.user
     {
-        let (user, password) = (quoted(user), quoted(password.expose_secret()));
-        text += &format!("\n[cluster.{cluster}.smtp.{user}]\npassword = {password}\n");
+        add(&["smtp", user], password);
     }
+    let text = format!(
+        "# Passwords of cluster {cluster}, for this manager alone.\n\n{}",
+        writer::text(top)
+    );
     let accounts = definition.servers.iter().map(|server| server.replication_account.clone());
     let missing = accounts.filter(|account| !known.contains_key(account.as_str())).collect();
     (text.into(), missing)
