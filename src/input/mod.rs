@@ -161,7 +161,8 @@ pub fn read_bytes(path: &Path, limit: Limit) -> io::Result<Vec<u8>> {
     let text = without_nul(decode(&bytes).0)?;
     Ok(match bytes.as_slice() {
         [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] => text.into_bytes(),
-        [0xEF, 0xBB, 0xBF, rest @ ..] | rest => rest.to_vec(),
+        [0xEF, 0xBB, 0xBF, rest @ ..] => rest.to_vec(),
+        _ => bytes,
     })
 }
 

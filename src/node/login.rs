@@ -127,7 +127,10 @@ mod tests {
     fn what_is_given_goes_before_the_file_and_other_sections_are_left_alone() {
         let text = "[mysqld]\nuser=mysql\n[client]\n# user = no\nuser = app\npassword=\"a=b c\"\n\
                     port=3307\n[mysql]\nuser=other\n";
-        let login = Login { user: Some("me".into()), ..Login::default() }.or(&Login::parse(text));
+        let login =
+            Login { user: Some("me".into()), ..Login::default() }.or(&Login::parse(text).unwrap());
+        let refusal = Login::parse("# caf\u{FFFD}\n[client]\npassword = caf\u{FFFD}").unwrap_err();
+        assert!(refusal.to_string().starts_with("password is not in UTF-8"), "{refusal}");
         let secret = login.password.as_ref().map(|secret| secret.expose_secret().to_owned());
         assert_eq!(login.user.as_deref(), Some("me"));
         assert_eq!((login.port, secret.as_deref()), (Some(3307), Some("a=b c")));

@@ -2,7 +2,6 @@
 //! their known hosts, and it asks about an unknown host key.
 
 use std::{
-    fs,
     io::Write,
     net::{IpAddr, Ipv4Addr},
     path::{Path, PathBuf},

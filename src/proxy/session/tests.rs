@@ -50,7 +50,7 @@ async fn play(mut wire: Wire, value: &str, log: Log) -> Result<(), Fault> {
             _ if sql.starts_with("SHOW CREATE USER") => vec![format!(
                 "*{}",
                 hex::encode_upper(
-                    &crate::passwords::Secret::Password(b"right".to_vec().into()).native_hash()
+                    crate::passwords::Secret::Password(b"right".to_vec().into()).native_hash()
                 )
             )],
             _ if sql.ends_with("-- crash") => return Ok(()),
