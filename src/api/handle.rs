@@ -6,7 +6,6 @@ use std::{collections::BTreeMap, future::Future, sync::Arc};
 use conclave_core::{
     decide::{
         ClusterView, OperatorRequest, View,
-        case::Case,
         rules::{
             failover::request,
             server::harden::Admission,
@@ -271,10 +270,8 @@ impl Findings {
     /// Asks the decisions.
     pub fn of(view: &View, cluster: &ClusterName) -> Self {
         Self::contained(|| Self {
-            ranking: forecast::rank(Case { view, cluster, seen: None })
-                .map(|it| it.ranking)
-                .unwrap_or_default(),
-            refusals: once(request::refusals(Case { view, cluster, seen: None })),
+            ranking: forecast::rank(view, cluster, None).map(|it| it.ranking).unwrap_or_default(),
+            refusals: once(request::refusals(view, cluster, None)),
             ..Self::for_status(view, cluster)
         })
     }
@@ -284,11 +281,8 @@ impl Findings {
         Self::contained(|| {
             let problems = problem::list(view, cluster);
             let is_down = problems.iter().any(|it| matches!(it, Problem::PrimaryDown { .. }));
-            let refusals = if is_down {
-                request::refusals(Case { view, cluster, seen: None })
-            } else {
-                Vec::new()
-            };
+            let refusals =
+                if is_down { request::refusals(view, cluster, None) } else { Vec::new() };
             Self { problems, forecasts: forecast::list(view, cluster), refusals, ..Self::default() }
         })
     }
