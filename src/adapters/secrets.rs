@@ -112,6 +112,9 @@ pub struct SshSecrets {
     pub passphrase: Option<SecretString>,
     /// Host keys that are accepted; `None`: those that OpenSSH accepts.
     pub known_hosts: Option<PathBuf>,
+    /// Add the key of a host that has none in that file at the first login.
+    #[serde(default)]
+    pub record_host_keys: bool,
     /// Accept whatever host key is shown, as MHA does. Whoever sits in between then gets our commands.
     #[serde(default)]
     pub accept_any_host_key: bool,

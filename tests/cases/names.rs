@@ -285,6 +285,7 @@ fn secondary_check_waits_for_the_masters_greeting_on_the_other_host() {
     greeter.join().unwrap();
     let log = |name: &str| fs::read_to_string(desk.path(name)).unwrap();
     assert!(log("mysql.log").starts_with("p$w --"), "{}", log("mysql.log"));
+    assert!(log("ssh.log").contains("-o StrictHostKeyChecking=accept-new -o PasswordAuth"));
     assert!(log("ssh.log").contains("-4 -p 2022 ann@other"), "{}", log("ssh.log"));
     assert_eq!(desk.run(&ask(free_port())), Some(0));
     // A frozen server: its kernel accepts, and it says nothing.

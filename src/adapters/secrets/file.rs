@@ -28,6 +28,7 @@ pub(crate) const KEYS: [(&str, Kind); 18] = [
     ("ssh.more_key_files", Kind::Texts),
     ("ssh.passphrase", Kind::Text),
     ("ssh.known_hosts", Kind::Text),
+    ("ssh.record_host_keys", Kind::Flag),
     ("ssh.accept_any_host_key", Kind::Flag),
 ];
 

@@ -17,15 +17,20 @@ use super::{
     pattern::is_listed,
     user_config::{LocalUser, is_absent},
 };
-use crate::input::{self, Limit};
+use crate::{
+    adapters::secrets::SshSecrets,
+    input::{self, Limit},
+};
 
 /// The file that OpenSSH reads beside the user's own.
 const OF_SYSTEM: &str = "/etc/ssh/ssh_known_hosts";
 
 /// The name of the file to add keys to, and the text of all files. Without a named file these are OpenSSH's.
-pub(super) fn load(named: Option<&Path>, local: &LocalUser) -> Result<(String, String), String> {
+pub(super) fn load(settings: &SshSecrets, local: &LocalUser) -> Result<(String, String), String> {
+    let named = settings.known_hosts.as_deref();
+    let may_be_absent = named.is_none() || settings.record_host_keys;
     let read = |path: &Path| match input::read_plain(path, Limit::KnownHosts) {
-        Err(error) if named.is_none() && is_absent(error.kind()) => Ok(String::new()),
+        Err(error) if may_be_absent && is_absent(error.kind()) => Ok(String::new()),
         read => read.map_err(|error| {
             format!("cannot read known_hosts file {}: {}", path.display(), input::reason(&error))
         }),
@@ -33,6 +38,11 @@ pub(super) fn load(named: Option<&Path>, local: &LocalUser) -> Result<(String, S
     let own = named.map_or_else(|| local.ssh_file("known_hosts"), Path::to_owned);
     let of_system = if named.is_none() { read(Path::new(OF_SYSTEM))? } else { String::new() };
     Ok((own.display().to_string(), read(&own)? + &of_system))
+}
+
+/// The name under which a file lists a host.
+pub(super) fn name(host: &str, port: u16) -> String {
+    if port == 22 { host.to_owned() } else { format!("[{host}]:{port}") }
 }
 
 /// The keys that a file has for one host.
@@ -56,7 +66,7 @@ pub(super) enum Verdict {
 impl Known {
     /// Reads the lines for a host. Lines that cannot be parsed are ignored.
     pub(super) fn read(text: &str, host: &str, port: u16) -> Self {
-        let name = if port == 22 { host.to_owned() } else { format!("[{host}]:{port}") };
+        let name = name(host, port);
         let mut known = Self::default();
         for line in text.lines() {
             let words: Vec<&str> = line.split_whitespace().collect();

@@ -314,8 +314,8 @@ pub fn unusable_files(secrets: &Secrets) -> Vec<String> {
     let (settings, local) = (secrets.current_ssh(), user_config::LocalUser::of_process());
     let keys = settings.key_file.iter().chain(&settings.more_key_files);
     let keys = keys.filter_map(|path| identity::load_key(path, &settings).err());
-    let named = settings.known_hosts.as_deref().filter(|_| !settings.accept_any_host_key);
-    keys.chain(named.and_then(|path| known_hosts::load(Some(path), &local).err())).collect()
+    let is_named = settings.known_hosts.is_some() && !settings.accept_any_host_key;
+    keys.chain(is_named.then(|| known_hosts::load(&settings, &local).err()).flatten()).collect()
 }
 
 fn target(place: &Place) -> Result<&SshTarget, PortError> {

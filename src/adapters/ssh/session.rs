@@ -18,12 +18,13 @@ use conclave_core::{
 use russh::{
     ChannelMsg, Preferred, cipher,
     client::{self, Handle},
-    keys::{HashAlg, PublicKeyOrCertificate},
+    keys::{HashAlg, PublicKeyOrCertificate, known_hosts::learn_known_hosts_path},
 };
 
 use super::{
     identity::{Identities, KeyCache, Keys, NotIn},
     known_hosts::{self, Known, Verdict},
+    shell::quote,
     turnstile::{self, Wait},
     user_config::{self, Destination, LocalUser},
 };
@@ -318,14 +319,15 @@ impl KeyRing {
         let (file, known) = match self.accept_any_host_key || settings.accept_any_host_key {
             true => (String::new(), None),
             false => {
-                let (file, text) = known_hosts::load(settings.known_hosts.as_deref(), &local)?;
+                let (file, text) = known_hosts::load(&settings, &local)?;
                 (
                     file,
                     Some(Known::read(&(text + &self.secrets.stored().known_hosts()), &host, port)),
                 )
             }
         };
-        Ok((destination, identities, HostKeys { host, port, file, known, shown: Arc::default() }))
+        let (records, shown) = (settings.record_host_keys, Arc::default());
+        Ok((destination, identities, HostKeys { host, port, file, known, records, shown }))
     }
 }
 
@@ -371,6 +373,8 @@ pub(super) struct HostKeys {
     file: String,
     /// `None`: any key will do.
     known: Option<Known>,
+    /// The key of an unknown host is added to the file.
+    records: bool,
     /// What was shown: the session outlives its handshake, this value does not.
     shown: Arc<Mutex<String>>,
 }
@@ -414,6 +418,25 @@ impl client::Handler for HostKeys {
         );
         match known.judge(key) {
             Verdict::Accepted => Ok(true),
+            Verdict::Absent if self.records => {
+                learn_known_hosts_path(host, port, key, file).map_err(|error| {
+                    HandshakeError::Key(format!(
+                        "{shown}, which cannot be added to {file}: {error}"
+                    ))
+                })?;
+                tracing::info!("{shown}, which is now recorded in {file}");
+                Ok(true)
+            }
+            Verdict::Other if self.records => {
+                let name = known_hosts::name(host, port);
+                let line = quote(&format!("{name} {}", key.to_openssh().unwrap_or_default()));
+                let (name, path) = (quote(&name), quote(file));
+                Err(HandshakeError::Key(format!(
+                    "{shown}, but a different key is recorded for that host. Either the host was reinstalled, \
+                     or the connection is intercepted. Verify the fingerprint on that host with ssh-keygen -lf, \
+                     then run: ssh-keygen -f {path} -R {name}; echo {line} >> {path}"
+                )))
+            }
             Verdict::Absent => Err(HandshakeError::Key(format!(
                 "{shown}, but {file} has no key for that host. {remedy}"
             ))),

@@ -20,7 +20,7 @@ use conclave_core::{
 use futures::future::join_all;
 use secrecy::ExposeSecret;
 
-use super::{journal::Journal, site::Site};
+use super::{host_keys, journal::Journal, site::Site};
 
 use crate::{
     adapters::{
@@ -404,13 +404,20 @@ fn defined(definition: &ClusterDefinition) -> Result<GroupState, Failure> {
     Ok(state)
 }
 
-/// How MHA logs in: the keys that its options name, or the user's own ones; whatever key a host shows.
+/// How MHA logs in: with the keys that its options name, or with the user's own ones.
 fn ssh_secrets(application: &Application) -> String {
     let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
     let keys = keys(application, &home);
     let keys = Vec::from_iter(keys.iter().map(|path| path.to_string_lossy()));
-    let ssh =
-        table! { key_file: keys.first(), more_key_files: keys.get(1..), accept_any_host_key: true };
+    let hosts = application.servers.iter().chain(&application.binlog_servers);
+    let checks = host_keys::Checks::of(&Vec::from_iter(hosts.map(|it| &*it.ssh.options)));
+    let ssh = table! {
+        key_file: keys.first(),
+        more_key_files: keys.get(1..),
+        known_hosts: checks.file.as_ref(),
+        record_host_keys: checks.records,
+        accept_any_host_key: checks.accepts_any
+    };
     writer::text([("ssh", ssh)].into_iter().collect())
 }
 

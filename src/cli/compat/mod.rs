@@ -16,6 +16,7 @@ mod faces;
 mod files;
 mod folder;
 mod health;
+mod host_keys;
 mod journal;
 mod links;
 mod look;

@@ -13,7 +13,7 @@ use std::process::Stdio;
 
 use tokio::{io::AsyncWriteExt, process::Command};
 
-use super::options::Given;
+use super::{host_keys, options::Given};
 use crate::adapters::ssh::script::{Script, script};
 use crate::adapters::ssh::shell::quote;
 use crate::{
@@ -88,10 +88,14 @@ async fn ask(given: &Given, host: &str, script: &str) -> Result<i32, Failure> {
     let wrong = |error| Failure::refused(format!("run ssh: {error}"));
     let timeout = given.number("timeout", 5);
     let mut command = Command::new("ssh");
-    command.args(["-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=no"]);
+    let (options, port) =
+        (given.text("options").unwrap_or_default(), given.number("port", 22).to_string());
+    command.args(["-o", "BatchMode=yes"]);
+    if let Some(option) = host_keys::ssh_option(options, (host, &port)).await {
+        command.args(["-o", &option]);
+    }
     command.args(["-o", "PasswordAuthentication=no", "-o", &format!("ConnectTimeout={timeout}")]);
-    command.args(given.text("options").unwrap_or_default().split_whitespace());
-    command.args(["-p", &given.number("port", 22).to_string()]);
+    command.args(options.split_whitespace()).args(["-p", &port]);
     command.arg(format!("{}@{host}", given.text("user").unwrap_or("root"))).arg("sh -s");
     let mut child = command.stdin(Stdio::piped()).kill_on_drop(true).spawn().map_err(wrong)?;
     if let Some(mut input) = child.stdin.take() {
