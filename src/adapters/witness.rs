@@ -193,7 +193,10 @@ impl Witnesses for WitnessPort {
     }
 
     async fn ticket(&self, place: &Place, deadline: Mono) -> Result<Ticket, PortError> {
-        self.call(place, (&(), deadline), |mut client: Client, request| async move {
+        let host = &place.server.host;
+        let address = super::names::stand_in(host).map(|it| it.to_string());
+        let names: Vec<String> = std::iter::once(host.clone()).chain(address).collect();
+        self.call(place, (&names, deadline), |mut client: Client, request| async move {
             client.ticket(request).await
         })
         .await

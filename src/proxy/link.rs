@@ -1,9 +1,15 @@
 //! Plain MySQL connections for `conclave witness`: to a primary, and from a replica.
 
-use std::{io, time::Duration};
+use std::{
+    io,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 use conclave_core::model::{Listed, ServerTls};
 use mysql_common::scramble::{scramble_native, scramble_sha256};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, Issuer, KeyPair};
+use rustls::{ServerConfig, pki_types::PrivatePkcs8KeyDer};
 use socket2::{SockRef, TcpKeepalive};
 use subtle::ConstantTimeEq;
 use tokio::net::TcpStream;
@@ -14,7 +20,7 @@ use crate::{
     fault::{Fault, Refusal, Side},
     passwords::Secret,
     protocol::{Reader, command, error_code, error_text, handshake::*, put_text, status},
-    tls::{self, ToServers},
+    tls::ToServers,
     wire::Wire,
 };
 
@@ -148,9 +154,12 @@ impl Upstream {
     }
 }
 
-/// Greets clients as a MySQL server, with a self-signed certificate.
-#[derive(Clone)]
-pub struct Door(TlsAcceptor);
+/// Greets clients as a MySQL server. Its certificate comes from an authority that exists only in this process.
+pub struct Door {
+    authority: CertifiedIssuer<'static, KeyPair>,
+    /// The names in the certificate, and the acceptor that presents it.
+    certified: Mutex<(Vec<String>, TlsAcceptor)>,
+}
 
 /// The secret that a client must prove.
 pub struct Key {
@@ -162,7 +171,26 @@ pub struct Key {
 
 impl Door {
     pub fn new() -> Result<Self, String> {
-        tls::to_clients(None).map(|(acceptor, _)| Self(acceptor))
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, "Conclave witness authority");
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        let authority = KeyPair::generate()
+            .and_then(|key| CertifiedIssuer::self_signed(params, key))
+            .map_err(|error| format!("create a certificate authority: {error}"))?;
+        let certified = Mutex::new((Vec::new(), acceptor(&authority, &[])?));
+        Ok(Self { authority, certified })
+    }
+
+    /// Adds these names and addresses to the certificate. Returns the authority's certificate in PEM form.
+    pub fn certify(&self, mut names: Vec<String>) -> Result<String, String> {
+        let mut certified = self.certified.lock().unwrap_or_else(PoisonError::into_inner);
+        names.retain(|it| !certified.0.contains(it));
+        if !names.is_empty() {
+            names.extend_from_slice(&certified.0);
+            let acceptor = acceptor(&self.authority, &names)?;
+            *certified = (names, acceptor);
+        }
+        Ok(self.authority.pem())
     }
 
     /// `find` gives the key of a user, and a value that is returned with the connection.
@@ -187,7 +215,8 @@ impl Door {
         wire.send(&greeting.packet()).await?;
         let mut packet = wire.read_exactly(LOGIN_PACKET).await?;
         if asks_for_tls(&packet) {
-            wire = wire.secured(|stream| self.0.accept(stream)).await?;
+            let acceptor = self.certified.lock().unwrap_or_else(PoisonError::into_inner).1.clone();
+            wire = wire.secured(|stream| acceptor.accept(stream)).await?;
             packet = wire.read(LOGIN_PACKET).await?;
         }
         let login = Login::parse(&packet, greeting.capabilities).map_err(Fault::from)?;
@@ -216,6 +245,21 @@ impl Door {
         client.error(1045, why).await?;
         Err(LinkError::Answered(1045, why.into()))
     }
+}
+
+fn acceptor(authority: &Issuer<'_, KeyPair>, names: &[String]) -> Result<TlsAcceptor, String> {
+    let make = || -> Result<ServerConfig, Box<dyn std::error::Error>> {
+        let (mut params, key) = (CertificateParams::new(names)?, KeyPair::generate()?);
+        // Old client libraries compare only the common name.
+        let name = names.first().map_or("Conclave witness", String::as_str);
+        params.distinguished_name.push(DnType::CommonName, name);
+        let chain = vec![params.signed_by(&key, authority)?.der().clone()];
+        Ok(ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+            .with_safe_default_protocol_versions()?
+            .with_no_client_auth()
+            .with_single_cert(chain, PrivatePkcs8KeyDer::from(key.serialize_der()).into())?)
+    };
+    make().map(|it| Arc::new(it).into()).map_err(|error| format!("create a certificate: {error}"))
 }
 
 /// A connection from a client that has logged in.

@@ -15,7 +15,7 @@ use crate::{
     api::operator,
     config::{Security, witness::WitnessConfig},
     raft,
-    tls::Keyring,
+    tls::{Keyring, sha256},
 };
 
 /// systemd hears that the witness is ready once it has caught up, or after this time.
@@ -100,20 +100,37 @@ fn reply(result: Result<impl Serialize, Error>) -> Answered {
     Ok(Response::new(pb::Reply { json }))
 }
 
+impl Calls {
+    fn refuse_revoked(&self, request: &Request<pb::Request>) -> Result<(), Status> {
+        let chain = request.peer_certs();
+        match chain.is_some_and(|it| it.first().is_some_and(|it| self.0.is_revoked(&sha256(it)))) {
+            true => Err(Status::unauthenticated(
+                "the caller's certificate is revoked; make a new one with conclave tls renew",
+            )),
+            false => Ok(()),
+        }
+    }
+}
+
 #[tonic::async_trait]
 impl pb::witness_server::Witness for Calls {
     async fn probe(&self, request: Request<pb::Request>) -> Answered {
+        self.refuse_revoked(&request)?;
         reply(self.0.probe(&request.get_ref().cluster, payload(&request)?).await)
     }
 
     async fn command(&self, request: Request<pb::Request>) -> Answered {
+        self.refuse_revoked(&request)?;
         reply(self.0.command(&request.get_ref().cluster, payload(&request)?).await)
     }
 
     async fn ticket(&self, request: Request<pb::Request>) -> Answered {
-        reply(self.0.ticket(&request.get_ref().cluster))
+        self.refuse_revoked(&request)?;
+        reply(self.0.ticket(&request.get_ref().cluster, payload(&request)?))
     }
 
+    /// A revoked certificate may ask too, and learns only GTIDs. Commits would otherwise hang while the witnesses still
+    /// use certificates that their managers have replaced.
     async fn held(&self, request: Request<pb::Request>) -> Answered {
         reply(self.0.held(&request.get_ref().cluster, payload(&request)?).await)
     }

@@ -24,6 +24,8 @@ impl Supervisor {
     ) {
         let mut bell = self.live.bell(cluster, Bell::Poll, SystemClock.now());
         let mut damage = None;
+        // The number of revocations that the witness has got, with its directory and its version at that time.
+        let mut told: Option<(usize, String, String)> = None;
         loop {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let Some(place) = place(&agreed, name) else { return };
@@ -31,12 +33,21 @@ impl Supervisor {
                 self.live.with_probes(cluster, |seen| conclave_witness::Probe {
                     executed_by_all: executed_by_all(&agreed, seen),
                     candidates: Some(candidates(&agreed, seen)),
+                    revoked: Vec::new(),
                 })
             });
+            let mut probe = probe.unwrap_or_default();
+            let count = state.borrow().access.revoked.len();
+            told.take_if(|it| it.0 != count);
+            if told.is_none() {
+                probe.revoked = state.borrow().access.revoked.keys().cloned().collect();
+            }
             let at = SystemClock.now();
             let deadline = at.plus(agreed.definition.policy.connect_deadline_ms);
-            let seen =
-                Box::pin(self.witnesses.poll(&place, probe.unwrap_or_default(), deadline)).await;
+            let seen = Box::pin(self.witnesses.poll(&place, probe, deadline)).await;
+            let answer =
+                seen.as_ref().ok().map(|it| (count, it.directory.clone(), it.version.clone()));
+            told = answer.filter(|now| told.as_ref().is_none_or(|before| before == now));
             // The managers may replace a damaged copy within a second, so status alone would not tell an operator.
             if let Some(facts) = seen.as_ref().ok().filter(|it| it.damage != damage) {
                 damage.clone_from(&facts.damage);

@@ -14,6 +14,7 @@ mod events;
 mod keeper;
 mod message;
 mod peers;
+mod revoked;
 mod routes;
 mod saving;
 mod serve;
@@ -39,7 +40,7 @@ use conclave_core::{
 };
 use tokio::time::timeout;
 
-use self::{keeper::Keeper, serve::Tickets};
+use self::{keeper::Keeper, revoked::Revoked, serve::Tickets};
 pub use self::{
     message::{Answer, Asking, Error, Held, Login, Order, Probe},
     peers::Peers,
@@ -53,6 +54,7 @@ pub struct Witness {
     dir: PathBuf,
     keepers: Mutex<BTreeMap<String, Arc<Keeper>>>,
     tickets: Tickets,
+    revoked: Revoked,
     peers: Arc<dyn Peers>,
     contain: Contain,
     /// Keeps a second process out of the directory.
@@ -75,7 +77,8 @@ impl Witness {
         let witness = Self {
             dir: dir.to_owned(),
             keepers: Mutex::default(),
-            tickets: Tickets::default(),
+            tickets: Tickets::new()?,
+            revoked: Revoked::open(dir).map_err(failed)?,
             peers,
             contain,
             _lock: lock,
@@ -114,8 +117,14 @@ impl Witness {
     }
 
     /// The state of one cluster's copy.
-    pub async fn probe(&self, cluster: &str, probe: Probe) -> Result<Answer, Error> {
+    pub async fn probe(&self, cluster: &str, mut probe: Probe) -> Result<Answer, Error> {
+        self.revoked.add(std::mem::take(&mut probe.revoked));
         self.keeper(cluster)?.probe(probe).await
+    }
+
+    /// Whether a manager has named the certificate with this SHA-256 as revoked.
+    pub fn is_revoked(&self, fingerprint: &str) -> bool {
+        self.revoked.contains(fingerprint)
     }
 
     /// Carries out an order, and answers once it is durable.
@@ -144,9 +153,9 @@ impl Witness {
         Ok(())
     }
 
-    /// A login to a sealed copy.
-    pub fn ticket(&self, cluster: &str) -> Result<Ticket, Error> {
-        self.tickets.issue(&*self.keeper(cluster)?)
+    /// A login to a sealed copy. The candidate will connect to one of these names or addresses.
+    pub fn ticket(&self, cluster: &str, names: Option<Vec<String>>) -> Result<Ticket, Error> {
+        self.tickets.issue(&*self.keeper(cluster)?, names)
     }
 
     /// The state of a copy that acknowledges in that epoch, as soon as it differs from the known one. Two addresses may lead
@@ -156,7 +165,8 @@ impl Witness {
         cluster: &str,
         Asking { witness, epoch, known }: Asking,
     ) -> Result<Held, Error> {
-        let mut state = self.keeper(cluster)?.state.clone();
+        let refusal = || Error::Failed("it does not acknowledge that primary".into());
+        let mut state = lock(&self.keepers).get(cluster).ok_or_else(refusal)?.state.clone();
         let held = |state: &keeper::State| {
             let copy = state.answer.facts.copy.as_ref().filter(|it| it.source.witness != witness);
             let copy =
@@ -173,8 +183,7 @@ impl Witness {
             )
             .await,
         );
-        held(&state.borrow())
-            .ok_or_else(|| Error::Failed("it does not acknowledge that primary".into()))
+        held(&state.borrow()).ok_or_else(refusal)
     }
 
     /// Ends once every copy that is to acknowledge has caught up with its primary, or has failed to connect.

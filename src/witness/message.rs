@@ -13,6 +13,8 @@ pub struct Probe {
     pub executed_by_all: Option<GtidSet>,
     /// The running replicas, to which the witness would have to connect after a failover. Only the leader names them.
     pub candidates: Option<Vec<conclave_core::model::Listed>>,
+    /// The fingerprints of the revoked certificates. A manager sends them when the witness may lack one.
+    pub revoked: Vec<String>,
 }
 
 /// The secret and the TLS settings with which a witness logs in to the primary.

@@ -73,23 +73,35 @@ impl Shelf {
     }
 }
 
-#[derive(Default)]
-pub(crate) struct Tickets(Mutex<VecDeque<(Ticket, Weak<Shelf>)>>);
+pub(crate) struct Tickets {
+    issued: Mutex<VecDeque<(Ticket, Weak<Shelf>)>>,
+    door: Door,
+}
 
 impl Tickets {
-    pub(crate) fn issue(&self, keeper: &Keeper) -> Result<Ticket, Error> {
+    pub(crate) fn new() -> Result<Self, String> {
+        Ok(Self { issued: Mutex::default(), door: Door::new()? })
+    }
+
+    pub(crate) fn issue(
+        &self,
+        keeper: &Keeper,
+        names: Option<Vec<String>>,
+    ) -> Result<Ticket, Error> {
         let shelf = keeper
             .state
             .borrow()
             .shelf
             .clone()
             .ok_or_else(|| Error::Failed("its copy is not sealed".into()))?;
+        let authority = names.filter(|_| shelf.has_tls).map(|it| self.door.certify(it));
         let ticket = Ticket {
             user: format!("conclave_{}", &random()[..16]),
             password: random(),
             has_tls: shelf.has_tls,
+            authority: authority.transpose().map_err(Error::Failed)?,
         };
-        let mut all = lock(&self.0);
+        let mut all = lock(&self.issued);
         all.retain(|(_, shelf)| shelf.strong_count() > 0);
         all.push_front((ticket.clone(), Arc::downgrade(&shelf)));
         all.truncate(TICKETS);
@@ -98,7 +110,7 @@ impl Tickets {
 
     /// The greeting comes before the client's name, so it fits one release only if all tickets do.
     fn version(&self) -> String {
-        let all = lock(&self.0);
+        let all = lock(&self.issued);
         let mut versions = all
             .iter()
             .filter_map(|(_, shelf)| Some(shelf.upgrade()?.format.server_version.clone()));
@@ -109,7 +121,7 @@ impl Tickets {
     }
 
     fn find(&self, user: &str) -> Option<(Key, Weak<Shelf>)> {
-        let (ticket, shelf) = lock(&self.0).iter().find(|(it, _)| it.user == user)?.clone();
+        let (ticket, shelf) = lock(&self.issued).iter().find(|(it, _)| it.user == user)?.clone();
         let format = &shelf.upgrade()?.format;
         let is_sha2 = format.family == Family::MySql && format.version()[0] >= 8;
         Some((Key { password: ticket.password, is_sha2, needs_tls: ticket.has_tls }, shelf))
@@ -119,16 +131,16 @@ impl Tickets {
 impl Witness {
     /// Answers candidates for as long as the process runs.
     pub async fn serve(self: Arc<Self>, listener: TcpListener) -> Result<(), String> {
-        let (door, room) = (Door::new()?, Arc::new(Semaphore::new(CONNECTIONS)));
+        let room = Arc::new(Semaphore::new(CONNECTIONS));
         loop {
             let place = room.clone().acquire_owned().await.map_err(|it| it.to_string())?;
             let Ok((stream, peer)) = listener.accept().await else {
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             };
-            let (witness, door) = (self.clone(), door.clone());
+            let witness = self.clone();
             tokio::spawn(async move {
-                if let Ok(Err(error)) = timeout(SESSION, witness.session(&door, stream)).await {
+                if let Ok(Err(error)) = timeout(SESSION, witness.session(stream)).await {
                     tracing::debug!(%peer, "a candidate's connection has ended: {error}");
                 }
                 drop(place);
@@ -136,8 +148,8 @@ impl Witness {
         }
     }
 
-    async fn session(&self, door: &Door, stream: TcpStream) -> Result<(), LinkError> {
-        let version = self.tickets.version();
+    async fn session(&self, stream: TcpStream) -> Result<(), LinkError> {
+        let (door, version) = (&self.tickets.door, self.tickets.version());
         let admitted =
             timeout(LOGIN, door.admit(stream, &version, |user| self.tickets.find(user))).await;
         let (mut client, shelf) = admitted.map_err(io::Error::from)??;

@@ -4,7 +4,10 @@
 //! where it is there. A script prints one line per fact and exits with 0 only if it has proved its goal by
 //! looking again after the act. Every parameter goes through [`quote`].
 
-use conclave_core::{model::Vip, ports::RemoteCommand};
+use conclave_core::{
+    model::{Ticket, Vip},
+    ports::RemoteCommand,
+};
 
 use super::script::{Script, script};
 use super::{
@@ -108,6 +111,13 @@ pub(crate) fn script(command: &RemoteCommand) -> String {
             (*family, *has_one_channel),
         ),
         RemoteCommand::DropKept { prefix } => rescue::drop_kept(prefix),
+        RemoteCommand::TrustWitness { data_dir, authority } => format!(
+            "data_dir={}\nname={}\nauthority={}\n{}",
+            quote(data_dir),
+            Ticket::AUTHORITY_FILE,
+            quote(authority),
+            script!("trust_witness.sh")
+        ),
         RemoteCommand::Rewind { uuid, data_dir, service, command } => {
             let fence = RemoteCommand::Fence {
                 data_dir: data_dir.clone(),
@@ -146,6 +156,7 @@ pub(super) fn describe(command: &RemoteCommand) -> String {
         RemoteCommand::Save { extra, .. } => format!("save {} transactions", extra.count()),
         RemoteCommand::PutRescued { kept, .. } => format!("install {kept} as a relay log"),
         RemoteCommand::DropKept { prefix } => format!("remove {prefix}"),
+        RemoteCommand::TrustWitness { .. } => "install a witness's certificate authority".into(),
         RemoteCommand::Rewind { command, .. } => super::rewind::describe(command),
         RemoteCommand::Copy { command, .. } => super::copy::describe(command).into(),
     }

@@ -333,6 +333,14 @@ pub struct Ticket {
     pub password: String,
     /// The witness has received the binlog over TLS, so the candidate uses TLS too.
     pub has_tls: bool,
+    /// The authority of the witness's certificate, in PEM form. The candidate verifies the witness with it.
+    #[serde(default)]
+    pub authority: Option<String>,
+}
+
+impl Ticket {
+    /// The file in the candidate's data directory that holds [`Self::authority`].
+    pub const AUTHORITY_FILE: &str = "conclave-witness-ca.pem";
 }
 
 impl fmt::Debug for Ticket {

@@ -395,6 +395,13 @@ pub enum RemoteCommand {
         /// How their names begin.
         prefix: String,
     },
+    /// Write the file [`crate::model::Ticket::AUTHORITY_FILE`]. mysqld reads an authority only from a file.
+    TrustWitness {
+        /// mysqld's data directory.
+        data_dir: String,
+        /// The certificate, in PEM form.
+        authority: String,
+    },
     /// A command of a rewind.
     Rewind {
         /// The server's identity.

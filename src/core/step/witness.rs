@@ -12,7 +12,10 @@ use crate::{
         Micros, Mono, Obstacle, ServerName, StepEvidence, StepKind, StepOutcome, WitnessCommand,
         WitnessDuty, WitnessFacts, WitnessTask,
     },
-    ports::{Adjustment, Certainty, Clock, Place, PortError, Ports, SqlAction, Witnesses},
+    ports::{
+        Adjustment, Certainty, Clock, Place, PortError, Ports, Remote, RemoteCommand, SqlAction,
+        Witnesses,
+    },
 };
 
 /// The limit for one call. An order is written to the witness's disk before the answer.
@@ -20,6 +23,9 @@ const CALL: Micros = Micros(3_000_000);
 
 /// The limit for a probe that a step on a server waits for.
 const GLANCE: Micros = Micros(500_000);
+
+/// The limit for writing a witness's authority to the candidate's host.
+const INSTALL: Micros = Micros(1_000_000);
 
 /// The pause between two probes of a witness that fetches a new copy.
 const COPYING: Micros = Micros(50_000);
@@ -169,8 +175,24 @@ pub(super) async fn fetch<P: Ports>(
     let found = place(order, name).zip(order.step_options.witnesses.get(name));
     let (place, witness) = found.ok_or_else(|| failed(format!("witness {name} is not defined")))?;
     let ticket = ports.witnesses().ticket(&place, ports.clock().now().plus(CALL)).await;
-    let ticket = ticket.map_err(|error| failed(error.to_string()))?;
+    let mut ticket = ticket.map_err(|error| failed(error.to_string()))?;
+    ticket.authority = install(ports, order, ticket.authority.take()).await;
     Ok(Adjustment::Fetch { host: witness.host.clone(), port: witness.mysql_port(), ticket }.into())
+}
+
+/// Writes a witness's authority to the candidate's host, and returns it if that has worked. A failover with witnesses must
+/// not depend on SSH, so a candidate without the file fetches without verifying the witness.
+async fn install<P: Ports>(
+    ports: &P,
+    order: &StepOrder,
+    authority: Option<String>,
+) -> Option<String> {
+    let server = &order.place.server;
+    let authority = authority.filter(|_| server.ssh.is_some() && !server.data_dir.is_empty())?;
+    let data_dir = server.data_dir.clone();
+    let command = RemoteCommand::TrustWitness { data_dir, authority: authority.clone() };
+    let deadline = ports.clock().now().plus(INSTALL);
+    ports.remote().run(&order.place, order.token, &command, deadline).await.ok().map(|_| authority)
 }
 
 /// A count that grows while the witness of a recovery sends its copy.

@@ -200,6 +200,8 @@ impl World {
                 "put".into()
             }
             RemoteCommand::DropKept { .. } => "dropped".into(),
+            // The model has no TLS.
+            RemoteCommand::TrustWitness { .. } => String::new(),
             RemoteCommand::Rewind { command, .. } => self.rewind(at, command),
             RemoteCommand::Copy { command, .. } => self.copy_command(at, command)?,
         })

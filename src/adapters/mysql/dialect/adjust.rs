@@ -111,8 +111,8 @@ pub(in crate::adapters::mysql) fn lock_everywhere(account: &str, hosts: &[String
     format!("ALTER USER IF EXISTS {} ACCOUNT LOCK", named.join(", "))
 }
 
-/// Replicates from a witness on the channel for recovered transactions. The server has no certificate authority for the
-/// witness. A witness sends no heartbeats.
+/// Replicates from a witness on the channel for recovered transactions. mysqld finds the file with the witness's
+/// authority in its working directory, which is its data directory. A witness sends no heartbeats.
 pub(in crate::adapters::mysql) fn fetch(
     dialect: Dialect,
     (host, port, ticket): (&str, u16, &Ticket),
@@ -125,7 +125,8 @@ pub(in crate::adapters::mysql) fn fetch(
             ("USER", quote(&ticket.user)),
             ("PASSWORD", quote(&ticket.password)),
             ("SSL", u8::from(ticket.has_tls).to_string()),
-            ("SSL_VERIFY_SERVER_CERT", "0".into()),
+            ("SSL_VERIFY_SERVER_CERT", u8::from(ticket.authority.is_some()).to_string()),
+            ("SSL_CA", quote(ticket.authority.as_ref().map_or("", |_| Ticket::AUTHORITY_FILE))),
             ("CONNECT_RETRY", "1".into()),
         ];
         values.map(|(name, value)| format!("{prefix}_{name} = {value}, ")).concat() + by_gtid

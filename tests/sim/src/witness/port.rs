@@ -142,7 +142,9 @@ impl Witnesses for SimPorts {
     async fn ticket(&self, place: &Place, deadline: Mono) -> Result<Ticket, PortError> {
         let n = self.witness_ix(place)?;
         let issue = move |world: &mut World| match world.witnesses[n].ticket_password() {
-            Some(password) => Ok(Ticket { user: "candidate".into(), password, has_tls: false }),
+            Some(password) => {
+                Ok(Ticket { user: "candidate".into(), password, has_tls: false, authority: None })
+            }
             None => Err(PortError::not_done(Trouble::Answered, "it is not sealed")),
         };
         self.ctx.call_witness((Node::Manager(self.manager), n), self.until(deadline), issue).await
