@@ -361,6 +361,40 @@ pub(super) fn run(host: &Host, name: &str, args: &[&str]) -> (Option<i32>, Strin
 }
 
 #[test]
+fn host_key_is_recorded_at_the_first_login_and_a_changed_one_needs_the_printed_command() {
+    let lab = lab();
+    let (manager, file) = (lab.host("m1").unwrap(), conf(&lab, ""));
+    let conf = format!("--conf={}", file.display());
+    let shell = |script: &str| super::profile::shell(&manager, script);
+    let check = |code| {
+        let (found, said) = run(&manager, "masterha_check_ssh", &[&conf]);
+        assert_eq!(found, Some(code), "{said}");
+        said
+    };
+    check(0);
+    let db2 = lab.host("db2").unwrap().ip();
+    shell(&format!(
+        "ssh-keygen -f ~/.ssh/known_hosts -F {db2} && ssh-keygen -f ~/.ssh/known_hosts -R {db2} && \
+         echo {db2} $(cat {}.pub) >>~/.ssh/known_hosts",
+        lab.ssh_key().display()
+    ));
+    let said = check(1).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains("a different key is recorded for that host"), "{said}");
+
+    let text = fs::read_to_string(&file).unwrap();
+    let unchecked = text.replace("ssh_options=", "ssh_options=-o StrictHostKeyChecking=no ");
+    fs::write(&file, unchecked).unwrap();
+    check(0);
+    fs::write(&file, text).unwrap();
+    check(1);
+
+    let (_, rest) = said.split_once("then run: ").unwrap();
+    let (start, end) = rest.split_once(" >> ").unwrap();
+    shell(&format!("{start} >> {}", end.split(' ').next().unwrap()));
+    check(0);
+}
+
+#[test]
 fn one_process_replaces_a_killed_master_once_and_then_refuses_for_eight_hours() {
     let lab = lab();
     let manager = lab.host("m1").unwrap();

@@ -186,6 +186,14 @@ fn mounts(files: &Files, place: Place, can_age: bool) -> Result<()> {
     if Path::new("/root/.bashrc").exists() {
         binds.push(("/dev/null".into(), "/root/.bashrc"));
     }
+    // Each lab gives new SSH keys to the same addresses, so a host must not record them in the user's own folder.
+    let home = std::path::PathBuf::from(std::env::var_os("HOME").unwrap_or_else(|| "/root".into()));
+    let (own, usual) = (files.host(&place.name()).join("dot-ssh"), home.join(".ssh"));
+    let make = |dir: &Path| fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    if (home == Path::new("/root") || home.starts_with("/home")) && make(&usual).is_ok() {
+        make(&own).context(|| format!("make {}", own.display()))?;
+        mount(Some(&own), &usual, none, MsFlags::MS_BIND, none).context(|| "bind ~/.ssh".into())?;
+    }
     for (from, to) in binds {
         mount(Some(&from), to, none, MsFlags::MS_BIND, none).context(|| format!("bind {to}"))?;
     }
