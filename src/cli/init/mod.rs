@@ -298,6 +298,7 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
         None => managers.clone(),
     };
     let obstacle = witnesses::obstacle(&facts, Some(witness_hosts.len()).filter(|it| *it > 0));
+    let obstacle = obstacle.or_else(|| witnesses::encryption(&view, &definition));
     let with_witnesses = modes::with_witnesses(&findings.modes[0]);
     if args.witnesses {
         if let Some(why) = obstacle {

@@ -1,7 +1,8 @@
 //! Puts binlog witnesses on the managers' hosts, and recognises those that a primary has already.
 
-use conclave_core::model::{
-    ClusterDefinition, Family, Mode, ServerFacts, ServerName, WitnessDefinition,
+use conclave_core::{
+    decide::{View, case::Case, rules::server::witness::plaintext},
+    model::{ClusterDefinition, Family, Mode, ServerFacts, ServerName, WitnessDefinition},
 };
 
 use super::{
@@ -40,6 +41,14 @@ pub(super) fn obstacle(facts: &[&ServerFacts], managers: Option<usize>) -> Optio
     managers
         .is_some_and(|count| count < WitnessDefinition::COUNT)
         .then_some("witnesses need the hosts of three managers")
+}
+
+/// Why servers that encrypt their binlogs get no witnesses.
+pub(super) fn encryption(view: &View, definition: &ClusterDefinition) -> Option<&'static str> {
+    Case::of(view, &definition.name).and_then(plaintext::encrypting).map(|_| {
+        "a server encrypts its binlog, and witnesses would store its rows unencrypted. Set the cluster up \
+         without witnesses. To allow them, add them to the cluster file with witness_plaintext = true in [policy]"
+    })
 }
 
 /// Adds three witnesses, in as many racks as possible, and the settings that go with them.

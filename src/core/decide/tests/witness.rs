@@ -433,3 +433,38 @@ fn witness_under_another_name_of_the_primarys_host_is_lost_with_that_host() {
         Some(HostReport { addresses, ..HostReport::default() });
     assert_eq!(after_host_loss(&view), None);
 }
+
+/// The next task of an empty w1, and the codes of the witnesses' problems. The primary has this `binlog_encryption`.
+fn with_encryption(group: &Group, value: Option<&str>) -> (Option<StepKind>, Vec<&'static str>) {
+    let mut view = view(group, healthy());
+    let empty = WitnessFacts { directory: "b".into(), ..WitnessFacts::default() };
+    seen(&mut view).witnesses.insert(w(1), WitnessProbe { at: NOW, seen: Ok(empty) });
+    seen(&mut view).audits.entry(name(1)).or_default().setup = value.map(|value| {
+        let variables = [("binlog_encryption".into(), value.into())].into();
+        (NOW, Setup { variables, ..Setup::default() })
+    });
+    let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
+    let problems = rules::server::witness::report::problems(case);
+    (rules::server::witness::tasks::goal(case, &w(1)), problems.iter().map(Problem::code).collect())
+}
+
+#[test]
+fn first_witness_of_an_encrypted_binlog_needs_the_key_and_witnesses_in_use_are_reported() {
+    let is_reported =
+        |group: &Group| with_encryption(group, Some("ON")).1.contains(&"problem.witness_plaintext");
+    let mut group = admitted();
+    group.cluster_mut().primary_terms.last_mut().unwrap().ackers.remove(&w(1));
+    let copy = Some(StepKind::Witness { task: WitnessTask::Copy { directory: "b".into() } });
+    assert_eq!(with_encryption(&group, Some("ON")).0, copy);
+    assert!(is_reported(&group));
+
+    for witness in group.cluster_mut().witnesses.values_mut() {
+        (witness.copy, witness.is_admitted, witness.may_acknowledge) = (None, false, false);
+    }
+    assert_eq!(with_encryption(&group, Some("OFF")).0, copy);
+    assert_eq!(with_encryption(&group, Some("ON")).0, None);
+    assert_eq!(with_encryption(&group, None).0, None);
+    assert!(!is_reported(&group));
+    group.cluster_mut().definition.policy.witness_plaintext = true;
+    assert_eq!(with_encryption(&group, Some("ON")).0, copy);
+}

@@ -135,6 +135,9 @@ policy! {
     /// [`conclave verify`](../operating/verify.md#exclude-tables) leaves these schemas and tables out, such as `"scratch"` or
     /// `"shop.log_*"`.
     verify_exclude: BTreeSet<String> = BTreeSet::new(), format 22;
+    /// The [witnesses](../operating/witnesses.md#encrypted-binlogs) may store rows unencrypted, although a server encrypts its
+    /// binlog.
+    witness_plaintext: bool = false, format 23;
 }
 
 impl Policy {

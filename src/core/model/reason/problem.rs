@@ -666,6 +666,18 @@ codes! {
         is_critical: true,
     }
 
+    /// The witnesses store rows that a server encrypts.
+    WitnessPlaintext { server: ServerName } => {
+        code: "problem.witness_plaintext",
+        server: Some(server),
+        sentence: format!("{server} encrypts its binlog, but the witnesses store the same rows unencrypted"),
+        cause: "The witnesses were in use before the managers saw the encryption. The managers do not stop them, because \
+            commits wait for them.",
+        remedy: "Put the witnesses' directories on encrypted volumes, and set `witness_plaintext = true` in `[policy]`. \
+            Or remove the witnesses from the cluster file.",
+        examples: [Self::WitnessPlaintext { server: "db1".into() }],
+    }
+
     /// A witness's disk has little free space.
     WitnessSpace { witness: ServerName, free_mib: u64 } => {
         code: "problem.witness_space",

@@ -121,11 +121,13 @@ static UNUSABLE: [Harm; 2] = [
     },
 ];
 
+const ENCRYPTION: Variable = Variable(&["binlog_encryption", "encrypt_binlog"], Value("ON"));
+
+pub(crate) const ENCRYPTED_BINLOG: Harm =
+    Harm { variables: &[ENCRYPTION], effect: "a witness would store its rows unencrypted" };
+
 pub(crate) const UNREADABLE_BINLOG: Harm = Harm {
-    variables: &[
-        Variable(&["binlog_encryption", "encrypt_binlog"], Value("ON")),
-        Variable(&["binlog_storage_engine"], Containing("")),
-    ],
+    variables: &[ENCRYPTION, Variable(&["binlog_storage_engine"], Containing(""))],
     effect: "the managers cannot read its binlog files, for a binlog recovery or for a rewind",
 };
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod beside;
 pub(crate) mod order;
+pub mod plaintext;
 pub mod report;
 pub(crate) mod tasks;
 

@@ -1,6 +1,6 @@
 //! The state of each witness, for status, and the transactions that witnesses may delete.
 
-use super::{super::ackers, admitted, beside, copy, order, tasks};
+use super::{super::ackers, admitted, beside, copy, order, plaintext, tasks};
 use crate::{
     decide::{ClusterView, View, case::Case},
     model::{
@@ -102,6 +102,9 @@ pub(crate) fn problems(case: Case<'_>) -> Vec<Problem> {
                 (fault.why.clone(), Some(fault.kind))
             }
             (_, _) if !has_primary => return None,
+            (_, _) if plaintext::obstacle(case).is_some() && !tasks::lacks_account(case, name) => {
+                (plaintext::obstacle(case)?, Some(WitnessFaultKind::Source))
+            }
             (_, _) if tasks::lacks_account(case, name) => {
                 (format!("its account {account} does not exist"), Some(WitnessFaultKind::Login))
             }
@@ -133,6 +136,7 @@ pub(crate) fn problems(case: Case<'_>) -> Vec<Problem> {
         .iter()
         .filter(|_| cluster.attempt.is_none())
         .filter_map(|it| problem(it).or_else(|| low_space(case, &it.name)))
+        .chain(plaintext::problem(case))
         .collect()
 }
 

@@ -8,7 +8,7 @@
 
 use super::{
     super::{ackers, member, readiness},
-    admitted, beside, copy,
+    admitted, beside, copy, plaintext,
 };
 use crate::{
     decide::{case::Case, rules::detection::verdict},
@@ -75,7 +75,9 @@ fn admit(
                 && (!ackers::acknowledges(case, name)
                     || ackers::present(case) > waited_for(case, primary)
                         && is_its_turn(case, name));
-            let can_begin = !primary.has_no_gtids() && !lacks_account(case, name);
+            let can_begin = !primary.has_no_gtids()
+                && !lacks_account(case, name)
+                && plaintext::obstacle(case).is_none();
             (may_discard && can_begin)
                 .then(|| WitnessTask::Copy { directory: facts.directory.clone() })
         }
