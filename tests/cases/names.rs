@@ -365,7 +365,10 @@ fn host_key_is_recorded_at_the_first_login_and_a_changed_one_needs_the_printed_c
     let lab = lab();
     let (manager, file) = (lab.host("m1").unwrap(), conf(&lab, ""));
     let conf = format!("--conf={}", file.display());
-    let shell = |script: &str| super::profile::shell(&manager, script);
+    let shell = |script: &str| {
+        let output = manager.run("sh", &["-ec", script], &[]).unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
     let check = |code| {
         let (found, said) = run(&manager, "masterha_check_ssh", &[&conf]);
         assert_eq!(found, Some(code), "{said}");

@@ -81,7 +81,7 @@ fn replica_gets_compressed_transactions_of_an_encrypted_binlog_from_a_witness_wi
     let [db1, db2] = &lab.servers()[..] else { panic!("two servers") };
     encrypt_logs(&lab);
     db1.sql("SET GLOBAL binlog_transaction_compression = ON").unwrap();
-    let group = Group::form(&lab, Release::Mysql.spec(&[])).unwrap();
+    let group = Group::form(&lab, Release::Mysql.spec(&["witness_plaintext = true"])).unwrap();
     redefine(&group, |text| {
         let (head, rest) = text.split_once("[vip.writer]").unwrap();
         format!(

@@ -6,6 +6,7 @@ mod history;
 mod operation;
 mod readiness;
 mod recovery;
+mod trust;
 
 use conclave_lab::{
     Group, GroupSpec, Host, Lab, LabSpec, Witnessing, Writer, WriterSpec, mariadb, mysql5,
