@@ -43,6 +43,7 @@ const LAST_ROUNDS: usize = 12;
 ///   * It sets the heartbeat periods. Each receiver stops briefly, while other replicas acknowledge.
 ///   * In quorum mode it adds a systemd drop-in that stops a primary with SIGKILL. An orderly shutdown
 ///     would answer OK to commits that no replica has received.
+///   * In quorum mode it enables the unit conclave-guard on each database host that has a manager.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,

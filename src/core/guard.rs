@@ -6,13 +6,15 @@
 //!   the host's clock ------------'          `--> feeds: the watchdog may know that all is well
 //! ```
 //! A server is opened by the managers alone. A guard closes it once its lease is over, or when it is told
-//! that it is being replaced.
+//! that it is being replaced. In `quorum` mode, [`quorum`] decides instead.
 
 use crate::{
     model::{Epoch, Lease, Micros, Mono},
     state::Word,
 };
 
+pub mod isolation;
+pub mod quorum;
 #[cfg(test)]
 mod tests;
 

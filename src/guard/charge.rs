@@ -142,7 +142,7 @@ impl Post {
     }
 
     /// Whether none is left here. A server that takes no writes is closed in any case.
-    async fn drop_addresses(&self) -> bool {
+    pub(super) async fn drop_addresses(&self) -> bool {
         let mut are_gone = true;
         for vip in self.vips() {
             let dropped =
@@ -155,7 +155,10 @@ impl Post {
         are_gone
     }
 
-    async fn attend(&self, deadline: Mono) -> Result<(MysqlSession, ServerFacts), String> {
+    pub(super) async fn attend(
+        &self,
+        deadline: Mono,
+    ) -> Result<(MysqlSession, ServerFacts), String> {
         let place = |host: &str| Place {
             cluster: self.charge.cluster.clone(),
             admin_account: self.charge.admin_account.clone(),
@@ -197,7 +200,11 @@ fn without_agent(vip: &Vip) -> Vip {
     Vip { agent: None, ..vip.clone() }
 }
 
-async fn act(session: &mut MysqlSession, action: &SqlAction, deadline: Mono) -> Result<(), String> {
+pub(super) async fn act(
+    session: &mut MysqlSession,
+    action: &SqlAction,
+    deadline: Mono,
+) -> Result<(), String> {
     let done = session.act(action, deadline).await;
     done.map(drop).map_err(|error| error.to_string())
 }

@@ -23,15 +23,18 @@ pub(super) struct Answer {
     pub(super) charge: Option<Box<Charge>>,
 }
 
+/// The managers' addresses, and the certificate for them.
+pub type Managers = (Vec<String>, Option<ClientTlsConfig>);
+
 /// The managers, and the server that a lease is asked for.
 #[derive(Clone)]
 pub struct Group {
     cluster: ClusterName,
     server: ServerName,
-    addresses: Arc<[String]>,
-    tls: Option<ClientTlsConfig>,
-    /// Reads the certificate again; `None`: its files cannot be used now.
-    renewed: Arc<dyn Fn() -> Option<ClientTlsConfig> + Send + Sync>,
+    is_of_host: bool,
+    first: Managers,
+    /// Reads the addresses and the certificate again; `None`: their files cannot be used now.
+    renewed: Arc<dyn Fn() -> Option<Managers> + Send + Sync>,
     line: Arc<Mutex<Line>>,
 }
 
@@ -39,33 +42,34 @@ pub struct Group {
 #[derive(Default)]
 struct Line {
     at: usize,
-    client: Option<AdminClient<Channel>>,
+    client: Option<(String, AdminClient<Channel>)>,
 }
 
 impl Group {
-    /// Managers at these addresses, of which there is at least one.
+    /// Each new connection uses the managers that `renewed` gives, or else `first`. There is at least one.
     pub fn new(
         (cluster, server): (ClusterName, ServerName),
-        addresses: Vec<String>,
-        tls: Option<ClientTlsConfig>,
+        first: Managers,
+        renewed: impl Fn() -> Option<Managers> + Send + Sync + 'static,
     ) -> Self {
-        Self {
-            cluster,
-            server,
-            addresses: addresses.into(),
-            tls,
-            renewed: Arc::new(|| None),
-            line: Arc::default(),
-        }
+        let (renewed, line) = (Arc::new(renewed), Arc::default());
+        Self { cluster, server, is_of_host: false, first, renewed, line }
     }
 
-    /// Each new connection uses the certificate that `renewed` gives, or else the first one.
-    #[must_use]
-    pub fn renewing(
-        self,
-        renewed: impl Fn() -> Option<ClientTlsConfig> + Send + Sync + 'static,
-    ) -> Self {
-        Self { renewed: Arc::new(renewed), ..self }
+    /// The same managers, for one server of the guard beside a manager.
+    pub(super) fn of_host(&self, (cluster, server): (ClusterName, ServerName)) -> Self {
+        Self { cluster, server, is_of_host: true, line: Arc::default(), ..self.clone() }
+    }
+
+    pub(super) fn is_of_host(&self) -> bool {
+        self.is_of_host
+    }
+
+    /// The servers of `quorum` clusters that are not on `other_hosts`. It is empty if no manager answers.
+    pub(super) async fn charges(&self, other_hosts: Vec<String>, limit: Duration) -> Vec<Charge> {
+        let ask = LeaseRequest { caller: caller(), other_hosts, ..LeaseRequest::default() };
+        let reply = self.call(ask, limit).await.inspect_err(|why| tracing::debug!("{why}"));
+        reply.ok().and_then(|it| serde_json::from_str(&it.charge).ok()).unwrap_or_default()
     }
 
     /// Asks for the lease, or gives it up for good if the guard stops. `closed_in`: shut out in that epoch,
@@ -82,19 +86,31 @@ impl Group {
             false => (serde_json::to_string(guard).map_err(|it| it.to_string())?, String::new()),
         };
         let ask = LeaseRequest {
-            caller: Some(Caller { login: "guard".into(), format: FORMAT, ..Caller::default() }),
+            caller: caller(),
             cluster: self.cluster.0.clone(),
             server: self.server.0.clone(),
             guard,
             closed_in: closed_in.map(|epoch| epoch.0),
             stopped,
+            of_host: self.is_of_host,
+            other_hosts: Vec::new(),
         };
+        read(self.call(ask, limit).await?)
+    }
+
+    async fn call(&self, ask: LeaseRequest, limit: Duration) -> Result<LeaseReply, String> {
         let mut line = self.line.lock().await;
-        let address = &self.addresses[line.at % self.addresses.len()];
+        let (address, open, tls) = match line.client.take() {
+            Some((address, client)) => (address, Some(client), None),
+            None => {
+                let (addresses, tls) = (self.renewed)().unwrap_or_else(|| self.first.clone());
+                (addresses[line.at % addresses.len()].clone(), None, tls)
+            }
+        };
         let told = timeout(limit, async {
-            let mut client = match line.client.take() {
+            let mut client = match open {
                 Some(client) => client,
-                None => client::connect(address, (self.renewed)().as_ref().or(self.tls.as_ref()))
+                None => client::connect(&address, tls.as_ref())
                     .await
                     .map_err(|error| error.to_string())?,
             };
@@ -106,16 +122,20 @@ impl Group {
             told.await.unwrap_or_else(|_| Err(format!("manager at {address}: no answer in time")));
         match told {
             Ok((client, answer)) if !answer.passed_on => {
-                line.client = Some(client);
-                read(answer)
+                line.client = Some((address, client));
+                Ok(answer)
             }
             // The next one may lead, or may be there.
             told => {
                 line.at += 1;
-                told.and_then(|(_, answer)| read(answer))
+                told.map(|(_, answer)| answer)
             }
         }
     }
+}
+
+fn caller() -> Option<Caller> {
+    Some(Caller { login: "guard".into(), format: FORMAT, ..Caller::default() })
 }
 
 fn read(reply: LeaseReply) -> Result<Answer, String> {

@@ -4,7 +4,10 @@
 use std::{fs, io::ErrorKind, path::Path};
 
 use anyhow::Context;
-use conclave_core::model::{Charge, Lease, Micros};
+use conclave_core::{
+    guard::quorum::Marks,
+    model::{Charge, Lease, Micros},
+};
 use conclave_durable::Draft;
 use serde::{Deserialize, Serialize};
 
@@ -20,9 +23,30 @@ pub(super) struct Memory {
     pub(super) charge: Option<Charge>,
     /// It has closed its server, which nobody has opened since.
     pub(super) has_closed: bool,
+    /// [`Marks::has_acted`].
+    #[serde(default)]
+    pub(super) has_acted: bool,
+    /// [`Marks::is_primary`].
+    #[serde(default)]
+    pub(super) is_primary: bool,
 }
 
 impl Memory {
+    /// Whether the server is in a `quorum` cluster, and no earlier process has left a lease.
+    pub(super) fn is_quorum(&self) -> bool {
+        self.asked.is_none() && self.charge.as_ref().is_some_and(|it| it.keeps_waits)
+    }
+
+    pub(super) fn marks(&self) -> Marks {
+        let Self { is_primary, has_acted, has_closed, .. } = *self;
+        Marks { is_primary, has_acted: has_acted || has_closed, has_closed }
+    }
+
+    pub(super) fn set_marks(&mut self, marks: Marks) {
+        (self.is_primary, self.has_acted, self.has_closed) =
+            (marks.is_primary, marks.has_acted, marks.has_closed);
+    }
+
     /// What an earlier process left; a new run if there was none.
     pub(super) fn load(path: &Path) -> anyhow::Result<Self> {
         match fs::read(path) {

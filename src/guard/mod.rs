@@ -7,13 +7,17 @@
 //!     `--------------> watchdog: fed as long as the server may be open or is closed
 //! ```
 //! What it owes when is decided in the core; nothing here waits for anything but its next beat.
+//! In `quorum` mode the guard holds no lease, and `quorum.rs` runs instead.
 
 // A process of its own on a database host: it rests and looks at the clock.
 #![allow(clippy::disallowed_methods)]
 
 mod charge;
 mod group;
+pub mod host;
 mod memory;
+mod quorum;
+mod sockets;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -26,6 +30,7 @@ use conclave_core::{
 };
 use tokio::{
     signal::unix::{SignalKind, signal},
+    sync::watch,
     task::JoinSet,
 };
 
@@ -37,12 +42,18 @@ use self::{
 };
 use crate::adapters::{clock::SystemClock, mysql::MysqlPort, watchdog::Watchdog};
 
+/// Reads the password and the TLS files as they are now.
+pub type Connector = Arc<dyn Fn() -> Result<Arc<MysqlPort>, String> + Send + Sync>;
+
+/// Becomes `true` when the process must stop.
+type Stop = watch::Receiver<bool>;
+
 /// What a guard is started with.
 pub struct Settings {
     /// How the managers are asked, and for which server.
     pub group: Group,
     /// MySQL, with this host's own password.
-    pub mysql: Arc<MysqlPort>,
+    pub mysql: Connector,
     /// How long the server may take writes without a word from the group.
     pub lease: Lease,
     /// The kernel's watchdog; `None`: without.
@@ -52,8 +63,9 @@ pub struct Settings {
 }
 
 /// The process: what [`Keeper`] decides is done here.
-struct Warden {
-    settings: Settings,
+struct Warden<'a> {
+    settings: &'a Settings,
+    mysql: Arc<MysqlPort>,
     memory: Memory,
     keeper: Keeper,
     watchdog: Option<Watchdog>,
@@ -87,25 +99,57 @@ enum Event {
 /// # Errors
 /// It could not start; or its server had to be closed, as the group did not let it go.
 pub async fn run(settings: Settings) -> anyhow::Result<()> {
-    let mut terminate = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("listen for SIGINT")?;
-    let mut warden = Warden::new(settings)?;
-    let _service = crate::run::notify::Service::ready();
-    let beat = Duration::from(warden.keeper.terms().holds()) / 40;
-    while !(warden.is_leaving && warden.keeper.may_leave(warden.is_let_go)) {
-        tokio::select! {
-            Some(event) = warden.tasks.join_next() => warden.take(event.context("a guard task panicked")?)?,
-            () = tokio::time::sleep(beat) => {}
-            _ = terminate.recv() => warden.is_leaving = true,
-            _ = interrupt.recv() => warden.is_leaving = true,
+    let stop = stop_on_signal()?;
+    let mut service = None;
+    loop {
+        let is_quorum = Memory::load(&settings.memory)?.is_quorum();
+        let warden = (!is_quorum).then(|| Warden::new(&settings)).transpose()?;
+        service.get_or_insert_with(crate::run::notify::Service::ready);
+        match warden {
+            Some(warden) => warden.run(stop.clone()).await?,
+            None => quorum::run(&settings, stop.clone()).await?,
         }
-        warden.beat();
+        if *stop.borrow() {
+            return Ok(());
+        }
     }
-    warden.leave()
 }
 
-impl Warden {
-    fn new(settings: Settings) -> anyhow::Result<Self> {
+fn stop_on_signal() -> anyhow::Result<Stop> {
+    let mut terminate = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("listen for SIGINT")?;
+    let (sender, stop) = watch::channel(false);
+    tokio::spawn(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+        sender.send_replace(true);
+        sender.closed().await;
+    });
+    Ok(stop)
+}
+
+impl<'a> Warden<'a> {
+    /// Guards until the process must stop, or until the managers report `quorum` mode.
+    async fn run(mut self, mut stop: Stop) -> anyhow::Result<()> {
+        let beat = Duration::from(self.keeper.terms().holds()) / 40;
+        while !(self.is_leaving && self.keeper.may_leave(self.is_let_go)) {
+            tokio::select! {
+                Some(event) = self.tasks.join_next() => self.take(event.context("a guard task panicked")?)?,
+                () = tokio::time::sleep(beat) => {}
+                _ = stop.changed() => {}
+            }
+            if self.memory.is_quorum() {
+                return Ok(());
+            }
+            self.is_leaving = *stop.borrow();
+            self.beat();
+        }
+        self.leave()
+    }
+
+    fn new(settings: &'a Settings) -> anyhow::Result<Self> {
         let memory = Memory::load(&settings.memory)?;
         let before = memory.asked.map(|(asked, lease)| (SystemClock.of_boot(asked), lease));
         let mut warden = Self {
@@ -121,6 +165,7 @@ impl Warden {
             tasks: JoinSet::new(),
             is_leaving: false,
             is_let_go: false,
+            mysql: (settings.mysql)().map_err(anyhow::Error::msg)?,
             memory,
             settings,
         };
@@ -197,7 +242,7 @@ impl Warden {
         }
         // As long as it is asked before it is killed, and the watchdog waits after that.
         let limit = Duration::from(self.keeper.terms().holds()) / 2;
-        let post = Post { mysql: self.settings.mysql.clone(), charge, limit };
+        let post = Post { mysql: self.mysql.clone(), charge, limit };
         if deed == Deed::Kill {
             tracing::warn!("mysqld could not be made read-only, so the guard kills it");
         }
@@ -239,7 +284,12 @@ impl Warden {
         if self.keeper.is_refused() || self.keeper.word() != Some(answer.word) {
             tracing::info!("the managers answered: {}", said(answer.word));
         }
-        self.keeper.hear(asked, SystemClock.now(), answer.word, answer.may_be_open);
+        // A change of the mode takes a guard off the record, so no proof rests on its lease. Only a grant shows that the
+        // mode is the present one.
+        let is_quorum = answer.charge.as_ref().is_some_and(|it| it.keeps_waits)
+            && (answer.word == Word::Held || self.keeper.lease().is_none());
+        let word = if is_quorum { Word::Unwanted } else { answer.word };
+        self.keeper.hear(asked, SystemClock.now(), word, answer.may_be_open);
         match self.keeper.lease() {
             Some(_) => self.feed(SystemClock.now()),
             None => self.disarm(),

@@ -139,6 +139,20 @@ pub(crate) async fn greeted(
     Ok((wire, greeting))
 }
 
+/// Ends a handshake with a login that fails. A server blocks a host that leaves too many handshakes unfinished.
+pub(crate) async fn knock(stream: TcpStream, server: Listed) {
+    let Ok(greeted) = greeting_of(stream).await else { return };
+    let login = Login {
+        capabilities: PROTOCOL_41,
+        max_packet: 1 << 24,
+        collation: 33,
+        user: NO_ACCOUNT.into(),
+        ..Login::default()
+    };
+    let empty = Secret::Password(Vec::new().into());
+    drop(Backend::log_in(greeted, (&server, None), (&login, Some(&empty)), &[]).await);
+}
+
 pub(crate) async fn greeting_of(stream: TcpStream) -> Result<(Wire, Greeting), Fault> {
     let mut wire = Wire::new(stream, Side::Server);
     let packet = wire.read(LOGIN_PACKET).await?;

@@ -13,6 +13,7 @@ use tokio::{
 };
 
 use crate::{
+    ackers,
     inquiry::{self, Inquiry},
     protocol::handshake::Greeting,
     registry::lock,
@@ -88,6 +89,7 @@ impl<M: Managers> Follower<M> {
             tasks.spawn(follower.clone().follow(manager));
         }
         tasks.spawn(follower.clone().age());
+        tasks.spawn(follower.clone().count_ackers());
         tasks.spawn(confirm_holds(follower.shared.clone()));
         tasks.spawn(confirm_preparations(follower.shared.clone()));
         (follower, tasks)
@@ -126,6 +128,15 @@ impl<M: Managers> Follower<M> {
         }
     }
 
+    async fn count_ackers(self: Arc<Self>) {
+        let known = || {
+            let answers = lock(&self.answers);
+            let is_needed = answers.keeps_route() && !answers.is_confirmed(Instant::now());
+            (answers.newest().map(|it| it.ackers.clone()).unwrap_or_default(), is_needed)
+        };
+        ackers::watch(known, |is_isolated| lock(&self.answers).is_isolated = is_isolated).await;
+    }
+
     /// Writes each new route to the disk, until a successor owns the file.
     async fn store(self: Arc<Self>) {
         let Some(path) = stored::path(&self.shared.settings) else { return };
@@ -156,6 +167,7 @@ impl<M: Managers> Follower<M> {
                     routing,
                     confirmed_us: None,
                     keeps_route: answers.keeps_route(),
+                    ackers: answers.newest().unwrap_or(it).ackers.clone(),
                     ..it.clone()
                 }
             });
@@ -171,7 +183,8 @@ impl<M: Managers> Follower<M> {
     fn valid_until(&self, answers: &Answers, now: Instant) -> Instant {
         let mut awake = lock(&self.awake);
         *awake = (if now - awake.1 > PATIENCE { now } else { awake.0 }, now);
-        match answers.valid_until(self.shared.started).filter(|_| !answers.keeps_route()) {
+        let is_kept = answers.keeps_route() && !answers.is_isolated;
+        match answers.valid_until(self.shared.started).filter(|_| !is_kept) {
             Some(end) => end,
             None if answers.is_confirmed(now) || now - awake.0 >= WAKING => now + PATIENCE,
             None => now,

@@ -8,6 +8,7 @@
 //! This crate serves the `conclave` program. Its items may change in any release.
 
 mod accept;
+mod ackers;
 mod backend;
 pub mod beacon;
 mod compression;

@@ -106,6 +106,8 @@ pub(crate) struct Answers {
     confirmed_at: Option<Instant>,
     /// The former primaries that no manager has listed as replicas since. Readers may still be connected to them.
     replaced: BTreeSet<ServerName>,
+    /// Neither a majority of the managers nor the primary's ackers have been reachable for a while.
+    pub(crate) is_isolated: bool,
 }
 
 impl Answers {
@@ -268,6 +270,7 @@ pub(crate) mod tests {
             confirmed_us,
             cut_off_ms: Some(Millis(3000)),
             keeps_route: false,
+            ackers: Default::default(),
             ssl_mode: ServerTls::Preferred,
             ssl_ca: String::new(),
             servers: Vec::new(),

@@ -26,6 +26,7 @@ mod errant;
 mod events;
 mod fault;
 mod filters;
+mod guarding;
 mod hangup;
 mod home;
 mod inventory;

@@ -74,7 +74,9 @@ pub(super) fn task(server: &ServerName, task: &Task) -> String {
             "make systemd stop {unit} on {server} with SIGKILL unless it is a replica (drop-in kill-by-conclave.conf)"
         ),
         Task::DropIn { unit, .. } => {
-            format!("update Conclave's drop-in of {unit} on {server}, if it is outdated")
+            format!(
+                "update Conclave's drop-in of {unit} on {server} if it is outdated, and enable the guard beside a manager there"
+            )
         }
         Task::InstallClone => format!("install the clone plugin on {server}, for rebuilds"),
         Task::Account(account) => format!("create the replication account {account}"),

@@ -1,8 +1,10 @@
 //! Leases of guarded servers, on the leader (docs/internals/fence-proofs.md).
 
+use std::collections::BTreeSet;
+
 use conclave_core::{
-    model::{ClusterName, Epoch, Guard, Lease, ServerName},
-    state::{Command, GroupState, Word},
+    model::{Charge, ClusterName, Epoch, Guard, Lease, ServerName},
+    state::{ClusterState, Command, GroupState, Word},
 };
 
 use super::{Service, error::ApiError};
@@ -10,6 +12,9 @@ use crate::api::{
     handle::ManagerHandle,
     pb::{self, LeaseReply, LeaseRequest},
 };
+
+/// The most servers in one reply. The next question leaves out the hosts that the guard has ruled out.
+const MOST_CHARGES: usize = 500;
 
 impl<D: ManagerHandle> Service<D> {
     /// Answers a guard. The guard is recorded first, and then gets its lease.
@@ -60,20 +65,82 @@ impl<D: ManagerHandle> Service<D> {
             }
             (Word::Former, _) | (Word::Unwanted, Some(_)) => word,
         };
+        self.lease_reply(&cluster, &server, word)
+    }
+
+    /// The servers among which the guard beside a manager finds those of its host.
+    pub(super) fn charges(&self, ask: &LeaseRequest) -> Result<LeaseReply, ApiError> {
+        let (group, others) = (self.handle.group(), BTreeSet::from_iter(&ask.other_hosts));
+        let mut charges: Vec<Charge> = Vec::new();
+        for cluster in group.clusters.values() {
+            let servers = cluster.definition.servers.iter().filter(|it| !others.contains(&it.host));
+            let servers = servers.filter(|it| wants_host_guard(cluster, &it.name, ""));
+            charges.extend(servers.filter_map(|it| cluster.charge(&it.name)));
+        }
+        charges.truncate(MOST_CHARGES);
+        let charge = serde_json::to_string(&charges);
+        let charge = charge.map_err(|error| ApiError::internal(error.to_string()))?;
+        Ok(LeaseReply { charge, ..LeaseReply::default() })
+    }
+
+    /// Answers the guard beside a manager. It shares that manager's passwords and certificate, and no proof rests on it.
+    /// So it is recorded only while the managers must undo its action.
+    pub(super) async fn answer_host(&self, ask: LeaseRequest) -> Result<LeaseReply, ApiError> {
+        let (cluster, server) = (ClusterName(ask.cluster), ServerName::from(ask.server.as_str()));
+        let guard = read(&ask.guard)?;
+        let guard = guard.ok_or_else(|| ApiError::invalid_argument("the request has no guard"))?;
+        // The state is read after a majority has confirmed this leader.
+        let confirmed = self.handle.grant(&cluster, &server).await;
+        let group = self.handle.group();
+        let Some(agreed) = group.clusters.get(&cluster) else {
+            return self.lease_reply(&cluster, &server, Word::Unwanted);
+        };
+        confirmed.map_err(ApiError::unavailable)?;
+        let is_wanted = group.format >= GroupState::CHECKS_PREMISES
+            && wants_host_guard(agreed, &server, &guard.run);
+        let word = if is_wanted { agreed.lease_for(&server, &guard) } else { Word::Unwanted };
+        let recorded = agreed.members.get(&server).and_then(|it| it.guard.as_ref());
+        let is_outdated = match guard.has_closed {
+            true => recorded != Some(&guard),
+            false => recorded.is_some_and(|it| it.run == guard.run),
+        };
+        if word == Word::Held && is_outdated {
+            let guard = Some(guard).filter(|it| it.has_closed);
+            let (cluster, server) = (cluster.clone(), server.clone());
+            self.propose(Command::Guard { cluster, server, guard, stopped: None }).await?;
+        }
+        self.lease_reply(&cluster, &server, word)
+    }
+
+    /// Reads the state again. A step that has meanwhile begun to make the server writable has taken its guard off the
+    /// record, and so has a change of the mode.
+    fn lease_reply(
+        &self,
+        cluster: &ClusterName,
+        server: &ServerName,
+        word: Word,
+    ) -> Result<LeaseReply, ApiError> {
         let (word, epoch) = match word {
             Word::Held => (pb::Word::Held, None),
             Word::ShutOut { epoch } => (pb::Word::ShutOut, Some(epoch.0)),
             Word::Former => (pb::Word::ShutOut, None),
             Word::Unwanted => (pb::Word::Unwanted, None),
         };
-        let charge = serde_json::to_string(&agreed.charge(&server));
+        let group = self.handle.group();
+        let agreed = group.clusters.get(cluster);
+        let charge = serde_json::to_string(&agreed.and_then(|it| it.charge(server)));
         let charge = charge.map_err(|error| ApiError::internal(error.to_string()))?;
-        // Read the state again. A step that has meanwhile begun to make the server writable has taken its guard off the
-        // record.
-        let may_be_open =
-            self.handle.group().clusters.get(&cluster).is_none_or(|it| it.is_primary(&server));
+        let may_be_open = agreed.is_none_or(|it| it.is_primary(server));
         Ok(LeaseReply { word: word.into(), epoch, charge, may_be_open, passed_on: false })
     }
+}
+
+/// A server that has a guard of its own needs no second one.
+fn wants_host_guard(cluster: &ClusterState, server: &ServerName, run: &str) -> bool {
+    let is_free = |guard: &Guard| guard.run == run || guard.has_closed;
+    cluster.definition.mode.counts_acks()
+        && !cluster.definition.policy.watch_only
+        && cluster.members.get(server).is_some_and(|it| it.guard.as_ref().is_none_or(is_free))
 }
 
 fn read(guard: &str) -> Result<Option<Guard>, ApiError> {

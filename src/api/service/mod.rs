@@ -162,6 +162,8 @@ impl<D: ManagerHandle> Service<D> {
             Call::Intervene(ask) => self.intervene(asker, ask).await.map(Answer::Done),
             Call::Rejoin(ask) => self.rejoin(asker, ask).await.map(Answer::Document),
             Call::Errant(ask) => self.errant(asker, ask).await.map(Answer::Document),
+            Call::Lease(ask) if ask.cluster.is_empty() => self.charges(&ask).map(Answer::Lease),
+            Call::Lease(ask) if ask.of_host => self.answer_host(ask).await.map(Answer::Lease),
             Call::Lease(ask) => {
                 let guard = (ask.cluster.clone(), ask.server.clone());
                 let reply = self.lend(ask).await?;

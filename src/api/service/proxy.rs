@@ -73,10 +73,10 @@ impl<D: ManagerHandle> Service<D> {
             let cluster =
                 group.get(&name).ok_or_else(|| ApiError::not_found("the cluster was removed"))?;
             let (cut_off, is_taken_over) = (port.cut_off, self.handle.is_taken_over(&name));
-            let (mut routing, servers) = self.handle.with_probes(&name, |seen| {
+            let (mut routing, servers, ackers) = self.handle.with_probes(&name, |seen| {
                 let now = SystemClock.now();
                 let known = Knowledge { cluster, seen, confirmed_at, cut_off, is_taken_over, now };
-                (known.routing(), known.servers())
+                (known.routing(), known.servers(), known.ackers())
             });
             routing.prepares &= prepares;
             if known.as_ref() == Some(&routing) && Instant::now() < end {
@@ -103,6 +103,7 @@ impl<D: ManagerHandle> Service<D> {
                     confirmed_us,
                     cut_off_ms,
                     keeps_route,
+                    ackers,
                     ssl_mode,
                     ssl_ca,
                     servers,

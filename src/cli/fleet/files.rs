@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     adapters::secrets::{Secrets, stored},
     cli::{
-        Done, Failure,
+        Done, Failure, guard,
         init::{hosts, witnesses},
     },
     config::{self, ClientConfig, ManagerConfig, Security, witness::WitnessConfig},
@@ -285,6 +285,9 @@ fn restore(config: &Path, pack: &Pack, id: Option<u64>, is_dry: bool) -> Result<
     if !systemctl(config, "enable", "conclave")? {
         println!("start its manager now: conclave manager --config {}", config.display());
     }
+    if !config.with_file_name("guard.env").exists() {
+        systemctl(config, "enable", guard::UNIT)?;
+    }
     // A witness with an empty directory gets new copies from the managers.
     if pack.has_witness && !systemctl(config, "enable", witnesses::UNIT)? {
         let file = config.with_file_name(witnesses::CONFIG);
@@ -296,6 +299,7 @@ fn restore(config: &Path, pack: &Pack, id: Option<u64>, is_dry: bool) -> Result<
 /// Hooks are the operator's own work, and files elsewhere may serve other programs. Both stay.
 fn remove(config: &Path) -> Result<(), Failure> {
     let (pack, hooks) = (pack(config)?, load(config)?.hooks_dir);
+    systemctl(config, "disable", guard::UNIT)?;
     systemctl(config, "disable", "conclave")?;
     if !processes("manager", config).is_empty() {
         return Err(Failure::refused(

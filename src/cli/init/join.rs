@@ -25,7 +25,7 @@ use crate::{
     adapters::ssh::shell::quote,
     api::{client, document::Health},
     cli::{
-        Done, Failure, members,
+        Done, Failure, guard, members,
         print::{self, Paint},
         reach::Reach,
         stored,
@@ -38,6 +38,8 @@ use crate::{
 const DIR: &str = "/etc/conclave";
 /// The name of the packaged unit and of its user.
 const SERVICE: &str = "conclave";
+/// The file that names the server of the packaged guard.
+const GUARD_ENV: &str = "guard.env";
 /// The time that the managers get to find the primary and to place the VIPs.
 const ADOPTION: Duration = Duration::from_secs(20);
 /// The further time in which their first checks may clear the warnings.
@@ -46,8 +48,8 @@ const SETTLING: Duration = Duration::from_secs(3);
 /// Install and start one manager from a bundle of conclave init
 ///
 /// Run it as root on each manager's host. It writes /etc/conclave, and enables and starts the systemd
-/// unit conclave. When all managers answer, it also forms the group, applies the cluster's definition
-/// and prints the status. It replaces no file, and it is safe to repeat.
+/// units conclave and conclave-guard. When all managers answer, it also forms the group, applies the
+/// cluster's definition and prints the status. It replaces no file, and it is safe to repeat.
 ///
 /// It also writes witness.toml. If the cluster has a witness on this host, it enables and starts the
 /// unit conclave-witness. With proxy.bundle, it installs and starts only a proxy. The bundle of a
@@ -117,6 +119,10 @@ pub(in crate::cli) async fn run(args: Args) -> Done {
     }
     if is_service {
         enable(SERVICE, "manager").inspect_err(|_| remove(&written))?;
+        // The guard of a named server may stop writes in the other modes, so its operator starts it.
+        if !dir.join(GUARD_ENV).exists() {
+            enable(guard::UNIT, "guard")?;
+        }
     }
     if args.witness || witnesses::is_used(&definition, &bundle.managers, bundle.id - 1) {
         if is_service {

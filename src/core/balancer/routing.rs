@@ -5,7 +5,8 @@ use super::{Knowledge, closes_primary};
 use crate::{
     decide::{rules::routing::listing, view::FRESH},
     model::{
-        Attempt, Listed, Routing, RoutingVersion, ServerFacts, ServerName, Stage, StepKind, Writes,
+        AckerPorts, Attempt, Listed, Routing, RoutingVersion, ServerFacts, ServerName, Stage,
+        StepKind, Writes,
     },
 };
 
@@ -50,6 +51,23 @@ impl Knowledge<'_> {
     /// All servers of the cluster, with their addresses.
     pub fn servers(&self) -> Vec<Listed> {
         self.cluster.definition.servers.iter().map(Into::into).collect()
+    }
+
+    /// The servers and witnesses that may acknowledge the primary's commits.
+    pub fn ackers(&self) -> AckerPorts {
+        let Some(term) = self.cluster.primary_term() else { return AckerPorts::default() };
+        let is_acker = |it: &Listed| it.name != term.primary && term.ackers.contains(&it.name);
+        let witnesses = self.cluster.definition.policy.witnesses.iter();
+        let witnesses = witnesses.map(|it| Listed {
+            name: it.name.clone(),
+            host: it.host.clone(),
+            port: it.port,
+        });
+        AckerPorts {
+            needed: term.acks,
+            servers: self.servers().into_iter().filter(is_acker).collect(),
+            witnesses: witnesses.filter(is_acker).collect(),
+        }
     }
 
     /// The phase rises with each change within one epoch.

@@ -55,6 +55,9 @@ pub struct Charge {
     /// The cluster is in `quorum` mode, so the guard must leave semi-sync enabled.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_waits: bool,
+    /// The replication accounts of the servers and witnesses that may acknowledge this server's commits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ackers: Vec<String>,
 }
 
 /// What stands behind a guard.

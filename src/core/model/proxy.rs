@@ -136,6 +136,16 @@ pub enum ServerTls {
     VerifyIdentity,
 }
 
+/// The ackers of the primary.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AckerPorts {
+    /// The number of acknowledgements that a commit needs.
+    pub needed: u32,
+    pub servers: Vec<Listed>,
+    /// Each has its port for the managers.
+    pub witnesses: Vec<Listed>,
+}
+
 /// A manager's answer to a proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProxyAnswer {
@@ -147,6 +157,9 @@ pub struct ProxyAnswer {
     /// A replaced primary can acknowledge nothing, and the operator has set no `cut_off`. A proxy then ignores `cut_off_ms`.
     #[serde(default)]
     pub keeps_route: bool,
+    /// A proxy that keeps its route ends it once it reaches too few of these.
+    #[serde(default)]
+    pub ackers: AckerPorts,
     pub ssl_mode: ServerTls,
     /// The certificates of the servers' authorities, in PEM form.
     pub ssl_ca: String,

@@ -100,7 +100,10 @@ impl ClusterState {
     /// What a guard on that server's host has to know.
     pub fn charge(&self, server: &ServerName) -> Option<Charge> {
         let defined = self.definition.server(server)?;
+        let servers = self.definition.servers.iter().filter(|it| it.acker && it.name != *server);
+        let witnesses = self.definition.policy.witnesses.iter().map(|it| &it.replication_account);
         Some(Charge {
+            ackers: servers.map(|it| &it.replication_account).chain(witnesses).cloned().collect(),
             cluster: self.definition.name.clone(),
             admin_account: self.definition.admin_account_on(defined).clone(),
             server: self.located(server)?,

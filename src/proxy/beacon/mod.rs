@@ -3,7 +3,7 @@
 //! A beacon asks the managers as a proxy does, and turns their answers into the same route. `verdict` says whether that
 //! route leads to the beacon's server. `place` checks that the server is on this host, and `serve` answers the probes.
 
-mod place;
+pub mod place;
 mod serve;
 mod verdict;
 

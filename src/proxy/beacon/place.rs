@@ -52,13 +52,17 @@ fn own_addresses() -> nix::Result<Vec<IpAddr>> {
     Ok(all.filter_map(ip).collect())
 }
 
+/// Whether a name or an address leads to this host; `None`: the name does not resolve.
+pub async fn is_this_host(host: &str) -> Option<bool> {
+    let mut addresses = timeout(RESOLUTION, lookup_host((host, 0))).await.ok()?.ok()?;
+    let own = own_addresses().ok()?;
+    Some(addresses.any(|it| it.ip().is_loopback() || own.contains(&it.ip())))
+}
+
 async fn locate(host: &str) -> Place {
-    let Ok(Ok(mut addresses)) = timeout(RESOLUTION, lookup_host((host, 0))).await else {
-        return Place::Unknown;
-    };
-    let Ok(own) = own_addresses() else { return Place::Unknown };
-    match addresses.any(|it| it.ip().is_loopback() || own.contains(&it.ip())) {
-        true => Place::ThisHost,
-        false => Place::OtherHost,
+    match is_this_host(host).await {
+        Some(true) => Place::ThisHost,
+        Some(false) => Place::OtherHost,
+        None => Place::Unknown,
     }
 }
