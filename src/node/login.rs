@@ -129,7 +129,8 @@ mod tests {
                     port=3307\n[mysql]\nuser=other\n";
         let login =
             Login { user: Some("me".into()), ..Login::default() }.or(&Login::parse(text).unwrap());
-        let refusal = Login::parse("# caf\u{FFFD}\n[client]\npassword = caf\u{FFFD}").unwrap_err();
+        let refusal =
+            Login::parse("# caf\u{FFFD}\n[client]\npassword = caf\u{FFFD}").err().unwrap();
         assert!(refusal.to_string().starts_with("password is not in UTF-8"), "{refusal}");
         let secret = login.password.as_ref().map(|secret| secret.expose_secret().to_owned());
         assert_eq!(login.user.as_deref(), Some("me"));
